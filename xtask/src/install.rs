@@ -12,6 +12,7 @@ const NEEDS: &[(&str, &str)] = &[
     ("nft", "nftables"),
     ("chromium", "chromium"),
     ("python3", "python3"),
+    ("/usr/share/python-wheels", "python3-venv"),
     ("pg_createcluster", "postgresql"),
     ("/usr/lib/python3/dist-packages/psycopg2", "python3-psycopg2"),
     ("redis-server", "redis-server"),

@@ -7,6 +7,7 @@ mod dist;
 mod fuzz;
 mod install;
 mod pgo;
+mod python;
 mod test;
 
 use std::path::{Path, PathBuf};

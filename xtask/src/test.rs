@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
-use crate::{install, root, step};
+use crate::{install, python, root, step};
 
 /// Formats, lints and tests everything. With `with_install` nothing may be skipped; without it,
 /// what is skipped is named.
@@ -16,6 +16,7 @@ pub fn run(with_install: bool) -> Result<(), String> {
         eprintln!("missing: `{program}` (Debian package {package}); the tests that need it are skipped");
     }
     step("cargo", &["fmt", "--all", "--", "--check"], &[])?;
+    python::lint(with_install)?;
     step("cargo", &["clippy", "--workspace", "--all-targets", "--quiet", "--", "-D", "warnings"], &[])?;
     let skipped = root().join("target/skipped-tests");
     let _ = std::fs::remove_file(&skipped);
