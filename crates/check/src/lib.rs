@@ -55,7 +55,7 @@
 //! - [`stream`]: checkers that run while the load runs.
 //! - [`certificate`]: proofs as files, and verdicts checked again by the definitions, apart from
 //!   the checkers.
-//! - [`lost_writes`]: acknowledged writes that the final reads contradict.
+//! - [`lost_writes`], [`losses`]: acknowledged writes that the final reads contradict.
 //! - [`explain`]: a witness in words; [`picture`]: as an SVG. Finding and explaining are apart.
 //!
 //! Inside: `register` decides registers by zones, `exact` searches what zones cannot decide,
@@ -87,7 +87,7 @@ mod words;
 pub mod workload;
 
 pub use limit::Limit;
-pub use lost::{LostWrite, lost_writes};
+pub use lost::{Loss, LostWrite, losses, lost_writes};
 pub use model::{LINEARIZABLE, MODELS, Model, Options, check};
 pub use object::{OBJECTS, Object, check_object};
 pub use report::{Anomaly, AnomalyKind, Isolation, IsolationAnomaly, Report};

@@ -16,6 +16,10 @@ use std::collections::BTreeMap;
 
 use history::{Function, History, NIL, Outcome, Phase};
 
+mod objects;
+
+pub use objects::{Loss, losses};
+
 /// One acknowledged write that the final reads contradict.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct LostWrite {

@@ -186,7 +186,7 @@ impl Wanted {
         let start = Instant::now();
         let options = Options { staleness, initial, ..question.options.clone() };
         let report = match own_run {
-            true => terms.check(&history, model, &options),
+            true => terms.check(&history, model, &options).unless_unobserved(|| run::judge::missing_evidence(path)),
             false => {
                 ::check::check(&history, model, &options).unless_unobserved(|| observed::registers(&history.operations))
             }
@@ -204,7 +204,10 @@ impl Wanted {
         let terms = if import.format == Format::Records { Terms::of_folder(path) } else { Terms::default() };
         let (workload, report) = match (self.workload, terms.workload) {
             (Some(workload), _) => (workload, workload.judge(&import.events, &self.question)),
-            (None, Some(workload)) => (workload, terms.check_events(&import.events, &self.question)),
+            (None, Some(workload)) => {
+                let report = terms.check_events(&import.events, &self.question);
+                (workload, report.map(|report| report.unless_unobserved(|| run::judge::missing_evidence(path))))
+            }
             (None, None) => {
                 recognised::judge(&import, &self.question).map_err(|message| told(path, Exit::Usage, &message))?
             }

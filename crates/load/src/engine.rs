@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use balance::{Ask as Wish, Balancer};
 use base::{NodeId, Seed, Time};
-use history::{Claim, ErrorKind, Invocation, Phase, Recorder};
+use history::{Answer, Claim, ErrorKind, Invocation, Phase, Recorder};
 use measure::Histogram;
 use proto::Target;
 use workload::{Generator, Profile};
@@ -13,6 +13,7 @@ use workload::{Generator, Profile};
 use crate::machine::{Machine, Punctual};
 use crate::network::Network;
 use crate::options::{Asker, EngineOptions, TargetPolicy};
+use crate::pauses::Pauses;
 use crate::processes::{Processes, UnderWay};
 use crate::report::{StageReport, TICK, Tick, per_second};
 use crate::shard::Shard;
@@ -34,6 +35,11 @@ pub struct Engine<W: Wires = Sockets> {
     network: Network<W>,
     processes: Processes,
     recorder: Option<Recorder>,
+    recording: bool,
+    /// The answers to the last list, by position.
+    answers: Vec<Option<Answer>>,
+    /// Users that were between two steps when the warm-up ended.
+    paused: Pauses,
     nodes: usize,
     target: TargetPolicy,
     balancer: Option<Balancer>,
@@ -100,6 +106,9 @@ impl<W: Wires> Engine<W> {
             network: Network::new(wires, nodes, clients, options.connect_timeout),
             processes: Processes::new(options.processes, groups, shard),
             recorder,
+            recording: true,
+            answers: Vec::new(),
+            paused: Pauses::default(),
             target: options.target,
             balancer: options
                 .balance
@@ -162,7 +171,11 @@ impl<W: Wires> Engine<W> {
         let mut running = Running::new(self, stage, start)?;
         let outcome = running.run(controls, on_tick);
         let mut report = running.report;
-        self.next_index += running.source.indices();
+        let mut source = running.source;
+        self.next_index += source.indices();
+        if report.phase == Phase::Warmup {
+            self.paused = source.take_pauses();
+        }
         if let Some(before) = before {
             report.machine = Machine::now().since(before);
         }
@@ -172,6 +185,22 @@ impl<W: Wires> Engine<W> {
     /// The time on the run's clock.
     pub fn now(&self) -> Time {
         self.network.now()
+    }
+
+    /// The index of the workload's next operation.
+    pub fn next_index(&self) -> u64 {
+        self.next_index
+    }
+
+    /// The whole answers to the list of the last stage; [`StageReport::answers`] has their
+    /// outcomes.
+    pub fn take_answers(&mut self) -> Vec<Option<Answer>> {
+        std::mem::take(&mut self.answers)
+    }
+
+    /// Leaves the operations of later stages out of the history.
+    pub fn stop_recording(&mut self) {
+        self.recording = false;
     }
 
     /// How many processes ask.
@@ -220,6 +249,11 @@ impl<'e, 's, W: Wires> Running<'e, 's, W> {
         let (base, count) = (engine.next_index, engine.processes.count());
         let (mut source, generator) = Source::of_shard(stage.work, start, base, count, engine.shard)?;
         source.keep_warm(engine.warm);
+        let paused = std::mem::take(&mut engine.paused);
+        if stage.phase == Phase::Load {
+            source.resume(paused, start);
+        }
+        engine.answers = vec![None; source.length()];
         let window = Window { since: start, asked: 0, answered: 0, latency: Histogram::new() };
         let report = StageReport::new(stage.phase, start, source.length());
         let (phase, drain) = (stage.phase, stage.drain);
@@ -328,7 +362,8 @@ impl<'e, 's, W: Wires> Running<'e, 's, W> {
         let written = engine.network.invoke(group, sent, token, &invocation, target);
         let node = written.unwrap_or(asked_node(target));
         let claim = Claim { process: id, node, request: invocation.request, due, sent, phase: self.phase };
-        let slot = engine.recorder.as_mut().map(|recorder| recorder.claim_with(&claim, &invocation.body));
+        let recorder = engine.recorder.as_mut().filter(|_| engine.recording);
+        let slot = recorder.map(|recorder| recorder.claim_with(&claim, &invocation.body));
         let listens = self.generator.as_ref().is_some_and(|generator| generator.listens());
         let asked = listens.then(|| Box::new(invocation));
         let balanced = (place.is_none() && engine.balancer.is_some()).then(|| asked_node(target));

@@ -13,6 +13,11 @@ impl Pauses {
         self.0.insert((until, process, index));
     }
 
+    /// Each process with its time and index, the earliest first.
+    pub(crate) fn iter(&self) -> impl Iterator<Item = (Time, u32, u64)> {
+        self.0.iter().copied()
+    }
+
     /// When the next one goes on, if that is before `end`.
     pub(crate) fn next(&self, end: Time) -> Option<Time> {
         self.0.first().map(|(until, ..)| *until).filter(|until| *until < end)

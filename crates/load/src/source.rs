@@ -1,6 +1,6 @@
 //! Where operations come from: a schedule, processes that ask again, or a list.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::io;
 use std::time::Duration;
 
@@ -301,6 +301,24 @@ impl Source<'_> {
         match (rest.then, self.pauses()) {
             (Some(index), Some(pauses)) => pauses.add(now + rest.pause, process, index),
             _ => self.freed(process, now + rest.pause),
+        }
+    }
+
+    /// The users that are in the middle of a scenario.
+    pub(crate) fn take_pauses(&mut self) -> Pauses {
+        self.pauses().map(std::mem::take).unwrap_or_default()
+    }
+
+    /// Lets the users of the stage before go on with their scenarios.
+    pub(crate) fn resume(&mut self, paused: Pauses, start: Time) {
+        let busy: BTreeSet<u32> = paused.iter().map(|(_, process, _)| process).collect();
+        match self {
+            Source::Open(open) => open.free.retain(|process| !busy.contains(process)),
+            Source::Closed(closed) => closed.thinking.retain(|(_, process)| !busy.contains(process)),
+            Source::List(_) => {}
+        }
+        if let Some(pauses) = self.pauses() {
+            paused.iter().for_each(|(until, process, index)| pauses.add(until.max(start), process, index));
         }
     }
 

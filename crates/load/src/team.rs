@@ -12,7 +12,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use base::Time;
-use history::Recorder;
+use history::{Answer, Recorder};
 use measure::Histogram;
 
 use crate::engine::{Engine, OnTick};
@@ -121,6 +121,21 @@ impl EngineTeam {
     /// The time on the run's clock.
     pub fn now(&self) -> Time {
         self.engines[0].now()
+    }
+
+    /// As [`Engine::next_index`].
+    pub fn next_index(&self) -> u64 {
+        self.engines[0].next_index()
+    }
+
+    /// As [`Engine::take_answers`].
+    pub fn take_answers(&mut self) -> Vec<Option<Answer>> {
+        self.engines[0].take_answers()
+    }
+
+    /// As [`Engine::stop_recording`].
+    pub fn stop_recording(&mut self) {
+        self.engines.iter_mut().for_each(Engine::stop_recording);
     }
 
     /// Closes all connections and gives back the recorders.

@@ -1,6 +1,6 @@
 //! Verdict and exit code from all that is known of a run.
 
-use crate::results::{Objective, Results, Standing, Verdict};
+use crate::results::{Check, Objective, Results, Standing, Verdict};
 use crate::show;
 
 impl Results {
@@ -36,8 +36,15 @@ impl Results {
             return vec!["nothing was checked".into()];
         }
         let mut reasons = Vec::new();
-        for check in self.checks.iter().filter(|check| check.verdict != Verdict::Valid) {
+        let mut failed: Vec<&Check> = self.checks.iter().filter(|check| check.verdict != Verdict::Valid).collect();
+        // The first reason is the headline.
+        failed.sort_by_key(|check| std::cmp::Reverse(check.verdict));
+        for check in failed {
             let (model, reason) = (&check.model, &check.reason);
+            if crate::checks::is_evidence(model) {
+                reasons.push(reason.clone());
+                continue;
+            }
             let anomaly = self.anomalies.iter().find(|anomaly| anomaly.model == *model).map(|anomaly| &anomaly.title);
             let told = if reason.is_empty() { anomaly } else { Some(reason) };
             let invalid = check.verdict == Verdict::Invalid;

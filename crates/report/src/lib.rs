@@ -8,6 +8,7 @@
 //!   [`junit`]: for CI servers. [`openmetrics()`]: for Prometheus.
 //! - [`compare`]: several plans side by side.
 
+pub mod checks;
 pub mod compare;
 mod conclude;
 pub mod growth;

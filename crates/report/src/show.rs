@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use base::units::{show_count, show_duration};
 
-use crate::results::{Check, Fault, Micros, Recovery, RecoveryState, Resources, Results, Standing, Verdict};
+use crate::results::{Check, Fault, Micros, Objective, Recovery, RecoveryState, Resources, Results, Standing, Verdict};
 
 /// A character from outside, replaced if it could steer a terminal (controls) or make one text look
 /// like another (marks that reorder text: bidirectional overrides and isolates).
@@ -96,8 +96,11 @@ pub(crate) fn praise(results: &Results) -> Option<String> {
         1 => text.push_str(" under 1 fault"),
         count => text.push_str(&format!(" under {count} faults")),
     }
-    let met = results.objectives.iter().filter(|objective| objective.standing == Standing::Met).count();
-    match results.objectives.len() {
+    // A model stands among the checks, and is not counted twice.
+    let is_listed = |objective: &&Objective| results.checks.iter().all(|check| check.model != objective.name);
+    let objectives: Vec<&Objective> = results.objectives.iter().filter(is_listed).collect();
+    let met = objectives.iter().filter(|objective| objective.standing == Standing::Met).count();
+    match objectives.len() {
         0 => {}
         1 if met == 1 => text.push_str("; its objective met"),
         count if met == count => text.push_str(&format!("; all {count} objectives met")),
@@ -125,6 +128,12 @@ pub(crate) fn check(check: &Check) -> String {
         return String::new();
     }
     format!("{} operations in {}", show_count(check.operations), seconds(check.seconds))
+}
+
+/// The same, and why it is more than the load phase had.
+pub(crate) fn check_scope(checked: &Check, results: &Results) -> String {
+    let scope = if checked.operations > results.operations.asked() { ", warm-up and final reads included" } else { "" };
+    format!("{}{scope}", check(checked))
 }
 
 /// `kill leader (n1)`.

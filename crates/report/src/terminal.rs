@@ -76,7 +76,8 @@ fn objectives(page: &mut Page, results: &Results) {
             Verdict::Unknown => ("unknown", YELLOW),
             Verdict::Invalid => ("INVALID", RED),
         };
-        table.row([(word, colour), (show::model(&check.model), ""), ("", ""), ("", ""), (&show::check(check), DIM)]);
+        let scope = show::check_scope(check, results);
+        table.row([(word, colour), (show::model(&check.model), ""), ("", ""), ("", ""), (&scope, DIM)]);
     }
     // A model that was checked stands there already.
     let checked = |objective: &&Objective| results.checks.iter().any(|check| check.model == objective.name);
@@ -127,7 +128,9 @@ fn figures(page: &mut Page, results: &Results) {
 fn operations(results: &Results) -> String {
     let operations = &results.operations;
     let [all, ok, fail, info] = [operations.asked(), operations.ok, operations.fail, operations.info].map(show_count);
-    format!("{all}: {ok} ok, {fail} fail, {info} info")
+    let checked = results.checks.iter().map(|check| check.operations).max().unwrap_or(0);
+    let phase = if checked > 0 && checked != operations.asked() { " in the load phase" } else { "" };
+    format!("{all}{phase}: {ok} ok, {fail} fail, {info} info")
 }
 
 fn latency(results: &Results) -> String {

@@ -17,7 +17,7 @@ fn a_green_run_in_the_terminal() {
     expect![[r#"
 
         VALID · raft-kv · raft-kv, 5 nodes · loopback · seed 42
-          linearizable over 60 000 operations under 4 faults; all 7 objectives met
+          linearizable over 60 000 operations under 4 faults; all 6 objectives met
 
         checks and objectives
           valid  linearizable                              60 000 operations in 31.0 ms

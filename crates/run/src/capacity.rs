@@ -5,6 +5,8 @@ use measure::Objective;
 use measure::capacity::{RateAttempt, RateOutcome};
 use report::{LatencyUs, Micros, Results, Standing, Verdict};
 
+use crate::evidence::load::TOO_FEW_CLIENTS;
+
 /// What a run at this rate says. `objectives` are those of its plan.
 pub fn attempt(rate: f64, objectives: &[Objective], results: &Results) -> RateAttempt {
     let p99 = results.latency_us.p99.filter(|_| results.trusted);
@@ -22,7 +24,8 @@ fn outcome(objectives: &[Objective], results: &Results) -> RateOutcome {
     let missed = broken.into_iter().chain(missed(objectives, results)).chain(falls_behind(results));
     let missed: Vec<String> = missed.collect();
     if !missed.is_empty() {
-        return RateOutcome::Failed(missed.join("; "));
+        let clients = results.notes.iter().filter(|note| note.starts_with(TOO_FEW_CLIENTS)).cloned();
+        return RateOutcome::Failed(missed.into_iter().chain(clients).collect::<Vec<_>>().join("; "));
     }
     let open = results.objectives.iter().find(|it| it.standing == Standing::Unknown && !asks_for_rate(&it.name));
     match (results.verdict, open) {

@@ -1,5 +1,6 @@
 //! Brings a system up on a testbed, and takes it down.
 
+use std::io::{Read as _, Seek as _, SeekFrom};
 use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
@@ -174,11 +175,28 @@ impl Deployed {
 pub fn not_up(node: NodeId, what: &str, log: &Path) -> RunError {
     let starved = testbed::tells_of_full_disk(log);
     let why = if starved { " because the disk was full: make room, or choose another with `--runs`" } else { "" };
-    let text = std::fs::read_to_string(log).unwrap_or_default();
-    let lines: Vec<&str> = text.lines().collect();
-    let tail: String = lines[lines.len().saturating_sub(8)..].iter().map(|line| format!("\n  | {line}")).collect();
+    let tail: String = log_tail(log, 0, 8).iter().map(|line| format!("\n  | {line}")).collect();
     let tail = if tail.is_empty() { " (its log is empty)".into() } else { format!("; the end of its log:{tail}") };
     RunError::Unavailable(format!("{node} {what}{why}{tail}"))
+}
+
+/// The last lines of a log, of those after byte `start`. A log may be huge, or no UTF-8.
+pub fn log_tail(log: &Path, start: u64, count: usize) -> Vec<String> {
+    const MAX_BYTES: u64 = 16 << 10;
+    const MAX_LINE_CHARACTERS: usize = 400;
+    let read = || {
+        let (mut file, mut bytes) = (std::fs::File::open(log)?, Vec::new());
+        let length = file.metadata()?.len();
+        file.seek(SeekFrom::Start(length.saturating_sub(MAX_BYTES).max(start)))?;
+        file.take(MAX_BYTES).read_to_end(&mut bytes).map(|_| bytes)
+    };
+    let bytes = read().unwrap_or_default();
+    let text = String::from_utf8_lossy(&bytes);
+    let lines: Vec<&str> = text.lines().filter(|line| !line.trim().is_empty()).collect();
+    lines[lines.len().saturating_sub(count)..]
+        .iter()
+        .map(|line| line.chars().take(MAX_LINE_CHARACTERS).collect())
+        .collect()
 }
 
 /// What is wrong with a node when a run is over: it ended although no fault ended it (`exit` says

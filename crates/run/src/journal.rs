@@ -3,11 +3,12 @@
 
 use std::time::{Instant, SystemTime};
 
-use base::Time;
+use base::{NodeId, Time};
 use load::StageReport;
 use measure::Latency;
 use report::LeftOut;
 
+use crate::end_record::{self, EndRecord};
 use crate::error::RunError;
 use crate::event::{Event, Tick};
 use crate::folder::{Folder, Lines};
@@ -153,6 +154,16 @@ impl<'a> Journal<'a> {
         if !self.record.closed_loop {
             self.metrics.untrusted = report.trust().doubt().map(str::to_string);
         }
+    }
+
+    /// The final reads and the probes are over, and the nodes still run.
+    pub fn ended(&mut self, mut end: EndRecord) -> Result<(), RunError> {
+        self.metrics.final_reads = (end.final_reads.sent, end.final_reads.complete);
+        if end.has_failures() {
+            let tail = |node: NodeId| crate::deploy::log_tail(&self.folder.file(&format!("nodes/{node}/log")), 0, 5);
+            end.logs = NodeId::all(self.record.nodes).map(|node| (node.to_string(), tail(node))).collect();
+        }
+        Ok(self.folder.write_json(end_record::FILE, &end)?)
     }
 
     /// How the load goes.

@@ -6,17 +6,21 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use base::{NodeNames, Time};
-use check::{LostWrite, Model, Options};
+use check::{Loss, LostWrite, Model, Options};
 use history::event::Events;
-use history::{ErrorKind, History, OpenError};
+use history::{ErrorKind, History, OpenError, Phase};
 use measure::{Disturbance, Figures, Footprint, Loop, Measurement, Span, Trust};
 use report::{Command, Fact, Results, Severity, Verdict};
 
 use crate::circumstances;
+use crate::end_record::{self, EndRecord};
 use crate::error::RunError;
+use crate::evidence::{self, Evidence};
 use crate::folder::Folder;
 use crate::messages::{self, Asked};
+use crate::plan::Plan;
 use crate::record::{AdminRecord, FaultRecord, LeaderRecord, Metrics, RunRecord, Usage};
+use crate::recovery::RecoverySettings;
 use crate::steps::Steps;
 use crate::terms::Terms;
 
@@ -48,12 +52,21 @@ pub fn measurement_of(folder: &Folder) -> Result<Measurement, RunError> {
     Ok(Case::open(folder)?.measure())
 }
 
+/// Why a run cannot be `valid`, whatever its history satisfies: the system did not recover, the
+/// final reads failed, a step never succeeded. `None` if nothing is missing, or `path` is no run
+/// folder.
+pub fn missing_evidence(path: &Path) -> Option<String> {
+    let case = Case::open(&Folder::open(path).ok()?).ok()?;
+    let failed = case.evidence().checks.into_iter().filter(|check| check.verdict != Verdict::Valid);
+    failed.map(|check| check.reason).reduce(|all, reason| format!("{all}; {reason}"))
+}
+
 /// Everything that is known of a run.
 struct Case {
     folder: Folder,
     record: RunRecord,
     plan_text: String,
-    objectives: Vec<measure::Objective>,
+    plan: Plan,
     terms: Terms,
     /// The steps of scenarios, if the plan has any.
     steps: Vec<workload::StepName>,
@@ -62,6 +75,7 @@ struct Case {
     admin: Vec<AdminRecord>,
     /// Missing if the run was killed.
     metrics: Option<Metrics>,
+    end: Option<EndRecord>,
     /// What nodes took of their machine; none of a run in virtual time, or of an older assize.
     footprints: Vec<Footprint>,
     /// The history as events, once somebody needs it.
@@ -80,24 +94,25 @@ impl Case {
         let terms = Terms::of_plan(&plan);
         let steps = plan.generator.steps();
         let names = crate::plan::node_names(&*plan.system);
-        let objectives = plan.objectives;
         let history = History::open(folder.path()).map_err(history_error)?;
         let faults = folder.read_lines("faults.jsonl");
         let admin = folder.read_lines("admin.jsonl");
         let metrics = folder.read_json("metrics.json");
+        let end = folder.read_json(end_record::FILE);
         let footprints = folder.read_lines("footprints.jsonl");
         let folder = folder.clone();
         Ok(Case {
             folder,
             record,
             plan_text,
-            objectives,
+            plan,
             terms,
             steps,
             history,
             faults,
             admin,
             metrics,
+            end,
             footprints,
             events: OnceCell::new(),
             _names: names,
@@ -118,12 +133,15 @@ impl Case {
             let events = self.events()?;
             results.notes.extend(crate::steps::reasons(events));
         }
-        results.stress = report::Stress::new(&measured, &self.objectives);
+        results.stress = report::Stress::new(&measured, &self.plan.objectives);
         results.nodes_over_time = report::growth::courses(&self.footprints);
         results.resources =
             self.metrics.as_ref().and_then(|metrics| metrics.usage.as_ref()).map(|usage| resources(usage, &measured));
         results.checks = vec![model_check(&check, seconds), self.nodes_check()];
         results.checks.extend(self.oracles_check());
+        let evidence = self.evidence();
+        results.checks.extend(evidence.checks);
+        results.notes.extend(evidence.notes);
         results.anomalies = check.anomalies.iter().map(|found| anomaly(&check, found)).collect();
         for (anomaly, around) in results.anomalies.iter_mut().zip(self.circumstances(&check)?) {
             anomaly.story.extend(around);
@@ -134,11 +152,18 @@ impl Case {
         let lost = self.lost_writes();
         results.timeline = self.timeline(&check, lost.as_deref().unwrap_or_default());
         let models = [(check.model.to_string(), decided(&check.verdict))];
+        let losses = self.losses();
         let lost_writes = lost.as_ref().map(|lost| lost.len() as u64);
+        let lost_writes = lost_writes.or(losses.as_ref().map(|losses| losses.iter().map(|loss| loss.writes).sum()));
         let figures = Figures { measured: &measured, trust: &trust, lost_writes, models: &models };
-        results.objectives = self.objectives.iter().map(|objective| self.judge(objective, &figures).into()).collect();
-        results.objectives.extend(steps.judge(&figures).into_iter().map(report::Objective::from));
-        results.problems = self.problems(&results, &lost.unwrap_or_default());
+        results.objectives =
+            self.plan.objectives.iter().map(|objective| self.judge(objective, &figures).into()).collect();
+        results.objectives.extend(steps.judge(&figures, &self.history).into_iter().map(report::Objective::from));
+        let of_registers = lost.iter().flatten().map(|lost| self.lost_write(lost));
+        let proofs = of_registers.chain(losses.into_iter().flatten().map(|loss| loss.description));
+        let lost_writes = lost_writes.filter(|count| *count > 0);
+        results.problems =
+            self.problems(&results, lost_writes.map(|count| (count, proofs.take(5).collect())), evidence.problems);
         if !self.record.complete {
             results.reasons.push("the run did not come to its end".into());
         }
@@ -151,7 +176,32 @@ impl Case {
         let undone = self.admin.iter().filter(|done| done.outcome != "ok");
         results.reasons.extend(undone.map(|done| format!("the operator asked for {}", done.told())));
         results.conclude();
+        let is_bounded = self.plan.objectives.iter().any(|it| matches!(it, measure::Objective::LostWrites(_)));
+        if let Some(count) = lost_writes.filter(|_| check.verdict == check::Verdict::Valid && !is_bounded) {
+            results.reasons.push(format!(
+                "{}, which the checked model allows; to fail on that, set `objectives.lost_writes = 0`",
+                lost_title(count)
+            ));
+        }
         Ok(results)
+    }
+
+    /// A run that was killed, or ended at its first violation, is no pass anyway.
+    fn evidence(&self) -> Evidence {
+        let Some(metrics) = self.metrics.as_ref().filter(|_| self.record.complete && self.record.stopped_ns.is_none())
+        else {
+            return Evidence::default();
+        };
+        Evidence::collect(&evidence::Run {
+            plan: &self.plan,
+            settings: RecoverySettings::from_plan(&self.plan),
+            history: &self.history,
+            events: &|| self.events().ok(),
+            span: self.span(),
+            faults: &self.faults,
+            metrics,
+            end: self.end.as_ref(),
+        })
     }
 
     fn events(&self) -> Result<&Events, RunError> {
@@ -234,7 +284,7 @@ impl Case {
         let report = if self.is_of_registers() {
             self.terms.check(
                 &self.history,
-                Model::find(crate::plan::model(&self.objectives)).unwrap_or(&check::LINEARIZABLE),
+                Model::find(crate::plan::model(&self.plan.objectives)).unwrap_or(&check::LINEARIZABLE),
                 &options,
             )
         } else {
@@ -259,7 +309,10 @@ impl Case {
     /// Figures that a full disk has spoilt condemn nobody. Writes that were acknowledged and are
     /// lost do.
     fn judge(&self, objective: &measure::Objective, figures: &Figures) -> measure::Judgement {
-        let judgement = objective.judge(figures);
+        let span = self.span();
+        let all = self.history.iter().chain(self.history.never_sent.iter());
+        let measured = all.filter(|operation| operation.phase != Phase::Final && span.contains(operation.due));
+        let judgement = evidence::load::without_refusals(objective, objective.judge(figures), figures, measured);
         let of_promises = matches!(objective, measure::Objective::Model(_) | measure::Objective::LostWrites(_));
         let starved = self.metrics.iter().flat_map(|metrics| &metrics.problems).any(|problem| problem.starved);
         if of_promises || !starved || judgement.standing != measure::Standing::Missed {
@@ -336,7 +389,21 @@ impl Case {
             Some(initial) => check::lost_writes(&self.history.beginning_with(initial)),
             None => check::lost_writes(&self.history),
         };
-        (self.is_of_registers() && (asked == 0 || answered > 0)).then(lost)
+        let lost = (self.is_of_registers() && (asked == 0 || answered > 0)).then(lost)?;
+        (!lost.is_empty() || self.read_everything()).then_some(lost)
+    }
+
+    /// The same for all other objects.
+    fn losses(&self) -> Option<Vec<Loss>> {
+        let (workload, events) = (self.terms.workload?, self.events().ok()?);
+        let losses = check::losses(events, workload.name).filter(|_| !self.terms.hides_elements(events))?;
+        (!losses.is_empty() || self.read_everything()).then_some(losses)
+    }
+
+    /// Whether some node answered each final read. Only then does finding no loss mean that there
+    /// is none.
+    fn read_everything(&self) -> bool {
+        self.end.as_ref().is_none_or(|end| end.final_reads.unanswered == 0)
     }
 
     fn facts(&self) -> Results {
@@ -358,7 +425,7 @@ impl Case {
         let mut notes = record.notes.clone();
         notes.extend(self.admin.iter().map(|done| format!("the operator asked for {}", done.told())));
         let (asked, answered) = metrics.final_reads;
-        if answered < asked {
+        if answered < asked && self.end.is_none() {
             notes.push(format!("{} of {asked} final reads got no answer", asked - answered));
         }
         Results {
@@ -407,7 +474,13 @@ impl Case {
         }
     }
 
-    fn problems(&self, results: &Results, lost: &[LostWrite]) -> Vec<report::Problem> {
+    /// `lost`: how many acknowledged writes are lost, and proofs of that.
+    fn problems(
+        &self,
+        results: &Results,
+        lost: Option<(u64, Vec<String>)>,
+        of_evidence: Vec<report::Problem>,
+    ) -> Vec<report::Problem> {
         let repeat = results.repeat.first().map(|command| command.command.clone()).unwrap_or_default();
         let problem = |severity, title: String, evidence| report::Problem {
             id: slug(&title),
@@ -417,10 +490,7 @@ impl Case {
             repeat: repeat.clone(),
         };
         let mut problems: Vec<report::Problem> = Vec::new();
-        if !lost.is_empty() {
-            let told = lost.iter().take(5).map(|lost| self.lost_write(lost)).collect();
-            problems.push(problem(Severity::Critical, format!("{} acknowledged writes are lost", lost.len()), told));
-        }
+        problems.extend(lost.map(|(count, proofs)| problem(Severity::Critical, lost_title(count), proofs)));
         for (place, anomaly) in results.anomalies.iter().enumerate() {
             let mut found = problem(Severity::Critical, anomaly.title.clone(), anomaly.story.clone());
             // The same may have happened more than once.
@@ -430,6 +500,7 @@ impl Case {
             }
             problems.push(found);
         }
+        problems.extend(of_evidence.into_iter().map(|found| problem(found.severity, found.title, found.evidence)));
         for node in self.metrics.iter().flat_map(|metrics| &metrics.problems) {
             let severity = if node.survived { Severity::Minor } else { Severity::Critical };
             problems.push(problem(severity, format!("{} {}", node.node, node.text), node.evidence.clone()));
@@ -463,6 +534,10 @@ impl Case {
             read.node
         )
     }
+}
+
+fn lost_title(count: u64) -> String {
+    if count == 1 { "1 acknowledged write is lost".into() } else { format!("{count} acknowledged writes are lost") }
 }
 
 /// What the load phase cost, for each operation that it brought about.

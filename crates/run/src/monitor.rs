@@ -9,8 +9,10 @@ use system::{Observed, Site, System};
 
 use crate::record::LeaderRecord;
 
-/// How often every node is asked.
-pub const PERIOD: Duration = Duration::from_millis(100);
+/// How often every node is asked. Commands cost more than requests.
+pub fn period(system: &dyn System, site: &Site) -> Duration {
+    Duration::from_millis(if system.leader_command(NodeId(0), site).is_some() { 500 } else { 100 })
+}
 
 /// What is known of the cluster, shared between monitor, faults and conductor.
 #[derive(Debug, Default)]
@@ -21,6 +23,8 @@ pub struct View {
 #[derive(Debug, Default)]
 struct Seen {
     leader: Option<(NodeId, u64)>,
+    /// The last leader says that it no longer leads, or several nodes claim to and no epoch decides.
+    in_doubt: bool,
     /// Changes of leader that nobody has been told.
     elected: Vec<LeaderRecord>,
     /// Nodes that a fault has killed or paused: asking them would only cost time.
@@ -32,7 +36,7 @@ impl View {
     /// Who led when last asked, and not known to be away.
     pub fn leader(&self) -> Option<NodeId> {
         let state = self.lock();
-        state.leader.map(|(node, _)| node).filter(|node| !state.away.contains(node))
+        state.leader.map(|(node, _)| node).filter(|node| !state.in_doubt && !state.away.contains(node))
     }
 
     /// Says that a node was killed or paused, or is back.
@@ -70,22 +74,23 @@ impl View {
 
     /// Takes in what the nodes say of themselves, all asked at about the same time.
     pub fn take_in(&self, at: Time, seen: Vec<(NodeId, Observed)>) {
-        let mut best: Option<(NodeId, u64)> = None;
-        let mut gauges = BTreeMap::new();
-        for (node, seen) in seen {
-            if seen.leads && best.is_none_or(|(_, epoch)| seen.epoch > epoch) {
-                best = Some((node, seen.epoch));
-            }
-            gauges.insert(node.to_string(), seen.gauges.into_iter().collect());
-        }
+        let claims = seen.iter().filter(|(_, seen)| seen.leads).map(|(node, seen)| (*node, seen.epoch));
+        let newest = claims.clone().map(|(_, epoch)| epoch).max();
+        let claims: Vec<(NodeId, u64)> = claims.filter(|(_, epoch)| Some(*epoch) == newest).collect();
         let mut state = self.lock();
-        state.gauges.extend(gauges);
-        let Some((node, term)) = best else { return };
+        let last = state.leader.map(|(node, _)| node);
+        let resigned = seen.iter().any(|(node, seen)| Some(*node) == last && !seen.leads);
+        state.gauges.extend(seen.into_iter().map(|(node, seen)| (node.to_string(), seen.gauges.into_iter().collect())));
+        let [(node, term)] = claims[..] else {
+            state.in_doubt |= resigned || !claims.is_empty();
+            return;
+        };
+        state.in_doubt = resigned && state.leader.is_some_and(|(_, epoch)| epoch > term);
         // An old leader that was cut off still says that it leads, in an older epoch.
         if state.leader.is_some_and(|(known, epoch)| (known, epoch) == (node, term) || epoch > term) {
             return;
         }
-        state.leader = best;
+        state.leader = Some((node, term));
         state.elected.push(LeaderRecord { at_ns: at.nanos(), node: node.to_string(), epoch: term });
     }
 
@@ -94,7 +99,7 @@ impl View {
         while !over() {
             let start = Instant::now();
             self.look(system, site, epoch);
-            std::thread::sleep(PERIOD.saturating_sub(start.elapsed()));
+            std::thread::sleep(period(system, site).saturating_sub(start.elapsed()));
         }
     }
 

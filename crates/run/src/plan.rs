@@ -275,6 +275,7 @@ impl Parts {
             fault::Schedule::from_plan(&root.section("faults"), seed.derive("faults"), phases.load, nodes).injections;
         let mut admin = Planned::from_plan(&root.section("admin"), phases.load, nodes);
         end_early(&mut phases, &root.section("phases"), &mut faults, &mut admin);
+        crate::RecoverySettings::validate(&root);
         let mut check = Check::from_plan(&root.section("check"));
         let objectives = objectives(&root.section("objectives"), generator.as_ref());
         let (system, (workload, generator)) = (system?, generator?);
@@ -639,10 +640,11 @@ const SECTIONS: &[Section] = &[
                 "final_reads",
                 "true or false",
                 "`true`",
-                "whether everything is read again at the end, registers on every node",
+                "whether everything is read again at the end, on every node; `false` also sends no recovery probes",
             ),
         ],
     },
+    crate::recovery::SECTION,
     Section {
         when: None,
         path: "check",

@@ -21,6 +21,7 @@ use self::nodes::Nodes;
 use self::stages::Asker;
 use crate::course::Course;
 use crate::deploy::Deployed;
+use crate::end_record::EndRecord;
 use crate::error::RunError;
 use crate::event::Event;
 use crate::journal::Journal;
@@ -47,28 +48,29 @@ pub fn carry_out(plan: &mut Plan, guard: &Guard, stop: &Stop, journal: &mut Jour
     let deployed = Deployed::prepare(plan, guard, journal.folder())?;
     journal.started(plan, deployed.name, &deployed.notes)?;
     journal.left_out(deployed.left_out.clone())?;
+    let mut options = crate::deploy::engine_options(plan, &deployed.site);
+    options.programs = plan.system.client_programs(&deployed.site).map(load::Programs::new);
+    let timetable = Timetable::new(&plan.faults, &plan.admin);
+    let followed = plan.check.online.then(|| crate::plan::followed(plan.workload, &plan.objectives)).flatten();
+    let (check, initial, threads, restarts) =
+        (plan.check, plan.initial, plan.client.threads as u16, !plan.faults.is_empty());
+    let (course, system) = Course::new(plan);
     let view = View::default();
     let scene = Scene {
-        system: &*plan.system,
-        check: plan.check,
-        initial: plan.initial,
-        threads: plan.client.threads as u16,
+        system,
+        check,
+        initial,
+        threads,
         standing: Standing::default(),
         deployed: &deployed,
         view: &view,
-        meter: Meter::new(&*plan.system, &deployed, &view),
-        restarts: !plan.faults.is_empty(),
+        meter: Meter::new(system, &deployed, &view),
+        restarts,
         over: AtomicBool::new(false),
         control: Control::new(),
         stop,
         epoch: journal.epoch(),
     };
-    let mut options = crate::deploy::engine_options(plan, &deployed.site);
-    options.programs = plan.system.client_programs(&deployed.site).map(load::Programs::new);
-    let timetable = Timetable::new(&plan.faults, &plan.admin);
-    let (system, generator) = (&*plan.system, &mut *plan.generator);
-    let course = Course { phases: plan.phases, profile: &plan.profile, generator, system };
-    let followed = plan.check.online.then(|| crate::plan::followed(plan.workload, &plan.objectives)).flatten();
     let done = scene.play(options, course, timetable, followed, journal);
     deployed.heal();
     journal.metrics.gauges = view.gauges();
@@ -105,7 +107,7 @@ enum Message {
     LoadBegan(Time),
     Tick(Box<load::Tick>),
     Load(Box<StageReport>, Option<Usage>),
-    FinalReads(u64, u64),
+    Ended(EndRecord),
     Found(Finding),
     Over(Result<(), RunError>),
 }
@@ -239,7 +241,7 @@ impl Scene<'_> {
                     journal.metrics.usage = usage;
                     loaded = true;
                 }
-                Message::FinalReads(asked, answered) => journal.metrics.final_reads = (asked, answered),
+                Message::Ended(record) => journal.ended(record)?,
                 Message::Over(done) => return done,
             }
         }

@@ -133,7 +133,8 @@ pub fn carry_out(plan: &mut Plan, stop: &Stop, journal: &mut Journal<'_>) -> Res
         journal,
         stop,
         recorder,
-        client: &plan.client,
+        recording: true,
+        client: plan.client,
         seed: plan.seed,
         processes,
         under_way: BTreeMap::new(),
@@ -142,8 +143,7 @@ pub fn carry_out(plan: &mut Plan, stop: &Stop, journal: &mut Journal<'_>) -> Res
         window: Window::default(),
     };
     wait_ready(&mut scene)?;
-    let (system, generator) = (&*plan.system, &mut *plan.generator);
-    Course { phases: plan.phases, profile: &plan.profile, generator, system }.play(&mut scene)?;
+    Course::new(plan).0.play(&mut scene)?;
     let Scene { nodes, journal, recorder, .. } = scene;
     journal.metrics.problems = nodes.problems();
     journal.metrics.oracles = Some(nodes.world.violation().map(ToString::to_string).unwrap_or_default());

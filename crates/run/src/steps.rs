@@ -3,11 +3,13 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use history::History;
 use history::event::Events;
+use history::{History, Phase};
 use measure::{Figures, Judgement, Measurement, Objective, ScenarioFigures, Span, StepFigures};
 use report::{Results, Scenario, Step};
 use workload::StepName;
+
+use crate::evidence::load::without_refusals;
 
 /// What was measured of the steps of a plan. Audits are no part of the load.
 pub struct Steps<'a> {
@@ -36,13 +38,16 @@ impl<'a> Steps<'a> {
     }
 
     /// Judges the objectives that single steps have.
-    pub fn judge(&self, figures: &Figures<'_>) -> Vec<Judgement> {
+    pub fn judge(&self, figures: &Figures<'_>, history: &History) -> Vec<Judgement> {
         let of_step = |(name, key): (&StepName, u32)| {
             let latency = self.steps.get(&key).map(|step| step.latency.clone()).unwrap_or_default();
             let measured = Measurement { latency, ..figures.measured.clone() };
             let judge = |(quantile, limit): &(f64, std::time::Duration)| {
-                let judgement =
-                    Objective::Latency(*quantile, *limit).judge(&Figures { measured: &measured, ..figures.clone() });
+                let (objective, figures) =
+                    (Objective::Latency(*quantile, *limit), Figures { measured: &measured, ..figures.clone() });
+                let all = history.iter().chain(history.never_sent.iter());
+                let of_step = all.filter(|operation| operation.phase == Phase::Load && operation.request.key == key);
+                let judgement = without_refusals(&objective, objective.judge(&figures), &figures, of_step);
                 Judgement { name: format!("{} of `{}: {}`", judgement.name, name.scenario, name.step), ..judgement }
             };
             name.objectives.iter().map(judge).collect::<Vec<_>>()

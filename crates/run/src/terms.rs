@@ -5,8 +5,9 @@ use std::path::Path;
 
 use check::{Model, Options, Question, Refusal, Report, Verdict};
 use history::event::{Events, Kind, Value};
-use history::{Columns, ErrorKind, Function, History, NIL, Outcome};
+use history::{Columns, Function, History, NIL, Outcome};
 
+use crate::evidence::answers;
 use crate::plan::Plan;
 
 /// Where to look when values are not read as they were written.
@@ -50,7 +51,7 @@ impl Terms {
             // What was taken out is not what the system holds.
             return Ok(Report::new(report.model, Verdict::unknown(reason), report.operations));
         }
-        if let Some(reason) = never_ok(events).or_else(|| not_understood(events)) {
+        if let Some(reason) = answers::of_objects(events).or_else(|| never_ok(events)) {
             report.verdict = report.verdict.merge(Verdict::unknown(reason));
         }
         Ok(report)
@@ -67,10 +68,12 @@ impl Terms {
         let initial = options.initial.clone().or_else(|| self.initial.clone());
         let report = check::check(history, model, &Options { own_run: true, initial, ..options.clone() });
         let report = report.unless_unobserved(|| check::workload::observed::registers(&history.operations));
-        let Some(reason) = self.unread(&history.operations) else {
+        let Some(unread) = self.unread(&history.operations) else {
             let Some(reason) = self.misread(&history.operations) else { return report };
             return Report { verdict: report.verdict.merge(Verdict::unknown(reason)), order: None, ..report };
         };
+        let reason =
+            answers::of_registers(&history.operations).map_or(unread.clone(), |misread| format!("{misread}; {unread}"));
         match report.verdict {
             // What was read is not what the system holds.
             Verdict::Invalid if self.described => {
@@ -86,6 +89,11 @@ impl Terms {
         self.described && self.unread(&history.operations).is_some()
     }
 
+    /// The same for queues and sets.
+    pub(crate) fn hides_elements(&self, events: &Events) -> bool {
+        self.described && nothing_taken(events).is_some()
+    }
+
     /// Why the reads say nothing of the system, if no value was ever read.
     fn unread(&self, columns: &Columns) -> Option<String> {
         // A compare-and-set that succeeds has seen a value too, but not by `client.get`.
@@ -95,14 +103,9 @@ impl Terms {
         Some(format!("none of the {written} {values} written was ever read{}", if self.described { LOOK } else { "" }))
     }
 
-    /// How many reads were answered with what is no value: it is neither there nor missing.
+    /// Why some answers say nothing of the system, if any was malformed.
     fn misread(&self, columns: &Columns) -> Option<String> {
-        let is_misread = |(function, error): &(&Function, &ErrorKind)| {
-            **function == Function::Read && **error == ErrorKind::Malformed
-        };
-        let count = columns.function.iter().zip(&columns.error).filter(is_misread).count();
-        let reads = if count == 1 { "one read was".to_string() } else { format!("{count} reads were") };
-        (self.described && count > 0).then(|| format!("{reads} answered with something that is no value{LOOK}"))
+        Some(answers::of_registers(columns)? + if self.described { LOOK } else { "" })
     }
 }
 
@@ -133,17 +136,6 @@ fn nothing_taken(events: &Events) -> Option<String> {
         })
     };
     [("enqueue", "dequeue"), ("add", "read")].iter().find_map(taken)
-}
-
-/// How many answers were none that the function gives, and the first of them: a value that was not
-/// read is neither there nor missing.
-fn not_understood(events: &Events) -> Option<String> {
-    let mut told = reasons(events).filter(|(_, error, _)| *error == ErrorKind::Malformed.name()).peekable();
-    let (_, _, first) = *told.peek()?;
-    Some(match told.count() {
-        1 => format!("an answer was not understood: {first}"),
-        count => format!("{count} answers were not understood, such as: {first}"),
-    })
 }
 
 /// What clients have said in words of operations that did not end `ok`: function, kind of error,
@@ -187,7 +179,7 @@ fn unread(columns: &Columns, reads: bool) -> Option<usize> {
 mod tests {
     use base::{NodeId, ProcessId, Time};
     use history::import::{self, Format};
-    use history::{Completion, Operation, Phase, Request};
+    use history::{Completion, ErrorKind, Operation, Phase, Request};
 
     use super::*;
 

@@ -135,7 +135,7 @@ impl Timetable {
 
     fn begin_fault(
         &mut self,
-        injection: Injection,
+        mut injection: Injection,
         world: &mut dyn World,
         journal: &mut Journal<'_>,
     ) -> Result<(), RunError> {
@@ -143,8 +143,26 @@ impl Timetable {
         let leader = world.leader();
         let waits = injection.fault.target == Selector::Leader && leader.is_none() && world.expects_leader();
         if waits && now < start + injection.at + PATIENCE {
-            self.moments.push_front(Moment { at: now.since(start) + LOOK, begins: true, injection });
+            self.schedule(Moment { at: now.since(start) + LOOK, begins: true, injection });
             return Ok(());
+        }
+        // A fault that begins late still lasts its whole time.
+        let began = if now.since(start) > injection.at + LOOK / 2 { now.since(start) } else { injection.at };
+        self.schedule(Moment {
+            at: began.saturating_add(injection.lasts),
+            begins: false,
+            injection: injection.clone(),
+        });
+        if matches!(injection.fault.target, Selector::Leader | Selector::Follower) && leader.is_none() {
+            let why = match world.expects_leader() {
+                true => "no single node said that it leads",
+                false => "assize cannot see who leads this system (for `kind = \"command\"`, set `system.leader`)",
+            };
+            journal.note(format!(
+                "fault #{} hits a random node instead of the {}: {why}",
+                injection.id, injection.fault.target
+            ))?;
+            injection.fault.target = Selector::Random;
         }
         let changes = injection.resolve(&fault::Cluster::new(world.nodes(), leader));
         let before = if links(&changes).next().is_some() { world.traffic() } else { Traffic::new() };
@@ -181,6 +199,11 @@ impl Timetable {
         let seen = !changes.is_empty() && found.iter().all(|seen| seen.holds);
         self.open.insert(injection.id, Open { record, changes, seen, before, disks, liars, lies });
         Ok(())
+    }
+
+    fn schedule(&mut self, moment: Moment) {
+        let place = self.moments.partition_point(|other| other.order() <= moment.order());
+        self.moments.insert(place, moment);
     }
 
     /// The nodes whose disks the faults in force make fail.
@@ -237,15 +260,18 @@ impl Timetable {
     }
 }
 
-/// When the faults of a schedule begin and end, in order of time. At the same instant, ends come
-/// before beginnings.
+impl Moment {
+    /// At the same instant, ends come before beginnings.
+    fn order(&self) -> (Duration, bool, u32) {
+        (self.at, self.begins, self.injection.id)
+    }
+}
+
+/// When the faults of a schedule begin, in order of time. Each is given its end when it has begun.
 fn moments(schedule: &[Injection]) -> Vec<Moment> {
-    let both = |injection: &Injection| {
-        let moment = |(at, begins)| Moment { at, begins, injection: injection.clone() };
-        [(injection.at, true), (injection.end(), false)].map(moment)
-    };
-    let mut moments: Vec<Moment> = schedule.iter().flat_map(both).collect();
-    moments.sort_by_key(|moment| (moment.at, moment.begins, moment.injection.id));
+    let beginning = |injection: &Injection| Moment { at: injection.at, begins: true, injection: injection.clone() };
+    let mut moments: Vec<Moment> = schedule.iter().map(beginning).collect();
+    moments.sort_by_key(Moment::order);
     moments
 }
 

@@ -202,18 +202,18 @@ fn play(
     recorder: Recorder,
 ) -> Result<(), RunError> {
     let folder = journal.folder().path().canonicalize()?;
-    let nodes = Nodes::new(&*plan.system, site, &folder, Rc::clone(ground));
     let timetable = Timetable::new(&plan.faults, &plan.admin);
+    let options = crate::deploy::engine_options(plan, site);
+    let (mut course, system) = Course::new(plan);
+    let nodes = Nodes::new(system, site, &folder, Rc::clone(ground));
     let scene = RefCell::new(Scene::new(nodes, timetable, journal, stop)?);
     scene.borrow_mut().start_all()?;
-    let line = Dialler { ground: Rc::clone(ground), party: Party::Load, endpoints: plan.system.endpoints(site) };
-    let programs = client_programs(&*plan.system, site, &folder);
+    let line = Dialler { ground: Rc::clone(ground), party: Party::Load, endpoints: system.endpoints(site) };
+    let programs = client_programs(system, site, &folder);
     let wires = LoadWires { scene: &scene, line, programs, started: BTreeMap::new(), answered: false };
-    let engine = Engine::over(wires, crate::deploy::engine_options(plan, site), recorder)?;
-    let (system, generator) = (&*plan.system, &mut *plan.generator);
-    let course = Course { phases: plan.phases, profile: &plan.profile, generator, system };
+    let engine = Engine::over(wires, options, recorder)?;
     let mut asker = Asker { engine, control: Control::new(), scene: &scene, answered: 0 };
-    let played = { course }.play(&mut asker);
+    let played = course.play(&mut asker);
     let answered = asker.answered;
     let ended = asker.finish();
     let scene = scene.into_inner();

@@ -7,10 +7,11 @@ use std::time::Duration;
 
 use base::{Lies, NodeId, Time};
 use fault::Change;
-use history::{Action, AdminOperation, Completion, Phase};
-use load::Work;
+use history::{Action, AdminOperation, Answer};
+use load::Stage;
 use testbed::LinkCounters;
 
+use crate::end_record::EndRecord;
 use crate::error::RunError;
 use crate::record::LeaderRecord;
 
@@ -105,8 +106,17 @@ pub trait Stages {
     /// The load that counts begins, and the schedule of faults with it.
     fn begin_load(&mut self) -> Result<(), RunError>;
 
-    /// Asks what `work` says until all of it is over. Returns what came of each entry of a list.
-    fn ask(&mut self, phase: Phase, work: Work<'_>) -> Result<Vec<Option<Completion>>, RunError>;
+    /// Runs a stage to its end. Returns the answer to each entry of a list.
+    fn run(&mut self, stage: Stage<'_>) -> Result<Vec<Option<Answer>>, RunError>;
+
+    /// The run's clock.
+    fn now(&self) -> Time;
+
+    /// The index of the workload's next operation.
+    fn next_index(&self) -> u64;
+
+    /// Leaves the operations of later stages out of the history.
+    fn stop_recording(&mut self);
 
     /// Returns when every fault is over and healed, and the operator is done.
     fn wait_healed(&mut self) -> Result<(), RunError>;
@@ -114,8 +124,8 @@ pub trait Stages {
     /// Lets time pass while nobody asks anything.
     fn idle(&mut self, span: Duration) -> Result<(), RunError>;
 
-    /// How many of the last questions were asked, and how many answered.
-    fn asked_last(&mut self, asked: u64, answered: u64);
+    /// Stores what came of the final reads and the probes.
+    fn ended(&mut self, record: EndRecord) -> Result<(), RunError>;
 
     /// Whether the run ends before its time.
     fn is_stopped(&self) -> bool {

@@ -11,11 +11,14 @@ use proto::client::Client;
 use testbed::{Layout, NodeSpec, PortSpec};
 
 use crate::maelstrom::Speech;
-use crate::question::{Question, Readiness};
+use crate::question::{Question, Readiness, succeeds_within};
 use crate::secured::Secured;
 
 /// The name of the port that clients dial.
 pub const CLIENT_PORT: &str = "client";
+
+/// How long a [`System::leader_command`] may take.
+pub const LEADER_COMMAND_LIMIT: Duration = Duration::from_secs(3);
 
 /// How a system comes to run.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -140,7 +143,23 @@ pub trait System: Send + Sync {
 
     /// Asks a node who it is; `None` if it does not answer or has no notion of leading.
     fn observe(&self, node: NodeId, site: &Site) -> Option<Observed> {
-        self.identity(node, site)?.ask().ok()
+        match self.leader_command(node, site) {
+            Some(command) => {
+                Some(Observed { leads: succeeds_within(&command, LEADER_COMMAND_LIMIT)?, ..Observed::default() })
+            }
+            None => self.identity(node, site)?.ask().ok(),
+        }
+    }
+
+    /// Whether its nodes can be asked who leads. If not, faults do not wait for a leader.
+    fn reports_leader(&self) -> bool {
+        self.speech().is_none()
+    }
+
+    /// A shell command that exits with 0 if this node is the leader, in place of
+    /// [`identity`](System::identity). It is killed after [`LEADER_COMMAND_LIMIT`].
+    fn leader_command(&self, _node: NodeId, _site: &Site) -> Option<String> {
+        None
     }
 
     /// What [`observe`](System::observe) asks, for whoever has other sockets and another clock;

@@ -18,7 +18,7 @@
 //! A status in `ok` (by default 200, 201 and 204) means that it happened, one in `fail` that it
 //! certainly did not. Every other status of a mutation is `info`: a 500 may come after the write. A
 //! read has no effect, so there it is `fail`. So it is with an answer that is not what the function
-//! answers: it is never taken for another value.
+//! answers: it is never taken for another value. Rules in `classify` decide by the body instead.
 //!
 //! - [`Call`]: one template.
 //! - `answers`: what each function answers, and how servers write it.
@@ -40,7 +40,9 @@ use crate::parts::Parts;
 use crate::steps::{is_step, redirect};
 use crate::template::Place;
 
+pub(crate) use answers::history_value;
 pub use call::Call;
+use call::Class;
 pub(crate) use examples::examples;
 
 /// The templates of the functions that the plan describes.
@@ -162,12 +164,14 @@ impl TemplateExchange {
 
     /// What came of an operation on an object that is no register.
     fn answer_of_object(&self, call: &Call, asked: &Invocation, response: &Response) -> Answer {
-        let status = response.status;
-        let found = match status {
-            _ if call.missing.contains(&status) => Ok(Datum::Nil),
-            _ if call.ok.contains(&status) && !answers::has_value(asked.request.function) => Ok(Datum::Nil),
-            _ if call.ok.contains(&status) => call.find(response),
-            _ => return Self::refusal(call, asked, status),
+        let found = match call.classify(asked.request.function, response) {
+            Class::Ok if answers::has_value(asked.request.function) => call.find(response),
+            Class::Ok | Class::Missing => Ok(Datum::Nil),
+            Class::Fail(error) => return Completion::fail(error).into(),
+            Class::Unknown(error) => {
+                let body = not_ok(call, asked.request.function.name(), response);
+                return Answer { completion: unknown(&asked.request, error), body: Datum::from(&*body) };
+            }
         };
         let parts = self.parts(asked);
         // Who names one log is answered for one log.
@@ -192,25 +196,10 @@ impl TemplateExchange {
                 let wrong = |found| format!("expected a whole number, not {}", answers::told(&found));
                 format!("`client.{name}`: {}{}", call.find(response).map_or_else(|why| why, wrong), call.hint(response))
             }
-            ErrorKind::Other if !call.fail.contains(&response.status) => not_ok(name, response.status),
+            ErrorKind::Other if !call.fail.contains(&response.status) => not_ok(call, name, response),
             _ => return Datum::Nil,
         };
         Datum::from(&*text)
-    }
-
-    fn refusal(call: &Call, asked: &Invocation, status: u16) -> Answer {
-        let is_told = call.fail.contains(&status);
-        let error = match status {
-            503 => ErrorKind::Unavailable,
-            429 => ErrorKind::Overloaded,
-            _ if is_told => ErrorKind::Precondition,
-            _ => ErrorKind::Other,
-        };
-        if is_told {
-            return Completion::fail(error).into();
-        }
-        let body = not_ok(asked.request.function.name(), status);
-        Answer { completion: unknown(&asked.request, error), body: Datum::from(&*body) }
     }
 
     fn parts<'a>(&'a self, asked: &'a Invocation) -> Parts<'a> {
@@ -219,8 +208,13 @@ impl TemplateExchange {
     }
 }
 
-fn not_ok(name: &str, status: u16) -> String {
-    format!("`client.{name}` was answered with status {status}, which is not in its `ok`")
+fn not_ok(call: &Call, name: &str, response: &Response) -> String {
+    let why = if call.ok.contains(&response.status) {
+        "and a body that `classify` calls an error"
+    } else {
+        "which is not in its `ok`"
+    };
+    format!("`client.{name}` was answered with status {}, {why}", response.status)
 }
 
 impl Exchange for TemplateExchange {
@@ -275,25 +269,21 @@ impl Exchange for TemplateExchange {
 
     fn completion(&self, request: &Request, response: &Response) -> Completion {
         let Some(call) = self.templates.call(request.function) else { return Completion::fail(ErrorKind::Other) };
-        if call.missing.contains(&response.status) {
-            return Completion::ok(NIL);
+        match call.classify(request.function, response) {
+            Class::Ok if request.function == Function::Read => {
+                call.number(response).map_or_else(|| unknown(request, ErrorKind::Malformed), Completion::ok)
+            }
+            Class::Ok | Class::Missing => Completion::ok(NIL),
+            Class::Fail(error) => Completion::fail(error),
+            Class::Unknown(error) => unknown(request, error),
         }
-        if call.ok.contains(&response.status) {
-            return match request.function {
-                Function::Read => {
-                    call.number(response).map_or_else(|| unknown(request, ErrorKind::Malformed), Completion::ok)
-                }
-                _ => Completion::ok(NIL),
-            };
-        }
-        if call.fail.contains(&response.status) {
-            let error = if request.function == Function::Cas { ErrorKind::Precondition } else { ErrorKind::Other };
-            return Completion::fail(error);
-        }
-        unknown(request, if response.status == 503 { ErrorKind::Unavailable } else { ErrorKind::Other })
     }
 
     fn answer(&mut self, asked: &Invocation, before: &mut Vec<Datum>, response: &Response) -> Option<Answer> {
+        if self.moved(asked, response).is_some() {
+            // A redirect to another node that the client may not follow.
+            return Some(unknown(&asked.request, ErrorKind::NoLeader).into());
+        }
         if asked.is_plain() {
             let completion = self.completion(&asked.request, response);
             let body = match completion.outcome {

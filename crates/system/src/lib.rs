@@ -18,6 +18,7 @@ mod endpoint;
 pub mod etcd;
 pub mod http;
 pub mod http_client;
+mod http_match;
 pub mod http_request;
 pub mod http_template;
 pub mod maelstrom;
@@ -34,7 +35,7 @@ pub mod steps;
 mod template;
 pub mod text;
 
-pub use contract::{CLIENT_PORT, Deployment, MakeProgram, Missing, Observed, Site, System};
+pub use contract::{CLIENT_PORT, Deployment, LEADER_COMMAND_LIMIT, MakeProgram, Missing, Observed, Site, System};
 pub use epidemic;
 pub use question::{Question, Readiness};
 pub use registry::{SYSTEMS, SystemInfo, from_plan, sections};

@@ -30,7 +30,7 @@ use plan::Table;
 use proto::client::Client;
 use testbed::{NodeSpec, PortSpec, User, is_root};
 
-use crate::contract::{CLIENT_PORT, Deployment, MakeProgram, Missing, Site, System, no_program, node_spec};
+use crate::contract::{CLIENT_PORT, Deployment, MakeProgram, Missing, Observed, Site, System, no_program, node_spec};
 use crate::endpoint::Endpoint;
 use crate::http_client::HttpClient;
 use crate::http_template::{TemplateExchange, Templates};
@@ -41,8 +41,10 @@ use crate::stdio_client::StdioClient;
 use crate::steps::{self, StepExchange};
 
 mod exchange;
+mod leader;
 
 use exchange::OwnExchange;
+use leader::LeaderProbe;
 
 /// A system that the plan describes.
 pub struct Own {
@@ -69,6 +71,7 @@ enum Running {
         user: Option<String>,
         stop: Option<String>,
         ready: Option<Ready>,
+        leader: Option<Box<LeaderProbe>>,
         start_limit: Duration,
     },
     Attached(Vec<Endpoint>),
@@ -94,12 +97,13 @@ impl Own {
         let user = system.get("user");
         let stop = system.get("stop").map(filled);
         let ready = system.get("ready").map(filled).map(Ready::parse);
+        let leader = LeaderProbe::from_plan(system, filled).map(Box::new);
         let start_limit = system.or("start_limit", Duration::from_secs(20));
         let nodes = system.or("nodes", 1);
         if nodes == 0 {
             system.error("nodes", "a cluster of 0 nodes", "write 1 or more");
         }
-        let running = start.map(|start| Running::Commands { bin, start, user, stop, ready, start_limit });
+        let running = start.map(|start| Running::Commands { bin, start, user, stop, ready, leader, start_limit });
         Own::finish(nodes, running, system, client)
     }
 
@@ -155,6 +159,15 @@ impl Own {
             Running::Attached(endpoints) => endpoints.iter().map(|endpoint| endpoint.host.clone()).collect(),
             Running::Commands { .. } => self.endpoints(site).iter().map(SocketAddr::to_string).collect(),
         }
+    }
+
+    fn fill_path(&self, path: &str, node: NodeId, site: &Site) -> String {
+        self.places(node, site).iter().fold(path.to_string(), |path, (name, value)| path.replace(name, value))
+    }
+
+    fn leader_probe(&self) -> Option<&LeaderProbe> {
+        let Running::Commands { leader, .. } = &self.running else { return None };
+        leader.as_deref()
     }
 
     fn shell(&self, command: &str, node: NodeId, site: &Site) -> Vec<String> {
@@ -219,6 +232,12 @@ fn trust_of(client: &Table<'_>, system: &Table<'_>, running: Option<&Running>) -
         let help = format!("ask with a command: `ready = \"curl --fail --insecure https://{{addr}}{path}\"`");
         system.error("ready", "`ready` asks in the clear, and the nodes speak TLS", help);
     }
+    if let Some(Running::Commands { leader: Some(probe), .. }) = running
+        && let LeaderProbe::Http { path, .. } = &**probe
+    {
+        let help = format!("use a command: `leader = \"curl --fail --insecure https://{{addr}}{path}\"`");
+        system.error("leader", "`leader` sends plain HTTP, and the nodes speak TLS", help);
+    }
     Some(trust)
 }
 
@@ -237,13 +256,14 @@ fn endpoints_of(system: &Table<'_>, endpoints: Vec<String>) -> Option<Vec<Endpoi
 
 impl Ready {
     fn parse(text: String) -> Ready {
-        match text.split_once(' ') {
-            Some((method @ ("GET" | "HEAD" | "POST"), path)) if path.starts_with('/') => {
-                Ready::Http { method: method.into(), path: path.into() }
-            }
-            _ => Ready::Command(text),
-        }
+        http_probe(&text).map_or(Ready::Command(text), |(method, path)| Ready::Http { method, path })
     }
+}
+
+/// The method and path of `GET /health`; `None` for a shell command.
+fn http_probe(text: &str) -> Option<(String, String)> {
+    let (method, path) = text.split_once(' ')?;
+    (matches!(method, "GET" | "HEAD" | "POST") && path.starts_with('/')).then(|| (method.into(), path.into()))
 }
 
 /// What is said of a plan without `[client]`, if the workload needs one.
@@ -322,8 +342,7 @@ impl System for Own {
         match ready {
             None => Readiness::Ask(Question::open_port(address, PROBE_LIMIT)),
             Some(Ready::Http { method, path }) => {
-                let places = self.places(node, site);
-                let path = places.iter().fold(path.clone(), |path, (name, value)| path.replace(name, value));
+                let path = self.fill_path(path, node, site);
                 Readiness::Ask(Question::http(address, method, &path, b"", PROBE_LIMIT, move |answer| {
                     match answer.status {
                         ..300 => Ok(()),
@@ -333,6 +352,19 @@ impl System for Own {
             }
             Some(Ready::Command(command)) => Readiness::Command(shell::fill(command, &self.places(node, site))),
         }
+    }
+
+    fn reports_leader(&self) -> bool {
+        self.leader_probe().is_some()
+    }
+
+    fn identity(&self, node: NodeId, site: &Site) -> Option<Question<Observed>> {
+        self.leader_probe()?.request(site.address(node, CLIENT_PORT), |path| self.fill_path(path, node, site))
+    }
+
+    fn leader_command(&self, node: NodeId, site: &Site) -> Option<String> {
+        let LeaderProbe::Command(command) = self.leader_probe()? else { return None };
+        Some(shell::fill(command, &self.places(node, site)))
     }
 
     fn start_limit(&self) -> Duration {

@@ -2,8 +2,11 @@
 
 use std::io::{ErrorKind, Read, Write};
 use std::net::{SocketAddr, TcpStream};
+use std::os::unix::process::CommandExt as _;
 use std::process::{Command, Output, Stdio};
 use std::time::{Duration, Instant};
+
+use rustix::process::{Pid, Signal, kill_process_group};
 
 use crate::http::{self, Circumstances, Response};
 
@@ -141,12 +144,30 @@ impl Readiness {
 fn run(line: &str) -> Result<(), String> {
     match Command::new("/bin/sh").args(["-c", line]).stdin(Stdio::null()).output() {
         Ok(ended) if ended.status.success() => Ok(()),
-        Ok(Output { status, stderr, .. }) => {
-            let said = String::from_utf8_lossy(&stderr);
-            Err(format!("`{line}` ended with {status}\n{}", said.trim()).trim_end().to_string())
+        Ok(Output { status, stdout, stderr }) => {
+            let output = [stdout, stderr].concat();
+            Err(format!("`{line}` ended with {status}\n{}", String::from_utf8_lossy(&output).trim())
+                .trim_end()
+                .to_string())
         }
         Err(error) => Err(format!("`{line}` does not start: {error}")),
     }
+}
+
+/// Whether a shell command exits with 0; `None` if it does not start, or has to be killed.
+pub(crate) fn succeeds_within(line: &str, limit: Duration) -> Option<bool> {
+    let mut command = Command::new("/bin/sh");
+    command.args(["-c", line]).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
+    let (mut child, deadline) = (command.process_group(0).spawn().ok()?, Instant::now() + limit);
+    while Instant::now() < deadline {
+        if let Ok(Some(status)) = child.try_wait() {
+            return Some(status.success());
+        }
+        std::thread::sleep(Duration::from_millis(5));
+    }
+    let _ = kill_process_group(Pid::from_child(&child), Signal::KILL);
+    let _ = child.wait();
+    None
 }
 
 #[cfg(test)]

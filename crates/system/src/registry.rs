@@ -107,7 +107,7 @@ pub fn sections() -> Vec<Section> {
             fields: specimen.parameters,
         });
     }
-    sections.extend([ETCD, maelstrom::SECTION, COMMAND, ENDPOINTS, CLIENT, STDIO, template()]);
+    sections.extend([ETCD, maelstrom::SECTION, COMMAND, ENDPOINTS, CLIENT, STDIO, template(), CLASSIFY, LEADER_WHEN]);
     sections
 }
 
@@ -168,6 +168,18 @@ const COMMAND: Section = Section {
         ),
         field("stop", "text", "none", "asks a node to stop at the end, before the signals"),
         field("ready", "text", "an open port", "`GET /path`, or a command that succeeds when the node serves"),
+        field(
+            "leader",
+            "text",
+            "none",
+            "finds the leader for faults that aim at it: `GET /path`, which only the leader answers with 2xx, or a command that exits with 0 only for the leader. Without it such faults hit a random node",
+        ),
+        field(
+            "leader_when",
+            "a table",
+            "any 2xx response",
+            "what the leader's response to `leader` has: `{ json = { \"/state\" = \"leader\" } }`, `{ text = \"primary\" }`, `{ status = [200] }`",
+        ),
         field("start_limit", "duration", "`\"20s\"`", "how long a start may take"),
         field("settle", "duration", "`\"1s\"`", "how long it may need after a heal until every node serves"),
     ],
@@ -222,7 +234,9 @@ const STDIO: Section = Section {
     when: Some(("kind", "stdio")),
     about: "A client of your own, in any language: a program for each process, which reads an operation a line from its standard input and prints \
         what came of it. Both are JSON, in the fields of a [history](histories.md): `{\"process\":3,\"f\":\"enqueue\",\"value\":5}` is answered by \
-        `{\"outcome\":\"ok\"}`. What a program was asked when it ended or hung is `info`, and it is started again. What it prints on standard error \
+        `{\"outcome\":\"ok\"}`. A `cas` that finds another value answers `fail` without an `error`, or with `precondition-failed`; any other `error` \
+        says nothing about the value. A node that leaves reads to the leader answers `fail` with `no-leader`. A value of the wrong shape makes the verdict \
+        `unknown`. What a program was asked when it ended or hung is `info`, and it is started again. What it prints on standard error \
         is in `clients/` of the run folder. `examples/sqlite` has one of 30 lines.",
     fields: &[
         field("kind", "`stdio`", "required", "how it is asked"),
@@ -271,6 +285,42 @@ const TEMPLATE_ABOUT: &str = "How your own system is asked; the same for every o
     An empty body means that there is no value only if the answer has `Content-Length: 0`. Without it, the server may have been killed before it sent the body.\n\n\
     A read is asked again if the server closes a kept connection instead of answering. A write may have happened then, so it ends as `info`.";
 
+const STATUS: Field = field("status", "list of numbers", "any", "the response has one of these statuses");
+const TEXT: Field = field("text", "text", "any", "its body contains this text");
+const JSON: Field = field(
+    "json",
+    "a table",
+    "any",
+    "its body is JSON with these values, by JSON pointer; `\"null\"` also matches a value that is left out",
+);
+
+const LEADER_WHEN: Section = Section {
+    path: "system.leader_when",
+    when: None,
+    about: "How the leader answers the request in `system.leader`.",
+    fields: &[STATUS, TEXT, JSON],
+};
+
+const CLASSIFY: Section = Section {
+    path: "client.get.classify[]",
+    when: None,
+    about: "For servers that report errors in the body. The first rule that matches decides; if none does, the status lists do.\n\n\
+        ```toml\n[client.cas]\nrequest = \"POST /kv/{key}\"\nbody = '{\"from\": {expected}, \"to\": {value}}'\nclassify = [\n  \
+        { json = { \"/swapped\" = false }, outcome = \"precondition-failed\" },\n  \
+        { status = [500], text = \"no quorum\", outcome = \"fail\" },\n]\n```",
+    fields: &[
+        STATUS,
+        TEXT,
+        JSON,
+        field(
+            "outcome",
+            "`ok`, `missing`, `fail`, `precondition-failed`, `no-leader` or `info`",
+            "required",
+            "it happened; there is no value; it certainly did not happen; it did not, because the key held another value or the lock was taken; it did not, because only the leader serves it; nobody knows",
+        ),
+    ],
+};
+
 const TEMPLATE: &[Field] = &[
     field("request", "text", "required", "method and path: `GET /kv/{key}`"),
     field("body", "text", "empty", "the body; JSON is announced as `Content-Type: application/json`"),
@@ -281,7 +331,13 @@ const TEMPLATE: &[Field] = &[
         "further header lines; `Host: name` replaces the address as the plan has it",
     ),
     field("ok", "list of numbers", "`[200, 201, 204]`", "statuses that say that it happened"),
-    field("fail", "list of numbers", "none", "statuses that say that it certainly did not"),
+    field(
+        "fail",
+        "list of numbers",
+        "none",
+        "statuses that say that it certainly did not. Of `cas`, 409 and 412 also say that the key held another value",
+    ),
+    field("classify", "list of tables", "none", "rules that decide the outcome by the body: see below"),
     field("missing", "list of numbers", "none", "statuses that say that there is nothing: no such key, an empty queue"),
     field("json", "text", "the body is the value", "JSON pointer to the value in the answer: `/value`"),
     field(

@@ -15,6 +15,9 @@ use history::{Answer, Completion, Datum, ErrorKind, Function, Invocation, Reques
 use proto::client::{Client, Effects};
 use proto::{Target, Token};
 
+use crate::http_client::unknown;
+use crate::http_template::history_value;
+
 /// Speaks to the programs of one process, one for each node that it asks.
 pub struct StdioClient {
     process: u32,
@@ -46,7 +49,8 @@ impl StdioClient {
     fn line(&self, asked: &Invocation) -> String {
         let Request { function, key, expected, .. } = asked.request;
         let mut fields = vec![("process", self.process.into()), ("f", function.name().into())];
-        if asked.object.ends_with("register") || key > 0 {
+        // Transactions, transfers and logs name their keys in the value, and ids have none.
+        if !matches!(asked.object, "txn" | "bank" | "log" | "ids") || key > 0 {
             fields.push(("key", key.into()));
         }
         match (function, asked.value()) {
@@ -70,11 +74,16 @@ impl StdioClient {
             body: reason.filter(|_| error.is_none()).map(Datum::from).unwrap_or_default(),
         };
         match told.get("outcome").and_then(Datum::text) {
-            // What a register is set to is not an answer.
-            Some("ok") if asked.is_plain() && asked.request.function.is_mutation() => Answer::ok(Datum::Nil),
-            Some("ok") => Answer::ok(told.get("value").cloned().unwrap_or_default()),
-            Some("fail") if asked.request.function == Function::Cas => {
-                because(Completion::fail(error.unwrap_or(ErrorKind::Precondition)))
+            Some("ok") => match history_value(asked, told.get("value").unwrap_or(&Datum::Nil)) {
+                Ok(value) => Answer::ok(value),
+                Err(expected) => {
+                    let reason = format!("`{}`: {expected}", asked.request.function);
+                    Answer { completion: unknown(&asked.request, ErrorKind::Malformed), body: Datum::from(&*reason) }
+                }
+            },
+            // With any other error, a failed compare-and-set says nothing about the value.
+            Some("fail") if asked.request.function == Function::Cas && told.get("error").is_none_or(Datum::is_nil) => {
+                Completion::fail(ErrorKind::Precondition).into()
             }
             Some("fail") => because(Completion::fail(error.unwrap_or(ErrorKind::Other))),
             Some("info") => because(Completion::info(error.unwrap_or(ErrorKind::Other))),

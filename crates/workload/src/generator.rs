@@ -3,6 +3,7 @@ use std::time::Duration;
 use history::{Answer, Function, Invocation, Request};
 
 use crate::Arrivals;
+use crate::probe::{Access, PROBE_SPACING};
 
 /// What a process does when it has been answered.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -60,6 +61,30 @@ pub trait Generator: Send {
     /// What the final phase asks. Of whom, the system says.
     fn last(&self) -> Vec<Invocation> {
         self.final_reads().into_iter().map(Invocation::from).collect()
+    }
+
+    /// The final read that follows this answer to one, where an object is read in pieces. The same
+    /// read again if the answer lacks acknowledged writes and is worth a retry.
+    fn follow_up(&self, _read: &Invocation, _answer: &Answer) -> Option<Invocation> {
+        None
+    }
+
+    /// One of its own operations, from this index on, with which a new process can test whether
+    /// the system still works. `None` if it has no operation of that kind.
+    fn probe(&mut self, access: Access, index: u64, process: u32) -> Option<Invocation> {
+        let fits = |invocation: &Invocation| Access::of(invocation) == Some(access);
+        let drawn = (index..index + PROBE_SPACING).map(|index| self.invocation(index, process)).find(fits);
+        drawn.or_else(|| self.last().into_iter().find(fits))
+    }
+
+    /// How many of its first operations only insert the initial data.
+    fn preload(&self) -> u64 {
+        0
+    }
+
+    /// Whether the load is meant to send this one of its [`steps`](Generator::steps).
+    fn schedules_step(&self, _step: usize) -> bool {
+        true
     }
 
     /// The model that its histories are held against, if the plan names none; `None`: the first
@@ -128,6 +153,22 @@ impl<G: Generator + ?Sized> Generator for Box<G> {
 
     fn last(&self) -> Vec<Invocation> {
         (**self).last()
+    }
+
+    fn follow_up(&self, read: &Invocation, answer: &Answer) -> Option<Invocation> {
+        (**self).follow_up(read, answer)
+    }
+
+    fn probe(&mut self, access: Access, index: u64, process: u32) -> Option<Invocation> {
+        (**self).probe(access, index, process)
+    }
+
+    fn preload(&self) -> u64 {
+        (**self).preload()
+    }
+
+    fn schedules_step(&self, step: usize) -> bool {
+        (**self).schedules_step(step)
     }
 
     fn model(&self) -> Option<&'static str> {

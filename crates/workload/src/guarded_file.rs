@@ -3,13 +3,14 @@
 //!
 //! **Object**: files that locks guard. **Promise under test**: whoever takes the lock has a greater
 //! token than all before, and what a former holder still writes is refused. **What it reveals**:
-//! writes of holders that have lost their lock, reads that miss a write. **Read last**: nothing.
+//! writes of holders that have lost their lock, reads that miss a write. **Read last**: every
+//! file that was written.
 //!
 //! A lock may be lost without having been given back: leases end. Its holder learns it when
 //! something is refused. Where an outcome is unknown, a process goes on as another holder; where
 //! locks have no leases, the one that it held stays taken, so processes move on after a while.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use history::{Answer, Datum, ErrorKind, Function, Invocation, Outcome};
 
@@ -33,7 +34,7 @@ pub static GUARDED_FILE: Workload = Workload {
     build: |section, seed| {
         // Of what a holder does, and of what others do.
         let choice = Choice::from_plan(section, seed, [("write", 0.5), ("read", 0.5)], 3)?;
-        Some(Box::new(Files { choice, held: BTreeMap::new(), lives: BTreeMap::new() }))
+        Some(Box::new(Files { choice, held: BTreeMap::new(), lives: BTreeMap::new(), written: BTreeSet::new() }))
     },
 };
 
@@ -45,6 +46,8 @@ struct Files {
     held: BTreeMap<u32, Held>,
     /// How often each process has gone on after an unknown outcome: it is another holder then.
     lives: BTreeMap<u32, u32>,
+    /// The files with an acknowledged write.
+    written: BTreeSet<u32>,
 }
 
 struct Held {
@@ -89,7 +92,7 @@ impl Generator for Files {
     }
 
     fn last(&self) -> Vec<Invocation> {
-        Vec::new()
+        self.written.iter().map(|file| Invocation::new("guarded-file", Function::Read, *file, Datum::Nil)).collect()
     }
 
     fn listens(&self) -> bool {
@@ -110,6 +113,7 @@ impl Generator for Files {
             (Function::Release, Outcome::Fail) if !refused => {}
             (Function::Release, _) => _ = self.held.remove(&process),
             (Function::Write, Outcome::Fail) if refused => _ = self.held.remove(&process),
+            (Function::Write, Outcome::Ok) => _ = self.written.insert(asked.request.key),
             _ => {}
         }
     }

@@ -3,8 +3,8 @@
 //! **Object**: append-only logs. **Promise under test**: an offset has one value, nothing
 //! acknowledged is lost, consumers go forward and skip nothing (Jepsen's rules), and whoever begins
 //! anew is not sent ahead of what was committed. **What it reveals**: lost and duplicated records,
-//! offsets that are given twice, records that are skipped. **Read last**: nothing, for consumers
-//! follow all the time.
+//! offsets that are given twice, records that are skipped. **Read last**: every log from its
+//! start to its end, on every node.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -25,7 +25,7 @@ pub static KAFKA: Workload = Workload {
     build: |section, seed| {
         let shares = [("send", 0.5), ("poll", 0.45), ("commit", 0.05), ("assign", 0.0)];
         let choice = Choice::from_plan(section, seed, shares, 4)?;
-        Some(Box::new(Logs { choice, consumers: BTreeMap::new() }))
+        Some(Box::new(Logs { choice, consumers: BTreeMap::new(), ends: BTreeMap::new() }))
     },
 };
 
@@ -33,6 +33,8 @@ struct Logs {
     choice: Choice<4>,
     /// By process.
     consumers: BTreeMap<u32, Consumer>,
+    /// By log: the offset after its last acknowledged record.
+    ends: BTreeMap<u32, i64>,
 }
 
 /// How far a process has come.
@@ -48,8 +50,17 @@ impl Logs {
     fn poll(&self, process: u32) -> Invocation {
         let known = self.consumers.get(&process);
         let at = |log| known.and_then(|known| known.next.get(&log)).copied().unwrap_or(0);
-        let positions = Datum::map(self.choice.parts().map(|log| (log, at(log).into())));
-        Invocation::new("log", Function::Poll, 0, [["poll".into(), positions].into()])
+        poll(self.choice.parts().map(|log| (log, at(log))))
+    }
+
+    /// Takes in `["send", log, [offset, value]]`. Without an offset, the log has at least a first
+    /// record.
+    fn acknowledge(&mut self, step: &Datum) {
+        let [_, log, record] = step.items() else { return };
+        let Some(log) = number(log) else { return };
+        let offset = record.items().first().and_then(Datum::integer).unwrap_or(0);
+        let end = self.ends.entry(log).or_default();
+        *end = offset.saturating_add(1).max(*end);
     }
 
     /// None if there is nothing yet to commit.
@@ -74,7 +85,16 @@ impl Generator for Logs {
     }
 
     fn last(&self) -> Vec<Invocation> {
-        Vec::new()
+        self.choice.parts().map(|log| poll([(log, 0)])).collect()
+    }
+
+    fn follow_up(&self, read: &Invocation, answer: &Answer) -> Option<Invocation> {
+        let (log, from) = read.body.items().first()?.items().get(1)?.pairs().first()?;
+        let (log, from) = (number(log)?, from.integer()?);
+        let mut reader = Consumer::default();
+        answer.body.items().iter().for_each(|step| reader.advance(step));
+        let next = reader.next.get(&log).map_or(from, |next| from.max(*next));
+        (next > from || self.ends.get(&log).is_some_and(|end| from < *end)).then(|| poll([(log, next)]))
     }
 
     fn listens(&self) -> bool {
@@ -84,6 +104,9 @@ impl Generator for Logs {
     fn heard(&mut self, process: u32, asked: &Invocation, answer: &Answer) {
         if !answer.is_ok() {
             return;
+        }
+        if asked.request.function == Function::Send {
+            answer.body.items().iter().for_each(|step| self.acknowledge(step));
         }
         let consumer = self.consumers.entry(process).or_default();
         match asked.request.function {
@@ -112,6 +135,12 @@ impl Consumer {
     }
 }
 
+/// A poll of these logs, each from its offset.
+fn poll(positions: impl IntoIterator<Item = (u32, i64)>) -> Invocation {
+    let positions = Datum::map(positions.into_iter().map(|(log, offset)| (log, offset.into())));
+    Invocation::new("log", Function::Poll, 0, [["poll".into(), positions].into()])
+}
+
 fn number(log: &Datum) -> Option<u32> {
     log.integer().and_then(|log| u32::try_from(log).ok())
 }
@@ -126,7 +155,20 @@ mod tests {
         let document = plan::Document::parse("my.toml", "").unwrap();
         let shares = [("send", 0.0), ("poll", 0.0), ("commit", 0.0), ("assign", 1.0)];
         let choice = Choice::from_plan(&document.root().section("workload"), Seed(1), shares, 2);
-        Logs { choice: choice.unwrap(), consumers: BTreeMap::new() }
+        Logs { choice: choice.unwrap(), consumers: BTreeMap::new(), ends: BTreeMap::new() }
+    }
+
+    #[test]
+    fn final_polls_go_on_until_the_log_has_shown_its_last_acknowledged_record() {
+        let mut logs = logs();
+        let answer = |text: &str| Answer::ok(Datum::parse(text).unwrap());
+        let send = Invocation::new("log", Function::Send, 0, Datum::Nil);
+        logs.heard(0, &send, &answer(r#"[["send",1,[4,99]]]"#));
+        let empty = answer(r#"[["poll",{}]]"#);
+        assert_eq!(logs.follow_up(&poll([(0, 0)]), &empty), None);
+        assert_eq!(logs.follow_up(&poll([(1, 0)]), &answer(r#"[["poll",{"1":[[3,98]]}]]"#)), Some(poll([(1, 4)])));
+        assert_eq!(logs.follow_up(&poll([(1, 4)]), &empty), Some(poll([(1, 4)])));
+        assert_eq!(logs.follow_up(&poll([(1, 5)]), &empty), None);
     }
 
     #[test]

@@ -20,7 +20,7 @@ use history::{Answer, Datum, Function, Invocation, Request};
 use plan::reference::field;
 
 use crate::mix::unit;
-use crate::{Generator, Rest, StepName, Workload};
+use crate::{Access, Generator, Rest, StepName, Workload};
 
 mod cookies;
 mod data;
@@ -173,6 +173,15 @@ impl Generator for Users {
 
     fn model(&self) -> Option<&'static str> {
         (!self.script.steps.iter().any(|step| step.is_judged())).then_some(ANSWERS)
+    }
+
+    /// A step may cost money or send mail, so users send nothing beyond the load.
+    fn probe(&mut self, _access: Access, _index: u64, _process: u32) -> Option<Invocation> {
+        None
+    }
+
+    fn schedules_step(&self, step: usize) -> bool {
+        self.script.scenarios.iter().any(|scenario| scenario.weight > 0.0 && scenario.steps.contains(&step))
     }
 
     fn listens(&self) -> bool {

@@ -2,7 +2,7 @@ use std::collections::HashSet;
 
 use history::{Answer, Function, Invocation, Request};
 
-use crate::{Arrivals, Generator, Rest, StepName};
+use crate::{Access, Arrivals, Generator, Rest, StepName};
 
 /// One workload for several threads: a generator for each, all made alike.
 ///
@@ -40,6 +40,22 @@ impl Generator for Shards {
 
     fn last(&self) -> Vec<Invocation> {
         distinct(self.all.iter().flat_map(|one| one.last()))
+    }
+
+    fn follow_up(&self, read: &Invocation, answer: &Answer) -> Option<Invocation> {
+        self.all.iter().find_map(|one| one.follow_up(read, answer))
+    }
+
+    fn probe(&mut self, access: Access, index: u64, process: u32) -> Option<Invocation> {
+        self.all[0].probe(access, index, process)
+    }
+
+    fn preload(&self) -> u64 {
+        self.all[0].preload()
+    }
+
+    fn schedules_step(&self, step: usize) -> bool {
+        self.all[0].schedules_step(step)
     }
 
     fn model(&self) -> Option<&'static str> {

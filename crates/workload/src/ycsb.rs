@@ -29,7 +29,7 @@ use plan::reference::field;
 use crate::generator::Touched;
 use crate::keys::{self, Latest, Scrambled};
 use crate::mix::{self, unit};
-use crate::{Generator, Workload};
+use crate::{Access, Generator, Workload};
 
 /// The registry's entry.
 pub static YCSB: Workload = Workload {
@@ -169,6 +169,18 @@ impl Generator for Ycsb {
             Some(key) => self.write(key, index).into(),
             None => self.request(index).into(),
         }
+    }
+
+    fn probe(&mut self, access: Access, index: u64, _process: u32) -> Option<Invocation> {
+        let key = self.scrambled.key(self.word(index));
+        match access {
+            Access::Read => Some(Request::read(key).into()),
+            Access::Write => (self.mix != Mix::Updates(0.0)).then(|| self.write(key, index).into()),
+        }
+    }
+
+    fn preload(&self) -> u64 {
+        self.inserted
     }
 
     fn listens(&self) -> bool {

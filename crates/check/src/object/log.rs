@@ -134,7 +134,9 @@ fn positions(
         let process = history.calls[call].process;
         let Some(before) = at.insert((process, log, polled), *record) else { continue };
         let moved = assigned.get(&process).is_some_and(|calls| calls.iter().any(|&i| before.call < i && i < call));
-        if polled && moved {
+        // Each final poll names its own offset: they read every log from its start, on every node.
+        let is_final = history.settled.is_some_and(|settled| settled <= history.calls[call].invoked);
+        if polled && (moved || is_final && before.call != call) {
             continue;
         }
         let name = || client(&history.labels, process);

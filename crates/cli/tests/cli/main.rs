@@ -8,6 +8,7 @@ mod capacity;
 mod cleanup;
 mod commands;
 mod compare;
+mod earned;
 mod evidence;
 mod exhaust;
 mod green;

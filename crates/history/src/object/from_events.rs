@@ -31,7 +31,7 @@ pub fn from_events(events: &Events) -> Result<Objects, Wrong> {
         call.invoked = times[pair.invoked as usize];
         // What happened, nobody knows when, had happened at the end.
         call.completed = times.get(pair.completed as usize).copied().unwrap_or(NEVER - 1);
-        if call.action == Action::Read && is_final(&pair) {
+        if matches!(call.action, Action::Read | Action::Log) && is_final(&pair) {
             history.settled = Some(history.settled.unwrap_or(NEVER).min(call.invoked));
         }
         history.push(call, &list);

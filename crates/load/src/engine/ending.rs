@@ -47,6 +47,7 @@ impl<W: Wires> Running<'_, '_, W> {
         }
         if let Some(place) = operation.place {
             self.report.answers[place as usize] = Some(completion);
+            self.engine.answers[place as usize] = Some(answer.clone());
         }
         let mut rest = Rest::default();
         if let (Some(generator), Some(asked)) = (&mut self.generator, &operation.asked) {

@@ -53,7 +53,7 @@ fn unit(value: &str) -> String {
 pub(crate) fn objectives(results: &Results) -> String {
     let mut rows = String::new();
     for check in &results.checks {
-        let told = [check.reason.clone(), show::check(check)];
+        let told = [check.reason.clone(), show::check_scope(check, results)];
         let note = told.into_iter().filter(|text| !text.is_empty()).collect::<Vec<_>>().join("; ");
         rows.push_str(&row(check.verdict.name(), check.verdict.name(), show::model(&check.model), "", "", &note));
     }

@@ -78,6 +78,10 @@ impl World for Nodes<'_> {
         self.view.leader()
     }
 
+    fn expects_leader(&self) -> bool {
+        self.system.reports_leader()
+    }
+
     fn elected(&mut self) -> Vec<LeaderRecord> {
         self.view.take_elected()
     }

@@ -3,17 +3,16 @@
 use std::sync::mpsc::{Receiver, Sender};
 use std::time::{Duration, Instant};
 
+use base::Time;
 use base::trouble::explain;
-use history::{Completion, Phase};
-use load::{Control, EngineTeam, Stage, Work};
+use history::{Answer, Phase};
+use load::{Control, EngineTeam, Stage};
 
 use super::{Message, panic_if_asked};
+use crate::end_record::EndRecord;
 use crate::error::RunError;
 use crate::meter::Meter;
 use crate::world::Stages;
-
-/// How long answers are waited for when a stage ends, beyond the operations' own timeout.
-const DRAIN: Duration = Duration::from_secs(1);
 
 /// The load engine, and its lines to the conductor.
 pub(super) struct Asker<'a> {
@@ -51,23 +50,34 @@ impl Stages for Asker<'_> {
         Ok(())
     }
 
-    fn ask(&mut self, phase: Phase, work: Work<'_>) -> Result<Vec<Option<Completion>>, RunError> {
+    fn run(&mut self, stage: Stage<'_>) -> Result<Vec<Option<Answer>>, RunError> {
+        let phase = stage.phase;
         let tell = self.tell;
         let on_tick = |tick: &load::Tick| {
             if phase != Phase::Final {
                 let _ = tell.send(Message::Tick(Box::new(tick.clone())));
             }
         };
-        let stage = Stage { phase, work, drain: DRAIN };
         let report = self.engine.run(stage, self.control, on_tick);
-        let mut report =
+        let report =
             report.map_err(|error| RunError::Unavailable(format!("the load engine failed: {}", explain(&error))))?;
-        let answers = std::mem::take(&mut report.answers);
         if phase == Phase::Load {
             let usage = self.meter.end(report.machine.cpu);
             self.tell(Message::Load(Box::new(report), usage));
         }
-        Ok(answers)
+        Ok(self.engine.take_answers())
+    }
+
+    fn now(&self) -> Time {
+        self.engine.now()
+    }
+
+    fn next_index(&self) -> u64 {
+        self.engine.next_index()
+    }
+
+    fn stop_recording(&mut self) {
+        self.engine.stop_recording();
     }
 
     fn wait_healed(&mut self) -> Result<(), RunError> {
@@ -84,8 +94,9 @@ impl Stages for Asker<'_> {
         Ok(())
     }
 
-    fn asked_last(&mut self, asked: u64, answered: u64) {
-        self.tell(Message::FinalReads(asked, answered));
+    fn ended(&mut self, record: EndRecord) -> Result<(), RunError> {
+        self.tell(Message::Ended(record));
+        Ok(())
     }
 
     fn is_stopped(&self) -> bool {

@@ -6,13 +6,14 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use base::{NodeId, ProcessId, Seed, Time};
-use history::{Claim, Completion, ErrorKind, Invocation, Phase, Recorder, Request, Slot};
+use history::{Answer, Claim, Completion, ErrorKind, Invocation, Phase, Recorder, Request, Slot};
 use load::{Ask, Asker, Counts, Source, TICK, What, Work};
 use measure::Histogram;
 use proto::{Target, Token};
 use workload::Generator;
 
 use super::nodes::Nodes;
+use crate::end_record::EndRecord;
 use crate::error::RunError;
 use crate::journal::Journal;
 use crate::stop::Stop;
@@ -26,7 +27,8 @@ pub(super) struct Scene<'a, 'j> {
     pub(super) journal: &'a mut Journal<'j>,
     pub(super) stop: &'a Stop,
     pub(super) recorder: Recorder,
-    pub(super) client: &'a load::Settings,
+    pub(super) recording: bool,
+    pub(super) client: load::Settings,
     pub(super) seed: Seed,
     /// By place: what the load calls a process is a client of the world.
     pub(super) processes: Vec<Process>,
@@ -46,7 +48,7 @@ pub(super) struct Process {
 pub(super) struct UnderWay {
     process: u32,
     due: Time,
-    slot: Slot,
+    slot: Option<Slot>,
     /// Its place in the list that is being asked, if one is.
     place: Option<u32>,
     /// What was asked, if the workload wants to be told of the answer.
@@ -68,7 +70,7 @@ struct Stage<'s> {
     start: Time,
     generator: Option<&'s mut dyn Generator>,
     /// Of each entry of a list.
-    answers: Vec<Option<Completion>>,
+    answers: Vec<Option<Answer>>,
 }
 
 impl Stages for Scene<'_, '_> {
@@ -84,7 +86,7 @@ impl Stages for Scene<'_, '_> {
         self.journal.load_began(now)
     }
 
-    fn ask(&mut self, phase: Phase, work: Work<'_>) -> Result<Vec<Option<Completion>>, RunError> {
+    fn run(&mut self, load::Stage { phase, work, .. }: load::Stage<'_>) -> Result<Vec<Option<Answer>>, RunError> {
         let answers = self.stage(phase, work)?;
         if phase == Phase::Load {
             self.journal.metrics.gauges = self.gauges();
@@ -108,13 +110,25 @@ impl Stages for Scene<'_, '_> {
         self.look()
     }
 
-    fn asked_last(&mut self, asked: u64, answered: u64) {
-        self.journal.metrics.final_reads = (asked, answered);
+    fn now(&self) -> Time {
+        self.nodes.now()
+    }
+
+    fn next_index(&self) -> u64 {
+        self.next_index
+    }
+
+    fn stop_recording(&mut self) {
+        self.recording = false;
+    }
+
+    fn ended(&mut self, record: EndRecord) -> Result<(), RunError> {
+        self.journal.ended(record)
     }
 }
 
 impl Scene<'_, '_> {
-    fn stage(&mut self, phase: Phase, work: Work<'_>) -> Result<Vec<Option<Completion>>, RunError> {
+    fn stage(&mut self, phase: Phase, work: Work<'_>) -> Result<Vec<Option<Answer>>, RunError> {
         self.nodes.world.set_phase(phase);
         self.window = Window::default();
         let start = self.nodes.now();
@@ -194,7 +208,7 @@ impl Scene<'_, '_> {
         self.window.asked += u64::from(!scheduled);
         let (process, node) = (operation.process, operation.node);
         let claim = Claim { process, node, request: invocation.request, due, sent: now, phase: stage.phase };
-        let slot = self.recorder.claim_with(&claim, &invocation.body);
+        let slot = self.recording.then(|| self.recorder.claim_with(&claim, &invocation.body));
         let asked = stage.listens().then_some(invocation);
         self.under_way.insert(token, UnderWay { process: ask.process, due, slot, place, asked });
     }
@@ -224,7 +238,9 @@ impl Scene<'_, '_> {
         };
         let (completion, now) = (operation.completion, self.nodes.now());
         let answer = self.nodes.world.answer(token).unwrap_or_else(|| completion.into());
-        self.recorder.complete_with(under_way.slot, now, &answer);
+        if let Some(slot) = under_way.slot {
+            self.recorder.complete_with(slot, now, &answer);
+        }
         let answered = load::is_answered(&completion);
         self.processes[under_way.process as usize].turn += u64::from(!answered);
         self.window.counts.add(&completion);
@@ -235,7 +251,7 @@ impl Scene<'_, '_> {
             self.window.latency.record_infinite();
         }
         if let Some(place) = under_way.place {
-            stage.answers[place as usize] = Some(completion);
+            stage.answers[place as usize] = Some(answer.clone());
         }
         if let (Some(generator), Some(asked)) = (&mut stage.generator, &under_way.asked) {
             generator.heard(under_way.process, asked, &answer);

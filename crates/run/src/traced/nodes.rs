@@ -35,6 +35,8 @@ pub(super) struct Nodes<'a> {
     view: View,
     /// Who is being asked who it is, and what the others of this round said.
     asking: Vec<(NodeId, Asking<Observed>)>,
+    /// The leader commands of this round, each with its deadline.
+    commands: Vec<(NodeId, Running, Time)>,
     heard: Vec<(NodeId, Observed)>,
     next_round: Time,
     operator: Option<Solo<OperatorWires>>,
@@ -60,6 +62,7 @@ impl<'a> Nodes<'a> {
             running: vec![None; system.nodes()],
             view: View::default(),
             asking: Vec::new(),
+            commands: Vec::new(),
             heard: Vec::new(),
             next_round: Time::ZERO,
             operator: None,
@@ -118,7 +121,7 @@ impl<'a> Nodes<'a> {
 
     /// When somebody is asked who it is, at the latest.
     pub(super) fn next_look(&self) -> Time {
-        if self.asking.is_empty() { self.next_round } else { Time::MAX }
+        if self.asking.is_empty() && self.commands.is_empty() { self.next_round } else { Time::MAX }
     }
 
     /// Looks who leads: asks every node in turn of a round, and takes in what they say once all
@@ -137,18 +140,38 @@ impl<'a> Nodes<'a> {
                 false
             }
         });
-        if !self.asking.is_empty() {
+        self.poll_leader_commands(now);
+        if !self.asking.is_empty() || !self.commands.is_empty() {
             return;
         }
         if !self.heard.is_empty() {
             self.view.take_in(now, std::mem::take(&mut self.heard));
         }
         if now >= self.next_round {
-            self.next_round = now + monitor::PERIOD;
-            let here = NodeId::all(self.running.len()).filter(|node| !self.view.is_away(*node));
+            self.next_round = now + monitor::period(self.system, self.site);
+            let here = || NodeId::all(self.running.len()).filter(|node| !self.view.is_away(*node));
             let ask = |node| Some((node, Asking::new(self.system.identity(node, self.site)?, &self.ground)));
-            self.asking = here.filter_map(ask).collect();
+            let start = |node| Some((node, self.start_leader_command(node)?, now + system::LEADER_COMMAND_LIMIT));
+            (self.asking, self.commands) = (here().filter_map(ask).collect(), here().filter_map(start).collect());
         }
+    }
+
+    fn start_leader_command(&self, node: NodeId) -> Option<Running> {
+        let arguments = vec!["-c".into(), self.system.leader_command(node, self.site)?];
+        let world = &mut self.ground.borrow_mut().world;
+        world.start(world.bench(), &self.bench_program("/bin/sh".into(), arguments, "leader.log")).ok()
+    }
+
+    fn poll_leader_commands(&mut self, now: Time) {
+        let world = &mut self.ground.borrow_mut().world;
+        self.commands.retain(|&(node, running, deadline)| {
+            match world.exit(running) {
+                Some(exit) => self.heard.push((node, Observed { leads: exit == Exit::Code(0), ..Observed::default() })),
+                None if now >= deadline => _ = world.kill(running),
+                None => return true,
+            }
+            false
+        });
     }
 
     /// What each node last said of itself.
@@ -342,6 +365,10 @@ impl World for Nodes<'_> {
 
     fn leader(&mut self) -> Option<NodeId> {
         self.view.leader()
+    }
+
+    fn expects_leader(&self) -> bool {
+        self.system.reports_leader()
     }
 
     fn elected(&mut self) -> Vec<LeaderRecord> {

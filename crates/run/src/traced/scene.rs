@@ -161,10 +161,19 @@ impl<'a, 'j> Scene<'a, 'j> {
             }
             Readiness::Command(line) => {
                 let program = self.nodes.bench_program("/bin/sh".into(), vec!["-c".into(), line.clone()], "ready.log");
+                let log_start = program.log.metadata().map_or(0, |log| log.len());
                 let bench = self.ground.borrow().world.bench();
                 let running = self.ground.borrow_mut().world.start(bench, &program)?;
                 let exit = self.wait_for(running)?;
-                Ok(if exit == Exit::Code(0) { Ok(()) } else { Err(format!("`{line}` ended with {}", told(exit))) })
+                if exit == Exit::Code(0) {
+                    return Ok(Ok(()));
+                }
+                self.write_said()?;
+                let output: String = crate::deploy::log_tail(&program.log, log_start, 8)
+                    .iter()
+                    .map(|line| format!("\n{line}"))
+                    .collect();
+                Ok(Err(format!("`{line}` ended with {}{output}", told(exit))))
             }
             Readiness::Unknown => Ok(Err("the system does not say how to see whether it is ready".into())),
         }

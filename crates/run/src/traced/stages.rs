@@ -4,18 +4,17 @@
 use std::cell::RefCell;
 use std::time::Duration;
 
+use base::Time;
 use base::trouble::explain;
-use history::{Completion, Phase, Recorder};
-use load::{Control, Engine, Stage, Work};
+use history::{Answer, Phase, Recorder};
+use load::{Control, Engine, Stage};
 
 use super::scene::Scene;
 use super::wires::LoadWires;
+use crate::end_record::EndRecord;
 use crate::error::RunError;
 use crate::timetable::LOOK;
 use crate::world::{Stages, World as _};
-
-/// How long answers are waited for when a stage ends, beyond the operations' own timeout.
-const DRAIN: Duration = Duration::from_secs(1);
 
 /// The load engine in its scene.
 pub(super) struct Asker<'s, 'a, 'j> {
@@ -49,31 +48,42 @@ impl Stages for Asker<'_, '_, '_> {
         scene.journal.load_began(now)
     }
 
-    fn ask(&mut self, phase: Phase, work: Work<'_>) -> Result<Vec<Option<Completion>>, RunError> {
+    fn run(&mut self, stage: Stage<'_>) -> Result<Vec<Option<Answer>>, RunError> {
+        let phase = stage.phase;
         let mut told = Ok(());
         let on_tick = |tick: &load::Tick| {
             if phase != Phase::Final && told.is_ok() {
                 told = self.scene.borrow_mut().journal.tick(tick, None);
             }
         };
-        let stage = Stage { phase, work, drain: DRAIN };
         let report = self.engine.run(stage, &self.control, on_tick);
         told?;
         let scene = &mut *self.scene.borrow_mut();
-        let mut report = match (report, scene.trouble.take()) {
+        let report = match (report, scene.trouble.take()) {
             (_, Some(trouble)) => return Err(trouble),
             (Err(error), _) => {
                 return Err(RunError::Unavailable(format!("the load engine failed: {}", explain(&error))));
             }
             (Ok(report), None) => report,
         };
-        let answers = std::mem::take(&mut report.answers);
         if phase == Phase::Load {
             scene.journal.metrics.gauges = scene.nodes.gauges();
             scene.journal.load_ended(&report);
             self.answered = report.counts.answered;
         }
-        Ok(answers)
+        Ok(self.engine.take_answers())
+    }
+
+    fn now(&self) -> Time {
+        self.engine.now()
+    }
+
+    fn next_index(&self) -> u64 {
+        self.engine.next_index()
+    }
+
+    fn stop_recording(&mut self) {
+        self.engine.stop_recording();
     }
 
     fn wait_healed(&mut self) -> Result<(), RunError> {
@@ -89,8 +99,7 @@ impl Stages for Asker<'_, '_, '_> {
         scene.pass(end, false)
     }
 
-    fn asked_last(&mut self, asked: u64, answered: u64) {
-        let scene = &mut *self.scene.borrow_mut();
-        scene.journal.metrics.final_reads = (asked, answered);
+    fn ended(&mut self, record: EndRecord) -> Result<(), RunError> {
+        self.scene.borrow_mut().journal.ended(record)
     }
 }

@@ -14,7 +14,7 @@
 //! | `poll` | a list of `[offset, value]`; of several logs, an object of such lists | there are none |
 //! | everything else | | it happened |
 
-use history::{Datum, Function};
+use history::{Datum, Function, Invocation};
 
 use crate::parts::Parts;
 
@@ -37,6 +37,47 @@ pub(super) fn answer(asked: &Parts<'_>, one_log: bool, found: &Datum) -> Result<
         _ => Some(Datum::Nil),
     };
     value.ok_or_else(|| format!("expected {}, not {}", expected(asked, one_log), told(found)))
+}
+
+/// The same for a client program, which answers with the values of a history.
+///
+/// # Errors
+/// What was expected, if it is something else.
+pub(crate) fn history_value(asked: &Invocation, found: &Datum) -> Result<Datum, String> {
+    let parts = Parts::of(asked, "");
+    let wrong = |expected: &str| Err(format!("expected {expected}, not {}", told(found)));
+    let step = |name: &str| match found.items() {
+        [step] if step.items().first().and_then(Datum::text) == Some(name) => &step.items()[1..],
+        _ => &[][..],
+    };
+    let is_write = |step: &Datum| step.items().first().and_then(Datum::text) != Some("r");
+    match (asked.object, asked.request.function) {
+        // There is nothing to report of a transaction without reads.
+        (_, Function::Txn) if found.is_nil() && asked.body.items().iter().all(is_write) => Ok(Datum::Nil),
+        (_, Function::Send | Function::Poll | Function::Assign) if found.is_nil() => match asked.request.function {
+            Function::Poll => answer(&parts, false, found),
+            _ => Ok(Datum::Nil),
+        },
+        (_, Function::Send) => match step("send") {
+            [_, Datum::List(record)] if record.len() == 2 => answer(&parts, true, &record[0]),
+            [_, value] if is_single(value) => Ok(Datum::Nil),
+            _ => wrong("`[[\"send\", log, [offset, value]]]`"),
+        },
+        (_, Function::Poll) => match step("poll") {
+            [logs] => answer(&parts, false, logs),
+            _ => wrong("`[[\"poll\", {log: [[offset, value], ...]}]]`"),
+        },
+        (_, Function::Assign) if matches!(found, Datum::Map(_)) || *found == asked.body => Ok(found.clone()),
+        (_, Function::Assign) => wrong("the committed offset of each log"),
+        // An id may be any value.
+        (_, Function::Generate) if !found.is_nil() => Ok(found.clone()),
+        ("set" | "counter" | "bank", Function::Read) => answer(&parts, false, found),
+        (_, Function::Read) => match numbered(found) {
+            value @ (Datum::Nil | Datum::Integer(0..)) => Ok(value),
+            _ => wrong("a value that was written, or `null`"),
+        },
+        _ => answer(&parts, false, found),
+    }
 }
 
 /// Whether an answer says more than that it happened.
@@ -130,7 +171,11 @@ fn transaction(asked: &Parts<'_>, found: &Datum) -> Option<Datum> {
         let ([function, key, _], [same, its, value]) = (step.items(), answer.items()) else { return None };
         let is_same = function == same && *its == numbered(&asked.name(key));
         let reads = function.text() == Some("r");
-        is_same.then(|| if reads { [function.clone(), key.clone(), value.clone()].into() } else { step.clone() })
+        let is_number = |value: &Datum| value.integer().is_some();
+        let is_value =
+            value.is_nil() || is_number(value) || matches!(value, Datum::List(items) if items.iter().all(is_number));
+        (is_same && (is_value || !reads))
+            .then(|| if reads { [function.clone(), key.clone(), value.clone()].into() } else { step.clone() })
     };
     let told: Option<Vec<Datum>> = steps.iter().zip(answers).map(step).collect();
     told.filter(|told| told.len() == steps.len() && steps.len() == answers.len()).map(Datum::list)

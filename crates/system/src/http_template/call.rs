@@ -1,12 +1,13 @@
 //! One function's template: its request, and where in an answer the value stands.
 
-use history::{Datum, Function};
+use history::{Datum, ErrorKind, Function};
 use plan::Table;
 use serde_json::Value as Json;
 
 use super::answers::told;
 use super::examples;
 use crate::http::Response;
+use crate::http_match::ResponseMatch;
 use crate::template::{Place, Template};
 use crate::text;
 
@@ -26,10 +27,41 @@ pub struct Call {
     pub(super) ok: Vec<u16>,
     pub(super) fail: Vec<u16>,
     pub(super) missing: Vec<u16>,
+    /// Tried in order, before the lists of statuses.
+    rules: Vec<(ResponseMatch, Class)>,
     /// Where the value is in a JSON answer (a JSON pointer); empty: the answer is the value.
     json: String,
     /// Where in each element of a list its parts are; empty: the element is the value.
     items: Vec<String>,
+}
+
+/// What a response says about its operation.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Class {
+    Ok,
+    /// It happened, and there is no value.
+    Missing,
+    /// It certainly did not happen.
+    Fail(ErrorKind),
+    /// It may have happened.
+    Unknown(ErrorKind),
+}
+
+const OUTCOMES: &[(&str, Class)] = &[
+    ("ok", Class::Ok),
+    ("missing", Class::Missing),
+    ("fail", Class::Fail(ErrorKind::Other)),
+    ("precondition-failed", Class::Fail(ErrorKind::Precondition)),
+    ("no-leader", Class::Fail(ErrorKind::NoLeader)),
+    ("info", Class::Unknown(ErrorKind::Other)),
+];
+
+fn rule(table: &Table<'_>) -> Option<(ResponseMatch, Class)> {
+    let condition = ResponseMatch::from_plan(table);
+    if condition.is_empty() {
+        table.error("outcome", "this rule matches every response", "add `status`, `text` or `json`");
+    }
+    Some((condition, table.choice_needed("outcome", OUTCOMES)?))
 }
 
 impl Call {
@@ -52,6 +84,7 @@ impl Call {
         let (ok, fail, missing) = (codes("ok", &[200, 201, 204]), codes("fail", &[]), codes("missing", &[]));
         let json = pointer(table, "json", table.or("json", String::new()));
         let items = table.or("items", Vec::new()).into_iter().map(|item| pointer(table, "items", item)).collect();
+        let rules = table.tables("classify").iter().filter_map(rule).collect();
         let (method, path) = request?;
         if let Some(name) = Template::path(&path).unknown_place() {
             let message = format!("nothing is known that could stand for `{name}`");
@@ -59,7 +92,47 @@ impl Call {
         }
         let (path, headers) = (Template::path(&path), Template::text(&lines));
         let announces_json = !has_type && !body.is_json && body.broken_json.is_none();
-        Some(Call { method, path, body: body.template, headers, host, announces_json, ok, fail, missing, json, items })
+        Some(Call {
+            method,
+            path,
+            body: body.template,
+            headers,
+            host,
+            announces_json,
+            ok,
+            fail,
+            missing,
+            rules,
+            json,
+            items,
+        })
+    }
+
+    /// What a response to this function means.
+    pub(super) fn classify(&self, function: Function, response: &Response) -> Class {
+        if let Some((_, class)) = self.rules.iter().find(|(condition, _)| condition.matches(response)) {
+            return *class;
+        }
+        let status = response.status;
+        let error = match status {
+            503 => ErrorKind::Unavailable,
+            429 => ErrorKind::Overloaded,
+            _ => ErrorKind::Other,
+        };
+        // A failed compare-and-set is evidence about the value, so only these two statuses count.
+        let is_precondition = match function {
+            Function::Cas => matches!(status, 409 | 412),
+            Function::Read | Function::Write => false,
+            _ => status < 500 && status != 429,
+        };
+        match status {
+            _ if self.missing.contains(&status) => Class::Missing,
+            _ if self.ok.contains(&status) => Class::Ok,
+            _ if self.fail.contains(&status) => {
+                Class::Fail(if is_precondition { ErrorKind::Precondition } else { error })
+            }
+            _ => Class::Unknown(error),
+        }
     }
 
     /// Whether a place is anywhere in the request.

@@ -85,6 +85,10 @@ impl Generator for Scans {
         scan(first..(first + 1 + mix(word, 1) % self.longest).min(next))
     }
 
+    fn preload(&self) -> u64 {
+        self.inserted
+    }
+
     fn last(&self) -> Vec<Invocation> {
         (0..self.known).step_by(50).map(|first| scan(first..(first + 50).min(self.known))).collect()
     }

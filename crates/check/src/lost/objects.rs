@@ -1,0 +1,387 @@
+//! Lost writes of transactions, sets, counters, queues, logs, files and bank accounts.
+//!
+//! As for registers, a loss is counted only where the final reads prove it, whatever consistency
+//! model the history is checked against. Written values are unique whole numbers. `O(n log n)`.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use history::event::{Events, Paired, Value};
+use history::{Outcome, Phase};
+
+/// Acknowledged writes to one key that the final reads contradict.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Loss {
+    /// How many writes are lost, at least.
+    pub writes: u64,
+    /// Which writes, and the read that shows it.
+    pub description: String,
+}
+
+/// The losses in a history of this [workload](crate::Workload), by key. `None` if the history
+/// cannot tell: no final read succeeded, or the workload stores nothing.
+pub fn losses(events: &Events, workload: &str) -> Option<Vec<Loss>> {
+    let find = match workload {
+        "list-append" => lists,
+        "rw-register" | "guarded-file" => registers,
+        "set" | "set-full" => sets,
+        "counter" | "pn-counter" => counters,
+        "fifo-queue" | "total-queue" => queues,
+        "kafka" => logs,
+        "bank" => accounts,
+        _ => return None,
+    };
+    let operations: Vec<Paired<'_>> = events.operations().ok()?.iter().collect();
+    if operations.iter().any(is_final_read) { find(&operations) } else { None }
+}
+
+type Keyed<T> = BTreeMap<i64, T>;
+
+fn lists(operations: &[Paired<'_>]) -> Option<Vec<Loss>> {
+    let acknowledged = operations.iter().filter(|operation| is_ok(operation));
+    let appends = acknowledged.flat_map(|operation| steps(operation.invoke.value(), "append"));
+    let reads = operations.iter().filter(|operation| is_final_read(operation));
+    let reads = reads.flat_map(|read| steps(read.value(), "r").map(move |(key, list)| (key, list, read)));
+    Some(missing_elements(appends, reads))
+}
+
+fn sets(operations: &[Paired<'_>]) -> Option<Vec<Loss>> {
+    let adds = with_function(operations, "add").filter(|add| is_ok(add)).map(|add| (key(add), add.invoke.value()));
+    let reads = with_function(operations, "read").filter(|read| is_final_read(read));
+    Some(missing_elements(adds, reads.map(|read| (key(read), read.value(), read))))
+}
+
+/// Elements that were added to a collection and that a final read of it lacks.
+fn missing_elements<'o, 'e: 'o>(
+    added: impl Iterator<Item = (i64, Value<'e>)>,
+    reads: impl Iterator<Item = (i64, Value<'e>, &'o Paired<'e>)>,
+) -> Vec<Loss> {
+    let mut acknowledged: Keyed<BTreeSet<i64>> = Keyed::new();
+    added.for_each(|(key, element)| acknowledged.entry(key).or_default().extend(element.integer()));
+    let mut lost: Keyed<(BTreeSet<i64>, String)> = Keyed::new();
+    for (key, collection, read) in reads {
+        let found: BTreeSet<i64> = collection.items().filter_map(Value::integer).collect();
+        for element in acknowledged.get(&key).into_iter().flat_map(|all| all.difference(&found)) {
+            lost.entry(key).or_insert_with(|| (BTreeSet::new(), node(read))).0.insert(*element);
+        }
+    }
+    let loss = |(key, (values, node)): (i64, (BTreeSet<i64>, String))| {
+        lost_values(&format!("key {key}"), &values, &format!("missing from the final read{node}"))
+    };
+    lost.into_iter().map(loss).collect()
+}
+
+/// A write is lost if the final value was there before that write began.
+fn registers(operations: &[Paired<'_>]) -> Option<Vec<Loss>> {
+    // By key and value: the rank of the first completion that shows the value to be written.
+    let mut known_since: BTreeMap<(i64, i64), u32> = BTreeMap::new();
+    let mut writes: Keyed<Vec<(u32, i64)>> = Keyed::new();
+    for operation in operations.iter().filter(|operation| is_ok(operation)) {
+        // Only the last write of a transaction to a key is installed.
+        let written: Keyed<i64> = register_accesses(operation, "w").filter_map(|(k, v)| Some((k, v?))).collect();
+        let read = register_accesses(operation, "r").filter_map(|(key, value)| Some((key, value?)));
+        for access in read.chain(written.clone()) {
+            let since = known_since.entry(access).or_insert(operation.completed);
+            *since = operation.completed.min(*since);
+        }
+        written.into_iter().for_each(|(key, value)| writes.entry(key).or_default().push((operation.invoked, value)));
+    }
+    let mut lost: Keyed<Loss> = Keyed::new();
+    for read in operations.iter().filter(|operation| is_final_read(operation)) {
+        for (key, found) in register_accesses(read, "r") {
+            let is_later = |invoked: u32| found.is_none_or(|found| known_since[&(key, found)] < invoked);
+            let later = writes.get(&key).into_iter().flatten().filter(|(invoked, _)| is_later(*invoked));
+            let values: BTreeSet<i64> = later.map(|(_, value)| *value).filter(|value| Some(*value) != found).collect();
+            if values.len() as u64 > lost.get(&key).map_or(0, |loss| loss.writes) {
+                let found = found.map_or("nothing".to_string(), |found| format!("the older value {found}"));
+                let proof = format!("the final read{} found {found}", node(read));
+                lost.insert(key, lost_values(&format!("key {key}"), &values, &proof));
+            }
+        }
+    }
+    Some(lost.into_values().collect())
+}
+
+/// The keys and values that a transaction, or an operation on a guarded file, reads (`r`) or writes
+/// (`w`).
+fn register_accesses<'e>(operation: &Paired<'e>, kind: &'static str) -> impl Iterator<Item = (i64, Option<i64>)> + 'e {
+    let of_file = match (operation.function(), kind) {
+        ("read", "r") => Some(operation.value()),
+        ("write", "w") => operation.invoke.value().tuple().map(|[_token, value]| value),
+        _ => None,
+    };
+    let all = steps(operation.value(), kind).chain(of_file.map(|value| (key(operation), value)));
+    all.map(|(key, value)| (key, value.integer()))
+}
+
+/// A counter that only grows has lost what its final value lacks. If it also shrinks, a wrong value
+/// may as well come from an addition that was applied twice.
+fn counters(operations: &[Paired<'_>]) -> Option<Vec<Loss>> {
+    let mut ranges: Keyed<Range> = Keyed::new();
+    for add in with_function(operations, "add") {
+        ranges.entry(key(add)).or_default().add(add.invoke.value().integer()?, add.outcome);
+    }
+    let mut lost: Keyed<Loss> = Keyed::new();
+    for read in with_function(operations, "read").filter(|read| is_final_read(read)) {
+        let (Some(range), found) = (ranges.get(&key(read)), read.value().integer().unwrap_or(0)) else { continue };
+        let writes = range.changes_to_reach(found);
+        if writes > 0 && range.has_negative {
+            return None;
+        }
+        if found < range.low && writes > lost.get(&key(read)).map_or(0, |loss| loss.writes) {
+            let (key, low, node) = (key(read), range.low, node(read));
+            let description =
+                format!("key {key}: additions of {low} were acknowledged, but the final read{node} found {found}");
+            lost.insert(key, Loss { writes, description });
+        }
+    }
+    Some(lost.into_values().collect())
+}
+
+/// Follows the balances from the first read that overlaps no transfer to the final reads.
+fn accounts(operations: &[Paired<'_>]) -> Option<Vec<Loss>> {
+    let mut busy_until = 0;
+    let is_quiet = |(at, operation): &(usize, &Paired<'_>)| {
+        if operation.function() == "transfer" && operation.outcome != Outcome::Fail {
+            busy_until = busy_until.max(operation.completed);
+        }
+        let mut overlapping = operations[at + 1..].iter().take_while(|next| next.invoked < operation.completed);
+        let is_read = operation.function() == "read" && is_ok(operation);
+        is_read && busy_until <= operation.invoked && overlapping.all(|next| next.function() == "read")
+    };
+    let (start, first) = operations.iter().enumerate().find(is_quiet).filter(|(_, read)| !is_final_read(read))?;
+    let opening = |(account, balance)| (account, Range { low: balance, high: balance, ..Range::default() });
+    let mut ranges: Keyed<Range> = balances(first).map(opening).collect();
+    for transfer in with_function(&operations[start..], "transfer") {
+        let field = |name| transfer.invoke.value().get(name)?.integer();
+        ranges.get_mut(&field("from")?)?.add(-field("amount")?, transfer.outcome);
+        ranges.get_mut(&field("to")?)?.add(field("amount")?, transfer.outcome);
+    }
+    let reads = operations.iter().filter(|operation| is_final_read(operation));
+    let wrong = reads.flat_map(|read| balances(read).map(move |balance| (read, balance))).filter_map(|(read, (account, found))| {
+        let range @ Range { low, high, .. } = ranges.get(&account)?;
+        let expected = if low == high { low.to_string() } else { format!("{low} to {high}") };
+        let description = format!(
+            "account {account}: the acknowledged transfers leave {expected}, but the final read{} found {found}, so \
+             transfers were lost or applied twice",
+            node(read)
+        );
+        Some(Loss { writes: range.changes_to_reach(found), description }).filter(|loss| loss.writes > 0)
+    });
+    // A transfer changes two accounts, so their counts cannot be added up.
+    Some(wrong.max_by_key(|loss| loss.writes).into_iter().collect())
+}
+
+fn balances<'e>(read: &Paired<'e>) -> impl Iterator<Item = (i64, i64)> + 'e {
+    read.value().pairs().filter_map(|(account, balance)| Some((account.integer()?, balance.integer()?)))
+}
+
+/// The values that a number can have after some additions, of which some have an unknown outcome.
+#[derive(Default)]
+struct Range {
+    low: i64,
+    high: i64,
+    /// The largest addition, without its sign.
+    largest: u64,
+    has_negative: bool,
+}
+
+impl Range {
+    fn add(&mut self, amount: i64, outcome: Outcome) {
+        let (low, high) = match outcome {
+            Outcome::Ok => (amount, amount),
+            Outcome::Info => (amount.min(0), amount.max(0)),
+            Outcome::Fail => return,
+        };
+        (self.low, self.high) = (self.low.saturating_add(low), self.high.saturating_add(high));
+        self.largest = self.largest.max(amount.unsigned_abs());
+        self.has_negative |= amount < 0;
+    }
+
+    /// The fewest additions that must have gone wrong for the number to be `found`.
+    fn changes_to_reach(&self, found: i64) -> u64 {
+        found.abs_diff(found.clamp(self.low, self.high)).div_ceil(self.largest.max(1))
+    }
+}
+
+/// A value is lost if its queue was empty in the end and nobody received it. Each dequeue of
+/// unknown outcome may have taken one value, and such a drain all of them.
+fn queues(operations: &[Paired<'_>]) -> Option<Vec<Loss>> {
+    #[derive(Default)]
+    struct Queue {
+        enqueued: BTreeSet<i64>,
+        received: BTreeSet<i64>,
+        maybe_taken: usize,
+        emptied: bool,
+    }
+    let mut queues: Keyed<Queue> = Keyed::new();
+    for operation in operations {
+        let (queue, value) = (queues.entry(key(operation)).or_default(), operation.value());
+        match (operation.function(), operation.outcome) {
+            ("enqueue", Outcome::Ok) => queue.enqueued.extend(operation.invoke.value().integer()),
+            ("dequeue", Outcome::Ok) => queue.received.extend(value.integer()),
+            ("drain", Outcome::Ok) => queue.received.extend(value.items().filter_map(Value::integer)),
+            ("dequeue", Outcome::Info) => queue.maybe_taken = queue.maybe_taken.saturating_add(1),
+            ("drain", Outcome::Info) => queue.maybe_taken = usize::MAX,
+            _ => {}
+        }
+        queue.emptied |= is_final_read(operation) && (operation.function() == "drain" || value.is_nil());
+    }
+    let mut lost = Vec::new();
+    for (key, queue) in queues {
+        let missing: BTreeSet<i64> = queue.enqueued.difference(&queue.received).copied().collect();
+        if !missing.is_empty() && (!queue.emptied || queue.maybe_taken == usize::MAX) {
+            return None;
+        }
+        if missing.len() > queue.maybe_taken {
+            let loss = lost_values(&format!("queue {key}"), &missing, "never came out, and the queue is empty");
+            lost.push(Loss { writes: (missing.len() - queue.maybe_taken) as u64, ..loss });
+        }
+    }
+    Some(lost)
+}
+
+/// A record is lost if the final polls reached the end of its log without returning it.
+fn logs(operations: &[Paired<'_>]) -> Option<Vec<Loss>> {
+    let mut missing: Keyed<BTreeSet<i64>> = Keyed::new();
+    let sends = with_function(operations, "send").filter(|send| is_ok(send));
+    for (log, value) in sends.flat_map(|send| steps(send.invoke.value(), "send")) {
+        missing.entry(log).or_default().extend(value.integer());
+    }
+    let mut ended = BTreeSet::new();
+    for poll in with_function(operations, "poll").filter(|poll| is_final_read(poll)) {
+        let answered: Keyed<Value<'_>> = polled_logs(poll.value()).collect();
+        for (log, _) in polled_logs(poll.invoke.value()) {
+            let records: Vec<Value<'_>> = answered.get(&log).into_iter().flat_map(|records| records.items()).collect();
+            if records.is_empty() {
+                ended.insert(log);
+            }
+            for value in records.iter().filter_map(|record| record.items().nth(1)?.integer()) {
+                missing.entry(log).or_default().remove(&value);
+            }
+        }
+    }
+    missing.retain(|_, values| !values.is_empty());
+    let loss = |(log, values): (&i64, &BTreeSet<i64>)| {
+        ended.contains(log).then(|| lost_values(&format!("log {log}"), values, "missing from the final polls"))
+    };
+    missing.iter().map(loss).collect()
+}
+
+/// The map in `[["poll", {log: ...}]]`.
+fn polled_logs(poll: Value<'_>) -> impl Iterator<Item = (i64, Value<'_>)> {
+    let logs = poll.items().filter_map(|step| step.items().nth(1)).flat_map(Value::pairs);
+    logs.filter_map(|(log, value)| Some((log.integer()?, value)))
+}
+
+fn lost_values(place: &str, values: &BTreeSet<i64>, proof: &str) -> Loss {
+    const SHOWN: usize = 5;
+    let mut listed = values.iter().take(SHOWN).map(i64::to_string).collect::<Vec<_>>().join(", ");
+    if values.len() > SHOWN {
+        listed.push_str(&format!(" and {} more", values.len() - SHOWN));
+    }
+    Loss { writes: values.len() as u64, description: format!("{place}: {listed} acknowledged, but {proof}") }
+}
+
+/// The key and value of each `[kind, key, value]` in a list of micro-operations.
+fn steps<'e>(list: Value<'e>, kind: &'static str) -> impl Iterator<Item = (i64, Value<'e>)> {
+    let all = list.items().filter_map(Value::tuple::<3>);
+    all.filter(move |[name, ..]| name.word() == Some(kind)).filter_map(|[_, key, value]| Some((key.integer()?, value)))
+}
+
+fn with_function<'o, 'e>(all: &'o [Paired<'e>], function: &'static str) -> impl Iterator<Item = &'o Paired<'e>> {
+    all.iter().filter(move |operation| operation.function() == function)
+}
+
+/// A history with one key leaves it out.
+fn key(operation: &Paired<'_>) -> i64 {
+    operation.invoke.key().integer().unwrap_or(0)
+}
+
+fn is_ok(operation: &Paired<'_>) -> bool {
+    operation.outcome == Outcome::Ok
+}
+
+fn is_final_read(operation: &Paired<'_>) -> bool {
+    is_ok(operation) && operation.invoke.extra().get("phase").and_then(Value::word) == Some(Phase::Final.name())
+}
+
+/// ` on n2`, if the history names the node.
+fn node(operation: &Paired<'_>) -> String {
+    operation.invoke.extra().get("node").and_then(Value::word).map(|node| format!(" on {node}")).unwrap_or_default()
+}
+
+#[cfg(test)]
+mod tests {
+    use history::import::{self, Format};
+
+    use super::*;
+
+    /// The lost writes among operations that run one after another, each written as
+    /// `[final] outcome function argument [result]` with JSON values.
+    fn lost(workload: &str, operations: &[&str]) -> Option<u64> {
+        let event = |(at, line): (usize, &&str)| {
+            let (phase, line) = line.strip_prefix("final ").map_or(("load", *line), |line| ("final", line));
+            let words: Vec<&str> = line.split(' ').collect();
+            let common = format!(r#""process":{at},"f":"{}","phase":"{phase}""#, words[1]);
+            let (outcome, argument, result) = (words[0], words[2], words[words.len() - 1]);
+            format!(
+                "{{\"type\":\"invoke\",{common},\"value\":{argument}}}\n{{\"type\":\"{outcome}\",{common},\"value\":{result}}}\n"
+            )
+        };
+        let text: String = operations.iter().enumerate().map(event).collect();
+        let events = import::read(text.as_bytes(), Format::JepsenJson).expect("a history");
+        Some(losses(&events, workload)?.iter().map(|loss| loss.writes).sum())
+    }
+
+    #[test]
+    fn transactions_lose_what_the_final_reads_lack() {
+        let appends = [r#"ok txn [["append",1,7],["append",1,8]]"#, r#"info txn [["append",1,9]]"#];
+        let with = |read| lost("list-append", &[appends[0], appends[1], read]);
+        assert_eq!(with(r#"final ok txn [["r",1,null]] [["r",1,[7,8]]]"#), Some(0));
+        assert_eq!(with(r#"final ok txn [["r",1,null]] [["r",1,null]]"#), Some(2));
+        assert_eq!(with(r#"final info txn [["r",1,null]]"#), None);
+
+        let writes = [r#"ok txn [["w",1,6],["w",1,7]]"#, r#"ok txn [["w",1,8]]"#, r#"info txn [["w",1,9]]"#];
+        let with = |read| lost("rw-register", &[writes[0], writes[1], writes[2], read]);
+        assert_eq!(with(r#"final ok txn [["r",1,null]] [["r",1,9]]"#), Some(0));
+        assert_eq!(with(r#"final ok txn [["r",1,null]] [["r",1,8]]"#), Some(0));
+        assert_eq!(with(r#"final ok txn [["r",1,null]] [["r",1,7]]"#), Some(1));
+        assert_eq!(with(r#"final ok txn [["r",1,null]] [["r",1,null]]"#), Some(2));
+    }
+
+    #[test]
+    fn sets_counters_and_files() {
+        assert_eq!(lost("set", &["ok add 1", "ok add 2", "info add 3", "final ok read null [2]"]), Some(1));
+        assert_eq!(lost("counter", &["ok add 1", "ok add 1", "info add 1", "final ok read null 2"]), Some(0));
+        assert_eq!(lost("counter", &["ok add 1", "ok add 1", "final ok read null 0"]), Some(2));
+        assert_eq!(lost("pn-counter", &["ok add 3", "ok add -1", "final ok read null 1"]), None);
+        assert_eq!(lost("guarded-file", &["ok write [1,5]", "ok write [1,6]", "final ok read null 5"]), Some(1));
+    }
+
+    #[test]
+    fn a_dequeue_of_unknown_outcome_explains_one_value() {
+        let with = |end: &[&str]| lost("total-queue", &[&["ok enqueue 1", "ok enqueue 2"], end].concat());
+        assert_eq!(with(&["final ok drain null []"]), Some(2));
+        assert_eq!(with(&["info dequeue null", "final ok drain null []"]), Some(1));
+        assert_eq!(with(&["final info drain null", "final ok drain null []"]), None);
+        assert_eq!(with(&["final info drain null", "final ok drain null [1,2]"]), Some(0));
+    }
+
+    #[test]
+    fn a_log_must_be_read_to_its_end() {
+        let sends = [r#"ok send [["send",0,5]] [["send",0,[0,5]]]"#, r#"ok send [["send",0,6]] [["send",0,[1,6]]]"#];
+        let first = r#"final ok poll [["poll",{"0":0}]] [["poll",{"0":[[0,5]]}]]"#;
+        let end = r#"final ok poll [["poll",{"0":1}]] [["poll",{}]]"#;
+        assert_eq!(lost("kafka", &[sends[0], sends[1], first]), None);
+        assert_eq!(lost("kafka", &[sends[0], sends[1], first, end]), Some(1));
+    }
+
+    #[test]
+    fn a_bank_that_returns_to_its_opening_balances_has_lost_transfers() {
+        let start = [r#"ok read null {"0":5,"1":5}"#, r#"ok transfer {"from":0,"to":1,"amount":2}"#];
+        assert_eq!(lost("bank", &[start[0], start[1], r#"final ok read null {"0":3,"1":7}"#]), Some(0));
+        assert_eq!(lost("bank", &[start[0], start[1], r#"final ok read null {"0":5,"1":5}"#]), Some(1));
+        assert_eq!(lost("bank", &[start[1], r#"final ok read null {"0":5,"1":5}"#]), None);
+    }
+}

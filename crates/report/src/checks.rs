@@ -1,0 +1,13 @@
+//! The names of the checks that ask for positive evidence, as in `checks[].model` of
+//! `results.json`. The reason of such a check is a sentence that stands alone.
+
+/// A write and a read succeeded after all faults had healed.
+pub const RECOVERY: &str = "works at the end";
+/// Acknowledged writes were looked for.
+pub const FINAL_READS: &str = "final reads answered";
+/// Every step of every scenario succeeded at least once.
+pub const STEPS: &str = "every step succeeds";
+
+pub(crate) fn is_evidence(name: &str) -> bool {
+    [RECOVERY, FINAL_READS, STEPS].contains(&name)
+}

@@ -1,0 +1,42 @@
+//! Every answer had the shape that its operation expects. A value that could not be read is
+//! neither there nor missing, so the model's own verdict is `unknown`.
+
+use std::collections::BTreeSet;
+
+use base::NodeId;
+use history::event::{Events, Paired, Value};
+use history::{Columns, ErrorKind, Function};
+
+/// Which nodes gave malformed answers about registers, if any did.
+pub fn of_registers(columns: &Columns) -> Option<String> {
+    let malformed: Vec<usize> = (0..columns.len()).filter(|at| columns.error[*at] == ErrorKind::Malformed).collect();
+    let nodes: BTreeSet<NodeId> = malformed.iter().map(|at| NodeId(columns.node[*at])).collect();
+    let nodes = nodes.iter().map(NodeId::to_string).collect::<Vec<_>>().join(", ");
+    let are_reads = malformed.iter().all(|at| columns.function[*at] == Function::Read);
+    match (malformed.len(), are_reads) {
+        (0, _) => None,
+        (1, true) => Some(format!("one read was answered with something that is no value, by {nodes}")),
+        (count, true) => Some(format!("{count} reads were answered with something that is no value, by {nodes}")),
+        (count, false) => Some(not_understood(count, &nodes)),
+    }
+}
+
+/// The same for other objects, with the first of the answers.
+pub fn of_objects(events: &Events) -> Option<String> {
+    fn detail<'e>(operation: &Paired<'e>) -> Option<&'e str> {
+        operation.error().word()?.strip_prefix(ErrorKind::Malformed.name())
+    }
+    let malformed: Vec<Paired<'_>> =
+        events.operations().ok()?.iter().filter(|operation| detail(operation).is_some()).collect();
+    let first = detail(malformed.first()?)?;
+    let nodes: BTreeSet<&str> =
+        malformed.iter().filter_map(|it| it.invoke.extra().get("node").and_then(Value::word)).collect();
+    Some(not_understood(malformed.len(), &Vec::from_iter(nodes).join(", ")) + first)
+}
+
+fn not_understood(count: usize, nodes: &str) -> String {
+    match count {
+        1 => format!("an answer from {nodes} was not understood"),
+        _ => format!("{count} answers from {nodes} were not understood"),
+    }
+}

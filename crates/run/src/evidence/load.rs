@@ -1,0 +1,98 @@
+//! The figures describe the load that the plan asked for: quick refusals do not meet a latency
+//! objective, and a note says when assize itself shaped the load.
+
+use std::time::Duration;
+
+use base::units::show_count;
+use history::{ErrorKind, Operation, Outcome, Phase};
+use measure::{Figures, Histogram, Judgement, Latency, Measurement, Objective, Standing};
+use workload::Profile;
+
+use super::{Evidence, Run};
+
+/// How the note begins that names `client.processes` as a limit of the load.
+pub const TOO_FEW_CLIENTS: &str = "`client.processes` limited the load";
+
+/// An operation that waited longer than this, beyond the generator's own lateness, waited for a
+/// free client.
+const MIN_WAIT: Duration = Duration::from_millis(5);
+/// A smaller share of waiting operations does not move the 99th percentile.
+const MIN_SHARE: f64 = 0.01;
+
+pub(super) fn check(run: &Run<'_>, evidence: &mut Evidence) {
+    evidence.notes.extend(too_few_clients(run));
+    evidence.notes.extend(measured_inserts(run));
+}
+
+/// Looks only at the time before the first fault: afterwards clients wait for the system.
+fn too_few_clients(run: &Run<'_>) -> Option<String> {
+    let Profile::Open(_) = run.plan.profile else { return None };
+    let lateness = Duration::from_nanos(run.metrics.lateness.max().and_then(Latency::nanos).unwrap_or(0));
+    let first_fault = run.first_fault();
+    let counts = |operation: &Operation| operation.phase == Phase::Load && operation.sent < first_fault;
+    let dropped = run.history.never_sent.iter().filter(counts).count() as u64;
+    let (mut due, mut waited) = (dropped, dropped);
+    for operation in run.history.iter().filter(counts) {
+        due += 1;
+        waited += u64::from(operation.sent.since(operation.due) > MIN_WAIT + lateness);
+    }
+    (waited as f64 > MIN_SHARE * due as f64).then(|| {
+        let clients = if run.plan.generator.steps().is_empty() { "clients" } else { "users" };
+        let dropped = if dropped > 0 { format!(" and {} were never sent", show_count(dropped)) } else { String::new() };
+        format!(
+            "{TOO_FEW_CLIENTS}: all {} {clients} were busy, so {} of {} requests started late{dropped}; raise it, unless the \
+             system itself was saturated",
+            run.plan.client.processes,
+            show_count(waited - run.history.never_sent.iter().filter(counts).count() as u64),
+            show_count(due),
+        )
+    })
+}
+
+fn measured_inserts(run: &Run<'_>) -> Option<String> {
+    let inserts = Some(run.plan.generator.preload()).filter(|inserts| *inserts > 0)?;
+    let all = run.history.iter().chain(run.history.never_sent.iter());
+    let early = all.filter(|operation| operation.phase == Phase::Warmup).count() as u64;
+    (early < inserts).then(|| {
+        format!(
+            "{} of the {} initial inserts did not fit into the warm-up, so they are measured as load; lengthen `phases.warmup`",
+            show_count(inserts - early),
+            show_count(inserts)
+        )
+    })
+}
+
+/// A latency objective must also be met without the operations that the system refused or aborted,
+/// and with wrong answers counted as errors. `operations` are those that `judgement` is about.
+pub fn without_refusals(
+    objective: &Objective,
+    judgement: Judgement,
+    figures: &Figures<'_>,
+    operations: impl Iterator<Item = Operation>,
+) -> Judgement {
+    if !matches!(objective, Objective::Latency(..)) || judgement.standing != Standing::Met {
+        return judgement;
+    }
+    let (mut latency, mut excluded) = (Histogram::new(), 0);
+    for operation in operations {
+        match (operation.completion.outcome, operation.completion.error) {
+            (Outcome::Ok, ErrorKind::Unexpected) => {
+                excluded += 1;
+                latency.record_infinite();
+            }
+            (Outcome::Ok, _) => latency.record(operation.done.since(operation.due).as_nanos() as u64),
+            _ if operation.completion.is_answer() => excluded += 1,
+            _ => latency.record_infinite(),
+        }
+    }
+    if excluded == 0 {
+        return judgement;
+    }
+    let strict =
+        objective.judge(&Figures { measured: &Measurement { latency, ..figures.measured.clone() }, ..figures.clone() });
+    if strict.standing == Standing::Met {
+        return judgement;
+    }
+    let reason = format!("{} only with {} refusals and wrong answers", judgement.measured, show_count(excluded));
+    Judgement { name: judgement.name, reason, ..strict }
+}

@@ -1,0 +1,40 @@
+//! Recovery probes: the write and the read that show whether a system still works after the load.
+
+use history::{Datum, Function, Invocation};
+
+/// What a probe tests.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Access {
+    /// Storing something: a write, an enqueue, an acquire, a transaction that writes.
+    Write,
+    /// Getting something back: a read, a dequeue, a poll, a transaction that only reads.
+    Read,
+}
+
+/// How many operations are searched for a probe. Probes whose indices are this far apart write
+/// different values, and use different locks.
+pub const PROBE_SPACING: u64 = 2_000;
+
+impl Access {
+    /// What an operation would test. `None` if it is no use as a probe, because a healthy system
+    /// may refuse it or it touches no data.
+    pub fn of(invocation: &Invocation) -> Option<Access> {
+        use Function::{Assign, Cas, Commit, Dequeue, Drain, Pop, Release, Submit, Txn, Visit};
+        let is_read = |step: &Datum| step.items().first().and_then(Datum::text) == Some("r");
+        match invocation.request.function {
+            Cas | Commit | Assign | Release | Visit | Submit => None,
+            Dequeue | Drain | Pop => Some(Access::Read),
+            Txn if invocation.body.items().iter().all(is_read) => Some(Access::Read),
+            function => Some(if function.is_mutation() { Access::Write } else { Access::Read }),
+        }
+    }
+
+    /// `write` or `read`.
+    pub fn name(self) -> &'static str {
+        match self {
+            Access::Write => "write",
+            Access::Read => "read",
+        }
+    }
+}
