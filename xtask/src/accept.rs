@@ -14,6 +14,7 @@ use serde_json::Value;
 
 use crate::{install, root, step};
 
+mod api;
 mod choice;
 mod commit;
 mod fixes;
@@ -32,6 +33,12 @@ struct Step {
 }
 
 const STEPS: &[Step] = &[
+    Step {
+        name: "api",
+        promise: "the public API of every library crate has all that the release had",
+        runs: 1,
+        run: api::run,
+    },
     Step {
         name: "green",
         promise: "default runs with other seeds: all valid, 19 of 20 trusted, at least 3 elections and 10 000 operations each",
@@ -123,7 +130,7 @@ const TWENTY: u64 = 20;
 pub fn run(arguments: &[String]) -> Result<(), String> {
     let (names, runs) = parse(arguments)?;
     let chosen = STEPS.iter().filter(|step| names.is_empty() || names.iter().any(|name| step_of(name) == step.name));
-    if names.iter().any(|name| step_of(name) != "fixes") || names.is_empty() {
+    if names.iter().any(|name| !["api", "fixes"].contains(&step_of(name))) || names.is_empty() {
         step("cargo", &["build", "--release", "--quiet", "--package", "assize"], &[])?;
     }
     let mut lines = Vec::new();

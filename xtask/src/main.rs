@@ -19,7 +19,7 @@ usage: cargo xtask COMMAND
   test [--install]     format, lints, all tests; --install first installs what they need (Debian, as root)
   hunt                 hunts in every correct specimen, within one time budget: before a change of a protocol is delivered
   accept [NAME...] [--runs N]
-                       the long acceptance runs that CI has no time for (green, red, kill, truth, bench, speed, propose, build,
+                       the long acceptance runs that CI has no time for (api, green, red, kill, truth, bench, speed, propose, build,
                        virtual, fixes, load, specimens, commit, choice); without a name, all of them; --runs N instead of twenty (virtual: a
                        hundred, fixes: one)
   fuzz [SECONDS]       coverage-guided fuzzing of the importers, 60 seconds without a number
