@@ -14,8 +14,8 @@
 //!   [`NEVER`]: nothing happened before anything else.
 //! - The order of a process breaks at an unknown outcome: a process that goes on after `info` is a
 //!   new [`Paired::session`].
-//! - The answer to a transaction has the micro-operations that were asked for; a line where it does
-//!   not is refused.
+//! - The answer to a transaction has the micro-operations that were asked for, and the completion
+//!   of an update names no other key or value than its invocation; any other line is refused.
 //! - Where events name no process, a completion belongs to the earliest open invocation that it
 //!   fits.
 
@@ -221,7 +221,7 @@ pub struct Wrong {
 impl Wrong {
     /// Something wrong at this byte.
     pub fn new(at: usize, message: impl Into<String>) -> Wrong {
-        Wrong { at, message: message.into() }
+        Wrong { at, message: crate::excerpt(&message.into()).into_owned() }
     }
 }
 
@@ -368,6 +368,15 @@ impl Events {
             pairing.event(index as u32)?;
         }
         Ok(Operations { events: self, pairs: pairing.pairs })
+    }
+
+    /// Puts the rows in the order of their indices, if every row has one.
+    pub(crate) fn sort_by_indices(&mut self, indices: &[u64]) {
+        if indices.len() == self.rows.len() && !indices.is_sorted() {
+            let mut order: Vec<usize> = (0..indices.len()).collect();
+            order.sort_by_key(|row| indices[*row]);
+            self.rows = order.into_iter().map(|row| self.rows[row]).collect();
+        }
     }
 
     /// Leaves out the operation at this byte; if its completion stands there, only that. `false`:
@@ -601,9 +610,8 @@ impl<'a> Pairing<'a> {
             return Err(Wrong::new(row.at, message));
         }
         if row.kind == Kind::Ok {
-            let value = |row: &Row| self.events.arena.value(row.value);
-            let mistake = self.replies.mistake(value(&self.events.rows[pair.invoke as usize]), value(row));
-            if let Some(message) = mistake {
+            let (invocation, completion) = (self.events.get(pair.invoke as usize), self.events.get(index as usize));
+            if let Some(message) = self.replies.mistake(invocation, completion) {
                 return Err(Wrong::new(row.at, message));
             }
         }

@@ -5,7 +5,7 @@
 //!   came of it.
 //! - [`read`]: bytes of a known format.
 //! - `jepsen`: Jepsen's EDN, its JSON twins, Porcupine's key-value logs. `columns`: a line per
-//!   event. `sessions`: transactions by session. `notation`: the scanner of EDN and JSON, over
+//!   event, below a `header` or none. `sessions`, `dbcop`: transactions by session. `notation`: the scanner of EDN and JSON, over
 //!   `swar`; `keys`: the keys of maps that are all alike. `compressed`: `.zst` and `.gz`.
 //! - `places`: the lines in which events stand.
 //! - `window`: the text of a file, a part at a time.
@@ -21,8 +21,10 @@ use window::{PORTION, Stop, Window};
 
 mod columns;
 mod compressed;
+mod dbcop;
 mod folder;
 mod format;
+mod header;
 mod jepsen;
 pub(crate) mod keys;
 pub(crate) mod lines;
@@ -181,13 +183,8 @@ fn read_rows(window: Window<'_>, format: Format, problems: &mut Problems) -> Res
         Format::JepsenLog => columns::read_log(window, problems),
         Format::Plume => sessions::read_plume(window, problems),
         Format::Awdit => sessions::read_awdit(window, problems),
-        Format::DbcopJson => {
-            let bytes = window.all()?;
-            let text = std::str::from_utf8(&bytes);
-            let text = text.map_err(|error| Wrong::new(error.valid_up_to(), "expected UTF-8 text"))?;
-            Ok(sessions::read_dbcop_json(text)?)
-        }
-        Format::DbcopBincode => Ok(sessions::read_bincode(&window.all()?)?),
+        Format::DbcopJson => dbcop::read(window, problems),
+        Format::DbcopBincode => Ok(dbcop::read_bincode(&window.all()?)?),
         Format::JsonLines => lines::read(window, problems),
         Format::Records => Err(Wrong::new(0, "a run of ours holds no events").into()),
     }

@@ -236,9 +236,7 @@ impl Reader {
     fn key(&mut self, scanner: &mut Scanner<'_>) -> Result<Option<u32>, Wrong> {
         let at = scanner.at;
         match scanner.scalar()? {
-            Some(Scalar::Integer(number)) if u32::try_from(number).is_ok() => {
-                Ok(Some(self.names.number(number as u32)))
-            }
+            Some(Scalar::Integer(number)) if u32::try_from(number).is_ok() => Ok(Some(self.names.number(number))),
             Some(Scalar::Word(name)) => Ok(Some(self.names.name(&name))),
             Some(Scalar::Nil) => Ok(None),
             _ => Err(Wrong::new(at, "expected a key: a number of 32 bits or a name")),

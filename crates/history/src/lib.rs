@@ -28,6 +28,7 @@ mod datum;
 pub mod edn;
 mod error;
 pub mod event;
+mod excerpt;
 #[allow(clippy::module_inception)]
 mod history;
 pub mod import;
@@ -51,6 +52,7 @@ pub mod txn;
 pub use admin::{Action, AdminOperation};
 pub use datum::Datum;
 pub use error::{OpenError, TextError};
+pub use excerpt::excerpt;
 pub use history::{Columns, History, Origin};
 pub use initial::InitialValue;
 pub use invocation::{Answer, Invocation, REGISTER};

@@ -4,53 +4,60 @@ use crate::history::History;
 
 /// Gives numbers to keys that have names.
 ///
-/// As long as every key is a number, keys are those numbers. Once one is a name, all are names,
-/// numbered in order of appearance.
+/// As long as every key is a small natural number, keys are those numbers. Otherwise all are names,
+/// numbered in order of appearance. The number 1 and the text `"1"` are two keys.
 #[derive(Debug, Default)]
 pub(crate) struct Names {
-    by_name: BTreeMap<String, u32>,
-    numbers: bool,
+    texts: BTreeMap<String, u32>,
+    /// Numbers that are negative or not below [`FIRST_NAME`].
+    numbers: BTreeMap<i64, u32>,
 }
 
 /// Names are numbered from the top while it is unknown whether numbers occur beside them.
 const FIRST_NAME: u32 = 1 << 31;
 
 impl Names {
-    pub(crate) fn number(&mut self, number: u32) -> u32 {
-        self.numbers = true;
-        // A number that looks like a name's would be mistaken for one.
-        if number >= FIRST_NAME { self.name(&number.to_string()) } else { number }
+    #[inline]
+    pub(crate) fn number(&mut self, number: i64) -> u32 {
+        if (0..i64::from(FIRST_NAME)).contains(&number) {
+            return number as u32;
+        }
+        let next = self.next_id();
+        *self.numbers.entry(number).or_insert(next)
     }
 
     pub(crate) fn name(&mut self, name: &str) -> u32 {
-        if let Some(id) = self.by_name.get(name) {
+        if let Some(id) = self.texts.get(name) {
             return *id;
         }
-        let id = FIRST_NAME + self.by_name.len() as u32;
-        self.by_name.insert(name.to_string(), id);
+        let id = self.next_id();
+        self.texts.insert(name.to_string(), id);
         id
     }
 
+    fn next_id(&self) -> u32 {
+        FIRST_NAME + (self.texts.len() + self.numbers.len()) as u32
+    }
+
     /// Makes the keys of the history dense, and names them.
-    pub(crate) fn apply(self, history: &mut History) {
-        if self.by_name.is_empty() {
+    pub(crate) fn apply(mut self, history: &mut History) {
+        if self.next_id() == FIRST_NAME {
             return;
         }
-        let mut names: Vec<String> = vec![String::new(); self.by_name.len()];
-        for (name, id) in self.by_name {
-            names[(id - FIRST_NAME) as usize] = name;
-        }
-        let mut dense: BTreeMap<String, u32> = (0..).zip(&names).map(|(id, name)| (name.clone(), id)).collect();
         for key in history.operations.key.iter_mut().chain(&mut history.never_sent.key) {
-            if *key >= FIRST_NAME {
-                *key -= FIRST_NAME;
-            } else {
-                let name = key.to_string();
-                *key = *dense.entry(name.clone()).or_insert_with(|| {
-                    names.push(name);
-                    names.len() as u32 - 1
-                });
+            if *key < FIRST_NAME {
+                let next = self.next_id();
+                *key = *self.numbers.entry(i64::from(*key)).or_insert(next);
             }
+            *key -= FIRST_NAME;
+        }
+        let mut names = vec![String::new(); (self.next_id() - FIRST_NAME) as usize];
+        for (text, id) in self.texts {
+            let is_also_number = text.parse().is_ok_and(|number| self.numbers.contains_key(&number));
+            names[(id - FIRST_NAME) as usize] = if is_also_number { format!("\"{text}\"") } else { text };
+        }
+        for (number, id) in self.numbers {
+            names[(id - FIRST_NAME) as usize] = number.to_string();
         }
         history.key_names = names;
     }

@@ -128,6 +128,12 @@ impl<'a> Builder<'a> {
             Function::Write if event.value_at() == event.at() => {
                 return Err(Wrong::new(event.at(), "expected `:value`: what is written"));
             }
+            // The client chose the value after the invocation was recorded.
+            Function::Write if value.is_nil() && pair.outcome == Outcome::Ok => {
+                let written = pair.complete.and_then(|completion| self.key_and_value(&completion).ok());
+                let written = written.map(|(_, written)| written).filter(|written| written.integer().is_some());
+                request.argument = self.value(written.unwrap_or(value));
+            }
             Function::Write => request.argument = self.value(value),
             Function::Cas => (request.expected, request.argument) = self.pair(event, value)?,
             _ => {}
@@ -185,8 +191,7 @@ impl<'a> Builder<'a> {
 
     fn key(&mut self, event: &Event<'_>, key: Value<'_>) -> Result<u32, Wrong> {
         match (key.integer(), key.word()) {
-            (Some(key), _) if (0..1 << 31).contains(&key) => Ok(self.names.number(key as u32)),
-            (Some(key), _) => Ok(self.names.name(&key.to_string())),
+            (Some(key), _) => Ok(self.names.number(key)),
             (_, Some(name)) => Ok(self.names.name(name)),
             _ => Err(Wrong::new(event.value_at(), format!("expected a key, not {}", key.describe()))),
         }

@@ -59,9 +59,20 @@ impl<'a> Interner<'a> {
         &self.values
     }
 
-    /// The values by their numbers, as text.
+    /// The values by their numbers, as text. Those that would look alike are spelled: `1`, `"1"`.
     pub fn names(&self) -> Vec<String> {
-        self.values.iter().map(|value| value.to_string()).collect()
+        let mut names: Vec<String> = self.values.iter().map(|value| value.to_string()).collect();
+        if self.values.iter().all(|value| value.integer().is_some()) {
+            return names;
+        }
+        let mut first: HashMap<String, usize> = HashMap::new();
+        for place in 0..names.len() {
+            let other = *first.entry(names[place].clone()).or_insert(place);
+            if other != place {
+                [other, place].into_iter().for_each(|place| names[place] = self.values[place].spelled().into_owned());
+            }
+        }
+        names
     }
 
     /// The same; texts that could be mistaken for something else are in quotes.

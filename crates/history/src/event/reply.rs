@@ -1,8 +1,15 @@
-//! Whether the answer of a transaction fits its request: as many micro-operations, each of the same
-//! function on the same key, and writes of the same value. Otherwise somebody mixed up two
-//! transactions, and no verdict on them would mean anything.
+//! Whether a completion fits its invocation. That of a transaction has as many micro-operations,
+//! each of the same function on the same key, and writes of the same value. That of an update names
+//! no other value. Otherwise somebody mixed up two operations, and no verdict on them would mean
+//! anything.
 
-use super::{Functions, Value};
+use super::{Event, Functions, Value};
+
+/// Functions whose completion repeats the argument. `append` and `increment` may return the state.
+const UPDATES: [&str; 9] = ["write", "cas", "put", "add", "remove", "broadcast", "enqueue", "push", "transfer"];
+
+/// What a client may record in place of the argument.
+const ACKNOWLEDGEMENTS: [&str; 5] = ["", "ok", "true", "done", "success"];
 
 /// What the second part of a micro-operation and its value are.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -32,9 +39,26 @@ fn micro(name: &str) -> Option<Micro> {
 pub(super) struct Replies(Functions<Micro>);
 
 impl Replies {
-    /// What is wrong with the answer to a transaction. Everything else answers as it likes.
-    pub(super) fn mistake(&mut self, asked: Value<'_>, answer: Value<'_>) -> Option<String> {
-        if !asked.is_sequence() || asked.is_same_place(answer) {
+    /// What is wrong with an `ok` completion.
+    #[inline]
+    pub(super) fn mistake(&mut self, invocation: Event<'_>, completion: Event<'_>) -> Option<String> {
+        let (key, other_key) = (invocation.key(), completion.key());
+        if !key.is_nil() && !other_key.is_nil() && !key.same(other_key) {
+            return Some(format!(
+                "expected the key `{}` that was invoked, not `{}`",
+                key.spelled(),
+                other_key.spelled()
+            ));
+        }
+        let (asked, answer) = (invocation.value(), completion.value());
+        if asked.is_nil() || asked.is_identical(answer) {
+            return None;
+        }
+        self.transaction_mistake(asked, answer).or_else(|| update_mistake(invocation, answer))
+    }
+
+    fn transaction_mistake(&mut self, asked: Value<'_>, answer: Value<'_>) -> Option<String> {
+        if !asked.is_sequence() {
             return None;
         }
         let mut answers = answer.items();
@@ -63,6 +87,37 @@ impl Replies {
         }
         answers.next().map(|_| counted(asked, answer.items().count()))
     }
+}
+
+fn update_mistake(invocation: Event<'_>, answer: Value<'_>) -> Option<String> {
+    let (function, asked) = (invocation.function(), invocation.value());
+    // A run records whatever the system returned, such as the new total of a counter.
+    let is_of_a_run = || ["node", "phase"].iter().all(|field| invocation.extra().get(field).is_some());
+    let was_present = ["add", "remove"].contains(&function) && answer.word() == Some("false");
+    (UPDATES.contains(&function) && !was_present && contradicts(asked, answer) && !is_of_a_run()).then(|| {
+        format!("the {function} was invoked with `{}` but completed with `{}`", asked.spelled(), answer.spelled())
+    })
+}
+
+/// Whether the completion's value is neither the argument, nor a part of it, nor the argument with
+/// more beside it, nor a bare acknowledgement.
+fn contradicts(asked: Value<'_>, answer: Value<'_>) -> bool {
+    let is_acknowledgement = |word: &str| ACKNOWLEDGEMENTS.iter().any(|known| known.eq_ignore_ascii_case(word));
+    // Where booleans are written, `true` is a value.
+    let acknowledges = answer.word().is_some_and(is_acknowledgement) && asked.word() != Some("false");
+    if asked.is_nil() || answer.is_nil() || asked.same(answer) || acknowledges {
+        return false;
+    }
+    if asked.is_map() && answer.is_map() {
+        let differs = |(key, value): (Value<'_>, Value<'_>)| {
+            answer.pairs().any(|(other_key, other)| key.same(other_key) && contradicts(value, other))
+        };
+        return asked.pairs().any(differs);
+    }
+    if asked.is_sequence() && answer.is_sequence() && asked.items().count() == answer.items().count() {
+        return asked.items().zip(answer.items()).any(|(asked, answer)| contradicts(asked, answer));
+    }
+    !asked.items().any(|part| part.same(answer)) && !answer.items().any(|part| part.same(asked))
 }
 
 fn same(a: Option<Value<'_>>, b: Option<Value<'_>>) -> bool {

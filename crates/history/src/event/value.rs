@@ -149,6 +149,12 @@ impl Arena {
     #[inline]
     pub(crate) fn string(&mut self, text: &str) {
         let symbol = self.symbol(text);
+        self.text_of(symbol);
+    }
+
+    /// The string of this text.
+    #[inline]
+    pub(crate) fn text_of(&mut self, symbol: Symbol) {
         self.tokens.push(Token::new(TEXT, u64::from(symbol.0)));
     }
 
@@ -406,10 +412,10 @@ impl<'a> Value<'a> {
         self.pairs().find(|(key, _)| key.word() == Some(name)).map(|(_, value)| value)
     }
 
-    /// Whether both are the same tokens of the same history.
+    /// Whether both, of the same history, are written alike. Faster than [`Value::same`].
     #[inline]
-    pub(super) fn is_same_place(self, other: Value<'_>) -> bool {
-        std::ptr::eq(self.tokens, other.tokens)
+    pub(super) fn is_identical(self, other: Value<'_>) -> bool {
+        self.tokens == other.tokens
     }
 
     /// Whether both are the same; a name and a text of the same letters are.

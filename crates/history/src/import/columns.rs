@@ -1,6 +1,7 @@
 //! Jepsen's `history.txt` and the logs of its runs: a line per event,
 //! `process TAB :type TAB :f TAB value [TAB error]`. What was pasted from a terminal has blanks for
-//! tabs. An error may go on for several lines.
+//! tabs. An error may go on for several lines. A line that names the columns may come first; then they
+//! may be in any order, with `index`, `time` and `key` among them.
 //!
 //! In a log these stand behind the name of the logger, `jepsen.util`; other lines are skipped. In
 //! the logs of etcd 2.0 that Porcupine ships (`jepsen.util - `), a failed `:cas` found another
@@ -10,6 +11,7 @@ use std::borrow::Cow;
 
 use crate::event::{Events, Kind, Mark, Row, Wrong};
 use crate::import::Problems;
+use crate::import::header::{Header, is_rule};
 use crate::import::jepsen::NEMESIS;
 use crate::import::notation::{Notation, Scanner};
 use crate::import::window::{Stop, Window};
@@ -18,9 +20,20 @@ pub(super) const LOGGER: &str = "jepsen.util";
 
 /// Reads `history.txt`.
 pub(super) fn read_table(window: Window<'_>, problems: &mut Problems) -> Result<Events, Stop> {
+    let start = window.bytes().utf8_chunks().next().map_or("", |chunk| chunk.valid());
+    let (header_at, header) = Header::find(start).unzip();
     let mut events = Events::default();
+    let mut indices = Vec::new();
     let mut may_go_on = false;
     window.lines(problems, &mut |at, line| {
+        let is_title = header_at.is_some_and(|header_at| at < header_at);
+        if header.is_some() && (is_title || is_rule(line) || Header::parse(line) == header) {
+            return Ok(());
+        }
+        if let Some(header) = header.as_ref().filter(|header| !header.is_usual()) {
+            indices.extend(add_by_header(&mut events, header, line, at)?);
+            return Ok(());
+        }
         if may_go_on && !is_like_event(line) {
             return Ok(());
         }
@@ -28,7 +41,25 @@ pub(super) fn read_table(window: Window<'_>, problems: &mut Problems) -> Result<
         may_go_on = events.rows.last().is_some_and(|row| row.error != Mark::NIL);
         Ok(())
     })?;
+    events.sort_by_indices(&indices);
     Ok(events)
+}
+
+/// Adds a row whose columns are not the usual ones, and returns its index if it has one.
+fn add_by_header(events: &mut Events, header: &Header, line: &str, at: usize) -> Result<Option<u64>, Wrong> {
+    let line = &*unquoted(line);
+    let cell = |name| header.cell(line, name);
+    let value = Some(cell("value")).filter(|value| !value.is_empty()).unwrap_or("nil");
+    let usual = [cell("process"), cell("type"), cell("f"), value, cell("error")].join("\t");
+    let place = events.rows.len();
+    add(events, &usual, at, Source::Table).map_err(|wrong| Wrong { at, ..wrong })?;
+    if events.rows.len() == place {
+        return Ok(None);
+    }
+    let key = put(events, &mut Scanner::new(cell("key"), Notation::Edn), at)?;
+    let row = &mut events.rows[place];
+    (row.key, row.time) = (key, cell("time").parse().unwrap_or(row.time));
+    Ok(cell("index").parse().ok())
 }
 
 /// Reads a log.
@@ -53,8 +84,12 @@ enum Source {
 fn logged(line: &str) -> Option<(usize, Source)> {
     let behind = line.find(LOGGER)? + LOGGER.len();
     let rest = &line[behind..];
-    let source = if rest.starts_with(" - ") { Source::OldLog } else { Source::Log };
-    let event = rest.trim_start_matches([' ', ':', ']']).trim_start_matches("- ").trim_start();
+    fn after_dash(text: &str) -> Option<&str> {
+        text.trim_start().strip_prefix('-').filter(|after| after.starts_with(char::is_whitespace))
+    }
+    let source = if after_dash(rest).is_some() { Source::OldLog } else { Source::Log };
+    let event = rest.trim_start_matches([' ', ':', ']']);
+    let event = after_dash(event).unwrap_or(event).trim_start();
     kind(behind_process(event).1).map(|_| (line.len() - event.len(), source))
 }
 

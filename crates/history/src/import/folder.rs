@@ -3,9 +3,17 @@ use std::path::{Path, PathBuf};
 use crate::error::OpenError;
 
 /// What a Jepsen run leaves in its folder, the best first: events as data, then as a table, then
-/// among the messages of a log.
-const HISTORIES: [&str; 7] =
-    ["history.edn", "history.jsonl", "history.json", "history.edn.gz", "history.json.gz", "history.txt", "jepsen.log"];
+/// among the messages of a log. The last is what dbcop leaves.
+const HISTORIES: [&str; 8] = [
+    "history.edn",
+    "history.jsonl",
+    "history.json",
+    "history.edn.gz",
+    "history.json.gz",
+    "history.txt",
+    "jepsen.log",
+    "history.bincode",
+];
 
 /// The file to read: the history of a Jepsen run (`store/NAME/TIME/`, or a link to it such as
 /// `store/latest`) if the path is its folder; else the path itself.
@@ -26,6 +34,11 @@ pub fn find(path: &Path) -> Result<PathBuf, OpenError> {
     }
     if path.join("test.jepsen").is_file() {
         return unrecognised(format!("of this run only `test.jepsen` is left. {WAY_OUT}"));
+    }
+    if ["T0.log", "T1.log"].iter().any(|log| path.join(log).is_file()) {
+        return unrecognised(
+            "it holds Cobra's logs, which assize does not read; `awdit convert` makes Plume's text of them".into(),
+        );
     }
     Ok(path.to_owned())
 }

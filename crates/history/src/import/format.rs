@@ -1,4 +1,5 @@
-use super::{columns, folder};
+use super::header::Header;
+use super::{columns, dbcop, folder};
 use crate::segment;
 
 /// How a history is written.
@@ -22,7 +23,7 @@ pub enum Format {
     Awdit,
     /// dbcop's bincode, as PolySI keeps it.
     DbcopBincode,
-    /// dbcop's JSON.
+    /// dbcop's JSON, and its text (`.hist`).
     DbcopJson,
 }
 
@@ -57,12 +58,13 @@ impl Format {
         }
     }
 
-    /// The format of this name; `porcupine-kv` is written like Jepsen's EDN, and plain `edn` and
-    /// `json` are Jepsen's.
+    /// The format of this name; `porcupine-kv` is written like Jepsen's EDN, plain `edn` and
+    /// `json` are Jepsen's, and `dbcop-text` is read with dbcop's JSON.
     pub fn find(name: &str) -> Option<Format> {
         let name = match name {
             "porcupine-kv" | "edn" => "jepsen-edn",
             "json" => "jepsen-json",
+            "dbcop-text" => "dbcop-json",
             name => name,
         };
         Self::ALL.iter().copied().find(|format| format.name() == name)
@@ -117,9 +119,12 @@ impl Format {
 
 fn of_line(first: &str, text: &str) -> Option<Format> {
     match first.as_bytes() {
-        [b'{' | b'[' | b'(' | b'#', ..] => Some(braces(text)),
+        _ if dbcop::is_text(text) => Some(Format::DbcopJson),
+        [b'{' | b'[' | b'(' | b'^' | b',', ..] => Some(braces(text)),
+        _ if Header::find(text).is_some() => Some(Format::JepsenTable),
+        [b'#', ..] => Some(braces(text)),
         [b'r' | b'w', b'(', ..] => Some(Format::Plume),
-        [b'r' | b'w', b' ', ..] | [b'-', b'-', b'-', ..] | [b'=', b'=', b'=', ..] => Some(Format::Awdit),
+        [b'r' | b'w', b' ' | b'\t', ..] | [b'-' | b'=', ..] if !columns::is_like_event(first) => Some(Format::Awdit),
         _ if first.contains(columns::LOGGER) || first.starts_with("INFO") => Some(Format::JepsenLog),
         _ if columns::is_like_event(first) => Some(Format::JepsenTable),
         // Other messages may stand before the first event.
@@ -133,6 +138,11 @@ fn of_line(first: &str, text: &str) -> Option<Format> {
 /// EDN or JSON, and whose.
 fn braces(text: &str) -> Format {
     let inside = text.trim_start_matches(|c: char| c.is_whitespace() || "[{(],".contains(c));
+    // Only dbcop has a list of lists at the top: sessions of transactions.
+    let second = text.trim_start().strip_prefix('[').map(str::trim_start);
+    if second.is_some_and(|second| second.starts_with('[')) && !inside.starts_with(':') {
+        return Format::DbcopJson;
+    }
     let Some(rest) = inside.strip_prefix('"') else { return Format::JepsenEdn };
     let Some((key, behind)) = rest.split_once('"') else { return Format::JepsenEdn };
     if !behind.trim_start().starts_with(':') {
@@ -141,8 +151,9 @@ fn braces(text: &str) -> Format {
     let object = &inside[..inside.find('\n').unwrap_or(inside.len())];
     match key {
         "params" => Format::DbcopJson,
+        _ if text.contains("\"n_transaction\"") => Format::DbcopJson,
         _ if text.contains("\"events\"")
-            && ["\"Read\"", "\"Write\"", "\"committed\""].iter().any(|name| text.contains(name)) =>
+            && ["\"Read\"", "\"Write\"", "\"committed\"", "\"variable\""].iter().any(|name| text.contains(name)) =>
         {
             Format::DbcopJson
         }

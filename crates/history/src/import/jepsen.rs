@@ -353,11 +353,7 @@ impl Reader {
 
     fn finish(self) -> Events {
         let Reader { mut events, indices, .. } = self;
-        if indices.len() == events.rows.len() && !indices.is_sorted() {
-            let mut order: Vec<usize> = (0..indices.len()).collect();
-            order.sort_by_key(|row| indices[*row]);
-            events.rows = order.into_iter().map(|row| events.rows[row]).collect();
-        }
+        events.sort_by_indices(&indices);
         events
     }
 }

@@ -3,8 +3,8 @@
 //!
 //! Values go as flat tokens into a [`Sink`]; nothing is allocated for a value, unless a string has
 //! escapes. In JSON a colon is white space, `null` is nil, and the key of an object that is written
-//! like an integer is one. In EDN a tag (`#jepsen.history.Op`) and everything behind `#_` are white
-//! space.
+//! like an integer is one. In EDN a tag (`#jepsen.history.Op`), metadata (`^{:a 1}`) and the value
+//! behind `#_` are white space.
 
 use std::borrow::Cow;
 
@@ -151,12 +151,15 @@ impl<'a> Scanner<'a> {
     #[cold]
     fn special(&mut self, byte: u8) -> Scan<Option<u8>> {
         if byte == b';' {
-            self.next_line();
+            self.skip_past(b'\r');
             return Ok(None);
+        }
+        if byte == b'^' {
+            return self.discard(byte).map(|()| None);
         }
         match self.text.as_bytes().get(self.at + 1) {
             Some(b'{') => return Ok(Some(b'#')),
-            Some(b'_') => self.discard()?,
+            Some(b'_') => self.discard(byte)?,
             // `##NaN`, `##Inf` and `##-Inf` are numbers.
             Some(b'#') => {
                 self.at += 2;
@@ -169,14 +172,20 @@ impl<'a> Scanner<'a> {
 
     /// Goes behind the next line feed.
     pub(crate) fn next_line(&mut self) {
+        self.skip_past(b'\n');
+    }
+
+    /// Goes behind the next line feed or `end`.
+    fn skip_past(&mut self, end: u8) {
         let rest = &self.text.as_bytes()[self.at..];
-        let behind = find_either(rest, b'\n', b'\n').map(|i| i + 1);
+        let behind = find_either(rest, b'\n', end).map(|i| i + 1);
         self.starved |= behind.is_none();
         self.at += behind.unwrap_or(rest.len());
     }
 
-    fn discard(&mut self) -> Scan<()> {
-        self.enter(b'#', &mut Ignore)?;
+    /// Skips `#_` or `^`, which begins with `byte`, and the value after it.
+    fn discard(&mut self, byte: u8) -> Scan<()> {
+        self.enter(byte, &mut Ignore)?;
         self.value(&mut Ignore)?;
         self.open.pop();
         Ok(())
@@ -474,6 +483,8 @@ impl<'a> Scanner<'a> {
             Some((_, character)) => Cow::Borrowed(character),
             None => {
                 let code = name.strip_prefix('u').and_then(unicode).filter(|(_, length)| length + 1 == name.len());
+                let code =
+                    code.or(name.strip_prefix('o').and_then(octal).filter(|(_, length)| length + 1 == name.len()));
                 code.map_or(Cow::Borrowed(name), |(character, _)| Cow::Owned(character.to_string()))
             }
         }
@@ -565,7 +576,7 @@ impl Scalar<'_> {
 
 /// White space, and what is taken for it.
 const BLANK: u8 = 1;
-/// What may begin a comment, discard, tag or set.
+/// What may begin a comment, discard, tag, set or metadata.
 const SPECIAL: u8 = 2;
 /// What ends a word.
 const END: u8 = 4;
@@ -592,8 +603,8 @@ const fn table(classes: &[(u8, &[u8])]) -> [u8; 256] {
 }
 
 static EDN: [u8; 256] = table(&[
-    (BLANK | END, b" \t\r\n,"),
-    (SPECIAL, b";#"),
+    (BLANK | END, b" \t\r\n,\x0b\x0c\x1c\x1d\x1e\x1f"),
+    (SPECIAL, b";#^"),
     (END, b";()[]{}\""),
     (OPEN, b"([{#"),
     (CLOSE, b")]}"),
@@ -602,10 +613,32 @@ static EDN: [u8; 256] = table(&[
 static JSON: [u8; 256] =
     table(&[(BLANK | END, b" \t\r\n,:"), (END, b"()[]{}\""), (OPEN, b"[{"), (CLOSE, b")]}"), (DIGIT, b"0123456789")]);
 
-/// The same, also of a number that some programs write for it: `5.0`.
+/// The integer that the word is in any spelling: also `5.0` and `5e3`, which some programs write for
+/// one, and Clojure's `0x1F`, `2r101` and `4/2`.
 fn whole(word: &str) -> Option<i64> {
     let zeros = |fraction: &str| !fraction.is_empty() && fraction.bytes().all(|byte| byte == b'0');
-    integer(word).or_else(|| integer(word.split_once('.').filter(|(_, fraction)| zeros(fraction))?.0))
+    integer(word)
+        .or_else(|| integer(word.split_once('.').filter(|(_, fraction)| zeros(fraction))?.0))
+        .or_else(|| unusual_integer(word))
+}
+
+#[cold]
+fn unusual_integer(word: &str) -> Option<i64> {
+    let (sign, digits) = word.strip_prefix('-').map_or((1, word.trim_start_matches('+')), |digits| (-1, digits));
+    let in_radix = |digits: &str, radix| i64::try_from(u64::from_str_radix(digits, radix).ok()?).ok();
+    let number = if let Some(hex) = digits.strip_prefix("0x").or(digits.strip_prefix("0X")) {
+        in_radix(hex.strip_suffix('N').unwrap_or(hex), 16)?
+    } else if let Some((radix, digits)) = digits.split_once(['r', 'R']) {
+        in_radix(digits, radix.parse().ok().filter(|radix| (2..=36).contains(radix))?)?
+    } else if let Some((numerator, denominator)) = digits.split_once('/') {
+        let (numerator, denominator) = (in_radix(numerator, 10)?, in_radix(denominator, 10)?);
+        (numerator.checked_rem(denominator)? == 0).then(|| numerator / denominator)?
+    } else {
+        // From 2^53 on, a float may have been rounded.
+        let float: f64 = digits.parse().ok().filter(|_| digits.contains(['e', 'E']))?;
+        (float.fract() == 0.0 && (1.0..(1u64 << 53) as f64).contains(&float)).then_some(float as i64)?
+    };
+    Some(sign * number)
 }
 
 /// The integer that the whole word is; `N` may follow (Clojure's big integers).
@@ -619,14 +652,19 @@ pub(crate) fn integer(word: &str) -> Option<i64> {
     bytes.iter().try_fold(0i64, |number, byte| byte.is_ascii_digit().then(|| number * 10 + i64::from(byte - b'0')))
 }
 
-/// The text that was meant: `\n`, `\t`, `\r`, `\"`, `\\`, `\/`, `\b`, `\f`, `\uXXXX`. Other escapes
-/// stay as they are.
+/// The text that was meant: `\n`, `\t`, `\r`, `\"`, `\\`, `\/`, `\b`, `\f`, `\uXXXX`, `\0` to
+/// `\377`. Other escapes stay as they are.
 fn unescape(raw: &str) -> String {
     let mut out = String::with_capacity(raw.len());
     let mut rest = raw;
     while let Some(at) = rest.find('\\') {
         out.push_str(&rest[..at]);
         rest = &rest[at + 1..];
+        if let Some((character, length)) = octal(rest) {
+            out.push(character);
+            rest = &rest[length..];
+            continue;
+        }
         let Some(escape) = rest.chars().next() else { break };
         rest = &rest[escape.len_utf8()..];
         match escape {
@@ -651,6 +689,12 @@ fn unescape(raw: &str) -> String {
     }
     out.push_str(rest);
     out
+}
+
+/// The character of up to three octal digits, and how many they are.
+fn octal(rest: &str) -> Option<(char, usize)> {
+    let length = rest.bytes().take(3).take_while(|byte| (b'0'..=b'7').contains(byte)).count();
+    u8::from_str_radix(&rest[..length], 8).ok().map(|code| (char::from(code), length))
 }
 
 /// The character of `XXXX` or `XXXX\uXXXX` (a surrogate pair), and how many bytes that took.

@@ -12,6 +12,8 @@
 //! - Values `[key value]` throughout, as of `jepsen.independent`, are of several objects, as are
 //!   keys beside the values.
 
+use std::collections::BTreeMap;
+
 use super::{Action, Call, NEVER, NOTHING, Objects};
 use crate::event::{Events, Functions, Interner, Kind, Paired, Value, Wrong};
 use crate::labels::Labels;
@@ -22,7 +24,8 @@ pub fn from_events(events: &Events) -> Result<Objects, Wrong> {
     let operations = events.operations()?;
     let times = crate::register::times(events);
     let guarded = events.functions().any(|function| function == Action::Acquire.name());
-    let mut reader = Reader { keyed: is_keyed(events), guarded, ..Reader::default() };
+    let mut reader =
+        Reader { keyed: is_keyed(events), guarded, logs: logs_named_by_digits(events), ..Reader::default() };
     let (mut history, mut list) = (Objects::default(), Vec::new());
     history.calls.reserve(operations.len());
     for pair in operations.iter() {
@@ -43,6 +46,23 @@ pub fn from_events(events: &Events) -> Result<Objects, Wrong> {
     history.keys = reader.keys.names();
     history.labels = Labels { lacks_keys: history.keys.is_empty(), ..events.labels() };
     Ok(history)
+}
+
+/// The logs that records are sent to under a text such as `"9"`, and never under that number. As the
+/// key of a JSON object, in the answer to a poll, the same text is read as a number.
+fn logs_named_by_digits(events: &Events) -> BTreeMap<i64, Value<'_>> {
+    if !events.mention("send") {
+        return BTreeMap::new();
+    }
+    let logs = || {
+        let sends = events.iter().flat_map(|event| event.value().items()).filter_map(Value::tuple::<3>);
+        sends.filter(|[function, ..]| function.word() == Some("send")).map(|[_, log, _]| log)
+    };
+    let mut named: BTreeMap<i64, Value<'_>> = logs().filter_map(|log| Some((log.word()?.parse().ok()?, log))).collect();
+    if !named.is_empty() {
+        logs().filter_map(Value::integer).for_each(|number| _ = named.remove(&number));
+    }
+    named
 }
 
 /// Whether the source says that this was asked when all was quiet.
@@ -94,6 +114,8 @@ struct Reader<'a> {
     keyed: bool,
     /// Whether there are locks, which guard what is written.
     guarded: bool,
+    /// See [`logs_named_by_digits`].
+    logs: BTreeMap<i64, Value<'a>>,
     functions: Functions<Action>,
     keys: Interner<'a>,
     others: Interner<'a>,
@@ -109,7 +131,13 @@ impl<'a> Reader<'a> {
         call.outcome = pair.outcome;
         let (key, asked) = self.split(pair.invoke.value());
         let key = key.or(Some(pair.invoke.key()).filter(|key| !key.is_nil()));
-        let (_, got) = self.split(pair.value());
+        let (completed_key, got) = self.split(pair.value());
+        if let (Some(key), Some(other), Some(completion)) = (key, completed_key, pair.complete)
+            && !key.is_nil()
+            && !key.same(other)
+        {
+            return Err(Wrong::new(completion.value_at(), "expected the key that was invoked"));
+        }
         if let Some(key) = key {
             call.key = self.keys.id(key);
         }
@@ -121,7 +149,8 @@ impl<'a> Reader<'a> {
             Action::Add if pair.function().starts_with("dec") => call.argument = asked.integer().map_or(-1, |n| -n),
             Action::Add if pair.function().starts_with("inc") => call.argument = asked.integer().unwrap_or(1),
             Action::Add | Action::Remove | Action::Enqueue | Action::Push | Action::Put | Action::Append => {
-                call.argument = self.number(asked);
+                // The client may choose the value after the invocation was recorded.
+                call.argument = self.number(if asked.is_nil() && got.integer().is_some() { got } else { asked });
             }
             Action::Contains => {
                 call.argument = self.number(asked.tuple().map_or(asked, |[element, _]| element));
@@ -177,6 +206,12 @@ impl<'a> Reader<'a> {
         value.integer().unwrap_or_else(|| NOTHING + 1 + i64::from(self.others.id(value)))
     }
 
+    /// The number of a log that is the key of a map.
+    fn log(&mut self, log: Value<'a>) -> i64 {
+        let named = log.integer().and_then(|number| self.logs.get(&number)).copied();
+        self.number(named.unwrap_or(log))
+    }
+
     fn transfer(&mut self, value: Value<'a>, list: &mut Vec<i64>) {
         for name in ["from", "to", "amount"] {
             list.push(value.get(name).map_or(NOTHING, |value| self.number(value)));
@@ -186,7 +221,7 @@ impl<'a> Reader<'a> {
     /// `{log offset}` as pairs.
     fn offsets(&mut self, value: Value<'a>, list: &mut Vec<i64>) {
         for (log, offset) in value.pairs() {
-            list.extend([self.number(log), self.number(offset)]);
+            list.extend([self.log(log), self.number(offset)]);
         }
     }
 
@@ -223,6 +258,6 @@ impl<'a> Reader<'a> {
             Some([offset, value]) => (self.number(offset), self.number(value)),
             None => (NOTHING, self.number(record)),
         };
-        list.extend([kind, self.number(log), offset, value]);
+        list.extend([kind, self.log(log), offset, value]);
     }
 }

@@ -29,6 +29,7 @@ pub fn from_events(events: &Events, lists: bool) -> Result<Transactions, Wrong> 
         import.transaction(&pair, &mut more)?;
     }
     let mut transactions = import.builder.finish().map_err(|large| Wrong::new(0, large.to_string()))?;
+    transactions.keys = import.keys.names();
     transactions.labels = Labels { sessions, ..events.labels() };
     if anonymous {
         transactions.forget_processes();
@@ -151,7 +152,7 @@ impl<'a> Import<'a> {
         if id as usize == known {
             self.longest.push(None);
             self.latest.push(None);
-            return self.builder.new_key(key.to_string());
+            return self.builder.new_key(String::new());
         }
         id
     }

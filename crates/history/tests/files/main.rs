@@ -7,4 +7,5 @@ mod import;
 mod labels;
 mod lines;
 mod recorder;
+mod spellings;
 mod tail;

@@ -1,0 +1,86 @@
+//! The line that names the columns of a table of events.
+
+/// A longer title above the header is not looked past.
+const MAX_TITLE_LINES: usize = 10;
+
+/// The columns of Jepsen's `history.txt`, in its order.
+const USUAL: [&str; 5] = ["process", "type", "f", "value", "error"];
+
+/// The names of the columns, in lower case, and what separates them.
+#[derive(PartialEq, Eq)]
+pub(super) struct Header {
+    names: Vec<String>,
+    /// `None`: blanks.
+    separator: Option<char>,
+}
+
+impl Header {
+    /// The header among the first lines of the text, and the byte where it begins.
+    pub(super) fn find(text: &str) -> Option<(usize, Header)> {
+        let lines = text.split(['\n', '\r']).filter(|line| !line.trim().is_empty()).take(MAX_TITLE_LINES + 1);
+        for line in lines {
+            if let Some(header) = Header::parse(line) {
+                return Some((line.as_ptr() as usize - text.as_ptr() as usize, header));
+            }
+            if line.contains(":invoke") || line.contains(":ok") {
+                break;
+            }
+        }
+        None
+    }
+
+    /// The header that the line is, if it names at least process, type and function.
+    pub(super) fn parse(line: &str) -> Option<Header> {
+        let separator = ['\t', '|'].into_iter().find(|separator| line.contains(*separator));
+        let name = |cell: &str| match cell.trim_matches([' ', '"', ':']).to_lowercase().as_str() {
+            "function" => "f".to_string(),
+            name => name.to_string(),
+        };
+        let names: Vec<String> = match separator {
+            Some(separator) => line.trim().split(separator).map(name).collect(),
+            None => line.split_whitespace().map(name).collect(),
+        };
+        let is_header = !line.contains('{') && USUAL[..3].iter().all(|usual| names.iter().any(|name| name == usual));
+        is_header.then_some(Header { names, separator })
+    }
+
+    /// Whether the rows look as they do without a header.
+    pub(super) fn is_usual(&self) -> bool {
+        self.names.len() <= USUAL.len() && self.names.iter().zip(USUAL).all(|(name, usual)| name == usual)
+    }
+
+    /// The cell of a row in the column of this name; empty if there is none.
+    pub(super) fn cell<'a>(&self, row: &'a str, name: &str) -> &'a str {
+        let Some(column) = self.names.iter().position(|known| known == name) else { return "" };
+        if let Some(separator) = self.separator {
+            return row.split(separator).nth(column).unwrap_or("").trim();
+        }
+        let mut rest = row;
+        for _ in 0..column {
+            rest = first_cell(rest).1;
+        }
+        if column + 1 == self.names.len() { rest } else { first_cell(rest).0 }
+    }
+}
+
+/// The text up to the first blank outside brackets and quotes, and what follows it.
+fn first_cell(text: &str) -> (&str, &str) {
+    let (mut depth, mut quoted, mut escaped) = (0, false, false);
+    let end = text.find(|character: char| {
+        match character {
+            _ if std::mem::take(&mut escaped) => {}
+            '\\' => escaped = true,
+            '"' => quoted = !quoted,
+            '[' | '(' | '{' if !quoted => depth += 1,
+            ']' | ')' | '}' if !quoted => depth -= 1,
+            _ => {}
+        }
+        character.is_whitespace() && depth == 0 && !quoted
+    });
+    end.map_or((text, ""), |end| (&text[..end], text[end..].trim_start()))
+}
+
+/// Whether the line is only a rule, as below a header, or a fence of Markdown.
+pub(super) fn is_rule(line: &str) -> bool {
+    line.bytes().all(|byte| b"-=+|:` \t".contains(&byte))
+}
