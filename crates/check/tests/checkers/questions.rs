@@ -1,4 +1,4 @@
-//! The sample of recorded histories in `corpus/histories`, whose verdicts are known: every question
+//! The histories in `corpus/histories`, whose verdicts are known: every question
 //! is answered so, and every workload is asked for every model, with an answer of each kind.
 //!
 //! `ASSIZE_QUESTIONS=TABLE` asks another table instead.

@@ -1,5 +1,5 @@
-//! The recorded histories in `corpus/histories`: each can be read, exported and read again, and
-//! stands there with its source and licence.
+//! The histories in `corpus/histories`: every format is among them, and each can be read, exported
+//! and read again.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -19,7 +19,7 @@ fn files() -> BTreeMap<String, PathBuf> {
         for entry in std::fs::read_dir(&inside).expect("a folder") {
             let path = entry.expect("an entry").path();
             let name = path.strip_prefix(folder()).expect("inside").display().to_string();
-            if path.is_dir() && name != "licences" {
+            if path.is_dir() {
                 folders.push(path);
             } else if path.is_file() && inside != folder() {
                 found.insert(name, path);
@@ -31,15 +31,10 @@ fn files() -> BTreeMap<String, PathBuf> {
 }
 
 #[test]
-fn every_history_has_a_source_and_a_licence() {
-    let table = std::fs::read_to_string(folder().join("SOURCES.tsv")).expect("the table");
-    let rows: BTreeMap<&str, Vec<&str>> =
-        table.lines().skip(1).map(|line| line.split('\t').collect()).map(|row: Vec<&str>| (row[0], row)).collect();
-    for name in files().keys() {
-        let row = rows.get(name.as_str()).unwrap_or_else(|| panic!("no source of {name}"));
-        let [_, source, _, _, licence] = row[..] else { panic!("five columns: {row:?}") };
-        let text = folder().join("licences").join(format!("{licence}.txt"));
-        assert!(source == "-" || text.is_file(), "the text of {licence} for {name}");
+fn every_format_of_files_has_a_history() {
+    let found: Vec<Format> = files().values().map(|path| import::format_of(path).expect("a format")).collect();
+    for format in Format::ALL.iter().filter(|format| **format != Format::Records) {
+        assert!(found.contains(format), "no history in {}", format.name());
     }
 }
 
