@@ -141,11 +141,11 @@ fn check_in_time(history: &History, model: &Model, options: &Options) -> Report 
         for anomaly in &mut report.anomalies {
             anomaly.operations = anomaly.indices.iter().map(|at| history.operations.get(*at as usize)).collect();
         }
-        return report;
+        return report.with_excerpts();
     }
     let mut report = decide(history, model, options);
     report.suggest_initial(history, if options.own_run { Setting::Plan } else { Setting::Option });
-    report
+    report.with_excerpts()
 }
 
 fn decide(history: &History, model: &Model, options: &Options) -> Report {

@@ -257,7 +257,7 @@ pub(crate) fn conclude(history: &Objects, model: &'static str, mut findings: Fin
         None => Verdict::Valid,
     };
     let order = (options.certificate && whole && verdict == Verdict::Valid).then_some(order);
-    Report { anomalies, broken, order, ..Report::new(model, verdict, history.len()) }
+    Report { anomalies, broken, order, ..Report::new(model, verdict, history.len()) }.with_excerpts()
 }
 
 fn explain(history: &Objects, found: Found) -> Anomaly {

@@ -346,6 +346,6 @@ fn offset(span: std::time::Duration) -> String {
     base::units::show_duration(span)
 }
 
-fn escape(text: &str) -> String {
-    text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;").replace('"', "&quot;")
+pub(crate) fn escape(text: &str) -> String {
+    history::excerpt(text).replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;").replace('"', "&quot;")
 }

@@ -60,6 +60,20 @@ impl Report {
     pub fn new(model: &'static str, verdict: Verdict, operations: usize) -> Report {
         Report { model, verdict, anomalies: Vec::new(), broken: 0, operations, order: None, isolation: None }
     }
+
+    /// The same, with giant values cut short in all its text.
+    pub(crate) fn with_excerpts(mut self) -> Report {
+        let shorten = |text: &mut String| *text = history::excerpt(text).into_owned();
+        let found = self.isolation.iter_mut().flat_map(|isolation| &mut isolation.found);
+        for anomaly in self.anomalies.iter_mut().chain(found.filter_map(|found| found.witness.as_mut())) {
+            shorten(&mut anomaly.title);
+            anomaly.story.iter_mut().for_each(shorten);
+        }
+        if let Verdict::Unknown { reason } = &mut self.verdict {
+            shorten(reason);
+        }
+        self
+    }
 }
 
 /// The kind of contradiction.

@@ -6,7 +6,8 @@
 //!   function that turns [`Events`] into columns and asks the checker.
 //! - `shape`: what is no history of an object.
 //! - The families: `register`, `transaction`, `object`, `scenario`.
-//! - [`observed`]: whether a history says anything at all.
+//! - [`observed`]: whether a history says anything at all; [`unread`]: whether its writes were
+//!   looked for.
 //! - [`readings`]: the workloads that a history may be of; [`recognise()`]: the likeliest.
 
 mod object;
@@ -16,6 +17,7 @@ mod register;
 mod scenario;
 mod shape;
 mod transaction;
+pub mod unread;
 
 use std::collections::BTreeMap;
 
@@ -47,6 +49,11 @@ impl Question {
     /// What every register holds at first.
     fn initial(&self) -> Option<&String> {
         self.settings.get(INITIAL)
+    }
+
+    /// The report, unless it says `valid` of an imported history whose writes nobody looked for.
+    fn unless_unread(&self, report: Report, why: impl FnOnce() -> Option<String>) -> Report {
+        if self.options.own_run { report } else { report.unless_unobserved(why) }
     }
 
     /// The setting of this name as a number.
@@ -139,6 +146,9 @@ impl Workload {
 
     /// How a history was understood where it could be understood otherwise, and how to say so.
     pub fn remark(&self, events: &Events, question: &Question) -> Option<String> {
+        if self.name == "counter" && !events.functions().any(|function| function == "read") {
+            return Some("the history has no read, so it cannot show a lost addition".to_string());
+        }
         let is_register = self.settings.iter().any(|(name, _)| *name == register::TUPLES);
         (is_register && !question.settings.contains_key(register::TUPLES)).then(|| register::remark(events)).flatten()
     }
@@ -172,6 +182,6 @@ impl Workload {
             (!events.real_time && (model == "linearizable" || self.name.ends_with("counter")))
                 .then(|| reason.to_string())
         };
-        judged.map(|report| report.unless_unobserved(timeless))
+        judged.map(|report| report.unless_unobserved(timeless).with_excerpts())
     }
 }

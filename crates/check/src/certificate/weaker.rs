@@ -251,9 +251,10 @@ impl Scene {
         let writes: Vec<usize> =
             (0..self.ops.len()).filter(|i| self.ops[*i].key == key && self.ops[*i].sets.is_some()).collect();
         if order.len() == writes.len() {
-            return sees.iter().zip(&self.ops).all(|(sees, op)| {
+            // By the write, not by its value: a compare-and-set of 2 by 2 cannot have seen itself.
+            return sees.iter().zip(&self.sources).all(|(sees, source)| {
                 let latest = sees.as_ref().map(|sees| order.iter().rev().find(|write| sees[**write]));
-                latest.is_none_or(|latest| op.needs == Some(latest.and_then(|at| self.ops[*at].sets).unwrap_or(NIL)))
+                latest.is_none_or(|latest| latest.copied() == *source)
             });
         }
         for op in writes.iter().copied() {

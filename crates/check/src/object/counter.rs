@@ -57,7 +57,15 @@ fn linearizable(history: &Objects, options: &Options) -> Findings {
         if findings.is_empty() && by_one {
             findings = reads_in_order(part);
         }
-        if findings.is_empty() { search(part, options, &Counter, false) } else { findings }
+        if !findings.is_empty() {
+            return findings;
+        }
+        let amounts = part.happened().filter(|(_, call)| call.action == Action::Add).map(|(_, call)| call.argument);
+        if amounts.map(|amount| i128::from(amount).abs()).sum::<i128>() > i128::from(i64::MAX) {
+            findings.undecided("the additions may exceed 64 bits".to_string());
+            return findings;
+        }
+        search(part, options, &Counter, false)
     })
 }
 

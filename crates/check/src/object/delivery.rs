@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use history::Outcome;
-use history::object::{Action, Call, NOTHING};
+use history::object::{Action, NOTHING};
 
 use super::{Exactness, Findings, Object, Part, each_key};
 use crate::model::Options;
@@ -38,11 +38,14 @@ fn judge(part: Part<'_>, in_order: bool) -> Findings {
     let acknowledged = |value: &Value| value.enqueues.iter().any(|&i| history.calls[i].is_ok());
     let lost = values.values().filter(|value| acknowledged(value) && value.deliveries.is_empty()).count();
     // Each dequeue of unknown outcome may have taken one along.
-    let mut explained = lost <= unknown_takers(part);
+    let mut explained = lost <= count(part, Action::Dequeue, Outcome::Info);
     let drains = || part.places.iter().map(|&i| i as usize).filter(|&i| history.calls[i].action == Action::Drain);
     let last_drain = drains().rfind(|&i| history.calls[i].is_ok());
     if !explained && last_drain.is_none() && drains().next().is_some() {
         findings.undecided("no drain succeeded: what never came out may still be in the queue".into());
+        explained = true;
+    } else if !explained && count(part, Action::Drain, Outcome::Info) > 0 {
+        findings.undecided("a drain has an unknown outcome: it may have taken what never came out".into());
         explained = true;
     }
     for (value, Value { enqueues, deliveries }) in &values {
@@ -68,15 +71,9 @@ fn judge(part: Part<'_>, in_order: bool) -> Findings {
     findings
 }
 
-/// How many values may have been taken by dequeues and drains whose answers are unknown.
-fn unknown_takers(part: Part<'_>) -> usize {
-    let unknown = |call: &&Call| call.outcome == Outcome::Info;
-    let calls = part.places.iter().map(|&i| &part.history.calls[i as usize]).filter(unknown);
-    calls.fold(0usize, |taken, call| match call.action {
-        Action::Dequeue => taken.saturating_add(1),
-        Action::Drain => usize::MAX,
-        _ => taken,
-    })
+fn count(part: Part<'_>, action: Action, outcome: Outcome) -> usize {
+    let calls = part.places.iter().map(|&i| &part.history.calls[i as usize]);
+    calls.filter(|call| call.action == action && call.outcome == outcome).count()
 }
 
 fn gather(part: Part<'_>) -> BTreeMap<i64, Value> {

@@ -9,6 +9,7 @@ use history::txn::Transactions;
 use super::anomaly::TxnAnomaly;
 use super::explain::{precedence, process, show_transaction};
 use super::graph::{Edge, EdgeKind};
+use crate::picture::escape;
 
 const WIDTH: f64 = 760.0;
 const LINE: f64 = 18.0;
@@ -209,7 +210,7 @@ fn shorten(text: &str) -> String {
 
 fn wrap(text: &str) -> Vec<String> {
     let mut lines = vec![String::new()];
-    for word in text.split(' ') {
+    for word in history::excerpt(text).split(' ') {
         let line = lines.len() - 1;
         if lines[line].chars().count() + word.chars().count() >= COLUMNS {
             lines.push("    ".to_string());
@@ -220,10 +221,6 @@ fn wrap(text: &str) -> Vec<String> {
         lines[line].push_str(word);
     }
     lines
-}
-
-fn escape(text: &str) -> String {
-    text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;").replace('"', "&quot;")
 }
 
 #[cfg(test)]

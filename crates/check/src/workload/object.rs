@@ -3,7 +3,7 @@
 use history::event::Events;
 use history::object::{Action, Objects, from_events};
 
-use super::{JEPSEN, Question, Refusal, Workload, observed};
+use super::{JEPSEN, Question, Refusal, Workload, observed, unread};
 use crate::object::{self, Findings, Object, check_object, conclude};
 use crate::report::Report;
 
@@ -70,7 +70,7 @@ fn decide(
     let missing = || Refusal::Unsupported(format!("no object keeps `{model}`"));
     let (_, object) = objects.iter().find(|(name, _)| *name == model).ok_or_else(missing)?;
     let history = from_events(events)?;
-    Ok(check_object(&history, object, &question.options).unless_unobserved(|| observed::objects(&history)))
+    Ok(with_evidence(check_object(&history, object, &question.options), &history, object.name, question))
 }
 
 pub(super) static COMMENTS: Workload = Workload {
@@ -85,7 +85,7 @@ pub(super) static COMMENTS: Workload = Workload {
         let writes = history.calls.iter_mut().filter(|call| call.action == Action::Transact);
         writes.for_each(|call| call.action = Action::Add);
         let object = if model == JEPSEN { &object::comments::COMMENTS } else { &object::set::LINEARIZABLE_SET };
-        Ok(check_object(&history, object, &question.options).unless_unobserved(|| observed::objects(&history)))
+        Ok(with_evidence(check_object(&history, object, &question.options), &history, object.name, question))
     },
 };
 
@@ -138,5 +138,11 @@ fn searched(
     let history = from_events(events)?;
     let findings = object::show(&history, workload, &question.settings, &question.options, || decide(&history));
     let report = conclude(&history, "linearizable", findings, &question.options);
-    Ok(report.unless_unobserved(|| observed::objects(&history)))
+    Ok(with_evidence(report, &history, workload, question))
+}
+
+/// The report, but `unknown` in place of a `valid` that rests on nothing.
+fn with_evidence(report: Report, history: &Objects, object: &str, question: &Question) -> Report {
+    let report = report.unless_unobserved(|| observed::objects(history));
+    question.unless_unread(report, || unread::objects(history, object))
 }

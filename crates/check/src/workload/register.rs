@@ -6,7 +6,7 @@ use history::History;
 use history::event::{Event, Events};
 use history::register::{from_events_with, is_keyed};
 
-use super::{BEGINS, Question, Refusal, Workload, observed};
+use super::{BEGINS, Question, Refusal, Workload, observed, unread};
 use crate::consistency::bound;
 use crate::model::{LINEARIZABLE, Model, NAMES, Options, check};
 use crate::report::Report;
@@ -46,7 +46,8 @@ fn decide(events: &Events, model: &str, question: &Question) -> Result<Report, R
     let staleness = bound(&question.settings).map_err(Refusal::Unsupported)?;
     let initial = question.initial().cloned();
     let report = check(&history, model, &Options { staleness, initial, ..question.options.clone() });
-    Ok(report.unless_unobserved(|| observed::registers(&history.operations)))
+    let report = report.unless_unobserved(|| observed::registers(&history.operations));
+    Ok(question.unless_unread(report, || unread::registers(&history.operations)))
 }
 
 /// The registers of these events. Whether a list of two is a key and its value can be told.

@@ -2,7 +2,8 @@
 //! else is refused: whatever of it the object does not know would be passed over, and its promise
 //! kept by chance.
 
-use history::event::{Events, Kind, Value, Wrong};
+use history::Outcome;
+use history::event::{Event, Events, Kind, Value, Wrong};
 use history::object::is_keyed;
 
 /// The operations of an object in a history.
@@ -70,6 +71,7 @@ impl Shape {
             let message = format!("`{}` is no operation of a `{workload}`, which has `{known}`", event.function());
             return Err(Wrong::new(event.at(), message));
         }
+        self.check_arguments(events)?;
         let Some((expected, is_so)) = self.reads else { return Ok(()) };
         let keyed = is_keyed(events);
         for event in events.iter().filter(|event| event.kind() == Kind::Ok && event.function() == "read") {
@@ -77,6 +79,33 @@ impl Shape {
             if !value.is_nil() && !is_so(value) {
                 let message = format!("expected {expected}, which a `{workload}` is read as, not {}", value.describe());
                 return Err(Wrong::new(event.value_at(), message));
+            }
+        }
+        Ok(())
+    }
+
+    /// Refuses an amount that is no number, and nil in a queue or stack, where it means "empty".
+    fn check_arguments(&self, events: &Events) -> Result<(), Wrong> {
+        let (function, expected, is_so): (&str, &str, IsSo) = match self.functions[0] {
+            function @ ("enqueue" | "push") => (function, "a value", |value| !value.is_nil()),
+            "add" if self.functions.contains(&"increment") => ("add", "a number", |value| value.integer().is_some()),
+            _ => return Ok(()),
+        };
+        let keyed = is_keyed(events);
+        let argument = |value| Value::tuple(value).filter(|_| keyed).map_or(value, |[_, value]| value);
+        let is_suspect = |event: Event<'_>| event.kind() == Kind::Invoke && event.function() == function;
+        if events.iter().all(|event| !is_suspect(event) || is_so(argument(event.value()))) {
+            return Ok(());
+        }
+        for operation in
+            events.operations()?.iter().filter(|it| it.function() == function && it.outcome != Outcome::Fail)
+        {
+            let (invoked, completed) = (argument(operation.invoke.value()), argument(operation.value()));
+            // A client may choose a number after its invocation was recorded.
+            let is_chosen_late = invoked.is_nil() && completed.integer().is_some();
+            if !is_so(invoked) && !is_chosen_late {
+                let message = format!("expected {expected} to {function}, not {}", invoked.describe());
+                return Err(Wrong::new(operation.invoke.value_at(), message));
             }
         }
         Ok(())

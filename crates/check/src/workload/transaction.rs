@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use history::event::Events;
 use history::txn::{Kind, Transactions, from_events};
 
-use super::{BEGINS, Question, Refusal, Workload, observed};
+use super::{BEGINS, Question, Refusal, Workload, observed, unread};
 use crate::report::Report;
 use crate::txn::{check_transactions_with, level};
 use crate::verdict::Verdict;
@@ -53,7 +53,8 @@ fn decide(events: &Events, level: &str, question: &Question, lists: bool) -> Res
         ))
     };
     let report = report.unless_unobserved(ambiguous);
-    Ok(report.unless_unobserved(|| observed::transactions(&transactions)))
+    let report = report.unless_unobserved(|| observed::transactions(&transactions));
+    Ok(question.unless_unread(report, || unread::transactions(&transactions)))
 }
 
 /// A value that was written to a key twice, in words.

@@ -9,7 +9,7 @@ use ::check::{Anomaly, AnomalyKind, Report, Verdict, picture};
 use base::trouble;
 use history::event::{Events, Paired, Value};
 use history::import::Import;
-use history::{NIL, Operation, Outcome};
+use history::{NIL, Operation, Outcome, excerpt};
 use serde::Serialize;
 
 use crate::exit::Exit;
@@ -83,6 +83,9 @@ struct Step {
     /// The lines of the file in which it is invoked and completed.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     lines: Vec<usize>,
+    /// Whether a giant `argument` or `result` is cut short.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    shortened: bool,
 }
 
 /// One line of `--json`.
@@ -167,7 +170,7 @@ impl Judged {
 
     /// The same, and how the file was understood.
     pub fn noting(self, remark: Option<String>) -> Judged {
-        Judged { remark, ..self }
+        Judged { remark: remark.map(|remark| excerpt(&remark).into_owned()), ..self }
     }
 
     /// The same, with a certificate.
@@ -368,25 +371,28 @@ impl Step {
             invoked_ns: Some(operation.sent.0),
             completed_ns: (outcome != Outcome::Info).then_some(operation.done.0),
             process_name: None,
+            shortened: false,
             lines: Vec::new(),
         }
     }
 
     fn of_event(place: u32, pair: &Paired<'_>, events: &Events) -> Step {
         let completed = pair.complete.filter(|_| pair.outcome != Outcome::Info);
-        let name = pair.invoke.process().map(|process| events.process_name(process).into_owned());
+        let name = pair.invoke.process().map(|process| excerpt(&events.process_name(process)).into_owned());
+        let (mut argument, mut result) = (JsonBudget::new(), JsonBudget::new());
         Step {
             operation: place,
             process: pair.process,
             function: pair.function().to_string(),
-            argument: json(pair.invoke.value()),
+            argument: argument.json(pair.invoke.value()),
             result: completed
                 .filter(|_| pair.outcome == Outcome::Ok)
-                .map_or(serde_json::Value::Null, |it| json(it.value())),
+                .map_or(serde_json::Value::Null, |it| result.json(it.value())),
             outcome: pair.outcome.name(),
             invoked_ns: pair.invoke.time(),
             completed_ns: completed.and_then(|event| event.time()),
             process_name: name.filter(|name| *name != pair.process.to_string()),
+            shortened: argument.is_exceeded || result.is_exceeded,
             lines: Vec::new(),
         }
     }
@@ -421,17 +427,51 @@ pub fn operations(count: usize) -> String {
     format!("{} operation{}", base::units::show_count(count as u64), if count == 1 { "" } else { "s" })
 }
 
-/// A value as JSON; names are texts.
-fn json(value: Value<'_>) -> serde_json::Value {
-    if let Some(number) = value.integer() {
-        number.into()
-    } else if let Some(word) = value.word() {
-        word.into()
-    } else if value.is_sequence() {
-        value.items().map(json).collect()
-    } else if value.is_map() {
-        value.pairs().map(|(key, value)| (key.to_string(), json(value))).collect()
-    } else {
-        serde_json::Value::Null
+/// Turns a value into JSON of a bounded size.
+struct JsonBudget {
+    bytes_left: usize,
+    is_exceeded: bool,
+}
+
+impl JsonBudget {
+    /// Room for a list of 4000 numbers. The step's lines say where the whole value is.
+    fn new() -> JsonBudget {
+        JsonBudget { bytes_left: 16_000, is_exceeded: false }
+    }
+
+    /// Whether so many bytes more fit; they are then counted.
+    fn spend(&mut self, bytes: usize) -> bool {
+        let left = self.bytes_left.checked_sub(bytes);
+        self.bytes_left = left.unwrap_or(self.bytes_left);
+        self.is_exceeded |= left.is_none();
+        left.is_some()
+    }
+
+    fn text(&mut self, text: &str) -> String {
+        if self.spend(text.len()) {
+            return text.to_string();
+        }
+        let text = excerpt(text).into_owned();
+        self.bytes_left = self.bytes_left.saturating_sub(text.len());
+        text
+    }
+
+    /// Names are texts. Lists and maps end where the budget does.
+    fn json(&mut self, value: Value<'_>) -> serde_json::Value {
+        const ITEM_BYTES: usize = 4;
+        if let Some(number) = value.integer() {
+            number.into()
+        } else if let Some(word) = value.word() {
+            self.text(word).into()
+        } else if value.is_sequence() {
+            value.items().map_while(|item| self.spend(ITEM_BYTES).then(|| self.json(item))).collect()
+        } else if value.is_map() {
+            let entry = |(key, value): (Value<'_>, Value<'_>)| {
+                self.spend(ITEM_BYTES).then(|| (self.text(&key.to_string()), self.json(value)))
+            };
+            value.pairs().map_while(entry).collect()
+        } else {
+            serde_json::Value::Null
+        }
     }
 }

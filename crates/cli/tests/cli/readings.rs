@@ -75,7 +75,8 @@ fn a_list_of_two_is_a_key_and_its_value_only_where_reads_ask_for_the_key() {
 
 #[test]
 fn nothing_is_known_where_nothing_was_observed() {
-    let unknown: [&[&str]; 6] = [
+    let unknown: [&[&str]; 7] = [
+        &["enqueue 1"],
         &["?write 1", "!read nil -> nil"],
         &["?txn [[:append 1 5]]", "!txn [[:r 1 nil]] -> [[:r 1 nil]]"],
         &["?add 1", "!read nil -> nil"],
@@ -86,7 +87,7 @@ fn nothing_is_known_where_nothing_was_observed() {
     for lines in unknown {
         check(lines, &[], 2, " unknown: ");
     }
-    for lines in [&["?write 1", "read nil -> nil"][..], &["write 1", "write 2"], &["enqueue 1"], &["txn [[:w 1 5]]"]] {
+    for lines in [&["?write 1", "read nil -> nil"][..], &["write 1", "write 2"], &["txn [[:w 1 5]]"]] {
         check(lines, &[], 0, "valid");
     }
     check(&["release nil"], &[], 1, "invalid");

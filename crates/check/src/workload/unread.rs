@@ -1,0 +1,139 @@
+//! Whether anybody looked for the acknowledged writes of an imported history.
+//!
+//! A write that no read could have seen contradicts nothing, so the verdict is `unknown`. Each
+//! function returns the reason. A run has a stricter rule of its own, because it knows its plan.
+
+use std::collections::BTreeMap;
+
+use history::object::{Action, Call, NOTHING, Objects};
+use history::txn::Transactions;
+use history::{Columns, ErrorKind, Function, Outcome};
+
+const NO_READ: &str = "writes were acknowledged, but no read succeeded";
+
+/// Registers whose reads all failed. A compare-and-set that saw a value counts as a read.
+pub fn registers(columns: &Columns) -> Option<String> {
+    let saw_value = |at: usize| match columns.function[at] {
+        Function::Read => columns.outcome[at] == Outcome::Ok,
+        Function::Cas => columns.outcome[at] == Outcome::Ok || columns.error[at] == ErrorKind::Precondition,
+        _ => false,
+    };
+    (columns.function.contains(&Function::Read) && !(0..columns.len()).any(saw_value)).then(|| NO_READ.to_string())
+}
+
+/// Transactions of which none that reads was committed.
+pub(super) fn transactions(history: &Transactions) -> Option<String> {
+    let reads = |at: &usize| history.ops(*at as u32).iter().any(|op| op.kind.is_read());
+    let mut readers = (0..history.outcome.len()).filter(reads).peekable();
+    (readers.peek().is_some() && !readers.any(|at| history.outcome[at] == Outcome::Ok)).then(|| NO_READ.to_string())
+}
+
+/// What the reads of an object must achieve.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Need {
+    /// As of registers: if there are reads, one succeeds.
+    NotAllFail,
+    /// One succeeds that does not end before the first acknowledged write begins.
+    OneRead,
+    /// The same, and if reads begin after the last acknowledged write, one of these succeeds.
+    FinalReadAnswered,
+    /// One succeeds that begins after the last acknowledged write: no other read is checked.
+    FinalRead,
+}
+
+/// Any other object, by its name in the registry of objects.
+pub(super) fn objects(history: &Objects, object: &str) -> Option<String> {
+    // Jepsen calls a counter valid that nobody tries to read; `Workload::remark` says what that is worth.
+    if object == "counter" && !history.calls.iter().any(|call| call.action == Action::Read) {
+        return None;
+    }
+    let need = match object {
+        "kv" | "multi-register" => Need::NotAllFail,
+        "pn-counter" => Need::FinalRead,
+        _ if ["set", "counter", "comments"].iter().any(|name| object.contains(name)) => Need::FinalReadAnswered,
+        _ => Need::OneRead,
+    };
+    let key = |call: &Call| if need == Need::NotAllFail { 0 } else { call.key };
+    let mut keys: BTreeMap<u32, Evidence> = BTreeMap::new();
+    for call in history.calls.iter().filter(|call| call.is_ok() && writes(history, call)) {
+        let evidence = keys.entry(key(call)).or_insert(Evidence { first_write: call.invoked, ..Evidence::default() });
+        evidence.last_write = evidence.last_write.max(call.completed);
+    }
+    // Without real time, any read may be the last.
+    let is_ordered = history.labels.has_real_time();
+    for call in history.calls.iter().filter(|call| reads(history, call)) {
+        let Some(evidence) = keys.get_mut(&key(call)) else { continue };
+        let is_blank =
+            object.contains("counter") && call.result == NOTHING || object == "bank" && history.list(call).is_empty();
+        let answered = call.is_ok() && !is_blank;
+        let is_final = !is_ordered || call.invoked >= evidence.last_write.max(history.settled.unwrap_or(0));
+        evidence.reads.add(answered && (need == Need::NotAllFail || call.completed >= evidence.first_write));
+        if is_final {
+            evidence.final_reads.add(answered);
+        }
+    }
+    let (key, reason) = keys.iter().find_map(|(key, evidence)| Some((*key, evidence.lack(need)?)))?;
+    let is_named = history.labels.has_keys() && need != Need::NotAllFail;
+    Some(if is_named { format!("key {}: {reason}", history.key_name(key)) } else { reason.to_string() })
+}
+
+/// The writes and reads of one key.
+#[derive(Default)]
+struct Evidence {
+    /// When the first acknowledged write began.
+    first_write: u64,
+    /// When the last one ended.
+    last_write: u64,
+    reads: Attempts,
+    /// Those that began after `last_write`.
+    final_reads: Attempts,
+}
+
+#[derive(Default)]
+struct Attempts {
+    tried: bool,
+    answered: bool,
+}
+
+impl Attempts {
+    fn add(&mut self, answered: bool) {
+        self.tried = true;
+        self.answered |= answered;
+    }
+}
+
+impl Evidence {
+    fn lack(&self, need: Need) -> Option<&'static str> {
+        let needs_final_read = need == Need::FinalRead || need == Need::FinalReadAnswered && self.final_reads.tried;
+        match need {
+            Need::NotAllFail => (self.reads.tried && !self.reads.answered).then_some(NO_READ),
+            _ if !self.reads.answered => Some("writes were acknowledged, but nothing was read after them"),
+            _ if needs_final_read && !self.final_reads.answered => {
+                Some("no read succeeded after the last acknowledged write")
+            }
+            _ => None,
+        }
+    }
+}
+
+fn writes(history: &Objects, call: &Call) -> bool {
+    match call.action {
+        Action::Enqueue | Action::Push | Action::Add | Action::Transfer | Action::Put | Action::Append => true,
+        Action::Transact => call.argument != NOTHING || micro_operations(history, call).any(|kind| kind == 1),
+        _ => false,
+    }
+}
+
+fn reads(history: &Objects, call: &Call) -> bool {
+    match call.action {
+        Action::Read | Action::Dequeue | Action::Drain | Action::Pop => true,
+        Action::Contains | Action::Get | Action::Watch => true,
+        Action::Transact => micro_operations(history, call).any(|kind| kind == 0),
+        _ => false,
+    }
+}
+
+/// 0 for each read of a transaction, 1 for each write.
+fn micro_operations(history: &Objects, call: &Call) -> impl Iterator<Item = i64> {
+    history.list(call).chunks_exact(3).map(|operation| operation[0])
+}
