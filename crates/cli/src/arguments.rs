@@ -126,8 +126,15 @@ pub enum Command {
         #[arg(long, value_enum, default_value = "jsonl")]
         format: Format,
     },
-    /// Clean up what killed runs have left on this machine
-    Clean,
+    /// Clean up what killed runs have left on this machine, and with `--keep` old runs
+    Clean {
+        /// Also remove all but the newest N runs that passed. Other runs and baselines stay
+        #[arg(long, value_name = "N")]
+        keep: Option<usize>,
+        /// Where the run folders are
+        #[arg(long, value_name = "FOLDER", default_value = "runs", requires = "keep")]
+        runs: PathBuf,
+    },
     /// What there is, what can run here, and what is missing
     List {
         /// One kind; without it, all
@@ -181,7 +188,7 @@ pub struct RunOptions {
     #[arg(long = "set", value_name = "KEY=VALUE")]
     pub set: Vec<String>,
     /// Run it N times, with consecutive seeds, and say how often it was valid
-    #[arg(long, value_name = "N", conflicts_with = "until_invalid")]
+    #[arg(long, value_name = "N", conflicts_with = "until_invalid", value_parser = clap::value_parser!(u32).range(1..))]
     pub times: Option<u32>,
     /// Repeat it with consecutive seeds until a run is invalid
     #[arg(long)]
@@ -198,6 +205,10 @@ pub struct RunOptions {
     /// Where run folders go
     #[arg(long, value_name = "FOLDER", default_value = "runs")]
     pub runs: PathBuf,
+    /// After each run, remove all but the newest N runs there that passed. Other runs and baselines
+    /// stay
+    #[arg(long, value_name = "N", value_parser = at_least_one)]
+    pub keep: Option<usize>,
 }
 
 /// How to compare.
@@ -463,6 +474,10 @@ fn limit(text: &str) -> Result<u32, String> {
     }
 }
 
+fn at_least_one(text: &str) -> Result<usize, String> {
+    text.parse().ok().filter(|number| *number > 0).ok_or_else(|| "expected a number of at least 1".to_string())
+}
+
 fn rule(text: &str) -> Result<::balance::Rule, String> {
     let names: Vec<&str> = ::balance::Rule::NAMES.iter().map(|(name, _)| *name).collect();
     let known = ::balance::Rule::NAMES.iter().find(|(name, _)| *name == text).map(|(_, rule)| *rule);
@@ -671,7 +686,7 @@ pub struct SimOptions {
     #[arg(long, value_name = "NAME=VALUE")]
     pub set: Vec<String>,
     /// Threads: one for each core if not said
-    #[arg(long, value_name = "N")]
+    #[arg(long, value_name = "N", value_parser = at_least_one)]
     pub threads: Option<usize>,
     /// Only whole runs: do not go on from rare states of earlier ones, which takes half of the time
     #[arg(long)]
@@ -708,7 +723,7 @@ pub struct SimOptions {
     #[arg(long, value_name = "FILE")]
     pub table: Option<PathBuf>,
     /// With `--bugs`: from so many base seeds each
-    #[arg(long, value_name = "N", default_value_t = 3)]
+    #[arg(long, value_name = "N", default_value_t = 3, value_parser = clap::value_parser!(u32).range(1..))]
     pub bases: u32,
     /// Print one JSON object
     #[arg(long)]
@@ -730,7 +745,7 @@ pub struct ExhaustiveOptions {
     #[arg(long, value_name = "N", default_value_t = 1)]
     pub operations: usize,
     /// How many clients share them
-    #[arg(long, value_name = "N", default_value_t = 2)]
+    #[arg(long, value_name = "N", default_value_t = 2, value_parser = at_least_one)]
     pub clients: usize,
     /// No server goes beyond this epoch (term, ballot, view)
     #[arg(long, value_name = "N")]

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::time::Instant;
 
 use ::check::certificate::Subject;
-use ::check::workload::{INITIAL, Question, Refusal, WORKLOADS, Workload, observed};
+use ::check::workload::{INITIAL, Question, Refusal, WORKLOADS, Workload, observed, unread};
 use ::check::{LINEARIZABLE, Model, Options};
 use history::import::{self, Format, Import, ImportOptions};
 use history::{Function, History, Origin};
@@ -128,6 +128,18 @@ impl Wanted {
 
     fn judge(&self, path: &Path, judging: Judging) -> Result<Judged, Exit> {
         let path = &import::find(path).map_err(|error| history_failed(&error))?;
+        if let Some(format) = self.import.format
+            && (format == Format::Records)
+                != (path.is_dir() || import::format_of(path).is_ok_and(|found| found == Format::Records))
+            && path.exists()
+        {
+            let is = if format == Format::Records { "is not" } else { "is" };
+            eprintln!(
+                "warning: `--format {}` is ignored: `{}` {is} the record of a run",
+                format.name(),
+                path.display()
+            );
+        }
         let imported = match self.import.format {
             Some(format) if format.has_events() => true,
             Some(Format::JsonLines) if self.workload.is_some() => true,
@@ -172,6 +184,16 @@ impl Wanted {
         {
             return Err(usage(format!("this is a history of registers, not of `{}`", other.name)));
         }
+        let known = Workload::find("register").map_or(&[][..], |register| register.settings);
+        if let Some(name) = self.question.settings.keys().find(|name| !known.iter().any(|(known, _)| known == name)) {
+            return Err(usage(format!("registers have no setting `{name}`")));
+        }
+        if self.question.settings.contains_key("tuples") {
+            eprintln!(
+                "warning: `--option tuples` is ignored: the keys of `{}` have a field of their own",
+                path.display()
+            );
+        }
         let (history, skipped) = self.read_own(path)?;
         let skipped = skipped.map(|(count, first)| (count, first.to_string()));
         judging(history.len(), "operations");
@@ -187,9 +209,9 @@ impl Wanted {
         let options = Options { staleness, initial, ..question.options.clone() };
         let report = match own_run {
             true => terms.check(&history, model, &options).unless_unobserved(|| run::judge::missing_evidence(path)),
-            false => {
-                ::check::check(&history, model, &options).unless_unobserved(|| observed::registers(&history.operations))
-            }
+            false => ::check::check(&history, model, &options).unless_unobserved(|| {
+                observed::registers(&history.operations).or_else(|| unread::registers(&history.operations))
+            }),
         };
         let workload = if history.operations.function.contains(&Function::Cas) { "cas-register" } else { "register" };
         let judged = Judged::own(path, workload, report, start.elapsed().as_secs_f64(), skipped);
@@ -205,7 +227,8 @@ impl Wanted {
         let (workload, report) = match (self.workload, terms.workload) {
             (Some(workload), _) => (workload, workload.judge(&import.events, &self.question)),
             (None, Some(workload)) => {
-                let report = terms.check_events(&import.events, &self.question);
+                let options = Options { own_run: true, ..self.question.options.clone() };
+                let report = terms.check_events(&import.events, &Question { options, ..self.question.clone() });
                 (workload, report.map(|report| report.unless_unobserved(|| run::judge::missing_evidence(path))))
             }
             (None, None) => {
@@ -247,7 +270,7 @@ fn refused(path: &Path, import: &Import, refusal: Refusal) -> Exit {
 }
 
 fn told(path: &Path, exit: Exit, message: &str) -> Exit {
-    eprintln!("error: {}: {message}", path.display());
+    eprintln!("error: {}: {}", path.display(), history::excerpt(message));
     exit
 }
 
@@ -272,7 +295,7 @@ fn settings(text: &str) -> Result<BTreeMap<String, String>, String> {
 }
 
 fn all_threads() -> Options {
-    let threads = std::thread::available_parallelism().map_or(1, usize::from);
+    let threads = std::thread::available_parallelism().map_or(1, usize::from).min(crate::memory::max_threads());
     Options { threads, recheck: true, ..Options::default() }
 }
 

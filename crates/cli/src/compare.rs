@@ -120,6 +120,7 @@ impl<'a> CompareRequest<'a> {
             RunError::NotFound(text) => RunError::NotFound(format!("{text}; {record}")),
             other => other,
         })?;
+        crate::prune::protect_baseline(folder, &kept.runs);
         let (old, new) = (kept.runs.len(), self.options.times as usize);
         match Unpaired::fewest_beside(new) {
             None => Err(RunError::NotFound(format!(

@@ -27,7 +27,7 @@ exits! {
     /// No input.
     NoInput = 66, "no such file or run";
     /// Unavailable.
-    Unavailable = 69, "a program, privilege or part of the testbed is missing, or room on the disk; or the system did not start; or, with `--strict`, a fault cannot be inflicted here";
+    Unavailable = 69, "a program, privilege or part of the testbed is missing, or room on the disk or in memory; or the system did not start; or, with `--strict`, a fault cannot be inflicted here";
     /// Bug.
     Bug = 70, "a bug in assize itself: please report it with what was printed";
     /// Interrupted.

@@ -54,7 +54,7 @@ Examples:
   assize check --time-limit 10s --memory-limit 2GB history.edn
   assize check --certify proof.txt history.edn
   assize check --certificate proof.txt history.edn
-  assize check --questions corpus/QUESTIONS.tsv
+  assize check --questions corpus/histories/QUESTIONS.tsv
   assize check runs/latest --same-as runs/20260101-120000-etcd-1";
 
 pub const COMPARE: &str = "\

@@ -47,6 +47,7 @@ pub fn command(options: &MaelstromOptions) -> Exit {
         quiet: options.quiet,
         json: false,
         runs: options.runs.clone(),
+        keep: None,
     };
     let name = file.display().to_string();
     run::of_text(&name, &name, &text, &[], &options)

@@ -33,8 +33,10 @@ mod maelstrom;
 mod memory;
 mod new;
 mod node;
+mod options;
 mod over;
 mod proxy;
+mod prune;
 mod reference;
 mod run;
 mod sim;
@@ -45,14 +47,16 @@ use std::path::Path;
 use std::process::ExitCode;
 
 use ::run::RunError;
-use clap::Parser;
 
 use arguments::{Arguments, Command};
 use exit::Exit;
 
 fn main() -> ExitCode {
-    let arguments = match Arguments::try_parse() {
-        Ok(arguments) => arguments,
+    let arguments = match options::parse(std::env::args_os().collect()) {
+        Ok((arguments, warnings)) => {
+            warnings.iter().for_each(|warning| eprintln!("warning: {warning}"));
+            arguments
+        }
         Err(error) => {
             let _ = error.print();
             return if error.use_stderr() { Exit::Usage.into() } else { Exit::Success.into() };
@@ -84,7 +88,7 @@ fn dispatch(arguments: Arguments) -> Exit {
         Some(Command::Hashing(options)) => hashing::command(&options),
         Some(Command::Report { run, open }) => report(&run, open),
         Some(Command::Export { history, format }) => export::command(&history, format),
-        Some(Command::Clean) => clean(),
+        Some(Command::Clean { keep, runs }) => clean(keep, &runs),
         Some(Command::List { what }) => list::command(what),
         Some(Command::New { what, name }) => new::command(what, &name),
         Some(Command::Completions { shell }) => {
@@ -123,10 +127,18 @@ fn open_in_browser(file: &Path) {
     }
 }
 
-fn clean() -> Exit {
-    match testbed::Registry::open().and_then(|registry| registry.sweep()) {
+fn clean(keep: Option<usize>, runs: &Path) -> Exit {
+    if keep.is_some() && !runs.is_dir() {
+        eprintln!("error: there is no folder `{}`; name the folder of the runs with `--runs`", runs.display());
+        return Exit::NoInput;
+    }
+    let swept = testbed::Registry::open().and_then(|registry| registry.sweep());
+    if keep.is_some_and(|keep| !prune::prune(runs, keep, |_| false)) {
+        return Exit::Unavailable;
+    }
+    match swept {
         Ok(swept) if swept.is_empty() => {
-            println!("nothing to clean up");
+            println!("{}", if keep.is_some() { "nothing else to clean up" } else { "nothing to clean up" });
             Exit::Success
         }
         Ok(swept) => {

@@ -4,15 +4,20 @@
 //! being when they are first touched, a few megabytes a millisecond. One big request could be past
 //! every limit before anyone looks; it is weighed before it is granted. A thread whose request is
 //! refused waits for ever: the one that watches tells what is known by then, and ends the process.
+//!
+//! A request that the kernel refuses (`ulimit -v`) ends the process with a message, not an abort.
 
 use std::alloc::{GlobalAlloc, Layout};
 use std::cell::Cell;
 use std::fs::File;
-use std::io::Read;
+use std::io::{Cursor, Read, Write};
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
 use pages::HugePages;
+use rustix::process::{Resource, getrlimit};
+
+use crate::exit::Exit;
 
 /// Requests are weighed from this size on.
 const BIG: usize = 1 << 20;
@@ -35,25 +40,63 @@ unsafe impl GlobalAlloc for Guarded {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
         admit(layout.size());
         // SAFETY: the caller's promises are those of `HugePages`.
-        unsafe { HugePages.alloc(layout) }
+        granted(layout.size(), || unsafe { HugePages.alloc(layout) })
     }
 
     unsafe fn alloc_zeroed(&self, layout: Layout) -> *mut u8 {
         admit(layout.size());
         // SAFETY: as above.
-        unsafe { HugePages.alloc_zeroed(layout) }
+        granted(layout.size(), || unsafe { HugePages.alloc_zeroed(layout) })
     }
 
     unsafe fn realloc(&self, old: *mut u8, layout: Layout, size: usize) -> *mut u8 {
         admit(size.saturating_sub(layout.size()));
-        // SAFETY: as above.
-        unsafe { HugePages.realloc(old, layout, size) }
+        // SAFETY: as above; after a failure the old block is untouched, so it can be tried again.
+        granted(size, || unsafe { HugePages.realloc(old, layout, size) })
     }
 
     unsafe fn dealloc(&self, old: *mut u8, layout: Layout) {
         // SAFETY: as above.
         unsafe { HugePages.dealloc(old, layout) }
     }
+}
+
+/// The block that `allocate` returns, on a second try if need be. Never null.
+#[inline]
+fn granted(bytes: usize, allocate: impl Fn() -> *mut u8) -> *mut u8 {
+    let block = allocate();
+    if !block.is_null() {
+        return block;
+    }
+    // Freed blocks that are kept for reuse take address space too.
+    HugePages::keep(0);
+    let block = allocate();
+    if block.is_null() { exhausted(bytes) } else { block }
+}
+
+/// Says that there is no memory for so many bytes, and ends the process. Allocates nothing.
+#[cold]
+pub fn exhausted(bytes: usize) -> ! {
+    let mut buffer = [0; 256];
+    let mut text = Cursor::new(&mut buffer[..]);
+    let _ = write!(text, "error: out of memory: the system refuses {} kB more", bytes.div_ceil(1000));
+    let _ = match address_space_limit() {
+        Some(limit) => writeln!(text, "; raise the limit of {} MB (`ulimit -v`, `ulimit -d`)", limit / 1_000_000),
+        None => writeln!(text),
+    };
+    let length = text.position() as usize;
+    let _ = std::io::stderr().write_all(&buffer[..length]);
+    std::process::exit(Exit::Unavailable as i32)
+}
+
+fn address_space_limit() -> Option<u64> {
+    [Resource::As, Resource::Data].into_iter().filter_map(|resource| getrlimit(resource).current).min()
+}
+
+/// How many threads a limit on the address space leaves room for. The C library reserves 64 MiB for
+/// each; that should be a small part of the limit.
+pub fn max_threads() -> usize {
+    address_space_limit().map_or(usize::MAX, |limit| (limit >> 29).max(1) as usize)
 }
 
 #[inline]

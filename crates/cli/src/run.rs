@@ -74,9 +74,17 @@ impl Series<'_> {
                 if !self.options.json {
                     self.summarize(&results, summary);
                 }
+                self.prune(|_| false);
                 exit_of(results.exit_code)
             }
             Err(error) => failed(&error),
+        }
+    }
+
+    /// Removes old runs, if `--keep` asks for it.
+    fn prune(&self, is_in_use: impl Fn(u64) -> bool) {
+        if let Some(keep) = self.options.keep {
+            crate::prune::prune(&self.options.runs, keep, is_in_use);
         }
     }
 

@@ -35,8 +35,8 @@ pub fn command(options: &SimOptions) -> Exit {
     }
     let done = match &options.replay {
         Some(file) => replay(file, options),
-        None if options.bugs => zoo::zoo(options),
-        None if options.liars => liars::liars(options),
+        None if options.bugs => check_names(options).and_then(|()| zoo::zoo(options)),
+        None if options.liars => check_names(options).and_then(|()| liars::liars(options)),
         None if options.spread => spread::spread(options),
         None if options.table.is_some() => Err((Exit::Usage, "`--table` goes with `--bugs` or `--liars`".into())),
         None => hunt(options),
@@ -48,6 +48,12 @@ pub fn command(options: &SimOptions) -> Exit {
 }
 
 type Done = Result<Exit, (Exit, String)>;
+
+/// Refuses a specimen that does not exist, and a setting without a value.
+fn check_names(options: &SimOptions) -> Result<(), (Exit, String)> {
+    options.specimen.as_deref().map(find).transpose()?;
+    crate::run::overrides(&options.set).map(drop).map_err(|message| (Exit::Usage, message))
+}
 
 fn hunt(options: &SimOptions) -> Done {
     let info = find(options.specimen.as_deref().unwrap_or("raft-kv"))?;
@@ -120,10 +126,23 @@ impl Files {
         }
         let chosen = options.workload.iter().chain(&options.bug).map(|name| format!("-{name}")).collect::<String>();
         let folder = Path::new("runs").join(format!("sim-{}{chosen}-{}", info.name, options.seed));
-        std::fs::create_dir_all(&folder)
+        set_aside(&folder)
+            .and_then(|()| std::fs::create_dir_all(&folder))
             .map_err(|error| (Exit::Unavailable, trouble::at(&folder, error).to_string()))?;
         Ok(Files { case: folder.join("case.json"), page: folder.join("report.html") })
     }
+}
+
+/// Renames the folder if it holds a counterexample, which this search would overwrite.
+fn set_aside(folder: &Path) -> std::io::Result<()> {
+    let mut numbered = (1..).map(|number| PathBuf::from(format!("{}.{number}", folder.display())));
+    if folder.join("case.json").exists()
+        && let Some(free) = numbered.find(|path| !path.exists())
+    {
+        std::fs::rename(folder, &free)?;
+        eprintln!("note: the earlier counterexample is now in {}", free.display());
+    }
+    Ok(())
 }
 
 fn title(info: &SpecimenInfo, options: &SimOptions) -> String {
@@ -312,6 +331,9 @@ fn replay(file: &Path, options: &SimOptions) -> Done {
     let level = if options.full { Transcript::Full } else { Transcript::Kinds };
     let asking = asking(info, kept.workload.as_deref(), None)?;
     let run = kept.case.run(&asking, level).map_err(bad)?;
+    if options.step && (!std::io::stdin().is_terminal() || run.steps.is_empty()) {
+        eprintln!("warning: `--step` is ignored: it needs a terminal, and a case that was shrunk to steps");
+    }
     if options.step && std::io::stdin().is_terminal() && !run.steps.is_empty() {
         walk(&run);
     } else {

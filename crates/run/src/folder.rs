@@ -13,9 +13,6 @@ use std::time::SystemTime;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-/// How many run folders are kept: older finished ones are removed when a run starts.
-pub const KEPT: usize = 30;
-
 /// A run folder.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Folder {
@@ -23,7 +20,7 @@ pub struct Folder {
 }
 
 impl Folder {
-    /// Makes a new folder under `runs`, points `latest` to it and removes the oldest beyond `KEPT`.
+    /// Makes a new folder under `runs` and points `latest` to it.
     ///
     /// # Errors
     /// If the folder cannot be made; the error names it.
@@ -40,9 +37,8 @@ impl Folder {
             path = runs.join(format!("{base}-{copy}"));
         }
         let folder = Folder { path: fs::canonicalize(&path).map_err(|error| named(error, &path))? };
-        folder.write("owner", crate::owner::me().as_bytes())?;
+        folder.write("owner", std::process::id().to_string().as_bytes())?;
         point_latest(runs, &folder)?;
-        prune(runs, KEPT)?;
         Ok(folder)
     }
 
@@ -131,7 +127,7 @@ impl Folder {
         ))
     }
 
-    /// Says that the run is over: the folder may be pruned.
+    /// Says that the run is over: `owner` names its process only while it runs.
     pub fn close(&self) {
         let _ = fs::remove_file(self.file("owner"));
     }
@@ -180,27 +176,6 @@ fn point_latest(runs: &Path, folder: &Folder) -> io::Result<()> {
         .map_err(|error| named(error, &latest))
 }
 
-/// Removes the oldest run folders beyond `keep`, but none whose owner lives and nothing that is not
-/// a run folder.
-fn prune(runs: &Path, keep: usize) -> io::Result<()> {
-    let mut folders: Vec<PathBuf> = fs::read_dir(runs)
-        .map_err(|error| named(error, runs))?
-        .flatten()
-        .map(|entry| entry.path())
-        .filter(|path| !path.is_symlink() && (path.join("run.json").exists() || path.join("owner").exists()))
-        .collect();
-    folders.sort();
-    let surplus = folders.len().saturating_sub(keep);
-    let dead = |path: &&PathBuf| match fs::read_to_string(path.join("owner")) {
-        Ok(owner) => !crate::owner::lives(&owner),
-        Err(_) => true,
-    };
-    for path in folders.iter().take(surplus).filter(dead) {
-        let _ = fs::remove_dir_all(path);
-    }
-    Ok(())
-}
-
 /// UTC as `20261121-104600`.
 fn stamp(now: SystemTime) -> String {
     let seconds = now.duration_since(SystemTime::UNIX_EPOCH).map(|span| span.as_secs()).unwrap_or_default();
@@ -239,23 +214,16 @@ mod tests {
     }
 
     #[test]
-    fn old_folders_go_and_others_stay() {
+    fn a_new_folder_is_the_latest_and_removes_no_other() {
         let runs = tempfile::tempdir().expect("a folder");
-        fs::create_dir(runs.path().join("mine")).expect("a folder that is no run");
         let mut made = Vec::new();
-        for seed in 0..4 {
+        for seed in 0..40 {
             let folder = Folder::create(runs.path(), "p/x", seed).expect("made");
             folder.write("run.json", b"{}").expect("written");
+            folder.close();
             made.push(folder);
         }
-        prune(runs.path(), 1).expect("pruned");
-        assert!(made.iter().all(|folder| folder.path().exists()), "their owner, this process, lives");
-        made.iter().for_each(Folder::close);
-        prune(runs.path(), 1).expect("pruned");
-        let left: Vec<bool> = made.iter().map(|folder| folder.path().exists()).collect();
-        assert_eq!(left, [false, false, false, true]);
-        assert!(runs.path().join("mine").exists());
-        let latest = Folder::open(&runs.path().join("latest")).expect("latest");
-        assert_eq!(latest, made[3]);
+        assert!(made.iter().all(|folder| folder.path().exists()));
+        assert_eq!(Folder::open(&runs.path().join("latest")).expect("latest"), made[39]);
     }
 }

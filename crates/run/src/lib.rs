@@ -37,7 +37,6 @@ mod meter;
 mod monitor;
 mod online;
 mod operator;
-mod owner;
 pub mod plan;
 pub mod plans;
 pub mod proxy;

@@ -17,6 +17,8 @@ use crate::memory;
 /// What is being done before anything of a history is.
 pub const NOT_BEGUN: &str = "not begun";
 
+const STACK_BYTES: usize = 8 << 20;
+
 /// What the check may take. The texts are as people wrote them.
 #[derive(Clone, Debug, Default)]
 pub struct Limits {
@@ -79,8 +81,8 @@ pub fn watch<T: Send + 'static>(
     let mut watch = Watch::new(limits);
     let (news, inbox) = mpsc::channel();
     let teller = Teller { news, limit: watch.limit.clone() };
-    let worker = thread::Builder::new().name("check".into()).stack_size(8 << 20).spawn(move || work(&teller));
-    let Ok(worker) = worker else { return Ended::Crashed };
+    let worker = thread::Builder::new().name("check".into()).stack_size(STACK_BYTES).spawn(move || work(&teller));
+    let Ok(worker) = worker else { memory::exhausted(STACK_BYTES) };
     loop {
         match inbox.recv_timeout(watch.pause()) {
             Ok(News::Doing(what)) => watch.doing = what,

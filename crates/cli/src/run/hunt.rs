@@ -26,6 +26,8 @@ impl Series<'_> {
             counts.add(exit);
             worst = worse(worst, exit);
             self.tell(ran);
+            // Runs of later seeds may have ended without having been read yet.
+            self.prune(|seed| seed > ran.seed);
         };
         let times = options.times.map_or(u64::MAX, u64::from);
         let found = hunt.run(options.seed.unwrap_or(1), times, options.until_invalid, &mut told);
@@ -36,10 +38,12 @@ impl Series<'_> {
         if !options.json {
             println!("{counts}");
         }
-        match found {
+        let exit = match found {
             Some(found) if options.until_invalid => self.cut_down(&hunt, found),
             _ => worst,
-        }
+        };
+        self.prune(|_| false);
+        exit
     }
 
     fn tell(&self, ran: &Ran) {

@@ -46,6 +46,12 @@ pub fn liars(options: &SimOptions) -> Done {
         info.promise.is_none() && Function::OF_REGISTERS[..2].iter().all(|it| info.functions.contains(it))
     };
     let specimens = || SPECIMENS.iter().filter(is_chosen).filter(is_asked);
+    if let (Some(chosen), None) = (chosen, specimens().next()) {
+        return Err((
+            Exit::Usage,
+            format!("`--liars` needs linearizable registers, which `{}` does not serve", chosen.name),
+        ));
+    }
     let ways: Vec<Lies> = Lie::ALL.map(|lie| Lies::NONE.with(lie)).into_iter().chain([Lies::ALL]).collect();
     let mut tallies = Vec::new();
     println!("{:<16} {:<12} {:>10}  what breaks", "specimen", "lie", "holds in");

@@ -74,6 +74,9 @@ struct Row {
 /// Hunts every planted bug (of one specimen, if named) from several base seeds, and tells how soon
 /// each was found.
 pub fn zoo(options: &SimOptions) -> Done {
+    if let (Some(bug), None) = (&options.bug, bugs(options).next()) {
+        return Err((Exit::Usage, format!("there is no planted bug `{bug}` here; `assize list specimens` shows them")));
+    }
     let stop = Stop::on_signals().map_err(|error| (Exit::Unavailable, format!("signals cannot be caught: {error}")))?;
     let file = options.save.clone().unwrap_or_else(|| PathBuf::from("sim-bugs.jsonl"));
     let mut rows = read(&file);
