@@ -86,8 +86,11 @@ fn as_history(path: &Path, notation: Notation, out: &mut impl Write) -> Result<i
 /// were asked.
 fn with_times(path: &Path) -> Result<History, Refusal> {
     let path = &import::find(path)?;
-    let history = History::open(path)?;
+    let mut history = History::open(path)?;
     if history.has_times() {
+        if history.key_names.is_empty() {
+            history.key_names = ::run::step_names(path);
+        }
         return Ok(history);
     }
     let message =
@@ -111,7 +114,7 @@ fn hlog(path: &Path) -> Result<String, Refusal> {
             (Span { start: Time(due().min().unwrap_or(0)), end: Time(due().max().map_or(0, |last| last + 1)) }, 0.0)
         }
     };
-    Ok(measure::hlog(operations(), span, began))
+    Ok(measure::hlog_with_steps(operations(), span, began, &::run::step_names(path)))
 }
 
 /// The figures that the run's report has; a run that was killed has none yet, and is judged.

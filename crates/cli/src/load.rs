@@ -3,7 +3,7 @@
 use std::fmt::Write as _;
 use std::io::IsTerminal;
 
-use ::run::url::{Order, Outcome, Target, rush};
+use ::run::url::{Order, Outcome, Target, basic_authorization, redacted, rush};
 use ::run::{Event, RunError};
 use base::Seed;
 use base::units::{parse_count, parse_duration, parse_rate, parse_share, show_count, show_duration};
@@ -24,7 +24,7 @@ const CLOSED: usize = 64;
 
 /// Asks a URL for a while and says how it went. Several are servers that do the same work.
 pub fn command(urls: &[String], options: &LoadOptions) -> Exit {
-    let url = &urls.join(" ");
+    let url = &urls.iter().map(|url| redacted(url)).collect::<Vec<_>>().join(" ");
     let wrong = |text: String| {
         eprintln!("error: {text}");
         Exit::Usage
@@ -35,7 +35,7 @@ pub fn command(urls: &[String], options: &LoadOptions) -> Exit {
         (Err(text), _) | (_, Err(text)) => return wrong(text),
     };
     let control = Control::new();
-    let order = match order(targets, options, &control) {
+    let order = match order(targets, urls, options, &control) {
         Ok(order) => order,
         Err(text) => return wrong(text),
     };
@@ -56,12 +56,17 @@ pub fn command(urls: &[String], options: &LoadOptions) -> Exit {
 fn servers(urls: &[String]) -> Result<Vec<Target>, String> {
     let targets: Vec<Target> = urls.iter().map(|url| Target::parse(url)).collect::<Result<_, _>>()?;
     match targets.iter().position(|target| target.secure != targets[0].secure) {
-        Some(other) => Err(format!("`{}` and `{}` differ in their scheme", urls[0], urls[other])),
+        Some(other) => Err(format!("`{}` and `{}` differ in their scheme", redacted(&urls[0]), redacted(&urls[other]))),
         None => Ok(targets),
     }
 }
 
-fn order<'a>(mut targets: Vec<Target>, options: &LoadOptions, control: &'a Control) -> Result<Order<'a>, String> {
+fn order<'a>(
+    mut targets: Vec<Target>,
+    urls: &[String],
+    options: &LoadOptions,
+    control: &'a Control,
+) -> Result<Order<'a>, String> {
     let body = match options.data.as_deref().map(|data| (data, data.strip_prefix('@'))) {
         None => Vec::new(),
         Some((_, Some(file))) => {
@@ -73,15 +78,7 @@ fn order<'a>(mut targets: Vec<Target>, options: &LoadOptions, control: &'a Contr
     if method.is_empty() || !method.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-') {
         return Err(format!("`{method}` is no method"));
     }
-    let mut headers = String::new();
-    for header in &options.header {
-        let (name, value) =
-            header.split_once(':').ok_or(format!("`{header}` is no header; write it like `Accept: text/html`"))?;
-        if [name, value].iter().any(|part| part.contains(['\r', '\n'])) || name.trim().is_empty() {
-            return Err(format!("`{}` is no header", header.escape_default()));
-        }
-        let _ = write!(headers, "{}: {}\r\n", name.trim(), value.trim());
-    }
+    let headers = headers(&options.header, urls)?;
     let rate = options.rate.as_deref().map(parse_rate).transpose()?;
     let processes = options.processes.as_deref().map(parse_count).transpose()?;
     let profile = match rate {
@@ -130,6 +127,34 @@ fn order<'a>(mut targets: Vec<Target>, options: &LoadOptions, control: &'a Contr
     })
 }
 
+/// The header lines. Messages quote no values: they may be credentials.
+fn headers(typed: &[String], urls: &[String]) -> Result<String, String> {
+    let mut lines = String::new();
+    for header in typed {
+        let is_name = |name: &str| !name.is_empty() && name.bytes().all(|byte| byte.is_ascii_graphic());
+        let Some((name, value)) = header.trim().split_once(':').filter(|(name, _)| is_name(name.trim_end())) else {
+            let word = header.split([' ', '=', '\r', '\n']).next().unwrap_or_default();
+            return Err(format!("`{word}` is no header; write it like `Accept: text/html`"));
+        };
+        let name = name.trim_end();
+        if value.contains(['\r', '\n']) {
+            return Err(format!("`{name}` is no header: its value has a line break"));
+        }
+        match &*name.to_ascii_lowercase() {
+            "content-length" | "transfer-encoding" => {
+                eprintln!("warning: `{name}` is left out: the body's own length is sent")
+            }
+            _ => _ = write!(lines, "{name}: {}\r\n", value.trim()),
+        }
+    }
+    let authorization = basic_authorization(&urls[0]);
+    if urls.iter().any(|url| basic_authorization(url) != authorization) {
+        return Err("the URLs differ in their `user:password`".into());
+    }
+    let has_own = lines.lines().any(|line| line.to_ascii_lowercase().starts_with("authorization:"));
+    Ok(lines + &authorization.filter(|_| !has_own).unwrap_or_default())
+}
+
 /// Asks, shows how it goes, and ends early when the user wants to stop.
 fn ask(url: &str, order: &Order<'_>, options: &LoadOptions) -> Result<Outcome, RunError> {
     let stop = ::run::Stop::on_signals()?;
@@ -170,6 +195,8 @@ struct Goal {
     limit: f64,
     /// Whether the figure must stay below the limit.
     below: bool,
+    /// Whether the limit itself is enough: `<=`, `>=`.
+    inclusive: bool,
 }
 
 enum Figure {
@@ -204,7 +231,7 @@ impl Goal {
                 (Figure::Latency(percent / 100.0), nanos(limit)?)
             }
         };
-        Ok(Goal { text: text.trim().to_string(), what, limit, below })
+        Ok(Goal { text: text.trim().to_string(), what, limit, below, inclusive: text[at + 1..].starts_with('=') })
     }
 
     /// What was measured, and whether that is enough.
@@ -218,7 +245,8 @@ impl Goal {
                 None => (f64::INFINITY, "never".to_string()),
             },
         };
-        (shown, if self.below { measured < self.limit } else { measured > self.limit })
+        let is_within = if self.below { measured < self.limit } else { measured > self.limit };
+        (shown, is_within || (self.inclusive && measured == self.limit))
     }
 }
 

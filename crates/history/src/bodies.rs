@@ -39,7 +39,7 @@ impl BodyWriter {
     /// Writes it; where it stands from now on.
     pub(crate) fn put(&mut self, body: &Datum) -> io::Result<u64> {
         self.bytes.clear();
-        write!(self.bytes, "\0\0\0\0{body}")?;
+        write!(self.bytes, "\0\0\0\0{}", body.recorded())?;
         let length = u32::try_from(self.bytes.len() - 4).map_err(|_| io::Error::other("a value of 4 GiB or more"))?;
         self.bytes[..4].copy_from_slice(&length.to_le_bytes());
         let file = match &mut self.file {

@@ -44,6 +44,7 @@ mod quote;
 pub mod record;
 pub mod recorded;
 mod recorder;
+mod redacted;
 pub mod register;
 pub mod segment;
 mod tail;

@@ -2,7 +2,7 @@
 //! 1.3, histograms in the V2 encoding.
 //!
 //! Each second of the load has a line of all its operations, and one line for each function, tagged
-//! with its name. An operation belongs to the second in which it was due. The format knows no
+//! with its name; so has each step of a scenario. An operation belongs to the second in which it was due. The format knows no
 //! "never": an operation that got no answer counts with the longest latency there is.
 
 use std::collections::BTreeMap;
@@ -26,10 +26,23 @@ const INTERVAL: Duration = Duration::from_secs(1);
 /// The operations that were due within `span`, as an interval log. `began` is the start of the span
 /// in seconds of the Unix epoch.
 pub fn hlog(operations: impl IntoIterator<Item = Operation>, span: Span, began: f64) -> String {
-    let mut due: Vec<(Time, Function, Latency)> = operations
+    hlog_with_steps(operations, span, began, &[])
+}
+
+/// The same for scenarios, whose `steps` are named by their keys.
+pub fn hlog_with_steps(
+    operations: impl IntoIterator<Item = Operation>,
+    span: Span,
+    began: f64,
+    steps: &[String],
+) -> String {
+    // A tag has no commas or spaces.
+    let tag = |step: &String| step.replace(": ", ":").replace(|c: char| c == ',' || c.is_whitespace(), "_");
+    let tags: Vec<String> = steps.iter().map(tag).collect();
+    let mut due: Vec<(Time, Function, u32, Latency)> = operations
         .into_iter()
         .filter(|operation| span.contains(operation.due))
-        .map(|operation| (operation.due, operation.request.function, latency(&operation)))
+        .map(|operation| (operation.due, operation.request.function, operation.request.key, latency(&operation)))
         .collect();
     due.sort_unstable();
     let mut out = head(began);
@@ -38,7 +51,7 @@ pub fn hlog(operations: impl IntoIterator<Item = Operation>, span: Span, began: 
     while start < span.end {
         let end = span.end.min(start + INTERVAL);
         let (here, later) = rest.split_at(rest.partition_point(|(due, ..)| *due < end));
-        put_interval(&mut out, Span { start, end }, start - span.start, here);
+        put_interval(&mut out, Span { start, end }, start - span.start, here, &tags);
         (rest, start) = (later, end);
     }
     out
@@ -55,15 +68,26 @@ fn head(began: f64) -> String {
     )
 }
 
-fn put_interval(out: &mut String, span: Span, since: Duration, operations: &[(Time, Function, Latency)]) {
+fn put_interval(
+    out: &mut String,
+    span: Span,
+    since: Duration,
+    operations: &[(Time, Function, u32, Latency)],
+    tags: &[String],
+) {
     let mut all = Histogram::new();
     let mut functions: BTreeMap<Function, Histogram> = BTreeMap::new();
-    for (_, function, latency) in operations {
+    let mut steps: BTreeMap<&str, Histogram> = BTreeMap::new();
+    for (_, function, key, latency) in operations {
         let nanos = latency.nanos().unwrap_or(LONGEST);
         functions.entry(*function).or_default().record(nanos);
+        if let Some(tag) = tags.get(*key as usize) {
+            steps.entry(tag).or_default().record(nanos);
+        }
     }
     functions.values().for_each(|histogram| all.merge(histogram));
     let tagged = functions.iter().map(|(function, histogram)| (format!("Tag={function},"), histogram));
+    let tagged = tagged.chain(steps.iter().map(|(step, histogram)| (format!("Tag={step},"), histogram)));
     for (tag, histogram) in std::iter::once((String::new(), &all)).chain(tagged) {
         let (since, length) = (since.as_secs_f64(), span.length().as_secs_f64());
         let longest = histogram.max().and_then(Latency::nanos).unwrap_or(0) as f64 / 1e6;

@@ -36,7 +36,7 @@ mod unpaired;
 
 pub use growth::{Figure, Footprint, Growth};
 pub use histogram::{Histogram, Latency, SpectrumPoint};
-pub use hlog::hlog;
+pub use hlog::{hlog, hlog_with_steps};
 pub use lateness::Trust;
 pub use measurement::{FunctionFigures, Measurement, Outcomes};
 pub use objective::{Figures, Judgement, Objective, Standing};

@@ -2,6 +2,8 @@
 
 use crate::blame::{self, About, Relations, Report};
 use crate::diagnostic::{Diagnostic, Diagnostics, Place, Severity};
+use crate::environment::Environment;
+use crate::secret::Secrets;
 use crate::suggest::{listed, nearest};
 use crate::table::Table;
 use crate::tree::{self, Branch, Entry, Item, Span, Value};
@@ -16,7 +18,7 @@ use toml::de::{DeTable, DeValue};
 #[derive(Debug)]
 pub struct Document {
     sources: Vec<Source>,
-    root: Branch,
+    pub(crate) root: Branch,
     pub(crate) asked: RefCell<BTreeMap<String, Vec<Asked>>>,
     undecided: RefCell<BTreeSet<String>>,
     broken: RefCell<BTreeSet<String>>,
@@ -24,6 +26,8 @@ pub struct Document {
     reports: RefCell<Vec<Report>>,
     /// What the files hold that settings name, by the path of the setting.
     pub(crate) attached: BTreeMap<String, Result<String, String>>,
+    pub(crate) environment: Environment,
+    pub(crate) secrets: RefCell<Secrets>,
 }
 
 /// A text that spans point into.
@@ -85,6 +89,8 @@ impl Document {
             relations: RefCell::default(),
             reports: RefCell::default(),
             attached: BTreeMap::new(),
+            environment: Environment::default(),
+            secrets: RefCell::default(),
         };
         match document.read(name, text, load, 0) {
             Some(root) => document.root = root,
@@ -123,6 +129,17 @@ impl Document {
             }
         }
         branch.entries.retain(|entry| entry.key != key);
+    }
+
+    /// Whether a setting or a section is there. Unlike a reader, this does not make it a known one.
+    pub fn has(&self, path: &str) -> bool {
+        let (sections, key) = path.rsplit_once('.').unwrap_or(("", path));
+        let mut names = sections.split('.').filter(|name| !name.is_empty());
+        let section = names.try_fold(&self.root, |branch, name| match &branch.get(name)?.item.value {
+            Value::Table(table) => Some(table),
+            _ => None,
+        });
+        section.is_some_and(|section| section.get(key).is_some())
     }
 
     /// Gives a setting that names a file what that file holds, or why it cannot be read. Readers do

@@ -8,6 +8,8 @@
 //!   [`Share`], [`Size`], [`Growth`], [`DurationRange`], [`std::time::Duration`],
 //!   [`base::NodeId`]).
 //! - [`Diagnostics`]: what is wrong, each with line, column, excerpt and help.
+//! - [`variables`]: `{env.NAME}`; [`escape`]: values in requests; [`secret`]: values that are never
+//!   written.
 //! - [`mod@reference`]: what a section takes, as data, from which the reference pages are made.
 //!
 //! ```
@@ -26,7 +28,10 @@ mod blame;
 mod diagnostic;
 mod document;
 mod effective;
+mod environment;
+pub mod escape;
 pub mod reference;
+pub mod secret;
 mod suggest;
 mod table;
 #[cfg(test)]
@@ -36,6 +41,7 @@ mod value;
 
 pub use diagnostic::{Diagnostic, Diagnostics, Place, Severity};
 pub use document::Document;
+pub use environment::variables;
 pub use suggest::nearest;
 pub use table::Table;
 pub use tree::Item;

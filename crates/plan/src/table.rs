@@ -4,6 +4,9 @@
 use crate::blame::About;
 use crate::diagnostic::Severity;
 use crate::document::{Document, Role, element, join};
+use crate::environment::{self, USE_SET};
+use crate::escape::Escape;
+use crate::secret::REDACTED;
 use crate::suggest::{listed, nearest};
 use crate::tree::{Branch, Entry, Span, Value};
 use crate::value::{FromValue, Wrong};
@@ -19,11 +22,20 @@ pub struct Table<'d> {
     present: String,
     /// The section's header, or the nearest thing above it.
     span: Span,
+    /// Whether `{env.NAME}` in texts is replaced by its value.
+    expands: bool,
 }
 
 impl<'d> Table<'d> {
     pub(crate) fn root(document: &'d Document, branch: &'d Branch) -> Self {
-        Table { document, branch: Some(branch), path: String::new(), present: String::new(), span: document.end() }
+        Table {
+            document,
+            branch: Some(branch),
+            path: String::new(),
+            present: String::new(),
+            span: document.end(),
+            expands: true,
+        }
     }
 
     /// The section's path: `load`, `faults.at[0]`, or nothing for the whole plan.
@@ -45,7 +57,38 @@ impl<'d> Table<'d> {
     pub fn get<T: FromValue>(&self, key: &str) -> Option<T> {
         self.document.ask(&self.path, key, Role::Value, None);
         let entry = self.entry(key)?;
-        T::from_value(&entry.item).map_err(|wrong| self.wrong(key, wrong)).ok()
+        let read = |item| T::from_value(item).map_err(|wrong| self.wrong(key, wrong)).ok();
+        // It must be readable with its placeholders too, as it is in the stored plan.
+        let written = read(&entry.item)?;
+        let expanded = self.document.environment.expand_item(&join(&self.path, key), &entry.item);
+        expanded.as_ref().filter(|_| self.expands).map_or(Some(written), read)
+    }
+
+    /// The same section, whose texts keep their `{env.NAME}`: for readers that escape values.
+    #[must_use]
+    pub fn unexpanded(&self) -> Table<'d> {
+        Table { expands: false, ..self.clone() }
+    }
+
+    /// The value of `{env.NAME}`; `None` if it is not set, or the environment was not read.
+    pub fn variable(&self, name: &str) -> Option<&'d str> {
+        self.document.environment.values.get(name).map(String::as_str)
+    }
+
+    /// The text with the escaped value of each `{env.NAME}` that has one.
+    pub fn expand(&self, text: &str, escape: Escape) -> String {
+        self.document.environment.expand(text, escape)
+    }
+
+    /// Adds a value to the [secrets](Document::take_secrets) of the plan.
+    pub fn add_secret(&self, value: &str) {
+        self.document.secrets.borrow_mut().add(value, REDACTED);
+    }
+
+    /// Every string in the section and below it, as it is written.
+    pub fn texts(&self) -> Vec<&'d str> {
+        let all = self.branch.map_or(Vec::new(), |branch| environment::texts(branch, ""));
+        all.into_iter().filter_map(|(_, item)| item.as_str()).collect()
     }
 
     /// What the file holds that this setting names, or why it cannot be read; `None` if nobody has
@@ -73,7 +116,7 @@ impl<'d> Table<'d> {
     /// The value that a name stands for, if the name is set and known.
     pub fn choice<V: Clone>(&self, key: &str, options: &[(&str, V)]) -> Option<V> {
         self.decide(key);
-        let name: String = self.get(key)?;
+        let name: String = self.unexpanded().get(key)?;
         self.chosen(key, &name, self.value_span(key), options)
     }
 
@@ -81,7 +124,7 @@ impl<'d> Table<'d> {
     /// them.
     pub fn choice_or<V: Clone>(&self, key: &str, options: &[(&str, V)], default: &str) -> V {
         self.decide(key);
-        let name: String = self.or(key, default.to_owned());
+        let name: String = self.unexpanded().or(key, default.to_owned());
         let span = self.value_span(key);
         let fallback = options.iter().find(|(option, _)| *option == default).or(options.first());
         let chosen = self.chosen(key, &name, span, options);
@@ -100,7 +143,7 @@ impl<'d> Table<'d> {
 
     /// The values that a list of names stands for.
     pub fn choices<V: Clone>(&self, key: &str, options: &[(&str, V)]) -> Option<Vec<V>> {
-        let names: Vec<String> = self.get(key)?;
+        let names: Vec<String> = self.unexpanded().get(key)?;
         let Value::Array(items) = &self.entry(key)?.item.value else { return None };
         let known = names.iter().zip(items).map(|(name, item)| self.chosen(key, name, item.span, options));
         // Every name is looked at, so that all wrong ones are told.
@@ -132,7 +175,14 @@ impl<'d> Table<'d> {
                 None
             }
         };
-        Table { document: self.document, branch, present: path.clone(), path, span: entry.key_span }
+        Table {
+            document: self.document,
+            branch,
+            present: path.clone(),
+            path,
+            span: entry.key_span,
+            expands: self.expands,
+        }
     }
 
     /// The elements of an array of tables (`[[key]]`), in order; none when it is absent.
@@ -157,6 +207,7 @@ impl<'d> Table<'d> {
                     path: element(&path, i),
                     present: element(&path, i),
                     span: item.span,
+                    expands: self.expands,
                 }),
                 _ => {
                     let message = format!("`{path}` is a list of sections and has {} in it", item.found());
@@ -238,7 +289,9 @@ impl<'d> Table<'d> {
         let span = wrong.span.unwrap_or_else(|| self.value_span(key));
         let path = join(&self.path, key);
         let message = format!("`{path}`: {}", wrong.message);
-        self.report(Severity::Error, About::Value(path), span, message, wrong.help);
+        let has_variables = self.entry(key).is_some_and(|entry| environment::has_variables(&entry.item));
+        let help = if has_variables { USE_SET.to_string() } else { wrong.help };
+        self.report(Severity::Error, About::Value(path), span, message, help);
     }
 
     fn value_span(&self, key: &str) -> Span {

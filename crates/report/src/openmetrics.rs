@@ -4,6 +4,7 @@
 //! An operation that got no answer is infinitely late: it counts in the bucket `+Inf` alone, and
 //! makes the sum infinite.
 
+use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
 use measure::{Histogram, Measurement};
@@ -23,6 +24,7 @@ pub fn openmetrics(results: &Results, measured: &Measurement) -> String {
     judged(&mut text, results);
     operations(&mut text, results);
     latencies(&mut text, results, measured);
+    steps(&mut text, results);
     faults(&mut text, results);
     resources(&mut text, results);
     text.out + "# EOF\n"
@@ -97,6 +99,31 @@ fn latencies(text: &mut Text, results: &Results, measured: &Measurement) {
     }
 }
 
+fn steps(text: &mut Text, results: &Results) {
+    if results.steps.is_empty() {
+        return;
+    }
+    text.family("step_operations", "gauge", "", "Requests of each step by outcome.");
+    for step in &results.steps {
+        let (scenario, name) = (("scenario", &*step.scenario), ("step", &*step.name));
+        let operations = &step.operations;
+        for (outcome, count) in [("ok", operations.ok), ("fail", operations.fail), ("info", operations.info)] {
+            text.sample("step_operations", &[scenario, name, ("outcome", outcome)], count as f64);
+        }
+    }
+    text.family("step_unexpected", "gauge", "", "Answers that failed the check of their step.");
+    for step in &results.steps {
+        text.sample("step_unexpected", &[("scenario", &step.scenario), ("step", &step.name)], step.unexpected as f64);
+    }
+    text.family("step_percentile_seconds", "gauge", "seconds", "Percentiles of the latency of each step.");
+    for step in &results.steps {
+        for (quantile, value) in quantiles(&step.latency_us) {
+            let labels = [("scenario", &*step.scenario), ("step", &step.name), ("quantile", quantile)];
+            text.sample("step_percentile_seconds", &labels, seconds(value));
+        }
+    }
+}
+
 fn quantiles(of: &LatencyUs) -> impl Iterator<Item = (&'static str, Micros)> {
     let all = [("0.5", of.p50), ("0.9", of.p90), ("0.99", of.p99), ("0.999", of.p999), ("1", of.max)];
     all.into_iter().filter_map(|(quantile, value)| Some((quantile, value?)))
@@ -142,6 +169,8 @@ fn resources(text: &mut Text, results: &Results) {
 #[derive(Default)]
 struct Text {
     out: String,
+    /// How often each series was written.
+    written: BTreeMap<String, usize>,
 }
 
 impl Text {
@@ -159,7 +188,12 @@ impl Text {
     }
 
     fn sample(&mut self, name: &str, labels: &[(&str, &str)], value: f64) {
-        let labels: Vec<String> = labels.iter().map(|(name, value)| format!("{name}=\"{}\"", escaped(value))).collect();
+        let mut labels: Vec<String> =
+            labels.iter().map(|(name, value)| format!("{name}=\"{}\"", escaped(value))).collect();
+        // A series that comes twice makes a reader refuse the whole text.
+        let count = self.written.entry(format!("{name}{labels:?}")).or_default();
+        *count += 1;
+        labels.extend((*count > 1).then(|| format!("occurrence=\"{count}\"")));
         let labels = if labels.is_empty() { String::new() } else { format!("{{{}}}", labels.join(",")) };
         let _ = writeln!(self.out, "assize_{name}{labels} {}", number(value));
     }

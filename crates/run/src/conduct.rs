@@ -13,6 +13,7 @@ use crate::event::Event;
 use crate::folder::Folder;
 use crate::journal::Journal;
 use crate::plan::{Plan, TestbedKind};
+use crate::secrets::Redact;
 use crate::stop::Stop;
 
 /// What to run and where to put it.
@@ -58,7 +59,7 @@ pub fn conduct(order: Order<'_>, emit: &mut dyn FnMut(&Event)) -> Result<Results
         journal.phase("check")?;
         crate::judge::judge(&folder)
     });
-    let results = judged.map_err(|error| error.with_salvage(&folder))?;
+    let results = judged.map_err(|error| error.redacted().with_salvage(&folder))?;
     if results.verdict == report::Verdict::Valid {
         journal.folder().remove_data();
     }

@@ -191,7 +191,7 @@ pub fn log_tail(log: &Path, start: u64, count: usize) -> Vec<String> {
         file.take(MAX_BYTES).read_to_end(&mut bytes).map(|_| bytes)
     };
     let bytes = read().unwrap_or_default();
-    let text = String::from_utf8_lossy(&bytes);
+    let text = plan::secret::redact(&String::from_utf8_lossy(&bytes));
     let lines: Vec<&str> = text.lines().filter(|line| !line.trim().is_empty()).collect();
     lines[lines.len().saturating_sub(count)..]
         .iter()

@@ -182,20 +182,10 @@ fn stamp(now: SystemTime) -> String {
     rfc3339(seconds).replace(['-', ':', 'Z'], "").replace('T', "-")
 }
 
-/// Seconds of the Unix epoch as `2026-11-21T10:46:00Z`, by the civil calendar (Hinnant,
-/// "chrono-compatible low-level date algorithms").
+/// Seconds of the Unix epoch as `2026-11-21T10:46:00Z`.
 pub fn rfc3339(seconds: u64) -> String {
-    let (days, rest) = (seconds / 86_400, seconds % 86_400);
-    let shifted = days + 719_468;
-    let era = shifted / 146_097;
-    let day_of_era = shifted % 146_097;
-    let year_of_era = (day_of_era - day_of_era / 1_460 + day_of_era / 36_524 - day_of_era / 146_096) / 365;
-    let day_of_year = day_of_era - (365 * year_of_era + year_of_era / 4 - year_of_era / 100);
-    let month_index = (5 * day_of_year + 2) / 153;
-    let day = day_of_year - (153 * month_index + 2) / 5 + 1;
-    let month = if month_index < 10 { month_index + 3 } else { month_index - 9 };
-    let year = year_of_era + era * 400 + u64::from(month <= 2);
-    format!("{year:04}-{month:02}-{day:02}T{:02}:{:02}:{:02}Z", rest / 3600, rest / 60 % 60, rest % 60)
+    let stamp = i64::try_from(seconds).ok().and_then(|seconds| jiff::Timestamp::from_second(seconds).ok());
+    stamp.unwrap_or(jiff::Timestamp::MAX).to_string()
 }
 
 #[cfg(test)]

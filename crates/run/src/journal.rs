@@ -15,6 +15,7 @@ use crate::folder::{Folder, Lines};
 use crate::online::Violation;
 use crate::plan::Plan;
 use crate::record::{AdminRecord, FORMAT, FaultRecord, LeaderRecord, Metrics, RunRecord};
+use crate::secrets::Redact;
 
 /// The run's own record, written as it goes: a kill loses nothing that was told.
 pub struct Journal<'a> {
@@ -63,7 +64,7 @@ impl<'a> Journal<'a> {
             load_length_ns: plan.phases.load.as_nanos() as u64,
             ..RunRecord::default()
         };
-        folder.write_json("run.json", &record)?;
+        folder.write_json("run.json", &record.clone().redacted())?;
         let (events, faults) = (folder.append("events.jsonl")?, folder.append("faults.jsonl")?);
         let metrics = Metrics::default();
         let (in_force, violations, epoch) = (Vec::new(), 0, Instant::now());
@@ -124,7 +125,7 @@ impl<'a> Journal<'a> {
     pub fn note(&mut self, text: String) -> Result<(), RunError> {
         self.record.notes.push(text.clone());
         self.save_record()?;
-        self.tell(Event::Note { text })
+        self.tell(Event::Note { text: plan::secret::redact(&text) })
     }
 
     /// A phase begins.
@@ -163,7 +164,7 @@ impl<'a> Journal<'a> {
             let tail = |node: NodeId| crate::deploy::log_tail(&self.folder.file(&format!("nodes/{node}/log")), 0, 5);
             end.logs = NodeId::all(self.record.nodes).map(|node| (node.to_string(), tail(node))).collect();
         }
-        Ok(self.folder.write_json(end_record::FILE, &end)?)
+        Ok(self.folder.write_json(end_record::FILE, &end.redacted())?)
     }
 
     /// How the load goes.
@@ -245,12 +246,12 @@ impl<'a> Journal<'a> {
     pub fn save(&mut self, complete: bool) -> Result<(), RunError> {
         self.record.complete = complete;
         self.record.seconds = self.epoch.elapsed().as_secs_f64();
-        self.folder.write_json("metrics.json", &self.metrics)?;
+        self.folder.write_json("metrics.json", &self.metrics.clone().redacted())?;
         self.save_record()
     }
 
     fn save_record(&self) -> Result<(), RunError> {
-        Ok(self.folder.write_json("run.json", &self.record)?)
+        Ok(self.folder.write_json("run.json", &self.record.clone().redacted())?)
     }
 }
 

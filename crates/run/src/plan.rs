@@ -15,6 +15,7 @@ use system::System;
 use workload::{Generator, Profile, Workload};
 
 use crate::operator::Planned;
+use crate::secrets::Redact;
 use crate::simulated::{self, Surroundings};
 use crate::traced;
 
@@ -156,7 +157,16 @@ pub struct Source<'a> {
 /// # Errors
 /// Everything that is wrong with it.
 pub fn read(source: &Source<'_>) -> Result<Plan, Diagnostics> {
-    read_with(source, &crate::traces::attach)
+    let attach = |document: &mut Document, name: &str| {
+        crate::secrets::read_environment(document);
+        crate::traces::attach(document, name)
+    };
+    let plan = read_with(source, &attach).map_err(Redact::redacted)?;
+    if plan::variables(&plan.effective).next().is_some() {
+        // The run is checked by its stored plan, in which variables have no values.
+        crate::traces::read_again(&plan.effective)?;
+    }
+    Ok(plan)
 }
 
 /// Reads the files that a plan names, and says which settings name them, with their full paths.
@@ -175,8 +185,9 @@ pub(crate) fn read_with(source: &Source<'_>, attach: Attach<'_>) -> Result<Plan,
     }
     let files = attach(&mut document, source.name)?;
     let parts = Parts::read(&document);
+    crate::secrets::register(&mut document);
     document.finish()?;
-    let warnings = document.warnings();
+    let warnings = document.warnings().redacted();
     for (setting, file) in files {
         document.set(&setting, &file)?;
     }

@@ -1,10 +1,10 @@
 //! A small proxy in front of several HTTP servers: each request gets a server by a rule, also when
 //! many come over one connection.
 //!
-//! Requests and answers pass as a whole, up to 64 MB each. A thread serves each client connection;
+//! Bodies of any length pass while they arrive (`relay`). A thread serves each client connection;
 //! connections to servers are kept and used again.
 
-use std::io::{self, ErrorKind, Read, Write};
+use std::io::{self, ErrorKind, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -15,8 +15,11 @@ use balance::{Ask, Balancer, Rule};
 use base::units::show_duration;
 use base::{Fingerprint, Seed, Time};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
-use system::http::{Circumstances, read_answer};
-use system::http_request::{RequestHead, read_request};
+use system::http_request::RequestStart;
+
+mod relay;
+
+use relay::{Relay, Relayed, read_within};
 
 /// Most client connections at once.
 pub const MOST_CONNECTIONS: usize = 2000;
@@ -87,7 +90,7 @@ impl Proxy {
         })
     }
 
-    /// How long a server may take for an answer, unless somebody says otherwise.
+    /// How long a server may take for an answer or pause in it, unless somebody says otherwise.
     pub const TIMEOUT: Duration = Duration::from_secs(60);
 
     /// The same proxy, whose servers may take so long for an answer.
@@ -176,72 +179,84 @@ impl Proxy {
     fn serve(&self, mut client: TcpStream, from: SocketAddr, stop: &dyn Fn() -> bool) -> io::Result<()> {
         client.set_nonblocking(false)?;
         client.set_nodelay(true)?;
-        // It looks now and then whether everything is to end.
-        client.set_read_timeout(Some(Duration::from_millis(200)))?;
-        let mut bytes = Vec::new();
-        let mut block = vec![0; 16 << 10];
+        client.set_write_timeout(Some(self.timeout))?;
+        let mut incoming = Vec::new();
         while !stop() {
-            match read_request(&bytes) {
-                Ok(None) => match client.read(&mut block) {
-                    Ok(0) => return Ok(()),
-                    Ok(length) => bytes.extend_from_slice(&block[..length]),
-                    Err(error) if matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::Interrupted) => {}
-                    Err(error) => return Err(error),
-                },
-                Ok(Some(head)) => {
-                    let (answer, close) = self.answer(&bytes[..head.length], &head, number(from));
-                    client.write_all(&answer)?;
-                    if close || head.close {
-                        return Ok(());
-                    }
-                    bytes.drain(..head.length);
-                }
+            let request = match RequestStart::read(&incoming) {
+                Ok(Some(request)) => request,
+                Ok(None) if read_within(&mut client, &mut incoming, Duration::MAX, stop)? > 0 => continue,
+                Ok(None) => break,
                 Err(why) => return client.write_all(&refusal("400 Bad Request", &why)),
-            }
+            };
+            let (length, timeout) = (request.head.length, self.timeout);
+            let mut relay = Relay {
+                client: &mut client,
+                incoming: &mut incoming,
+                request,
+                length,
+                uploading: false,
+                responding: false,
+                timeout,
+                stop,
+            };
+            let trouble = match relay.receive().and_then(|()| self.answer(&mut relay, number(from))) {
+                Ok(relayed) if relayed.close => break,
+                Ok(_) => {
+                    relay.incoming.drain(..relay.length);
+                    continue;
+                }
+                Err(trouble) => trouble,
+            };
+            let (status, why) = match trouble {
+                // The end of the connection tells the client that its response is not whole.
+                _ if relay.responding => break,
+                Trouble::ClientGone => break,
+                Trouble::BadRequest(why) => ("400 Bad Request", why),
+                Trouble::Unsent => ("503 Service Unavailable", "no server can be reached".into()),
+                Trouble::Late(why) => ("504 Gateway Timeout", why),
+                Trouble::Unknown(why) => ("502 Bad Gateway", why),
+            };
+            return client.write_all(&refusal(status, &why));
         }
         Ok(())
     }
 
-    /// Lets a server answer. Whether the client's connection must be closed afterwards.
-    fn answer(&self, request: &[u8], head: &RequestHead, client: u32) -> (Vec<u8>, bool) {
+    /// Lets a server answer; the next one, if that is safe after the first has failed.
+    fn answer(&self, relay: &mut Relay<'_>, client: u32) -> Result<Relayed, Trouble> {
         // The same path always meets the same server, under affinity.
-        let end = request.iter().position(|byte| *byte == b'\n').unwrap_or(0);
-        let key = Fingerprint::of(&&request[..end]);
-        let (mut tried, mut reason) = (Vec::new(), None);
+        let end = relay.incoming.iter().position(|byte| *byte == b'\n').unwrap_or(0);
+        let key = Fingerprint::of(&&relay.incoming[..end]);
+        let (mut tried, mut reason) = (Vec::new(), Trouble::Unsent);
         while tried.len() < self.servers.len() {
-            let now = self.now();
+            let (now, sent) = (self.now(), Instant::now());
             let place = self.balancer().choose_another(Ask { now, client, key }, &tried);
             let server = &self.servers[place];
-            let outcome = server.ask(request, head, self.timeout);
-            let after = self.now();
-            self.balancer().done(place, after, outcome.is_ok().then(|| after.since(now)));
-            let trouble = match outcome {
-                Ok(answer) => {
-                    server.answered.fetch_add(1, Ordering::Relaxed);
-                    return answer;
-                }
-                Err(trouble) => trouble,
+            let outcome = server.ask(relay);
+            // A long stream does not make a slow server, and a client that leaves no broken one.
+            let latency = match &outcome {
+                Ok(relayed) => Some(relayed.began - sent),
+                Err(Trouble::ClientGone | Trouble::BadRequest(_)) => Some(sent.elapsed().min(DIAL)),
+                Err(_) => None,
             };
-            server.failed.fetch_add(1, Ordering::Relaxed);
+            self.balancer().done(place, self.now(), latency);
+            if latency.is_some() { &server.answered } else { &server.failed }.fetch_add(1, Ordering::Relaxed);
             tried.push(place);
-            match trouble {
-                Trouble::Unsent => {}
-                Trouble::Late => {
+            match outcome {
+                Err(Trouble::Unsent) => {}
+                Err(Trouble::Late(_)) => {
                     let why = format!("{}: no answer within {}", server.address, show_duration(self.timeout));
-                    return (refusal("504 Gateway Timeout", &why), true);
+                    return Err(Trouble::Late(why));
                 }
-                Trouble::Unknown(why) => {
-                    reason = Some(format!("{}: {why}", server.address));
-                    if !head.idempotent {
+                Err(Trouble::Unknown(why)) => {
+                    reason = Trouble::Unknown(format!("{}: {why}", server.address));
+                    if !relay.can_repeat() {
                         break;
                     }
                 }
+                other => return other,
             }
         }
-        match reason {
-            Some(why) => (refusal("502 Bad Gateway", &why), true),
-            None => (refusal("503 Service Unavailable", "no server can be reached"), true),
-        }
+        Err(reason)
     }
 }
 
@@ -250,7 +265,11 @@ enum Trouble {
     /// The request has not left: another server may get it.
     Unsent,
     /// The time is over.
-    Late,
+    Late(String),
+    /// The client has closed its connection, or does not go on.
+    ClientGone,
+    /// The body of the request is no HTTP.
+    BadRequest(String),
     /// The server may have done what was asked.
     Unknown(String),
 }
@@ -258,23 +277,25 @@ enum Trouble {
 impl From<io::Error> for Trouble {
     fn from(error: io::Error) -> Trouble {
         match error.kind() {
-            ErrorKind::WouldBlock | ErrorKind::TimedOut => Trouble::Late,
+            ErrorKind::WouldBlock | ErrorKind::TimedOut => Trouble::Late(error.to_string()),
             _ => Trouble::Unknown(base::trouble::explain(&error)),
         }
     }
 }
 
 impl Server {
-    fn ask(&self, request: &[u8], head: &RequestHead, timeout: Duration) -> Result<(Vec<u8>, bool), Trouble> {
+    fn ask(&self, relay: &mut Relay<'_>) -> Result<Relayed, Trouble> {
         if let Some(kept) = self.kept() {
-            match self.exchange(kept, request, head, timeout) {
+            match self.exchange(kept, relay) {
                 // The server may have closed it just then, without a look at the request.
-                Err(Trouble::Unknown(_)) if head.idempotent => {}
+                Err(Trouble::Unknown(_)) if relay.can_repeat() => {}
                 found => return found,
             }
         }
         let fresh = TcpStream::connect_timeout(&self.address, DIAL).map_err(|_| Trouble::Unsent)?;
-        self.exchange(fresh, request, head, timeout)
+        fresh.set_nodelay(true)?;
+        fresh.set_write_timeout(Some(relay.timeout))?;
+        self.exchange(fresh, relay)
     }
 
     /// A connection that nobody uses and that the server has not closed meanwhile.
@@ -291,34 +312,12 @@ impl Server {
         }
     }
 
-    fn exchange(
-        &self,
-        mut server: TcpStream,
-        request: &[u8],
-        head: &RequestHead,
-        timeout: Duration,
-    ) -> Result<(Vec<u8>, bool), Trouble> {
-        server.set_nodelay(true)?;
-        server.set_read_timeout(Some(timeout))?;
-        server.write_all(request)?;
-        let (mut bytes, mut block) = (Vec::new(), vec![0; 16 << 10]);
-        loop {
-            let length = server.read(&mut block)?;
-            bytes.extend_from_slice(&block[..length]);
-            let ended = length == 0;
-            match read_answer(&bytes, Circumstances { head: head.head, ended }).map_err(Trouble::Unknown)? {
-                Some((answer, whole)) => {
-                    // A server that was told to close the connection does so a moment later.
-                    if !answer.close && !head.close && whole == bytes.len() {
-                        self.idle.lock().unwrap_or_else(PoisonError::into_inner).push(server);
-                    }
-                    bytes.truncate(whole);
-                    return Ok((bytes, answer.close));
-                }
-                None if ended => return Err(Trouble::Unknown("it broke off its answer".into())),
-                None => {}
-            }
+    fn exchange(&self, mut server: TcpStream, relay: &mut Relay<'_>) -> Result<Relayed, Trouble> {
+        let relayed = relay.exchange(&mut server)?;
+        if !relayed.close && relayed.clean {
+            self.idle.lock().unwrap_or_else(PoisonError::into_inner).push(server);
         }
+        Ok(relayed)
     }
 }
 

@@ -231,7 +231,7 @@ fn client_programs<'s>(system: &'s dyn System, site: &'s Site, folder: &'s Path)
     Some(Box::new(move |group, node| Program {
         program: "/bin/sh".into(),
         args: vec!["-c".into(), system.client_command(group, node, site).unwrap_or_default()],
-        env: Vec::new(),
+        env: crate::secrets::variables_of(system.client_command(group, node, site).as_slice()),
         dir: std::env::current_dir().unwrap_or_else(|_| "/".into()),
         log: folder.join("clients").join(format!("p{group}-{node}.log")),
     }))

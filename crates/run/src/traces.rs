@@ -27,7 +27,7 @@ fn attach_trace(document: &mut Document, plan: &str) -> Result<Option<String>, D
     let speed = section.get::<f64>("speed").unwrap_or(1.0);
     let phases = root.table("phases").map_or(Vec::new(), |phases| phases.keys());
     let [has_warmup, has_load] = ["warmup", "load"].map(|key| phases.contains(&key));
-    let (text, file) = read_file(plan, &name);
+    let (text, file) = read_file(plan, &name, &section);
     let length = text.as_ref().ok().and_then(|text| trace::length(text, speed));
     document.attach("workload.file", text);
     if !has_warmup {
@@ -41,28 +41,31 @@ fn attach_trace(document: &mut Document, plan: &str) -> Result<Option<String>, D
 
 /// Reads the data that the plan names for its users.
 fn attach_data(document: &mut Document, plan: &str) -> Vec<(String, String)> {
-    let files: Vec<(String, String)> = {
+    let files: Vec<_> = {
         let root = document.root();
         let section = root.table("workload").filter(|section| is_of_kind(section, scenario::OBJECT));
         let Some(data) = section.and_then(|section| section.table("data")) else { return Vec::new() };
-        let tables = data.keys().into_iter().filter_map(|name| data.table(name));
-        tables.filter_map(|table| Some((format!("{}.file", table.path()), table.get::<String>("file")?))).collect()
+        let read = |table: Table<'_>| {
+            Some((format!("{}.file", table.path()), read_file(plan, &table.get::<String>("file")?, &table)))
+        };
+        data.keys().into_iter().filter_map(|name| data.table(name)).filter_map(read).collect()
     };
-    let attached = files.into_iter().map(|(setting, name)| {
-        let (text, file) = read_file(plan, &name);
+    let attached = files.into_iter().map(|(setting, (text, file))| {
         document.attach(&setting, text);
         (setting, file)
     });
     attached.collect()
 }
 
-/// What the file holds, or why it cannot be read; and its path as TOML.
-fn read_file(plan: &str, name: &str) -> (Result<String, String>, String) {
+/// What the file holds, or why it cannot be read; and its path as TOML, which keeps a variable that
+/// `file` has in this section.
+fn read_file(plan: &str, name: &str, section: &Table<'_>) -> (Result<String, String>, String) {
     let file = find(plan, name);
     let text =
         std::fs::read(&file).and_then(base::text::decode).map_err(|error| base::trouble::at(&file, error).to_string());
     let file = std::fs::canonicalize(&file).unwrap_or(file);
-    (text, toml_string(&file.display().to_string()))
+    let written = section.unexpanded().get::<String>("file").filter(|written| written != name);
+    (text, toml_string(&written.unwrap_or_else(|| file.display().to_string())))
 }
 
 fn is_trace(section: &Table<'_>) -> bool {
@@ -116,4 +119,14 @@ pub fn read_again(text: &str) -> Result<Plan, Diagnostics> {
     ["workload.kind", "workload.file", "workload.speed"].iter().for_each(|path| document.remove(path));
     document.set("load.rate", "1/s")?;
     read(&[], &document.effective())
+}
+
+/// The steps of a run's scenarios by their keys, like `buy: pay`; none if it is no such run.
+pub fn step_names(folder: &Path) -> Vec<String> {
+    let plan = std::fs::read_to_string(folder.join("plan.toml")).ok().and_then(|text| read_again(&text).ok());
+    let name = |name: workload::StepName| match name.scenario.is_empty() {
+        true => name.step,
+        false => format!("{}: {}", name.scenario, name.step),
+    };
+    plan.map_or(Vec::new(), |plan| plan.generator.steps().into_iter().map(name).collect())
 }

@@ -1,16 +1,20 @@
 //! One URL under load: no plan, no model, only how fast it answers and with what.
 
-use std::net::{SocketAddr, ToSocketAddrs};
+use std::net::{SocketAddr, TcpStream};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use balance::Rule;
 use base::NodeId;
-use history::{Completion, Phase, Request};
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use history::{Completion, Function, Invocation, Phase, Request};
 use load::{Authorities, Control, EngineOptions, EngineTeam, Limit, Stage, StageReport, Tick, Tls, Work};
+use plan::secret::{REDACTED, is_secret_name};
 use system::http::{self, Response};
 use system::http_client::{Exchange, HttpClient};
+use url::{Position, Url};
 use workload::{Generator, Profile};
 
 use crate::error::RunError;
@@ -37,27 +41,57 @@ impl Target {
     /// # Errors
     /// What is wrong with it.
     pub fn parse(url: &str) -> Result<Target, String> {
-        let (scheme, rest) = url.split_once("://").unwrap_or(("http", url));
-        let secure = match scheme.to_ascii_lowercase().as_str() {
-            "http" => false,
-            "https" => true,
-            _ => return Err(format!("`{scheme}://` is neither `http://` nor `https://`")),
-        };
-        let rest = rest.split('#').next().unwrap_or_default();
-        let end = rest.find(['/', '?']).unwrap_or(rest.len());
-        let (host, path) = rest.split_at(end);
-        let path = if path.starts_with('/') { path.to_string() } else { format!("/{path}") };
-        if host.is_empty() || host.contains('@') {
-            return Err(format!("`{url}` names no server; write it like `http://127.0.0.1:8080/path`"));
-        }
-        let port = if secure { 443 } else { 80 };
-        let named = host.rsplit_once(':').is_some_and(|(_, port)| port.parse::<u16>().is_ok());
-        let addresses =
-            if named { host.to_socket_addrs() } else { (host.trim_matches(['[', ']']), port).to_socket_addrs() };
-        let address = addresses.ok().and_then(|mut found| found.next());
-        let address = address.ok_or_else(|| format!("there is no address for `{host}`"))?;
-        Ok(Target { host: host.to_string(), address, path, secure })
+        let url = parse_url(url)?;
+        let host = url[Position::BeforeHost..Position::AfterPort].to_string();
+        let addresses = url.socket_addrs(|| None).unwrap_or_default();
+        // `localhost` has two addresses, and a server may listen on one only.
+        let answers = |address: &&SocketAddr| addresses.len() > 1 && TcpStream::connect_timeout(address, FIRST).is_ok();
+        let address = addresses.iter().find(answers).or(addresses.first());
+        let address = *address.ok_or_else(|| format!("there is no address for `{host}`"))?;
+        let path = url[Position::BeforePath..Position::AfterQuery].to_string();
+        Ok(Target { host, address, path, secure: url.scheme() == "https" })
     }
+}
+
+/// The `Authorization` header line for the `user:password@` of a URL, if it has that.
+pub fn basic_authorization(url: &str) -> Option<String> {
+    let url = parse_url(url).ok().filter(|url| !url.username().is_empty() || url.password().is_some())?;
+    let pair = format!("{}:{}", url.username(), url.password().unwrap_or_default());
+    let pair: Vec<u8> = percent_encoding::percent_decode_str(&pair).collect();
+    Some(format!("Authorization: Basic {}\r\n", STANDARD.encode(pair)))
+}
+
+/// A URL as it was typed, without `user:password` and the values of parameters like `token`. It need
+/// not be valid: error messages quote it too.
+pub fn redacted(url: &str) -> String {
+    let (address, query) = url.split_once('?').map_or((url, None), |(address, query)| (address, Some(query)));
+    let (scheme, rest) = address.split_at(address.find("://").map_or(0, |at| at + 3));
+    let mut shown = match rest.split('/').next().and_then(|authority| authority.rfind('@')) {
+        Some(at) => format!("{scheme}{REDACTED}{}", &rest[at..]),
+        None => address.to_string(),
+    };
+    for (place, pair) in query.into_iter().flat_map(|query| query.split('&')).enumerate() {
+        shown.push(if place == 0 { '?' } else { '&' });
+        match pair.split_once('=').filter(|(name, _)| is_secret_name(name)) {
+            Some((name, _)) => shown.extend([name, "=", REDACTED]),
+            None => shown.push_str(pair),
+        }
+    }
+    shown
+}
+
+fn parse_url(typed: &str) -> Result<Url, String> {
+    let split = typed.split_once("://").filter(|(scheme, _)| !scheme.contains(['/', '?']));
+    let (scheme, rest) = split.unwrap_or(("http", typed));
+    if !["http", "https"].iter().any(|known| scheme.eq_ignore_ascii_case(known)) {
+        return Err(format!("`{scheme}://` is neither `http://` nor `https://`"));
+    }
+    // The parser would take the first word of the path for the host.
+    let url =
+        if rest.starts_with('/') { Err(url::ParseError::EmptyHost) } else { Url::parse(&format!("{scheme}://{rest}")) };
+    url.map_err(|why| {
+        format!("`{}` names no server ({why}); write it like `http://127.0.0.1:8080/path`", redacted(typed))
+    })
 }
 
 /// What to ask, how often and for how long.
@@ -117,7 +151,7 @@ impl Outcome {
     pub fn error_share(&self) -> f64 {
         match self.report.counts.total() {
             0 => 1.0,
-            all => 1.0 - self.good().min(all) as f64 / all as f64,
+            all => all.saturating_sub(self.good()) as f64 / all as f64,
         }
     }
 }
@@ -138,14 +172,17 @@ pub fn rush(order: &Order<'_>, mut tell: impl FnMut(&Tick)) -> Result<Outcome, R
     for (server, target) in targets.iter().enumerate() {
         let tried = match &tls {
             Some(tls) => tls.try_out(server, target.address, FIRST),
-            None => std::net::TcpStream::connect_timeout(&target.address, FIRST).map(drop),
+            None => TcpStream::connect_timeout(&target.address, FIRST).map(drop),
         };
         tried.map_err(|error| unavailable(target, error))?;
     }
     let heard = Arc::new(Heard::default());
+    let is_host = |line: &&str| line.to_ascii_lowercase().starts_with("host:");
+    let (own_host, headers): (Vec<&str>, Vec<&str>) = order.headers.split_inclusive("\r\n").partition(is_host);
     let request = |target: &&Target| {
         let mut bytes = Vec::new();
-        http::put_request(&mut bytes, &order.method, &target.path, &target.host, &order.headers, &order.body);
+        let host = own_host.last().map_or(&*target.host, |line| line["host:".len()..].trim());
+        http::put_request(&mut bytes, &order.method, &target.path, host, &headers.concat(), &order.body);
         bytes
     };
     let requests: Arc<[Vec<u8>]> = targets.iter().map(request).collect();
@@ -224,7 +261,6 @@ impl Exchange for Same {
 
     fn completion(&self, _request: &Request, response: &Response) -> Completion {
         self.heard.statuses[usize::from(response.status).min(999)].fetch_add(1, Ordering::Relaxed);
-        self.heard.bytes.fetch_add(response.body.len() as u64, Ordering::Relaxed);
         // Whatever it says, it has answered, and took its time for it. Statuses are counted by
         // themselves.
         Completion::ok(0)
@@ -233,11 +269,30 @@ impl Exchange for Same {
     fn is_head(&self, _request: &Request) -> bool {
         self.head
     }
+
+    fn has_value(&self, _function: Function) -> bool {
+        false
+    }
+
+    fn body_limit(&self, _asked: &Invocation) -> Option<usize> {
+        Some(0)
+    }
+
+    fn count_body(&mut self, length: u64) {
+        self.heard.bytes.fetch_add(length, Ordering::Relaxed);
+    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn credentials_in_a_url_are_sent_and_not_shown() {
+        let url = "http://a:b%40c@127.0.0.1/x@y?page=1&api_key=k";
+        assert_eq!(basic_authorization(url).as_deref(), Some("Authorization: Basic YTpiQGM=\r\n"));
+        assert_eq!(redacted(url), "http://[redacted]@127.0.0.1/x@y?page=1&api_key=[redacted]");
+    }
 
     #[test]
     fn urls_are_read_as_people_type_them() {
@@ -246,6 +301,7 @@ mod tests {
         assert_eq!(read("127.0.0.1"), Ok(("127.0.0.1".into(), 80, "/".into(), false)));
         assert_eq!(read("HTTPS://[::1]/x"), Ok(("[::1]".into(), 443, "/x".into(), true)));
         assert_eq!(read("http://127.0.0.1?q"), Ok(("127.0.0.1".into(), 80, "/?q".into(), false)));
+        assert_eq!(read("127.0.0.1/a b?u=http://x").unwrap().2, "/a%20b?u=http://x");
         for wrong in ["", "ftp://127.0.0.1/", "http:///path", "http://no.such.name.invalid/"] {
             assert!(read(wrong).is_err(), "{wrong}");
         }

@@ -24,6 +24,11 @@ impl Endpoint {
     /// What is wrong with it, and what to write instead.
     pub fn parse(text: &str) -> Result<Endpoint, (String, &'static str)> {
         let text = text.trim();
+        if plan::variables(text).next().is_some() {
+            // The plan of a finished run is read without its environment, and nobody connects.
+            let addresses = vec![SocketAddr::from(([127, 0, 0, 1], 0))];
+            return Ok(Endpoint { host: text.into(), secure: false, addresses, answering: AtomicUsize::new(0) });
+        }
         let usual = [("http://", 80), ("https://", 443)];
         let url = usual.iter().find_map(|(scheme, port)| Some((text.strip_prefix(scheme)?, *port)));
         let host = url.map_or(text, |(rest, _)| rest).trim_end_matches('/');

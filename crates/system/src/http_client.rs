@@ -10,7 +10,7 @@ use history::{Answer, Completion, Datum, ErrorKind, Function, Invocation, Outcom
 use proto::client::{Client, Effects, End};
 use proto::{Target, TimerId, Token};
 
-use crate::http::{self, Circumstances, Response};
+use crate::http::{self, Circumstances, Download, Response, ResponseHead};
 
 /// How a system speaks HTTP.
 pub trait Exchange: Send {
@@ -54,6 +54,26 @@ pub trait Exchange: Send {
     fn has_value(&self, function: Function) -> bool {
         function == Function::Read
     }
+
+    /// An operation begins. The one before may have been given up halfway.
+    fn begin(&mut self, _asked: &Invocation) {}
+
+    /// The time on the run's clock, before each request is written and each response is read.
+    fn set_time(&mut self, _now: Time) {}
+
+    /// The node that gets the next request of an operation, if it is another than the last one.
+    fn next_node(&self, _asked: &Invocation) -> Option<NodeId> {
+        None
+    }
+
+    /// How many bytes of the next response's body are needed, if not all. The body may then have any
+    /// length, and [`heed`](Exchange::heed) gets the head alone.
+    fn body_limit(&self, _asked: &Invocation) -> Option<usize> {
+        None
+    }
+
+    /// The whole length of a body that was cut to [`body_limit`](Exchange::body_limit).
+    fn count_body(&mut self, _length: u64) {}
 }
 
 /// A client with one operation under way, on one connection to each node.
@@ -67,6 +87,8 @@ pub struct HttpClient<E> {
     nodes: usize,
     leader: NodeId,
     pending: Option<Pending>,
+    /// The response to the pending request, if its head was read and its body is not kept.
+    download: Option<Download>,
     /// By node.
     lines: Vec<Line>,
 }
@@ -119,7 +141,14 @@ const BY_HABIT: Duration = Duration::from_millis(50);
 impl<E: Exchange> HttpClient<E> {
     /// A client of a system of `nodes` servers.
     pub fn new(nodes: usize, exchange: E) -> Self {
-        HttpClient { exchange, nodes, leader: NodeId(0), pending: None, lines: vec![Line::default(); nodes] }
+        HttpClient {
+            exchange,
+            nodes,
+            leader: NodeId(0),
+            pending: None,
+            download: None,
+            lines: vec![Line::default(); nodes],
+        }
     }
 
     fn after(&self, node: NodeId) -> NodeId {
@@ -140,12 +169,14 @@ impl<E: Exchange> HttpClient<E> {
             }
         }
         if !pending.held {
+            self.exchange.set_time(now);
             self.write(&pending, effects);
         }
         self.pending = Some(pending);
     }
 
     fn write(&mut self, pending: &Pending, effects: &mut Effects) {
+        self.download = None;
         effects.write(pending.node, |buffer| self.exchange.put_invocation(pending.node, &pending.asked, buffer));
     }
 
@@ -156,6 +187,7 @@ impl<E: Exchange> HttpClient<E> {
 
     /// Takes in a response: the operation is over, or the next part of it is asked for.
     fn hear(&mut self, now: Time, mut pending: Pending, response: &Response, effects: &mut Effects) {
+        self.exchange.set_time(now);
         if pending.others > 0
             && let Some(node) = self.exchange.moved(&pending.asked, response)
         {
@@ -164,7 +196,10 @@ impl<E: Exchange> HttpClient<E> {
         }
         match self.exchange.answer(&pending.asked, &mut pending.before, response) {
             Some(answer) => self.finish(&pending, answer, effects),
-            None => self.send(now, pending, effects),
+            None => {
+                let node = self.exchange.next_node(&pending.asked).unwrap_or(pending.node);
+                self.send(now, Pending { node, ..pending }, effects);
+            }
         }
     }
 
@@ -206,14 +241,34 @@ impl<E: Exchange> HttpClient<E> {
         used
     }
 
-    fn circumstances(&self, pending: &Pending, ended: bool) -> Circumstances {
-        Circumstances { head: self.exchange.is_head(&pending.asked.request), ended }
-    }
-
-    /// An answer that was complete only because the connection ended.
-    fn last_words(&self, pending: &Pending, end: &End<'_>) -> Option<Response> {
-        let circumstances = self.circumstances(pending, true);
-        http::read_answer(end.rest, circumstances).ok().flatten().filter(|_| end.orderly).map(|(response, _)| response)
+    /// Reads on in the response to the pending request: how many bytes were used, and the response
+    /// once it is complete. `ended`: the server has closed the connection in order.
+    fn read(&mut self, bytes: &[u8], ended: bool) -> Result<(usize, Option<Response>), String> {
+        let Some(Pending { asked, .. }) = &self.pending else { return Ok((0, None)) };
+        let is_head = self.exchange.is_head(&asked.request);
+        let (mut download, start) = match (self.download.take(), self.exchange.body_limit(asked)) {
+            (Some(download), _) => (download, 0),
+            (None, Some(limit)) => {
+                let Some(head) = ResponseHead::read_final(bytes, is_head)? else { return Ok((0, None)) };
+                let length = head.length;
+                self.exchange.heed(asked, &bytes[..length]);
+                (Download::new(head, limit), length)
+            }
+            (None, None) => {
+                let whole = http::read_answer(bytes, Circumstances { head: is_head, ended })?;
+                let Some((response, length)) = whole else { return Ok((0, None)) };
+                self.exchange.heed(asked, &bytes[..length]);
+                return Ok((length, Some(response)));
+            }
+        };
+        let used = start + download.read(&bytes[start..])?;
+        if !download.is_complete(ended) {
+            self.download = Some(download);
+            return Ok((used, None));
+        }
+        let (response, length) = download.finish();
+        self.exchange.count_body(length);
+        Ok((used, Some(response)))
     }
 
     /// A server that is killed between head and body ends the connection in order, too: that no
@@ -245,6 +300,7 @@ impl<E: Exchange> Client for HttpClient<E> {
             Target::Node(node) | Target::Only(node) => node,
         };
         let others = if matches!(target, Target::Only(_)) { 0 } else { self.nodes - 1 };
+        self.exchange.begin(asked);
         let pending = Pending { token, asked: asked.clone(), node, others, held: false, before: Vec::new() };
         self.send(now, pending, effects);
     }
@@ -257,29 +313,30 @@ impl<E: Exchange> Client for HttpClient<E> {
     }
 
     fn receive(&mut self, now: Time, node: NodeId, bytes: &[u8], effects: &mut Effects) -> usize {
-        let Some(pending) = self.asked(node) else {
+        if self.asked(node).is_none() {
             // Nobody asked: the end of an answer that was longer than it said, or a farewell (408)
             // before the close.
             self.close(node, effects);
             return bytes.len();
-        };
-        let answer = match http::read_answer(bytes, self.circumstances(pending, false)) {
-            Ok(None) => return 0,
-            answer => answer.ok().flatten(),
+        }
+        let answer = match self.read(bytes, false) {
+            Ok((used, None)) => return used,
+            Ok((used, Some(response))) => Ok((response, used)),
+            Err(reason) => Err(reason),
         };
         let Some(pending) = self.pending.take() else { return 0 };
         match answer {
-            Some((response, length)) => {
+            Ok((response, length)) => {
                 let reusable = self.answered(now, node) && !response.close && length == bytes.len();
                 if !reusable {
                     self.close(node, effects);
                 }
-                self.exchange.heed(&pending.asked, &bytes[..length]);
                 self.hear(now, pending, &response, effects);
             }
-            None => {
+            Err(reason) => {
                 self.close(node, effects);
-                self.finish(&pending, unknown(&pending.asked.request, ErrorKind::Malformed).into(), effects);
+                let completion = unknown(&pending.asked.request, ErrorKind::Malformed);
+                self.finish(&pending, Answer { completion, body: Datum::from(&*reason) }, effects);
             }
         }
         bytes.len()
@@ -295,13 +352,15 @@ impl<E: Exchange> Client for HttpClient<E> {
     /// carried it out before it went away.
     fn ended(&mut self, now: Time, node: NodeId, end: &End<'_>, effects: &mut Effects) {
         let used = self.forget(now, node);
+        let nothing_came = end.rest.is_empty() && self.download.is_none();
+        // A response may be complete only because the connection ended.
+        let last = (end.orderly && self.asked(node).is_some()).then(|| self.read(end.rest, true).ok()?.1).flatten();
         let Some(pending) = self.pending.take_if(|pending| pending.node == node) else { return };
         if pending.held {
             return self.send(now, Pending { held: false, ..pending }, effects);
         }
-        let completion = match self.last_words(&pending, end) {
+        let completion = match last {
             Some(response) if !self.is_silent(&pending, &response) => {
-                self.exchange.heed(&pending.asked, end.rest);
                 return self.hear(now, pending, &response, effects);
             }
             Some(_) => unknown(&pending.asked.request, ErrorKind::Disconnected),
@@ -310,7 +369,7 @@ impl<E: Exchange> Client for HttpClient<E> {
                 return self.send(now, next, effects);
             }
             None if end.unsent => Completion::fail(ErrorKind::Unreachable),
-            None if used && end.rest.is_empty() && (end.last_unsent || !pending.is_mutation()) => {
+            None if used && nothing_came && (end.last_unsent || !pending.is_mutation()) => {
                 return self.send(now, pending, effects);
             }
             None => unknown(&pending.asked.request, ErrorKind::Disconnected),

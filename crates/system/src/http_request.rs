@@ -1,6 +1,8 @@
 //! Requests as a server reads them, for whoever passes them on.
 
-use crate::http::{Fields, Framing, head_length, walk_chunks};
+use std::mem::MaybeUninit;
+
+use crate::http::{BodyReader, Fields, MAX_HEAD};
 
 /// What must be known of a request to pass it on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -20,34 +22,55 @@ pub struct RequestHead {
 /// # Errors
 /// What is wrong with it: nothing that follows on this connection can be trusted.
 pub fn read_request(bytes: &[u8]) -> Result<Option<RequestHead>, String> {
-    let Some(length) = head_length(bytes) else {
-        return if bytes.len() > MAX_HEAD { Err("request head is too long".into()) } else { Ok(None) };
-    };
-    let (head, body) = bytes.split_at(length);
-    let end = head.iter().position(|byte| *byte == b'\n').unwrap_or(length);
-    let words: Vec<&[u8]> = head[..end].trim_ascii().split(|byte| *byte == b' ').collect();
-    let [method, _, version] = words[..] else { return Err("that is no HTTP request".into()) };
-    let persistent = match version {
-        b"HTTP/1.1" => true,
-        b"HTTP/1.0" => false,
-        _ => return Err("only HTTP/1.0 and HTTP/1.1 are spoken here".into()),
-    };
-    let fields = Fields::read(&head[(end + 1).min(length)..], persistent)?;
-    let body = match fields.framing {
-        Framing::Length(length) => Some(length).filter(|length| body.len() >= *length),
-        Framing::Chunked => walk_chunks(body, false, |_| {})?,
-        // Without a length a request has no body (RFC 9112 §6.3).
-        Framing::UntilClose => Some(0),
-    };
-    Ok(body.map(|body| RequestHead {
-        length: length + body,
-        head: method == b"HEAD",
-        idempotent: matches!(method, b"GET" | b"HEAD" | b"PUT" | b"DELETE" | b"OPTIONS" | b"TRACE"),
-        close: fields.close,
-    }))
+    let Some(RequestStart { head, mut body, .. }) = RequestStart::read(bytes)? else { return Ok(None) };
+    let length = head.length + body.read(&bytes[head.length..], |_| {})?;
+    if body.min_length() > 64 << 20 {
+        return Err("the body is longer than 64 MiB".into());
+    }
+    Ok(body.is_complete(false).then_some(RequestHead { length, ..head }))
 }
 
-const MAX_HEAD: usize = 64 << 10;
+/// A request whose body may still be on its way.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct RequestStart {
+    /// Its `length` is that of the head alone.
+    pub head: RequestHead,
+    /// Finds the end of the body.
+    pub body: BodyReader,
+    /// The client waits for `100 Continue` before it sends the body.
+    pub expects_continue: bool,
+}
+
+impl RequestStart {
+    /// Reads the head at the front of `bytes`; `None` if it is not complete.
+    ///
+    /// # Errors
+    /// As [`read_request`].
+    pub fn read(bytes: &[u8]) -> Result<Option<RequestStart>, String> {
+        let mut headers = [MaybeUninit::uninit(); 256];
+        let mut request = httparse::Request::new(&mut []);
+        let length = match request.parse_with_uninit_headers(bytes, &mut headers) {
+            Ok(httparse::Status::Complete(length)) => length,
+            Ok(httparse::Status::Partial) if bytes.len() <= MAX_HEAD => return Ok(None),
+            Ok(_) | Err(httparse::Error::TooManyHeaders) => return Err("request head is too long".into()),
+            Err(httparse::Error::Version) => return Err("only HTTP/1.0 and HTTP/1.1 are spoken here".into()),
+            Err(_) => return Err("that is no HTTP request".into()),
+        };
+        let (method, persistent) = (request.method.unwrap_or_default(), request.version == Some(1));
+        let fields = Fields::read(request.headers, persistent)?;
+        let head = RequestHead {
+            length,
+            head: method == "HEAD",
+            idempotent: matches!(method, "GET" | "HEAD" | "PUT" | "DELETE" | "OPTIONS" | "TRACE"),
+            close: fields.close,
+        };
+        let expects_continue = persistent && request.headers.iter().any(|it| it.name.eq_ignore_ascii_case("expect"));
+        // Without a length a request has no body (RFC 9112 §6.3).
+        let body = fields.body.unwrap_or(BodyReader::with_length(0));
+        Ok(Some(RequestStart { head, body, expects_continue }))
+    }
+}
 
 #[cfg(test)]
 mod tests {

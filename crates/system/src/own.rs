@@ -27,6 +27,7 @@ use std::time::Duration;
 use base::NodeId;
 use history::Function;
 use plan::Table;
+use plan::escape::Escape;
 use proto::client::Client;
 use testbed::{NodeSpec, PortSpec, User, is_root};
 
@@ -90,13 +91,13 @@ impl Own {
             Some(bin) => shell::fill(&command, &[("{bin}", bin.clone())]),
             None => command,
         };
-        let start: Option<String> = system.need("start");
+        let start: Option<String> = system.unexpanded().need("start");
         check_bin(system, bin.as_deref(), start.as_deref());
         check_places(system, client, start.as_deref());
         let start = start.map(filled);
         let user = system.get("user");
-        let stop = system.get("stop").map(filled);
-        let ready = system.get("ready").map(filled).map(Ready::parse);
+        let stop = system.unexpanded().get("stop").map(filled);
+        let ready = system.unexpanded().get("ready").map(|text| Ready::parse(text, system, filled));
         let leader = LeaderProbe::from_plan(system, filled).map(Box::new);
         let start_limit = system.or("start_limit", Duration::from_secs(20));
         let nodes = system.or("nodes", 1);
@@ -130,7 +131,7 @@ impl Own {
         let section = client;
         let client = match client.choice_or("kind", &[("http", false), ("stdio", true)], "http") {
             false => OwnClient::Http(Box::new(Templates::from_plan(client))),
-            true => OwnClient::Stdio(client.need("command")?),
+            true => OwnClient::Stdio(client.unexpanded().need("command")?),
         };
         let trust = match &client {
             OwnClient::Http(_) => trust_of(section, system, running.as_ref()),
@@ -219,6 +220,7 @@ fn trust_of(client: &Table<'_>, system: &Table<'_>, running: Option<&Running>) -
         _ => 0,
     };
     if let Some(Running::Attached(endpoints)) = running
+        && endpoints.iter().all(|endpoint| plan::variables(&endpoint.host).next().is_none())
         && !(secure == 0 || secure == endpoints.len())
     {
         system.error(
@@ -255,15 +257,17 @@ fn endpoints_of(system: &Table<'_>, endpoints: Vec<String>) -> Option<Vec<Endpoi
 }
 
 impl Ready {
-    fn parse(text: String) -> Ready {
-        http_probe(&text).map_or(Ready::Command(text), |(method, path)| Ready::Http { method, path })
+    fn parse(text: String, system: &Table<'_>, filled: impl Fn(String) -> String) -> Ready {
+        http_probe(&text, system)
+            .map_or_else(|| Ready::Command(filled(text)), |(method, path)| Ready::Http { method, path })
     }
 }
 
 /// The method and path of `GET /health`; `None` for a shell command.
-fn http_probe(text: &str) -> Option<(String, String)> {
+fn http_probe(text: &str, system: &Table<'_>) -> Option<(String, String)> {
     let (method, path) = text.split_once(' ')?;
-    (matches!(method, "GET" | "HEAD" | "POST") && path.starts_with('/')).then(|| (method.into(), path.into()))
+    (matches!(method, "GET" | "HEAD" | "POST") && path.starts_with('/'))
+        .then(|| (method.into(), system.expand(path, Escape::Url)))
 }
 
 /// What is said of a plan without `[client]`, if the workload needs one.
@@ -406,7 +410,7 @@ impl System for Own {
     fn client(&self, group: u32, site: &Site) -> Box<dyn Client> {
         let OwnClient::Http(templates) = &self.client else { return Box::new(StdioClient::new(group, self.nodes)) };
         let hosts = self.hosts(site);
-        let steps = StepExchange::new(Vec::clone(&hosts));
+        let steps = StepExchange::at_site(Vec::clone(&hosts), site);
         let templates =
             TemplateExchange::new(Templates::clone(templates), hosts, site.prefix.clone()).of_process(group);
         let exchange = OwnExchange { templates, steps };

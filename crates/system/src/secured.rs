@@ -1,6 +1,6 @@
 //! Systems that are asked over TLS.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use plan::Table;
 
@@ -36,7 +36,9 @@ impl Trust {
                 "take it out, or `https://`, `ca` and `insecure`",
             );
         }
-        if let Some(file) = ca.as_ref().filter(|file| !std::path::Path::new(file).is_file()) {
+        if let Some(file) =
+            ca.as_ref().filter(|file| plan::variables(file).next().is_none() && !Path::new(file).is_file())
+        {
             client.error(
                 "ca",
                 format!("there is no file `{file}`"),

@@ -5,7 +5,8 @@
 //! in the background), it stays; the testbed signals every process of a node.
 
 /// Puts values in the places of a command, each one word or part of one, however it is quoted
-/// there: a folder's name may have spaces.
+/// there: a folder's name may have spaces. `{env.NAME}` becomes `${NAME?}` and is left to the
+/// shell, so that no command line in a message or a state file holds its value.
 pub(crate) fn fill(command: &str, places: &[(&str, String)]) -> String {
     let mut out = String::new();
     let mut scan = Scan::default();
@@ -14,6 +15,15 @@ pub(crate) fn fill(command: &str, places: &[(&str, String)]) -> String {
         if let Some((name, value)) = places.iter().find(|(name, _)| rest.starts_with(name)) {
             value.chars().for_each(|c| scan.quote(c, &mut out));
             rest = &rest[name.len()..];
+        } else if let Some((range, name)) =
+            plan::variables(command).find(|(at, _)| at.start == command.len() - rest.len())
+        {
+            out.push_str(&match scan.quote {
+                None => format!("\"${{{name}?}}\""),
+                Some('"') => format!("${{{name}?}}"),
+                Some(_) => format!("'\"${{{name}?}}\"'"),
+            });
+            rest = &command[range.end..];
         } else {
             scan.step(next);
             out.push(next);
@@ -161,6 +171,14 @@ mod tests {
         assert_eq!(said("cd / && pwd"), "/");
         assert_eq!(said("cd / && NAME=x sh -c 'echo $NAME $PWD'"), "x /");
         assert_eq!(said("echo a | cat"), "a");
+    }
+
+    #[test]
+    fn a_variable_stays_one_word_and_out_of_the_command() {
+        let value = "it's \"a\" $HOME; {dir}";
+        let line = replacing_itself(&fill("printf '%s\\n' {env.V} \"{env.V}\" '{env.V}'", &[("{dir}", "x".into())]));
+        let output = Command::new("/bin/sh").args(["-c", &line]).env("V", value).output().expect("a shell");
+        assert_eq!(String::from_utf8_lossy(&output.stdout), format!("{value}\n").repeat(3), "{line}");
     }
 
     #[test]

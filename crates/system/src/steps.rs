@@ -1,57 +1,64 @@
 //! The client of scenarios: an operation says itself what is sent, what the answer must be, and
-//! what is taken from it.
+//! what is taken from it. Like a browser, the client keeps cookies and follows redirects.
 //!
 //! | name in the body | what |
 //! | --- | --- |
-//! | `send` | method, path, header lines and body |
+//! | `send` | method, path, header lines and body; a path without a leading `/` is a link on the last page |
+//! | `new_session` | the cookies of earlier operations are dropped |
 //! | `status`, `refused` | the statuses that are expected (200 to 399 if nothing is said), and those that say that it certainly did not happen |
 //! | `text`, `json` | what the body must contain, and values by JSON pointer |
 //! | `take` | what to take, by name: `["json", pointer]`, `["header", name]`, `["cookie", name]`, `["text", before, after]` |
+//! | `nonempty` | the names in `take` for which `null` or an empty text will not do |
+//! | `hide`, `secrets` | what must stay out of the history: see `redact` |
 //!
-//! Redirects to our own nodes are followed, unless the plan expects a status or takes the header
-//! `Location`.
+//! Redirects to our own nodes are followed, unless the plan expects a status, lists the redirect's
+//! status as refused, or takes the header `Location`.
 //!
-//! An answer has what it `took`, the `cookies` that were set, and what is `wrong` with it. Then the
-//! step has happened all the same: `ok` and [`ErrorKind::Unexpected`]. Any other status is `info`,
-//! or `fail` of a step that only looks.
+//! An answer has what it `took`, and what is `wrong` with it. Then the step has happened all the
+//! same: `ok` and [`ErrorKind::Unexpected`]. Any other status is `info`, or `fail` of a step that
+//! only looks.
 
-use std::sync::Arc;
+use std::time::SystemTime;
 
-use base::NodeId;
+use base::{NodeId, Time};
 use history::{Answer, Completion, Datum, ErrorKind, Function, Invocation, Request};
 
+use crate::Site;
 use crate::http::{self, Response};
 use crate::http_client::{Exchange, unknown};
 
+mod cookies;
+mod page;
+mod redact;
 pub(crate) mod redirect;
 #[cfg(test)]
 mod tests;
 
-/// Sends steps and reads answers.
+use cookies::CookieJar;
+use page::Page;
+use redact::Redactor;
+use redirect::Hop;
+
+/// Sends the steps of one user at a time, and reads the answers.
 pub struct StepExchange {
     hosts: Vec<String>,
-    /// Of the step under way: its answer has no body, or one that matters.
-    is_head: bool,
+    jar: CookieJar,
+    /// The request that was written last, or is next.
+    hop: Hop,
+    /// Whether the operation has a `hop` yet.
+    under_way: bool,
+    /// Whether the step looks at the body of its answer.
     needs_body: bool,
-    /// The head of the answer.
-    answer: Vec<u8>,
-    /// Where redirects have led so far.
-    trail: Option<Trail>,
-}
-
-/// Redirects that are being followed.
-struct Trail {
-    /// The body of the operation, by which it is known.
-    of: Datum,
-    hops: usize,
-    /// Every `Set-Cookie` on the way.
-    cookies: Vec<String>,
-    /// The request that is next: method, path, header lines and body.
-    send: [String; 4],
+    /// The headers of the last response.
+    headers: Vec<(String, String)>,
 }
 
 /// As many as browsers follow.
-const MOST_HOPS: usize = 20;
+const MAX_REDIRECTS: usize = 20;
+/// Of a body that nobody checks, this much is kept for error messages.
+const EXCERPT_BYTES: usize = 4096;
+/// When every run in virtual time begins, in seconds of the Unix epoch.
+const VIRTUAL_START: u64 = 1_907_766_400;
 
 /// Whether this client asks it.
 pub fn is_step(function: Function) -> bool {
@@ -59,210 +66,176 @@ pub fn is_step(function: Function) -> bool {
 }
 
 impl StepExchange {
-    /// A client of the nodes at `hosts` (`host:port`).
+    /// A client of the nodes at `hosts` (`host:port`), in a run that begins now.
     pub fn new(hosts: Vec<String>) -> StepExchange {
-        StepExchange { hosts, is_head: false, needs_body: false, answer: Vec::new(), trail: None }
+        let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
+        StepExchange::starting_at(hosts, now.as_secs())
     }
 
-    fn headers(&self) -> impl Iterator<Item = (&str, &str)> {
-        let head = http::final_head(&self.answer);
-        let lines = head.split(|byte| *byte == b'\n').skip(1);
-        lines.filter_map(|line| std::str::from_utf8(line).ok()?.split_once(':')).map(|(n, v)| (n.trim(), v.trim()))
+    /// The same by the calendar of the site. Only a run in virtual time has no key prefix.
+    pub(crate) fn at_site(hosts: Vec<String>, site: &Site) -> StepExchange {
+        if site.prefix.is_empty() { StepExchange::starting_at(hosts, VIRTUAL_START) } else { StepExchange::new(hosts) }
     }
 
-    fn header(&self, name: &str) -> Option<&str> {
-        self.headers().find(|(known, _)| known.eq_ignore_ascii_case(name)).map(|(_, value)| value)
+    fn starting_at(hosts: Vec<String>, unix_seconds: u64) -> StepExchange {
+        let (jar, hop) = (CookieJar::starting_at(unix_seconds), Hop::default());
+        StepExchange { hosts, jar, hop, under_way: false, needs_body: false, headers: Vec::new() }
     }
 
-    fn cookies(&self) -> impl Iterator<Item = &str> {
-        self.headers().filter(|(name, _)| name.eq_ignore_ascii_case("set-cookie")).map(|(_, value)| value)
+    fn headers<'a>(&'a self, name: &'a str) -> impl Iterator<Item = &'a str> {
+        self.headers.iter().filter(|(known, _)| known.eq_ignore_ascii_case(name)).map(|(_, value)| value.as_str())
     }
 
-    /// The operation's trail, if it has one: the operation before may have been given up on its
-    /// way.
-    fn trail(&self, asked: &Datum) -> Option<&Trail> {
-        let is_same = |trail: &&Trail| match (&trail.of, asked) {
-            (Datum::Map(one), Datum::Map(other)) => Arc::ptr_eq(one, other),
-            _ => false,
-        };
-        self.trail.as_ref().filter(is_same)
-    }
-
-    /// Follows a redirect, if the answer is one that the plan does not want itself.
-    fn redirect(&mut self, asked: &Datum, status: u16) -> bool {
-        let sent = sent(asked);
-        let wants = |place: &Datum| {
-            matches!(place.items(), [kind, name] if kind.text() == Some("header")
-            && name.text().is_some_and(|name| name.eq_ignore_ascii_case("location")))
-        };
-        let takes = asked.get("take").map_or(&[][..], Datum::pairs).iter().any(|(_, place)| wants(place));
-        if !matches!(status, 301 | 302 | 303 | 307 | 308) || takes || asked.get("status").is_some() {
-            return false;
-        }
-        let before = self.trail(asked);
-        let (hops, mut cookies) = before.map_or((0, Vec::new()), |trail| (trail.hops, trail.cookies.clone()));
-        let [method, path, headers, body] = before.map_or(sent.map(str::to_string), |trail| trail.send.clone());
-        let target = self.header("location").and_then(|location| redirect::target(&path, location, &self.hosts));
-        let Some(target) = target.filter(|_| hops < MOST_HOPS) else { return false };
-        cookies.extend(self.cookies().map(str::to_string));
-        let keeps = matches!(status, 307 | 308) || method == "HEAD";
-        let headers = redirect::headers(&headers, keeps, self.cookies());
-        let (method, body) = if keeps { (method, body) } else { ("GET".to_string(), String::new()) };
-        self.trail = Some(Trail { of: asked.clone(), hops: hops + 1, cookies, send: [method, target, headers, body] });
-        true
-    }
-
-    /// What an answer says that has an expected status.
-    fn read(&self, asked: &Datum, response: &Response) -> Answer {
-        let mut page = Page { text: String::from_utf8_lossy(&response.body), json: None };
-        let (mut wrong, mut took) = (None, Vec::new());
-        if let Some(text) = asked.get("text").and_then(Datum::text).filter(|text| !page.text.contains(*text)) {
-            wrong = Some(format!("the answer does not contain `{text}`: {}", page.told()));
-        }
-        for (pointer, expected) in asked.get("json").map_or(&[][..], Datum::pairs) {
-            let pointer = pointer.text().unwrap_or_default();
-            let found = page.at(pointer);
-            if !found.as_ref().is_some_and(|found| alike(found, expected)) && wrong.is_none() {
-                let found = found.map_or("nothing".to_string(), |found| format!("`{found}`"));
-                wrong = Some(format!("expected `{expected}` at `{pointer}`, found {found}"));
+    fn store_cookies(&mut self) {
+        let set: Vec<String> = self.headers("set-cookie").map(str::to_string).collect();
+        let date = self.headers("date").next().map(str::to_string);
+        let Some(url) = set.first().and_then(|_| self.hop.url(&self.hosts)) else { return };
+        for header in &set {
+            if let Some(name) = self.jar.store(header, &url, date.as_deref(), self.hop.host.is_none()) {
+                self.hop.drop_cookie(&name);
             }
         }
-        for (name, place) in asked.get("take").map_or(&[][..], Datum::pairs) {
-            match self.find(place, &mut page) {
-                Some(value) => took.push((name.clone(), value)),
-                None if wrong.is_none() => {
-                    wrong = Some(format!(
-                        "there is no {} for `{}`: {}",
-                        told(place),
-                        name.text().unwrap_or_default(),
-                        page.told()
-                    ));
-                }
-                None => {}
-            }
+    }
+
+    /// The next request, if the response is a redirect that the plan does not want itself.
+    fn redirect(&self, asked: &Datum, status: u16) -> Option<Hop> {
+        let is_location = |(_, place): &(Datum, Datum)| matches!(words(place)[..], ["header", name] if name.eq_ignore_ascii_case("location"));
+        let is_redirect = matches!(status, 301 | 302 | 303 | 307 | 308);
+        if !is_redirect || asked.get("status").is_some() || pairs(asked, "take").iter().any(is_location) {
+            return None;
         }
-        let earlier = self.trail(asked).map_or(&[][..], |trail| &trail.cookies).iter().map(String::as_str);
-        let cookies: Vec<Datum> = earlier.chain(self.cookies()).map(Datum::from).collect();
-        let took = Some(Datum::map(took)).filter(|took| !took.pairs().is_empty());
-        let cookies = Some(Datum::list(cookies)).filter(|cookies| !cookies.items().is_empty());
-        let wrong = wrong.map(|wrong| Datum::from(&*wrong));
+        self.hop.follow(status, self.headers("location").next()?, &self.hosts)
+    }
+
+    /// What the step takes from the response, by name; `None` where it is not there.
+    fn take(&self, asked: &Datum, page: &Page<'_>) -> Vec<(Datum, Option<Datum>)> {
+        let find = |place: &Datum| match words(place)[..] {
+            ["json", ""] => Some(page.whole()),
+            ["json", pointer] => page.at(pointer),
+            ["header", name] => self.headers(name).next().map(Datum::from),
+            ["cookie", name] => self.jar.newest(name).map(Datum::from),
+            ["text", before, after] => page.between(before, after),
+            _ => None,
+        };
+        let nonempty = asked.get("nonempty").map_or(&[][..], Datum::items);
+        let take = |(name, place): &(Datum, Datum)| {
+            let will_do = |value: &Datum| !(nonempty.contains(name) && (value.is_nil() || value.text() == Some("")));
+            (name.clone(), find(place).filter(will_do))
+        };
+        pairs(asked, "take").iter().map(take).collect()
+    }
+
+    /// What the final response of a step means.
+    fn conclude(&self, asked: &Invocation, response: &Response) -> Answer {
+        let page = Page::new(&response.body, self.headers("content-type").next());
+        let taken = self.take(&asked.body, &page);
+        let redactor = Redactor::new(&asked.body, &self.jar, &taken);
+        let status = response.status;
+        if !lists(&asked.body, "status", status).unwrap_or((200..400).contains(&status)) {
+            let error = match status {
+                503 => ErrorKind::Unavailable,
+                429 => ErrorKind::Overloaded,
+                _ => ErrorKind::Other,
+            };
+            return failure(asked, error, &format!("was answered with status {status}: {}", redactor.excerpt(&page)));
+        }
+        let wrong = first_mismatch(&asked.body, &page, &taken, &redactor).map(|wrong| Datum::from(&*wrong));
         let mut completion = Completion::ok(history::NIL);
         if wrong.is_some() {
             completion.error = ErrorKind::Unexpected;
         }
-        let said = [("took", took), ("cookies", cookies), ("wrong", wrong)];
-        let said: Vec<(&str, Datum)> = said.into_iter().filter_map(|(name, some)| Some((name, some?))).collect();
-        let body = if said.is_empty() { Datum::Nil } else { Datum::map(said) };
-        Answer { completion, body }
-    }
-
-    fn find(&self, place: &Datum, page: &mut Page<'_>) -> Option<Datum> {
-        let words: Vec<&str> = place.items().iter().filter_map(Datum::text).collect();
-        match words[..] {
-            ["json", ""] => Some(page.json().cloned().unwrap_or_else(|| page.text.trim().into())),
-            ["json", pointer] => page.at(pointer),
-            ["header", name] => self.header(name).map(Datum::from),
-            ["cookie", name] => {
-                let pairs = self.cookies().filter_map(|cookie| cookie.split(';').next()?.split_once('='));
-                pairs.filter(|(known, _)| known.trim() == name).last().map(|(_, value)| value.trim().into())
-            }
-            ["text", before, after] => {
-                let (_, rest) = page.text.split_once(before)?;
-                let end = if after.is_empty() {
-                    rest.find(char::is_whitespace).unwrap_or(rest.len())
-                } else {
-                    rest.find(after)?
-                };
-                Some(rest[..end].into())
-            }
-            _ => None,
-        }
+        let took: Vec<_> = taken.iter().filter_map(|(name, value)| Some((name.clone(), value.clone()?))).collect();
+        let recorded: Vec<_> = took.iter().map(|(name, value)| (name.clone(), redactor.taken(name, value))).collect();
+        let body = |took: Vec<(Datum, Datum)>| {
+            let took = (!took.is_empty()).then(|| ("took", Datum::map(took)));
+            let fields: Vec<_> = took.into_iter().chain(wrong.clone().map(|wrong| ("wrong", wrong))).collect();
+            if fields.is_empty() { Datum::Nil } else { Datum::map(fields) }
+        };
+        Answer { completion, body: if took == recorded { body(took) } else { body(took).recorded_as(body(recorded)) } }
     }
 }
 
-/// Method, path, header lines and body.
-fn sent(asked: &Datum) -> [&str; 4] {
-    let words = asked.get("send").map_or(&[][..], Datum::items);
-    std::array::from_fn(|place| words.get(place).and_then(Datum::text).unwrap_or_default())
-}
-
-/// The body of an answer, as text and, once somebody asks, as JSON.
-struct Page<'a> {
-    text: std::borrow::Cow<'a, str>,
-    json: Option<Option<Datum>>,
-}
-
-impl Page<'_> {
-    fn json(&mut self) -> Option<&Datum> {
-        self.json.get_or_insert_with(|| Datum::parse(self.text.trim()).ok()).as_ref()
+/// The first check that the page fails, or the first value that it lacks, in words.
+fn first_mismatch(asked: &Datum, page: &Page, taken: &[(Datum, Option<Datum>)], redactor: &Redactor) -> Option<String> {
+    let shown = asked.recorded();
+    if asked.get("text").and_then(Datum::text).is_some_and(|text| !page.contains(text)) {
+        let text = shown.get("text").and_then(Datum::text).unwrap_or_default();
+        return Some(format!("the answer does not contain `{text}`: {}", redactor.excerpt(page)));
     }
-
-    /// What a JSON pointer (RFC 6901) points at.
-    fn at(&mut self, pointer: &str) -> Option<Datum> {
-        let mut found = self.json()?;
-        for name in pointer.split('/').skip(1) {
-            let name = name.replace("~1", "/").replace("~0", "~");
-            found = match found {
-                Datum::List(items) => items.get(name.parse::<usize>().ok()?)?,
-                // A name that is written like a number is one.
-                Datum::Map(pairs) => {
-                    &pairs.iter().find(|(key, _)| key.text() == Some(&name) || key.to_string() == name)?.1
-                }
-                _ => return None,
-            };
-        }
-        Some(found.clone())
+    for ((pointer, expected), (_, shown)) in pairs(asked, "json").iter().zip(pairs(shown, "json")) {
+        let pointer = pointer.text().unwrap_or_default();
+        let found = match page.at(pointer) {
+            Some(found) if page::alike(&found, expected) => continue,
+            Some(_) if shown != expected => "another value".to_string(),
+            Some(found) => format!("`{}`", redactor.text(&found.to_string())),
+            None => "nothing".to_string(),
+        };
+        return Some(format!("expected `{shown}` at `{pointer}`, found {found}"));
     }
-
-    /// The beginning, for a message.
-    fn told(&self) -> String {
-        const LONGEST: usize = 80;
-        let text = self.text.trim();
-        match text.char_indices().nth(LONGEST) {
-            _ if text.is_empty() => "it is empty".to_string(),
-            Some((end, _)) => format!("`{}...`", &text[..end]),
-            None => format!("`{text}`"),
-        }
-    }
-}
-
-/// A number may be written as a text.
-fn alike(found: &Datum, expected: &Datum) -> bool {
-    let plain = |datum: &Datum| datum.text().map_or_else(|| datum.to_string(), str::to_string);
-    found == expected || plain(found) == plain(expected)
-}
-
-fn told(place: &Datum) -> String {
-    let words: Vec<&str> = place.items().iter().filter_map(Datum::text).collect();
-    match words[..] {
+    let ((name, place), _) = pairs(asked, "take").iter().zip(taken).find(|(_, (_, value))| value.is_none())?;
+    let place = match words(place)[..] {
         ["json", pointer] => format!("value at `{pointer}`"),
         ["text", before, after] => format!("text `{before}*{after}`"),
-        _ => words.join(" "),
-    }
+        ref other => other.join(" "),
+    };
+    Some(format!("there is no {place} for `{}`: {}", name.text().unwrap_or_default(), redactor.excerpt(page)))
+}
+
+/// The answer of a step that may or may not have happened.
+fn failure(asked: &Invocation, error: ErrorKind, what: &str) -> Answer {
+    let step = asked.body.get("step").and_then(Datum::text).unwrap_or_default();
+    Answer { completion: unknown(&asked.request, error), body: Datum::from(&*format!("`{step}` {what}")) }
+}
+
+/// Whether the list `name` has this status; `None` if there is no such list.
+fn lists(asked: &Datum, name: &str, status: u16) -> Option<bool> {
+    asked.get(name).map(|known| known.items().contains(&Datum::from(u32::from(status))))
+}
+
+fn pairs<'a>(asked: &'a Datum, name: &str) -> &'a [(Datum, Datum)] {
+    asked.get(name).map_or(&[], Datum::pairs)
+}
+
+fn words(list: &Datum) -> Vec<&str> {
+    list.items().iter().filter_map(Datum::text).collect()
 }
 
 impl Exchange for StepExchange {
+    fn begin(&mut self, asked: &Invocation) {
+        self.under_way = false;
+        if asked.body.get("new_session").is_some() {
+            self.jar.clear();
+            self.hop = Hop::default();
+        }
+    }
+
+    fn set_time(&mut self, now: Time) {
+        self.jar.set_time(now);
+    }
+
     fn put_request(&mut self, node: NodeId, request: &Request, buffer: &mut Vec<u8>) {
         self.put_invocation(node, &(*request).into(), buffer);
     }
 
     fn put_invocation(&mut self, node: NodeId, asked: &Invocation, buffer: &mut Vec<u8>) {
-        let [method, path, headers, body] = match self.trail(&asked.body) {
-            Some(trail) => trail.send.clone(),
-            None => sent(&asked.body).map(str::to_string),
-        };
-        self.is_head = method == "HEAD";
-        self.needs_body = ["text", "json", "take"].iter().any(|name| asked.body.get(name).is_some());
-        // A plan may name another host than the address has.
-        let mut host = self.hosts[node.index()].as_str();
-        let mut others = String::with_capacity(headers.len());
-        for line in headers.split_inclusive("\r\n") {
-            match line.split_once(':') {
-                Some((name, value)) if name.eq_ignore_ascii_case("host") => host = value.trim(),
-                _ => others.push_str(line),
-            }
+        if !std::mem::replace(&mut self.under_way, true) {
+            let sent = asked.body.get("send").map_or(&[][..], Datum::items);
+            let sent = std::array::from_fn(|place| sent.get(place).and_then(Datum::text).unwrap_or_default());
+            self.hop = Hop::first(sent, &self.hop.path);
+            let reads_body = |(_, place): &(Datum, Datum)| matches!(words(place)[..], ["json" | "text", ..]);
+            self.needs_body = ["text", "json"].iter().any(|name| asked.body.get(name).is_some())
+                || pairs(&asked.body, "take").iter().any(reads_body);
         }
-        http::put_request(buffer, &method, &path, host, &others, body.as_bytes());
+        self.hop.node = node;
+        let hop = &self.hop;
+        let url = if self.jar.is_empty() { None } else { hop.url(&self.hosts) };
+        let stored = url.map_or(Vec::new(), |url| self.jar.matching(&url, hop.host.is_none()));
+        let headers = hop.header_lines(&stored);
+        http::put_request(buffer, &hop.method, &hop.path, hop.authority(&self.hosts), &headers, hop.body.as_bytes());
+    }
+
+    fn next_node(&self, _asked: &Invocation) -> Option<NodeId> {
+        Some(self.hop.node)
     }
 
     fn completion(&self, request: &Request, _response: &Response) -> Completion {
@@ -270,43 +243,41 @@ impl Exchange for StepExchange {
     }
 
     fn is_head(&self, _request: &Request) -> bool {
-        self.is_head
+        self.hop.method == "HEAD"
     }
 
     fn serves(&self, asked: &Invocation) -> bool {
         is_step(asked.request.function) && asked.body.get("send").is_some_and(|send| send.items().len() == 4)
     }
 
+    fn body_limit(&self, _asked: &Invocation) -> Option<usize> {
+        (!self.needs_body).then_some(EXCERPT_BYTES)
+    }
+
     fn heed(&mut self, _asked: &Invocation, answer: &[u8]) {
-        self.answer.clear();
-        self.answer.extend_from_slice(http::final_head(answer));
+        self.headers = http::headers(http::final_head(answer));
     }
 
     fn answer(&mut self, asked: &Invocation, before: &mut Vec<Datum>, response: &Response) -> Option<Answer> {
-        if self.redirect(&asked.body, response.status) {
-            if asked.request.function.is_mutation() {
-                // From now on it can no longer be that nothing has happened.
-                before.push(Datum::Nil);
+        self.store_cookies();
+        let status = response.status;
+        let answer = if lists(&asked.body, "refused", status) == Some(true) {
+            Completion::fail(ErrorKind::Precondition).into()
+        } else if let Some(next) = self.redirect(&asked.body, status) {
+            if next.redirects <= MAX_REDIRECTS {
+                // Unless the same request is to be sent elsewhere, it may have had its effect.
+                if asked.request.function.is_mutation() && !matches!(status, 307 | 308) {
+                    before.push(Datum::Nil);
+                }
+                self.hop = next;
+                return None;
             }
-            return None;
-        }
-        let status = Datum::from(u32::from(response.status));
-        let is_in = |name| asked.body.get(name).map(|known: &Datum| known.items().contains(&status));
-        if is_in("refused") == Some(true) {
-            return Some(Completion::fail(ErrorKind::Precondition).into());
-        }
-        if is_in("status").unwrap_or((200..400).contains(&response.status)) {
-            return Some(self.read(&asked.body, response));
-        }
-        let error = match response.status {
-            503 => ErrorKind::Unavailable,
-            429 => ErrorKind::Overloaded,
-            _ => ErrorKind::Other,
+            failure(asked, ErrorKind::Other, &format!("was redirected more than {MAX_REDIRECTS} times"))
+        } else {
+            self.conclude(asked, response)
         };
-        let step = asked.body.get("step").and_then(Datum::text).unwrap_or_default();
-        let page = Page { text: String::from_utf8_lossy(&response.body), json: None };
-        let body = format!("`{step}` was answered with status {status}: {}", page.told());
-        Some(Answer { completion: unknown(&asked.request, error), body: Datum::from(&*body) })
+        self.under_way = false;
+        Some(answer)
     }
 
     fn has_value(&self, _function: Function) -> bool {

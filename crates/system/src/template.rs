@@ -3,6 +3,8 @@
 use std::fmt::{self, Write as _};
 
 use history::Datum;
+use plan::Table;
+use plan::escape::{BodyFormat, Escape};
 
 use crate::parts::Parts;
 use crate::text;
@@ -16,7 +18,11 @@ pub(crate) struct Template {
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Part {
     Text(String),
-    Place(Place, Style),
+    Place(Place, Escape),
+    /// `{env.NAME}`, by its name.
+    Variable(String, Escape),
+    /// The escaped value of a variable.
+    Value(String),
 }
 
 /// What is filled in.
@@ -49,19 +55,6 @@ impl fmt::Display for Place {
     }
 }
 
-/// Where a place stands, which decides how its value is written.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Style {
-    /// As it is.
-    Text,
-    /// In a path: what would end it is escaped.
-    Path,
-    /// In a string of JSON.
-    Quoted,
-    /// A whole value of JSON: a number, `null`, a string with its quotes, a list.
-    Json,
-}
-
 const PLACES: [(&str, Place); 9] = [
     ("{key}", Place::Key),
     ("{value}", Place::Value),
@@ -86,44 +79,65 @@ pub(crate) struct Body {
 impl Template {
     /// A template that is plain text.
     pub fn text(text: &str) -> Template {
-        Template::parse(text, |_| Style::Text)
+        Template::parse(text, |_| Escape::None)
+    }
+
+    /// The template of header lines.
+    pub fn headers(lines: &str) -> Template {
+        Template::parse(lines, Escape::in_headers)
     }
 
     /// The template of a path.
     pub fn path(text: &str) -> Template {
-        Template::parse(text, |_| Style::Path)
+        Template::parse(text, |_| Escape::Url)
     }
 
-    /// The template of a body. In JSON, a place outside quotes takes a whole value: what is sent is
-    /// JSON again.
-    pub fn body(text: &str) -> Body {
-        let sample = PLACES.iter().fold(text.to_string(), |text, (name, _)| text.replace(name, "1"));
+    /// The template of a body that is sent with these header lines. In JSON, a place outside quotes
+    /// takes a whole value: what is sent is JSON again.
+    pub fn body(text: &str, headers: &str) -> Body {
+        let sample_of = |part| if let Part::Text(text) = part { text } else { "1".to_string() };
+        let sample: String = Template::text(text).parts.into_iter().map(sample_of).collect();
         let like_json = sample.trim_start().starts_with(['{', '[']);
         let broken_json = serde_json::from_str::<serde::de::IgnoredAny>(&sample).err().filter(|_| like_json);
         let is_json = like_json && broken_json.is_none();
         // Where it is in the sample says nothing about the plan.
         let reason =
             |error: serde_json::Error| error.to_string().split(" at line").next().unwrap_or_default().to_string();
-        let style = |quoted| match (is_json, quoted) {
-            (false, _) => Style::Text,
-            (true, true) => Style::Quoted,
-            (true, false) => Style::Json,
-        };
-        Body { template: Template::parse(text, style), is_json, broken_json: broken_json.map(reason) }
+        let format = BodyFormat::detect(headers, text, is_json);
+        let template = Template::parse(text, |before| format.escape_after(before));
+        Body { template, is_json, broken_json: broken_json.map(reason) }
     }
 
-    /// `style` is told whether a place stands in quotes.
-    fn parse(text: &str, style: impl Fn(bool) -> Style) -> Template {
-        let (mut parts, mut quoted, mut rest) = (Vec::new(), false, text);
-        let next = |rest: &str| PLACES.iter().filter_map(|it| Some((rest.find(it.0)?, it))).min_by_key(|(at, _)| *at);
-        while let Some((at, (name, place))) = next(rest) {
-            quoted ^= ends_in_other_state(&rest[..at]);
-            parts.push(Part::Text(rest[..at].to_string()));
-            parts.push(Part::Place(*place, style(quoted)));
-            rest = &rest[at + name.len()..];
+    /// `escape` gets the text before a place.
+    fn parse(text: &str, escape: impl Fn(&str) -> Escape) -> Template {
+        let mut found = Vec::new();
+        for (name, place) in PLACES {
+            let part = |at: usize| (at..at + name.len(), Part::Place(place, escape(&text[..at])));
+            found.extend(text.match_indices(name).map(|(at, _)| part(at)));
         }
-        parts.push(Part::Text(rest.to_string()));
+        for (range, name) in plan::variables(text) {
+            found.push((range.clone(), Part::Variable(name.to_string(), escape(&text[..range.start]))));
+        }
+        found.sort_by_key(|(range, _)| range.start);
+        let (mut parts, mut kept) = (Vec::new(), 0);
+        for (range, part) in found {
+            parts.extend([Part::Text(text[kept..range.start].to_string()), part]);
+            kept = range.end;
+        }
+        parts.push(Part::Text(text[kept..].to_string()));
         Template { parts }
+    }
+
+    /// The same with the values that the plan has for `{env.NAME}`.
+    pub fn with_variables(mut self, table: &Table<'_>) -> Template {
+        for part in &mut self.parts {
+            if let Part::Variable(name, escape) = part
+                && let Some(value) = table.variable(name)
+            {
+                *part = Part::Value(escape.apply(value));
+            }
+        }
+        self
     }
 
     /// Whether this place is in the text.
@@ -154,55 +168,30 @@ impl Template {
         out.clear();
         for part in &self.parts {
             match part {
-                Part::Text(text) => out.push_str(text),
-                Part::Place(Place::Key, Style::Json) => _ = write!(out, "\"{}{}\"", operation.prefix, operation.key()),
+                Part::Text(text) | Part::Value(text) => out.push_str(text),
+                Part::Variable(name, _) => _ = write!(out, "{{env.{name}}}"),
+                Part::Place(Place::Key, Escape::JsonValue) => {
+                    _ = write!(out, "\"{}{}\"", operation.prefix, operation.key())
+                }
                 Part::Place(Place::Key, _) => _ = write!(out, "{}{}", operation.prefix, operation.key()),
-                Part::Place(place, style) => put(out, &operation.part(*place), operation.size(), *style),
+                Part::Place(place, escape) => put(out, &operation.part(*place), operation.size(), *escape),
             }
         }
     }
-}
-
-/// Whether a piece of JSON that begins inside a string ends outside one, or the other way round.
-fn ends_in_other_state(json: &str) -> bool {
-    let (mut other, mut escaped) = (false, false);
-    for byte in json.bytes() {
-        other ^= byte == b'"' && !escaped;
-        escaped = byte == b'\\' && !escaped;
-    }
-    other
 }
 
 /// Up to this many bytes a value is its number alone. It is the default of `workload.value_size`,
 /// so whoever does not ask for large values gets plain numbers.
 const PLAIN: u32 = 16;
 
-fn put(out: &mut String, value: &Datum, size: u32, style: Style) {
-    match (value, style) {
-        (value, Style::Json) => _ = write!(out, "{value}"),
-        (Datum::Nil, _) => {}
-        (Datum::Integer(number), _) if size > PLAIN => out.push_str(&text::value(*number as u64, size)),
-        (Datum::Integer(number), _) => _ = write!(out, "{number}"),
-        (Datum::Text(text) | Datum::Word(text), style) => put_text(out, text, style),
-        (value, style) => put_text(out, &value.to_string(), style),
-    }
-}
-
-fn put_text(out: &mut String, text: &str, style: Style) {
-    match style {
-        Style::Text | Style::Json => out.push_str(text),
-        Style::Quoted => {
-            let quoted = Datum::from(text).to_string();
-            out.push_str(&quoted[1..quoted.len() - 1]);
-        }
-        Style::Path => {
-            for byte in text.bytes() {
-                match byte {
-                    b'a'..=b'z' | b'A'..=b'Z' | b'0'..=b'9' | b'-' | b'.' | b'_' | b'~' => out.push(char::from(byte)),
-                    _ => _ = write!(out, "%{byte:02X}"),
-                }
-            }
-        }
+fn put(out: &mut String, value: &Datum, size: u32, escape: Escape) {
+    match value {
+        value if escape == Escape::JsonValue => _ = write!(out, "{value}"),
+        Datum::Nil => {}
+        Datum::Integer(number) if size > PLAIN => out.push_str(&text::value(*number as u64, size)),
+        Datum::Integer(number) => _ = write!(out, "{number}"),
+        Datum::Text(text) | Datum::Word(text) => escape.write(out, text),
+        value => escape.write(out, &value.to_string()),
     }
 }
 
@@ -215,7 +204,7 @@ mod tests {
     #[track_caller]
     fn check(body: &str, request: Request, expected: &str) {
         let mut out = "old".to_string();
-        Template::body(body).template.fill(&Parts::of(&request.into(), "r-"), &mut out);
+        Template::body(body, "").template.fill(&Parts::of(&request.into(), "r-"), &mut out);
         assert_eq!(out, expected, "{body}");
     }
 
@@ -240,7 +229,7 @@ mod tests {
     #[test]
     fn what_only_begins_like_json_is_told() {
         let body = |text| {
-            let Body { is_json, broken_json, .. } = Template::body(text);
+            let Body { is_json, broken_json, .. } = Template::body(text, "");
             (is_json, broken_json.is_some())
         };
         assert_eq!(body(r#"{"v": {value}}"#), (true, false));

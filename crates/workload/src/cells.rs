@@ -1,54 +1,237 @@
-//! Lines of cells as people, spreadsheets and programs save them: any of the usual separators,
-//! quotes, empty rows.
+//! Tables as people, spreadsheets and programs save them: any of the usual separators, `sep=`,
+//! titles above the header, and units, totals or notes among the rows.
+
+use std::collections::BTreeMap;
 
 /// A row that is not empty: the number of its first line, and its cells without the blanks around
 /// them.
 pub(crate) type Row = (usize, Vec<String>);
 
-const SEPARATORS: [char; 4] = [',', ';', '\t', '|'];
+/// A table in a file.
+#[derive(Debug, Default)]
+pub(crate) struct Sheet {
+    /// The names of the columns, if a row has them.
+    pub header: Option<Vec<String>>,
+    /// The data below it.
+    pub rows: Vec<Row>,
+    /// A sentence for each row below the header that is no data.
+    pub skipped: Vec<String>,
+}
 
-/// The rows of a text.
-pub(crate) fn rows(text: &str) -> Result<Vec<Row>, String> {
-    let separator = separator(text);
-    let (mut rows, mut cells, mut cell) = (Vec::new(), Vec::new(), String::new());
-    let (mut line, mut began, mut quoted) = (1, 1, None);
-    let mut characters = text.chars().peekable();
-    while let Some(character) = characters.next() {
-        match character {
-            '"' if quoted.is_some() && characters.peek() == Some(&'"') => cell.extend(characters.next()),
-            '"' if quoted.is_some() => quoted = None,
-            '"' if cell.trim().is_empty() => quoted = Some(line),
-            '\n' | '\r' if quoted.is_none() => {
-                let pair = character == '\r' && characters.next_if_eq(&'\n').is_some();
-                line += usize::from(character == '\n' || pair || characters.peek().is_some());
-                cells.push(std::mem::take(&mut cell));
-                push(&mut rows, began, std::mem::take(&mut cells));
-                began = line;
-                continue;
-            }
-            _ if character == separator && quoted.is_none() => cells.push(std::mem::take(&mut cell)),
-            _ => cell.push(character),
+/// Of equally good separators the first wins.
+const SEPARATORS: [u8; 4] = *b",;\t|";
+/// The separator and the header are looked for in so many rows.
+const SAMPLE_ROWS: usize = 50;
+
+/// How the header of a table is found.
+pub(crate) struct HeaderRule<'a> {
+    /// How many of the names that the reader wants are in a row. The first row with the most wins.
+    pub known_names: &'a dyn Fn(&[String]) -> usize,
+    /// Whether there is a header even if no row has a known name: the first row that is full.
+    pub required: bool,
+}
+
+/// Reads a table.
+pub(crate) fn read(text: &str, rule: &HeaderRule<'_>) -> Result<Sheet, String> {
+    let (separator, text) = match declared_separator(text) {
+        // The line stays, empty, so that the others keep their numbers.
+        Some((separator, rest)) => (separator, rest),
+        None => (SEPARATORS.into_iter().rev().max_by_key(|it| fitness(text, *it, rule)).unwrap_or(b','), text),
+    };
+    let mut rows = parse(text, separator, None)?;
+    let Some(place) = find_header(&rows, rule) else { return Ok(Sheet { rows, ..Sheet::default() }) };
+    let mut below = rows.split_off(place + 1);
+    let header = rows.pop().map(|(_, names)| names).unwrap_or_default();
+    let mut skipped = Vec::new();
+    let kinds: Vec<_> = (0..below.len()).map(|place| no_data(&header, &below, place)).collect();
+    let mut kinds = kinds.into_iter();
+    below.retain(|(line, _)| {
+        let kind = kinds.next().flatten();
+        skipped.extend(kind.map(|kind| format!("line {line} looks like {kind} and is left out")));
+        kind.is_none()
+    });
+    Ok(Sheet { header: Some(header), rows: below, skipped })
+}
+
+/// The separator of a first line like `sep=;`, and the text from the end of that line on.
+fn declared_separator(text: &str) -> Option<(u8, &str)> {
+    let (line, rest) = text.split_at(text.find(['\r', '\n'])?);
+    let (name, separator) = line.trim_matches('"').split_once('=')?;
+    let separator = separator.bytes().next().filter(u8::is_ascii)?;
+    name.eq_ignore_ascii_case("sep").then_some((separator, rest))
+}
+
+/// How well a separator explains the first rows; more is better.
+fn fitness(text: &str, separator: u8, rule: &HeaderRule<'_>) -> (usize, bool, usize, usize) {
+    let rows = parse(text, separator, Some(SAMPLE_ROWS)).unwrap_or_default();
+    let header = find_header(&rows, rule).map(|place| &rows[place].1);
+    let width = header.map_or_else(|| most_frequent(rows.iter().map(|(_, cells)| cells.len())), Vec::len);
+    let fitting = rows.iter().filter(|(_, cells)| cells.len() == width).count();
+    (header.map_or(0, |names| (rule.known_names)(names)), width > 1, fitting, width)
+}
+
+fn find_header(rows: &[Row], rule: &HeaderRule<'_>) -> Option<usize> {
+    let sample = &rows[..rows.len().min(SAMPLE_ROWS)];
+    let known = sample.iter().map(|(_, cells)| (rule.known_names)(cells)).enumerate();
+    let best = known.rev().filter(|(_, known)| *known > 0).max_by_key(|(_, known)| *known);
+    best.map(|(place, _)| place).or_else(|| {
+        let usual = most_frequent(sample.iter().map(|(_, cells)| filled(cells).count()));
+        sample.iter().position(|(_, cells)| filled(cells).count() >= usual.min(2)).filter(|_| rule.required)
+    })
+}
+
+/// Of equally frequent numbers, the largest.
+fn most_frequent(numbers: impl Iterator<Item = usize>) -> usize {
+    let mut counts = BTreeMap::new();
+    numbers.for_each(|number| *counts.entry(number).or_insert(0) += 1);
+    counts.into_iter().max_by_key(|(_, count)| *count).map_or(0, |(number, _)| number)
+}
+
+fn filled(cells: &[String]) -> impl Iterator<Item = &str> {
+    cells.iter().map(String::as_str).filter(|cell| !cell.is_empty())
+}
+
+/// The rows that are not empty: all, or a sample, in which a quote may stay open.
+fn parse(text: &str, separator: u8, sample: Option<usize>) -> Result<Vec<Row>, String> {
+    let (text, lines) = normalize(text, separator, sample)?;
+    let mut reader =
+        csv::ReaderBuilder::new().delimiter(separator).has_headers(false).flexible(true).from_reader(&text[..]);
+    let mut rows = Vec::new();
+    for (record, line) in reader.records().zip(lines) {
+        let record = record.map_err(|error| format!("line {line}: {error}"))?;
+        let cells: Vec<String> = record.iter().map(|cell| cell.trim().to_string()).collect();
+        if filled(&cells).next().is_some() {
+            rows.push((line, cells));
         }
-        line += usize::from(character == '\n');
     }
-    if let Some(line) = quoted {
-        return Err(format!("line {line}: a quotation mark is never closed"));
-    }
-    cells.push(cell);
-    push(&mut rows, began, cells);
     Ok(rows)
 }
 
-fn push(rows: &mut Vec<Row>, line: usize, cells: Vec<String>) {
-    let cells: Vec<String> = cells.iter().map(|cell| cell.trim().to_string()).collect();
-    if cells.iter().any(|cell| !cell.is_empty()) {
-        rows.push((line, cells));
+/// Does what `csv` leaves to its caller, for all records or a sample: drops the blanks before an
+/// opening quote, reports a quote that is never closed, and notes the line of each record, whatever
+/// ends the lines.
+fn normalize(text: &str, separator: u8, sample: Option<usize>) -> Result<(Vec<u8>, Vec<usize>), String> {
+    let (mut out, mut lines) = (Vec::new(), Vec::new());
+    let (mut line, mut quoted_since, mut cell_start, mut in_record) = (1, None, 0, false);
+    let mut bytes = text.bytes().peekable();
+    while let Some(byte) = bytes.next() {
+        let ends_line = matches!(byte, b'\n' | b'\r');
+        if !in_record && !ends_line {
+            if Some(lines.len()) == sample {
+                break;
+            }
+            lines.push(line);
+            in_record = true;
+        }
+        match (byte, quoted_since) {
+            (b'"', Some(_)) if bytes.peek() == Some(&b'"') => out.extend(bytes.next()),
+            (b'"', Some(_)) => quoted_since = None,
+            (b'"', None) if out[cell_start..].iter().all(|byte| matches!(byte, b' ' | b'\t')) => {
+                out.truncate(cell_start);
+                quoted_since = Some(line);
+            }
+            (_, None) if ends_line || byte == separator => (cell_start, in_record) = (out.len() + 1, !ends_line),
+            _ => {}
+        }
+        line += usize::from(byte == b'\n' || (byte == b'\r' && bytes.peek() != Some(&b'\n')));
+        out.push(byte);
+    }
+    quoted_since
+        .filter(|_| sample.is_none())
+        .map_or(Ok((out, lines)), |line| Err(format!("line {line}: a quotation mark is never closed")))
+}
+
+/// What the row at `place` is, if it is no data.
+fn no_data(header: &[String], rows: &[Row], place: usize) -> Option<&'static str> {
+    let cells = &rows[place].1;
+    let is_lone = filled(header).count() > 1 && filled(cells).count() == 1;
+    // A summary may have several rows, and notes below it.
+    let near_end = place + 5 >= rows.len();
+    if cells == header {
+        Some("the header again")
+    } else if is_lone && (cells[0].starts_with("# ") || (cells.len() == 1 && near_end && cells[0].contains(": "))) {
+        Some("a note")
+    } else if cells.len() == 1 && cells[0] == "```" {
+        Some("the end of a code block")
+    } else if is_total(cells, near_end) {
+        Some("a total")
+    } else if place == 0 && is_units(cells, &rows[1..]) {
+        Some("a row of units")
+    } else {
+        None
     }
 }
 
-/// The separator that is most frequent in the first lines.
-fn separator(text: &str) -> char {
-    let count = |separator: &char| text.lines().take(20).flat_map(str::chars).filter(|it| it == separator).count();
-    // Of equals the last one wins, and that must be the comma.
-    SEPARATORS.into_iter().rev().max_by_key(count).unwrap_or(',')
+/// A label like `Total`, and nothing but figures beside it.
+fn is_total(cells: &[String], near_end: bool) -> bool {
+    const ANYWHERE: [&str; 4] = ["total", "totals", "subtotal", "zwischensumme"];
+    const AT_END: [&str; 10] =
+        ["sum", "summe", "gesamt", "gesamtergebnis", "totale", "totaal", "somme", "suma", "average", "合计"];
+    let mut cells = filled(cells);
+    let label = cells.next().filter(|label| label.len() < 40).unwrap_or_default().to_lowercase();
+    let word = label.trim_start_matches("grand ").split([':', '(']).next().unwrap_or_default().trim();
+    (ANYWHERE.contains(&word) || (near_end && AT_END.contains(&word)))
+        && cells.all(|cell| is_figure(cell) || cell == "-" || cell.starts_with('='))
+}
+
+/// Cells like `[kg]`, or like `kg` above a column of figures.
+fn is_units(cells: &[String], below: &[Row]) -> bool {
+    const LONG: [&str; 12] = [
+        "seconds", "secs", "minutes", "hours", "days", "years", "bytes", "percent", "pieces", "count", "euro", "cents",
+    ];
+    let is_unit = |(column, cell): (usize, &String)| {
+        let values =
+            || below.iter().take(SAMPLE_ROWS).filter_map(|(_, cells)| cells.get(column)).filter(|it| !it.is_empty());
+        let above_figures = values().filter(|it| is_figure(it)).count() * 2 > values().count();
+        let in_brackets = cell.starts_with(['(', '[']) && cell.ends_with([')', ']']) && !cell.contains(['"', ',']);
+        let is_short = cell.chars().count() <= 4 || LONG.contains(&&*cell.to_lowercase());
+        !cell.contains(|c: char| c.is_ascii_digit())
+            && !cell.is_empty()
+            && ((in_brackets && cell.len() > 2) || (is_short && above_figures))
+    };
+    let says_nothing = |cell: &String| matches!(&*cell.to_lowercase(), "" | "-" | "unit" | "units" | "text");
+    let columns = || cells.iter().enumerate();
+    columns().any(is_unit) && columns().all(|column| says_nothing(column.1) || is_unit(column))
+}
+
+/// A number, however it is grouped, and perhaps with a currency or a unit.
+pub(crate) fn is_figure(cell: &str) -> bool {
+    let number = cell.split_once(' ').filter(|(_, unit)| unit.len() <= 3).map_or(cell, |(number, _)| number);
+    number.contains(|c: char| c.is_ascii_digit()) && !number.contains(char::is_alphabetic)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The rows of a table of which the column `id` is wanted, and what was left out.
+    fn table(text: &str) -> String {
+        let known_names = |cells: &[String]| cells.iter().filter(|cell| *cell == "id").count();
+        let sheet = match read(text, &HeaderRule { known_names: &known_names, required: true }) {
+            Ok(sheet) => sheet,
+            Err(wrong) => return wrong,
+        };
+        let rows = sheet.rows.iter().map(|(line, cells)| format!("{line}: {}", cells.join("/")));
+        rows.chain(sheet.skipped).collect::<Vec<_>>().join(", ")
+    }
+
+    #[test]
+    fn separators_inside_cells_do_not_count() {
+        assert_eq!(table("id,agent\n1,\"a;b;c\"\n2, \"d;e,f\"\n"), "2: 1/a;b;c, 3: 2/d;e,f");
+        assert_eq!(table("id;price\r1;1,5\r\r2;2,5"), "2: 1/1,5, 4: 2/2,5");
+        assert_eq!(table("id\na;b\nc;d\n"), "2: a;b, 3: c;d");
+        assert_eq!(table("sep=:\r\nid:x\r\n\"a\r\nb\":c,d\r\ne:5\" disk"), "3: a\r\nb/c,d, 5: e/5\" disk");
+        assert_eq!(table("id,x\n1,\"a\n2,b\n"), "line 2: a quotation mark is never closed");
+    }
+
+    #[test]
+    fn titles_units_and_totals_are_no_data() {
+        assert_eq!(table("Customers, by id, as of May\n\nid\n7\n"), "4: 7");
+        assert_eq!(
+            table("Stock;;\nid;name;weight\n;;kg\na;tea;1,5\nb;Total;2\nTotal;;3,5\nSource: the shop\n"),
+            "4: a/tea/1,5, 5: b/Total/2, line 3 looks like a row of units and is left out, \
+             line 6 looks like a total and is left out, line 7 looks like a note and is left out"
+        );
+        assert_eq!(table("id,name\ns,small\ntotal,Total Recall\n"), "2: s/small, 3: total/Total Recall");
+    }
 }

@@ -11,7 +11,7 @@
 //! - `script`: what the plan says; `scope`: which values there are where.
 //! - `step`: what is sent and expected; `take`: what is taken from an answer; `means`: what it is
 //!   to a judge.
-//! - `text`: places in texts; `data`: rows of files; `cookies`.
+//! - `text`: places in texts; `data`: rows of files; `secrets`: what the history must not hold.
 
 use std::time::Duration;
 
@@ -22,17 +22,16 @@ use plan::reference::field;
 use crate::mix::unit;
 use crate::{Access, Generator, Rest, StepName, Workload};
 
-mod cookies;
 mod data;
 mod means;
 mod reference;
 mod scope;
 mod script;
+mod secrets;
 mod step;
 mod take;
 mod text;
 
-use cookies::Cookies;
 use data::Pool;
 use script::Script;
 use text::Values;
@@ -44,6 +43,10 @@ pub const OBJECT: &str = "scenario";
 
 /// The model of plans whose steps mean nothing to a judge: only the answers are looked at.
 const ANSWERS: &str = "expected-answers";
+
+/// `{unique}` counts from a number below this that the seed chooses, so that runs against one system
+/// do not meet. It leaves room for 147 million scenarios in a signed 32-bit column.
+const UNIQUE_STARTS: u64 = 2_000_000_000;
 
 /// The registry's entry.
 pub static SCENARIO: Workload = Workload {
@@ -85,11 +88,10 @@ struct User {
     step: usize,
     end: usize,
     values: Values,
-    cookies: Cookies,
+    /// The taken values that the history has in another form.
+    redacted: Values,
     /// Data and row.
     rows: Vec<(usize, usize)>,
-    /// The path that was asked last.
-    path: String,
     /// How long the user pauses after the last answer.
     pause: Duration,
 }
@@ -115,7 +117,7 @@ impl Users {
         let rows: Vec<_> = rows.collect();
         let mut values = self.script.values(mix(self.seed ^ 1, index), &rows);
         values.insert("user".to_string(), Datum::from(process as u32));
-        values.insert("unique".to_string(), Datum::from(index as i64 + 1));
+        values.insert("unique".to_string(), Datum::from((self.seed % UNIQUE_STARTS + index + 1) as i64));
         let (step, end) = (scenario.steps.start, scenario.steps.end);
         self.users[process] = User { index: Some(index), step, end, values, rows, ..User::default() };
     }
@@ -133,7 +135,7 @@ impl Users {
 
     fn audits(&self) -> Vec<Invocation> {
         let of_audit = |audit: &script::Audit| {
-            let ask = |values| self.script.steps[audit.step].ask(audit.step as u32, &values, &Cookies::default()).0;
+            let ask = |values| self.script.ask(audit.step, &values, &Values::new());
             self.script.rows_of(audit).into_iter().map(ask).collect::<Vec<_>>()
         };
         self.script.audits.iter().flat_map(of_audit).collect()
@@ -157,10 +159,8 @@ impl Generator for Users {
         if self.users.get(place).is_none_or(|user| user.index != Some(index)) {
             self.begin(place, index);
         }
-        let user = &mut self.users[place];
-        let (invocation, path) = self.script.steps[user.step].ask(user.step as u32, &user.values, &user.cookies);
-        user.path = path;
-        invocation
+        let user = &self.users[place];
+        self.script.ask(user.step, &user.values, &user.redacted)
     }
 
     fn first(&self) -> Vec<Invocation> {
@@ -197,11 +197,15 @@ impl Generator for Users {
         let (index, number) = (user.index.unwrap_or(0), asked.request.key);
         let span = step.think.max.saturating_sub(step.think.min);
         user.pause = step.think.min + span.mul_f64(unit(mix(self.seed ^ 2, mix(index, u64::from(number)))));
-        if let Some(cookies) = answer.body.get("cookies") {
-            user.cookies.set_all(cookies, &user.path);
-        }
         let taken = answer.body.get("took").map_or(&[][..], Datum::pairs);
-        user.values.extend(taken.iter().filter_map(|(name, value)| Some((name.text()?.to_string(), value.clone()))));
+        let recorded = answer.body.recorded().get("took");
+        for (name, value) in taken.iter().filter_map(|(name, value)| Some((name.text()?, value))) {
+            user.values.insert(name.to_string(), value.clone());
+            match recorded.and_then(|recorded| recorded.get(name)).filter(|recorded| *recorded != value) {
+                Some(recorded) => user.redacted.insert(name.to_string(), recorded.clone()),
+                None => user.redacted.remove(name),
+            };
+        }
         let goes_on = answer.is_ok() && taken.len() == step.takes.len();
         user.step += 1;
         if !goes_on || user.step == user.end {

@@ -42,7 +42,7 @@ pub static TRACE: Workload = Workload {
 
 /// How long the trace in this text takes at this speed, in seconds; `None` if it cannot be read.
 pub fn length(text: &str, speed: f64) -> Option<f64> {
-    let asked = read::read(text).ok()?;
+    let (asked, _) = read::read(text).ok()?;
     Some(asked.last()?.seconds / speed)
 }
 
@@ -66,7 +66,13 @@ impl Trace {
             read::read(text).map_err(|wrong| format!("`{}`, {wrong}", file.as_deref().unwrap_or_default()))
         });
         let asked = match asked {
-            Ok(asked) => asked,
+            Ok((asked, skipped)) => {
+                for skipped in skipped.iter().take(3) {
+                    let message = format!("`{}`: {skipped}", file.as_deref().unwrap_or_default());
+                    section.warning("file", message, "delete it from the trace");
+                }
+                asked
+            }
             Err(message) => {
                 // That the setting is missing has been told.
                 if file.is_some() {

@@ -53,19 +53,26 @@ fn answer(json: &str) -> Answer {
 }
 
 #[test]
-fn a_user_goes_through_the_steps_with_values_and_cookies() {
+fn a_user_goes_through_the_steps_with_its_values() {
     let mut users = read(SHOP).unwrap_or_else(|wrong| panic!("{wrong}"));
     let log_in = users.invocation(7, 0);
     let kind = "Content-Type: application/x-www-form-urlencoded";
     assert_eq!(sent(&log_in), format!("POST | /login | {kind} | password=a%26b&user=ann%40x.org"));
-    users.heard(0, &log_in, &answer(r#"{"took": {"token": "t \"1\""}, "cookies": ["sid=1; Path=/"]}"#));
+    users.heard(0, &log_in, &answer(r#"{"took": {"token": "t \"1\""}}"#));
     let rest = users.rest(0);
     assert_eq!((rest.then, rest.pause.as_millis()), (Some(7), 10));
     let pay = users.invocation(7, 0);
+    let unique: u32 = sent(&pay).rsplit([' ', '}']).nth(1).and_then(|number| number.parse().ok()).expect("a number");
     assert_eq!(
-        sent(&pay),
-        "POST | /pay/red?to=ann%40x.org | X-Token: t \"1\" ; Content-Type: application/json ; Cookie: sid=1 | \
-         {\"amount\": 5, \"token\": \"t \\\"1\\\"\", \"number\": 8}"
+        sent(&pay).replace(&unique.to_string(), "N"),
+        "POST | /pay/red?to=ann%40x.org | X-Token: t \"1\" ; Content-Type: application/json | \
+         {\"amount\": 5, \"token\": \"t \\\"1\\\"\", \"number\": N}"
+    );
+    let recorded = Invocation { body: pay.body.recorded().clone(), ..pay.clone() };
+    assert_eq!(
+        sent(&recorded).replace(&unique.to_string(), "N"),
+        "POST | /pay/red?to=ann%40x.org | X-Token: [redacted] ; Content-Type: application/json | \
+         {\"amount\": 5, \"token\": \"{token}\", \"number\": N}"
     );
     let means = r#"[{"object":"bank","function":"withdraw","account":"ann@x.org","amount":5}]"#;
     assert_eq!(pay.body.get("means").map(Datum::to_string).as_deref(), Some(means));

@@ -35,3 +35,4 @@ mod servers;
 mod simulated;
 mod traced;
 mod virtual_limits;
+mod web;

@@ -4,7 +4,7 @@ use std::io;
 use std::time::Duration;
 
 use base::{NodeId, ProcessId, Time};
-use history::{Claim, Completion, ErrorKind, Outcome};
+use history::{Claim, Completion, Datum, ErrorKind, Outcome};
 use proto::Token;
 use workload::Rest;
 
@@ -25,7 +25,7 @@ impl<W: Wires> Running<'_, '_, W> {
     }
 
     fn end(&mut self, completed: Completed) {
-        let Completed { token, answer, done, is_noted } = completed;
+        let Completed { token, mut answer, done, is_noted } = completed;
         let completion = answer.completion;
         let answered = is_answered(&completion);
         let unknown = completion.outcome == Outcome::Info;
@@ -33,6 +33,10 @@ impl<W: Wires> Running<'_, '_, W> {
         // Two clocks may disagree by less than an answer takes.
         let done = done.max(operation.sent);
         if let (Some(recorder), Some(slot)) = (&mut self.engine.recorder, operation.slot) {
+            if let (Datum::Text(reason), false) = (&answer.body, answer.is_ok()) {
+                // The reason for an error may quote the system, and the system a secret.
+                answer.body = Datum::from(&*plan::secret::redact(reason));
+            }
             recorder.complete_with(slot, done, &answer);
         }
         if let (Some(balancer), Some(node)) = (&mut self.engine.balancer, operation.balanced) {

@@ -1,4 +1,7 @@
+use std::io::Read;
 use std::sync::atomic::AtomicBool;
+
+use system::http::{Circumstances, read_answer};
 
 use super::*;
 
@@ -113,4 +116,36 @@ fn requests_outlive_connections_that_servers_close_and_reads_outlive_servers() {
         stopped.store(true, Ordering::Relaxed);
     });
     assert!(two.served()[1].failed > 0);
+}
+
+#[test]
+fn bodies_pass_in_both_directions_before_they_end() {
+    const UPLOAD: usize = 3 << 20;
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let proxy =
+        Proxy::new("127.0.0.1:0".parse().unwrap(), &[listener.local_addr().unwrap()], Rule::RoundRobin).unwrap();
+    let expect = |stream: &mut TcpStream, expected: &[u8]| {
+        let mut bytes = vec![0; expected.len()];
+        stream.set_read_timeout(Some(Duration::from_secs(10))).unwrap();
+        stream.read_exact(&mut bytes).unwrap();
+        assert!(bytes == expected, "{}", String::from_utf8_lossy(&bytes[..bytes.len().min(200)]));
+    };
+    let mut client = TcpStream::connect(proxy.address().unwrap()).unwrap();
+    let (accepted, from) = proxy.listener.accept().unwrap();
+    thread::spawn(move || proxy.serve(accepted, from, &|| false));
+    let head = format!("PUT / HTTP/1.1\r\nExpect: 100-continue\r\nContent-Length: {}\r\n\r\n", UPLOAD + 1);
+    client.write_all(head.as_bytes()).unwrap();
+    expect(&mut client, b"HTTP/1.1 100 Continue\r\n\r\n");
+    let mut uploader = client.try_clone().unwrap();
+    thread::spawn(move || uploader.write_all(&vec![b'x'; UPLOAD]));
+    let (mut server, _) = listener.accept().unwrap();
+    expect(&mut server, &[head.as_bytes(), &vec![b'x'; UPLOAD]].concat());
+    client.write_all(b"!").unwrap();
+    expect(&mut server, b"!");
+    for piece in ["HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n", "5\r\nfirst\r\n"] {
+        server.write_all(piece.as_bytes()).unwrap();
+        expect(&mut client, piece.as_bytes());
+    }
+    drop(server);
+    assert_eq!(client.read(&mut [0; 1]).unwrap(), 0, "a stream that breaks off gets no error page inside it");
 }

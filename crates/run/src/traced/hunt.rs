@@ -126,6 +126,7 @@ impl Hunt<'_> {
     /// One run, in a process of its own. None if it is not needed any more.
     fn run_one(&self, seed: u64, last: &AtomicU64) -> Result<Option<Ran>, RunError> {
         let mut command = Command::new(std::env::current_exe()?);
+        command.envs(plan::secret::hidden_credentials());
         command.args(["run", self.plan, "--json", "--seed", &seed.to_string(), "--runs"]).arg(self.runs);
         if self.strict {
             command.arg("--strict");
@@ -269,8 +270,7 @@ fn shorter(ran: &Ran) -> Vec<(String, &'static str, String)> {
 }
 
 fn fewer_processes(ran: &Ran) -> Vec<(String, &'static str, String)> {
-    let source = crate::plan::Source { name: "plan.toml", text: &ran.results.plan, ..Default::default() };
-    let Ok(plan) = crate::plan::read(&source) else { return Vec::new() };
+    let Ok(plan) = crate::traces::read_again(&ran.results.plan) else { return Vec::new() };
     let (setting, processes) = match plan.profile {
         workload::Profile::Closed { processes, .. } => ("load.processes", processes),
         _ => ("client.processes", plan.client.processes),

@@ -85,7 +85,13 @@ impl<'a> Nodes<'a> {
     /// A program that runs beside the clients.
     pub(super) fn bench_program(&self, program: PathBuf, args: Vec<String>, log: &str) -> Program {
         let dir = std::env::current_dir().unwrap_or_else(|_| "/".into());
-        Program { program, args, env: Vec::new(), dir, log: self.folder.join("clients").join(log) }
+        Program {
+            program,
+            env: crate::secrets::variables_of(&args),
+            args,
+            dir,
+            log: self.folder.join("clients").join(log),
+        }
     }
 
     /// Starts a node, first or again.
@@ -94,7 +100,8 @@ impl<'a> Nodes<'a> {
         std::fs::create_dir_all(&data).map_err(|error| base::trouble::at(&data, error))?;
         let spec = self.system.spec(node, self.site);
         let log = self.outside(&spec.log);
-        let program = Program { program: spec.program, args: spec.args, env: spec.env, dir: spec.dir, log };
+        let env = [spec.env, crate::secrets::variables_of(&spec.args)].concat();
+        let program = Program { program: spec.program, args: spec.args, env, dir: spec.dir, log };
         let ground = &mut *self.ground.borrow_mut();
         let started = match &mut ground.post {
             None => ground.world.start(node.index(), &program),

@@ -96,6 +96,7 @@ impl<'a, 'j> Scene<'a, 'j> {
         if let (Some((lines, room)), Some(carried)) = (&mut self.carried, carried.filter(|carried| !carried.is_empty()))
             && *room > 0
         {
+            let carried: Vec<_> = carried.into_iter().map(crate::secrets::Redact::redacted).collect();
             *room = room.saturating_sub(lines.push_all(&carried)?);
         }
         Ok(())
@@ -105,7 +106,7 @@ impl<'a, 'j> Scene<'a, 'j> {
         let (lines, nodes) = (self.ground.borrow_mut().world.take_said(), self.nodes.nodes());
         for line in lines {
             let node = tracer::name(line.node, nodes);
-            self.said.push(&Said { at_ns: line.at.0, node: &node, text: &line.text })?;
+            self.said.push(&Said { at_ns: line.at.0, node: &node, text: &plan::secret::redact(&line.text) })?;
         }
         Ok(())
     }

@@ -134,3 +134,36 @@ fn only_bodies_are_announced() {
     assert_eq!(sent("PUT", b""), "PUT /x HTTP/1.1\r\nHost: h:1\r\nA: b\r\nContent-Length: 0\r\n\r\n");
     assert_eq!(sent("PUT", b"7"), "PUT /x HTTP/1.1\r\nHost: h:1\r\nA: b\r\nContent-Length: 1\r\n\r\n7");
 }
+
+#[test]
+fn compressed_bodies_are_decoded() {
+    let answer = |coding: &str, body: &[u8]| {
+        let head = format!("HTTP/1.1 200 OK\r\nContent-Encoding: {coding}\r\nContent-Length: {}\r\n\r\n", body.len());
+        read_response(&[head.as_bytes(), body].concat()).map(|found| found.unwrap().0.body)
+    };
+    for (coding, body) in [
+        ("GZIP", &b"\x1f\x8b\x08\0\0\0\0\0\0\x03\xcb\xcf\x06\0\x47\xdd\xdc\x79\x02\0\0\0"[..]),
+        ("deflate", b"\x78\x9c\xcb\xcf\x06\0\x01\x4b\0\xdb"),
+        ("deflate", b"\xcb\xcf\x06\0"),
+        ("br", b"\x8b\0\x80ok\x03"),
+        ("zstd", b"\x28\xb5\x2f\xfd\x20\x02\x11\0\0ok"),
+        ("utf-8", b"ok"),
+    ] {
+        assert_eq!(answer(coding, body), Ok(b"ok".to_vec()), "{coding}");
+    }
+    assert!(answer("gzip", b"not compressed").is_err());
+}
+
+#[test]
+fn a_body_is_the_same_in_pieces_of_any_size() {
+    let bytes = b"3;x\r\nabc\r\n10\r\n0123456789abcdef\r\n0\r\nT: 1\r\n\r\nnext";
+    for size in 1..bytes.len() {
+        let (mut reader, mut waiting, mut body) = (BodyReader::chunked(), Vec::new(), Vec::new());
+        for piece in bytes.chunks(size) {
+            waiting.extend_from_slice(piece);
+            let used = reader.read(&waiting, |data| body.extend_from_slice(data)).unwrap();
+            waiting.drain(..used);
+        }
+        assert!(reader.is_complete(false) && body == b"abc0123456789abcdef" && waiting == b"next", "{size}");
+    }
+}

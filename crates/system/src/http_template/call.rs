@@ -2,13 +2,14 @@
 
 use history::{Datum, ErrorKind, Function};
 use plan::Table;
+use plan::escape::Escape;
 use serde_json::Value as Json;
 
 use super::answers::told;
 use super::examples;
 use crate::http::Response;
 use crate::http_match::ResponseMatch;
-use crate::template::{Place, Template};
+use crate::template::{Body, Place, Template};
 use crate::text;
 
 /// One function's request, and what its answers mean.
@@ -66,8 +67,11 @@ fn rule(table: &Table<'_>) -> Option<(ResponseMatch, Class)> {
 
 impl Call {
     pub(super) fn from_plan(table: &Table<'_>) -> Option<Call> {
+        let (expanded, table) = (table, &table.unexpanded());
         let request = table.need("request").and_then(|request: String| request_line(table, &request));
-        let body = Template::body(&table.or("body", String::new()));
+        let body = table.or("body", String::new());
+        let Headers { mut lines, host } = Headers::from_plan(table);
+        let body = Template::body(&body, &lines);
         if let Some(name) = body.template.unknown_place() {
             let message = format!("nothing is known that could stand for `{name}`, so it is sent as it is");
             table.warning("body", message, Template::meant(name));
@@ -75,7 +79,6 @@ impl Call {
             let message = format!("`{}.body` begins like JSON and is none: {reason}", table.path());
             table.warning("body", message, "look at its brackets, commas and quotes; it is sent as it is");
         }
-        let Headers { mut lines, host } = Headers::from_plan(table);
         let has_type = lines.to_ascii_lowercase().contains("content-type:");
         if body.is_json && !has_type {
             lines.push_str("Content-Type: application/json\r\n");
@@ -84,13 +87,14 @@ impl Call {
         let (ok, fail, missing) = (codes("ok", &[200, 201, 204]), codes("fail", &[]), codes("missing", &[]));
         let json = pointer(table, "json", table.or("json", String::new()));
         let items = table.or("items", Vec::new()).into_iter().map(|item| pointer(table, "items", item)).collect();
-        let rules = table.tables("classify").iter().filter_map(rule).collect();
+        let rules = expanded.tables("classify").iter().filter_map(rule).collect();
         let (method, path) = request?;
         if let Some(name) = Template::path(&path).unknown_place() {
             let message = format!("nothing is known that could stand for `{name}`");
             table.error("request", message, Template::meant(name));
         }
-        let (path, headers) = (Template::path(&path), Template::text(&lines));
+        let [path, headers] = [Template::path(&path), Template::headers(&lines)].map(|it| it.with_variables(table));
+        let body = Body { template: body.template.with_variables(table), ..body };
         let announces_json = !has_type && !body.is_json && body.broken_json.is_none();
         Some(Call {
             method,
@@ -290,7 +294,7 @@ impl Headers {
             } else if ["content-length", "transfer-encoding"].contains(&name.to_ascii_lowercase().trim()) {
                 table.error("headers", format!("`{}` is not for the plan to say", name.trim()), "leave it out");
             } else if name.trim().eq_ignore_ascii_case("host") {
-                headers.host = Some(value.trim().to_string());
+                headers.host = Some(table.expand(value.trim(), Escape::Header));
             } else {
                 headers.lines.push_str(&format!("{}: {}\r\n", name.trim(), value.trim()));
             }

@@ -1,6 +1,6 @@
 //! How a system that the plan describes is asked over HTTP, whatever is asked.
 
-use base::NodeId;
+use base::{NodeId, Time};
 use history::{Answer, Completion, Datum, Function, Invocation, Request};
 
 use crate::http::Response;
@@ -51,6 +51,22 @@ impl Exchange for OwnExchange {
 
     fn moved(&self, asked: &Invocation, response: &Response) -> Option<NodeId> {
         self.of(asked.request.function).moved(asked, response)
+    }
+
+    fn begin(&mut self, asked: &Invocation) {
+        self.of_mut(asked.request.function).begin(asked);
+    }
+
+    fn set_time(&mut self, now: Time) {
+        self.steps.set_time(now);
+    }
+
+    fn next_node(&self, asked: &Invocation) -> Option<NodeId> {
+        self.of(asked.request.function).next_node(asked)
+    }
+
+    fn body_limit(&self, asked: &Invocation) -> Option<usize> {
+        self.of(asked.request.function).body_limit(asked)
     }
 
     fn heed(&mut self, asked: &Invocation, response: &[u8]) {

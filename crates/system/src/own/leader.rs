@@ -21,9 +21,9 @@ pub(super) enum LeaderProbe {
 impl LeaderProbe {
     /// Reads `leader` and `leader_when`; `fill` puts `{bin}` into a command.
     pub(super) fn from_plan(system: &Table<'_>, fill: impl Fn(String) -> String) -> Option<LeaderProbe> {
-        let probe: Option<String> = system.get("leader");
+        let probe: Option<String> = system.unexpanded().get("leader");
         let leads = system.table("leader_when").map(|table| ResponseMatch::from_plan(&table));
-        if let Some((method, path)) = probe.as_deref().and_then(http_probe) {
+        if let Some((method, path)) = probe.as_deref().and_then(|probe| http_probe(probe, system)) {
             return Some(LeaderProbe::Http { method, path, leads: leads.unwrap_or_default() });
         }
         if leads.is_some() {

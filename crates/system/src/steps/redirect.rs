@@ -1,27 +1,99 @@
-//! Where a redirect leads, and with which headers.
+//! Where a redirect leads and what is sent there, as the Fetch standard has it ("HTTP-redirect
+//! fetch"). No request leaves for a server that is not one of our nodes.
+
+use std::fmt::Write as _;
 
 use base::NodeId;
+use url::{Host, Position, Url};
 
 use crate::http;
 
-/// The path that `Location` names, seen from the path that was asked; `None` if it leads to another
-/// site.
-pub(super) fn target(asked: &str, location: &str, hosts: &[String]) -> Option<String> {
-    let location = location.split('#').next().unwrap_or_default();
-    let absolute = location.split_once("//").filter(|(scheme, _)| ["", "http:", "https:"].contains(scheme));
-    if let Some((_, rest)) = absolute {
-        let end = rest.find(['/', '?']).unwrap_or(rest.len());
-        let (host, path) = rest.split_at(end);
-        let slash = if path.starts_with('/') { "" } else { "/" };
-        return hosts.iter().any(|own| own == host).then(|| format!("{slash}{path}"));
+/// One request of a step.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Hop {
+    pub node: NodeId,
+    pub method: String,
+    /// The step's own `Host`, instead of the node's address.
+    pub host: Option<String>,
+    /// With the query.
+    pub path: String,
+    /// The step's header lines, without `Host` and `Cookie`.
+    headers: Vec<String>,
+    /// The step's own cookies: `name=value`.
+    cookies: Vec<String>,
+    pub body: String,
+    /// How many redirects have led here.
+    pub redirects: usize,
+}
+
+impl Hop {
+    /// The request that a step begins with. `page`: the path that the user asked for last.
+    pub(super) fn first([method, path, headers, body]: [&str; 4], page: &str) -> Hop {
+        let is_plain = path.starts_with('/') && !path.starts_with("//");
+        let link = || Url::parse(&format!("http://node{page}")).ok()?.join(path).ok().filter(|url| url.has_host());
+        let path = match if is_plain { None } else { link() } {
+            Some(url) => target(&url).to_string(),
+            None if path.starts_with('/') => path.to_string(),
+            None => format!("/{path}"),
+        };
+        let mut hop = Hop { method: method.into(), path, body: body.into(), ..Hop::default() };
+        for line in headers.lines() {
+            match line.split_once(':') {
+                Some((name, value)) if name.eq_ignore_ascii_case("host") => hop.host = Some(value.trim().into()),
+                Some((name, value)) if name.eq_ignore_ascii_case("cookie") => {
+                    hop.cookies.extend(value.split(';').map(str::trim).filter(|it| !it.is_empty()).map(String::from));
+                }
+                _ => hop.headers.push(line.into()),
+            }
+        }
+        hop
     }
-    let asked = asked.split('?').next().unwrap_or_default();
-    Some(match location {
-        "" => asked.to_string(),
-        _ if location.starts_with('/') => location.to_string(),
-        _ if location.starts_with('?') => format!("{asked}{location}"),
-        _ => format!("{}{location}", &asked[..asked.rfind('/').map_or(0, |at| at + 1)]),
-    })
+
+    /// The value of `Host`.
+    pub(super) fn authority<'a>(&'a self, hosts: &'a [String]) -> &'a str {
+        self.host.as_ref().unwrap_or(&hosts[self.node.index()])
+    }
+
+    /// Its address. The scheme decides nothing here.
+    pub(super) fn url(&self, hosts: &[String]) -> Option<Url> {
+        Url::parse(&format!("http://{}{}", self.authority(hosts), self.path)).ok()
+    }
+
+    /// The header lines, with one `Cookie` for the stored cookies and the step's own, which win.
+    pub(super) fn header_lines(&self, stored: &[(&str, &str)]) -> String {
+        let mut lines: String = self.headers.iter().flat_map(|line| [line, "\r\n"]).collect();
+        let stored = stored.iter().filter(|(name, _)| !self.cookies.iter().any(|own| cookie_name(own) == *name));
+        let cookies: Vec<String> =
+            stored.map(|(name, value)| format!("{name}={value}")).chain(self.cookies.clone()).collect();
+        if !cookies.is_empty() {
+            let _ = write!(lines, "Cookie: {}\r\n", cookies.join("; "));
+        }
+        lines
+    }
+
+    /// The server has replaced or deleted this cookie.
+    pub(super) fn drop_cookie(&mut self, name: &str) {
+        self.cookies.retain(|own| cookie_name(own) != name);
+    }
+
+    /// The request that follows a redirect; `None` if it leads to another site.
+    pub(super) fn follow(&self, status: u16, location: &str, hosts: &[String]) -> Option<Hop> {
+        let url = self.url(hosts)?.join(location).ok()?;
+        let mut next = Hop { path: target(&url).into(), redirects: self.redirects + 1, ..self.clone() };
+        if !is_server(&url, self.authority(hosts)) {
+            (next.node, next.host) = (node_of(&url, hosts)?, None);
+        }
+        let becomes_get = match status {
+            301 | 302 => self.method == "POST",
+            303 => self.method != "HEAD",
+            _ => false,
+        };
+        if becomes_get {
+            (next.method, next.body) = ("GET".into(), String::new());
+            next.headers.retain(|line| !line.to_ascii_lowercase().starts_with("content-"));
+        }
+        Some(next)
+    }
 }
 
 /// Where an answer sends the client.
@@ -29,75 +101,98 @@ pub(crate) fn location(answer: &[u8]) -> Option<String> {
     if !answer.starts_with(b"HTTP/1.1 3") && !answer.starts_with(b"HTTP/1.0 3") {
         return None;
     }
-    let head = String::from_utf8_lossy(http::final_head(answer)).into_owned();
-    let value = |line: &str| {
-        line.split_once(':')
-            .filter(|(name, _)| name.eq_ignore_ascii_case("location"))
-            .map(|(_, value)| value.trim().to_string())
-    };
-    head.lines().find_map(value)
+    let mut headers = http::headers(answer).into_iter();
+    headers.find(|(name, _)| name.eq_ignore_ascii_case("location")).map(|(_, value)| value)
 }
 
-/// The node to which a location leads with the path that was asked. A node may know itself by the
-/// name of this machine.
+/// The node that a location names, if its path is the one that was asked.
 pub(crate) fn node(location: &str, asked: &str, hosts: &[String]) -> Option<NodeId> {
-    let (_, rest) = location.split_once("//")?;
-    let (host, path) = rest.split_at(rest.find('/').unwrap_or(rest.len()));
-    let port = |host: &str| host.rsplit_once(':').map(|(_, port)| port.to_string());
-    let is_here = |host: &str| ["localhost:", "127.0.0.1:", "[::1]:"].iter().any(|here| host.starts_with(here));
-    let place = hosts
-        .iter()
-        .position(|own| own == host)
-        .or_else(|| hosts.iter().position(|own| is_here(host) && is_here(own) && port(own) == port(host)))?;
-    (path == asked).then_some(NodeId(place as u16))
+    let url = if location.starts_with("//") { Url::parse(&format!("http:{location}")) } else { Url::parse(location) };
+    let url = url.ok()?;
+    node_of(&url, hosts).filter(|_| url.join(asked).is_ok_and(|asked| target(&asked) == target(&url)))
 }
 
-/// The header lines of the next request: with the cookies that were just set, and without what was
-/// said of a body that is not sent again.
-pub(super) fn headers<'a>(lines: &str, keeps_body: bool, set: impl Iterator<Item = &'a str>) -> String {
-    let (mut others, mut cookies) = (String::new(), Vec::new());
-    for line in lines.split_inclusive("\r\n") {
-        let (name, value) = line.split_once(':').unwrap_or((line, ""));
-        if name.eq_ignore_ascii_case("cookie") {
-            cookies.extend(value.split(';').filter_map(|pair| pair.trim().split_once('=')));
-        } else if keeps_body || !name.to_ascii_lowercase().starts_with("content-") {
-            others.push_str(line);
-        }
-    }
-    for cookie in set {
-        let Some((name, value)) = cookie.split(';').next().and_then(|pair| pair.trim().split_once('=')) else {
-            continue;
-        };
-        cookies.retain(|(other, _)| *other != name);
-        cookies.push((name, value));
-    }
-    // One that was taken back has no value.
-    let cookies: Vec<String> =
-        cookies.iter().filter(|(_, value)| !value.is_empty()).map(|(name, value)| format!("{name}={value}")).collect();
-    if cookies.is_empty() { others } else { format!("{others}Cookie: {}\r\n", cookies.join("; ")) }
+/// A node may know itself by another name of this machine.
+fn node_of(url: &Url, hosts: &[String]) -> Option<NodeId> {
+    let is_here = |url: &Url| match url.host() {
+        Some(Host::Ipv4(ip)) => ip.is_loopback() || ip.is_unspecified(),
+        Some(Host::Ipv6(ip)) => ip.is_loopback(),
+        name => name == Some(Host::Domain("localhost")),
+    };
+    let is_alias = |own: Url| is_here(url) && is_here(&own) && own.port() == url.port();
+    let place = hosts.iter().position(|own| is_server(url, own));
+    let place = place.or_else(|| hosts.iter().position(|own| with_scheme_of(url, own).is_some_and(is_alias)))?;
+    Some(NodeId(place as u16))
+}
+
+/// Whether the address names this `host` or `host:port`; either may leave out the usual port.
+fn is_server(url: &Url, authority: &str) -> bool {
+    with_scheme_of(url, authority).is_some_and(|own| own.origin() == url.origin())
+}
+
+fn with_scheme_of(url: &Url, authority: &str) -> Option<Url> {
+    let scheme = Some(url.scheme()).filter(|scheme| matches!(*scheme, "http" | "https"))?;
+    Url::parse(&format!("{scheme}://{authority}")).ok()
+}
+
+/// Path and query.
+fn target(url: &Url) -> &str {
+    &url[Position::BeforePath..Position::AfterQuery]
+}
+
+fn cookie_name(pair: &str) -> &str {
+    pair.split('=').next().unwrap_or_default().trim()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
+    fn hosts() -> [String; 2] {
+        ["127.0.0.1:80".to_string(), "127.0.0.1:81".to_string()]
+    }
+
     #[test]
     fn redirects_stay_on_our_own_nodes() {
-        let hosts = ["127.0.0.1:80".to_string()];
-        let target = |location| target("/a/b?c=d", location, &hosts);
-        assert_eq!(target("/x?y=1#z").as_deref(), Some("/x?y=1"));
-        assert_eq!(target("x").as_deref(), Some("/a/x"));
-        assert_eq!(target("?x=//y").as_deref(), Some("/a/b?x=//y"));
-        assert_eq!(target("http://127.0.0.1:80/x").as_deref(), Some("/x"));
-        assert_eq!(target("http://127.0.0.1:80").as_deref(), Some("/"));
-        assert_eq!(target("//elsewhere.example/x"), None);
-        assert_eq!(target("https://elsewhere.example"), None);
+        let hop = Hop::first(["GET", "/a/b/c?d=e", "Host: shop.test\r\n", ""], "");
+        let follow = |location| hop.follow(302, location, &hosts()).map(|next| next.url(&hosts()).unwrap().to_string());
+        for (location, expected) in [
+            ("/x?y=1#z", "http://shop.test/x?y=1"),
+            ("../x y/ü", "http://shop.test/a/x%20y/%C3%BC"),
+            ("?x=//y", "http://shop.test/a/b/c?x=//y"),
+            ("HTTP://SHOP.test:80", "http://shop.test/"),
+            ("http://127.0.0.1/x", "http://127.0.0.1/x"),
+            ("//localhost:81/x", "http://127.0.0.1:81/x"),
+        ] {
+            assert_eq!(follow(location).as_deref(), Some(expected));
+        }
+        for location in ["//elsewhere.test/x", "http://shop.test@elsewhere.test", "http://127.0.0.1:82", "app:open"] {
+            assert_eq!(follow(location), None, "{location}");
+        }
+    }
+
+    #[test]
+    fn methods_and_bodies_change_as_in_browsers() {
+        let after = |method, status| {
+            let hop = Hop::first([method, "/", "Content-Type: a/b\r\n", "x"], "");
+            let next = hop.follow(status, "/next", &hosts()).unwrap();
+            format!("{} {}{}", next.method, next.header_lines(&[]), next.body)
+        };
+        assert_eq!([after("POST", 301), after("POST", 302), after("PUT", 303)], ["GET "; 3]);
+        assert_eq!(after("PUT", 302), "PUT Content-Type: a/b\r\nx");
+        assert_eq!(after("POST", 307), "POST Content-Type: a/b\r\nx");
+    }
+
+    #[test]
+    fn links_are_relative_to_the_last_page() {
+        let path = |link| Hop::first(["GET", link, "", ""], "/list/all?page=1").path;
+        let paths = ["?page=2", "7", "/a/../b", "https://cdn.test/c?d#e"].map(path);
+        assert_eq!(paths, ["/list/all?page=2", "/list/7", "/a/../b", "/c?d"]);
     }
 
     #[test]
     fn a_follower_sends_the_same_request_to_the_leader() {
-        let hosts = ["127.0.0.1:80".to_string(), "127.0.0.1:81".to_string()];
-        let node = |location| node(location, "/kv/3", &hosts);
+        let node = |location| node(location, "/kv/3", &hosts());
         assert_eq!(node("http://127.0.0.1:81/kv/3"), Some(NodeId(1)));
         assert_eq!(node("http://localhost:81/kv/3"), Some(NodeId(1)));
         assert_eq!(node("http://127.0.0.1:81/login"), None, "this is another request");
@@ -105,12 +200,5 @@ mod tests {
         assert_eq!(node("/kv/3"), None, "it would be asked the same again");
         let answer = b"HTTP/1.1 307 Moved\r\nlocation: http://h:1/\r\nContent-Length: 0\r\n\r\n";
         assert_eq!(location(answer).as_deref(), Some("http://h:1/"));
-    }
-
-    #[test]
-    fn cookies_go_along_and_the_body_does_not() {
-        let before = "Accept: text/html\r\nContent-Type: text/plain\r\nCookie: a=1; b=2\r\n";
-        let set = ["b=3; Path=/", "a=; Max-Age=0"];
-        assert_eq!(headers(before, false, set.into_iter()), "Accept: text/html\r\nCookie: b=3\r\n");
     }
 }

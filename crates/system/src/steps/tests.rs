@@ -46,11 +46,7 @@ fn an_answer_is_taken_apart() {
     check(
         &format!("{send}, {take}}}"),
         "201 Created\nx-id: 7\nSet-Cookie: sid=s1; Path=/\n\n{\"a\": [1, {\"b\": 2}]}",
-        (
-            Ok,
-            ErrorKind::None,
-            r#"{"took":{"a":{"b":2},"l":"7","c":"s1","t":"1, {\"b\": 2}"},"cookies":["sid=s1; Path=/"]}"#,
-        ),
+        (Ok, ErrorKind::None, r#"{"took":{"a":{"b":2},"l":"7","c":"s1","t":"1, {\"b\": 2}"}}"#),
     );
     check(&format!("{send}}}"), "200 OK", (Ok, ErrorKind::None, "null"));
     check(&format!("{send}}}"), "409 Conflict\n\nsold out", (Fail, ErrorKind::Precondition, "null"));
@@ -71,7 +67,7 @@ fn redirects_are_followed_unless_the_plan_wants_them() {
     let log_in = r#"{"send": ["POST", "/login", "Content-Type: a/b\r\n", "x"], "text": "Hello""#;
     let (sent, ended) = ask(&step(Function::Submit, &format!("{log_in}}}")), &answers);
     assert!(sent.ends_with("GET /home HTTP/1.1\r\nHost: h:1\r\nCookie: sid=1\r\n\r\n"), "{sent}");
-    assert_eq!((ended.completion.error, &*ended.body.to_string()), (ErrorKind::None, r#"{"cookies":["sid=1"]}"#));
+    assert_eq!((ended.completion.error, &*ended.body.to_string()), (ErrorKind::None, "null"));
     let wanted = r#"{"send": ["POST", "/login", "", "x"], "take": {"next": ["header", "Location"]}}"#;
     let (_, ended) = ask(&step(Function::Submit, wanted), &answers[..1]);
     assert_eq!(ended.body.get("took").map(Datum::to_string).as_deref(), Some(r#"{"next":"/home"}"#));

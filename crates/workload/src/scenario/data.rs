@@ -1,16 +1,17 @@
 //! Rows of values for users: CSV as people and spreadsheets save it, or JSON Lines.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 
 use base::{Seed, mix};
 use history::Datum;
 use plan::Table;
+use plan::escape::{Escape, is_json_literal};
 
-use super::text::typed;
-use crate::cells;
+use super::text::{Style, plain_text, typed};
+use crate::cells::{self, HeaderRule};
 
 /// A file of the plan.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Data {
     /// Its name in the plan.
     pub name: String,
@@ -20,67 +21,114 @@ pub(super) struct Data {
     /// run is over.
     pub columns: Option<Vec<String>>,
     pub rows: Vec<Vec<Datum>>,
+    /// Where each row is in the file: `line 3`.
+    origins: Vec<String>,
+    /// For each column that a JSON object lacks, the first such row.
+    gaps: BTreeMap<String, usize>,
+    /// The columns that the plan marks as secret.
+    pub secret: Vec<String>,
     /// Whether several users may have one row at the same time.
     pub share: bool,
     random: bool,
 }
 
 impl Data {
-    /// Reads `[workload.data.NAME]`. What is wrong is told, and the columns are not known then.
-    pub(super) fn from_plan(name: &str, table: &Table<'_>) -> Data {
+    /// Reads `[workload.data.NAME]`, of which the plan uses the columns `wanted`. What is wrong is
+    /// told, and the columns are not known then.
+    pub(super) fn from_plan(name: &str, table: &Table<'_>, wanted: &[&str]) -> Data {
         let file: String = table.need("file").unwrap_or_default();
         let random = table.choice("order", &[("in-order", false), ("random", true)]).unwrap_or(false);
         let share = table.get("share").unwrap_or(false);
-        let (columns, rows) = match table.attached("file").map(|text| text.map(read)) {
-            None => (None, Vec::new()),
-            Some(Ok(Ok((columns, rows)))) => (Some(columns), rows),
+        let secret: Vec<String> = table.get("secret").unwrap_or_default();
+        let content = match table.attached("file").map(|text| text.map(|text| read(text, wanted))) {
+            None => Data::default(),
+            Some(Ok(Ok((content, skipped)))) => {
+                for skipped in skipped.iter().take(3) {
+                    table.warning("file", format!("`{file}`: {skipped}"), "delete it, or reword it if it is data");
+                }
+                content
+            }
             Some(Ok(Err(wrong))) => {
-                let help = "the first line of a CSV file names its columns; JSON Lines have an object on each line";
+                let help = "a CSV file names its columns above its rows; JSON Lines have an object on each line";
                 table.error("file", format!("`{file}`: {wrong}"), help);
-                (None, Vec::new())
+                Data::default()
             }
             Some(Err(unreadable)) => {
-                table.error(
-                    "file",
-                    unreadable,
-                    "write its path as seen from the plan, or from where assize is started",
-                );
-                (None, Vec::new())
+                let help = "write its path as seen from the plan, or from where assize is started";
+                table.error("file", unreadable, help);
+                Data::default()
             }
         };
-        Data { name: name.to_string(), file, columns, rows, share, random }
+        for unknown in secret.iter().filter(|column| content.columns.as_ref().is_some_and(|all| !all.contains(column)))
+        {
+            table.error("secret", format!("`{file}` has no column `{unknown}`"), "write it as the header does");
+        }
+        Data { name: name.to_string(), file, secret, share, random, ..content }
+    }
+
+    /// Reports the first row whose cell cannot fill a place of this style in the setting `key`.
+    pub(super) fn check_column(&self, table: &Table<'_>, key: &str, column: &str, style: Style) {
+        let Some(place) = self.columns.iter().flatten().position(|known| known == column) else { return };
+        let at = |row: usize| format!("`{}`, {}", self.file, self.origins[row]);
+        let first =
+            |is_wrong: &dyn Fn(&str) -> bool| self.rows.iter().position(|row| is_wrong(&plain_text(&row[place])));
+        // `1,5` and `2 kg` may be meant as numbers.
+        let is_odd_number =
+            |cell: &str| !is_json_literal(cell) && cells::is_figure(cell) && !cell.starts_with(['[', '{']);
+        if let Some(row) = self.gaps.get(column) {
+            let help = format!("add it, or write `\"{column}\": null` if there is no value");
+            table.error(key, format!("{} has no `{column}`", at(*row)), help);
+        } else if let Some(row) = first(&str::is_empty) {
+            let message = format!("{}: `{column}` is empty", at(row));
+            match style {
+                Style::Segment => {
+                    table.error(key, message, "the path would name something else: fill it in, or delete the row")
+                }
+                _ => table.warning(key, message, "delete the row if it is no data"),
+            }
+        } else if let Some(row) = first(&is_odd_number).filter(|_| style == Style::Escaped(Escape::JsonValue)) {
+            let message = format!("{}: `{column}` is no plain number, so it is sent as a string", at(row));
+            table.warning(key, message, "write numbers like `1234.5`, or put the placeholder in quotes");
+        }
     }
 }
 
-type Rows = (Vec<String>, Vec<Vec<Datum>>);
-
-fn read(text: &str) -> Result<Rows, String> {
+/// The columns and rows of a file, and what was left out of it.
+fn read(text: &str, wanted: &[&str]) -> Result<(Data, Vec<String>), String> {
     let text = text.trim_start_matches('\u{feff}');
-    let (columns, rows) = if text.trim_start().starts_with(['{', '[']) { of_json(text)? } else { of_cells(text)? };
-    if rows.is_empty() { Err("it holds no rows".to_string()) } else { Ok((columns, rows)) }
+    let start = text.trim_start();
+    // A title or the name of a column may be in brackets, too.
+    let is_json =
+        start.starts_with('{') || start.strip_prefix('[').is_some_and(|rest| !rest.starts_with(char::is_alphabetic));
+    let (data, skipped) = if is_json { (of_json(text)?, Vec::new()) } else { of_cells(text, wanted)? };
+    if data.rows.is_empty() { Err("it holds no rows".to_string()) } else { Ok((data, skipped)) }
 }
 
-fn of_cells(text: &str) -> Result<Rows, String> {
-    let mut rows = cells::rows(text)?.into_iter();
-    let (_, mut columns) = rows.next().ok_or("it is empty")?;
+fn of_cells(text: &str, wanted: &[&str]) -> Result<(Data, Vec<String>), String> {
+    let known_names = |cells: &[String]| wanted.iter().filter(|name| cells.iter().any(|cell| cell == *name)).count();
+    let sheet = cells::read(text, &HeaderRule { known_names: &known_names, required: true })?;
+    let mut columns = sheet.header.ok_or("it is empty")?;
     // Spreadsheets save the empty columns beside a table, too.
     while columns.last().is_some_and(String::is_empty) {
         columns.pop();
     }
-    let rows = rows.map(|(line, mut cells)| {
-        let more = cells.iter().skip(columns.len()).any(|cell| !cell.is_empty());
-        if more {
+    if let Some(twice) = wanted.iter().find(|name| columns.iter().filter(|column| column == *name).count() > 1) {
+        return Err(format!("two columns are called `{twice}`"));
+    }
+    let mut data = Data::default();
+    for (line, mut cells) in sheet.rows {
+        if cells.iter().skip(columns.len()).any(|cell| !cell.is_empty()) {
             let (has, names) = (cells.len(), columns.len());
             return Err(format!("line {line}: {has} cells for {names} columns; put a cell with a separator in quotes"));
         }
         cells.resize(columns.len(), String::new());
-        Ok(cells.iter().map(|cell| typed(cell)).collect())
-    });
-    let rows = rows.collect::<Result<_, String>>()?;
-    Ok((columns, rows))
+        data.rows.push(cells.iter().map(|cell| typed(cell)).collect());
+        data.origins.push(format!("line {line}"));
+    }
+    Ok((Data { columns: Some(columns), ..data }, sheet.skipped))
 }
 
-fn of_json(text: &str) -> Result<Rows, String> {
+fn of_json(text: &str) -> Result<Data, String> {
     let mut objects = Vec::new();
     if let Ok(Datum::List(items)) = Datum::parse(text.trim()) {
         objects.extend(items.iter().zip(1..).map(|(item, row)| (format!("row {row}"), item.clone())));
@@ -90,21 +138,28 @@ fn of_json(text: &str) -> Result<Rows, String> {
             objects.push((format!("line {number}"), object));
         }
     }
-    let name = |key: &Datum| key.text().map_or_else(|| key.to_string(), str::to_string);
     let mut columns: Vec<String> = Vec::new();
-    for (place, object) in &objects {
+    for (origin, object) in &objects {
         if !matches!(object, Datum::Map(_)) {
-            return Err(format!("{place}: expected an object like `{{\"name\": \"value\"}}`"));
+            return Err(format!("{origin}: expected an object like `{{\"name\": \"value\"}}`"));
         }
-        let new = object.pairs().iter().map(|(key, _)| name(key)).filter(|name| !columns.contains(name));
+        let new = object.pairs().iter().map(|(key, _)| plain_text(key)).filter(|name| !columns.contains(name));
         columns.extend(new.collect::<Vec<_>>());
     }
-    let cell = |object: &Datum, column: &String| {
-        let found = object.pairs().iter().find(|(key, _)| name(key) == *column);
-        found.map(|(_, value)| value.clone()).unwrap_or_default()
-    };
-    let rows = objects.iter().map(|(_, object)| columns.iter().map(|column| cell(object, column)).collect());
-    Ok((columns.clone(), rows.collect()))
+    let mut data = Data::default();
+    for (row, (origin, object)) in objects.into_iter().enumerate() {
+        let mut cell = |column: &String| {
+            let found = object.pairs().iter().find(|(key, _)| plain_text(key) == *column);
+            if found.is_none() {
+                data.gaps.entry(column.clone()).or_insert(row);
+            }
+            found.map(|(_, value)| value.clone()).unwrap_or_default()
+        };
+        let cells = columns.iter().map(&mut cell).collect();
+        data.rows.push(cells);
+        data.origins.push(origin);
+    }
+    Ok(Data { columns: Some(columns), ..data })
 }
 
 /// Which rows are free.
@@ -144,11 +199,11 @@ mod tests {
     use super::*;
 
     fn told(text: &str) -> String {
-        match read(text) {
+        match read(text, &[]) {
             Err(wrong) => wrong,
-            Ok((columns, rows)) => {
+            Ok((Data { columns, rows, .. }, _)) => {
                 let rows = rows.into_iter().map(|row| Datum::list(row).to_string());
-                format!("{} {}", columns.join(","), rows.collect::<Vec<_>>().join(" "))
+                format!("{} {}", columns.unwrap_or_default().join(","), rows.collect::<Vec<_>>().join(" "))
             }
         }
     }
@@ -178,8 +233,8 @@ mod tests {
     #[test]
     fn a_row_is_one_users_until_it_is_given_back() {
         let table = |random, share| {
-            let (columns, rows) = read("id\n0\n1\n2\n").expect("three rows");
-            Data { name: "d".into(), file: "d.csv".into(), columns: Some(columns), rows, share, random }
+            let (data, _) = read("id\n0\n1\n2\n", &[]).expect("three rows");
+            Data { share, random, ..data }
         };
         for random in [false, true] {
             let data = table(random, false);

@@ -4,7 +4,7 @@ use history::Datum;
 use plan::{Plain, Table};
 
 use super::scope::Scope;
-use super::text::{Text, Values};
+use super::text::{Lookup, Text};
 
 /// One operation that a step can be: what it is called, and which settings say the rest. The first
 /// names the part of the object.
@@ -41,6 +41,17 @@ const FORMS: &[Form] = &[
     Form { object: "total-queue", function: "dequeue", fields: &["queue", "value"], answers: true, changes: true },
     Form { object: "unique-ids", function: "generate", fields: &["value"], answers: true, changes: true },
 ];
+
+/// What a checker does with a field.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Role {
+    /// It names an account, an item, a register, a set or a queue.
+    Key,
+    /// It is compared with other values.
+    Value,
+    /// It is added up.
+    Amount,
+}
 
 /// An operation that a step is.
 #[derive(Clone, Debug)]
@@ -106,10 +117,35 @@ impl Meaning {
         self.fields.iter().flat_map(|(_, text)| text.places())
     }
 
-    /// For the record of a step with these values. What the answer says is named by `answer`.
-    pub(super) fn told(&self, values: &Values) -> Datum {
+    /// Every place in it and the name of its answer, with their roles.
+    pub(super) fn roles(&self) -> impl Iterator<Item = (Role, &str)> {
+        let places = self.fields.iter().flat_map(|(name, text)| text.places().map(|place| (self.role(name), place)));
+        places.chain(self.answer())
+    }
+
+    /// The name under which the step takes its result.
+    pub(super) fn answer(&self) -> Option<(Role, &str)> {
+        Some((self.role("value"), self.answer.as_deref()?))
+    }
+
+    fn role(&self, field: &str) -> Role {
+        match field {
+            "amount" | "value" if matches!(self.object, "bank" | "stock") => Role::Amount,
+            "value" => Role::Value,
+            _ => Role::Key,
+        }
+    }
+
+    /// For the record of a step, with each field as `record` writes it. What the answer says is named
+    /// by `answer`.
+    pub(super) fn describe(&self, lookup: Lookup<'_, '_>, record: &dyn Fn(Role, Datum) -> Datum) -> Datum {
         let fixed = [("object", Datum::from(self.object)), ("function", self.function.into())];
-        let fields = self.fields.iter().map(|(name, text)| (*name, text.value(values)));
+        let field = |name, text: &Text| match text.value(lookup) {
+            // As a number, the key `1.10` would be read back as `1.1`.
+            Datum::Word(word) => record(self.role(name), Datum::Text(word)),
+            value => record(self.role(name), value),
+        };
+        let fields = self.fields.iter().map(|(name, text)| (*name, field(name, text)));
         let answer = self.answer.iter().map(|name| ("answer", Datum::from(&**name)));
         Datum::map(fixed.into_iter().chain(fields).chain(answer))
     }

@@ -7,9 +7,14 @@ const REQUEST: Field = field(
     "text",
     "required",
     "Method and path: `GET /items/{item}`. Values are escaped, unless one is the whole path: `GET {next}`. Redirects are followed on our own nodes, unless \
-     `check.status` is set or `take` has the header `Location`.",
+     `check.status` is set, `refused` lists their status or `take` has the header `Location`.",
 );
-const HEADERS: Field = field("headers", "a list of texts", "none", "Further header lines.");
+const HEADERS: Field = field(
+    "headers",
+    "a list of texts",
+    "none",
+    "Further header lines. Credentials belong into the environment: `\"Authorization: Bearer {env.TOKEN}\"`.",
+);
 const CHECK: Field = field(
     "check",
     "a section",
@@ -51,7 +56,7 @@ pub(crate) const SECTIONS: [Section; 5] = [
         path: "workload.scenario[].step[]",
         when: None,
         about: "One request of a user. `{name}` stands for a value that an earlier step took or that was drawn, `{customers.email}` for a column of the row that the user has, \
-                `{unique}` for a number that no other scenario has, `{user}` for the number of the process.",
+                `{env.NAME}` for an environment variable, `{unique}` for a number that no other scenario has, `{user}` for the number of the process.",
         fields: &[
             field("name", "text", "the request", "The name in reports."),
             REQUEST,
@@ -60,7 +65,7 @@ pub(crate) const SECTIONS: [Section; 5] = [
                 "body",
                 "text",
                 "empty",
-                "The body; JSON is announced as such. In JSON, a place outside quotes takes a whole value.",
+                "The body; JSON is announced as such. Values are escaped in JSON, XML and forms. In JSON, a place outside quotes takes a whole value.",
             ),
             field("form", "a table", "none", "The fields of a form, in place of a body."),
             TAKE,
@@ -122,10 +127,16 @@ pub(crate) const SECTIONS: [Section; 5] = [
                 "file",
                 "a path",
                 "required",
-                "CSV whose first line names the columns, or JSON Lines; beside the plan or where assize is started.",
+                "CSV with a row that names the columns, or JSON Lines; beside the plan or where assize is started.",
             ),
             field("order", "`in-order` or `random`", "\"in-order\"", "Which free row the next user gets."),
             field("share", "`true` or `false`", "`false`", "Whether several users may have the same row at once."),
+            field(
+                "secret",
+                "a list of columns",
+                "none",
+                "Columns that are [redacted](secrets.md), beside those with names like `password` or `token`.",
+            ),
         ],
     },
 ];

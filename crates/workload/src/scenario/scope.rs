@@ -4,7 +4,7 @@
 use plan::Table;
 
 use super::data::Data;
-use super::text::Text;
+use super::text::{Style, Text};
 
 /// What every user has: a number of its own, and one for each time that a scenario begins.
 pub(super) const OWN: [&str; 2] = ["user", "unique"];
@@ -34,12 +34,26 @@ impl<'a> Scope<'a> {
         self.known.extend(names.iter().cloned());
     }
 
+    /// Whether a step of the scenario takes this value.
+    pub(super) fn is_taken(&self, place: &str) -> bool {
+        self.taken.iter().any(|(taken, _)| taken == place)
+    }
+
     /// Tells the setting whose text this is of places that nothing can fill.
     pub(super) fn check(&self, table: &Table<'_>, key: &str, text: &Text) {
-        for place in text.places().filter(|place| !self.known.iter().any(|known| known == place)) {
+        for (place, style) in text.styled_places().filter(|(place, _)| !self.known.iter().any(|known| known == place)) {
             if let Some((message, help)) = self.wrong(place) {
                 table.error(key, message, help);
+            } else {
+                self.check_cells(table, key, place, style);
             }
+        }
+    }
+
+    fn check_cells(&self, table: &Table<'_>, key: &str, place: &str, style: Style) {
+        let Some((name, column)) = place.split_once('.') else { return };
+        if let Some(data) = self.data.iter().find(|data| data.name == name) {
+            data.check_column(table, key, column, style);
         }
     }
 

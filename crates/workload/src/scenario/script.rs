@@ -1,19 +1,20 @@
 //! The scenarios of a plan, read and checked.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::time::Duration;
 
 use base::mix;
-use history::Datum;
+use history::{Datum, Invocation};
 use plan::{FromValue, Item, Plain, Table, Wrong};
 
 use crate::StepName;
 
 use super::data::Data;
 use super::scope::Scope;
+use super::secrets::SecretPlaces;
 use super::step::{self, Step};
-use super::text::{Values, typed};
+use super::text::{Text, Values, typed};
 
 /// Everything that `[workload]` says of scenarios.
 #[derive(Clone, Debug)]
@@ -25,6 +26,9 @@ pub(super) struct Script {
     /// its place here.
     pub steps: Vec<Step>,
     pub audits: Vec<Audit>,
+    /// The values of `{env.NAME}`, by the names of their places.
+    variables: Values,
+    pub secrets: SecretPlaces,
 }
 
 /// One scenario.
@@ -92,8 +96,16 @@ impl Script {
     /// Reads the section. What is wrong has been told if there is none.
     pub(super) fn from_plan(section: &Table<'_>) -> Option<Script> {
         let files = section.section("data");
+        // Each value is escaped for its place when a request is made.
+        let section = &section.unexpanded();
+        let texts: Vec<Text> = section.texts().into_iter().map(Text::plain).collect();
+        let places: BTreeSet<(&str, &str)> =
+            texts.iter().flat_map(Text::places).filter_map(|it| it.split_once('.')).collect();
+        let columns = |of: &str| places.iter().filter(|(name, _)| *name == of).map(|it| it.1).collect::<Vec<&str>>();
         let names = files.keys();
-        let data: Vec<Data> = names.iter().map(|name| Data::from_plan(name, &files.section(name))).collect();
+        let data: Vec<Data> =
+            names.iter().map(|name| Data::from_plan(name, &files.section(name), &columns(name))).collect();
+        let variables = if names.contains(&"env") { Values::new() } else { variables(section) };
         let draw = section.get::<BTreeMap<String, Draw>>("draw").unwrap_or_default();
         let tables = section.tables("scenario");
         if tables.is_empty() && !section.keys().contains(&"scenario") {
@@ -101,7 +113,7 @@ impl Script {
                 "add `[[workload.scenario]]` with a `name`, and below it `[[workload.scenario.step]]` with a `request`";
             section.error("kind", "there is no scenario", help);
         }
-        let drawn = || draw.keys().cloned();
+        let drawn = || draw.keys().chain(variables.keys()).cloned();
         let mut steps = Vec::new();
         let mut scenarios: Vec<(String, f64, Range<usize>)> = Vec::new();
         for (number, table) in (1..).zip(&tables) {
@@ -125,12 +137,14 @@ impl Script {
             let each = table.get::<String>("each").map(|name| named(&data, &table, &name));
             let name = table.get("name").unwrap_or_else(|| format!("audit {number}"));
             let name = StepName { step: name, ..StepName::default() };
-            let step = Step::from_plan(name, &table, &Scope::new(&data, []));
+            let step = Step::from_plan(name, &table, &Scope::new(&data, variables.keys().cloned()));
             audits.push(Audit { step: steps.len(), each: each.flatten() });
-            check_audit(&table, step.as_ref(), audits.last().and_then(|audit| data.get(audit.each?)));
+            check_audit(&table, step.as_ref(), audits.last().and_then(|audit| data.get(audit.each?)), &variables);
             steps.push(step);
         }
-        let steps: Vec<Step> = steps.into_iter().collect::<Option<_>>()?;
+        let mut steps: Vec<Step> = steps.into_iter().collect::<Option<_>>()?;
+        scenarios.iter().for_each(|(.., range)| link(&mut steps[range.clone()]));
+        let secrets = SecretPlaces::find(section, &steps, &data, &variables);
         let with_data = |(_, weight, range): (String, f64, Range<usize>)| {
             let of_data = |data: &Data, place: &str| place.split_once('.').is_some_and(|(name, _)| name == data.name);
             let places = || steps[range.clone()].iter().flat_map(Step::places);
@@ -138,7 +152,12 @@ impl Script {
             Scenario { weight, data: (0..data.len()).filter(needs).collect(), steps: range.clone() }
         };
         let scenarios = scenarios.into_iter().map(with_data).collect();
-        Some(Script { draw: draw.into_iter().collect(), scenarios, audits, steps, data })
+        Some(Script { draw: draw.into_iter().collect(), scenarios, audits, steps, data, variables, secrets })
+    }
+
+    /// The operation of the step at this place, for a user with these values.
+    pub(super) fn ask(&self, step: usize, values: &Values, redacted: &Values) -> Invocation {
+        self.steps[step].ask(step as u32, values, redacted, &self.secrets)
     }
 
     /// The scenario that begins with this random number in `[0, 1)`.
@@ -157,7 +176,7 @@ impl Script {
     pub(super) fn values(&self, seed: u64, rows: &[(usize, usize)]) -> Values {
         let drawn = self.draw.iter().zip(0..).map(|((name, draw), place)| (name.clone(), draw.value(mix(seed, place))));
         let of_rows = rows.iter().flat_map(|(data, row)| self.row(*data, *row));
-        drawn.chain(of_rows).collect()
+        drawn.chain(of_rows).chain(self.variables.clone()).collect()
     }
 
     fn row(&self, data: usize, row: usize) -> impl Iterator<Item = (String, Datum)> {
@@ -169,9 +188,26 @@ impl Script {
     /// The values of an audit, once for each time that it is asked.
     pub(super) fn rows_of(&self, audit: &Audit) -> Vec<Values> {
         match audit.each {
-            None => vec![Values::new()],
-            Some(data) => (0..self.data[data].rows.len()).map(|row| self.row(data, row).collect()).collect(),
+            None => vec![self.variables.clone()],
+            Some(data) => (0..self.data[data].rows.len())
+                .map(|row| self.row(data, row).chain(self.variables.clone()).collect())
+                .collect(),
         }
+    }
+}
+
+/// The variables that the section uses. In the plan of a finished run they have no values.
+fn variables(section: &Table<'_>) -> Values {
+    let names = section.texts().into_iter().flat_map(plan::variables).map(|(_, name)| name);
+    names.map(|name| (format!("env.{name}"), section.variable(name).map(typed).unwrap_or_default())).collect()
+}
+
+/// Tells the steps of one scenario what follows from their order.
+fn link(steps: &mut [Step]) {
+    for place in 0..steps.len() {
+        let in_path = |name: &&String| steps[place + 1..].iter().flat_map(Step::segments).any(|it| it == *name);
+        steps[place].nonempty = steps[place].takes.iter().filter(in_path).cloned().collect();
+        steps[place].new_session = place == 0;
     }
 }
 
@@ -187,7 +223,12 @@ fn steps_of(name: &str, table: &Table<'_>, scope: Scope) -> Vec<Option<Step>> {
     let called = |(number, table): (usize, &Table<'_>)| {
         table.get("name").or_else(|| table.get("request")).unwrap_or_else(|| format!("step {number}"))
     };
-    let names: Vec<String> = (1..).zip(&tables).map(called).collect();
+    // Reports and exports tell steps apart by their names.
+    let mut names: Vec<String> = Vec::new();
+    for name in (1..).zip(&tables).map(called) {
+        let numbered = (2..).map(|number| format!("{name} ({number})"));
+        names.extend(std::iter::once(name.clone()).chain(numbered).find(|name| !names.contains(name)));
+    }
     let taken = names.iter().zip(&tables);
     let taken = taken.flat_map(|(name, table)| step::taken(table).into_iter().map(|taken| (taken, name.clone())));
     let mut scope = scope.with_steps(taken.collect());
@@ -217,10 +258,10 @@ fn named(data: &[Data], table: &Table<'_>, name: &str) -> Option<usize> {
 }
 
 /// An audit has no user: it can use the row that it is asked for, and nothing else.
-fn check_audit(table: &Table<'_>, step: Option<&Step>, each: Option<&Data>) {
+fn check_audit(table: &Table<'_>, step: Option<&Step>, each: Option<&Data>, variables: &Values) {
     let Some(step) = step else { return };
     let of_row = |place: &str| each.is_some_and(|data| place.split('.').next() == Some(&data.name));
-    if let Some(place) = step.places().find(|place| !of_row(place)) {
+    if let Some(place) = step.places().find(|place| !of_row(place) && !variables.contains_key(*place)) {
         let help = match place.split_once('.') {
             Some((data, _)) => format!("add `each = \"{data}\"`, and it is asked for every row"),
             None => "an audit has no user: take it out".to_string(),

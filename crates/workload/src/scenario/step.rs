@@ -5,15 +5,16 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use history::{Datum, Function, Invocation};
+use plan::secret::{REDACTED, is_secret_name};
 use plan::{DurationRange, FromValue, Item, Plain, Table, Wrong};
 
 use crate::StepName;
 
-use super::cookies::Cookies;
-use super::means::Meaning;
+use super::means::{Meaning, Role};
 use super::scope::Scope;
+use super::secrets::SecretPlaces;
 use super::take;
-use super::text::{Text, Values};
+use super::text::{Filling, Lookup, Style, Text, Values};
 
 /// A step.
 #[derive(Clone, Debug)]
@@ -21,7 +22,10 @@ pub(super) struct Step {
     pub name: StepName,
     method: String,
     path: Text,
-    headers: Text,
+    /// The path begins with a link that an earlier step took, which may be relative to its page.
+    follows_link: bool,
+    /// Each line, and whether it carries a credential.
+    headers: Vec<(Text, bool)>,
     body: Text,
     text: Option<Text>,
     json: Vec<(String, Text)>,
@@ -31,7 +35,11 @@ pub(super) struct Step {
     take: Datum,
     /// The names of what is taken.
     pub takes: Vec<String>,
-    means: Vec<Meaning>,
+    /// Those of them that a later step needs in its path.
+    pub nonempty: Vec<String>,
+    /// It is the first step of its scenario, or an audit.
+    pub new_session: bool,
+    pub means: Vec<Meaning>,
     /// How long the user pauses after the answer.
     pub think: DurationRange,
 }
@@ -71,11 +79,12 @@ impl Step {
     pub(super) fn from_plan(name: StepName, table: &Table<'_>, scope: &Scope) -> Option<Step> {
         let request = table.need("request").and_then(|request: String| request_line(table, &request));
         let mut headers = headers(table);
-        let (body, kind) = body(table);
+        let (body, kind) = body(table, &headers);
         if let Some(kind) = kind.filter(|_| !headers.to_ascii_lowercase().contains("content-type:")) {
             headers.push_str(&format!("Content-Type: {kind}\r\n"));
         }
-        let headers = Text::plain(&headers);
+        let line = |line: &str| (Text::headers(line), is_secret_name(line.split(':').next().unwrap_or_default()));
+        let headers: Vec<(Text, bool)> = headers.split_inclusive("\r\n").map(line).collect();
         let takes = taken(table);
         let take = table.get::<BTreeMap<String, String>>("take").unwrap_or_default();
         let take = take.iter().filter_map(|(name, text)| Some((name.as_str(), take::from_plan(table, name, text)?)));
@@ -94,11 +103,29 @@ impl Step {
         let means = means.iter().filter_map(|means| Meaning::from_plan(means, scope, &takes)).collect();
         let (method, path) = request?;
         scope.check(table, "request", &path);
-        scope.check(table, "headers", &headers);
+        headers.iter().for_each(|(line, _)| scope.check(table, "headers", line));
         scope.check(table, if table.keys().contains(&"form") { "form" } else { "body" }, &body);
         text.iter().for_each(|text| scope.check(&check, "text", text));
         json.iter().for_each(|(_, is)| scope.check(&check, "json", is));
-        Some(Step { name, method, path, headers, body, text, json, statuses, take, takes, means, think })
+        let follows_link = path.styled_places().any(|(place, style)| style == Style::Address && scope.is_taken(place));
+        let (nonempty, new_session) = (Vec::new(), true);
+        Some(Step {
+            name,
+            method,
+            path,
+            follows_link,
+            headers,
+            body,
+            text,
+            json,
+            statuses,
+            take,
+            takes,
+            nonempty,
+            new_session,
+            means,
+            think,
+        })
     }
 
     /// The function as which it is recorded.
@@ -116,7 +143,7 @@ impl Step {
 
     /// The names of all places that it has.
     pub(super) fn places(&self) -> impl Iterator<Item = &str> {
-        let texts = [&self.path, &self.headers, &self.body].into_iter().chain(&self.text);
+        let texts = [&self.path, &self.body].into_iter().chain(&self.text).chain(self.headers.iter().map(|it| &it.0));
         let texts = texts.chain(self.json.iter().map(|(_, text)| text));
         texts.flat_map(Text::places).chain(self.means.iter().flat_map(Meaning::places))
     }
@@ -126,23 +153,86 @@ impl Step {
         !self.means.is_empty()
     }
 
-    /// The operation, and the path that it asks. `place` is the step's number in the plan.
-    pub(super) fn ask(&self, place: u32, values: &Values, cookies: &Cookies) -> (Invocation, String) {
-        let path = self.path.fill(values);
-        let headers = format!("{}{}", self.headers.fill(values), cookies.header(&path));
-        let send = [&*self.method, &*path, &*headers, &*self.body.fill(values)].map(Datum::from);
-        let mut asked = vec![("step", Datum::from(&*self.told())), ("send", send.into())];
-        let text = self.text.iter().map(|text| ("text", Datum::from(&*text.fill(values))));
-        let json = self.json.iter().map(|(at, is)| (at.as_str(), is.value(values)));
-        let json = Some(Datum::map(json.collect::<Vec<_>>())).filter(|json| !json.pairs().is_empty());
-        asked.extend(self.statuses.iter().cloned().chain(text).chain(json.map(|json| ("json", json))));
+    /// The places that are whole segments of its path.
+    pub(super) fn segments(&self) -> impl Iterator<Item = &str> {
+        self.path.styled_places().filter(|(_, style)| *style == Style::Segment).map(|(place, _)| place)
+    }
+
+    /// The names of the values that it sends as credentials, or takes from where credentials are.
+    pub(super) fn credentials(&self) -> Vec<String> {
+        let in_headers = self.headers.iter().filter(|(_, is_secret)| *is_secret).flat_map(|(line, _)| line.places());
+        let in_fields = self.path.named_places().chain(self.body.named_places());
+        let in_fields = in_fields.filter(|(field, _)| is_secret_name(field)).map(|(_, place)| place);
+        let taken = self.take.pairs().iter().filter(|(name, place)| take::is_secret(name, place));
+        in_headers.chain(in_fields).chain(taken.filter_map(|(name, _)| name.text())).map(str::to_string).collect()
+    }
+
+    /// The operation. `place` is the step's number in the plan; `redacted` has the recorded form of
+    /// those taken values that differ from it.
+    pub(super) fn ask(&self, place: u32, values: &Values, redacted: &Values, secrets: &SecretPlaces) -> Invocation {
+        let real = |name: &str| values.get(name).map(Filling::Value);
+        let mut asked = self.describe(&real, false);
+        let means = |record: &dyn Fn(Role, Datum) -> Datum| {
+            let means = Datum::list(self.means.iter().map(|means| means.describe(&real, record)));
+            self.is_judged().then_some(("means", means))
+        };
+        asked.extend(means(&|_, value| value));
+        let has_secrets = secrets.any() || !redacted.is_empty() || self.headers.iter().any(|(_, is_secret)| *is_secret);
+        if !has_secrets {
+            return Invocation::new(super::OBJECT, self.function(), place, Datum::map(asked));
+        }
+        let shown = |name: &str| match secrets.contains(name) || redacted.contains_key(name) {
+            true => Some(Filling::Verbatim(format!("{{{name}}}"))),
+            false => real(name),
+        };
+        let mut recorded = self.describe(&shown, true);
+        recorded.extend(means(&|role, value| secrets.recorded(role, value)));
+        let taken_secrets = redacted.keys().filter(|name| secrets.contains(name)).filter_map(|name| values.get(name));
+        asked.extend([("hide", self.hidden_takes(secrets)), ("secrets", Datum::list(taken_secrets.cloned()))]);
+        Invocation::new(super::OBJECT, self.function(), place, Datum::map(asked).recorded_as(Datum::map(recorded)))
+    }
+
+    /// What is sent, expected and taken. `for_history`: without the values of credential headers.
+    fn describe(&self, lookup: Lookup<'_, '_>, for_history: bool) -> Vec<(&'static str, Datum)> {
+        let mut path = self.path.fill_with(lookup);
+        if !self.follows_link && !path.starts_with('/') && !path.contains("://") {
+            path.insert(0, '/');
+        }
+        let line = |(line, is_secret): &(Text, bool)| match line.fill_with(lookup) {
+            line if *is_secret && for_history => {
+                format!("{}: {REDACTED}\r\n", line.split(':').next().unwrap_or_default())
+            }
+            line => line,
+        };
+        let headers: String = self.headers.iter().map(line).collect();
+        let send = [&*self.method, &*path, &*headers, &*self.body.fill_with(lookup)].map(Datum::from);
+        let mut fields = vec![("step", Datum::from(&*self.told())), ("send", send.into())];
+        fields.extend(self.new_session.then(|| ("new_session", Datum::Word("true".into()))));
+        fields.extend(self.statuses.iter().cloned());
+        fields.extend(self.text.iter().map(|text| ("text", Datum::from(&*text.fill_with(lookup)))));
+        if !self.json.is_empty() {
+            fields.push(("json", Datum::map(self.json.iter().map(|(at, is)| (at.as_str(), is.value(lookup))))));
+        }
         if !self.takes.is_empty() {
-            asked.push(("take", self.take.clone()));
+            fields.push(("take", self.take.clone()));
         }
-        if !self.means.is_empty() {
-            asked.push(("means", Datum::list(self.means.iter().map(|means| means.told(values)))));
+        if !self.nonempty.is_empty() {
+            fields.push(("nonempty", Datum::list(self.nonempty.iter().map(|name| Datum::from(&**name)))));
         }
-        (Invocation::new(super::OBJECT, self.function(), place, Datum::map(asked)), path)
+        fields
+    }
+
+    /// The taken values that the client keeps out of the history, with the key of their pseudonyms
+    /// if checkers compare them.
+    fn hidden_takes(&self, secrets: &SecretPlaces) -> Datum {
+        Datum::map(self.takes.iter().filter_map(|name| {
+            let mut roles = self.means.iter().filter_map(Meaning::answer).filter(|it| it.1 == name).peekable();
+            let key = match roles.peek() {
+                Some(_) => roles.any(|(role, _)| secrets.hides(role)).then(|| Datum::from(&*secrets.key))?,
+                None => secrets.contains(name).then_some(Datum::Nil)?,
+            };
+            Some((name.as_str(), key))
+        }))
     }
 }
 
@@ -179,7 +269,7 @@ fn headers(table: &Table<'_>) -> String {
 }
 
 /// The body, and what it is.
-fn body(table: &Table<'_>) -> (Text, Option<&'static str>) {
+fn body(table: &Table<'_>, headers: &str) -> (Text, Option<&'static str>) {
     let (body, form) = (table.get::<String>("body"), table.get::<BTreeMap<String, Plain>>("form"));
     match (body, form) {
         (Some(_), Some(_)) => {
@@ -191,7 +281,7 @@ fn body(table: &Table<'_>) -> (Text, Option<&'static str>) {
             (Text::form(fields), Some("application/x-www-form-urlencoded"))
         }
         (body, None) => {
-            let (text, is_json) = Text::body(&body.unwrap_or_default());
+            let (text, is_json) = Text::body(&body.unwrap_or_default(), headers);
             (text, is_json.then_some("application/json"))
         }
     }

@@ -2,6 +2,7 @@
 
 use history::Datum;
 use plan::Table;
+use plan::secret::is_secret_name;
 
 use super::text::is_name;
 
@@ -37,4 +38,16 @@ pub(super) fn from_plan(table: &Table<'_>, name: &str, text: &str) -> Option<Dat
             None
         }
     }
+}
+
+/// Whether what is taken under this name from this place is a credential.
+pub(super) fn is_secret(name: &Datum, place: &Datum) -> bool {
+    let words: Vec<&str> = place.items().iter().filter_map(Datum::text).collect();
+    let source = match words[..] {
+        ["cookie", _] => return true,
+        ["json", pointer] => pointer.rsplit('/').next().unwrap_or_default(),
+        [_, header_or_before, ..] => header_or_before,
+        _ => "",
+    };
+    is_secret_name(source) || name.text().is_some_and(is_secret_name)
 }

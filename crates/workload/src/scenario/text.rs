@@ -1,9 +1,9 @@
 //! Texts of a plan with places for values: `/items/{item}`.
 
 use std::collections::BTreeMap;
-use std::fmt::Write as _;
 
 use history::Datum;
+use plan::escape::{BodyFormat, Escape, is_json_literal};
 
 /// The values of a user, by the names of their places.
 pub(super) type Values = BTreeMap<String, Datum>;
@@ -22,58 +22,66 @@ enum Part {
 
 /// Where a place stands, which decides how its value is written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Style {
-    /// As it is.
-    Text,
-    /// In a path or a form: what has a meaning there is escaped.
-    Escaped,
-    /// A whole address or path, as a server names it in `Location`.
+pub(super) enum Style {
+    /// One value among others.
+    Escaped(Escape),
+    /// A whole segment of a path. Without a value the path names something else.
+    Segment,
+    /// A whole address or path, as a server names it in `Location` or in a link.
     Address,
-    /// In a string of JSON.
-    Quoted,
-    /// A whole value of JSON.
-    Json,
 }
 
 impl Text {
-    /// Plain text, a header say.
+    /// Plain text.
     pub(super) fn plain(text: &str) -> Text {
-        Text::parse(text, |_, _| Style::Text)
+        Text::parse(text, |_, _| Style::Escaped(Escape::None))
+    }
+
+    /// Header lines.
+    pub(super) fn headers(lines: &str) -> Text {
+        Text::parse(lines, |before, _| Style::Escaped(Escape::in_headers(before)))
     }
 
     /// A path. A place at its beginning holds a path itself.
     pub(super) fn path(text: &str) -> Text {
-        Text::parse(text, |at, _| if at == 0 { Style::Address } else { Style::Escaped })
-    }
-
-    /// A name or a value in a form.
-    fn escaped(text: &str) -> Text {
-        let mut escaped = Text::parse(text, |_, _| Style::Escaped);
-        for part in &mut escaped.parts {
-            if let Part::Text(text) = part {
-                let plain = std::mem::take(text);
-                escape(text, &plain);
-            }
-        }
-        escaped
-    }
-
-    /// A body, and whether it is JSON. In JSON, a place outside quotes takes a whole value.
-    pub(super) fn body(text: &str) -> (Text, bool) {
-        let sample = Text::parse(text, |_, _| Style::Text).filled(|_| Datum::from(1i64));
-        let is_json = sample.trim_start().starts_with(['{', '[']) && Datum::parse(sample.trim()).is_ok();
-        let style = |_, quoted| match (is_json, quoted) {
-            (false, _) => Style::Text,
-            (true, true) => Style::Quoted,
-            (true, false) => Style::Json,
+        let is_segment = |before: &str, after: &str| {
+            before.ends_with('/') && !before.contains('?') && (after.is_empty() || after.starts_with(['/', '?']))
         };
-        (Text::parse(text, style), is_json)
+        let style = |before: &str, after: &str| match before {
+            "" => Style::Address,
+            _ if is_segment(before, after) => Style::Segment,
+            _ => Style::Escaped(Escape::Url),
+        };
+        Text::parse(text, style).with_texts(write_address)
     }
 
-    /// `style` is told where a place stands, and whether in quotes. `{{name}}` stands for `{name}`
-    /// itself.
-    fn parse(text: &str, style: impl Fn(usize, bool) -> Style) -> Text {
-        let (mut parts, mut quoted, mut kept, mut at) = (Vec::new(), false, 0, 0);
+    /// A body that is sent with these header lines, and whether it is a JSON object or array.
+    pub(super) fn body(text: &str, headers: &str) -> (Text, bool) {
+        let sample = Text::plain(text).fill_with(&|_| Some(Filling::Verbatim("1".into())));
+        let is_json = sample.trim_start().starts_with(['{', '[']) && Datum::parse(sample.trim()).is_ok();
+        let format = BodyFormat::detect(headers, text, is_json);
+        (Text::parse(text, |before, _| Style::Escaped(format.escape_after(before))), is_json)
+    }
+
+    /// The fields of a form: names and values.
+    pub(super) fn form<'f>(fields: impl Iterator<Item = (&'f str, &'f str)>) -> Text {
+        let escaped = |text| {
+            Text::parse(text, |_, _| Style::Escaped(Escape::Url)).with_texts(|out, text| Escape::Url.write(out, text))
+        };
+        let mut form = Text::default();
+        for (name, value) in fields {
+            let separator = if form.parts.is_empty() { "" } else { "&" };
+            form.parts.push(Part::Text(separator.to_string()));
+            form.parts.extend(escaped(name).parts);
+            form.parts.push(Part::Text("=".to_string()));
+            form.parts.extend(escaped(value).parts);
+        }
+        form
+    }
+
+    /// `style` gets the text before and after a place. `{{name}}` stands for `{name}` itself.
+    fn parse(text: &str, style: impl Fn(&str, &str) -> Style) -> Text {
+        let (mut parts, mut kept, mut at) = (Vec::new(), 0, 0);
         while let Some(open) = text[at..].find('{').map(|found| at + found) {
             let Some(name) = name_at(&text[open + 1..]) else {
                 at = open + 1;
@@ -85,9 +93,8 @@ impl Text {
                 (kept, at) = (end + 1, end + 1);
                 continue;
             }
-            quoted ^= ends_in_other_state(&text[kept..open]);
             parts.push(Part::Text(text[kept..open].to_string()));
-            parts.push(Part::Place(name.to_string(), style(open, quoted)));
+            parts.push(Part::Place(name.to_string(), style(&text[..open], &text[end..])));
             (kept, at) = (end, end);
         }
         parts.push(Part::Text(text[kept..].to_string()));
@@ -95,22 +102,39 @@ impl Text {
         Text { parts }
     }
 
-    /// The fields of a form: names and values.
-    pub(super) fn form<'f>(fields: impl Iterator<Item = (&'f str, &'f str)>) -> Text {
-        let mut form = Text::default();
-        for (name, value) in fields {
-            let separator = if form.parts.is_empty() { "" } else { "&" };
-            form.parts.push(Part::Text(separator.to_string()));
-            form.parts.extend(Text::escaped(name).parts);
-            form.parts.push(Part::Text("=".to_string()));
-            form.parts.extend(Text::escaped(value).parts);
+    /// The same, with the text between the places rewritten.
+    fn with_texts(mut self, write: impl Fn(&mut String, &str)) -> Text {
+        for part in &mut self.parts {
+            if let Part::Text(text) = part {
+                let plain = std::mem::take(text);
+                write(text, &plain);
+            }
         }
-        form
+        self
     }
 
     /// The names of all places.
     pub(super) fn places(&self) -> impl Iterator<Item = &str> {
-        self.parts.iter().filter_map(|part| if let Part::Place(name, _) = part { Some(name.as_str()) } else { None })
+        self.styled_places().map(|(name, _)| name)
+    }
+
+    /// The same with their styles.
+    pub(super) fn styled_places(&self) -> impl Iterator<Item = (&str, Style)> {
+        self.parts
+            .iter()
+            .filter_map(|part| if let Part::Place(name, style) = part { Some((&**name, *style)) } else { None })
+    }
+
+    /// The places that follow a name like `password=` or `"token":`, with that name.
+    pub(super) fn named_places(&self) -> impl Iterator<Item = (String, &str)> {
+        self.parts.iter().enumerate().filter_map(|(at, part)| {
+            let Part::Place(place, _) = part else { return None };
+            let before = Text { parts: self.parts[..at].to_vec() }.fill_with(&|_| Some(Filling::Verbatim("&".into())));
+            let name =
+                before.trim_end_matches(['"', '\'', ' ']).strip_suffix(['=', ':', '>'])?.trim_end_matches(['"', ' ']);
+            let name = name.rsplit(|c: char| !c.is_alphanumeric() && !matches!(c, '_' | '-')).next()?;
+            Some((name.to_string(), place.as_str()))
+        })
     }
 
     /// The place that is all of it.
@@ -118,37 +142,58 @@ impl Text {
         if let [Part::Place(name, _)] = &self.parts[..] { Some(name) } else { None }
     }
 
-    /// The text with these values.
-    pub(super) fn fill(&self, values: &Values) -> String {
-        self.filled(|name| values.get(name).cloned().unwrap_or_default())
-    }
-
     /// The value of a place that is all of it, in its own type; else the text, which is a number if
     /// it is written like one.
-    pub(super) fn value(&self, values: &Values) -> Datum {
-        match self.whole() {
-            Some(name) => values.get(name).cloned().unwrap_or_default(),
-            None => typed(&self.fill(values)),
+    pub(super) fn value(&self, lookup: Lookup<'_, '_>) -> Datum {
+        match self.whole().map(lookup) {
+            Some(Some(Filling::Value(value))) => value.clone(),
+            Some(None) => Datum::Nil,
+            _ => typed(&self.fill_with(lookup)),
         }
     }
 
-    fn filled(&self, value: impl Fn(&str) -> Datum) -> String {
+    /// The text with its places filled.
+    pub(super) fn fill_with(&self, lookup: Lookup<'_, '_>) -> String {
         let mut out = String::new();
         for part in &self.parts {
             match part {
                 Part::Text(text) => out.push_str(text),
-                Part::Place(name, style) => put(&mut out, &value(name), *style),
+                Part::Place(name, style) => match lookup(name).unwrap_or(Filling::Value(&Datum::Nil)) {
+                    Filling::Value(value) => put(&mut out, value, *style),
+                    Filling::Verbatim(text) => out.push_str(&text),
+                },
             }
         }
         out
     }
 }
 
-/// What is written like a whole number is one; `007` is a text.
+/// What goes into a place.
+pub(super) enum Filling<'v> {
+    /// A value, which is escaped.
+    Value(&'v Datum),
+    /// Text as it is: what the history shows instead of a secret.
+    Verbatim(String),
+}
+
+/// Finds what goes into the place with a name.
+pub(super) type Lookup<'l, 'v> = &'l dyn Fn(&str) -> Option<Filling<'v>>;
+
+/// What is written like a number or a boolean is one; `007` is a text.
 pub(super) fn typed(text: &str) -> Datum {
     match text.parse::<i64>() {
         Ok(number) if number.to_string() == text => number.into(),
+        _ if is_json_literal(text) => Datum::Word(text.into()),
         _ => text.into(),
+    }
+}
+
+/// A value as it stands in plain text.
+pub(super) fn plain_text(value: &Datum) -> String {
+    match value {
+        Datum::Nil => String::new(),
+        Datum::Text(text) | Datum::Word(text) => text.to_string(),
+        value => value.to_string(),
     }
 }
 
@@ -167,54 +212,19 @@ pub(super) fn is_name(name: &str) -> bool {
         && name.chars().all(|c| c.is_alphanumeric() || matches!(c, '_' | '-'))
 }
 
-/// Whether a piece of JSON that begins inside a string ends outside one, or the other way round.
-fn ends_in_other_state(json: &str) -> bool {
-    let (mut other, mut escaped) = (false, false);
-    for byte in json.bytes() {
-        other ^= byte == b'"' && !escaped;
-        escaped = byte == b'\\' && !escaped;
-    }
-    other
-}
-
 fn put(out: &mut String, value: &Datum, style: Style) {
-    let text = match value {
-        value if style == Style::Json => value.to_string(),
-        Datum::Nil => String::new(),
-        Datum::Text(text) | Datum::Word(text) => text.to_string(),
-        value => value.to_string(),
-    };
     match style {
-        Style::Text | Style::Json => out.push_str(&text),
-        Style::Escaped => escape(out, &text),
-        Style::Address => address(out, &text),
-        Style::Quoted => {
-            let quoted = Datum::from(&*text).to_string();
-            out.push_str(&quoted[1..quoted.len() - 1]);
-        }
+        Style::Escaped(Escape::JsonValue) => out.push_str(&value.to_string()),
+        Style::Escaped(escape) => escape.write(out, &plain_text(value)),
+        Style::Segment => Escape::Url.write(out, &plain_text(value)),
+        Style::Address => write_address(out, plain_text(value).trim().split('#').next().unwrap_or_default()),
     }
 }
 
-fn escape(out: &mut String, text: &str) {
-    for byte in text.bytes() {
-        match byte {
-            b'a'..=b'z' | b'A'..=b'Z' | b'0'..=b'9' | b'-' | b'.' | b'_' | b'~' => out.push(char::from(byte)),
-            _ => _ = write!(out, "%{byte:02X}"),
-        }
-    }
-}
-
-/// The path of an address, without its server: what would end the request line is escaped.
-fn address(out: &mut String, text: &str) {
-    let path = match text.split_once("://") {
-        Some((_, rest)) => &rest[rest.find('/').unwrap_or(rest.len())..],
-        None => text,
-    };
-    if !path.starts_with('/') {
-        out.push('/');
-    }
-    for byte in path.split('#').next().unwrap_or_default().bytes() {
-        if byte.is_ascii_graphic() { out.push(char::from(byte)) } else { _ = write!(out, "%{byte:02X}") }
+/// Escapes what cannot stand in a request line.
+fn write_address(out: &mut String, text: &str) {
+    for c in text.chars() {
+        if c.is_ascii_graphic() { out.push(c) } else { Escape::Url.write(out, c.encode_utf8(&mut [0; 4])) }
     }
 }
 
@@ -224,28 +234,38 @@ mod tests {
 
     #[track_caller]
     fn check(text: &Text, expected: &str) {
-        let values = [("n", Datum::from(7i64)), ("t", "a \"b\"&c".into()), ("next", "http://x/a?b=1#c".into())];
-        let values: Values = values.map(|(name, value)| (name.to_string(), value)).into();
-        assert_eq!(text.fill(&values), expected);
+        let values = [("n", "7"), ("price", "19.90"), ("t", "a \"b\"&c"), ("lines", "a\r\nB: c"), ("next", "/ä?b=1#c")];
+        let values: Values = values.map(|(name, value)| (name.to_string(), typed(value))).into();
+        assert_eq!(text.fill_with(&|name| values.get(name).map(Filling::Value)), expected);
     }
 
     #[test]
     fn values_are_written_as_their_place_wants() {
-        check(&Text::plain("X: {t}{n}"), "X: a \"b\"&c7");
-        check(&Text::path("/x/{t}?n={n}"), "/x/a%20%22b%22%26c?n=7");
-        check(&Text::path("{next}"), "/a?b=1");
+        check(&Text::headers("X: {t}{n}{lines}"), "X: a \"b\"&c7a  B: c");
+        check(&Text::path("/ö/{t}?n={n}"), "/%C3%B6/a%20%22b%22%26c?n=7");
+        check(&Text::path("{next}"), "/%C3%A4?b=1");
         let names = "{customers.First name} {a b} {\"a.b\": 1}";
         assert_eq!(Text::plain(names).places().collect::<Vec<_>>(), ["customers.First name"]);
-        check(&Text::escaped("a&{t}"), "a%26a%20%22b%22%26c");
-        check(&Text::body(r#"{"t": "{t}", "n": {n}, "u": {t}}"#).0, r#"{"t": "a \"b\"&c", "n": 7, "u": "a \"b\"&c"}"#);
-        check(&Text::body("{ user { name } } {{n}} {n}").0, "{ user { name } } {n} 7");
+        check(&Text::form([("a&", "{t}")].into_iter()), "a%26=a%20%22b%22%26c");
+        let body = |text, headers| Text::body(text, headers).0;
+        check(&body(r#"["{t}", {n}, {price}, {t}]"#, ""), r#"["a \"b\"&c", 7, 19.90, "a \"b\"&c"]"#);
+        check(&body("t=1&t={t}", "Content-Type: application/x-www-form-urlencoded\r\n"), "t=1&t=a%20%22b%22%26c");
+        check(&body("<a b=\"{t}\"/>", ""), "<a b=\"a &quot;b&quot;&amp;c\"/>");
+        check(&body("{ user { name } } {{n}} {n}", ""), "{ user { name } } {n} 7");
     }
 
     #[test]
     fn a_place_alone_keeps_the_type_of_its_value() {
-        let values: Values = [("n".to_string(), Datum::from(7i64))].into();
-        assert_eq!(Text::plain("{n}").value(&values), Datum::from(7i64));
-        assert_eq!(Text::plain("x{n}").value(&values), Datum::from("x7"));
+        let seven = Datum::from(7i64);
+        let value = |text| Text::plain(text).value(&|_| Some(Filling::Value(&seven)));
+        assert_eq!([value("{n}"), value("x{n}")], [seven.clone(), "x7".into()]);
         assert_eq!((typed("12"), typed("012")), (12i64.into(), "012".into()));
+    }
+
+    #[test]
+    fn places_know_the_field_that_they_fill() {
+        let text = Text::plain(r#"?key={a}&{b} {"pin": {c}, "user" : "{d}"} <token>{e}</token>"#);
+        let named: Vec<String> = text.named_places().map(|(name, place)| format!("{name} {place}")).collect();
+        assert_eq!(named, ["key a", "pin c", "user d", "token e"]);
     }
 }

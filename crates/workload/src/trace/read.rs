@@ -6,7 +6,7 @@ use history::{Function, Request};
 use serde_json::Value;
 
 use super::time;
-use crate::cells::{self, Row};
+use crate::cells::{self, HeaderRule, Row};
 
 /// One operation of a trace.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -33,10 +33,12 @@ const WRITES: [&str; 14] = [
 /// Bytes of a value where the trace does not say.
 const SIZE: u64 = 16;
 
-/// Reads CSV or JSON Lines, in order of time. What is wrong names its line.
-pub(super) fn read(text: &str) -> Result<Vec<Asked>, String> {
+/// Reads CSV or JSON Lines, in order of time. What is wrong names its line. Also returns a
+/// sentence for each row that is no operation.
+pub(super) fn read(text: &str) -> Result<(Vec<Asked>, Vec<String>), String> {
     let text = text.trim_start_matches('\u{feff}');
-    let rows = if text.trim_start().starts_with('{') { of_json(text)? } else { of_cells(text)? };
+    let (rows, skipped) =
+        if text.trim_start().starts_with('{') { (of_json(text)?, Vec::new()) } else { of_cells(text)? };
     let mut keys = BTreeMap::new();
     let mut asked = Vec::with_capacity(rows.len());
     for (line, cells) in rows {
@@ -45,19 +47,19 @@ pub(super) fn read(text: &str) -> Result<Vec<Asked>, String> {
     asked.sort_by(|one, other| one.seconds.total_cmp(&other.seconds));
     let first = asked.first().ok_or("it holds no operations")?.seconds;
     asked.iter_mut().for_each(|one| one.seconds -= first);
-    Ok(asked)
+    Ok((asked, skipped))
 }
 
 /// Rows with the four columns in their order. What stands above a line of names is a title.
-fn of_cells(text: &str) -> Result<Vec<Row>, String> {
-    let rows = cells::rows(text)?;
-    let names = rows.iter().take(20).position(|(_, cells)| (0..3).all(|column| place(cells, column).is_some()));
-    let Some(names) = names else { return Ok(rows) };
-    let places: [Option<usize>; 4] = std::array::from_fn(|column| place(&rows[names].1, column));
+fn of_cells(text: &str) -> Result<(Vec<Row>, Vec<String>), String> {
+    let known_names = |cells: &[String]| usize::from((0..3).all(|column| place(cells, column).is_some()));
+    let sheet = cells::read(text, &HeaderRule { known_names: &known_names, required: false })?;
+    let Some(names) = sheet.header else { return Ok((sheet.rows, sheet.skipped)) };
+    let places: [Option<usize>; 4] = std::array::from_fn(|column| place(&names, column));
     let ordered = |cells: &[String]| -> Vec<String> {
         places.iter().map(|place| place.and_then(|place| cells.get(place)).cloned().unwrap_or_default()).collect()
     };
-    Ok(rows[names + 1..].iter().map(|(line, cells)| (*line, ordered(cells))).collect())
+    Ok((sheet.rows.iter().map(|(line, cells)| (*line, ordered(cells))).collect(), sheet.skipped))
 }
 
 /// Where a column stands in a line of names.
@@ -123,7 +125,7 @@ mod tests {
     fn told(text: &str) -> String {
         match read(text) {
             Err(wrong) => wrong,
-            Ok(asked) => {
+            Ok((asked, _)) => {
                 let line = |one: &Asked| {
                     format!("{} {} {} {}", one.seconds, one.request.function, one.request.key, one.request.size)
                 };
@@ -145,6 +147,7 @@ mod tests {
         for text in [
             "time,function,key,size\r\n10,get,a,\r\n10.5,set,\"b,1\",100\r\n12,del,a,\r\n",
             "\u{feff}Time;Op;Key;Size\r\n10;get;a;\r\n10,5;put;b,1;100\r\n\r\n12;remove;a;",
+            "sep=;\ntime;op;key;size\ns;;;B\n10;get;a;\n10,5;put;b,1;100\n12;del;a;\nTotal;;;100\n",
             "Our trace\n\nkey\tbytes\ttimestamp\tcommand\na\t\t10\tread\na\t\t12\twrite\nb,1\t100\t10.5\twrite\n",
             "{\"time\":10,\"function\":\"get\",\"key\":\"a\"}\n{\"time\":\"10.5\",\"function\":\"set\",\"key\":\"b,1\",\"size\":100}\n\n{\"time\":12,\"function\":\"delete\",\"key\":\"a\",\"size\":null}",
         ] {

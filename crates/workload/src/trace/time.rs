@@ -1,5 +1,10 @@
 //! Times in a trace.
 
+use jiff::Timestamp;
+use jiff::civil::DateTime;
+use jiff::fmt::rfc2822::DateTimeParser;
+use jiff::tz::Offset;
+
 /// Later than any time in seconds: such a number counts milliseconds or less.
 const TOO_LATE: f64 = 1e11;
 
@@ -15,47 +20,15 @@ pub(super) fn seconds(text: &str) -> Result<f64, String> {
     }
 }
 
-/// RFC 3339, also with a blank for the `T`; without a zone it is UTC.
+/// ISO 8601, which is UTC without a zone; or a date as HTTP or an access log writes it.
 fn stamp(text: &str) -> Option<f64> {
-    let (date, rest) = text.split_at_checked(10)?;
-    let clock = rest.strip_prefix(['T', 't', ' '])?;
-    let (clock, zone) = match clock.find(['Z', 'z', '+', '-']) {
-        Some(at) => (&clock[..at], &clock[at..]),
-        None => (clock, "Z"),
-    };
-    let [year, month, day] = numbers(date, '-')?;
-    let [hour, minute, second] = numbers(clock, ':')?;
-    let is_date = (1.0..=12.0).contains(&month) && (1.0..=31.0).contains(&day);
-    if !is_date || hour >= 24.0 || minute >= 60.0 || second >= 61.0 {
-        return None;
-    }
-    Some(
-        days(year as i64, month as i64, day as i64) as f64 * 86_400.0 + hour * 3600.0 + minute * 60.0 + second
-            - offset(zone)?,
-    )
-}
-
-fn numbers(text: &str, between: char) -> Option<[f64; 3]> {
-    let numbers: Option<Vec<f64>> = text.split(between).map(|part| part.parse().ok()).collect();
-    numbers?.try_into().ok()
-}
-
-/// Seconds east of Greenwich: `Z`, `+02:00`.
-fn offset(zone: &str) -> Option<f64> {
-    if zone.eq_ignore_ascii_case("z") {
-        return Some(0.0);
-    }
-    let (sign, rest) = zone.split_at_checked(1)?;
-    let (hours, minutes) = rest.split_once(':')?;
-    let seconds = hours.parse::<f64>().ok()? * 3600.0 + minutes.parse::<f64>().ok()? * 60.0;
-    Some(if sign == "-" { -seconds } else { seconds })
-}
-
-/// Days since 1970 of a civil date: years begin in March, so that the leap day is their last.
-fn days(year: i64, month: i64, day: i64) -> i64 {
-    let year = if month <= 2 { year - 1 } else { year };
-    let day_of_year = (153 * ((month + 9) % 12) + 2) / 5 + day - 1;
-    year * 365 + year.div_euclid(4) - year.div_euclid(100) + year.div_euclid(400) + day_of_year - 719_468
+    // A day alone says nothing about the pace.
+    let text = Some(text.trim_matches(['[', ']'])).filter(|text| text.len() > "2026-11-21".len())?;
+    let iso = text.trim_end_matches(" UTC").replace(" +", "+").replace(" -", "-");
+    let stamp = iso.parse::<Timestamp>().or_else(|_| Offset::UTC.to_timestamp(iso.parse::<DateTime>()?));
+    let stamp = stamp.or_else(|_| DateTimeParser::new().parse_timestamp(text));
+    let stamp = stamp.or_else(|_| Timestamp::strptime("%d/%b/%Y:%H:%M:%S %z", text));
+    Some(stamp.ok()?.as_duration().as_secs_f64())
 }
 
 #[cfg(test)]
@@ -72,10 +45,22 @@ mod tests {
             ("2000-03-01 00:00:00", 951_868_800.0),
             ("2000-02-29T23:00:00-01:00", 951_868_800.0),
             ("2023-11-15T00:13:20+02:00", 1_700_000_000.0),
+            ("2023-11-15 00:13:20,5 +0200", 1_700_000_000.5),
+            ("Tue, 14 Nov 2023 22:13:20 GMT", 1_700_000_000.0),
+            ("[14/Nov/2023:23:13:20 +0100]", 1_700_000_000.0),
         ] {
             assert_eq!(seconds(text), Ok(expected), "{text}");
         }
-        for text in ["", "soon", "1700000000000", "2000-13-01T00:00:00Z", "21/11/2026 10:46", "nan", "1.234,5"] {
+        for text in [
+            "",
+            "soon",
+            "1700000000000",
+            "2000-13-01T00:00:00Z",
+            "2001-02-30T00:00:00Z",
+            "21/11/2026 10:46",
+            "nan",
+            "1.234,5",
+        ] {
             assert!(seconds(text).is_err(), "{text}");
         }
     }

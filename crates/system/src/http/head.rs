@@ -1,0 +1,146 @@
+//! The head of a message, and what it says about the body.
+
+use std::mem::MaybeUninit;
+
+use httparse::{Header, ParserConfig, Status};
+
+use super::coding::Coding;
+use super::{BodyReader, MAX_HEAD};
+
+/// The head of a final response.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct ResponseHead {
+    /// The status code.
+    pub status: u16,
+    /// Where the head begins, behind any informational responses.
+    pub start: usize,
+    /// Where it ends, and the body begins.
+    pub length: usize,
+    /// The connection cannot be used after this response.
+    pub close: bool,
+    pub(super) coding: Coding,
+    body: BodyReader,
+}
+
+impl ResponseHead {
+    /// Reads the head of the final response in `bytes`; `None` if it is not complete. `to_head`: it
+    /// answers a `HEAD` request.
+    ///
+    /// # Errors
+    /// What is wrong with the bytes; the connection cannot be used any more.
+    pub fn read_final(bytes: &[u8], to_head: bool) -> Result<Option<ResponseHead>, String> {
+        let mut start = 0;
+        loop {
+            let read = parse(&bytes[start..], |response, length| {
+                let fields = Fields::read(response.headers, response.version == Some(1));
+                (response.code.unwrap_or_default(), fields, length)
+            })?;
+            let Some((status, fields, length)) = read else { return Ok(None) };
+            match status {
+                0..100 => return Err(format!("{status:03} is not an HTTP status")),
+                101 => return Err("the server changes to another protocol, which nobody asked for".into()),
+                100..200 => start += length,
+                _ => return Ok(Some(ResponseHead::new(status, fields?, start, start + length, to_head))),
+            }
+        }
+    }
+
+    fn new(status: u16, fields: Fields, start: usize, length: usize, to_head: bool) -> ResponseHead {
+        let Fields { body, close, coding } = fields;
+        let has_body = !to_head && !matches!(status, 204 | 304);
+        // If more may follow than this response should have, the next one cannot be told from it.
+        let misframed = body.as_ref().map_or(has_body, |body| status == 204 && !body.is_complete(false));
+        let body = if has_body { body.unwrap_or(BodyReader::until_close()) } else { BodyReader::with_length(0) };
+        ResponseHead { status, start, length, close: close || misframed, coding, body }
+    }
+
+    /// A reader for the bytes behind the head.
+    pub fn body(&self) -> BodyReader {
+        self.body.clone()
+    }
+}
+
+/// The names and values of the headers in the head of one response.
+pub(crate) fn headers(head: &[u8]) -> Vec<(String, String)> {
+    let owned = |header: &Header<'_>| (header.name.to_string(), String::from_utf8_lossy(header.value).into_owned());
+    parse(head, |response, _| response.headers.iter().map(owned).collect()).ok().flatten().unwrap_or_default()
+}
+
+/// Parses one head as leniently as browsers do, and hands it to `read` with its length.
+fn parse<T>(bytes: &[u8], read: impl FnOnce(&httparse::Response<'_, '_>, usize) -> T) -> Result<Option<T>, String> {
+    let mut config = ParserConfig::default();
+    config
+        .allow_spaces_after_header_name_in_responses(true)
+        .allow_multiple_spaces_in_response_status_delimiters(true)
+        .allow_obsolete_multiline_headers_in_responses(true)
+        .ignore_invalid_headers_in_responses(true);
+    // Left uninitialised, so the room costs nothing.
+    let mut headers = [const { MaybeUninit::uninit() }; 256];
+    let mut response = httparse::Response::new(&mut []);
+    match config.parse_response_with_uninit_headers(&mut response, bytes, &mut headers) {
+        Ok(Status::Complete(length)) => Ok(Some(read(&response, length))),
+        Ok(Status::Partial) if bytes.len() <= MAX_HEAD => Ok(None),
+        Ok(Status::Partial) | Err(httparse::Error::TooManyHeaders) => Err("response head is too long".into()),
+        Err(error) if response.code.is_some() => Err(format!("response head: {error}")),
+        Err(_) => {
+            let text = String::from_utf8_lossy(&bytes[..bytes.len().min(60)]);
+            let line = text.trim_start().lines().next().unwrap_or_default();
+            Err(format!("`{}` is not an HTTP/1.1 status line", line.escape_debug()))
+        }
+    }
+}
+
+/// What the headers of a message say of its body and its connection.
+pub(crate) struct Fields {
+    /// `None`: nothing says where the body ends.
+    pub body: Option<BodyReader>,
+    pub close: bool,
+    coding: Coding,
+}
+
+impl Fields {
+    /// `persistent`: whether connections of this version stay open if nobody says otherwise.
+    pub(crate) fn read(headers: &[Header<'_>], persistent: bool) -> Result<Fields, String> {
+        let (mut length, mut transfer, mut close, mut keep_alive) = (None, None, false, false);
+        let mut coding = Coding::Identity;
+        for Header { name, value } in headers {
+            if name.eq_ignore_ascii_case("content-length") {
+                length = Some(content_length(value, length)?);
+            } else if name.eq_ignore_ascii_case("transfer-encoding") {
+                transfer = tokens(value).next_back();
+            } else if name.eq_ignore_ascii_case("content-encoding") {
+                coding = Coding::from_name(value.trim_ascii());
+            } else if name.eq_ignore_ascii_case("connection") {
+                close |= tokens(value).any(|option| option.eq_ignore_ascii_case(b"close"));
+                keep_alive |= tokens(value).any(|option| option.eq_ignore_ascii_case(b"keep-alive"));
+            }
+        }
+        // `identity` was a coding that changes nothing, until RFC 7230 removed it.
+        let transfer = transfer.filter(|transfer| !transfer.eq_ignore_ascii_case(b"identity"));
+        let body = match transfer {
+            Some(transfer) => transfer.eq_ignore_ascii_case(b"chunked").then(BodyReader::chunked),
+            None => length.map(BodyReader::with_length),
+        };
+        // HTTP/1.0 knows no codings, so a connection that used one is not used again (RFC 9112
+        // §6.1).
+        let close = close || !(persistent || keep_alive) || (!persistent && transfer.is_some());
+        Ok(Fields { body, close, coding })
+    }
+}
+
+/// A `Content-Length` may be repeated, in one line or in several, as long as it says the same (RFC
+/// 9112 §6.3).
+fn content_length(value: &[u8], before: Option<u64>) -> Result<u64, String> {
+    let number = |token: &[u8]| str::from_utf8(token).ok().filter(|text| !text.starts_with('+'))?.parse().ok();
+    let mut lengths = tokens(value).map(number).chain(before.map(Some));
+    match lengths.next().flatten() {
+        Some(length) if lengths.all(|other| other == Some(length)) => Ok(length),
+        _ => Err(format!("content-length `{}` is not a number", String::from_utf8_lossy(value))),
+    }
+}
+
+/// The members of a list in a header.
+fn tokens(value: &[u8]) -> impl DoubleEndedIterator<Item = &[u8]> {
+    value.split(|byte| *byte == b',').map(<[u8]>::trim_ascii)
+}

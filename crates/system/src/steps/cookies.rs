@@ -1,0 +1,171 @@
+//! The cookies of one user (RFC 6265 §5).
+//!
+//! `cookie_store` parses cookies and matches their paths and domains. Its store is not used, because
+//! it expires cookies by the wall clock and sends them in the order of a hash table; here the run's
+//! clock and the order of creation decide, so that a run in virtual time repeats.
+//!
+//! Unlike in a browser, the addresses of all nodes are one site, and `Secure` is ignored: nodes
+//! often expect a proxy in front of them that ends TLS.
+
+use std::cmp::Reverse;
+use std::time::Duration;
+
+use base::Time;
+use cookie_store::{Cookie, RawCookie};
+use jiff::fmt::rfc2822::DateTimeParser;
+use url::Url;
+
+/// The cookies that a user has, oldest first.
+pub(super) struct CookieJar {
+    cookies: Vec<StoredCookie>,
+    /// When the run began, in seconds of the Unix epoch.
+    start: i64,
+    now: Time,
+    /// How many cookies were stored so far.
+    stored: u64,
+}
+
+struct StoredCookie {
+    cookie: Cookie<'static>,
+    expires: Time,
+    /// It came from a node that was called by its address.
+    of_nodes: bool,
+    /// The value of `stored` when it was last set.
+    version: u64,
+}
+
+/// Browsers keep no cookie longer.
+const MAX_AGE_SECONDS: i64 = 400 * 86_400;
+
+impl CookieJar {
+    pub(super) fn starting_at(unix_seconds: u64) -> CookieJar {
+        CookieJar { cookies: Vec::new(), start: unix_seconds as i64, now: Time::ZERO, stored: 0 }
+    }
+
+    pub(super) fn set_time(&mut self, now: Time) {
+        self.now = now;
+        self.cookies.retain(|stored| stored.expires > now);
+    }
+
+    pub(super) fn clear(&mut self) {
+        self.cookies.clear();
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.cookies.is_empty()
+    }
+
+    /// Takes in a `Set-Cookie` header of the response from `url`, and returns the cookie's name if it
+    /// is valid. `date` is that response's `Date`; `of_nodes`: `url` has the address of a node.
+    pub(super) fn store(&mut self, header: &str, url: &Url, date: Option<&str>, of_nodes: bool) -> Option<String> {
+        let raw = RawCookie::parse(header).ok()?;
+        let expires = self.lifetime(&raw, header, date).map_or(Time::MAX, |lifetime| self.now + lifetime);
+        let cookie = Cookie::try_from_raw_cookie(&raw, url).ok()?.into_owned();
+        let same = self.cookies.iter().position(|old| {
+            let same_site = (old.of_nodes && of_nodes) || old.cookie.domain.as_cow() == cookie.domain.as_cow();
+            same_site && old.cookie.name() == cookie.name() && *old.cookie.path == *cookie.path
+        });
+        self.stored += 1;
+        let new = StoredCookie { cookie, expires, of_nodes, version: self.stored };
+        match same {
+            Some(place) => self.cookies[place] = new,
+            None => self.cookies.push(new),
+        }
+        self.set_time(self.now);
+        Some(raw.name().to_string())
+    }
+
+    /// `None`: as long as the session. `Expires` is compared with the server's own clock, as
+    /// browsers do, so a clock that is off does not matter.
+    fn lifetime(&self, cookie: &RawCookie<'_>, header: &str, date: Option<&str>) -> Option<Duration> {
+        let until_expires = || {
+            let expires = cookie.expires_datetime().map(|expires| expires.unix_timestamp()).or_else(|| {
+                let mut attributes = header.split(';').skip(1).filter_map(|attribute| attribute.split_once('='));
+                unix_seconds(attributes.find(|(name, _)| name.trim().eq_ignore_ascii_case("expires"))?.1)
+            })?;
+            Some(expires - date.and_then(unix_seconds).unwrap_or(self.start + self.now.seconds() as i64))
+        };
+        let seconds = cookie.max_age().map(|age| age.whole_seconds()).or_else(until_expires)?;
+        Some(Duration::from_secs(seconds.clamp(0, MAX_AGE_SECONDS) as u64))
+    }
+
+    /// Names and values for a request: the longest path first, then the oldest.
+    pub(super) fn matching(&self, url: &Url, to_nodes: bool) -> Vec<(&str, &str)> {
+        let of_site = |stored: &&StoredCookie| (stored.of_nodes && to_nodes) || stored.cookie.domain.matches(url);
+        let cookies = self.cookies.iter().filter(of_site).map(|stored| &stored.cookie);
+        let mut cookies: Vec<&Cookie<'_>> = cookies.filter(|cookie| cookie.path.matches(url)).collect();
+        cookies.sort_by_key(|cookie| Reverse(cookie.path.len()));
+        cookies.into_iter().map(|cookie| cookie.name_value()).collect()
+    }
+
+    /// The value that was last set under this name.
+    pub(super) fn newest(&self, name: &str) -> Option<&str> {
+        let named = self.cookies.iter().filter(|stored| stored.cookie.name() == name);
+        named.max_by_key(|stored| stored.version).map(|stored| stored.cookie.value())
+    }
+
+    pub(super) fn values(&self) -> impl Iterator<Item = &str> {
+        self.cookies.iter().map(|stored| stored.cookie.value())
+    }
+}
+
+/// A date like `Sat, 01 Jan 2000 00:00:00 GMT`, also with another zone or a wrong weekday.
+fn unix_seconds(date: &str) -> Option<i64> {
+    let date = date.trim().replace("UTC", "GMT");
+    Some(DateTimeParser::new().relaxed_weekday(true).parse_timestamp(date).ok()?.as_second())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// On 9 September 2001.
+    fn jar(headers: &[&str], date: Option<&str>) -> CookieJar {
+        let mut jar = CookieJar::starting_at(1_000_000_000);
+        let url = Url::parse("http://www.shop.test/shop/login?next=/a/b").unwrap();
+        headers.iter().for_each(|header| _ = jar.store(header, &url, date, false));
+        jar
+    }
+
+    fn sent(jar: &CookieJar, url: &str) -> String {
+        let cookies = jar.matching(&Url::parse(&format!("http://{url}")).unwrap(), false);
+        cookies.iter().map(|(name, value)| format!("{name}={value}")).collect::<Vec<_>>().join(" ")
+    }
+
+    #[test]
+    fn paths_and_domains_decide_what_is_sent_and_in_which_order() {
+        let set = ["z=1; Path=/", "a=2; Path=/; Domain=shop.test", "deep=3", "z=4=; Path=/", "x=5; Domain=other.test"];
+        let jar = jar(&set, None);
+        assert_eq!(sent(&jar, "www.shop.test/shop/items"), "deep=3 z=4= a=2");
+        assert_eq!(sent(&jar, "www.shop.test/shopping"), "z=4= a=2");
+        assert_eq!(sent(&jar, "api.shop.test/shop"), "a=2");
+        assert_eq!(sent(&jar, "other.test/shop"), "");
+    }
+
+    #[test]
+    fn every_spelling_of_the_past_deletes_a_cookie() {
+        for end in [
+            "Max-Age=0",
+            "max-age=-1; Expires=Fri, 01 Jan 2100 00:00:00 GMT",
+            "Expires=Sat, 01 Jan 2000 00:00:00 GMT",
+            "expires=Sat, 01-Jan-2000 00:00:00 GMT",
+            "Expires=Saturday, 01-Jan-00 00:00:00 GMT",
+            "Expires=Sat Jan  1 00:00:00 2000",
+            "Expires=Mon, 1 Jan 2000 00:00:00 UTC",
+            "Expires=Sat, 01 Jan 2000 00:00:00 -0000",
+        ] {
+            assert!(jar(&["s=1", &format!("s=1; {end}")], None).is_empty(), "{end}");
+        }
+        assert!(!jar(&["s=1; Max-Age=9; Expires=Thu, 01 Jan 1970 00:00:00 GMT"], None).is_empty());
+    }
+
+    #[test]
+    fn cookies_expire_by_the_clock_of_the_run() {
+        let set = ["age=1; Max-Age=2", "date=2; Expires=Sat, 01 Jan 2000 00:00:05 GMT", "session=3"];
+        let mut jar = jar(&set, Some("Sat, 01 Jan 2000 00:00:00 GMT"));
+        for (seconds, left) in [(1, "age=1 date=2 session=3"), (2, "date=2 session=3"), (5, "session=3")] {
+            jar.set_time(Time::ZERO + Duration::from_secs(seconds));
+            assert_eq!(sent(&jar, "www.shop.test/shop"), left);
+        }
+    }
+}

@@ -1,0 +1,78 @@
+//! Which values of the scenarios are secret, decided by where they come from and where they go.
+//!
+//! A request is recorded with the placeholder in the place of a secret. What a step means is
+//! compared by checkers, so there a secret gets a pseudonym; and because it may come back in any
+//! other step, all keys or all values then get one. Amounts and balances are added up, and stay.
+
+use std::collections::BTreeSet;
+
+use history::Datum;
+use plan::Table;
+use plan::secret::{is_secret_name, pseudonym};
+
+use super::data::Data;
+use super::means::Role;
+use super::step::Step;
+use super::text::{Values, plain_text};
+
+/// What is kept out of the history.
+#[derive(Clone, Default)]
+pub(super) struct SecretPlaces {
+    names: BTreeSet<String>,
+    /// The roles in `means` that get pseudonyms.
+    hidden_roles: BTreeSet<Role>,
+    /// The key of pseudonyms. It is made of all secrets that are known before the run: the same in
+    /// every run, and not to be had from a run folder.
+    pub key: String,
+}
+
+impl std::fmt::Debug for SecretPlaces {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        self.names.fmt(f)
+    }
+}
+
+impl SecretPlaces {
+    /// Finds them, and adds those that are known already to the secrets of the plan.
+    pub(super) fn find(section: &Table<'_>, steps: &[Step], data: &[Data], variables: &Values) -> SecretPlaces {
+        let mut names: BTreeSet<String> = variables.keys().cloned().collect();
+        let is_taken = |place: &str| steps.iter().any(|step| step.takes.iter().any(|taken| taken == place));
+        for step in steps {
+            // Drawn values are in the plan for all to see.
+            names.extend(step.credentials().into_iter().filter(|place| place.contains('.') || is_taken(place)));
+        }
+        let mut known: Vec<String> = variables.values().map(plain_text).collect();
+        for data in data {
+            for (place, column) in data.columns.iter().flatten().enumerate() {
+                let name = format!("{}.{column}", data.name);
+                if is_secret_name(column) || data.secret.contains(column) || names.contains(&name) {
+                    known.extend(data.rows.iter().map(|row| plain_text(&row[place])));
+                    names.insert(name);
+                }
+            }
+        }
+        known[variables.len()..].iter().for_each(|value| section.add_secret(value));
+        let roles = steps.iter().flat_map(|step| &step.means).flat_map(|meaning| meaning.roles());
+        let hidden_roles = roles.filter(|(role, place)| *role != Role::Amount && names.contains(*place));
+        let hidden_roles = hidden_roles.map(|(role, _)| role).collect();
+        SecretPlaces { key: pseudonym("", &known.join("\n")), names, hidden_roles }
+    }
+
+    pub(super) fn contains(&self, place: &str) -> bool {
+        self.names.contains(place)
+    }
+
+    pub(super) fn hides(&self, role: Role) -> bool {
+        self.hidden_roles.contains(&role)
+    }
+
+    /// Whether there is anything to keep out.
+    pub(super) fn any(&self) -> bool {
+        !self.names.is_empty()
+    }
+
+    /// A field of `means` as the history has it.
+    pub(super) fn recorded(&self, role: Role, value: Datum) -> Datum {
+        if self.hides(role) { value.pseudonymized(&|value| pseudonym(&self.key, value)) } else { value }
+    }
+}
