@@ -19,7 +19,8 @@ pub struct Surface {
 
 impl Surface {
     pub fn from_rustdoc(rustdoc: &Value) -> Surface {
-        let mut reader = RustdocReader { index: &rustdoc["index"], surface: Surface::default() };
+        let mut reader =
+            RustdocReader { index: &rustdoc["index"], paths: &rustdoc["paths"], surface: Surface::default() };
         let root = reader.item(&rustdoc["root"]);
         reader.module(root, root["name"].as_str().unwrap_or_default());
         reader.surface
@@ -66,6 +67,8 @@ fn follow_re_exports(path: &str, crates: &BTreeMap<String, Surface>) -> String {
 
 struct RustdocReader<'a> {
     index: &'a Value,
+    /// Where each item is defined, also those of other crates.
+    paths: &'a Value,
     surface: Surface,
 }
 
@@ -90,13 +93,23 @@ impl<'a> RustdocReader<'a> {
                 continue;
             }
             let path = format!("{path}::{}", name.as_str().unwrap_or_default());
-            if let (Some(source), true) = (import["source"].as_str(), item.is_null()) {
-                self.surface.re_exports.insert(path, source.trim_start_matches("::").to_string());
+            if item.is_null() {
+                self.surface.re_exports.insert(path, self.foreign_path(import).to_string());
                 continue;
             }
             self.surface.entries.insert(path.clone(), (module["id"].to_string(), entry["id"].clone()));
             self.add(item, &path, item["name"].as_str().unwrap_or_default());
         }
+    }
+
+    /// The path by which this crate first imports an item of another: a `use` may only pass on
+    /// what a second one imported.
+    fn foreign_path(&self, import: &'a Value) -> &'a str {
+        let source = |import: &'a Value| import["source"].as_str().unwrap_or_default().trim_start_matches("::");
+        let home = &self.paths[import["id"].to_string()]["path"][0];
+        let imports = self.index.as_object().into_iter().flatten().map(|(_, item)| &item["inner"]["use"]);
+        let mut sources = imports.filter(|other| other["id"] == import["id"]).map(source);
+        sources.find(|source| home == crate_of(source)).unwrap_or(source(import))
     }
 
     /// Adds an item and its members. `owner` is what `Self` stands for.
