@@ -46,6 +46,10 @@ impl Terms {
         let unknown = || Refusal::Unsupported("nobody says which workload this is of".to_string());
         let workload = self.workload.ok_or_else(unknown)?;
         let question = Question { model: question.model.clone().or(self.model.clone()), ..question.clone() };
+        if let Some(reason) = answers::of_transactions(events, workload.name) {
+            let model = workload.models.iter().find(|model| question.model.as_deref() == Some(model));
+            return Ok(Report::new(model.unwrap_or(&workload.models[0]), Verdict::unknown(reason), 0));
+        }
         let mut report = workload.judge(events, &question)?;
         if let Some(reason) = nothing_taken(events).filter(|_| self.described && report.verdict == Verdict::Invalid) {
             // What was taken out is not what the system holds.

@@ -184,6 +184,8 @@ mod tests {
         let (line, answer) = told(Request::cas(7, 1, 2).into(), r#"{"outcome":"fail"}"#);
         assert_eq!(line, "{\"process\":3,\"f\":\"cas\",\"key\":7,\"value\":2,\"expected\":1}\n");
         assert_eq!(answer, "fail null precondition-failed");
+        let refused = told(Request::cas(7, 1, 2).into(), r#"{"outcome":"fail","error":"connection refused"}"#).1;
+        assert_eq!(refused, r#"fail "connection refused" other"#);
         assert_eq!(told(Request::read(0).into(), r#"{"outcome":"ok","value":5}"#).1, "ok 5 none");
         assert_eq!(told(Request::write(0, 5).into(), r#"{"outcome":"ok","value":5}"#).1, "ok null none");
         let traceback = told(Request::write(0, 5).into(), "Traceback (most recent call last):").1;

@@ -149,6 +149,20 @@ fn an_answer_of_the_wrong_shape_names_its_node() {
     let (ended, results) = run_stub(&bench(), "counter", "garbage", &["recovery.required=false"]);
     ended.expect(2);
     assert_has(&results["reasons"], "answers from n1 were not understood: `read`: expected a whole number");
+
+    let bench = bench();
+    bench.write("stub.py", &include_str!("stub.py").replace("step[2] = data.get(key)", "step[2] = 7"));
+    let (ended, results) = run_stub(&bench, "list-append", "none", &[]);
+    ended.expect(2);
+    assert_has(&results["reasons"], "an answer from n1 was not understood: expected a list");
+}
+
+#[test]
+fn a_drain_of_unknown_outcome_may_have_hidden_lost_values() {
+    let bench = bench();
+    let drain = "return data.pop(key) and sys.exit() or []";
+    bench.write("stub.py", &include_str!("stub.py").replace("return data.pop(key)", drain));
+    run_stub(&bench, "total-queue", "none", &["workload.mix={enqueue='80%', dequeue='20%'}"]).0.expect(2);
 }
 
 #[test]

@@ -29,9 +29,30 @@ pub fn of_objects(events: &Events) -> Option<String> {
     let malformed: Vec<Paired<'_>> =
         events.operations().ok()?.iter().filter(|operation| detail(operation).is_some()).collect();
     let first = detail(malformed.first()?)?;
-    let nodes: BTreeSet<&str> =
-        malformed.iter().filter_map(|it| it.invoke.extra().get("node").and_then(Value::word)).collect();
+    let nodes: BTreeSet<&str> = malformed.iter().filter_map(node).collect();
     Some(not_understood(malformed.len(), &Vec::from_iter(nodes).join(", ")) + first)
+}
+
+/// Reads in transactions that returned a list where the workload has registers, or the reverse. A
+/// client cannot tell, and the checker would refuse the whole history.
+pub fn of_transactions(events: &Events, workload: &str) -> Option<String> {
+    let (expects_list, expected) = match workload {
+        "list-append" => (true, "a list"),
+        "rw-register" => (false, "one value"),
+        _ => return None,
+    };
+    let is_wrong = |[function, _, value]: &[Value<'_>; 3]| {
+        function.word() == Some("r") && !value.is_nil() && value.is_sequence() != expects_list
+    };
+    events.operations().ok()?.iter().find_map(|operation| {
+        let [_, key, value] = operation.value().items().filter_map(Value::tuple).find(is_wrong)?;
+        let start = not_understood(1, node(&operation)?);
+        Some(format!("{start}: expected {expected} for key {key}, not {}", value.describe()))
+    })
+}
+
+fn node<'e>(operation: &Paired<'e>) -> Option<&'e str> {
+    operation.invoke.extra().get("node")?.word()
 }
 
 fn not_understood(count: usize, nodes: &str) -> String {

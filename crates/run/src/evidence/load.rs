@@ -18,6 +18,8 @@ pub const TOO_FEW_CLIENTS: &str = "`client.processes` limited the load";
 const MIN_WAIT: Duration = Duration::from_millis(5);
 /// A smaller share of waiting operations does not move the 99th percentile.
 const MIN_SHARE: f64 = 0.01;
+/// Fewer may have waited by chance.
+const MIN_WAITING: u64 = 5;
 
 pub(super) fn check(run: &Run<'_>, evidence: &mut Evidence) {
     evidence.notes.extend(too_few_clients(run));
@@ -36,14 +38,14 @@ fn too_few_clients(run: &Run<'_>) -> Option<String> {
         due += 1;
         waited += u64::from(operation.sent.since(operation.due) > MIN_WAIT + lateness);
     }
-    (waited as f64 > MIN_SHARE * due as f64).then(|| {
+    (waited >= MIN_WAITING && waited as f64 > MIN_SHARE * due as f64).then(|| {
         let clients = if run.plan.generator.steps().is_empty() { "clients" } else { "users" };
-        let dropped = if dropped > 0 { format!(" and {} were never sent", show_count(dropped)) } else { String::new() };
+        let never = if dropped > 0 { format!(" and {} were never sent", show_count(dropped)) } else { String::new() };
         format!(
-            "{TOO_FEW_CLIENTS}: all {} {clients} were busy, so {} of {} requests started late{dropped}; raise it, unless the \
+            "{TOO_FEW_CLIENTS}: all {} {clients} were busy, so {} of {} requests started late{never}; raise it, unless the \
              system itself was saturated",
             run.plan.client.processes,
-            show_count(waited - run.history.never_sent.iter().filter(counts).count() as u64),
+            show_count(waited - dropped),
             show_count(due),
         )
     })

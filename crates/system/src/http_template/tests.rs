@@ -331,3 +331,32 @@ fn a_redirect_to_another_node_is_followed() {
     assert_eq!(asked("302 Found", &write, first), (false, told), "it may become a GET");
     assert!(!asked("307 Temporary Redirect", &read, Target::Only(NodeId(0))).0, "only this node was to be asked");
 }
+
+#[test]
+fn a_failed_compare_and_set_is_evidence_only_if_its_precondition_failed() {
+    let (templates, told) = read(
+        r#"[client.cas]
+        request = "POST /kv/{key}?from={expected}&to={value}"
+        fail = [400, 409, 412, 503]
+        classify = [
+          { json = { "/swapped" = false }, outcome = "precondition-failed" },
+          { status = [500], text = "no quorum", outcome = "fail" },
+          { text = "timed out", outcome = "info" },
+        ]"#,
+    );
+    assert_eq!(told, "");
+    let exchange = TemplateExchange::new(templates, vec!["localhost:80".to_string()], String::new());
+    let outcome = |status: u16, body: &str| {
+        let bytes = format!("HTTP/1.1 {status} X\r\nContent-Length: {}\r\n\r\n{body}", body.len());
+        let circumstances = http::Circumstances { head: false, ended: false };
+        let (response, _) = http::read_answer(bytes.as_bytes(), circumstances).unwrap().unwrap();
+        let completion = exchange.completion(&Request::cas(0, 1, 2), &response);
+        format!("{} {}", completion.outcome, completion.error)
+    };
+    assert_eq!([outcome(409, ""), outcome(412, "")], ["fail precondition-failed"; 2]);
+    assert_eq!([outcome(400, ""), outcome(503, "")], ["fail other", "fail unavailable"]);
+    assert_eq!(outcome(200, r#"{"swapped": true}"#), "ok none");
+    assert_eq!(outcome(200, r#"{"swapped": false}"#), "fail precondition-failed");
+    assert_eq!([outcome(500, "no quorum"), outcome(500, "oops")], ["fail other", "info other"]);
+    assert_eq!(outcome(200, "request timed out"), "info other");
+}

@@ -9,6 +9,7 @@ use history::{Datum, Outcome};
 
 use super::act::Act;
 use crate::report::{Anomaly, Report};
+use crate::verdict::Verdict;
 use crate::workload::{Question, Refusal, Workload};
 
 /// Judges each object by itself.
@@ -20,12 +21,27 @@ pub(super) fn decide(acts: &[Act<'_>], question: &Question) -> Result<Vec<Report
             return Err(Refusal::Unsupported(format!("nobody can judge a `{object}`")));
         };
         let lines: String = acts.iter().map(|act| line(act)).collect();
-        let events = import::read(lines.as_bytes(), Format::JsonLines)?;
-        let report = workload.judge(&events, &Question { options: question.options.clone(), ..Question::default() })?;
+        let question = Question { options: question.options.clone(), ..Question::default() };
+        let events = import::read(lines.as_bytes(), Format::JsonLines).map_err(Refusal::Malformed);
+        let report = match events.and_then(|events| workload.judge(&events, &question)) {
+            Err(Refusal::Malformed(wrong)) => {
+                let line = lines.bytes().take(wrong.at).filter(|byte| *byte == b'\n').count();
+                malformed(acts[line.min(acts.len() - 1)], &wrong.message)
+            }
+            report => report?,
+        };
         let in_words = |found: Anomaly| in_words(found, &acts);
         Ok(Report { anomalies: report.anomalies.into_iter().map(in_words).collect(), ..report })
     });
     judged.collect()
+}
+
+/// A step took a value from its answer that the object cannot have.
+fn malformed(act: &Act<'_>, expected: &str) -> Report {
+    let node = act.step.pair.invoke.extra().get("node").and_then(Value::word);
+    let from = node.map(|node| format!(" from {node}")).unwrap_or_default();
+    let reason = format!("an answer{from} to `{}` was not understood: {expected}", act.step.name());
+    Report::new("", Verdict::unknown(reason), 0)
 }
 
 /// The operation as JSON Lines have it.
