@@ -30,6 +30,8 @@ pub struct Course<'a> {
     profile: &'a Profile,
     generator: &'a mut dyn Generator,
     system: &'a dyn System,
+    /// Whether something has been retried after the load.
+    waited: bool,
 }
 
 impl<'a> Course<'a> {
@@ -38,7 +40,15 @@ impl<'a> Course<'a> {
         let recovery = RecoverySettings::from_plan(plan);
         let (system, generator) = (&*plan.system, &mut *plan.generator);
         (
-            Course { phases: plan.phases, recovery, client: plan.client, profile: &plan.profile, generator, system },
+            Course {
+                phases: plan.phases,
+                recovery,
+                client: plan.client,
+                profile: &plan.profile,
+                generator,
+                system,
+                waited: false,
+            },
             system,
         )
     }
@@ -102,7 +112,7 @@ impl<'a> Course<'a> {
     }
 
     /// Sends reads until all have succeeded, or none has for `recovery.timeout`.
-    fn read_all(&self, reads: &mut FinalReads, phase: Phase, stages: &mut dyn Stages) -> Result<(), RunError> {
+    fn read_all(&mut self, reads: &mut FinalReads, phase: Phase, stages: &mut dyn Stages) -> Result<(), RunError> {
         let mut deadline = stages.now() + self.recovery.timeout;
         loop {
             let batch = reads.batch(self.recovery.every_node);
@@ -110,7 +120,7 @@ impl<'a> Course<'a> {
                 return Ok(());
             }
             if reads.is_retry() {
-                stages.idle(RETRY_PAUSE)?;
+                self.pause(phase, stages)?;
             }
             if reads.record(self.send(&batch, phase, stages)?, &*self.generator) {
                 deadline = stages.now() + self.recovery.timeout;
@@ -150,8 +160,16 @@ impl<'a> Course<'a> {
             if record.succeeded || stages.now() >= deadline || stages.is_stopped() {
                 return Ok(Some(record));
             }
-            stages.idle(RETRY_PAUSE)?;
+            self.pause(Phase::Final, stages)?;
         }
+    }
+
+    /// Waits before a retry. The first one after the load tells the user why the run goes on.
+    fn pause(&mut self, phase: Phase, stages: &mut dyn Stages) -> Result<(), RunError> {
+        if phase == Phase::Final && !std::mem::replace(&mut self.waited, true) {
+            stages.enter("waiting for recovery")?;
+        }
+        stages.idle(RETRY_PAUSE)
     }
 
     /// The nodes to which the plan's clients send. It is enough that one of them serves a probe.

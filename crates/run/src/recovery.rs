@@ -7,9 +7,6 @@ use plan::{Document, Table};
 
 use crate::plan::Plan;
 
-/// The default timeout of a run without faults, in which nothing has to restart.
-const TIMEOUT_WITHOUT_FAULTS: Duration = Duration::from_secs(5);
-
 /// How the end of a run is tested.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
@@ -25,7 +22,7 @@ pub struct RecoverySettings {
 impl RecoverySettings {
     /// The settings of a plan, from its effective text: [`Plan`] itself cannot gain fields.
     pub fn from_plan(plan: &Plan) -> RecoverySettings {
-        let timeout = if plan.faults.is_empty() { TIMEOUT_WITHOUT_FAULTS } else { plan.system.start_limit() };
+        let timeout = plan.system.start_limit();
         match Document::parse("plan.toml", &plan.effective) {
             Ok(document) => RecoverySettings::from_table(&document.root().section(SECTION.path), timeout),
             Err(_) => RecoverySettings { required: true, timeout, every_node: true },
@@ -62,7 +59,7 @@ pub(crate) const SECTION: Section = Section {
         field(
             "timeout",
             "duration",
-            "`system.start_limit`; `\"5s\"` without faults",
+            "`system.start_limit`; `\"5s\"` for endpoints",
             "how long final reads and probes are retried while none succeeds",
         ),
         field(

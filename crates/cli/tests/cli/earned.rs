@@ -9,7 +9,8 @@ use crate::bench::{Bench, Ended, read_json, read_lines};
 const FLAWS: [&str; 5] = ["dies", "read-only", "forgets", "null", "garbage"];
 
 /// 120 operations; the stub's flaw begins with the 60th.
-const COMMON: &str = "testbed = 'virtual'\nseed = 1\nphases = { warmup = '0s', load = '3s' }\n";
+const COMMON: &str =
+    "testbed = 'virtual'\nseed = 1\nphases = { warmup = '0s', load = '3s' }\nrecovery.timeout = '2s'\n";
 
 const SCENARIO: &str = r#"
 [[workload.scenario]]
@@ -140,6 +141,7 @@ fn lost_commits_are_reported_even_if_the_model_allows_them() {
     let (ended, results) = run_stub(&bench, "rw-register", "forgets", &[weak]);
     ended.expect(0);
     assert_has(&results["reasons"], "acknowledged writes are lost, which the checked model allows");
+    assert!(bench.assize(&["check", "runs/latest"]).expect(0).out.contains("acknowledged writes are lost"));
     run_stub(&bench, "rw-register", "forgets", &[weak, "objectives.lost_writes=0"]).0.expect(1);
     run_stub(&bench, "rw-register", "none", &[weak, "objectives.lost_writes=0"]).0.expect(0);
 }
@@ -162,7 +164,9 @@ fn a_drain_of_unknown_outcome_may_have_hidden_lost_values() {
     let bench = bench();
     let drain = "return data.pop(key) and sys.exit() or []";
     bench.write("stub.py", &include_str!("stub.py").replace("return data.pop(key)", drain));
-    run_stub(&bench, "total-queue", "none", &["workload.mix={enqueue='80%', dequeue='20%'}"]).0.expect(2);
+    run_stub(&bench, "total-queue", "none", &["workload.mix={enqueue='80%', dequeue='20%'}", "workload.keys=1"])
+        .0
+        .expect(2);
 }
 
 #[test]
