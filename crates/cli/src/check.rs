@@ -238,8 +238,10 @@ impl Wanted {
         let report = report.map_err(|refusal| refused(path, &import, refusal))?;
         let seconds = start.elapsed().as_secs_f64();
         let skipped = import.first_skipped.as_ref().map(|first| (import.skipped, first.to_string()));
+        let is_valid_run = terms.workload.is_some() && report.verdict == ::check::Verdict::Valid;
+        let lost = is_valid_run.then(|| allowed_losses(&import, workload)).flatten();
         let judged = Judged::imported(path, workload.name, &import, report, seconds, skipped)
-            .noting(workload.remark(&import.events, &self.question));
+            .noting(lost.or_else(|| workload.remark(&import.events, &self.question)));
         let settings = &self.question.settings;
         let subject =
             || Subject::with(&import.events, workload, settings).map_err(|refusal| refused(path, &import, refusal));
@@ -258,6 +260,14 @@ impl Wanted {
         let proven = certificates::write(file, &subject()?, workload, question, judged.report())?;
         Ok(judged.proven(proven))
     }
+}
+
+/// The lost writes of a run whose model holds all the same.
+fn allowed_losses(import: &Import, workload: &Workload) -> Option<String> {
+    let losses = ::check::losses(&import.events, workload.name)?;
+    let first = &losses.first()?.description;
+    let count: u64 = losses.iter().map(|loss| loss.writes).sum();
+    Some(format!("acknowledged writes are lost, which this model allows: {count} in all, such as {first}"))
 }
 
 fn refused(path: &Path, import: &Import, refusal: Refusal) -> Exit {
