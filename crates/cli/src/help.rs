@@ -92,7 +92,8 @@ Examples:
 pub const LOAD: &str = "\
 With `--rate`, requests leave on schedule, whether the server keeps up or not, and latency counts \
 from the scheduled time: the latencies show a stall at its full length. Without `--rate`, each \
-process sends its next request when the last was answered, as wrk does.
+process sends its next request when the last was answered, as wrk does. A status of 400 or \
+above counts as an infinite latency, so quick errors meet no objective.
 
 Examples:
   assize load http://127.0.0.1:8080/ --rate 5k/s --for 30s

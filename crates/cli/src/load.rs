@@ -7,6 +7,7 @@ use ::run::url::{Order, Outcome, Target, basic_authorization, redacted, rush};
 use ::run::{Event, RunError};
 use base::Seed;
 use base::units::{parse_count, parse_duration, parse_rate, parse_share, show_count, show_duration};
+use history::ErrorKind;
 use load::{Authorities, Control};
 use measure::{Histogram, Latency, Trust};
 use workload::{Arrivals, Profile, Shape, Spacing};
@@ -295,14 +296,15 @@ fn told(url: &str, order: &Order<'_>, outcome: &Outcome, goals: &[Goal]) -> Stri
     let show = |latency: Option<Latency>| latency.map_or("-".to_string(), |latency| latency.to_string());
     let shown = percentiles(&report.latency).into_iter().map(|(name, latency)| format!("{name} {}", show(latency)));
     row("latency", shown.collect::<Vec<_>>().join("   "));
-    if matches!(order.profile, Profile::Open(_)) {
+    let has_error_statuses = outcome.good() < report.counts.answered;
+    if has_error_statuses || matches!(order.profile, Profile::Open(_)) {
         let shown = percentiles(&report.service).into_iter().map(|(name, latency)| format!("{name} {}", show(latency)));
         row("service", shown.collect::<Vec<_>>().join("   "));
     }
     let statuses = outcome.statuses.iter().map(|(status, count)| format!("{status}: {}", show_count(*count)));
     row("statuses", if outcome.statuses.is_empty() { "none".into() } else { statuses.collect::<Vec<_>>().join("   ") });
     let errors: Vec<String> =
-        report.counts.errors().map(|(kind, count)| format!("{kind}: {}", show_count(count))).collect();
+        unanswered(outcome).map(|(kind, count)| format!("{kind}: {}", show_count(count))).collect();
     if !errors.is_empty() {
         row("errors", errors.join("   "));
     }
@@ -318,7 +320,15 @@ fn told(url: &str, order: &Order<'_>, outcome: &Outcome, goals: &[Goal]) -> Stri
             "\nLatency counts from the moment at which a request was due, service time from when it was sent.\n",
         );
     }
+    if has_error_statuses {
+        text.push_str("An error status has a service time, but its latency counts as `never`.\n");
+    }
     text
+}
+
+/// Why requests got no response. Error statuses are listed with the statuses.
+fn unanswered(outcome: &Outcome) -> impl Iterator<Item = (ErrorKind, u64)> {
+    outcome.report.counts.errors().filter(|(kind, _)| *kind != ErrorKind::Unexpected)
 }
 
 fn size(bytes: u64) -> String {
@@ -354,7 +364,7 @@ fn json(url: &str, order: &Order<'_>, outcome: &Outcome, goals: &[Goal]) -> serd
         "latency_us": figures(&report.latency),
         "service_us": figures(&report.service),
         "statuses": outcome.statuses.iter().map(|(status, count)| (status.to_string(), *count)).collect::<std::collections::BTreeMap<_, _>>(),
-        "errors": report.counts.errors().map(|(kind, count)| (kind.to_string(), count)).collect::<std::collections::BTreeMap<_, _>>(),
+        "errors": unanswered(outcome).map(|(kind, count)| (kind.to_string(), count)).collect::<std::collections::BTreeMap<_, _>>(),
         "bytes": outcome.bytes,
         "untrusted": report.trust().doubt(),
         "objectives": judged.collect::<Vec<_>>(),

@@ -183,7 +183,8 @@ pub fn is_refusal(error: ErrorKind) -> bool {
 /// The client's own words for an error, or else its kind.
 pub fn describe_error(answer: &Answer) -> String {
     const MAX_CHARACTERS: usize = 300;
-    answer.body.text().unwrap_or(answer.completion.error.name()).chars().take(MAX_CHARACTERS).collect()
+    let text = plan::secret::redact(answer.body.text().unwrap_or(answer.completion.error.name()));
+    text.chars().take(MAX_CHARACTERS).collect()
 }
 
 #[cfg(test)]

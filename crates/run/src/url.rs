@@ -9,7 +9,7 @@ use balance::Rule;
 use base::NodeId;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use history::{Completion, Function, Invocation, Phase, Request};
+use history::{Completion, ErrorKind, Function, Invocation, Phase, Request};
 use load::{Authorities, Control, EngineOptions, EngineTeam, Limit, Stage, StageReport, Tick, Tls, Work};
 use plan::secret::{REDACTED, is_secret_name};
 use system::http::{self, Response};
@@ -261,9 +261,9 @@ impl Exchange for Same {
 
     fn completion(&self, _request: &Request, response: &Response) -> Completion {
         self.heard.statuses[usize::from(response.status).min(999)].fetch_add(1, Ordering::Relaxed);
-        // Whatever it says, it has answered, and took its time for it. Statuses are counted by
-        // themselves.
-        Completion::ok(0)
+        // An error status is an answer with a service time, but it meets no latency objective.
+        let error = if response.status < 400 { ErrorKind::None } else { ErrorKind::Unexpected };
+        Completion { error, ..Completion::ok(0) }
     }
 
     fn is_head(&self, _request: &Request) -> bool {

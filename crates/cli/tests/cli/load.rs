@@ -180,6 +180,9 @@ fn several_servers_share_the_load() {
         (0, &100.into(), &100.into()),
         "{figures}"
     );
+    let (_, figures) = load(&bench, &format!("{other}/broken"), &["--rate", "50/s", "--objective", "p50 < 1s"]);
+    assert_eq!((&figures["objectives"][0]["met"], &figures["latency_us"]["p50"]), (&false.into(), &"never".into()));
+    assert!(figures["service_us"]["p50"].is_number(), "{figures}");
     let wrong = bench.assize(&["load", &one, &other, "--balance", "fair"]);
     assert!(wrong.code == 64 && wrong.err.contains("two-choices"), "{}{}", wrong.code, wrong.err);
 }

@@ -67,12 +67,12 @@ impl<W: Wires> Running<'_, '_, W> {
 
     fn count(&mut self, completion: &Completion, latency: Option<Duration>) {
         self.report.counts.add(completion);
-        match latency.filter(|_| is_answered(completion)) {
+        self.window.answered += u64::from(is_answered(completion));
+        match latency.filter(|_| is_answered(completion) && completion.error != ErrorKind::Unexpected) {
             Some(latency) => {
                 let nanos = latency.as_nanos() as u64;
                 self.report.latency.record(nanos);
                 self.window.latency.record(nanos);
-                self.window.answered += 1;
             }
             None => {
                 self.report.latency.record_infinite();
