@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use base::{NodeId, Time};
-use history::{Answer, Invocation, Phase};
+use history::{Answer, ErrorKind, Invocation, Phase};
 use load::{Limit, Stage, TargetPolicy, Work};
 use proto::Target;
 use system::System;
@@ -155,6 +155,7 @@ impl<'a> Course<'a> {
                 record.succeeded |= answer.is_ok();
                 if !answer.is_ok() {
                     record.error = describe_error(&answer);
+                    record.malformed = answer.completion.error == ErrorKind::Malformed;
                 }
             }
             if record.succeeded || stages.now() >= deadline || stages.is_stopped() {

@@ -54,6 +54,8 @@ pub struct ProbeRecord {
     pub function: String,
     pub attempts: u64,
     pub succeeded: bool,
+    /// The last attempt was answered with something that the client could not read.
+    pub malformed: bool,
     /// The last error.
     pub error: String,
 }

@@ -148,7 +148,7 @@ fn lost_commits_are_reported_even_if_the_model_allows_them() {
 
 #[test]
 fn an_answer_of_the_wrong_shape_names_its_node() {
-    let (ended, results) = run_stub(&bench(), "counter", "garbage", &["recovery.required=false"]);
+    let (ended, results) = run_stub(&bench(), "counter", "garbage", &[]);
     ended.expect(2);
     assert_has(&results["reasons"], "answers from n1 were not understood: `read`: expected a whole number");
 

@@ -35,8 +35,10 @@ fn probes(run: &Run<'_>, end: &EndRecord, evidence: &mut Evidence) {
         None => format!("no {} ever succeeded ({})", probe.access, probe.error),
     };
     let failures = failed.iter().map(describe).collect::<Vec<_>>().join("; ");
-    // What never worked may be a mistake in the plan, and a full disk is this machine's fault.
-    if failed.iter().all(|(_, since)| since.is_none()) || run.metrics.problems.iter().any(|problem| problem.starved) {
+    // What never worked or cannot be read may be a mistake in the plan, and a full disk is this
+    // machine's fault.
+    let may_be_the_plan = failed.iter().all(|(probe, since)| since.is_none() || probe.malformed);
+    if may_be_the_plan || run.metrics.problems.iter().any(|problem| problem.starved) {
         return evidence.fail(RECOVERY, Verdict::Unknown, failures);
     }
     let healed = run.faults.iter().map(|fault| Time(fault.end_ns)).max();
