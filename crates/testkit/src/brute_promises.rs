@@ -26,7 +26,7 @@ pub fn bank(history: &Objects) -> bool {
 /// Whether no two requests were given one id.
 pub fn unique_ids(history: &Objects) -> bool {
     let given = ok(history, Action::Generate);
-    let same = |a: &Call, b: &Call| a.result == b.result && a.result != NOTHING;
+    let same = |a: &Call, b: &Call| a.result == b.result;
     (0..given.len()).all(|i| (0..i).all(|j| !same(given[i], given[j])))
 }
 

@@ -240,7 +240,8 @@ fn every_read(part: Part<'_>, linearizable: bool) -> Findings {
         }
     }
     if stable == 0 && findings.is_empty() {
-        findings.undecided(format!("no element was seen to stay, {place}"));
+        let comma = if place.is_empty() { "" } else { ", " };
+        findings.undecided(format!("no element was seen to stay{comma}{place}"));
     }
     findings
 }
