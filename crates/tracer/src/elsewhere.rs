@@ -40,6 +40,7 @@ impl World {
 }
 
 methods! {
+    start_as_children(&mut Self);
     now(&Self) -> Time;
     bench(&Self) -> usize;
     effort(&Self) -> Effort;

@@ -21,6 +21,7 @@ const TESTS: &[(&str, fn())] = &[
     ("whatever_a_program_started_ends_with_it", nothing_is_left),
     ("each_node_has_a_tmp_of_its_own_with_the_folders_that_its_program_needs", own_tmp),
     ("a_program_ends_by_its_own_signals_as_anywhere", ends_by_signals),
+    ("children_inherit_the_environment_and_have_two_processors_and_ids_of_their_own", children),
     ("a_program_that_cannot_begin_says_at_which_step", a_step_fails),
 ];
 
@@ -57,6 +58,30 @@ fn world(folder: &Path, nodes: usize, seed: u64) -> World {
         power_cuts: true,
     };
     World::new(options).unwrap_or_else(|error| panic!("this machine allows no virtual time: {error}"))
+}
+
+fn children() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let mut world = world(folder.path(), 3, 1);
+    let line = "echo $$ $(nproc) ${ASSIZE_WORLD:-clean}; sleep 1; kill $$";
+    let alone = shell(&mut world, folder.path(), 3, 0, line);
+    let counted = world.now() + Duration::from_millis(500);
+    while world.now() < counted {
+        world.run_until(counted).expect("time passes");
+        while world.take_event().is_some() {}
+    }
+    world.start_as_children();
+    let programs = [1, 2].map(|node| shell(&mut world, folder.path(), 3, node, line));
+    assert_eq!(world.processes(programs[0]), 1);
+    while [alone, programs[0], programs[1]].iter().any(|program| world.exit(*program).is_none()) {
+        world.run_until(world.now() + Duration::from_secs(1)).expect("time passes");
+        while world.take_event().is_some() {}
+    }
+    assert_eq!(world.exit(programs[0]), Some(Exit::Signal(15)));
+    assert_eq!(said(folder.path(), 0, 3), "1 1 clean\n");
+    let [first, second] = [1, 2].map(|node| said(folder.path(), node, 3));
+    assert!(first.contains(" 2 children_inherit") && second.contains(" 2 children_inherit"), "{first}{second}");
+    assert_ne!(first, second, "their ids differ");
 }
 
 fn shell(world: &mut World, folder: &Path, nodes: usize, node: usize, line: &str) -> Running {

@@ -1,6 +1,7 @@
 //! Which folders of the machine a program sees elsewhere, or has for itself alone.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
+use std::ffi::OsString;
 use std::io;
 use std::path::{Path, PathBuf};
 
@@ -10,13 +11,19 @@ use crate::{HOME, Program};
 /// own.
 ///
 /// A program may itself lie below `/tmp`, with all that it needs. The folders there that its
-/// command names are in its own `/tmp`, too.
-pub fn binds(folder: &Path, host: &str, program: &Program) -> io::Result<Vec<(PathBuf, PathBuf)>> {
+/// command or its environment names are in its own `/tmp`, too.
+pub fn binds(
+    folder: &Path,
+    host: &str,
+    program: &Program,
+    inherited: &BTreeMap<OsString, OsString>,
+) -> io::Result<Vec<(PathBuf, PathBuf)>> {
     let home = Path::new(HOME).join("nodes").join(host);
     let make = |name: &str| std::fs::create_dir_all(folder.join("nodes").join(host).join(name));
     let mut binds = vec![(folder.to_path_buf(), PathBuf::from(HOME))];
     make(".tmp")?;
-    if let Some(named) = named_below(program, "/tmp") {
+    let inherited: Vec<String> = inherited.values().map(|value| value.to_string_lossy().into_owned()).collect();
+    if let Some(named) = named_below(program, &inherited, "/tmp") {
         for name in named {
             make(&format!(".tmp/{name}"))?;
             binds.push((Path::new("/tmp").join(&name), home.join(".tmp").join(&name)));
@@ -30,7 +37,7 @@ pub fn binds(folder: &Path, host: &str, program: &Program) -> io::Result<Vec<(Pa
 
 /// The folders directly below this one that a command names. `None` if it names the folder itself
 /// or a file in it: others may lie beside that.
-fn named_below(program: &Program, folder: &str) -> Option<BTreeSet<String>> {
+fn named_below(program: &Program, inherited: &[String], folder: &str) -> Option<BTreeSet<String>> {
     let path = std::env::var("PATH").unwrap_or_default();
     let paths = [&program.program, &program.dir].map(|path| path.to_string_lossy().into_owned());
     if paths.iter().any(|path| path == folder) {
@@ -38,7 +45,7 @@ fn named_below(program: &Program, folder: &str) -> Option<BTreeSet<String>> {
     }
     let words = program.args.iter().chain(program.env.iter().map(|(_, value)| value)).chain(&paths).chain([&path]);
     let mut named = BTreeSet::new();
-    for word in words {
+    for word in words.chain(inherited) {
         for (at, found) in word.match_indices(&format!("{folder}/")) {
             let rest = &word[at + found.len()..];
             let name = rest.split(|letter: char| "/:;,'\"=() \t\n".contains(letter)).next().unwrap_or_default();

@@ -1,7 +1,8 @@
 //! How a program starts: as an ordinary user, in namespaces of its own, with a filter that stops it
 //! where the tracer must know.
 
-use std::ffi::{CString, OsStr};
+use std::collections::BTreeMap;
+use std::ffi::{CString, OsStr, OsString};
 use std::io;
 use std::os::fd::{AsRawFd, OwnedFd};
 use std::os::unix::ffi::OsStrExt;
@@ -56,6 +57,8 @@ pub struct Boot {
     host: CString,
     mounts: Vec<Mount>,
     filter: Vec<sock_filter>,
+    /// The process id before the program's, as text. Without it the program is process 1.
+    last_pid: Option<String>,
     /// On which the process says why its program cannot begin: where to read it, and where it is
     /// written.
     trouble: (OwnedFd, OwnedFd),
@@ -68,6 +71,7 @@ const TROUBLE: i32 = DESCRIPTOR + 1;
 const SEPARATE: i32 = -1;
 const FOLDER: i32 = -2;
 const FILTER: i32 = -3;
+const FORK: i32 = -4;
 
 fn text(value: impl AsRef<OsStr>) -> io::Result<CString> {
     let invalid = |_| io::Error::new(io::ErrorKind::InvalidInput, "a word of a command has a null character in it");
@@ -86,6 +90,28 @@ pub struct Surroundings<'a> {
     pub home: &'a Path,
     /// Calls that stop it beside the usual ones.
     pub stops: &'a [i64],
+    /// Variables of our own environment that it inherits.
+    pub inherited: &'a BTreeMap<OsString, OsString>,
+    /// Its process id, if that is not 1.
+    pub pid: Option<u32>,
+}
+
+/// The defaults, overridden by inherited variables, overridden by the program's own.
+fn environment(program: &Program, surroundings: &Surroundings<'_>) -> io::Result<Vec<CString>> {
+    let path = std::env::var_os("PATH").unwrap_or_else(|| "/usr/local/bin:/usr/bin:/bin".into());
+    let defaults = [
+        ("PATH", path.as_os_str()),
+        ("HOME", surroundings.home.as_os_str()),
+        ("LANG", OsStr::new("C.UTF-8")),
+        ("USER", OsStr::new("assize")),
+        // A program that finds what an earlier run has compiled is not the same program.
+        ("PYTHONDONTWRITEBYTECODE", OsStr::new("1")),
+    ];
+    let defaults = defaults.into_iter().map(|(name, value)| (OsStr::new(name), value));
+    let inherited = surroundings.inherited.iter().map(|(name, value)| (name.as_os_str(), value.as_os_str()));
+    let own = program.env.iter().map(|(name, value)| (OsStr::new(name), OsStr::new(value)));
+    let variables: BTreeMap<&OsStr, &OsStr> = defaults.chain(inherited).chain(own).collect();
+    variables.into_iter().map(|(name, value)| text([name, value].join(OsStr::new("=")))).collect()
 }
 
 impl Boot {
@@ -107,27 +133,16 @@ impl Boot {
         for (from, to) in &surroundings.binds {
             mounts.push(bind(from, to)?);
         }
-        let path = std::env::var_os("PATH").unwrap_or_else(|| "/usr/local/bin:/usr/bin:/bin".into());
-        let mut env = vec![
-            text([OsStr::new("PATH="), &path].into_iter().collect::<std::ffi::OsString>())?,
-            text(format!("HOME={}", surroundings.home.display()))?,
-            text("LANG=C.UTF-8")?,
-            text("USER=assize")?,
-            // A program that finds what an earlier run has compiled is not the same program.
-            text("PYTHONDONTWRITEBYTECODE=1")?,
-        ];
-        for (name, value) in &program.env {
-            env.push(text(format!("{name}={value}"))?);
-        }
         let words = std::iter::once(program.program.as_os_str()).chain(program.args.iter().map(OsStr::new));
         Ok(Boot {
             program: text(&program.program)?,
             args: words.map(text).collect::<io::Result<_>>()?,
-            env,
+            env: environment(program, surroundings)?,
             dir: text(&program.dir)?,
             host: text(surroundings.host)?,
             mounts,
             filter: filter::first(surroundings.stops),
+            last_pid: surroundings.pid.map(|pid| (pid - 1).to_string()),
             trouble: rustix::pipe::pipe_with(rustix::pipe::PipeFlags::CLOEXEC | rustix::pipe::PipeFlags::NONBLOCK)?,
         })
     }
@@ -182,6 +197,7 @@ impl Boot {
             SEPARATE => Step::Separate,
             FOLDER => Step::Folder(text(&self.dir)),
             FILTER => Step::Filter,
+            FORK => Step::Process,
             mount => Step::Mount(text(&self.mounts.get(mount as usize)?.1)),
         };
         Some(step.refused(io::Error::from_raw_os_error(number(4))))
@@ -228,6 +244,12 @@ impl Boot {
             if libc::chdir(self.dir.as_ptr()) != 0 {
                 fail(FOLDER);
             }
+            if let Some(last_pid) = &self.last_pid {
+                // A kernel without this file gives the program the id 2.
+                let file = libc::open(c"/proc/sys/kernel/ns_last_pid".as_ptr(), libc::O_WRONLY);
+                libc::write(file, last_pid.as_ptr().cast(), last_pid.len());
+                libc::close(file);
+            }
             // Signals that we handle or block are the program's own business.
             let mut none: libc::sigset_t = std::mem::zeroed();
             libc::sigemptyset(&raw mut none);
@@ -241,6 +263,10 @@ impl Boot {
             let flags = libc::SECCOMP_FILTER_FLAG_SPEC_ALLOW;
             if libc::syscall(libc::SYS_seccomp, libc::SECCOMP_SET_MODE_FILTER, flags, &raw const filter) != 0 {
                 fail(FILTER);
+            }
+            // Process 1 only keeps the namespace alive: the tracer does not resume it after the fork.
+            if self.last_pid.is_some() && libc::syscall(libc::SYS_clone, libc::SIGCHLD, 0, 0, 0, 0) != 0 {
+                fail(FORK);
             }
             libc::execve(self.program.as_ptr(), args, env);
             libc::_exit(if *libc::__errno_location() == libc::ENOENT { 127 } else { 126 })

@@ -78,9 +78,11 @@ impl World {
                 self.answer(place, 0);
             }
             libc::SYS_sched_getaffinity => {
-                // One core, the first.
+                // Runtimes size their pools by this. With one worker, a task that blocks on standard
+                // input starves all others.
+                let cores: u64 = if self.inherited.is_some() { 0b11 } else { 0b1 };
                 let size = rsi.min(8);
-                kernel::write(tid, rdx, &1u64.to_le_bytes()[..size as usize]);
+                kernel::write(tid, rdx, &cores.to_le_bytes()[..size as usize]);
                 self.answer(place, size as i64);
             }
             libc::SYS_sched_setaffinity => self.answer(place, 0),

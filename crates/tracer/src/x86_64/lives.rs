@@ -22,6 +22,11 @@ impl World {
             self.closely.insert(self.threads[child].process);
         }
         self.threads[child].parent = process;
+        if !self.roots[root].begun {
+            // Process 1 has forked the program.
+            self.roots[root].process = tid;
+            self.threads[place].state = State::Parked;
+        }
         if event == libc::PTRACE_EVENT_VFORK {
             kernel::go_on(lender, 0);
             self.threads[place].state = State::Native;
@@ -141,12 +146,12 @@ impl World {
         if self.roots[root].exit.is_none() {
             self.roots[root].exit = Some(Exit::Signal(libc::SIGKILL));
         }
-        let process = self.roots[root].process;
+        let init = self.roots[root].init;
         let ours = |thread: &Thread| thread.root == root && thread.state != State::Dead;
         if !self.threads.iter().any(ours) {
             return;
         }
-        kernel::signal(process, libc::SIGKILL);
+        kernel::signal(init, libc::SIGKILL);
         let start = std::time::Instant::now();
         // It dies with us at the latest.
         while start.elapsed() < Duration::from_secs(20) {

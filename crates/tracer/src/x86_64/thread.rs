@@ -30,6 +30,8 @@ pub enum State {
     Connect,
     /// It sleeps in the kernel, which will wake it.
     Native,
+    /// It is process 1 above a program, and is never resumed.
+    Parked,
     /// It is gone.
     Dead,
 }
@@ -84,7 +86,7 @@ pub struct Thread {
 impl Thread {
     /// Whether it waits for something of ours, so that a signal or a moment can end that.
     pub fn is_waiting(&self) -> bool {
-        !matches!(self.state, State::Ready | State::Native | State::Dead)
+        !matches!(self.state, State::Ready | State::Native | State::Parked | State::Dead)
     }
 
     /// A descriptor of ours for one of its process.

@@ -2,6 +2,7 @@
 //! wait, the clock goes on to the next moment at which something happens.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::ffi::OsString;
 use std::io;
 use std::os::fd::OwnedFd;
 use std::path::{Path, PathBuf};
@@ -26,6 +27,9 @@ use crate::{Doubt, Effort, Event, Exit, HOME, Line, Mark, Options, Program, Runn
 
 /// A program and what came of it.
 pub(crate) struct Root {
+    /// Process 1 of its namespace. Killing it kills all others.
+    pub init: i32,
+    /// The process whose end is the end of the program: `init` or its child.
     pub process: i32,
     pub node: usize,
     pub exit: Option<Exit>,
@@ -86,6 +90,8 @@ pub struct World {
     pub(crate) events: VecDeque<Event>,
     pub(crate) said: Vec<Said>,
     pub(crate) natives: usize,
+    /// Our environment, if programs start as [children](World::start_as_children).
+    pub(super) inherited: Option<BTreeMap<OsString, OsString>>,
     pub(crate) effort: Effort,
     pub(crate) trail: Trail,
     /// Whether somebody wants it to end.
@@ -99,6 +105,12 @@ pub struct World {
 
 /// Their addresses differ in the last number, and the bench has one too.
 const MOST_NODES: usize = 250;
+
+/// The process ids of children. The step leaves room for the threads and children of each.
+const FIRST_PID: u32 = 1_000;
+const PID_STEP: u32 = 101;
+/// Ids wrap around below the smallest usual `pid_max`, 32768.
+const PID_RANGE: u32 = 30_000;
 
 impl World {
     /// Makes the nodes and their networks. Nothing runs yet.
@@ -136,6 +148,7 @@ impl World {
             events: VecDeque::new(),
             said: Vec::new(),
             natives: 0,
+            inherited: None,
             effort: Effort::default(),
             trail: Trail::new(places),
             stop: Box::new(|| false),
@@ -145,6 +158,13 @@ impl World {
             _metronome: Metronome::start()?,
             options,
         })
+    }
+
+    /// From now on programs start as if they were our children on one machine: they inherit our
+    /// environment, see two processors, and have different process ids. Otherwise each has a clean
+    /// environment and one processor, and is process 1.
+    pub fn start_as_children(&mut self) {
+        self.inherited = Some(std::env::vars_os().collect());
     }
 
     /// The time since the start.
@@ -216,9 +236,13 @@ impl World {
         let folder = self.options.folder.clone();
         let host = name(node, self.options.nodes);
         let home = Path::new(HOME).join("nodes").join(&host);
-        let binds = binds(&folder, &host, program)?;
+        let nothing = BTreeMap::new();
+        let inherited = self.inherited.as_ref().unwrap_or(&nothing);
+        let pid = self.inherited.is_some().then(|| FIRST_PID + self.roots.len() as u32 * PID_STEP % PID_RANGE);
+        let binds = binds(&folder, &host, program, inherited)?;
         let stops = if self.options.power_cuts { CHANGES } else { &[] };
-        let surroundings = Surroundings { host: &host, about: &about(&folder)?, binds, home: &home, stops };
+        let surroundings =
+            Surroundings { host: &host, about: &about(&folder)?, binds, home: &home, stops, inherited, pid };
         let boot = Boot::new(program, &surroundings)?;
         self.enter(node)?;
         let process = boot.start(files, self.clock.descriptor())?;
@@ -227,6 +251,7 @@ impl World {
         let running = Running(self.roots.len() as u32);
         let log = rustix::fs::fstat(log)?.st_ino;
         self.roots.push(Root {
+            init: process,
             process,
             node,
             exit: None,
@@ -248,9 +273,8 @@ impl World {
     /// Lets a new process go on until its program begins.
     pub(super) fn begin(&mut self, running: Running) -> io::Result<()> {
         let root = running.0 as usize;
-        let Some(thread) = self.find(self.roots[root].process) else { return Ok(()) };
         let turn = self.clock.now();
-        while self.threads[thread].state != State::Dead && !self.roots[root].begun {
+        while let Some(thread) = self.find(self.roots[root].process).filter(|_| !self.roots[root].begun) {
             self.step(thread)?;
         }
         self.clock.set(turn);
@@ -264,7 +288,9 @@ impl World {
 
     /// How many of the processes that the program began are there.
     pub fn processes(&self, running: Running) -> usize {
-        let of = |thread: &&Thread| thread.root == running.0 as usize && thread.state != State::Dead;
+        let of = |thread: &&Thread| {
+            thread.root == running.0 as usize && !matches!(thread.state, State::Dead | State::Parked)
+        };
         let mut processes: Vec<i32> = self.threads.iter().filter(of).map(|thread| thread.process).collect();
         processes.sort_unstable();
         processes.dedup();
