@@ -61,6 +61,14 @@ pub fn missing_evidence(path: &Path) -> Option<String> {
     failed.map(|check| check.reason).reduce(|all, reason| format!("{all}; {reason}"))
 }
 
+/// The result of checking one model.
+struct CheckedModel {
+    /// As the plan spells it.
+    model: String,
+    report: check::Report,
+    seconds: f64,
+}
+
 /// Everything that is known of a run.
 struct Case {
     folder: Folder,
@@ -122,7 +130,10 @@ impl Case {
     fn results(&self) -> Result<Results, RunError> {
         let mut results = self.facts();
         results.faults = self.faults.iter().map(Case::fault).collect();
-        let (check, seconds) = self.check()?;
+        let checked = self.check_models()?;
+        // The counterexamples are those of the first model that is violated.
+        let violated = checked.iter().find(|checked| checked.report.verdict == check::Verdict::Invalid);
+        let check = &violated.unwrap_or(&checked[0]).report;
         let measured = self.measure();
         let trust = self.trust();
         let lateness = self.metrics.as_ref().map(|metrics| metrics.lateness.clone()).unwrap_or_default();
@@ -137,21 +148,22 @@ impl Case {
         results.nodes_over_time = report::growth::courses(&self.footprints);
         results.resources =
             self.metrics.as_ref().and_then(|metrics| metrics.usage.as_ref()).map(|usage| resources(usage, &measured));
-        results.checks = vec![model_check(&check, seconds), self.nodes_check()];
+        results.checks = checked.iter().map(|checked| model_check(&checked.report, checked.seconds)).collect();
+        results.checks.push(self.nodes_check());
         results.checks.extend(self.oracles_check());
         let evidence = self.evidence();
         results.checks.extend(evidence.checks);
         results.notes.extend(evidence.notes);
-        results.anomalies = check.anomalies.iter().map(|found| anomaly(&check, found)).collect();
-        for (anomaly, around) in results.anomalies.iter_mut().zip(self.circumstances(&check)?) {
+        results.anomalies = check.anomalies.iter().map(|found| anomaly(check, found)).collect();
+        for (anomaly, around) in results.anomalies.iter_mut().zip(self.circumstances(check)?) {
             anomaly.story.extend(around);
         }
-        let shown = messages::around(&self.folder, &self.asked(&check)?, self.load_start().nanos());
+        let shown = messages::around(&self.folder, &self.asked(check)?, self.load_start().nanos());
         results.messages = shown.messages;
         results.anomalies.first_mut().into_iter().for_each(|first| first.story.extend(shown.story.clone()));
         let lost = self.lost_writes();
-        results.timeline = self.timeline(&check, lost.as_deref().unwrap_or_default());
-        let models = [(check.model.to_string(), decided(&check.verdict))];
+        results.timeline = self.timeline(check, lost.as_deref().unwrap_or_default());
+        let models: Vec<_> = checked.iter().map(|it| (it.model.clone(), decided(&it.report.verdict))).collect();
         let losses = self.losses();
         let lost_writes = lost.as_ref().map(|lost| lost.len() as u64);
         let lost_writes = lost_writes.or(losses.as_ref().map(|losses| losses.iter().map(|loss| loss.writes).sum()));
@@ -276,30 +288,35 @@ impl Case {
         crate::timeline::around(&self.folder, &operations, &self.faults, leaders)
     }
 
-    /// Whether the history keeps the model that the plan names.
-    fn check(&self) -> Result<(check::Report, f64), RunError> {
+    /// Checks the history against each model of the plan, which has at least one.
+    fn check_models(&self) -> Result<Vec<CheckedModel>, RunError> {
+        let models = self.plan.objectives.iter().filter_map(|objective| match objective {
+            measure::Objective::Model(model) => Some(model),
+            _ => None,
+        });
+        models.map(|model| self.check(model)).collect()
+    }
+
+    fn check(&self, model: &str) -> Result<CheckedModel, RunError> {
         let threads = std::thread::available_parallelism().map_or(1, usize::from);
         let options = Options { threads, recheck: true, ..Options::default() };
         let start = Instant::now();
         let report = if self.is_of_registers() {
-            self.terms.check(
-                &self.history,
-                Model::find(crate::plan::model(&self.plan.objectives)).unwrap_or(&check::LINEARIZABLE),
-                &options,
-            )
+            self.terms.check(&self.history, Model::find(model).unwrap_or(&check::LINEARIZABLE), &options)
         } else {
-            self.check_object(options)?
+            self.check_object(model, options)?
         };
-        Ok((report, start.elapsed().as_secs_f64()))
+        Ok(CheckedModel { model: model.into(), report, seconds: start.elapsed().as_secs_f64() })
     }
 
     fn is_of_registers(&self) -> bool {
         self.terms.workload.is_none()
     }
 
-    fn check_object(&self, options: Options) -> Result<check::Report, RunError> {
+    fn check_object(&self, model: &str, options: Options) -> Result<check::Report, RunError> {
         let events = self.events()?;
-        let question = check::Question { options: Options { own_run: true, ..options }, ..check::Question::default() };
+        let options = Options { own_run: true, ..options };
+        let question = check::Question { model: Some(model.into()), options, ..check::Question::default() };
         self.terms.check_events(events, &question).map_err(|refusal| match refusal {
             check::Refusal::Malformed(wrong) => RunError::History(wrong.message),
             check::Refusal::Unsupported(message) => RunError::History(message),

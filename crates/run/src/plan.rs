@@ -520,14 +520,17 @@ fn objectives(table: &Table<'_>, asked: Option<&(&'static Workload, Box<dyn Gene
         |(workload, generator)| models(workload, &**generator),
     );
     let model: String = table.or("model", names.first().copied().unwrap_or(check::LINEARIZABLE.name).to_string());
-    if !names.contains(&model.as_str()) {
-        let help = match plan::nearest(&model, names.iter().copied()) {
-            Some(near) => format!("did you mean `{near}`?"),
-            None => format!("known: {}", names.join(", ")),
-        };
-        table.error("model", format!("there is no model `{model}`"), help);
+    let others = table.get::<Vec<String>>("other_models").into_iter().flatten().map(|other| ("other_models", other));
+    for (key, model) in std::iter::once(("model", model)).chain(others) {
+        if !names.contains(&model.as_str()) {
+            let help = match plan::nearest(&model, names.iter().copied()) {
+                Some(near) => format!("did you mean `{near}`?"),
+                None => format!("known: {}", names.join(", ")),
+            };
+            table.error(key, format!("there is no model `{model}`"), help);
+        }
+        all.push(Objective::Model(model));
     }
-    all.push(Objective::Model(model));
     all.extend(table.get("lost_writes").map(Objective::LostWrites));
     for (key, quantile) in [("p50", 0.5), ("p99", 0.99), ("p999", 0.999)] {
         all.extend(table.get(key).map(|limit| Objective::Latency(quantile, limit)));
@@ -676,6 +679,7 @@ const SECTIONS: &[Section] = &[
         about: "What the run must reach. A missed objective ends it with exit code 1.",
         fields: &[
             field("model", "a consistency model", "`\"linearizable\"`", "what the history must satisfy"),
+            field("other_models", "list of models", "none", "further models that it must satisfy"),
             field("lost_writes", "number", "none", "at most this many acknowledged writes are lost"),
             field("p50", "duration", "none", "at most this median latency"),
             field("p99", "duration", "none", "at most this 99th percentile"),
