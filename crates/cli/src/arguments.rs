@@ -332,8 +332,18 @@ pub struct LoadOptions {
 #[derive(Subcommand, Debug)]
 pub enum MaelstromCommand {
     /// Start nodes, ask them, and judge what they answered; takes Maelstrom's options
-    #[command(after_help = help::MAELSTROM)]
-    Test(MaelstromOptions),
+    #[command(after_help = help::MAELSTROM, args_override_self = true)]
+    Test(Box<MaelstromOptions>),
+    /// List the reports of earlier tests; they are HTML files and need no server
+    Serve {
+        /// Where the run folders are
+        #[arg(long, value_name = "FOLDER", default_value = "runs")]
+        runs: PathBuf,
+        #[arg(long, short = 'b', hide = true)]
+        host: Option<String>,
+        #[arg(long, short, hide = true)]
+        port: Option<u16>,
+    },
 }
 
 /// Maelstrom's options, and a few of ours.
@@ -341,9 +351,9 @@ pub enum MaelstromCommand {
 pub struct MaelstromOptions {
     /// What the nodes serve: `echo`, `unique-ids`, `broadcast`, `g-set`, `g-counter`, `pn-counter`,
     /// `lin-kv`, `txn-list-append`, `txn-rw-register` or `kafka`
-    #[arg(short, long)]
+    #[arg(short, long, default_value = "lin-kv")]
     pub workload: String,
-    /// The program of a node
+    /// The program of a node; a name is looked up in the current folder, then in `PATH`
     #[arg(long)]
     pub bin: String,
     /// How many nodes, called n0, n1 and so on [default: five, called n1 to n5]
@@ -352,10 +362,13 @@ pub struct MaelstromOptions {
     /// The names of the nodes, with commas; `--node-count` goes before them
     #[arg(long, short = 'n', alias = "node", value_name = "NAMES", value_delimiter = ',')]
     pub nodes: Vec<String>,
+    /// A file with names of nodes, one a line
+    #[arg(long, value_name = "FILE")]
+    pub nodes_file: Option<PathBuf>,
     /// How many clients ask at once: a number, or a multiple of the nodes like `2n`
     #[arg(long, default_value = "1n")]
     pub concurrency: String,
-    /// Requests per second, of all clients together
+    /// Requests per second, of all clients together; with 0 the nodes run without requests
     #[arg(long, default_value_t = 5.0)]
     pub rate: f64,
     /// How many seconds they ask
@@ -370,39 +383,45 @@ pub struct MaelstromOptions {
     /// What goes wrong: `partition`, `kill`, `pause`; several with commas
     #[arg(long, value_name = "FAULTS", value_delimiter = ',')]
     pub nemesis: Vec<String>,
-    /// How many seconds a fault lasts, and the calm between two
-    #[arg(long, value_name = "SECONDS", default_value_t = 10.0)]
-    pub nemesis_interval: f64,
+    /// How many seconds a fault lasts at most, and about the time between two [default: 10]
+    #[arg(long, value_name = "SECONDS")]
+    pub nemesis_interval: Option<f64>,
     /// The neighbours that `broadcast` tells: `grid`, `line`, `total`, `tree`, `tree2`, `tree3` or
-    /// `tree4`
-    #[arg(long, value_name = "NAME", default_value = "grid")]
-    pub topology: String,
-    /// Which share of the requests must be answered: `total`, or a number from 0 to 1
+    /// `tree4` [default: grid]
+    #[arg(long, value_name = "NAME")]
+    pub topology: Option<String>,
+    /// Which share of the requests must succeed: `total`, or a number from 0 to 1
     #[arg(long, value_name = "SHARE")]
     pub availability: Option<String>,
-    /// The consistency model to check
-    #[arg(long, value_name = "MODEL")]
-    pub consistency_models: Option<String>,
+    /// The consistency models to check, with commas [default for transactions: strict-serializable]
+    #[arg(long, value_name = "MODELS", value_delimiter = ',')]
+    pub consistency_models: Vec<String>,
     /// How many keys are used at once
-    #[arg(long, value_name = "N")]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
     pub key_count: Option<u32>,
     /// `virtual`, or `real`: by this machine's clock
     #[arg(long, value_name = "CLOCK", default_value = "virtual", value_parser = ["virtual", "real"])]
     pub clock: String,
     /// How many seeds are tried, until one fails
-    #[arg(long, alias = "test-count", value_name = "N")]
+    #[arg(long, visible_alias = "test-count", value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
     pub seeds: Option<u32>,
     /// Repeat the run of this seed
     #[arg(long)]
     pub seed: Option<u64>,
-    /// Accepted for compatibility: what nodes write to standard error is always in the run folder
-    #[arg(long, alias = "log-net-send", alias = "log-net-recv", action = clap::ArgAction::Count)]
-    pub log_stderr: u8,
-    /// Most reads and writes of a transaction
-    #[arg(long, value_name = "N")]
+    /// Print what nodes write to standard error; it is always in the run folder
+    #[arg(long)]
+    pub log_stderr: bool,
+    /// Print every message that is sent
+    #[arg(long)]
+    pub log_net_send: bool,
+    /// Print every message that arrives
+    #[arg(long)]
+    pub log_net_recv: bool,
+    /// Most reads and writes of a transaction [default: 4]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
     pub max_txn_length: Option<u32>,
-    /// After about so many writes, transactions leave a key for a new one
-    #[arg(long, value_name = "N")]
+    /// After about so many writes, transactions leave a key for a new one [default: 16]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
     pub max_writes_per_key: Option<u32>,
     /// Print the plan that this is, and run nothing
     #[arg(long)]
@@ -413,9 +432,30 @@ pub struct MaelstromOptions {
     /// Where run folders go
     #[arg(long, value_name = "FOLDER", default_value = "runs")]
     pub runs: PathBuf,
-    /// Arguments of the node
-    #[arg(last = true, value_name = "ARGUMENT")]
+    #[command(flatten)]
+    pub jepsen: JepsenOptions,
+    /// Arguments of the node; put `--` before those that begin with a dash
+    #[arg(value_name = "ARGUMENT")]
     pub arguments: Vec<String>,
+}
+
+/// Options that Maelstrom inherits from Jepsen. They are accepted and ignored with a warning.
+#[derive(Args, Debug)]
+pub struct JepsenOptions {
+    #[arg(long, hide = true)]
+    pub username: Option<String>,
+    #[arg(long, hide = true)]
+    pub password: Option<String>,
+    #[arg(long, hide = true)]
+    pub ssh_private_key: Option<PathBuf>,
+    #[arg(long, hide = true)]
+    pub strict_host_key_checking: bool,
+    #[arg(long, hide = true)]
+    pub no_ssh: bool,
+    #[arg(long, hide = true)]
+    pub leave_db_running: bool,
+    #[arg(long, hide = true)]
+    pub logging_json: bool,
 }
 
 /// Which servers, and what they have to do.

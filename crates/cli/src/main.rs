@@ -81,9 +81,7 @@ fn dispatch(arguments: Arguments) -> Exit {
         Some(Command::Capacity { plan, options }) => capacity::command(&plan, &options),
         Some(Command::Load { urls, options }) => load::command(&urls, &options),
         Some(Command::Proxy(options)) => proxy::command(&options),
-        Some(Command::Maelstrom { command: arguments::MaelstromCommand::Test(options) }) => {
-            maelstrom::command(&options)
-        }
+        Some(Command::Maelstrom { command }) => maelstrom::command(&command),
         Some(Command::Balance(options)) => balance::command(&options),
         Some(Command::Hashing(options)) => hashing::command(&options),
         Some(Command::Report { run, open }) => report(&run, open),

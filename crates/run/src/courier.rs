@@ -3,6 +3,7 @@
 //! who runs the nodes hands over what they wrote, and takes what they get.
 
 use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
 use std::time::Duration;
 
 use base::{NodeId, Rng, Seed, Time};
@@ -11,8 +12,10 @@ use serde_json::{Value, json};
 use system::maelstrom::{Dialect, Speech, Spread};
 use testbed::LinkCounters;
 
+use self::body::{Body, RawFields};
 pub use self::breach::Breach;
 use self::commits::Commits;
+use self::convergence::Convergence;
 use self::figures::Tally;
 use self::freshness::Freshness;
 use self::rush::Rush;
@@ -20,8 +23,10 @@ use self::services::{Service, Services};
 use self::success::Success;
 use crate::messages::Carried;
 
+mod body;
 mod breach;
 mod commits;
+mod convergence;
 mod figures;
 mod freshness;
 mod reply;
@@ -42,13 +47,34 @@ enum Party {
 const BENCH: Party = Party::Client(0);
 const INIT: i64 = 1;
 const TOPOLOGY: i64 = 2;
+/// Its probes of convergence have the numbers from here on.
+const FIRST_PROBE: i64 = 3;
+
+/// A longer line ends the run: it is no message, and would fill the memory.
+const MAX_LINE_BYTES: usize = 16 << 20;
+/// So many lines that are no messages end the run.
+const MAX_STRAY_LINES: u64 = 100_000;
+/// Different problems of one node that are reported.
+const MAX_BREACHES: usize = 5;
+
+const ONLY_MESSAGES: &str =
+    "standard output is for messages, one JSON object with `src`, `dest` and `body` a line; log to standard error";
 
 /// A message on its way.
 struct Parcel {
     sent: Time,
     from: Party,
     to: Party,
-    message: Value,
+    /// The `src` that the receiver sees.
+    source: String,
+    body: Body,
+}
+
+/// A request of a client that waits for its reply.
+struct OpenRequest {
+    sent: Time,
+    node: usize,
+    body: Value,
 }
 
 /// A node, as far as it speaks.
@@ -76,8 +102,17 @@ pub struct Courier {
     counters: BTreeMap<(usize, usize), LinkCounters>,
     services: Services,
     replies: Vec<(u32, String)>,
-    /// What clients have asked and not been told yet, and when.
-    open: BTreeMap<(u32, i64), (Time, Value)>,
+    /// By client.
+    open: BTreeMap<u32, OpenRequest>,
+    /// How long clients wait for a reply.
+    timeout: Duration,
+    /// The share of requests that must succeed.
+    availability: Option<f64>,
+    convergence: Convergence,
+    probes: i64,
+    stray_lines: u64,
+    /// Why the run cannot go on, because of a node's output.
+    fatal: Option<String>,
     freshness: Freshness,
     success: Success,
     tally: Tally,
@@ -89,8 +124,10 @@ pub struct Courier {
 }
 
 impl Courier {
-    /// The post for so many nodes.
-    pub fn new(speech: &Speech, nodes: usize, seed: Seed) -> Courier {
+    /// The post for these nodes. `availability` is the share of requests that must succeed within
+    /// `timeout`.
+    pub fn new(speech: &Speech, availability: Option<f64>, timeout: Duration, seed: Seed) -> Courier {
+        let nodes = speech.names.len();
         Courier {
             speech: speech.clone(),
             names: speech.names.clone(),
@@ -103,6 +140,12 @@ impl Courier {
             services: Services::new(seed.derive("services").rng()),
             replies: Vec::new(),
             open: BTreeMap::new(),
+            timeout,
+            availability,
+            convergence: Convergence::default(),
+            probes: 0,
+            stray_lines: 0,
+            fatal: None,
             freshness: Freshness::default(),
             success: Success::default(),
             tally: Tally::default(),
@@ -117,7 +160,7 @@ impl Courier {
     pub fn begin(&mut self, now: Time, node: usize) {
         self.seats[node] = Seat { runs: true, ..Seat::default() };
         let body = json!({ "type": "init", "msg_id": INIT, "node_id": self.names[node], "node_ids": self.names });
-        self.post(now, BENCH, Party::Node(node), None, body);
+        self.post(now, BENCH, Party::Node(node), None, body.into());
     }
 
     /// A node is gone. What is on its way to it is lost, if it is not back in time.
@@ -140,46 +183,80 @@ impl Courier {
 
     /// A client asks a node: the body of its request.
     pub fn ask(&mut self, now: Time, client: u32, node: usize, body: &str) {
-        let Ok(body) = serde_json::from_str::<Value>(body) else { return };
+        let Some(body) = Body::parse(body) else { return };
         let client = client + 1;
-        if let Some(number) = body["msg_id"].as_i64() {
-            self.open.retain(|(of, _), _| *of != client);
-            self.open.insert((client, number), (now, body.clone()));
-        }
-        self.success.asked(node, &body);
+        self.open.insert(client, OpenRequest { sent: now, node, body: body.value.clone() });
+        self.success.sent(node, &body.value);
+        self.convergence.sent(&body.value);
         self.post(now, Party::Client(client), Party::Node(node), None, body);
+    }
+
+    /// Whether every replica showed all additions when it was last probed. If not, they are probed
+    /// again. Always false for workloads without late replicas.
+    pub fn probe_convergence(&mut self, now: Time) -> bool {
+        if !Convergence::applies_to(self.speech.dialect) {
+            return false;
+        }
+        if self.convergence.is_reached(self.speech.dialect, self.seats.len()) {
+            return true;
+        }
+        for node in 0..self.seats.len() {
+            if self.seats[node].ready {
+                let read = json!({ "type": "read", "msg_id": FIRST_PROBE + self.probes });
+                self.probes += 1;
+                self.post(now, BENCH, Party::Node(node), None, read.into());
+            }
+        }
+        false
     }
 
     /// A node has written something on its standard output.
     pub fn heard(&mut self, now: Time, node: usize, bytes: &[u8]) {
-        let mut text = std::mem::take(&mut self.seats[node].partial);
-        text.extend_from_slice(bytes);
-        let mut start = 0;
-        while let Some(length) = text[start..].iter().position(|byte| *byte == b'\n') {
-            let line = String::from_utf8_lossy(&text[start..start + length]).into_owned();
-            start += length + 1;
-            if !line.trim().is_empty() {
-                self.read(now, node, line.trim());
+        for piece in bytes.split_inclusive(|byte| *byte == b'\n') {
+            if self.fatal.is_some() {
+                return;
+            }
+            let line = &mut self.seats[node].partial;
+            line.extend_from_slice(piece);
+            if line.len() > MAX_LINE_BYTES {
+                let (name, limit) = (&self.names[node], MAX_LINE_BYTES >> 20);
+                self.fatal = Some(format!("{name} printed a line of more than {limit} MB; {ONLY_MESSAGES}"));
+            } else if piece.ends_with(b"\n") {
+                let line = std::mem::take(line);
+                self.read(now, node, String::from_utf8_lossy(&line).trim());
             }
         }
-        self.seats[node].partial = text.split_off(start);
     }
 
     fn read(&mut self, now: Time, node: usize, line: &str) {
-        let message = serde_json::from_str::<Value>(line).ok().filter(|message| message["body"].is_object());
-        let Some(mut message) = message else {
-            let way_out = "standard output is for messages, one JSON object with `src`, `dest` and `body` a line: log to standard error";
-            return self.breach(node, format!("printed `{}`, which is no message; {way_out}", short(line)));
+        if line.is_empty() {
+            return;
+        }
+        let fields: RawFields<'_> = serde_json::from_str(line).unwrap_or_default();
+        let Some(body) = fields.get("body").and_then(|body| Body::parse(body.get())) else {
+            self.stray_lines += 1;
+            if self.stray_lines >= MAX_STRAY_LINES {
+                let name = &self.names[node];
+                self.fatal = Some(format!("{name} prints lines like `{}` without end; {ONLY_MESSAGES}", short(line)));
+            }
+            return self.breach(node, format!("printed `{}`, which is no message; {ONLY_MESSAGES}", short(line)));
         };
-        let Some(to) = message["dest"].as_str().and_then(|name| self.find(name)) else {
-            let all = format!("{} to {}", self.names[0], self.names[self.names.len() - 1]);
+        let text = |name: &str| fields.get(name).map_or("null", |value| value.get());
+        let party = |name: &str| self.find(&serde_json::from_str::<String>(text(name)).ok()?);
+        // Some pass a message on as it came, so `src` need not be the sender.
+        let (source, to) = (party("src"), party("dest"));
+        let nodes = || format!("the nodes are {} to {}", self.names[0], self.names[self.names.len() - 1]);
+        let Some(to) = to else {
             return self
-                .breach(node, format!("wrote to {}, and nobody is called so; the nodes are {all}", message["dest"]));
+                .breach(node, format!("wrote to {}, and nobody is called so; {}", short(text("dest")), nodes()));
         };
-        // Some pass a message on as it came.
-        let source = message["src"].as_str().map(str::to_string);
-        let body = message["body"].take();
-        self.post(now, Party::Node(node), to, source, body);
+        if source.is_none() {
+            self.breach(node, format!("wrote as `src` {}, and nobody is called so; {}", short(text("src")), nodes()));
+        }
+        if let Some(extra) = fields.keys().find(|name| !["id", "src", "dest", "body"].contains(&name.as_str())) {
+            self.breach(node, format!("sent `{}` beside `body`, which Maelstrom refuses; put it inside", short(extra)));
+        }
+        self.post(now, Party::Node(node), to, source.map(|source| self.name(source)), body);
     }
 
     fn find(&self, name: &str) -> Option<Party> {
@@ -199,10 +276,10 @@ impl Courier {
     }
 
     /// Sends a body. Clients are at their nodes; everything else takes its time.
-    fn post(&mut self, now: Time, from: Party, to: Party, source: Option<String>, body: Value) {
+    fn post(&mut self, now: Time, from: Party, to: Party, source: Option<String>, body: Body) {
         let near = matches!(from, Party::Client(_)) || matches!(to, Party::Client(_));
         if self.rush.has_no_end(now, matches!(from, Party::Client(_))) {
-            let (from, to, kind) = (self.name(from), self.name(to), short(body["type"].as_str().unwrap_or("?")));
+            let (from, to, kind) = (self.name(from), self.name(to), short(body.value["type"].as_str().unwrap_or("?")));
             self.rush.name(format!("{from} sent `{kind}` to {to}"));
         }
         let mut after = if near { Duration::ZERO } else { self.latency() };
@@ -215,7 +292,7 @@ impl Courier {
                     Fate::Drop => {
                         self.count(from, to).dropped += 1;
                         let (from, to) = (Party::Node(from), Party::Node(to));
-                        return self.note(now, from, to, Err("the network lost it"), body);
+                        return self.note(now, from, to, Err("the network lost it"), body.value);
                     }
                     Fate::Deliver { after: longer } => {
                         self.count(from, to).delayed += u64::from(!longer.is_zero());
@@ -228,8 +305,7 @@ impl Courier {
         }
         self.sent += 1;
         let source = source.unwrap_or_else(|| self.name(from));
-        let message = json!({ "id": self.sent, "src": source, "dest": self.name(to), "body": body });
-        self.due.insert((now + after, self.sent), Parcel { sent: now, from, to, message });
+        self.due.insert((now + after, self.sent), Parcel { sent: now, from, to, source, body });
     }
 
     /// Writes down what became of a message: when it came, or why not.
@@ -271,22 +347,28 @@ impl Courier {
     pub fn deliver(&mut self, now: Time) -> Vec<(usize, String)> {
         let mut lines = Vec::new();
         while let Some(parcel) = self.due.first_entry().filter(|entry| entry.key().0 <= now) {
-            let Parcel { sent, from, to, mut message } = parcel.remove();
+            let ((_, id), Parcel { sent, from, to, source, body }) = parcel.remove_entry();
             let mut came = Ok(now);
             match to {
                 Party::Node(node) if self.is_cut(from, node) => came = Err("the link was cut"),
                 Party::Node(node) if !self.seats[node].runs => came = Err("nobody was there"),
-                Party::Node(node) => lines.push((node, format!("{message}\n"))),
-                Party::Client(0) => self.greeted(now, from, &message["body"]),
-                Party::Client(client) => self.reply(now, from, client, &message["body"]),
+                Party::Node(node) => {
+                    // Names need no escapes.
+                    let (dest, body) = (&self.names[node], &body.text);
+                    lines.push((
+                        node,
+                        format!(r#"{{"id":{id},"src":"{source}","dest":"{dest}","body":{body}}}"#) + "\n",
+                    ));
+                }
+                Party::Client(0) => self.greeted(now, from, &body.value),
+                Party::Client(client) => self.reply(now, from, client, &body),
                 Party::Service(service) => {
-                    let asker = message["src"].as_str().unwrap_or_default();
-                    let answer = self.services.answer(service, asker, &message["body"]);
-                    let back = self.find(asker).unwrap_or(from);
+                    let answer = self.services.answer(service, &source, &body);
+                    let back = self.find(&source).unwrap_or(from);
                     self.post(now, to, back, None, answer);
                 }
             }
-            self.note(sent, from, to, came, message["body"].take());
+            self.note(sent, from, to, came, body.value);
         }
         lines
     }
@@ -304,12 +386,25 @@ impl Courier {
     fn greeted(&mut self, now: Time, from: Party, body: &Value) {
         let Party::Node(node) = from else { return };
         let number = body["in_reply_to"].as_i64();
-        let (asked, wanted) = if number == Some(TOPOLOGY) { ("topology", "topology_ok") } else { ("init", "init_ok") };
+        if number.is_some_and(|number| (FIRST_PROBE..FIRST_PROBE + self.probes).contains(&number)) {
+            return self.convergence.probed(node, body);
+        }
+        let is_topology = number == Some(TOPOLOGY) || (number != Some(INIT) && self.seats[node].knows);
+        let (asked, wanted) = if is_topology { ("topology", "topology_ok") } else { ("init", "init_ok") };
         if body["type"] != wanted {
             return self.breach(
                 node,
                 format!("answered `{asked}` with `{}`, and not with `{wanted}`", short(&body.to_string())),
             );
+        }
+        if !matches!(number, Some(INIT | TOPOLOGY)) {
+            return self
+                .breach(node, format!("answered `{asked}` without the `msg_id` of the request as `in_reply_to`"));
+        }
+        if number == Some(TOPOLOGY)
+            && let Err(problem) = reply::check(self.speech.dialect, &json!({ "type": asked }), body)
+        {
+            self.breach(node, problem);
         }
         match &self.speech.neighbours {
             Some(neighbours) if number == Some(INIT) && !self.seats[node].ready => {
@@ -319,25 +414,33 @@ impl Courier {
                     self.names.iter().zip(neighbours.iter().map(names)).collect();
                 let body = json!({ "type": "topology", "msg_id": TOPOLOGY, "topology": topology });
                 self.seats[node].knows = true;
-                self.post(now, BENCH, Party::Node(node), None, body);
+                self.post(now, BENCH, Party::Node(node), None, body.into());
             }
             _ => self.seats[node].ready = true,
         }
     }
 
-    fn reply(&mut self, now: Time, from: Party, client: u32, body: &Value) {
-        let asked = body["in_reply_to"].as_i64().and_then(|number| self.open.remove(&(client, number)));
-        if let (Some((began, asked)), Party::Node(node)) = (asked, from) {
-            if matches!(self.speech.dialect, Dialect::Broadcast | Dialect::GSet) {
-                self.freshness.answered(now, began, &asked, body);
-            }
-            self.success.answered(&asked, body);
-            self.commits.answered(client, &asked, body);
-            if let Err(wrong) = reply::check(&asked, body) {
-                self.breach(node, wrong);
-            }
+    /// A client gets a message. Late replies and second ones are dropped.
+    fn reply(&mut self, now: Time, from: Party, client: u32, reply: &Body) {
+        let Entry::Occupied(open) = self.open.entry(client) else { return };
+        if open.get().body["msg_id"] != reply.value["in_reply_to"] || now.since(open.get().sent) > self.timeout {
+            return;
         }
-        self.replies.push((client - 1, format!("{body}\n")));
+        let OpenRequest { sent, node, body: request } = open.remove();
+        let dialect = self.speech.dialect;
+        self.success.answered(dialect, node, &request, &reply.value);
+        if let Err(problem) = reply::check(dialect, &request, &reply.value) {
+            // To the client it is an error without a code: the request may have taken effect.
+            let error = json!({ "type": "error", "in_reply_to": request["msg_id"], "text": "malformed reply" });
+            self.replies.push((client - 1, format!("{error}\n")));
+            return self.breach(if let Party::Node(sender) = from { sender } else { node }, problem);
+        }
+        if matches!(dialect, Dialect::Broadcast | Dialect::GSet) {
+            self.freshness.answered(now, sent, &request, &reply.value);
+        }
+        self.convergence.answered(&request, &reply.value);
+        self.commits.answered(client, &request, &reply.value);
+        self.replies.push((client - 1, format!("{}\n", reply.text)));
     }
 
     /// What clients got since this was last asked.
@@ -347,24 +450,33 @@ impl Courier {
 
     fn breach(&mut self, node: usize, text: String) {
         let node = NodeId(node as u16);
-        // What differs in numbers alone is the same.
-        let shape = |text: &str| text.split(|c: char| c.is_ascii_digit()).collect::<String>();
+        // Problems that differ only in numbers, or in the value that was found, are the same.
+        let shape = |text: &str| {
+            text.split(reply::FOUND).take(1).flat_map(|text| text.split(char::is_numeric)).collect::<String>()
+        };
+        let of_node = self.breaches.iter().filter(|known| known.node == node).count();
         match self.breaches.iter_mut().find(|known| known.node == node && shape(&known.text) == shape(&text)) {
             Some(known) => known.times += 1,
-            None => self.breaches.push(Breach { node, text, times: 1 }),
+            None if of_node < MAX_BREACHES => self.breaches.push(Breach { node, text, times: 1 }),
+            None => {}
         }
     }
 
     /// What nodes did wrong, in the order in which it was first seen; and what none of them could
     /// do.
     pub fn breaches(&self) -> Vec<Breach> {
-        let missing = self.success.missing().map(|(node, text)| Breach { node: NodeId(node as u16), text, times: 1 });
+        let unavailable = self.availability.and_then(|required| self.success.below(required));
+        let missing = self.success.missing().chain(unavailable).map(|(node, text)| Breach {
+            node: NodeId(node as u16),
+            text,
+            times: 1,
+        });
         self.breaches.iter().cloned().chain(missing).collect()
     }
 
-    /// Why the run cannot come to its end, if nodes send messages without end.
+    /// Why the run cannot come to its end, if nodes send or print without end.
     pub fn endless(&self) -> Option<String> {
-        self.rush.told()
+        self.fatal.clone().or_else(|| self.rush.told())
     }
 
     /// Replaces the rule of a link.
@@ -380,6 +492,7 @@ impl Courier {
     /// What people tune such nodes against, after so many operations.
     pub fn figures(&self, operations: u64) -> Vec<String> {
         let mut told = vec![self.tally.told(operations)];
+        told.extend(self.availability.map(|_| format!("availability: {}", self.success.availability())));
         told.extend(self.commits.told());
         if let Some(lateness) = self.freshness.lateness() {
             told.push(lateness.told());

@@ -37,6 +37,7 @@ use crate::plan::{Plan, TestbedKind};
 use crate::stop::Stop;
 use crate::timetable::Timetable;
 
+mod console;
 mod digest;
 mod doubt;
 mod ground;
@@ -167,7 +168,8 @@ pub fn carry_out(plan: &mut Plan, stop: &Stop, journal: &mut Journal<'_>) -> Res
     let recorder = Recorder::create(&journal.folder().file("history"), 0, &clock)?;
     let asked = stop.clone();
     world.stop_when(move || asked.is_set());
-    let courier = |speech| Courier::new(speech, plan.system.nodes(), plan.seed);
+    let availability = plan.system.maelstrom_settings().availability;
+    let courier = |speech| Courier::new(speech, availability, plan.client.timeout, plan.seed);
     let post = plan.system.speech().map(courier).map(Post::new);
     let ground = Rc::new(RefCell::new(Ground::new(world, post)));
     let played = play(plan, stop, journal, &site, &ground, recorder);
@@ -189,7 +191,11 @@ fn world(plan: &Plan, folder: &Path) -> Result<tracer::World, RunError> {
         shortest_sleep: SHORTEST_SLEEP,
         power_cuts: plan.faults.iter().any(|injection| injection.fault.action.cuts_power()),
     });
-    world.map_err(|error| RunError::Unavailable(tracer::way_out(&error)))
+    let mut world = world.map_err(|error| RunError::Unavailable(tracer::way_out(&error)))?;
+    if plan.system.speech().is_some() {
+        world.start_as_children();
+    }
+    Ok(world)
 }
 
 /// From the start of the servers to the final reads.
@@ -212,7 +218,7 @@ fn play(
     let programs = client_programs(system, site, &folder);
     let wires = LoadWires { scene: &scene, line, programs, started: BTreeMap::new(), answered: false };
     let engine = Engine::over(wires, options, recorder)?;
-    let mut asker = Asker { engine, control: Control::new(), scene: &scene, answered: 0 };
+    let mut asker = Asker { engine, control: Control::new(), scene: &scene, answered: 0, settling: false };
     let played = course.play(&mut asker);
     let answered = asker.answered;
     let ended = asker.finish();

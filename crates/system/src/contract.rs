@@ -10,7 +10,7 @@ use proto::Target;
 use proto::client::Client;
 use testbed::{Layout, NodeSpec, PortSpec};
 
-use crate::maelstrom::Speech;
+use crate::maelstrom::{MaelstromSettings, Speech};
 use crate::question::{Question, Readiness, succeeds_within};
 use crate::secured::Secured;
 
@@ -223,6 +223,11 @@ pub trait System: Send + Sync {
     /// How its nodes speak, if they have no sockets but read and write lines of JSON.
     fn speech(&self) -> Option<&Speech> {
         None
+    }
+
+    /// Further settings of nodes that have a [`speech`](System::speech).
+    fn maelstrom_settings(&self) -> MaelstromSettings {
+        MaelstromSettings::default()
     }
 
     /// The system as actors in a simulated world, if it is one of ours; on disks as the plan wants

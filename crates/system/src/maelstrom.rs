@@ -13,21 +13,21 @@
 //! They have no sockets: whoever runs them carries their messages ([`Speech`] says how), and is the
 //! services that they may ask (`lin-kv`, ...).
 
-use std::io::Read as _;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::time::Duration;
 
 use base::NodeId;
 use history::Function;
-use plan::Table;
 use plan::reference::{Section, field};
+use plan::{Share, Table};
 use proto::client::Client;
 use testbed::NodeSpec;
 
-use crate::contract::{Deployment, Missing, Site, System, find_program, node_spec};
+use crate::contract::{Deployment, Missing, Site, System, node_spec};
 
 mod calls;
 mod client;
+mod program;
 mod topology;
 
 pub use calls::Dialect;
@@ -48,6 +48,20 @@ pub struct Speech {
     pub is_named: bool,
     /// The neighbours of each node, by its place, if the workload tells them.
     pub neighbours: Option<Vec<Vec<usize>>>,
+}
+
+/// What is required of such nodes beside the workload's model, and what is printed while they run.
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
+#[non_exhaustive]
+pub struct MaelstromSettings {
+    /// The share of requests that must succeed, from 0 to 1.
+    pub availability: Option<f64>,
+    /// Print what nodes write to standard error.
+    pub log_stderr: bool,
+    /// Print every message that is sent.
+    pub log_net_send: bool,
+    /// Print every message that arrives.
+    pub log_net_recv: bool,
 }
 
 /// How latencies are distributed around their mean.
@@ -97,6 +111,10 @@ pub(crate) const SECTION: Section = Section {
             "`\"grid\"`",
             "of `broadcast`: which nodes are neighbours",
         ),
+        field("availability", "share", "none", "at least this share of the requests that are sent succeeds"),
+        field("log_stderr", "true or false", "`false`", "print what nodes write to standard error"),
+        field("log_net_send", "true or false", "`false`", "print every message that is sent"),
+        field("log_net_recv", "true or false", "`false`", "print every message that arrives"),
     ],
 };
 
@@ -106,6 +124,7 @@ pub struct Maelstrom {
     bin: PathBuf,
     args: Vec<String>,
     speech: Speech,
+    settings: MaelstromSettings,
 }
 
 impl Maelstrom {
@@ -120,6 +139,12 @@ impl Maelstrom {
         let latency = system.or("latency", Duration::ZERO);
         let spread = system.choice_or("latency_dist", Spread::NAMES, "constant");
         let topology = system.choice_or("topology", Topology::NAMES, "grid");
+        let settings = MaelstromSettings {
+            availability: system.get::<Share>("availability").map(|share| share.0),
+            log_stderr: system.or("log_stderr", false),
+            log_net_send: system.or("log_net_send", false),
+            log_net_recv: system.or("log_net_recv", false),
+        };
         let (bin, dialect) = (PathBuf::from(bin?), dialect?);
         let neighbours = (dialect == Dialect::Broadcast).then(|| topology.neighbours(nodes));
         let first = system.or("first", 1);
@@ -134,13 +159,7 @@ impl Maelstrom {
             return None;
         }
         let speech = Speech { dialect, latency, spread, names, is_named, neighbours };
-        Some(Box::new(Maelstrom { nodes, bin, args, speech }))
-    }
-
-    /// Programs start in a folder of their own, so a path counts from where assize was started.
-    fn program(&self) -> PathBuf {
-        let found = find_program(&self.bin.to_string_lossy()).unwrap_or_else(|| self.bin.clone());
-        found.canonicalize().unwrap_or(found)
+        Some(Box::new(Maelstrom { nodes, bin, args, speech, settings }))
     }
 }
 
@@ -171,14 +190,6 @@ fn check_names(names: &[String], nodes: usize) -> Result<(), (String, &'static s
 /// The services that nodes may ask.
 const SERVICES: [&str; 4] = ["lin-kv", "seq-kv", "lww-kv", "lin-tso"];
 
-/// What a script's first line says that it is run by.
-fn interpreter(program: &Path) -> Option<PathBuf> {
-    let mut start = Vec::new();
-    std::fs::File::open(program).ok()?.take(256).read_to_end(&mut start).ok()?;
-    let line = start.strip_prefix(b"#!")?.split(|byte| *byte == b'\n').next()?;
-    String::from_utf8_lossy(line).split_whitespace().next().map(PathBuf::from)
-}
-
 impl System for Maelstrom {
     fn name(&self) -> &str {
         "maelstrom"
@@ -193,21 +204,13 @@ impl System for Maelstrom {
     }
 
     fn missing(&self) -> Vec<Missing> {
-        let missing = || Missing {
-            what: format!("the program `{}`", self.bin.display()),
-            way_out: "build it, or name another; a path counts from the folder where assize is started".into(),
-        };
-        let Some(program) = find_program(&self.bin.to_string_lossy()) else { return vec![missing()] };
-        let absent = interpreter(&program).filter(|interpreter| !interpreter.exists()).map(|interpreter| Missing {
-            what: format!("`{}`, which is to run `{}`,", interpreter.display(), self.bin.display()),
-            way_out: "install it there, or change the first line of the script".into(),
-        });
-        absent.into_iter().collect()
+        program::missing(&self.bin).into_iter().collect()
     }
 
     fn spec(&self, node: NodeId, site: &Site) -> NodeSpec {
         let folder = site.node_folder(node);
-        NodeSpec { dir: folder.join("data"), ..node_spec(self.program(), self.args.clone(), &folder) }
+        let (program, args) = program::command(&self.bin, &self.args);
+        NodeSpec { dir: folder.join("data"), ..node_spec(program, args, &folder) }
     }
 
     fn ready(&self, _node: NodeId, _site: &Site) -> Result<(), String> {
@@ -222,8 +225,8 @@ impl System for Maelstrom {
         self.speech.dialect.functions().to_vec()
     }
 
-    fn client(&self, _group: u32, _site: &Site) -> Box<dyn Client> {
-        Box::new(client::LineClient::new(self.speech.dialect))
+    fn client(&self, group: u32, _site: &Site) -> Box<dyn Client> {
+        Box::new(client::LineClient::new(self.speech.dialect, group))
     }
 
     fn endpoints(&self, _site: &Site) -> Vec<std::net::SocketAddr> {
@@ -233,5 +236,9 @@ impl System for Maelstrom {
 
     fn speech(&self) -> Option<&Speech> {
         Some(&self.speech)
+    }
+
+    fn maelstrom_settings(&self) -> MaelstromSettings {
+        self.settings
     }
 }

@@ -67,7 +67,7 @@ fn what_a_node_does_wrong_is_told_with_the_way_out() {
     let lost = one(&bench.path("lost.sh").display().to_string()).expect(69);
     assert!(lost.err.contains("`/no/such/shell`, which is to run"), "{}", lost.err);
     // It says hello on its standard output, answers the greeting, and ends.
-    let greeting = r#"{"src":"n1","dest":"c0","body":{"type":"init_ok","in_reply_to":1}}"#;
+    let greeting = r#"{"src":"n0","dest":"c0","body":{"type":"init_ok","in_reply_to":1}}"#;
     bench.write("node.sh", &format!("#!/bin/sh\necho hello\nread line\necho '{greeting}'\nsleep 0.3\n"));
     std::fs::set_permissions(bench.path("node.sh"), std::os::unix::fs::PermissionsExt::from_mode(0o755)).unwrap();
     let told = one(&bench.path("node.sh").display().to_string()).expect(1);

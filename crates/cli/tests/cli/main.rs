@@ -18,6 +18,7 @@ mod killed;
 mod limits;
 mod load;
 mod maelstrom;
+mod maelstrom_options;
 mod nothing_dropped;
 mod objects;
 mod online;

@@ -19,23 +19,25 @@ pub(super) struct Rush {
     since: Time,
     messages: u64,
     requests: u64,
+    /// Requests of the moment before: their messages may still be under way.
+    earlier: u64,
     told: Option<String>,
 }
 
 impl Rush {
     pub(super) fn new(nodes: usize) -> Rush {
         let each = EACH + 4 * (nodes * nodes) as u64;
-        Rush { each, since: Time::ZERO, messages: 0, requests: 0, told: None }
+        Rush { each, since: Time::ZERO, messages: 0, requests: 0, earlier: 0, told: None }
     }
 
     /// Counts a message, or the request of a client. Whether there are too many, for the first
     /// time.
     pub(super) fn has_no_end(&mut self, now: Time, is_request: bool) -> bool {
         if now.since(self.since) >= MOMENT {
-            (self.since, self.messages, self.requests) = (now, 0, 0);
+            (self.since, self.messages, self.earlier, self.requests) = (now, 0, self.requests, 0);
         }
         *(if is_request { &mut self.requests } else { &mut self.messages }) += 1;
-        self.told.is_none() && self.messages > MANY + self.each * self.requests
+        self.told.is_none() && self.messages > MANY + self.each * (self.requests + self.earlier)
     }
 
     /// Says what the last of them was.
@@ -65,6 +67,7 @@ mod tests {
         };
         assert!(endless(1, 30_000, 0));
         assert!(!endless(100, 30_000, 0), "each request may cause some");
+        assert!(!endless(100, 48_000, 2), "and in the next second");
         assert!(!endless(1, 30_000, 5), "so may the time");
     }
 }

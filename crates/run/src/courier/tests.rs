@@ -17,14 +17,14 @@ fn at(ms: u64) -> Time {
 
 /// Two nodes that have been greeted.
 fn courier(dialect: Dialect) -> Courier {
-    let mut courier = Courier::new(&speech(dialect), 2, Seed(1));
+    let mut courier = Courier::new(&speech(dialect), Some(1.0), Duration::from_secs(5), Seed(1));
     for node in 0..2 {
         courier.begin(at(0), node);
         assert!(courier.deliver(at(0))[0].1.contains("\"node_ids\":[\"n1\",\"n2\"]"));
         courier.heard(
             at(0),
             node,
-            b"{\"src\":\"x\",\"dest\":\"c0\",\"body\":{\"type\":\"init_ok\",\"in_reply_to\":1}}\n",
+            b"{\"src\":\"n1\",\"dest\":\"c0\",\"body\":{\"type\":\"init_ok\",\"in_reply_to\":1}}\n",
         );
         assert!(courier.ready(node).is_err());
         courier.deliver(at(0));
@@ -34,7 +34,7 @@ fn courier(dialect: Dialect) -> Courier {
 }
 
 fn say(courier: &mut Courier, now: Time, node: usize, dest: &str, body: &str) {
-    courier.heard(now, node, format!("{{\"dest\":\"{dest}\",\"body\":{body}}}\n").as_bytes());
+    courier.heard(now, node, format!("{{\"src\":\"n1\",\"dest\":\"{dest}\",\"body\":{body}}}\n").as_bytes());
 }
 
 #[test]
@@ -43,10 +43,10 @@ fn clients_are_near_and_nodes_far() {
     courier.ask(at(1), 7, 0, r#"{"type":"read","msg_id":3}"#);
     let lines = courier.deliver(at(1));
     assert!(lines[0].1.contains(r#""src":"c8""#), "{lines:?}");
-    say(&mut courier, at(1), 0, "c8", r#"{"type":"read_ok","in_reply_to":3}"#);
+    say(&mut courier, at(1), 0, "c8", r#"{"type":"read_ok","messages":[],"in_reply_to":3}"#);
     say(&mut courier, at(1), 0, "n2", r#"{"type":"gossip"}"#);
     assert!(courier.deliver(at(1)).is_empty());
-    assert_eq!(courier.take_replies(), [(7, "{\"in_reply_to\":3,\"type\":\"read_ok\"}\n".to_string())]);
+    assert_eq!(courier.take_replies(), [(7, "{\"in_reply_to\":3,\"messages\":[],\"type\":\"read_ok\"}\n".to_string())]);
     assert_eq!(courier.next(), Some(at(101)));
     assert_eq!(courier.deliver(at(101))[0].0, 1);
     assert_eq!(courier.tally.nodes, 1);
@@ -77,14 +77,73 @@ fn what_a_node_does_wrong_is_told_once_with_the_way_out() {
         courier.breaches().iter().map(|it| format!("{} {}x {}", it.node, it.times, it.text)).collect();
     assert!(told[0].starts_with("n1 2x printed `starting 1...`") && told[0].contains("standard error"), "{told:?}");
     assert_eq!(told[1], "n2 1x wrote to \"n9\", and nobody is called so; the nodes are n1 to n2");
-    assert_eq!(told[2], "n1 1x was to echo \"hello\", and answered \"hullo\"");
+    assert_eq!(told[2], "n1 1x answered with `echo_ok` whose `echo` must be the text of the request, but is \"hullo\"");
+    assert!(courier.take_replies()[0].1.contains(r#""type":"error""#), "the client does not see it");
+}
+
+#[test]
+fn a_reply_after_the_timeout_is_no_success() {
+    let mut courier = courier(Dialect::UniqueIds);
+    courier.ask(at(0), 0, 1, r#"{"type":"generate","msg_id":1}"#);
+    say(&mut courier, at(5_001), 1, "c1", r#"{"type":"generate_ok","id":1,"in_reply_to":1}"#);
+    courier.deliver(at(5_001));
+    assert!(courier.take_replies().is_empty());
+    let breach = &courier.breaches()[0];
+    assert!(breach.node == NodeId(1) && breach.text.contains("0 of 1 requests succeeded"), "{breach:?}");
+}
+
+#[test]
+fn envelopes_and_greetings_are_checked() {
+    let first_problem = |line: &str| {
+        let mut courier = Courier::new(&speech(Dialect::Echo), None, Duration::from_secs(5), Seed(1));
+        courier.begin(at(0), 0);
+        courier.heard(at(0), 0, format!("{line}\n").as_bytes());
+        courier.deliver(at(0));
+        courier.breaches().remove(0).text
+    };
+    assert!(first_problem(r#"{"src":null,"dest":"n2","body":{}}"#).starts_with("wrote as `src` null"));
+    assert!(first_problem(r#"{"src":"n1","dest":"n2","type":"a","body":{}}"#).starts_with("sent `type` beside `body`"));
+    assert!(first_problem(r#"{"src":"n1","dest":"c0","body":{"type":"init_ok"}}"#).ends_with("as `in_reply_to`"));
+}
+
+#[test]
+fn output_without_end_ends_the_run() {
+    let mut one_line = courier(Dialect::Echo);
+    (0..=MAX_LINE_BYTES >> 20).for_each(|_| one_line.heard(at(0), 1, &vec![b'x'; 1 << 20]));
+    assert!(one_line.endless().is_some_and(|why| why.starts_with("n2 printed a line of more than 16 MB")));
+    let mut many_lines = courier(Dialect::Echo);
+    many_lines.heard(at(0), 0, "y\n".repeat(MAX_STRAY_LINES as usize).as_bytes());
+    assert!(many_lines.endless().is_some_and(|why| why.starts_with("n1 prints lines like `y` without end")));
+}
+
+#[test]
+fn the_replicas_of_lww_kv_lag_and_converge() {
+    let mut services = Services::new(Seed(1).rng());
+    let mut request = |body: String| services.answer(Service::LwwKv, "n1", &Body::parse(&body).unwrap()).value;
+    let read = |key| format!(r#"{{"type":"read","key":{key}}}"#);
+    let mut missed = 0;
+    for key in 0..100 {
+        request(format!(r#"{{"type":"write","key":{key},"value":{key}}}"#));
+        missed += u32::from(request(read(key))["code"] == 20);
+    }
+    assert!(missed > 10, "{missed}");
+    assert!((0..100).all(|key| request(read(key))["value"] == key));
+}
+
+#[test]
+fn stores_keep_large_integers_apart() {
+    let mut services = Services::new(Seed(1).rng());
+    let mut request = |body: &str| services.answer(Service::LinKv, "n1", &Body::parse(body).unwrap()).text;
+    request(r#"{"type":"write","key":1,"value":1180591620717411303425}"#);
+    assert!(request(r#"{"type":"cas","key":1,"from":1180591620717411303426,"to":0}"#).contains(r#""code":22"#));
+    assert!(request(r#"{"type":"read","key":1}"#).contains(r#""value":1180591620717411303425"#));
 }
 
 #[test]
 fn services_answer_as_strongly_as_they_are_called() {
     let mut services = Services::new(Seed(1).rng());
     let mut ask = |service, asker: &str, body: &str| {
-        let reply = services.answer(service, asker, &serde_json::from_str(body).unwrap());
+        let reply = services.answer(service, asker, &Body::parse(body).unwrap()).value;
         reply["value"].as_i64().or(reply["code"].as_i64()).or(reply["ts"].as_i64()).unwrap_or(-1)
     };
     assert_eq!(ask(Service::LinKv, "n1", r#"{"type":"read","key":"a"}"#), 20);

@@ -15,6 +15,9 @@ use tracer::{Event, Exit, Line, Program, Running};
 /// How often it is seen whether a program has ended, or the user wants to stop.
 const LOOK: Duration = Duration::from_millis(20);
 
+/// How much is read from one program at a time: it may write without end.
+const MAX_READ_BYTES: usize = 1 << 20;
+
 /// A program with its pipes.
 struct Spoken {
     child: Child,
@@ -168,7 +171,9 @@ impl Spoken {
     fn listen(&mut self) -> bool {
         let before = self.heard.len();
         let mut block = [0; 16 << 10];
-        while let Some(output) = self.child.stdout.as_mut().filter(|_| !self.silent) {
+        while let Some(output) =
+            self.child.stdout.as_mut().filter(|_| !self.silent && self.heard.len() < before + MAX_READ_BYTES)
+        {
             match output.read(&mut block) {
                 Ok(0) => self.silent = true,
                 Ok(length) => self.heard.extend(&block[..length]),

@@ -10,6 +10,7 @@ use serde::Serialize;
 use system::Readiness;
 use tracer::{Exit, Running};
 
+use super::console::Console;
 use super::doubt;
 use super::ground::{Ground, Party};
 use super::nodes::{Nodes, told};
@@ -29,6 +30,9 @@ const LONGEST_PAUSE: Duration = Duration::from_millis(500);
 /// talk.
 const MOST_CARRIED: usize = 64 << 20;
 
+/// How often replicas that run by the real clock are probed for convergence.
+const PROBE_INTERVAL: Duration = Duration::from_millis(150);
+
 /// A run under way.
 pub(super) struct Scene<'a, 'j> {
     pub(super) nodes: Nodes<'a>,
@@ -40,6 +44,7 @@ pub(super) struct Scene<'a, 'j> {
     /// What became of messages, if there is a courier; and how many bytes of that may still be
     /// written.
     carried: Option<(Lines, usize)>,
+    console: Console,
     /// What ended the run in the middle of a wait.
     pub(super) trouble: Option<RunError>,
 }
@@ -64,7 +69,8 @@ impl<'a, 'j> Scene<'a, 'j> {
         let messages = || journal.folder().append(messages::FILE);
         let has_courier = ground.borrow().post.is_some();
         let carried = has_courier.then(messages).transpose()?.map(|lines| (lines, MOST_CARRIED));
-        Ok(Scene { nodes, timetable, journal, stop, ground, said, carried, trouble: None })
+        let console = Console::new(nodes.system, journal.folder());
+        Ok(Scene { nodes, timetable, journal, stop, ground, said, carried, console, trouble: None })
     }
 
     /// Lets time pass until then; if the load listens, only until there is something for it.
@@ -88,11 +94,32 @@ impl<'a, 'j> Scene<'a, 'j> {
             if let Some(why) = ground.post.as_ref().and_then(|post| post.courier.endless()) {
                 return Err(RunError::Unavailable(why));
             }
+            if let Some(world) = ground.world.world() {
+                self.console.warn_of_spinning(world, self.journal)?;
+            }
+        }
+    }
+
+    /// Lets time pass until then. Real time is the user's, so it passes only until all replicas have
+    /// converged.
+    pub(super) fn settle(&mut self, until: Time) -> Result<(), RunError> {
+        if self.ground.borrow().world.world().is_some() {
+            return self.pass(until, false);
+        }
+        loop {
+            let now = self.nodes.now();
+            let converged =
+                self.ground.borrow_mut().post.as_mut().is_some_and(|post| post.courier.probe_convergence(now));
+            if converged || now >= until {
+                return Ok(());
+            }
+            self.pass(until.min(now + PROBE_INTERVAL), false)?;
         }
     }
 
     fn write_carried(&mut self) -> Result<(), RunError> {
         let carried = self.ground.borrow_mut().post.as_mut().map(|post| post.courier.take_carried());
+        self.console.print_messages(carried.as_deref().unwrap_or_default(), self.journal)?;
         if let (Some((lines, room)), Some(carried)) = (&mut self.carried, carried.filter(|carried| !carried.is_empty()))
             && *room > 0
         {
@@ -103,6 +130,7 @@ impl<'a, 'j> Scene<'a, 'j> {
     }
 
     fn write_said(&mut self) -> Result<(), RunError> {
+        self.console.print_stderr(self.nodes.now(), self.journal)?;
         let (lines, nodes) = (self.ground.borrow_mut().world.take_said(), self.nodes.nodes());
         for line in lines {
             let node = tracer::name(line.node, nodes);

@@ -23,6 +23,8 @@ pub(super) struct Asker<'s, 'a, 'j> {
     pub(super) scene: &'s RefCell<Scene<'a, 'j>>,
     /// Operations of the load that were answered.
     pub(super) answered: u64,
+    /// Whether the phase is the one between the load and the final reads.
+    pub(super) settling: bool,
 }
 
 impl Asker<'_, '_, '_> {
@@ -35,6 +37,7 @@ impl Asker<'_, '_, '_> {
 
 impl Stages for Asker<'_, '_, '_> {
     fn enter(&mut self, phase: &'static str) -> Result<(), RunError> {
+        self.settling = phase == "settle";
         let scene = &mut *self.scene.borrow_mut();
         scene.journal.set_now(scene.nodes.now());
         scene.journal.phase(phase)
@@ -96,7 +99,7 @@ impl Stages for Asker<'_, '_, '_> {
     fn idle(&mut self, span: Duration) -> Result<(), RunError> {
         let scene = &mut *self.scene.borrow_mut();
         let end = scene.nodes.now() + span;
-        scene.pass(end, false)
+        if self.settling { scene.settle(end) } else { scene.pass(end, false) }
     }
 
     fn ended(&mut self, record: EndRecord) -> Result<(), RunError> {

@@ -73,13 +73,18 @@ impl Dialect {
     }
 
     /// The fields of the request beside `msg_id`; `None` if nodes of this dialect do not know such
-    /// an operation, or it cannot succeed.
-    pub(super) fn request(self, asked: &Invocation, number: i64) -> Option<Vec<(&'static str, Datum)>> {
+    /// an operation, or it cannot succeed. No two requests have the same client and number.
+    pub(super) fn request(
+        self,
+        asked: &Invocation,
+        (client, number): (u32, i64),
+    ) -> Option<Vec<(&'static str, Datum)>> {
         let (function, value) = (asked.request.function, asked.value());
         let kind = |name: &str| ("type", Datum::from(name));
         Some(match (self, function) {
             (Dialect::Echo, Function::Generate) => {
-                vec![kind("echo"), ("echo", format!("Please echo {number}").as_str().into())]
+                // The replies are checked as ids, so the texts must differ.
+                vec![kind("echo"), ("echo", format!("Please echo {number} for client {client}").as_str().into())]
             }
             (Dialect::UniqueIds, Function::Generate) => vec![kind("generate")],
             (Dialect::Broadcast, Function::Add) => vec![kind("broadcast"), ("message", value)],
@@ -123,7 +128,7 @@ impl Dialect {
     pub(super) fn answer(self, asked: &Invocation, reply: &Datum) -> Answer {
         let kind = reply.get("type").and_then(Datum::text).unwrap_or_default();
         if kind == "error" {
-            return error(asked, reply);
+            return error(self, asked, reply);
         }
         let function = asked.request.function;
         let given = |name: &str| reply.get(name).cloned().ok_or(name.to_string());
@@ -186,19 +191,18 @@ fn by_log(found: &Datum, told: impl Fn(&Datum) -> Datum) -> Datum {
 }
 
 /// An error: its number says whether the operation may have happened all the same.
-fn error(asked: &Invocation, reply: &Datum) -> Answer {
+fn error(dialect: Dialect, asked: &Invocation, reply: &Datum) -> Answer {
     // Some nodes write the number under another name.
     let code = ["code", "error"].into_iter().find_map(|name| reply.get(name)?.integer());
     let function = asked.request.function;
     let (definite, kind) = match code {
-        Some(20) if function == Function::Read => return Answer::ok(Datum::Nil),
+        Some(20) if dialect == Dialect::LinKv && function == Function::Read => return Answer::ok(Datum::Nil),
         Some(0) => (false, ErrorKind::Timeout),
         Some(1) => (true, ErrorKind::Unreachable),
         Some(11) => (true, ErrorKind::Unavailable),
-        Some(12) => (true, ErrorKind::Malformed),
         Some(14 | 30) => (true, ErrorKind::Conflict),
-        Some(20..=22) => (true, ErrorKind::Precondition),
-        Some(10) => (true, ErrorKind::Other),
+        Some(20 | 22) if function == Function::Cas => (true, ErrorKind::Precondition),
+        Some(10 | 12 | 20..=22) => (true, ErrorKind::Other),
         _ => (false, ErrorKind::Other),
     };
     // What changes nothing did not happen either.
@@ -212,7 +216,7 @@ mod tests {
     use super::*;
 
     fn fields(dialect: Dialect, asked: &Invocation) -> String {
-        dialect.request(asked, 7).map_or("none".into(), |fields| Datum::map(fields).to_string())
+        dialect.request(asked, (0, 7)).map_or("none".into(), |fields| Datum::map(fields).to_string())
     }
 
     fn answered(dialect: Dialect, asked: &Invocation, reply: &str) -> String {
@@ -251,6 +255,19 @@ mod tests {
             answered(Dialect::UniqueIds, &read, r#"{"type":"generate_ok"}"#),
             r#"info "`generate_ok` came without `id`""#
         );
+    }
+
+    #[test]
+    fn only_a_failed_comparison_says_something_about_a_value() {
+        let completion = |dialect: Dialect, request: history::Request, code: i64| {
+            let reply = Datum::map([("type", "error".into()), ("code", code.into())]);
+            dialect.answer(&request.into(), &reply).completion
+        };
+        let cas = history::Request::cas(0, 1, 2);
+        assert_eq!(completion(Dialect::LinKv, cas, 22), Completion::fail(ErrorKind::Precondition));
+        assert_eq!(completion(Dialect::LinKv, cas, 21), Completion::fail(ErrorKind::Other));
+        assert_eq!(completion(Dialect::LinKv, cas, 1000), Completion::info(ErrorKind::Other));
+        assert_eq!(completion(Dialect::GCounter, history::Request::read(0), 20), Completion::fail(ErrorKind::Other));
     }
 
     #[test]

@@ -11,13 +11,14 @@ use super::Dialect;
 /// who speaks to whom.
 pub(super) struct LineClient {
     dialect: Dialect,
+    group: u32,
     last: i64,
     open: Option<(Token, i64, Invocation)>,
 }
 
 impl LineClient {
-    pub(super) fn new(dialect: Dialect) -> LineClient {
-        LineClient { dialect, last: 0, open: None }
+    pub(super) fn new(dialect: Dialect, group: u32) -> LineClient {
+        LineClient { dialect, group, last: 0, open: None }
     }
 }
 
@@ -28,7 +29,7 @@ impl Client for LineClient {
 
     fn ask(&mut self, _: Time, token: Token, invocation: &Invocation, target: Target, effects: &mut Effects) {
         self.last += 1;
-        let Some(mut fields) = self.dialect.request(invocation, self.last) else {
+        let Some(mut fields) = self.dialect.request(invocation, (self.group, self.last)) else {
             // It was never asked, so nothing was refused either.
             return effects.complete(token, Completion::fail(ErrorKind::Other));
         };
