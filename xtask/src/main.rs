@@ -76,5 +76,5 @@ fn step(program: &str, arguments: &[&str], environment: &[(&str, &str)]) -> Resu
 /// The reference pages, each written by the binary itself from its registries.
 fn docs(check: bool) -> Result<(), String> {
     let mode = if check { "--check" } else { "--write" };
-    step("cargo", &["run", "--quiet", "--package", "assize", "--", "reference", mode, "docs"], &[])
+    step("cargo", &["run", "--quiet", "--package", "assize", "--", "reference", mode, "docs/reference"], &[])
 }

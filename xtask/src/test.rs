@@ -25,7 +25,7 @@ pub fn run(with_install: bool) -> Result<(), String> {
     tests(&environment)?;
     // The tests have built it. `cargo run` would build another one, with other features.
     let binary = root().join("target/debug/assize").display().to_string();
-    step(&binary, &["reference", "--check", "docs"], &[])?;
+    step(&binary, &["reference", "--check", "docs/reference"], &[])?;
     match std::fs::read_to_string(&skipped) {
         Ok(names) => eprintln!("\nskipped, for want of a program or privilege:\n{names}"),
         Err(_) => eprintln!("\nnothing was skipped"),

@@ -639,7 +639,7 @@ pub struct CheckOptions {
     /// Draw every counterexample that is printed, as an SVG in this folder
     #[arg(long, value_name = "DIR", conflicts_with = "questions")]
     pub draw: Option<PathBuf>,
-    /// Write a proof of the verdict to this file (docs/certificates.md)
+    /// Write a proof of the verdict to this file (docs/reference/certificates.md)
     #[arg(long, value_name = "FILE", conflicts_with = "questions")]
     pub certify: Option<PathBuf>,
     /// Check the proof in this file again, and nothing else

@@ -525,7 +525,7 @@ fn extreme_settings_are_survived() {
 
 #[test]
 fn the_page_about_faults_is_up_to_date() {
-    expect_test::expect_file!["../../../docs/faults.md"].assert_eq(&crate::page());
+    expect_test::expect_file!["../../../docs/reference/faults.md"].assert_eq(&crate::page());
 }
 
 #[test]

@@ -197,13 +197,13 @@ fn kept_finds_fail_with_their_bug_and_pass_without() {
     }
 }
 
-const MEASURE: &str = "`assize sim SPECIMEN --bugs --table docs/bugs.md` measures the bugs of a specimen and leaves the other rows as they are";
+const MEASURE: &str = "`assize sim SPECIMEN --bugs --table docs/measurements/bugs.md` measures the bugs of a specimen and leaves the other rows as they are";
 
-/// The table that `assize sim --bugs --table docs/bugs.md` writes: every bug is in it with the
+/// The table that `assize sim --bugs --table docs/measurements/bugs.md` writes: every bug is in it with the
 /// place where it happened, it was found, and who found it is whom the registry names.
 #[test]
 fn every_planted_bug_is_in_the_table_with_who_found_it_and_where_it_happened() {
-    let page = include_str!("../../../docs/bugs.md");
+    let page = include_str!("../../../docs/measurements/bugs.md");
     for info in SPECIMENS {
         let section = page.split("\n## ").find(|section| section.starts_with(info.name)).unwrap_or_default();
         for bug in info.bugs {

@@ -158,7 +158,7 @@ const COMMAND: Section = Section {
             "bin",
             "a program",
             "none",
-            "what `{bin}` stands for in the commands: `--over system.bin=./old,./new` [compares two builds](ci.md#a-job-that-fails-when-it-gets-slower)",
+            "what `{bin}` stands for in the commands: `--over system.bin=./old,./new` [compares two builds](../guides/ci.md#a-job-that-fails-when-it-gets-slower)",
         ),
         field(
             "user",

@@ -7,7 +7,7 @@ use crate::root;
 
 /// `assize(1)`.
 pub fn page(version: &str) -> Result<String, String> {
-    let file = root().join("docs/command-line.md");
+    let file = root().join("docs/reference/command-line.md");
     let text = fs::read_to_string(&file).map_err(|error| failed(&file, error))?;
     let head = format!(
         ".TH ASSIZE 1 \"\" \"assize {version}\" \"User Commands\"\n.SH NAME\nassize \\- test bench for distributed systems\n"

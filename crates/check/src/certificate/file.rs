@@ -1,4 +1,4 @@
-//! A certificate as text: a line for each thing it says. `docs/certificates.md` has the format.
+//! A certificate as text: a line for each thing it says. `docs/reference/certificates.md` has the format.
 
 use std::collections::BTreeMap;
 use std::fmt::{self, Write};

@@ -1,11 +1,11 @@
-//! The examples of `docs/histories.md` are read and judged as the page says.
+//! The examples of `docs/reference/histories.md` are read and judged as the page says.
 
 use check::Verdict;
 use check::workload::{Question, WORKLOADS, Workload, recognise};
 use history::event::Events;
 use history::import::{self, Format};
 
-const PAGE: &str = include_str!("../../../../docs/histories.md");
+const PAGE: &str = include_str!("../../../../docs/reference/histories.md");
 
 fn read(text: &str) -> Events {
     assert_eq!(Format::recognise(text.as_bytes()), Ok(Format::JsonLines), "{text}");
@@ -45,5 +45,5 @@ fn the_operations_of_every_workload_are_valid_in_their_order() {
     }
     let missing: Vec<&str> =
         WORKLOADS.iter().map(|workload| workload.name).filter(|name| !named.contains(name)).collect();
-    assert!(missing.is_empty(), "docs/histories.md says nothing of {missing:?}");
+    assert!(missing.is_empty(), "docs/reference/histories.md says nothing of {missing:?}");
 }

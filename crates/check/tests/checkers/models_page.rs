@@ -1,4 +1,4 @@
-//! `docs/models.md` shows what the registries hold. After a change of them: `ASSIZE_BLESS=1 cargo
+//! `docs/reference/models.md` shows what the registries hold. After a change of them: `ASSIZE_BLESS=1 cargo
 //! test -p assize-check --test checkers models_page`.
 
 use std::fmt::Write;
@@ -8,7 +8,7 @@ use check::object::Exactness;
 use check::txn::level::{LEVELS, NAMES};
 use check::{MODELS, OBJECTS, WORKLOADS};
 
-const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/models.md");
+const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/reference/models.md");
 
 #[test]
 fn the_page_shows_the_registries() {
@@ -20,7 +20,7 @@ fn the_page_shows_the_registries() {
     } else {
         assert!(
             page == wanted,
-            "docs/models.md is out of date: ASSIZE_BLESS=1 cargo test -p assize-check --test checkers models_page"
+            "docs/reference/models.md is out of date: ASSIZE_BLESS=1 cargo test -p assize-check --test checkers models_page"
         );
     }
     // The table of who decides what is written by hand.

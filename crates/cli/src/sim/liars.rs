@@ -152,8 +152,8 @@ fn page(specimens: &[&SpecimenInfo], ways: &[Lies], tallies: &[(&SpecimenInfo, L
     };
     let mut text = format!(
         "# When a server lies\n\n\
-         `assize sim --liars --table docs/liars.md` measures and writes this page. Each protocol runs with {NODES} servers in the simulated world, on a network that \
-         loses nothing; after a second one of the servers begins to lie (`kind = \"lie\"` in a plan, [faults](faults.md#lie)), and does not stop. A cell says in how many of {RUNS} \
+         `assize sim --liars --table docs/internals/byzantine.md` measures and writes this page. Each protocol runs with {NODES} servers in the simulated world, on a network that \
+         loses nothing; after a second one of the servers begins to lie (`kind = \"lie\"` in a plan, [faults](../reference/faults.md#lie)), and does not stop. A cell says in how many of {RUNS} \
          runs every promise held: what clients saw is linearizable, no oracle objects, and every client is served. Most protocols promise nothing when servers lie; \
          PBFT does, for one of four.\n\n| lie |"
     );

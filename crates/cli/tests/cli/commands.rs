@@ -227,7 +227,7 @@ fn clean_finds_nothing_where_nothing_was_left() {
 
 #[test]
 fn the_reference_pages_are_up_to_date() {
-    let docs = root().join("docs").display().to_string();
+    let docs = root().join("docs/reference").display().to_string();
     check(&["reference", "--check", &docs], 0, &[]);
 }
 

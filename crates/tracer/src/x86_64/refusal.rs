@@ -89,7 +89,7 @@ fn setting(path: &str) -> String {
 }
 
 const CONTAINER: &str = "in a container, allow it (Docker: `--security-opt seccomp=unconfined --security-opt apparmor=unconfined \
-                         --security-opt systempaths=unconfined`; others: docs/ci.md)";
+                         --security-opt systempaths=unconfined`; others: docs/guides/ci.md)";
 
 /// What to change. `read` gives the kernel's settings.
 fn help(step: &Step, error: &io::Error, read: &dyn Fn(&str) -> String) -> String {
@@ -122,7 +122,7 @@ fn help(step: &Step, error: &io::Error, read: &dyn Fn(&str) -> String) -> String
         (Step::Mount(place), Some(libc::ENOENT)) => format!("make it: `mkdir -p {place}`, or an empty file if it is one"),
         (Step::Mount(place), _) if place == "/proc" => {
             "parts of the present one are hidden, as in most containers: show them (Docker: `--security-opt systempaths=unconfined`; \
-             others: docs/ci.md)"
+             others: docs/guides/ci.md)"
                 .into()
         }
         (_, Some(libc::ENOSYS)) => "a newer kernel has it: Linux 5.9 or later".into(),

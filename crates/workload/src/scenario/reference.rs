@@ -32,7 +32,7 @@ const MEANS: Field = field(
     "means",
     "a section, or a list of them",
     "nothing",
-    "Which operations on accounts, stock or other objects the step is, so that they can be judged: see [scenarios](scenarios.md).",
+    "Which operations on accounts, stock or other objects the step is, so that they can be judged: see [scenarios](../guides/scenarios.md).",
 );
 
 /// The sections below `[workload]`.
@@ -40,7 +40,7 @@ pub(crate) const SECTIONS: [Section; 5] = [
     Section {
         path: "workload.scenario[]",
         when: None,
-        about: "What one kind of user does: one table `[[workload.scenario]]` each ([scenarios](scenarios.md)).",
+        about: "What one kind of user does: one table `[[workload.scenario]]` each ([scenarios](../guides/scenarios.md)).",
         fields: &[
             field("name", "text", "its number", "The name in reports."),
             field("weight", "a number", "1", "How often it is begun, beside the others."),
@@ -135,7 +135,7 @@ pub(crate) const SECTIONS: [Section; 5] = [
                 "secret",
                 "a list of columns",
                 "none",
-                "Columns that are [redacted](secrets.md), beside those with names like `password` or `token`.",
+                "Columns that are [redacted](../guides/secrets.md), beside those with names like `password` or `token`.",
             ),
         ],
     },

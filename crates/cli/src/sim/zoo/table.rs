@@ -85,7 +85,7 @@ fn introduction(options: &SimOptions) -> String {
     let (limit, bases) = (options.time.clone().unwrap_or_else(|| "20s".into()), options.bases);
     format!(
         "# Planted bugs, and how soon each is found\n\n\
-         `assize sim --bugs --table docs/bugs.md --for {limit} --bases {bases}` measures and writes this page. Every bug is one switch in one of our own \
+         `assize sim --bugs --table docs/measurements/bugs.md --for {limit} --bases {bases}` measures and writes this page. Every bug is one switch in one of our own \
          specimens, and happened somewhere; `assize list systems` says what each does wrong. A cell is the median of the seconds of processor time until \
          an oracle or a checker found the bug, from up to {bases} base seeds (the lesser hunts from up to {COMPARED}); the last section says how many seeds each \
          column has and after how long a hunt was given up. `no`: from no seed; `(1 of 3)`: from some; `-`: not measured.\n\n\
