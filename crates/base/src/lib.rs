@@ -6,12 +6,14 @@
 //! - [`Time`]: when, in nanoseconds of one clock domain.
 //! - [`Seed`], [`Rng`]: the only source of randomness; streams are derived, never shared.
 //! - [`units`]: durations, rates, sizes and shares as people write them in plans.
+//! - [`escape`]: text made safe for HTML, XML and terminals.
 //! - [`Field`]: a setting, for the reference pages.
 //! - [`Fingerprint`]: a 64-bit hash that is the same on every machine and in every run.
 //! - [`trouble`]: errors of the operating system, with their file and the way out.
 //! - [`Lie`], [`Lies`]: the ways in which a server can lie.
 //! - [`Table`]: a map by such a hash, of which nobody asks the order.
 
+pub mod escape;
 mod field;
 mod fingerprint;
 mod id;

@@ -1,10 +1,12 @@
-//! What an operation costs as histories grow, 10 000 to ten million: a table, and a picture of it.
+//! Measures the checkers' CPU time per operation on histories of 10 000 to ten million operations.
+//! Prints a table and draws a chart.
 //!
 //! `growth FILE.svg [largest]`: ten million transactions need 8 GB.
 
 use bench::{Kind, Large, LargeObject, LargeTxn, Usage};
 use check::txn::{check_transactions, register, weak};
 use check::{LINEARIZABLE, Object, Options, check, check_object};
+use draw::{Axis, Chart, Svg};
 
 /// A line of the picture: nanoseconds of CPU time per operation, by number of operations.
 struct Line {
@@ -71,47 +73,22 @@ fn causal(transactions: u64) -> f64 {
     })
 }
 
-const WIDTH: f64 = 760.0;
-const HEIGHT: f64 = 380.0;
-/// Where the plot begins and ends; names of lines stand right of it.
-const LEFT: f64 = 60.0;
-const RIGHT: f64 = 500.0;
-const TOP: f64 = 20.0;
-const BOTTOM: f64 = 340.0;
-
-/// Both axes are logarithmic, so that what grows in proportion to the history is a level line.
+/// Both axes are logarithmic, so a cost that is linear in the history is a level line.
 fn picture(lines: &[Line]) -> String {
-    let x = |n: u64| LEFT + ((n as f64).log10() - 4.0) / 3.0 * (RIGHT - LEFT);
-    let y = |ns: f64| BOTTOM - (ns.log10() - 1.0) / 2.3 * (BOTTOM - TOP);
-    let mut svg = format!(
-        "<svg xmlns=\"http://www.w3.org/2000/svg\" viewBox=\"0 0 {WIDTH} {HEIGHT}\" font-family=\"sans-serif\" font-size=\"12\">\n\
-         <rect width=\"100%\" height=\"100%\" fill=\"#fff\"/>\n"
-    );
-    let mut put = |element: String| svg.push_str(&(element + "\n"));
-    for ns in [10.0, 20.0, 50.0, 100.0, 200.0, 500.0, 1000.0, 2000.0] {
-        let y = y(ns);
-        put(format!("<line x1=\"{LEFT}\" x2=\"{RIGHT}\" y1=\"{y:.1}\" y2=\"{y:.1}\" stroke=\"#ddd\"/>"));
-        put(format!("<text x=\"{}\" y=\"{:.1}\" text-anchor=\"end\">{ns} ns</text>", LEFT - 6.0, y + 4.0));
+    let sizes = [(1e4, "10 000"), (1e5, "100 000"), (1e6, "1 million"), (1e7, "10 million")];
+    let x = sizes.into_iter().fold(Axis::log(1e4, 1e7), |axis, (size, label)| axis.with_tick(size, label));
+    let costs = [10.0, 20.0, 50.0, 100.0, 200.0, 500.0, 1000.0, 2000.0, 5000.0];
+    let y = costs.into_iter().fold(Axis::log(10.0, 5000.0), |axis, ns| axis.with_tick(ns, &format!("{ns} ns")));
+    let mut chart = Chart::new(x, y, Some((440.0, 320.0)));
+    // The legend lists the lines in the order in which they end, from the top.
+    let mut lines: Vec<(usize, &Line)> = lines.iter().enumerate().collect();
+    lines.sort_by_key(|(_, line)| std::cmp::Reverse(line.points.last().map(|point| point.1 as u64)));
+    for (index, line) in lines {
+        let points: Vec<_> = line.points.iter().map(|&(size, ns)| (size as f64, ns)).collect();
+        chart.line(&format!("line series{index}"), &points);
+        chart.legend(&format!("series{index}"), line.name);
     }
-    for (n, name) in [(10_000, "10 000"), (100_000, "100 000"), (1_000_000, "1 million"), (10_000_000, "10 million")] {
-        let y = BOTTOM + 22.0;
-        put(format!("<text x=\"{:.1}\" y=\"{y}\" text-anchor=\"middle\">{name}</text>", x(n)));
-    }
-    let colours = ["#1b6ca8", "#2a9d8f", "#6a4c93", "#e76f51", "#264653", "#b5838d", "#c1121f"];
-    let mut names: Vec<(f64, usize)> =
-        lines.iter().map(|line| y(line.points.last().map_or(10.0, |p| p.1))).zip(0..).collect();
-    names.sort_by(|a, b| a.0.total_cmp(&b.0));
-    let mut free = TOP;
-    for (at, i) in names {
-        let (line, colour) = (&lines[i], colours[i % colours.len()]);
-        let points: Vec<String> = line.points.iter().map(|&(n, ns)| format!("{:.1},{:.1}", x(n), y(ns))).collect();
-        put(format!(
-            "<polyline points=\"{}\" fill=\"none\" stroke=\"{colour}\" stroke-width=\"2\"/>",
-            points.join(" ")
-        ));
-        free = at.max(free);
-        put(format!("<text x=\"{}\" y=\"{:.1}\" fill=\"{colour}\">{}</text>", RIGHT + 12.0, free + 4.0, line.name));
-        free += 15.0;
-    }
-    svg + "</svg>\n"
+    let mut svg = Svg::default();
+    svg.group("", (70.0, 20.0), &chart.into_svg());
+    svg.to_file((780.0, 380.0), "CPU time per operation, by size of the history", "")
 }

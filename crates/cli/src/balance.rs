@@ -7,6 +7,7 @@ use std::time::Duration;
 use ::balance::{Queues, Rule, Waited, theory};
 use base::units::parse_share;
 use base::{Seed, trouble};
+use draw::{Axis, Chart, Markup, html};
 
 use crate::arguments::BalanceOptions;
 use crate::exit::Exit;
@@ -160,59 +161,46 @@ fn json(rows: &[Row], best: Option<f64>) -> serde_json::Value {
     serde_json::json!({ "rules": rows.iter().map(row).collect::<Vec<_>>(), "p99_common_queue": best })
 }
 
-const STYLE: &str = "body{font:15px/1.5 system-ui,sans-serif;max-width:60em;margin:2em auto;padding:0 1em;color:#1f2933}\
-h2{margin:1.6em 0 .2em;font-size:1.1em}p{margin:.2em 0 .6em;color:#52606d}svg{width:100%;display:block}\
-path{fill:#2f6fc2}line{stroke:#d9e2ec}text{font:11px system-ui,sans-serif;fill:#7b8794}";
-
-/// Width of the picture, height of a server's row, and the queue that fills it.
-const WIDTH: f64 = 900.0;
-const ROW: f64 = 22.0;
-const FULL: f64 = 15.0;
-/// More rows than this nobody looks at.
-const ROWS: usize = 20;
+/// The height of a server's row in pixels, and the queue length that fills it.
+const ROW_HEIGHT: f64 = 22.0;
+const FULL_QUEUE: f64 = 15.0;
+const MAX_ROWS: usize = 20;
 
 fn page(options: &BalanceOptions, queues: &Queues, rows: &[Row]) -> String {
-    let about = about(options, queues);
-    let mut text = format!(
-        "<!doctype html><meta charset=\"utf-8\"><title>Load balancing</title><style>{STYLE}</style><h1>How long the queues are</h1>\
-         <p>{about}. Each row is a server, time runs to the right ({:.0} times the work of a request), and the height is how many requests it has ({FULL} fill the row). All rules \
-         get the same requests.</p>",
-        units(queues.watched)
+    let legend = format!(
+        "Each row is a server. Time runs to the right, in multiples of the work of one request. The height is the \
+         length of the server's queue ({FULL_QUEUE} fill the row). All rules get the same requests."
     );
+    let lead = html::paragraph("lead", &about(options, queues)) + html::paragraph("muted", &legend);
+    let mut body = html::header("", "assize balance", &[], "How long the queues are", lead);
     for row in rows {
-        let p50 = units(row.waited.percentile(0.5));
-        let told = match row.grows {
+        let (p50, p99) = (units(row.waited.percentile(0.5)), row.p99());
+        let summary = match row.grows {
             true => "A server gets more than it can do, and its queue grows for ever.".into(),
-            false => {
-                let p99 = row.p99();
-                format!(
-                    "Half of the requests take {p50:.1} times their work, one of a hundred more than {p99:.0} times."
-                )
-            }
+            false => format!("Half of the requests take {p50:.1} times their work, 1 % more than {p99:.0} times."),
         };
-        let _ = write!(text, "<h2>{}</h2><p>{told}</p>{}", row.rule.name(), course(queues, &row.waited));
+        let chart = queue_lengths(queues, &row.waited).to_html("", &summary, Markup::default());
+        body += html::section(row.rule.name(), row.rule.name(), chart);
     }
-    text
+    html::page("Load balancing", "", body)
 }
 
-/// The queue of each server over time, as areas.
-fn course(queues: &Queues, waited: &Waited) -> String {
-    let servers = queues.work.len().min(ROWS);
-    let Some(start) = waited.course.first().map(|(at, _)| *at) else { return String::new() };
-    let x = |at: base::Time| at.since(start).as_secs_f64() / queues.watched.as_secs_f64() * WIDTH;
-    let mut text = format!("<svg viewBox=\"0 0 {WIDTH} {}\">", servers as f64 * ROW);
+/// The queue length of each server over time. The first server has the top row.
+fn queue_lengths(queues: &Queues, waited: &Waited) -> Chart {
+    let (servers, end) = (queues.work.len().min(MAX_ROWS), units(queues.watched));
+    let base = |server: usize| (servers - 1 - server) as f64;
+    let label = |axis: Axis, server| axis.with_tick(base(server), &(server + 1).to_string());
+    let y = (0..servers).fold(Axis::linear(0.0, servers as f64), label);
+    let x = Axis::linear(0.0, end).with_round_ticks(6, &|time| time.to_string());
+    let mut chart = Chart::new(x, y, Some((1000.0, servers as f64 * ROW_HEIGHT)));
+    let Some(&(start, _)) = waited.course.first() else { return chart };
     for server in 0..servers {
-        let floor = (server + 1) as f64 * ROW - 2.0;
-        let height = |length: u32| floor - (f64::from(length) / FULL).min(1.0) * (ROW - 4.0);
-        let _ = write!(text, "<line x1=\"0\" x2=\"{WIDTH}\" y1=\"{floor}\" y2=\"{floor}\"/><path d=\"M0 {floor}");
-        let mut before = 0;
-        for (at, lengths) in &waited.course {
-            if lengths[server] != before {
-                before = lengths[server];
-                let _ = write!(text, "H{:.1}V{:.1}", x(*at), height(before));
-            }
-        }
-        let _ = write!(text, "H{WIDTH}V{floor}Z\"/>");
+        let unchanged = waited.course.chunk_by(|(_, before), (_, after)| before[server] == after[server]);
+        let changes: Vec<(f64, u32)> = unchanged.map(|run| (units(run[0].0.since(start)), run[0].1[server])).collect();
+        let ends = changes.iter().skip(1).map(|change| change.0).chain([end]);
+        let top = |length: u32| base(server) + 0.85 * (f64::from(length) / FULL_QUEUE).min(1.0);
+        let bars: Vec<_> = changes.iter().zip(ends).map(|(&(from, length), to)| (from, to, top(length))).collect();
+        chart.bars("solid", base(server), &bars);
     }
-    text + "</svg>"
+    chart
 }

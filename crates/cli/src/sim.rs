@@ -82,8 +82,8 @@ fn hunt(options: &SimOptions) -> Done {
         None => {
             let files = Files::of(info, options)?;
             let title = title(info, options);
-            let told = page::Told { title: &title, bag: &bag, marks: info.marks, found: None };
-            let page = page::write(files.page, &told)?;
+            let report = page::SearchReport { title: &title, result: &bag, marks: info.marks, found: None };
+            let page = page::write(files.page, &report)?;
             if !options.json {
                 println!("{}", silence(&bag));
                 println!("  told in {}", page.display());
@@ -256,7 +256,8 @@ fn tell(
     let took = began.elapsed();
     keep(&file, info, asking, &shrunk.case)?;
     let found = Some((finding, &shrunk, file.as_path()));
-    let page = page::write(page, &page::Told { title: &title(info, options), bag, marks: info.marks, found })?;
+    let page =
+        page::write(page, &page::SearchReport { title: &title(info, options), result: bag, marks: info.marks, found })?;
     if !options.json {
         println!(
             "  seed {}, shrunk in {} runs and {} to {}",

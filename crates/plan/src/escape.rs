@@ -48,7 +48,7 @@ impl Escape {
             Escape::JsonString => text.chars().for_each(|c| write_json(out, c)),
             Escape::JsonValue if is_json_literal(text) => out.push_str(text),
             Escape::JsonValue => _ = write!(out, "\"{}\"", Escape::JsonString.apply(text)),
-            Escape::Xml => text.chars().for_each(|c| write_xml(out, c)),
+            Escape::Xml => base::escape::xml_lossless(out, text),
             Escape::Cdata => out.push_str(&text.replace("]]>", "]]]]><![CDATA[>")),
         }
     }
@@ -131,18 +131,6 @@ fn write_json(out: &mut String, c: char) {
         '\r' => out.push_str("\\r"),
         '\t' => out.push_str("\\t"),
         ..' ' => _ = write!(out, "\\u{:04x}", u32::from(c)),
-        _ => out.push(c),
-    }
-}
-
-fn write_xml(out: &mut String, c: char) {
-    match c {
-        '&' => out.push_str("&amp;"),
-        '<' => out.push_str("&lt;"),
-        '>' => out.push_str("&gt;"),
-        '"' => out.push_str("&quot;"),
-        // A parser would turn white space in an attribute into spaces.
-        '\'' | '\n' | '\r' | '\t' => _ = write!(out, "&#{};", u32::from(c)),
         _ => out.push(c),
     }
 }

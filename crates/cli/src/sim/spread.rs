@@ -6,11 +6,13 @@ use std::path::{Path, PathBuf};
 
 use base::trouble;
 use base::units::show_count;
+use draw::{Markup, html};
 use system::epidemic::{Detection, Epidemic, Mistakes, WAYS, expected};
 
 use crate::arguments::SimOptions;
 use crate::exit::Exit;
 
+use super::page::save;
 use super::{Done, find};
 
 mod picture;
@@ -95,13 +97,10 @@ impl Table {
         self
     }
 
-    fn html(&self) -> String {
-        let row = |cells: &Vec<String>, tag: &str| {
-            let cells: String = cells.iter().map(|cell| format!("<{tag}>{cell}</{tag}>")).collect();
-            format!("<tr>{cells}</tr>")
-        };
-        let rows: String = self.rows.iter().map(|cells| row(cells, "td")).collect();
-        format!("<h2>{}</h2><table>{}{rows}</table>", self.title, row(&self.columns, "th"))
+    fn html(&self) -> Markup {
+        let columns: Vec<&str> = self.columns.iter().map(|name| name.trim()).collect();
+        let rows = self.rows.iter().map(|row| html::number_row(&row[0], &row[1..])).collect();
+        html::paragraph("caption", &self.title) + html::table("numbers", &columns, rows)
     }
 }
 
@@ -181,9 +180,6 @@ fn mistakes(members: usize, seed: u64, live: Live) -> Result<Table, String> {
 
 /// Writes the page, and the picture alone beside it.
 fn write(options: &SimOptions, picture: &str, tables: &[Table]) -> Result<PathBuf, (Exit, String)> {
-    let save = |file: &Path, text: &str| {
-        std::fs::write(file, text).map_err(|error| (Exit::Unavailable, trouble::at(file, error).to_string()))
-    };
     let page = match &options.save {
         Some(file) => file.with_extension("html"),
         None => {
@@ -193,18 +189,10 @@ fn write(options: &SimOptions, picture: &str, tables: &[Table]) -> Result<PathBu
             folder.join("report.html")
         }
     };
-    let tables: String = tables.iter().map(Table::html).collect();
     save(&page.with_extension("svg"), picture)?;
-    let title = "How a rumour spreads";
-    save(
-        &page,
-        &format!(
-            "<!doctype html><meta charset=\"utf-8\"><title>{title}</title><style>{STYLE}</style><h1>{title}</h1>{picture}{tables}"
-        ),
-    )?;
+    let header = html::header("", "assize sim gossip --spread", &[], picture::TITLE, Markup::default());
+    let body = header + html::picture(picture, picture::TITLE, Markup::default());
+    let style = ".caption { margin-top: 44px; font-weight: 600; }\n";
+    save(&page, &html::page(picture::TITLE, style, body + tables.iter().map(Table::html).collect()))?;
     Ok(page)
 }
-
-const STYLE: &str = "body{font:15px/1.5 system-ui,sans-serif;max-width:82rem;margin:2rem auto;padding:0 1rem;color:#1c2430}\
-    h1{font-size:1.5rem}h2{font-size:1.1rem;margin-top:2rem}svg{max-width:100%;height:auto}table{border-collapse:collapse}\
-    th{font-weight:600}th,td{text-align:right;padding:.1rem 1.2rem .1rem 0;font-variant-numeric:tabular-nums}";

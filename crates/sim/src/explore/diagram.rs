@@ -1,100 +1,90 @@
-//! A run of steps as a space-time diagram (Lamport 1978): a lane a participant, time runs down, an
-//! arrow a message.
+//! Draws the steps of a simulated run as a space-time diagram (Lamport 1978): each participant has
+//! a lane, time runs down, and each message is an arrow.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt::Write;
+
+use draw::{Svg, shorten};
 
 use crate::act::Act;
 use crate::explore::run::Run;
 use crate::explore::steps::Told;
 use crate::steps::{Step, sender_of};
 
-/// Between two lanes, in pixels.
-const LANE: usize = 170;
-/// Between two steps.
-const ROW: usize = 26;
-/// Above the first step, and beside the first lane.
-const MARGIN: usize = 70;
+/// The distance between two lanes, in pixels.
+const LANE: f64 = 170.0;
+/// The distance between two steps.
+const ROW: f64 = 26.0;
+/// The room above the first step and left of the first lane.
+const MARGIN: f64 = 70.0;
 
-/// Draws the steps of a run in a world of so many servers, as one SVG. Every step has a row of its
-/// own: what is lower is later, but not by how much. Servers and clients that do nothing are left
-/// out, and so are timers that only count.
+/// Draws a run with this many servers as an SVG file. Every step has a row of its own, so time is
+/// not to scale. Idle servers and clients are left out, and so are timers that only count ticks.
 pub fn diagram(servers: usize, run: &Run) -> String {
-    let run = &Run { steps: telling(&run.steps), finding: run.finding.clone(), ..Run::default() };
-    let lanes = Lanes::of(servers, run);
-    let height = MARGIN + ROW * (run.steps.len() + 2);
-    let width = MARGIN * 2 + LANE * lanes.of.len().max(1) + 160;
-    let mut svg = format!(
-        "<svg xmlns=\"http://www.w3.org/2000/svg\" viewBox=\"0 0 {width} {height}\" width=\"{width}\" height=\"{height}\" \
-         font-family=\"system-ui, sans-serif\" font-size=\"12\">\n<style>{STYLE}</style>\n\
-         <defs><marker id=\"head\" viewBox=\"0 0 8 8\" refX=\"8\" refY=\"4\" markerWidth=\"7\" markerHeight=\"7\" orient=\"auto\">\
-         <path d=\"M0 0 8 4 0 8z\" class=\"head\"/></marker></defs>\n<rect width=\"100%\" height=\"100%\" class=\"page\"/>\n"
-    );
-    lanes.draw(&mut svg, height);
-    operations(&mut svg, &lanes, run);
-    let rows: BTreeMap<u32, usize> = run.steps.iter().enumerate().map(|(row, told)| (told.stage.id, row)).collect();
-    for (row, told) in run.steps.iter().enumerate() {
-        step(&mut svg, &lanes, &rows, row, told);
+    let steps = without_idle_timers(&run.steps);
+    let lanes = Lanes::new(servers, &steps);
+    let (width, height) = (MARGIN * 2.0 + LANE * lanes.columns.len().max(1) as f64 + 160.0, row_y(steps.len() + 2));
+    let mut svg = Svg::default();
+    for &who in lanes.columns.keys() {
+        svg.line("lane", (lanes.x(who), MARGIN - 20.0), (lanes.x(who), height - ROW));
+        svg.text("middle bold", (lanes.x(who), MARGIN - 30.0), &lanes.name(who));
+    }
+    draw_operations(&mut svg, &lanes, &steps);
+    let rows: BTreeMap<u32, usize> = steps.iter().enumerate().map(|(row, step)| (step.stage.id, row)).collect();
+    for (row, step) in steps.iter().enumerate() {
+        draw_step(&mut svg, &lanes, &rows, row_y(row), step);
     }
     if let Some(finding) = &run.finding {
-        let y = y(run.steps.len()) + 8;
-        let _ = writeln!(
-            svg,
-            "<text x=\"{}\" y=\"{y}\" class=\"finding\">{}: {}</text>",
-            MARGIN / 2,
-            finding.by,
-            escape(&cut(&finding.sentence, 150))
-        );
+        let text = format!("{}: {}", finding.by, shorten(&finding.sentence, 150));
+        svg.text("finding bold", (MARGIN / 2.0, row_y(steps.len()) + 8.0), &text);
     }
-    svg.push_str("</svg>\n");
-    svg
+    svg.to_file((width, height), "Space-time diagram", STYLE)
 }
 
-const STYLE: &str = ".page{fill:#fff}.lane{stroke:#b8c0cc;stroke-width:1.5}.down{stroke:#fff;stroke-width:4;stroke-dasharray:3 5}\
-    .name{font-weight:600;text-anchor:middle;fill:#1c2430}.message{stroke:#2f6fb5;stroke-width:1.5;marker-end:url(#head)}.head{fill:#2f6fb5}\
-    .kind{fill:#2f6fb5;text-anchor:middle;font-size:11px}.note{fill:#3c4654;font-size:11px}.note,.kind{paint-order:stroke;stroke:#fff;stroke-width:3px}.dot{fill:#1c2430}.time{fill:#8a94a3;font-size:10px;text-anchor:end}\
-    .crash{stroke:#c22f2f;stroke-width:2.5}.boot{fill:#2b8a4b}.bar{fill:#e8b84a;fill-opacity:.45}.finding{fill:#c22f2f;font-weight:600}";
+const STYLE: &str = "svg{font-size:12px}.lane{stroke:#b8c0cc;stroke-width:1.5}.time{fill:#8a94a3;font-size:10px}\
+    .message{stroke:#2f6fb5;fill:#2f6fb5;stroke-width:1.5}.kind{fill:#2f6fb5}.note{fill:#3c4654}\
+    .note,.kind{font-size:11px;paint-order:stroke;stroke:#fff;stroke-width:3px}\
+    .crash{stroke:#c22f2f;stroke-width:2.5}.boot{fill:#2b8a4b}.bar{fill:#e8b84a;fill-opacity:.45}.finding{fill:#c22f2f}";
 
-/// The steps without those in which a timer fired to no effect and then fired again: libraries that
-/// count ticks have hundreds of them.
-fn telling(steps: &[Told]) -> Vec<Told> {
-    let senders: BTreeSet<u32> = steps.iter().filter_map(|told| told.message).map(|it| sender_of(it.0)).collect();
-    let goes_on = |place: usize, who: u16| {
-        let own = |told: &&Told| {
-            matches!(told.stage.step, Step::Timer(of, _) if of == who) || told.message.is_some_and(|it| it.2 == who)
+/// Drops the steps in which a timer fired to no effect and then fired again. Libraries that count
+/// ticks have hundreds of them.
+fn without_idle_timers(steps: &[Told]) -> Vec<Told> {
+    let senders: BTreeSet<u32> = steps.iter().filter_map(|step| step.message).map(|it| sender_of(it.0)).collect();
+    let fires_again = |index: usize, who: u16| {
+        let own = |step: &&Told| {
+            matches!(step.stage.step, Step::Timer(of, _) if of == who) || step.message.is_some_and(|it| it.2 == who)
         };
-        steps[place + 1..].iter().find(own).is_some_and(|next| next.stage.step == steps[place].stage.step)
+        steps[index + 1..].iter().find(own).is_some_and(|next| next.stage.step == steps[index].stage.step)
     };
-    let is_idle = |place: usize, told: &Told| match told.stage.step {
-        Step::Timer(who, _) => told.lines.len() < 2 && !senders.contains(&told.stage.id) && goes_on(place, who),
+    let is_idle = |index: usize, step: &Told| match step.stage.step {
+        Step::Timer(who, _) => step.lines.len() < 2 && !senders.contains(&step.stage.id) && fires_again(index, who),
         _ => false,
     };
-    steps.iter().enumerate().filter(|(place, told)| !is_idle(*place, told)).map(|(_, told)| told.clone()).collect()
+    steps.iter().enumerate().filter(|(index, step)| !is_idle(*index, step)).map(|(_, step)| step.clone()).collect()
 }
 
 /// Where each participant is drawn.
 struct Lanes {
     servers: usize,
-    of: BTreeMap<u16, usize>,
-    /// What clients are called in the story: a client may be several processes.
+    columns: BTreeMap<u16, usize>,
+    /// The names of each client in the trace: a client may be several processes.
     names: BTreeMap<u16, Vec<String>>,
 }
 
 impl Lanes {
-    fn of(servers: usize, run: &Run) -> Lanes {
-        let present: BTreeSet<u16> = run.steps.iter().flat_map(|told| participants(servers, told)).collect();
+    fn new(servers: usize, steps: &[Told]) -> Lanes {
+        let present: BTreeSet<u16> = steps.iter().flat_map(|step| participants(servers, step)).collect();
         let mut names: BTreeMap<u16, Vec<String>> = BTreeMap::new();
-        for told in &run.steps {
-            let (Step::Invoke(client, _) | Step::Administer(client, ..)) = told.stage.step else { continue };
-            let name = told.lines.iter().find_map(|line| Some(line.text.split_once(" asks ")?.0));
+        for step in steps {
+            let (Step::Invoke(client, _) | Step::Administer(client, ..)) = step.stage.step else { continue };
+            let name = step.lines.iter().find_map(|line| Some(line.text.split_once(" asks ")?.0));
             let names = names.entry((servers + client as usize) as u16).or_default();
             names.extend(name.filter(|name| !names.iter().any(|known| known == name)).map(str::to_string));
         }
-        Lanes { servers, of: present.into_iter().enumerate().map(|(lane, who)| (who, lane)).collect(), names }
+        Lanes { servers, columns: present.into_iter().enumerate().map(|(lane, who)| (who, lane)).collect(), names }
     }
 
-    fn x(&self, who: u16) -> usize {
-        MARGIN + 40 + LANE * self.of.get(&who).copied().unwrap_or(0)
+    fn x(&self, who: u16) -> f64 {
+        MARGIN + 40.0 + LANE * self.columns.get(&who).copied().unwrap_or(0) as f64
     }
 
     fn name(&self, who: u16) -> String {
@@ -104,24 +94,11 @@ impl Lanes {
             Some(client) => format!("c{}", client + 1),
         }
     }
-
-    fn draw(&self, svg: &mut String, height: usize) {
-        for who in self.of.keys() {
-            let x = self.x(*who);
-            let _ = writeln!(
-                svg,
-                "<line x1=\"{x}\" y1=\"{}\" x2=\"{x}\" y2=\"{}\" class=\"lane\"/>",
-                MARGIN - 20,
-                height - ROW
-            );
-            let _ = writeln!(svg, "<text x=\"{x}\" y=\"{}\" class=\"name\">{}</text>", MARGIN - 30, self.name(*who));
-        }
-    }
 }
 
-/// Whom a step concerns.
-fn participants(servers: usize, told: &Told) -> Vec<u16> {
-    match (&told.stage.step, told.message) {
+/// The participants that a step involves. For a message, the receiver is last.
+fn participants(servers: usize, step: &Told) -> Vec<u16> {
+    match (&step.stage.step, step.message) {
         (_, Some((_, from, to, _))) => vec![from, to],
         (Step::Invoke(client, _) | Step::Administer(client, ..) | Step::GiveUp(client), _) => {
             vec![(servers + *client as usize) as u16]
@@ -132,80 +109,42 @@ fn participants(servers: usize, told: &Told) -> Vec<u16> {
     }
 }
 
-fn y(row: usize) -> usize {
-    MARGIN + ROW * row
+fn row_y(row: usize) -> f64 {
+    MARGIN + ROW * row as f64
 }
 
-/// Bars from asking to the answer, or to the end.
-fn operations(svg: &mut String, lanes: &Lanes, run: &Run) {
-    for (row, told) in run.steps.iter().enumerate() {
-        let (Step::Invoke(client, _) | Step::Administer(client, ..)) = told.stage.step else { continue };
-        let ends = run.steps.iter().skip(row).position(|later| later.completed.contains(&client));
-        let end = ends.map_or(run.steps.len(), |after| row + after);
+/// Draws a bar for each operation, from its invocation to its completion or to the end of the run.
+fn draw_operations(svg: &mut Svg, lanes: &Lanes, steps: &[Told]) {
+    for (row, step) in steps.iter().enumerate() {
+        let (Step::Invoke(client, _) | Step::Administer(client, ..)) = step.stage.step else { continue };
+        let rows = steps[row..].iter().take_while(|later| !later.completed.contains(&client)).count();
         let x = lanes.x((lanes.servers + client as usize) as u16);
-        let height = (ROW * (end - row)).max(6);
-        let _ =
-            writeln!(svg, "<rect x=\"{}\" y=\"{}\" width=\"12\" height=\"{height}\" class=\"bar\"/>", x - 6, y(row));
+        svg.rect("bar", (x - 6.0, row_y(row)), (12.0, (ROW * rows as f64).max(6.0)));
     }
 }
 
-fn step(svg: &mut String, lanes: &Lanes, rows: &BTreeMap<u32, usize>, row: usize, told: &Told) {
-    let y = y(row);
-    let _ = writeln!(
-        svg,
-        "<text x=\"{}\" y=\"{}\" class=\"time\">{:.1} ms</text>",
-        MARGIN - 4,
-        y + 4,
-        told.at as f64 / 1e6
-    );
-    let Some(who) = participants(lanes.servers, told).last().copied() else { return };
+fn draw_step(svg: &mut Svg, lanes: &Lanes, rows: &BTreeMap<u32, usize>, y: f64, step: &Told) {
+    svg.text("time end", (MARGIN - 4.0, y + 4.0), &format!("{:.1} ms", step.at as f64 / 1e6));
+    let Some(who) = participants(lanes.servers, step).last().copied() else { return };
     let x = lanes.x(who);
-    match (&told.stage.step, told.message) {
-        (_, Some((name, from, to, kind))) => {
-            let start = rows.get(&sender_of(name)).map_or(y.saturating_sub(ROW), |row| self::y(*row));
-            let (x1, x2) = (lanes.x(from), lanes.x(to));
-            let _ = writeln!(svg, "<line x1=\"{x1}\" y1=\"{start}\" x2=\"{x2}\" y2=\"{y}\" class=\"message\"/>");
-            let _ = writeln!(
-                svg,
-                "<text x=\"{}\" y=\"{}\" class=\"kind\">{}</text>",
-                (x1 + 3 * x2) / 4,
-                (start + 3 * y) / 4 - 5,
-                escape(kind)
-            );
+    match (&step.stage.step, step.message) {
+        (_, Some((name, from, _, kind))) => {
+            let start = (lanes.x(from), rows.get(&sender_of(name)).map_or(y - ROW, |row| row_y(*row)));
+            svg.arrow("message", start, (x, y));
+            svg.text("kind middle", ((start.0 + 3.0 * x) / 4.0, (start.1 + 3.0 * y) / 4.0 - 5.0), &kind)
         }
-        (Step::Act(Act::Crash(_) | Act::CrashBetween(..) | Act::Wipe(_), ..), _) => {
-            let _ = writeln!(svg, "<path d=\"M{} {}l14 14m0 -14l-14 14\" class=\"crash\"/>", x - 7, y - 7);
-        }
-        (Step::Act(Act::Restart(_) | Act::Replace(_), ..), _) => {
-            let _ = writeln!(svg, "<circle cx=\"{x}\" cy=\"{y}\" r=\"6\" class=\"boot\"/>");
-        }
-        _ => {
-            let _ = writeln!(svg, "<circle cx=\"{x}\" cy=\"{y}\" r=\"3\" class=\"dot\"/>");
-        }
-    }
-    let note = note(told);
-    if !note.is_empty() {
-        let _ =
-            writeln!(svg, "<text x=\"{}\" y=\"{}\" class=\"note\">{}</text>", x + 10, y + 4, escape(&cut(&note, 60)));
-    }
+        (Step::Act(Act::Crash(_) | Act::CrashBetween(..) | Act::Wipe(_), ..), _) => svg.cross("crash", (x, y), 14.0),
+        (Step::Act(Act::Restart(_) | Act::Replace(_), ..), _) => svg.circle("boot", (x, y), 6.0),
+        _ => svg.circle("", (x, y), 3.0),
+    };
+    svg.text("note", (x + 10.0, y + 4.0), &shorten(&note(step), 60));
 }
 
-/// The most telling line of a step: what came of it, rather than that it happened. The
-/// participant's own name says nothing in its own lane.
-fn note(told: &Told) -> String {
-    let lines = || told.lines.iter().map(|line| line.text.as_str());
+/// The log line that gives the effect of a step, without the participant's name, which its lane
+/// already shows.
+fn note(step: &Told) -> String {
+    let lines = || step.lines.iter().map(|line| line.text.as_str());
     let text = lines().rfind(|text| !text.contains(" → n") && !text.contains(" → c") || text.contains("ok "));
     let text = text.unwrap_or_default();
     text.split_once(": ").map_or(text, |(name, rest)| if name.contains(' ') { text } else { rest }).to_owned()
-}
-
-fn cut(text: &str, most: usize) -> String {
-    match text.char_indices().nth(most) {
-        Some((end, _)) => format!("{}…", &text[..end]),
-        None => text.to_owned(),
-    }
-}
-
-fn escape(text: &str) -> String {
-    text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;")
 }

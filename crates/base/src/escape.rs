@@ -1,0 +1,39 @@
+//! Escapes text for HTML, XML and terminals.
+
+/// Appends text as element content or as a quoted attribute value, for people to read. Characters
+/// that are not [`printable`] are replaced, except line feeds and tabs.
+pub fn xml(out: &mut String, text: &str) {
+    for c in text.chars() {
+        match c {
+            '\n' | '\t' => out.push(c),
+            _ => push_xml(out, printable(c)),
+        }
+    }
+}
+
+/// Appends text so that an XML parser reads back exactly the same characters.
+pub fn xml_lossless(out: &mut String, text: &str) {
+    text.chars().for_each(|c| push_xml(out, c));
+}
+
+/// Replaces a character that could control a terminal, reorder the text around it (bidirectional
+/// overrides and isolates), or make an XML document malformed (XML 1.0, section 2.2).
+pub fn printable(c: char) -> char {
+    let reorders = matches!(c, '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}' | '\u{200e}' | '\u{200f}');
+    if c.is_control() || reorders || matches!(c, '\u{fffe}' | '\u{ffff}') { '\u{fffd}' } else { c }
+}
+
+fn push_xml(out: &mut String, c: char) {
+    match c {
+        '&' => out.push_str("&amp;"),
+        '<' => out.push_str("&lt;"),
+        '>' => out.push_str("&gt;"),
+        '"' => out.push_str("&quot;"),
+        '\'' => out.push_str("&#39;"),
+        // A parser would turn white space in an attribute into spaces.
+        '\t' => out.push_str("&#9;"),
+        '\n' => out.push_str("&#10;"),
+        '\r' => out.push_str("&#13;"),
+        _ => out.push(c),
+    }
+}

@@ -1,0 +1,20 @@
+//! Writes HTML pages, SVG pictures and charts. Pure. All text is escaped on the way in, so callers
+//! cannot forget to.
+//!
+//! - [`markup!`]: like `format!`, but escapes its arguments and returns [`Markup`].
+//! - [`html`]: the page shell, with its stylesheet, and the parts that pages share.
+//! - [`Svg`]: shapes and text.
+//! - [`Chart`], [`Axis`]: lines and bars on axes with ticks, in a page or in an SVG file.
+
+#![forbid(unsafe_code)]
+
+mod axis;
+mod chart;
+pub mod html;
+mod markup;
+mod svg;
+
+pub use axis::Axis;
+pub use chart::Chart;
+pub use markup::{Escaped, Markup, ToMarkup};
+pub use svg::{Point, Svg, SvgElement, shorten};
