@@ -69,3 +69,14 @@ fn crates_use_only_what_the_architecture_says() {
         assert!(actual.contains_key(name) || name == "bench", "`{name}` of the layers block does not exist");
     }
 }
+
+/// A certificate is worth something only if verifying it runs no code of a checker.
+#[test]
+fn the_verifier_cannot_import_a_checker() {
+    let layers = actual();
+    let (mut reached, mut open) = (BTreeSet::new(), vec!["verifier"]);
+    while let Some(name) = open.pop() {
+        open.extend(layers[name].iter().map(String::as_str).filter(|used| reached.insert(*used)));
+    }
+    assert_eq!(reached, BTreeSet::from(["base", "check-types", "history"]));
+}

@@ -63,34 +63,38 @@
 //! calls things as a history does; [`consistency`] has the models weaker than linearizability;
 //! `fetch` asks for memory before it is needed, `initial` finds values that registers began with.
 
+#![forbid(unsafe_code)]
+
 pub mod certificate;
-pub mod consistency;
-mod exact;
-pub mod explain;
-mod fetch;
-mod initial;
-mod limit;
 mod lost;
-mod minimal;
-mod model;
-pub mod object;
-pub mod picture;
-mod register;
-mod report;
 pub mod sequential;
-mod sort;
-pub mod stream;
-pub mod txn;
-mod verdict;
-mod witness;
-mod words;
 pub mod workload;
 
-pub use limit::Limit;
+pub mod consistency {
+    //! The consistency models of registers that are weaker than linearizability. [`MAP`] says which
+    //! implies which.
+
+    pub use check_consistency::{
+        BOUNDED_STALENESS, Bound, CAUSAL, CAUSAL_CONVERGENCE, CAUSAL_MEMORY, CONVERGENCE, MAP, MONOTONIC_READS,
+        MONOTONIC_WRITES, PRAM, READ_YOUR_WRITES, SEQUENTIAL, Staleness, TWO_ATOMICITY, WRITES_FOLLOW_READS, bound,
+        staleness,
+    };
+}
+
+pub mod object {
+    //! The checkers of objects other than registers. [`OBJECTS`] is the registry.
+
+    pub use check_object::{Exactness, OBJECTS, Object, check_object, linearizable, sentence};
+}
+
+pub use check_consistency::model::{LINEARIZABLE, MODELS, Model, check};
+pub use check_report::{Anomaly, AnomalyKind, Isolation, IsolationAnomaly, Report, explain, picture};
+#[doc(inline)]
+pub use check_stream as stream;
+#[doc(inline)]
+pub use check_txn as txn;
+pub use check_types::{Limit, Options, Verdict};
 pub use lost::{Loss, LostWrite, losses, lost_writes};
-pub use model::{LINEARIZABLE, MODELS, Model, Options, check};
 pub use object::{OBJECTS, Object, check_object};
-pub use report::{Anomaly, AnomalyKind, Isolation, IsolationAnomaly, Report};
 pub use sequential::{SequentialModel, assert_linearizable};
-pub use verdict::Verdict;
 pub use workload::{Question, Refusal, WORKLOADS, Workload};

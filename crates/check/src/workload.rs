@@ -11,7 +11,6 @@
 //! - [`readings`]: the workloads that a history may be of; [`recognise()`]: the likeliest.
 
 mod object;
-pub mod observed;
 mod recognise;
 mod register;
 mod scenario;
@@ -21,18 +20,16 @@ pub mod unread;
 
 use std::collections::BTreeMap;
 
+use check_report::Report;
+use check_types::{Options, Verdict, level};
 use history::event::{Events, Wrong};
-
-use crate::model::Options;
-use crate::report::Report;
-use crate::txn::level;
-use crate::verdict::Verdict;
 
 use shape::Shape;
 
 pub(crate) use register::registers_of;
 
 pub use recognise::{Reading, readings, recognise};
+pub use verifier::observed;
 
 /// What is asked of a history.
 #[derive(Clone, Debug, Default)]

@@ -2,23 +2,17 @@
 
 use std::collections::BTreeMap;
 
+use check_object::find;
+use check_report::{Anomaly, Report};
+use check_types::{EdgeKind, Level, Options, Rule, TxnAnomaly, Variant, Verdict};
 use history::History;
 use history::object::Objects;
 use history::txn::Transactions;
+use verifier::closed::{self, Trial};
+use verifier::definition::{Settings, State};
+use verifier::{Certificate, HistoryRef, Numbers, Proof, Shown, Standing, isolation, weaker};
 
-use super::closed::{self, Trial};
-use super::definition::{Settings, State};
-use super::file::{Certificate, Numbers, Proof, Shown};
-use super::find;
-use super::isolation::{self, Rule};
-use super::subject::Subject;
-use super::verify::{Standing, of_objects, of_registers, verify};
-use super::weaker;
-use crate::consistency;
-use crate::model::Options;
-use crate::report::{Anomaly, Report};
-use crate::txn::{EdgeKind, Level, TxnAnomaly, Variant};
-use crate::verdict::Verdict;
+use super::{Subject, verify};
 
 /// The certificate of a report on this history, which was asked for with [`Options::certificate`].
 /// What cannot be proven it says so; a proof that does not hold is none.
@@ -29,12 +23,11 @@ pub fn certify(
     report: &Report,
     options: &Options,
 ) -> Certificate {
-    let begun = subject.begun(settings);
-    let proof = match (&report.verdict, begun.as_ref().unwrap_or(subject)) {
-        (Verdict::Unknown { reason }, _) => Proof::None(reason.clone()),
-        (Verdict::Valid, subject) => order(subject, workload, settings, report, options),
-        (Verdict::Invalid, subject) => contradiction(subject, workload, settings, report),
-    };
+    let proof = subject.history().with_initial(settings, |history| match &report.verdict {
+        Verdict::Unknown { reason } => Proof::None(reason.clone()),
+        Verdict::Valid => order(history, workload, settings, report, options),
+        Verdict::Invalid => contradiction(history, workload, settings, report),
+    });
     let mut certificate = Certificate {
         workload: workload.to_string(),
         model: report.model.to_string(),
@@ -60,24 +53,24 @@ fn remarks(report: &Report) -> Vec<String> {
     told.cloned().chain(levels.map(|(name, verdict)| format!("level {name} {}", verdict.name()))).collect()
 }
 
-fn order(subject: &Subject, workload: &str, settings: &Settings, report: &Report, options: &Options) -> Proof {
+fn order(subject: HistoryRef<'_>, workload: &str, settings: &Settings, report: &Report, options: &Options) -> Proof {
     if let (None, Some(commits)) = (&report.order, commits(subject, report)) {
         return Proof::Commits(commits);
     }
     let found = match subject {
-        Subject::Registers(history) => of_register(history, report, options),
-        Subject::Objects(history) => {
+        HistoryRef::Registers(history) => of_register(history, report, options),
+        HistoryRef::Objects(history) => {
             State::first(workload, report.model, settings).and_then(|first| find::order(history, &first, options))
         }
-        Subject::Transactions(_) => report.order.clone(),
+        _ => report.order.clone(),
     };
     let why = || format!("no order proves `{}` of this history", report.model);
     found.map_or_else(|| Proof::None(why()), |order| Proof::Order(order.into()))
 }
 
 /// The orders that prove a level together, as few as do.
-fn commits(subject: &Subject, report: &Report) -> Option<Vec<(Rule, Variant, Numbers)>> {
-    let (Subject::Transactions(history), Some(isolation)) = (subject, &report.isolation) else { return None };
+fn commits(subject: HistoryRef<'_>, report: &Report) -> Option<Vec<(Rule, Variant, Numbers)>> {
+    let (HistoryRef::Transactions(history), Some(isolation)) = (subject, &report.isolation) else { return None };
     let level = Level::find(report.model)?;
     let mut needed = isolation.commits.clone();
     if !isolation::proves(history, &needed, level) {
@@ -94,16 +87,16 @@ fn commits(subject: &Subject, report: &Report) -> Option<Vec<(Rule, Variant, Num
 
 /// What is linearizable keeps whatever linearizability implies.
 fn of_register(history: &History, report: &Report, options: &Options) -> Option<Vec<u32>> {
-    if report.order.is_some() || !consistency::implies("linearizable", report.model) {
+    if report.order.is_some() || !check_types::models::implies("linearizable", report.model) {
         return report.order.clone();
     }
     let options = Options { certificate: true, own_run: false, ..options.clone() };
-    crate::register::linearizable(history, &options).order.or_else(|| consistency::order(history, report.model))
+    check_register::linearizable(history, &options).order.or_else(|| check_consistency::order(history, report.model))
 }
 
-fn contradiction(subject: &Subject, workload: &str, settings: &Settings, report: &Report) -> Proof {
+fn contradiction(subject: HistoryRef<'_>, workload: &str, settings: &Settings, report: &Report) -> Proof {
     let found = match subject {
-        Subject::Registers(history) => {
+        HistoryRef::Registers(history) => {
             let (columns, keys) = (&history.operations, &history.operations.key);
             if report.model != "linearizable" {
                 let shown =
@@ -112,12 +105,13 @@ fn contradiction(subject: &Subject, workload: &str, settings: &Settings, report:
                 let found = report.anomalies.iter().find(shown);
                 return found.map_or_else(why, |anomaly| Proof::Witness(anomaly.indices.clone().into()));
             }
-            let trial = |witness: &[u32]| of_registers(columns, witness);
+            let trial = |witness: &[u32]| closed::registers(columns, witness);
             let beside = |i: u32| (0..keys.len() as u32).filter(|at| keys[*at as usize] == keys[i as usize]).collect();
             widened(report, &trial, beside)
         }
-        Subject::Objects(history) => of_object(history, workload, settings, report),
-        Subject::Transactions(history) => return anomalies(history, report),
+        HistoryRef::Objects(history) => of_object(history, workload, settings, report),
+        HistoryRef::Transactions(history) => return anomalies(history, report),
+        _ => None,
     };
     let why = || "the operations of the witness are no proof alone".to_string();
     found.map_or_else(|| Proof::None(why()), |witness| Proof::Witness(witness.into()))
@@ -127,7 +121,7 @@ fn of_object(history: &Objects, workload: &str, settings: &Settings, report: &Re
     let first = State::first(workload, report.model, settings)?;
     let key = |i: u32| history.calls[i as usize].key;
     let beside = |i: u32| (0..history.len() as u32).filter(|at| key(*at) == key(i)).collect();
-    widened(report, &|witness| of_objects(history, &first, witness), beside)
+    widened(report, &|witness| closed::objects(history, &first, witness), beside)
 }
 
 /// The first witness that is a proof, with whatever it lacked.
@@ -147,7 +141,7 @@ fn widened(report: &Report, trial: &dyn Fn(&[u32]) -> Trial, beside: impl Fn(u32
 /// The anomalies that the history shows.
 fn anomalies(history: &Transactions, report: &Report) -> Proof {
     let evidence = report.isolation.iter().flat_map(|isolation| &isolation.evidence);
-    let shown = evidence.filter(|anomaly| super::cycle::refute(history, anomaly).is_none());
+    let shown = evidence.filter(|anomaly| verifier::cycle::refute(history, anomaly).is_none());
     let shown: Vec<Shown> = shown.map(|anomaly| show(history, anomaly)).collect();
     if shown.is_empty() {
         return Proof::None("the anomaly rests on a search for the order of versions".to_string());
@@ -166,5 +160,5 @@ fn show(history: &Transactions, anomaly: &TxnAnomaly) -> Shown {
         (kind.name().to_string(), edge.from, edge.to, key(kind, edge.key()))
     });
     let (class, variant, transactions) = (anomaly.class, anomaly.variant, anomaly.transactions.clone());
-    Shown { class, variant, transactions, edges: edges.collect(), line: 0 }
+    Shown::new(class, variant, transactions, edges.collect())
 }

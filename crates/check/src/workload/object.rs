@@ -1,11 +1,11 @@
 //! Queues, stacks, sets, counters, locks, banks, logs: workloads whose models are [`Object`]s.
 
+use check_object::{self as object, Findings, Object, check_object, conclude};
+use check_report::Report;
 use history::event::Events;
 use history::object::{Action, Objects, from_events};
 
 use super::{JEPSEN, Question, Refusal, Workload, observed, unread};
-use crate::object::{self, Findings, Object, check_object, conclude};
-use crate::report::Report;
 
 /// Workloads by name, with the object that each of their models is.
 macro_rules! workloads {

@@ -2,14 +2,15 @@
 
 use std::collections::BTreeMap;
 
+use check_consistency::bound;
+use check_consistency::model::{LINEARIZABLE, Model, NAMES, check};
+use check_report::Report;
+use check_types::Options;
 use history::History;
 use history::event::{Event, Events};
 use history::register::{from_events_with, is_keyed};
 
 use super::{BEGINS, Question, Refusal, Workload, observed, unread};
-use crate::consistency::bound;
-use crate::model::{LINEARIZABLE, Model, NAMES, Options, check};
-use crate::report::Report;
 
 pub(super) static REGISTER: Workload = Workload {
     name: "register",

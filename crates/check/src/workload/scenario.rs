@@ -5,12 +5,12 @@
 //! stock or any object that assize judges. Accounts and stock are judged here (`ledger`); the
 //! operations on every other object are judged as a history of it from elsewhere (`others`).
 
+use check_report::{Anomaly, AnomalyKind, Report};
+use check_types::Verdict;
 use history::Outcome;
 use history::event::Events;
 
 use super::{Question, Refusal, Workload};
-use crate::report::{Anomaly, AnomalyKind, Report};
-use crate::verdict::Verdict;
 
 mod act;
 mod ledger;
@@ -89,7 +89,7 @@ fn anomaly(title: &'static str, place: String, story: Vec<String>, steps: &[&Ste
     let bars: Vec<_> = steps.iter().map(|step| step.bar()).collect();
     Anomaly {
         kind: AnomalyKind::Object(title),
-        drawing: Some(crate::picture::draw(&title_and_place, &bars, &[])),
+        drawing: Some(check_report::picture::draw(&title_and_place, &bars, &[])),
         title: title_and_place,
         story,
         operations: Vec::new(),

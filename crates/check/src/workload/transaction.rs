@@ -2,13 +2,14 @@
 
 use std::collections::BTreeSet;
 
+use check_report::Report;
+use check_report::initial::suggest_initial_of_transactions;
+use check_txn::check_transactions_with;
+use check_types::{Verdict, level};
 use history::event::Events;
 use history::txn::{Kind, Transactions, from_events};
 
 use super::{BEGINS, Question, Refusal, Workload, observed, unread};
-use crate::report::Report;
-use crate::txn::{check_transactions_with, level};
-use crate::verdict::Verdict;
 
 pub(super) static LIST_APPEND: Workload = Workload {
     name: "list-append",
@@ -37,7 +38,7 @@ fn decide(events: &Events, level: &str, question: &Question, lists: bool) -> Res
     }
     let mut report = check_transactions_with(&transactions, &question.options).answer(&transactions, level);
     if question.initial().is_none() {
-        report.suggest_initial_of_transactions(&transactions);
+        suggest_initial_of_transactions(&mut report, &transactions);
     }
     if let Some(twice) = report.verdict.is_bug().then(|| written_twice(&transactions)).flatten() {
         report.verdict = Verdict::unknown(format!("{twice}, so nobody can tell which of them a read saw"));

@@ -1,10 +1,9 @@
 //! Steps of a history, and the operations that they mean.
 
 use base::Time;
+use check_report::picture::Bar;
 use history::Outcome;
 use history::event::{Events, Paired, Value};
-
-use crate::picture::Bar;
 
 /// A step that a user took.
 pub(super) struct Step<'a> {

@@ -8,11 +8,11 @@
 
 use std::collections::BTreeMap;
 
+use check_report::Anomaly;
 use history::event::Value;
 
 use super::act::{Act, Step};
 use super::anomaly;
-use crate::report::Anomaly;
 
 /// Whether its operations are judged here.
 pub(super) fn judges(object: &str) -> bool {

@@ -3,13 +3,13 @@
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
+use check_report::{Anomaly, Report};
+use check_types::Verdict;
 use history::event::Value;
 use history::import::{self, Format};
 use history::{Datum, Outcome};
 
 use super::act::Act;
-use crate::report::{Anomaly, Report};
-use crate::verdict::Verdict;
 use crate::workload::{Question, Refusal, Workload};
 
 /// Judges each object by itself.

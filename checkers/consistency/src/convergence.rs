@@ -1,0 +1,177 @@
+//! Eventual convergence: when the writing has ended, all see the same, and it is one of the last
+//! writes.
+//!
+//! **Definition.** The *final reads* of a key are those of the final phase of a run; where there is
+//! no such phase, those that were invoked after every acknowledged mutation of the key had
+//! completed. The final reads of a key must agree, and what they saw must not have been replaced:
+//! no acknowledged write was invoked after its own write had completed. A write of unknown outcome
+//! may land at any time, so a final read may see its value whatever others see.
+
+use std::collections::{BTreeMap, HashMap};
+use std::hash::BuildHasherDefault;
+
+use base::Fingerprint;
+use check_report::{Anomaly, AnomalyKind, Report};
+use check_types::{Options, Verdict};
+use history::{Columns, Function, History, NIL, Outcome, Phase};
+
+use super::story::plain;
+use crate::model::Model;
+
+/// Eventual convergence. Linear; exact. `unknown` without final reads.
+pub static CONVERGENCE: Model = Model {
+    name: "eventual-convergence",
+    summary: "when writing has ended, all reads of a key agree on one of its last writes",
+    decide,
+};
+
+fn decide(history: &History, options: &Options) -> Report {
+    let columns = &history.operations;
+    let keys = Keys::of(columns);
+    let finals: Vec<usize> = (0..columns.len()).filter(|&i| is_read(columns, i) && keys.is_final(columns, i)).collect();
+    let report = Report::new("eventual-convergence", Verdict::Valid, history.len());
+    if finals.is_empty() {
+        return Report { verdict: Verdict::unknown("no read was invoked after all writing had ended"), ..report };
+    }
+    let mut broken: BTreeMap<u32, Anomaly> = BTreeMap::new();
+    let mut agreed: BTreeMap<u32, usize> = BTreeMap::new();
+    for i in finals {
+        let key = columns.key[i];
+        if let std::collections::btree_map::Entry::Vacant(place) = broken.entry(key)
+            && let Some(anomaly) = keys.trouble(history, i, &mut agreed)
+        {
+            place.insert(anomaly);
+        }
+    }
+    if options.recheck
+        && let Some(doubt) = verifier::convergence::refute(columns, |key| broken.contains_key(&key))
+    {
+        return Report { verdict: Verdict::bug(doubt), ..report };
+    }
+    let verdict = if broken.is_empty() { Verdict::Valid } else { Verdict::Invalid };
+    let count = broken.len();
+    let anomalies = broken.into_values().take(options.anomalies.max(1)).collect();
+    Report { verdict, anomalies, broken: count, ..report }
+}
+
+fn is_read(columns: &Columns, i: usize) -> bool {
+    columns.function[i] == Function::Read && columns.outcome[i] == Outcome::Ok
+}
+
+/// What is known of a value.
+#[derive(Clone, Copy)]
+struct Written {
+    /// When the last of its writes had certainly been made; `u64::MAX` if one may still be.
+    by: u64,
+    /// One of its writes.
+    write: usize,
+}
+
+type Map<K, V> = HashMap<K, V, BuildHasherDefault<Fingerprint>>;
+
+/// What is known of each key.
+struct Keys {
+    /// Whether the run has a final phase.
+    phase: bool,
+    /// By key: when the last acknowledged mutation had completed, and the one that was invoked
+    /// last.
+    ended: Map<u32, (u64, usize)>,
+    written: Map<(u32, u64), Written>,
+}
+
+impl Keys {
+    fn of(columns: &Columns) -> Keys {
+        let mut keys = Keys { phase: false, ended: Map::default(), written: Map::default() };
+        for i in 0..columns.len() {
+            keys.phase |= is_read(columns, i) && columns.phase[i] == Phase::Final;
+            if !columns.function[i].is_mutation() || columns.outcome[i] == Outcome::Fail {
+                continue;
+            }
+            let by = if columns.outcome[i] == Outcome::Info { u64::MAX } else { columns.done[i] };
+            let written = keys.written.entry((columns.key[i], columns.argument[i])).or_insert(Written { by, write: i });
+            written.by = written.by.max(by);
+            if columns.outcome[i] == Outcome::Ok {
+                let ended = keys.ended.entry(columns.key[i]).or_insert((by, i));
+                ended.0 = ended.0.max(by);
+                if columns.sent[i] >= columns.sent[ended.1] {
+                    ended.1 = i;
+                }
+            }
+        }
+        keys
+    }
+
+    fn is_final(&self, columns: &Columns, i: usize) -> bool {
+        let ended = self.ended.get(&columns.key[i]);
+        if self.phase {
+            columns.phase[i] == Phase::Final
+        } else {
+            ended.is_none_or(|(ended, _)| *ended <= columns.sent[i])
+        }
+    }
+
+    /// What is wrong with a final read; `agreed` holds the first of each key that counts.
+    fn trouble(&self, history: &History, i: usize, agreed: &mut BTreeMap<u32, usize>) -> Option<Anomaly> {
+        let columns = &history.operations;
+        let (key, value) = (columns.key[i], columns.result[i]);
+        let written = self.written.get(&(key, value)).copied();
+        if written.is_none() && value != NIL {
+            return Some(super::from_nowhere(history, i as u32));
+        }
+        let by = written.map_or(0, |written| written.by);
+        if by == u64::MAX {
+            return None;
+        }
+        let own = written.map(|written| written.write);
+        if let Some((_, last)) = self.ended.get(&key).filter(|(_, last)| columns.sent[*last] > by || own.is_none())
+            && columns.done[*last] <= columns.sent[i]
+        {
+            let told = "When all writing had ended, {1} was not seen: {0} saw what it had replaced.";
+            let operations = own.into_iter().chain([*last, i]);
+            let title = "the last write was not seen in the end";
+            return Some(plain(history, AnomalyKind::Object(title), title, told, &[i, *last], operations));
+        }
+        let first = *agreed.entry(key).or_insert(i);
+        if columns.result[first] != value {
+            let of = |i: usize| self.written.get(&(key, columns.result[i])).map(|written| written.write);
+            let told = "When all writing had ended, {0} and {1} saw different values.";
+            let operations = of(first).into_iter().chain(of(i)).chain([first, i]);
+            let title = "reads disagree in the end";
+            return Some(plain(history, AnomalyKind::Object(title), title, told, &[first, i], operations));
+        }
+        None
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use base::{Rng, Seed};
+    use history::History;
+    use testkit::{Mix, random_history};
+
+    use super::*;
+    use crate::model::check;
+    use verifier::convergence::refute;
+
+    /// With and without a final phase, values that are written twice, and compare-and-sets.
+    #[test]
+    fn the_checker_is_right_and_the_contrary_refused() {
+        let (mut rng, mut seen) = (Rng::new(Seed(1)), [0; 2]);
+        for round in 0..20_000 {
+            let mix = Mix { operations: 9, keys: 2, unique: round % 3 > 0, cas: 0.2, pending: 0.1, lies: 0.1 };
+            let mut operations = random_history(&mut rng, mix);
+            let last = rng.below(4) as usize * (round % 2);
+            operations.iter_mut().rev().take(last).for_each(|op| op.phase = Phase::Final);
+            let history = History::from_operations(operations);
+            let report = check(&history, &CONVERGENCE, &Options { recheck: true, ..Options::default() });
+            assert!(!report.verdict.is_bug(), "{} {history:#?}", report.verdict);
+            let columns = &history.operations;
+            let broken = |key| report.anomalies.iter().any(|anomaly| anomaly.operations[0].request.key == key);
+            for key in columns.key.iter().copied().filter(|_| last == 0) {
+                assert!(refute(columns, |other| broken(other) != (other == key)).is_some(), "{key} {history:#?}");
+                seen[usize::from(broken(key))] += 1;
+            }
+        }
+        assert!(seen.iter().all(|count| *count > 1_000), "{seen:?}");
+    }
+}

@@ -1,0 +1,195 @@
+//! Models of registers that are weaker than linearizability.
+//!
+//! - One file each: `sequential` (and its exact search, `interleaving`), `causal` (and causal
+//!   convergence), `memory` (causal memory), `pram`; the session guarantees (`guarantees` is what
+//!   they share): `read_your_writes`, `monotonic_reads`, `monotonic_writes`, `writes_follow_reads`.
+//! - By time and in the end: `two_atomicity`, `staleness` (a number), `convergence`.
+//! - `sessions`: a history as these models see it; `settle`: where it is not certain whose value
+//!   was seen.
+//! - `clocks`, `overwritten`, `saturate`: who comes before whom, and what follows from that.
+//! - `shrink`: the smallest witness; `story`: how it is told and drawn.
+//!
+//! [`MAP`] says which implies which. What is linearizable keeps all of them, so that question is
+//! asked first: it is the cheapest.
+
+#![forbid(unsafe_code)]
+
+mod causal;
+mod clocks;
+mod convergence;
+mod guarantees;
+mod interleaving;
+mod memory;
+pub mod model;
+mod monotonic_reads;
+mod monotonic_writes;
+mod overwritten;
+mod pram;
+mod read_your_writes;
+mod saturate;
+mod sequential;
+mod sessions;
+mod settle;
+mod shrink;
+mod staleness;
+mod story;
+mod two_atomicity;
+mod writes_follow_reads;
+
+pub use causal::{CAUSAL, CAUSAL_CONVERGENCE};
+pub use check_types::Bound;
+pub use check_types::models::MAP;
+pub use convergence::CONVERGENCE;
+pub use memory::CAUSAL_MEMORY;
+pub use monotonic_reads::MONOTONIC_READS;
+pub use monotonic_writes::MONOTONIC_WRITES;
+pub use pram::PRAM;
+pub use read_your_writes::READ_YOUR_WRITES;
+pub use sequential::SEQUENTIAL;
+pub use staleness::{BOUNDED_STALENESS, Staleness, bound, staleness};
+pub use two_atomicity::TWO_ATOMICITY;
+pub use writes_follow_reads::WRITES_FOLLOW_READS;
+
+use check_report::{Anomaly, AnomalyKind, Report, explain, picture};
+use check_types::{Options, Verdict};
+use history::{History, Outcome};
+use verifier::weaker;
+
+use clocks::{Edges, Graph};
+use sessions::Sessions;
+use settle::{Refute, Settled, settle};
+
+/// Effort while shrinking: what is hard to decide stays.
+const SMALL: usize = 20_000;
+/// Most operations of which it is shown who saw what, where no order was found: that takes longer
+/// than to decide it, but not long, up to 4 µs an operation.
+const SHOWN: usize = 20_000;
+/// Configurations of the search by which linearizability is tried first.
+const FIRST_TRY: usize = 100_000;
+
+/// How a model is decided.
+#[derive(Clone, Copy)]
+struct Theory<'a> {
+    /// Judges sessions with so much effort.
+    decide: &'a dyn Fn(&Sessions, usize) -> Settled,
+}
+
+/// Judges a history by what has to be forbidden, when it is certain whose value was seen.
+fn judge_by(history: &History, options: &Options, model: &'static str, refute: Refute) -> Report {
+    let decide =
+        |sessions: &Sessions, effort: usize| settle(sessions, refute, &options.limit, effort.saturating_mul(20));
+    judge(history, options, model, Theory { decide: &decide })
+}
+
+/// Judges a history by a theory. What was found is then looked at by the definition alone: whoever
+/// kept the model can be shown to, and a witness contradicts it by itself.
+fn judge(history: &History, options: &Options, model: &'static str, theory: Theory<'_>) -> Report {
+    if is_linearizable(history, options) {
+        return Report::new(model, Verdict::Valid, history.len());
+    }
+    let mut report = judge_once(history, options, model, theory);
+    let order = report.order.take();
+    let explained =
+        |anomaly: &Anomaly| weaker::contradicts(&history.operations, model, &anomaly.indices) == Some(false);
+    let bug = match report.verdict {
+        _ if !options.recheck => None,
+        Verdict::Valid => refute(history, model, order.as_deref()),
+        _ => report.anomalies.iter().any(explained).then(|| "an order explains the witness".to_string()),
+    };
+    if let Some(bug) = bug {
+        return Report::new(model, Verdict::bug(bug), history.len());
+    }
+    report.order = order.filter(|_| options.certificate);
+    report
+}
+
+/// Why a history does not keep a model that it was found to keep, by the order that was found or by
+/// one that shows who saw what. Where that is not certain, only the former is looked at.
+fn refute(history: &History, model: &str, found: Option<&[u32]>) -> Option<String> {
+    let columns = &history.operations;
+    let doubt = match found {
+        Some(order) => verifier::register::sequential(columns, order),
+        None if columns.len() > SHOWN => None,
+        None if model == "sequential" || !Sessions::of(history).0.unsettled.is_empty() => None,
+        None => verifier::models::doubt(columns, &order(history, model)?, model),
+    };
+    // What takes too long to be looked at is not refuted.
+    doubt.filter(|doubt| doubt.operation != u32::MAX).map(|doubt| doubt.why)
+}
+
+fn judge_once(history: &History, options: &Options, model: &'static str, theory: Theory<'_>) -> Report {
+    let report = Report::new(model, Verdict::Valid, history.len());
+    let (sessions, nowhere) = Sessions::of(history);
+    if !nowhere.is_empty() {
+        let anomalies = nowhere.iter().take(options.anomalies.max(1)).map(|&i| from_nowhere(history, i)).collect();
+        return Report { verdict: Verdict::Invalid, anomalies, broken: nowhere.len(), ..report };
+    }
+    match (theory.decide)(&sessions, options.budget) {
+        Settled::Kept(order) => Report { order, ..report },
+        Settled::Undecided(reason) => Report { verdict: Verdict::unknown(reason), ..report },
+        Settled::Broken(refutation) => {
+            let suspects = refutation.map(|refutation| refutation.operations());
+            match witness(history, &sessions, suspects, theory) {
+                Some(anomaly) => Report { verdict: Verdict::Invalid, anomalies: vec![anomaly], broken: 1, ..report },
+                None => {
+                    let reason = "a suspected contradiction could not be confirmed (a bug in assize)";
+                    Report { verdict: Verdict::unknown(reason), ..report }
+                }
+            }
+        }
+    }
+}
+
+/// An order of what happened by which a valid verdict of one of these models can be shown, if any
+/// does.
+pub fn order(history: &History, model: &str) -> Option<Vec<u32>> {
+    let (sessions, _) = Sessions::of(history);
+    let (from, kept) = settle::certain(&sessions);
+    let sessions = sessions.settled(&from, &kept);
+    let graph = Graph { sessions: &sessions, from: &sessions.from, edges: &Edges::default() };
+    let converges = matches!(model, "causal-convergence" | "causal" | "writes-follow-reads");
+    let order = if converges { saturate::arbitrate(&graph) } else { graph.order().ok() };
+    Some(order?.into_iter().map(|op| sessions.index[op as usize]).collect())
+}
+
+fn is_linearizable(history: &History, options: &Options) -> bool {
+    let options = Options { certificate: false, budget: options.budget.min(FIRST_TRY), ..options.clone() };
+    check_register::is_linearizable(history, &options)
+}
+
+/// The smallest contradiction among the suspects, or among all.
+fn witness(history: &History, sessions: &Sessions, suspects: Option<Vec<u32>>, theory: Theory<'_>) -> Option<Anomaly> {
+    let decide = |sessions: &Sessions| (theory.decide)(sessions, SMALL);
+    let mut broken = |sessions: &Sessions| matches!(decide(sessions), Settled::Broken(_));
+    let all = || (0..sessions.len() as u32).collect();
+    let suspects = suspects.map(|ops| sessions.closed(&ops)).filter(|ops| broken(&sessions.only(ops)));
+    let suspected = sessions.only(&suspects.unwrap_or_else(all));
+    let left = suspected.only(&shrink::shrink(&suspected, &mut broken));
+    let Settled::Broken(refutation) = decide(&left) else { return None };
+    let everything = || story::Refutation::new("no order explains what was seen", story::Argument::nothing_fits());
+    Some(story::anomaly(history, &refutation.unwrap_or_else(everything), &left.index))
+}
+
+/// A read of a value that nobody can have written.
+fn from_nowhere(history: &History, read: u32) -> Anomaly {
+    let columns = &history.operations;
+    let operation = columns.get(read as usize);
+    let seen = if operation.request.function == history::Function::Read {
+        operation.completion.result
+    } else {
+        operation.request.expected
+    };
+    let failed = (0..columns.len()).find(|&i| {
+        columns.key[i] == operation.request.key
+            && columns.function[i].is_mutation()
+            && columns.outcome[i] == Outcome::Fail
+            && columns.argument[i] == seen
+    });
+    let kind = if failed.is_some() { AnomalyKind::AbortedRead } else { AnomalyKind::PhantomRead };
+    let mut indices: Vec<u32> = failed.map(|i| i as u32).into_iter().chain([read]).collect();
+    indices.sort_unstable();
+    let operations: Vec<_> = indices.iter().map(|&i| columns.get(i as usize)).collect();
+    let title = check_report::words::title(history, kind.title(), operation.request.key);
+    let (story, drawing) = (explain::story_in(history, kind, &operations), picture::of(history, &title, &operations));
+    Anomaly { kind, title, story, operations, indices, drawing }
+}

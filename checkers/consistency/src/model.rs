@@ -1,0 +1,133 @@
+use check_report::Report;
+use check_report::initial::{Setting, suggest_initial};
+use check_types::{Options, Verdict};
+use history::{Function, History, Outcome};
+
+/// A promise that a history can be held against.
+pub struct Model {
+    /// The name in plans, on the command line and in reports.
+    pub name: &'static str,
+    /// What it promises, in a sentence.
+    pub summary: &'static str,
+    pub(crate) decide: fn(&History, &Options) -> Report,
+}
+
+/// Every model that assize decides.
+pub static MODELS: &[&Model] = &[
+    &LINEARIZABLE,
+    &crate::SEQUENTIAL,
+    &crate::CAUSAL_CONVERGENCE,
+    &crate::CAUSAL_MEMORY,
+    &crate::CAUSAL,
+    &crate::PRAM,
+    &crate::READ_YOUR_WRITES,
+    &crate::MONOTONIC_READS,
+    &crate::MONOTONIC_WRITES,
+    &crate::WRITES_FOLLOW_READS,
+    &crate::TWO_ATOMICITY,
+    &crate::BOUNDED_STALENESS,
+    &crate::CONVERGENCE,
+];
+
+/// Their names, in the same order.
+pub static NAMES: &[&str] = &{
+    let mut names = [""; MODELS.len()];
+    let mut i = 0;
+    while i < names.len() {
+        names[i] = MODELS[i].name;
+        i += 1;
+    }
+    names
+};
+
+/// Linearizability (Herlihy & Wing, 1990) of key-value registers with compare-and-set.
+pub static LINEARIZABLE: Model = Model {
+    name: "linearizable",
+    summary: "every operation takes effect at one instant between its invocation and its completion",
+    decide: check_register::linearizable,
+};
+
+impl Model {
+    /// The model of this name.
+    pub fn find(name: &str) -> Option<&'static Model> {
+        MODELS.iter().copied().find(|model| model.name == name)
+    }
+}
+
+/// Decides whether `history` keeps `model`. A checker that panics says `unknown`.
+///
+/// Without real time ([`History::has_real_time`]) a model that rests on it is not shown to hold;
+/// what breaks sequential consistency breaks linearizability too.
+pub fn check(history: &History, model: &Model, options: &Options) -> Report {
+    if let Some(other) = other_than_registers(history) {
+        let reason = format!("`{}` is no function of a register; another workload judges it", other.name());
+        return Report::new(model.name, Verdict::unknown(reason), history.len());
+    }
+    if history.has_real_time() || !IN_REAL_TIME.contains(&model.name) {
+        return check_in_time(history, model, options);
+    }
+    let sequential = if model.name == LINEARIZABLE.name { Some(&crate::SEQUENTIAL) } else { None };
+    match sequential.map(|weaker| check_in_time(history, weaker, options)) {
+        Some(report) if report.verdict == Verdict::Invalid => Report { model: model.name, ..report },
+        _ => {
+            let reason = "the history tells no times, only the order of each process; ask for `sequential`, `causal` or another model that \
+                          needs no more";
+            Report::new(model.name, Verdict::unknown(reason), history.len())
+        }
+    }
+}
+
+/// A function that registers do not have, if the history has one.
+fn other_than_registers(history: &History) -> Option<Function> {
+    // As bytes, many are looked at together.
+    let highest = history.operations.function.iter().map(|function| *function as u8).max()?;
+    Function::ALL
+        .iter()
+        .copied()
+        .find(|function| *function as u8 == highest && !Function::OF_REGISTERS.contains(function))
+}
+
+/// Models that speak of which operation came first, whoever asked.
+const IN_REAL_TIME: [&str; 4] = ["linearizable", "2-atomicity", "bounded-staleness", "eventual-convergence"];
+
+fn check_in_time(history: &History, model: &Model, options: &Options) -> Report {
+    if let Some(initial) = &options.initial {
+        let mut report = decide(&history.beginning_with(initial), model, options);
+        for anomaly in &mut report.anomalies {
+            anomaly.operations = anomaly.indices.iter().map(|at| history.operations.get(*at as usize)).collect();
+        }
+        return report.with_excerpts();
+    }
+    let mut report = decide(history, model, options);
+    suggest_initial(&mut report, history, if options.own_run { Setting::Plan } else { Setting::Option });
+    report.with_excerpts()
+}
+
+fn decide(history: &History, model: &Model, options: &Options) -> Report {
+    let decide = std::panic::AssertUnwindSafe(|| (model.decide)(history, options));
+    let mut report = std::panic::catch_unwind(decide).unwrap_or_else(|panic| {
+        let said = panic.downcast_ref::<String>().map(String::as_str).or(panic.downcast_ref::<&str>().copied());
+        let reason = format!("the checker failed: {} (a bug in assize)", said.unwrap_or("a panic without a message"));
+        Report::new(model.name, Verdict::unknown(reason), history.len())
+    });
+    if options.own_run {
+        report.verdict = report.verdict.merge(untested(history));
+    }
+    report
+}
+
+/// `unknown` if a function was asked and never `ok`, or if nothing was asked at all.
+fn untested(history: &History) -> Verdict {
+    let (mut asked, mut answered) = ([false; 256], [false; 256]);
+    let columns = &history.operations;
+    for (function, outcome) in columns.function.iter().zip(&columns.outcome) {
+        asked[*function as usize] = true;
+        answered[*function as usize] |= *outcome == Outcome::Ok;
+    }
+    if history.is_empty() {
+        return Verdict::unknown("there are no operations to judge");
+    }
+    let dead: Vec<&str> =
+        Function::ALL.iter().filter(|f| asked[**f as usize] && !answered[**f as usize]).map(|f| f.name()).collect();
+    if dead.is_empty() { Verdict::Valid } else { Verdict::unknown(format!("no {} was ever ok", dead.join(" and no "))) }
+}

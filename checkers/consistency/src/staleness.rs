@@ -1,0 +1,392 @@
+//! How stale reads were, as two numbers.
+//!
+//! **Seconds** (Golab, Li & Shah, *Analyzing Consistency Properties for Fun and Profit*, PODC
+//! 2011): the least Δ such that the history is linearizable when every read may have been invoked Δ
+//! earlier. With unique values it follows from the zones of [`check_register`]: lengthening the
+//! reads shrinks the zones, and the least Δ at which no two conflict is found by bisection, each
+//! step `O(n log n)`, on the keys alone that are not linearizable. A compare-and-set counts as a
+//! read and a write.
+//!
+//! **Versions**: the most writes that certainly lie between what a read saw and what it should have
+//! seen: each was invoked after somebody had completed an operation on the value seen, and
+//! completed before the read was invoked. A lower bound of k - 1 of k-atomicity.
+
+use std::collections::BTreeMap;
+
+use check_report::{Anomaly, AnomalyKind, Report};
+use check_types::{Bound, Options, Verdict};
+use history::{Columns, Function, History, NIL, Outcome};
+use verifier::staleness::{contradicts, missed_by, refute};
+
+use super::story::plain;
+use crate::model::Model;
+
+/// Bounded staleness, within [`Options::staleness`]. `O(n log n)`; the seconds are exact where
+/// values are unique.
+pub static BOUNDED_STALENESS: Model = Model {
+    name: "bounded-staleness",
+    summary: "no read is staler than `max-staleness`, nor behind by more than `max-versions`; without a bound, tells how stale they were",
+    decide,
+};
+
+/// How stale the reads of a history were.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Staleness {
+    /// The least Δ, ns; 0 if the history is linearizable.
+    pub time_ns: u64,
+    /// The most writes that a read certainly missed.
+    pub versions: u64,
+    /// Operations that need this Δ, as places in the history.
+    slowest: Vec<u32>,
+    /// The read that missed the most writes.
+    furthest: Option<u32>,
+}
+
+/// Measures. `O(n log n)`.
+///
+/// # Errors
+/// The reason why nothing can be said: a value was written twice, or was read before it was
+/// written, or was never.
+pub fn staleness(history: &History) -> Result<Staleness, String> {
+    let columns = &history.operations;
+    let mut worst = Staleness::default();
+    for (key, clusters) in clusters(history)? {
+        if clusters.iter().any(|cluster| cluster.written > cluster.first) {
+            return Err(format!("key {}: a value was read that nobody had begun to write", history.key_name(key)));
+        }
+        let Some(pair) = conflict(&clusters, 0) else { continue };
+        let (mut low, mut pair, mut high) = (0, pair, clusters.iter().map(|c| c.read).max().unwrap_or(0));
+        // Not at `low`, but at `high`.
+        while high - low > 1 {
+            let middle = low + (high - low) / 2;
+            match conflict(&clusters, middle) {
+                Some(found) => (low, pair) = (middle, found),
+                None => high = middle,
+            }
+        }
+        if high > worst.time_ns {
+            worst.time_ns = high;
+            worst.slowest = witness(columns, key, &[clusters[pair.0], clusters[pair.1]]);
+        }
+        missed(columns, key, &clusters, &mut worst);
+    }
+    Ok(worst)
+}
+
+fn decide(history: &History, options: &Options) -> Report {
+    let report = Report::new("bounded-staleness", Verdict::Valid, history.len());
+    if super::is_linearizable(history, options) {
+        return report;
+    }
+    let unknown = |reason| Report { verdict: Verdict::unknown(reason), ..report.clone() };
+    let found = match staleness(history) {
+        Ok(found) => found,
+        Err(reason) => return unknown(reason),
+    };
+    let bound = options.staleness;
+    if options.recheck
+        && let Some(doubt) = doubt(&history.operations, bound, &found)
+    {
+        return Report { verdict: Verdict::bug(doubt), ..report };
+    }
+    let mut anomalies = Vec::new();
+    if bound.time_ns.is_some_and(|most| found.time_ns > most) {
+        anomalies.push(too_slow(history, &found));
+    }
+    if bound.versions.is_some_and(|most| found.versions > most) {
+        anomalies.extend(too_far(history, &found));
+    }
+    if !anomalies.is_empty() {
+        return Report { verdict: Verdict::Invalid, broken: anomalies.len(), anomalies, ..report };
+    }
+    if bound == Bound::default() && found.time_ns > 0 {
+        let time = show(found.time_ns);
+        let missed = found.versions;
+        return unknown(format!(
+            "no bound was given (`max-staleness`, `max-versions`); reads were up to {time} stale and missed up to {missed} writes"
+        ));
+    }
+    report
+}
+
+/// Why reads do not keep the bound although they were found to, or keep it although they were found
+/// not to. Without a bound, they keep what was found.
+fn doubt(columns: &Columns, bound: Bound, found: &Staleness) -> Option<String> {
+    let measured = Bound { time_ns: Some(found.time_ns), versions: Some(found.versions) };
+    let bound = if bound == Bound::default() { measured } else { bound };
+    let late = bound.time_ns.filter(|most| found.time_ns > *most);
+    let far = bound.versions.filter(|most| found.versions > *most);
+    if late.is_none() && far.is_none() {
+        return refute(columns, bound);
+    }
+    if late.is_some_and(|most| contradicts(columns, &found.slowest, most) == Some(false)) {
+        return Some("an order explains the witness".to_string());
+    }
+    let missed = |read: u32| missed_by(columns, read);
+    let near = far.is_some_and(|most| found.furthest.map_or(0, missed) <= most);
+    near.then(|| "the read of the witness missed fewer writes".to_string())
+}
+
+fn show(time_ns: u64) -> String {
+    base::units::show_duration(std::time::Duration::from_nanos(time_ns))
+}
+
+fn too_slow(history: &History, found: &Staleness) -> Anomaly {
+    let told = format!("Only if reads may be {} old do these operations fit into one order.", show(found.time_ns));
+    let witness = found.slowest.iter().map(|i| *i as usize);
+    plain(history, AnomalyKind::StaleRead, &format!("reads were {} stale", show(found.time_ns)), &told, &[], witness)
+}
+
+fn too_far(history: &History, found: &Staleness) -> Option<Anomaly> {
+    let columns = &history.operations;
+    let read = found.furthest? as usize;
+    let writes = (0..columns.len()).filter(|&i| {
+        columns.key[i] == columns.key[read]
+            && columns.function[i].is_mutation()
+            && columns.outcome[i] == Outcome::Ok
+            && columns.done[i] < columns.sent[read]
+            && columns.argument[i] != columns.result[read]
+    });
+    let latest = writes.max_by_key(|&i| columns.sent[i])?;
+    let told =
+        format!("{{0}} missed {} writes that had completed before it was invoked, {{1}} the last.", found.versions);
+    let own = (0..columns.len()).find(|&i| {
+        columns.key[i] == columns.key[read]
+            && columns.function[i].is_mutation()
+            && columns.argument[i] == columns.result[read]
+    });
+    let title = format!("a read missed {} writes", found.versions);
+    Some(plain(history, AnomalyKind::StaleRead, &title, &told, &[read, latest], own.into_iter().chain([latest, read])))
+}
+
+/// All operations on one value.
+#[derive(Clone, Copy)]
+pub(super) struct Cluster {
+    pub(super) value: u64,
+    /// Invocation of the write; 0 for the initial value, never if nobody wrote it.
+    pub(super) written: u64,
+    /// Earliest completion.
+    pub(super) first: u64,
+    /// Latest invocation of a read; 0 if there is none.
+    pub(super) read: u64,
+    /// Whether somebody wrote or read it for certain.
+    counts: bool,
+}
+
+impl Cluster {
+    fn new(value: u64) -> Cluster {
+        let ever = if value == NIL { 0 } else { u64::MAX };
+        Cluster { value, written: ever, first: ever, read: 0, counts: value == NIL }
+    }
+}
+
+/// The values of each key that were there. `Err`: one was written twice.
+pub(super) fn clusters(history: &History) -> Result<BTreeMap<u32, Vec<Cluster>>, String> {
+    let columns = &history.operations;
+    let mut clusters: BTreeMap<(u32, u64), Cluster> = BTreeMap::new();
+    for i in 0..columns.len() {
+        let (key, function, outcome) = (columns.key[i], columns.function[i], columns.outcome[i]);
+        if outcome == Outcome::Ok && function != Function::Write {
+            let seen = if function == Function::Read { columns.result[i] } else { columns.expected[i] };
+            let cluster = clusters.entry((key, seen)).or_insert(Cluster::new(seen));
+            cluster.first = cluster.first.min(columns.done[i]);
+            cluster.read = cluster.read.max(columns.sent[i]);
+            cluster.counts = true;
+        }
+        if function.is_mutation() && outcome != Outcome::Fail {
+            let value = columns.argument[i];
+            let cluster = clusters.entry((key, value)).or_insert(Cluster::new(value));
+            if cluster.written != u64::MAX {
+                return Err(format!("key {}: a value was written twice", history.key_name(key)));
+            }
+            cluster.written = columns.sent[i];
+            if outcome == Outcome::Ok {
+                cluster.first = cluster.first.min(columns.done[i]);
+                cluster.counts = true;
+            }
+        }
+    }
+    let mut keys: BTreeMap<u32, Vec<Cluster>> = BTreeMap::new();
+    for ((key, _), cluster) in clusters.into_iter().filter(|(_, cluster)| cluster.counts) {
+        keys.entry(key).or_default().push(cluster);
+    }
+    Ok(keys)
+}
+
+/// Two clusters, neither of which can come before the other when reads may have been invoked
+/// `slack` earlier.
+fn conflict(clusters: &[Cluster], slack: u64) -> Option<(usize, usize)> {
+    let latest = |c: &Cluster| c.written.max(c.read.saturating_sub(slack));
+    // The initial value comes before everything, also before what began at the first instant.
+    let mut zones: Vec<(u64, bool, bool, u64, usize)> = clusters
+        .iter()
+        .enumerate()
+        .map(|(i, c)| {
+            let (first, latest) = (c.first, latest(c));
+            (first.min(latest), c.value != NIL, first < latest, first.max(latest), i)
+        })
+        .collect();
+    zones.sort_unstable();
+    let (mut until, mut holder) = (0, usize::MAX);
+    for (low, _, forward, high, cluster) in zones {
+        if holder != usize::MAX && (if forward { low } else { high }) < until {
+            return Some((holder, cluster));
+        }
+        if forward && high > until {
+            (until, holder) = (high, cluster);
+        }
+    }
+    None
+}
+
+/// The operations that give clusters their ends, and their writes.
+pub(super) fn witness(columns: &Columns, key: u32, clusters: &[Cluster]) -> Vec<u32> {
+    let mut witness = Vec::new();
+    for cluster in clusters {
+        let of = |i: &usize| columns.key[*i] == key && columns.outcome[*i] != Outcome::Fail;
+        let sets = |i: &usize| columns.function[*i].is_mutation() && columns.argument[*i] == cluster.value;
+        let sees = |i: &usize| match columns.function[*i] {
+            Function::Read => columns.outcome[*i] == Outcome::Ok && columns.result[*i] == cluster.value,
+            Function::Cas => columns.outcome[*i] == Outcome::Ok && columns.expected[*i] == cluster.value,
+            _ => false,
+        };
+        let all = || (0..columns.len()).filter(of);
+        witness.extend(all().find(sets));
+        witness.extend(all().filter(|i| sets(i) || sees(i)).min_by_key(|&i| columns.done[i]));
+        witness.extend(all().filter(sees).max_by_key(|&i| columns.sent[i]));
+    }
+    witness.into_iter().map(|i| i as u32).collect()
+}
+
+/// The reads of a key that missed the most writes. `O(n log n)`.
+fn missed(columns: &Columns, key: u32, clusters: &[Cluster], worst: &mut Staleness) {
+    let seen: BTreeMap<u64, u64> = clusters.iter().map(|cluster| (cluster.value, cluster.first)).collect();
+    let of_key = |i: &usize| columns.key[*i] == key && columns.outcome[*i] == Outcome::Ok;
+    let mut writes: Vec<(u64, u64)> = (0..columns.len())
+        .filter(|i| of_key(i) && columns.function[*i].is_mutation())
+        .map(|i| (columns.done[i], columns.sent[i]))
+        .collect();
+    writes.sort_unstable();
+    let mut invoked: Vec<u64> = writes.iter().map(|(_, sent)| *sent).collect();
+    invoked.sort_unstable();
+    let mut reads: Vec<usize> =
+        (0..columns.len()).filter(|i| of_key(i) && columns.function[*i] == Function::Read).collect();
+    reads.sort_by_key(|&i| columns.sent[i]);
+    let mut counts = Counts::new(invoked.len());
+    let mut completed = writes.into_iter().peekable();
+    for read in reads {
+        while let Some((_, sent)) = completed.next_if(|(done, _)| *done < columns.sent[read]) {
+            counts.add(invoked.partition_point(|other| *other < sent));
+        }
+        let Some(first) = seen.get(&columns.result[read]) else { continue };
+        let initial = columns.result[read] == NIL;
+        let later = counts.from(invoked.partition_point(|sent| !initial && sent <= first));
+        if later > worst.versions {
+            (worst.versions, worst.furthest) = (later, Some(read as u32));
+        }
+    }
+}
+
+/// Counts by place, and how many there are from a place on (Fenwick, 1994).
+struct Counts {
+    tree: Vec<u64>,
+    total: u64,
+}
+
+impl Counts {
+    fn new(places: usize) -> Counts {
+        Counts { tree: vec![0; places + 1], total: 0 }
+    }
+
+    fn add(&mut self, place: usize) {
+        self.total += 1;
+        let mut at = place + 1;
+        while at < self.tree.len() {
+            self.tree[at] += 1;
+            at += at & at.wrapping_neg();
+        }
+    }
+
+    fn from(&self, place: usize) -> u64 {
+        let (mut at, mut below) = (place, 0);
+        while at > 0 {
+            below += self.tree[at];
+            at &= at - 1;
+        }
+        self.total - below
+    }
+}
+
+/// Reads the bounds among settings: `max-staleness` and `max-versions`.
+///
+/// # Errors
+/// What is wrong with one of them.
+pub fn bound(settings: &BTreeMap<String, String>) -> Result<Bound, String> {
+    let time = settings.get("max-staleness").map(|text| {
+        let span = base::units::parse_duration(text).map_err(|error| format!("`max-staleness`: {error}"))?;
+        Ok::<u64, String>(u64::try_from(span.as_nanos()).unwrap_or(u64::MAX))
+    });
+    let versions = settings
+        .get("max-versions")
+        .map(|text| text.parse().map_err(|_| format!("`max-versions` expects a number, not `{text}`")));
+    Ok(Bound { time_ns: time.transpose()?, versions: versions.transpose()? })
+}
+
+#[cfg(test)]
+mod tests {
+    use base::{Rng, Seed};
+    use testkit::brute_consistency::{Sessions, random_sessions};
+
+    use super::*;
+    use crate::model::check;
+
+    const MIX: Sessions = Sessions {
+        operations: 12,
+        processes: 3,
+        keys: 2,
+        unique: true,
+        reads: 0.5,
+        cas: 0.2,
+        pending: 0.1,
+        delivery: 0.2,
+        in_order: false,
+        lies: 0.0,
+    };
+
+    /// What was measured is a bound that holds, and one less does not; with the witnesses it is the
+    /// other way round.
+    #[test]
+    fn a_bound_is_refused_if_and_only_if_it_is_too_small() {
+        let (mut rng, mut late, mut far) = (Rng::new(Seed(1)), 0, 0);
+        for _ in 0..10_000 {
+            let history = History::from_operations(random_sessions(&mut rng, MIX));
+            let Ok(found) = staleness(&history) else { continue };
+            let columns = &history.operations;
+            let witness = |staleness| {
+                let report = check(&history, &BOUNDED_STALENESS, &Options { staleness, ..Options::default() });
+                report.anomalies.into_iter().next().map_or(Vec::new(), |anomaly| anomaly.indices)
+            };
+            let [time, versions] = [found.time_ns, found.versions];
+            let within = |most| Bound { time_ns: Some(most), versions: None };
+            let behind = |most| Bound { time_ns: None, versions: Some(most) };
+            assert!(refute(columns, Bound { versions: Some(versions), ..within(time) }).is_none(), "{history:#?}");
+            if time > 0 {
+                let witness = witness(within(time - 1));
+                assert!(refute(columns, within(time - 1)).is_some(), "{history:#?}");
+                assert_eq!(
+                    [time - 1, time].map(|most| contradicts(columns, &witness, most)),
+                    [Some(true), Some(false)]
+                );
+                late += 1;
+            }
+            if versions > 0 {
+                let witness = witness(behind(versions - 1));
+                let read = witness.iter().find(|&&i| columns.function[i as usize] == Function::Read);
+                assert!(refute(columns, behind(versions - 1)).is_some(), "{history:#?}");
+                assert_eq!(read.map(|&read| missed_by(columns, read)), Some(versions));
+                far += 1;
+            }
+        }
+        assert!(late > 1_000 && far > 1_000, "{late} {far}");
+    }
+}

@@ -1,0 +1,234 @@
+//! 2-atomicity (Aiyer, Alvisi & Bazzi, *On the Availability of Non-strict Quorum Systems*, DISC
+//! 2005): the writes of a key take effect one after another, each at an instant between its
+//! invocation and its completion, and a read returns the latest value or the one before it. A
+//! compare-and-set counts as a read and a write.
+//!
+//! It is decided by *limited backtracking* (Golab, Hurwitz & Li, *On the k-Atomicity-Verification
+//! Problem*, ICDCS 2013), from the last write to the first. Say that a write comes as late as it
+//! may: by the earliest completion `f` on its value, and not after the write behind it. Whatever is
+//! invoked on an earlier value later than that must be on the value right before it. So one choice
+//! forces the next write, and that the one before, until nothing is forced any more. What is left
+//! then is a history of its own, which no earlier choice can make worse: only within such a chain
+//! is anything tried again.
+
+use std::collections::BTreeMap;
+
+use check_report::{Anomaly, AnomalyKind, Report};
+use check_search::minimal;
+use check_types::{Limit, Options, Verdict};
+use history::{History, NIL, Operation};
+use verifier::two_atomicity::{contradicts, refute};
+
+use super::from_nowhere;
+use super::sessions::Sessions;
+use super::staleness::{Cluster, clusters, witness};
+use super::story::plain;
+use crate::model::Model;
+
+/// 2-atomicity. Exact where values are unique, else `unknown`; `O(n log n + c n)` where `c` writes
+/// are concurrent.
+pub static TWO_ATOMICITY: Model = Model {
+    name: "2-atomicity",
+    summary: "a read returns the latest value or the one before it, and writes take effect one after another, in time",
+    decide,
+};
+
+fn decide(history: &History, options: &Options) -> Report {
+    let report = Report::new(TWO_ATOMICITY.name, Verdict::Valid, history.len());
+    if super::is_linearizable(history, options) {
+        return report;
+    }
+    let most = options.anomalies.max(1);
+    let invalid = |anomalies, broken| Report { verdict: Verdict::Invalid, anomalies, broken, ..report.clone() };
+    let (_, nowhere) = Sessions::of(history);
+    if !nowhere.is_empty() {
+        return invalid(nowhere.iter().take(most).map(|&i| from_nowhere(history, i)).collect(), nowhere.len());
+    }
+    let keys = match clusters(history) {
+        Ok(keys) => keys,
+        Err(reason) => return Report { verdict: Verdict::unknown(reason), ..report },
+    };
+    let (mut orders, mut wrong) = (BTreeMap::new(), Vec::new());
+    for (key, clusters) in keys {
+        let mut writes = Writes::of(&clusters, &options.limit);
+        match writes.order() {
+            Some(order) => drop(orders.insert(key, order)),
+            None => wrong.push((key, writes.few())),
+        }
+    }
+    let anomalies: Vec<Anomaly> =
+        wrong.iter().take(most).map(|(key, few)| tell(history, *key, few, &options.limit)).collect();
+    // A search that was stopped found no order either.
+    if let Some(reason) = options.limit.exceeded() {
+        return Report { verdict: Verdict::unknown(reason), ..report };
+    }
+    let explained = |anomaly: &Anomaly| contradicts(&history.operations, &anomaly.indices) == Some(false);
+    let doubt = match wrong.is_empty() {
+        _ if !options.recheck => None,
+        true => refute(&history.operations, &orders),
+        false => anomalies.iter().any(explained).then(|| "an order explains the witness".to_string()),
+    };
+    match doubt {
+        Some(doubt) => Report { verdict: Verdict::bug(doubt), ..report },
+        None if wrong.is_empty() => report,
+        None => invalid(anomalies, wrong.len()),
+    }
+}
+
+/// How many operations are looked at to make a witness small.
+const WORK: usize = 1_000_000;
+
+/// The smallest contradiction among the operations on these values.
+fn tell(history: &History, key: u32, few: &[Cluster], limit: &Limit) -> Anomaly {
+    let mut left = witness(&history.operations, key, few);
+    left.sort_unstable();
+    left.dedup();
+    let contradict = |places: &[u32]| {
+        let operations: Vec<Operation> = places.iter().map(|&i| history.operations.get(i as usize)).collect();
+        let Ok(keys) = clusters(&History::from_operations(operations)) else { return false };
+        // What is seen of a value whose write is left out says nothing.
+        let written =
+            |clusters: Vec<Cluster>| clusters.into_iter().filter(|cluster| cluster.written < u64::MAX).collect();
+        keys.into_values().map(written).any(|clusters: Vec<Cluster>| Writes::of(&clusters, limit).order().is_none())
+    };
+    let mut work = WORK;
+    let contradict = |places: &[u32]| {
+        work = work.checked_sub(places.len())?;
+        Some(contradict(places))
+    };
+    let left = minimal(left, |places| places, contradict);
+    let told =
+        "However these writes are put in order, some read returns neither the latest value nor the one before it.";
+    let title = "a read missed two writes";
+    plain(history, AnomalyKind::StaleRead, title, told, &[], left.into_iter().map(|i| i as usize))
+}
+
+/// The values of a key, those that have no place in the order yet.
+struct Writes<'a> {
+    all: &'a [Cluster],
+    gone: Vec<bool>,
+    /// By invocation of the write, by that of the latest read, and by the earliest completion, the
+    /// greatest first.
+    by: [Vec<u32>; 3],
+    /// Everything before these places is gone.
+    heads: [usize; 3],
+    limit: &'a Limit,
+}
+
+const WRITTEN: usize = 0;
+const READ: usize = 1;
+const FIRST: usize = 2;
+
+/// What comes of the choice of a last write.
+enum Chain {
+    /// These come last, the last one first, and force nothing before them.
+    Ends(Vec<u32>),
+    Fails,
+    IsLonger,
+}
+
+impl<'a> Writes<'a> {
+    fn of(all: &'a [Cluster], limit: &'a Limit) -> Writes<'a> {
+        let by = |instant: &dyn Fn(&Cluster) -> u64| {
+            let mut sorted: Vec<u32> = (0..all.len() as u32).collect();
+            sorted.sort_by_key(|&at| std::cmp::Reverse(instant(&all[at as usize])));
+            sorted
+        };
+        let by = [by(&|cluster| cluster.written), by(&|cluster| cluster.read), by(&|cluster| cluster.first)];
+        Writes { all, gone: vec![false; all.len()], by, heads: [0; 3], limit }
+    }
+
+    /// The values in an order that explains all reads, if there is one, and it is found within the
+    /// limit.
+    fn order(&mut self) -> Option<Vec<u64>> {
+        let mut order = Vec::with_capacity(self.all.len());
+        while order.len() < self.all.len() {
+            let chain = self.last()?;
+            order.extend(chain.iter().map(|&at| self.all[at as usize].value));
+            for (sorted, head) in self.by.iter().zip(&mut self.heads) {
+                *head += sorted[*head..].iter().take_while(|at| self.gone[**at as usize]).count();
+            }
+        }
+        order.reverse();
+        Some(order)
+    }
+
+    /// Writes that can come last.
+    fn last(&mut self) -> Option<Vec<u32>> {
+        let latest = self.left(WRITTEN, &mut self.heads.clone()).map_or(0, |cluster| cluster.written);
+        let left = self.by[FIRST][self.heads[FIRST]..].iter().filter(|at| !self.gone[**at as usize]);
+        let mut choices: Vec<u32> = left.copied().take_while(|at| self.all[*at as usize].first >= latest).collect();
+        // All choices are followed equally far, so that a long chain that fails costs no more than
+        // one that ends.
+        let mut limit = 1;
+        while !choices.is_empty() {
+            let mut longer = Vec::new();
+            for choice in choices {
+                if self.limit.exceeded().is_some() {
+                    return None;
+                }
+                match self.chain(choice, limit) {
+                    Chain::Ends(chain) => return Some(chain),
+                    Chain::Fails => {}
+                    Chain::IsLonger => longer.push(choice),
+                }
+            }
+            (choices, limit) = (longer, limit * 2);
+        }
+        None
+    }
+
+    /// What one choice forces. If it does not end, nothing is gone.
+    fn chain(&mut self, choice: u32, limit: usize) -> Chain {
+        let (mut chain, mut heads) = (vec![choice], self.heads);
+        // When the write behind this one came, and the one behind that.
+        let (mut next, mut after) = (u64::MAX, u64::MAX);
+        let ended = loop {
+            let at = chain[chain.len() - 1];
+            self.gone[at as usize] = true;
+            let Cluster { value, written, first, read, .. } = self.all[at as usize];
+            let came = first.min(next);
+            let before = self.left(WRITTEN, &mut heads).map(|cluster| cluster.written);
+            // The initial value was there before everything, even at 0.
+            if written.max(before.unwrap_or(0)) > came || read > after || value == NIL && before.is_some() {
+                break Chain::Fails;
+            }
+            (next, after) = (came, next);
+            self.left(READ, &mut heads);
+            let left = self.by[READ][heads[READ]..].iter().copied().filter(|at| !self.gone[*at as usize]);
+            let mut late = left.take_while(|at| self.all[*at as usize].read > came);
+            match (late.next(), late.next()) {
+                (None, _) => return Chain::Ends(chain),
+                (Some(_), Some(_)) => break Chain::Fails,
+                (Some(_), None) if chain.len() == limit => break Chain::IsLonger,
+                (Some(forced), None) => chain.push(forced),
+            }
+        };
+        chain.iter().for_each(|at| self.gone[*at as usize] = false);
+        ended
+    }
+
+    /// The greatest that is left.
+    fn left(&self, by: usize, heads: &mut [usize; 3]) -> Option<&Cluster> {
+        let sorted = &self.by[by][heads[by]..];
+        heads[by] += sorted.iter().take_while(|at| self.gone[**at as usize]).count();
+        self.by[by].get(heads[by]).map(|at| &self.all[*at as usize])
+    }
+
+    /// Some of those that are left when no order was found, which have none either.
+    fn few(&self) -> Vec<Cluster> {
+        let latest = |count: usize| {
+            let left = |sorted: &Vec<u32>| {
+                let left = sorted.iter().copied().filter(|at| !self.gone[*at as usize]);
+                left.take(count).collect::<Vec<u32>>()
+            };
+            let mut some: Vec<u32> = self.by.iter().flat_map(left).collect();
+            some.sort_unstable();
+            some.dedup();
+            some.into_iter().map(|at| self.all[at as usize]).collect::<Vec<Cluster>>()
+        };
+        let counts = (1..).map(|power| 1 << power).take_while(|count| *count < self.all.len());
+        let few = counts.map(latest).find(|few| Writes::of(few, self.limit).order().is_none());
+        few.unwrap_or_else(|| latest(self.all.len()))
+    }
+}

@@ -1,0 +1,52 @@
+//! Witnesses that stand alone: judged without the rest of the history, the operations that are told
+//! show the same again.
+//!
+//! Most do as they are found. What rests on more is looked for among the operations that are
+//! nearest: the additions that a read misses, the read that saw an element come back.
+
+use check_search::minimal;
+use check_types::Options;
+use history::object::Objects;
+
+use super::{Findings, Found, Object};
+
+/// How many of the nearest operations are looked at.
+const NEAR: [usize; 3] = [16, 128, 1024];
+/// Operations judged for one witness.
+const WORK: usize = 100_000;
+
+/// Completes the witnesses that will be told.
+pub(super) fn complete(history: &Objects, object: &Object, findings: &mut Findings, options: &Options) {
+    let options = Options { recheck: false, certificate: false, threads: 1, ..options.clone() };
+    for found in findings.found.iter_mut().take(options.anomalies) {
+        let mut left = WORK;
+        let title = found.title;
+        let mut shows = |places: &[u32]| {
+            left = left.checked_sub(places.len())?;
+            let mut places = places.to_vec();
+            places.sort_unstable();
+            let again = (object.decide)(&history.part(&places), &options);
+            Some(again.found.iter().any(|again| again.title == title))
+        };
+        if shows(&found.witness) != Some(false) {
+            continue;
+        }
+        let near = NEAR.iter().map(|most| nearest(history, found, *most)).find(|near| shows(near) == Some(true));
+        if let Some(near) = near {
+            found.witness = minimal(near, |places| places, shows);
+            found.witness.sort_unstable();
+        }
+    }
+}
+
+/// The operations on the keys of a witness that are nearest to it, and last the witness itself.
+fn nearest(history: &Objects, found: &Found, most: usize) -> Vec<u32> {
+    let keys: Vec<u32> = found.witness.iter().map(|&i| history.calls[i as usize].key).collect();
+    let distance = |i: u32| found.witness.iter().map(|own| own.abs_diff(i)).min().unwrap_or(i);
+    let mut near: Vec<u32> =
+        (0..history.len() as u32).filter(|&i| keys.contains(&history.calls[i as usize].key)).collect();
+    near.sort_by_key(|&i| distance(i));
+    near.truncate(most.max(found.witness.len()));
+    near.reverse();
+    near
+}

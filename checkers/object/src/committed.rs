@@ -1,0 +1,47 @@
+//! How far consumers have come in their logs: who begins anew must not be sent ahead of what
+//! anybody has committed, or records are skipped. To be sent back is allowed: they are read again.
+//! `O(n log n)` over commits and new beginnings.
+
+use std::collections::BTreeMap;
+
+use check_report::words::client;
+use history::object::{Action, Call, NOTHING, Objects};
+
+use super::Findings;
+
+/// Finds consumers that were sent ahead.
+pub(super) fn judge(history: &Objects, findings: &mut Findings) {
+    // What counts of a commit is its beginning, and of a new beginning its end.
+    let moment = |(i, call): (usize, &Call)| match call.action {
+        Action::Commit => Some((call.invoked, i)),
+        Action::Assign if call.is_ok() && call.result != NOTHING => Some((call.completed, i)),
+        _ => None,
+    };
+    let mut moments: Vec<(u64, usize)> = history.calls.iter().enumerate().filter_map(moment).collect();
+    moments.sort_unstable();
+    // By log, the highest next offset that anybody has tried to commit.
+    let mut most: BTreeMap<i64, i64> = BTreeMap::new();
+    for (_, i) in moments {
+        let call = &history.calls[i];
+        let list = history.list(call);
+        if call.action == Action::Commit {
+            for pair in list.chunks_exact(2) {
+                let most = most.entry(pair[0]).or_default();
+                *most = (*most).max(pair[1]);
+            }
+            continue;
+        }
+        // Some systems keep the last offset that was processed, some the next.
+        for pair in list.get(call.result as usize..).unwrap_or_default().chunks_exact(2) {
+            let most = most.get(&pair[0]).copied().unwrap_or(0);
+            if pair[1] > most {
+                let (name, log) = (client(&history.labels, call.process), history.show(pair[0]));
+                let because = format!(
+                    "{name} was to go on from offset {} of log {log}, but nobody had committed more than what comes before {most}",
+                    pair[1]
+                );
+                findings.add("committed offset ahead", format!("log {log}"), because, [i]);
+            }
+        }
+    }
+}

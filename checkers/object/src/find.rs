@@ -1,0 +1,222 @@
+//! Orders for objects that were decided without one: what a proof needs and a fast check does not.
+//!
+//! - One file each: `queue`, `set`, `counter`, `lock`. Each makes an order of one key in nearly
+//!   linear time, of histories that are linearizable and of the kind that the fast checks decide.
+//! - What is of no such kind is searched.
+//!
+//! Nothing here need be right: an order is replayed before anything rests on it, and searched if it
+//! does not hold.
+
+mod counter;
+mod lock;
+mod queue;
+mod set;
+
+use std::borrow::Cow;
+
+use check_search::{Interval, Linearized, SequentialModel, linearize};
+use check_types::Options;
+use history::object::{Action, Call, NEVER, Objects};
+use verifier::definition::State;
+use verifier::{Doubt, replay};
+
+/// Operations on one key that may have happened, in order of invocation.
+#[derive(Clone, Copy)]
+struct Part<'a> {
+    history: &'a Objects,
+    places: &'a [u32],
+}
+
+impl<'a> Part<'a> {
+    fn calls(self) -> impl Iterator<Item = (u32, &'a Call)> {
+        self.places.iter().map(move |&i| (i, &self.history.calls[i as usize]))
+    }
+}
+
+/// An order that proves a history linearizable. `None`: none was found, within the budget of
+/// `options`.
+pub fn order(history: &Objects, first: &State, options: &Options) -> Option<Vec<u32>> {
+    let mut found = Found::quickly(history, first);
+    found.search_others(options)?;
+    found.settle(options).is_none().then(|| found.whole().into_owned())
+}
+
+/// Whether orders that are found without a search show all keys; `None`: no key has one.
+pub fn shows(history: &Objects, first: &State) -> Option<bool> {
+    if matches!(first, State::Queue(_)) {
+        return Some(queue::shows(history));
+    }
+    if let (State::Counter(_), Ok(doubt)) = (first, counters(history)) {
+        return Some(doubt.is_none());
+    }
+    let found = Found::quickly(history, first);
+    let known = found.orders.iter().filter(|order| order.is_some()).count();
+    let all = || known == found.orders.len() && replay::refute(history, first, &found.whole()).is_none();
+    (known > 0).then(all)
+}
+
+/// Shows again, by an order, what was decided without one; what was searched was replayed then. Why
+/// a key cannot be shown, if one cannot.
+pub fn recheck(history: &Objects, first: &State, options: &Options) -> Option<String> {
+    if matches!(first, State::Queue(_)) {
+        return queue::refute(history);
+    }
+    if let (State::Counter(_), Ok(doubt)) = (first, counters(history)) {
+        return doubt;
+    }
+    let doubt = Found::quickly(history, first).settle(options)?;
+    options.limit.exceeded().is_none().then_some(doubt.why)
+}
+
+/// Why a counter is not shown by an order of its increments; `Err`: some are not only incremented
+/// by one.
+fn counters(history: &Objects) -> Result<Option<String>, ()> {
+    for places in by_key(history, false).iter().filter(|places| !places.is_empty()) {
+        if let Some(doubt) = counter::refute(Part { history, places })? {
+            return Ok(Some(doubt));
+        }
+    }
+    Ok(None)
+}
+
+/// What is known of the keys.
+struct Found<'a> {
+    history: &'a Objects,
+    first: &'a State,
+    keys: Vec<Vec<u32>>,
+    orders: Vec<Option<Vec<u32>>>,
+}
+
+impl<'a> Found<'a> {
+    /// Only the orders that need no search.
+    fn quickly(history: &'a Objects, first: &'a State) -> Found<'a> {
+        let keys = by_key(history, first.spans_keys());
+        let orders = keys.iter().map(|places| quickly(Part { history, places }, first)).collect();
+        Found { history, first, keys, orders }
+    }
+
+    /// `None`: a key has no order.
+    fn search_others(&mut self, options: &Options) -> Option<()> {
+        for (places, order) in self.keys.iter().zip(&mut self.orders).filter(|(_, order)| order.is_none()) {
+            *order = Some(searched(Part { history: self.history, places }, self.first, options)?);
+        }
+        Some(())
+    }
+
+    fn whole(&self) -> Cow<'_, [u32]> {
+        match &self.orders[..] {
+            [Some(one)] => one.into(),
+            orders => orders.iter().flatten().flatten().copied().collect(),
+        }
+    }
+
+    /// Replays the orders. A key whose order does not hold was not of the kind that it was taken
+    /// for, and is searched.
+    fn settle(&mut self, options: &Options) -> Option<Doubt> {
+        let mut searched_before = None;
+        loop {
+            let known = |key: u32| self.orders.get(self.place(key)).is_some_and(Option::is_some);
+            let doubt = replay::refute_some(self.history, self.first, &self.whole(), known)?;
+            let place = self.place(self.history.calls.get(doubt.operation as usize).map_or(0, |call| call.key));
+            // The keys that were replayed before it hold.
+            if searched_before.replace(place).is_some_and(|before| before >= place) {
+                return Some(doubt);
+            }
+            let Some(order) = searched(Part { history: self.history, places: &self.keys[place] }, self.first, options)
+            else {
+                return Some(doubt);
+            };
+            self.orders[place] = Some(order);
+        }
+    }
+
+    /// Where the operations of a key stand.
+    fn place(&self, key: u32) -> usize {
+        if self.first.spans_keys() {
+            return 0;
+        }
+        let first = |places: &Vec<u32>| places.first().map(|&i| self.history.calls[i as usize].key);
+        let here = |place: usize| self.keys.get(place).and_then(first) == Some(key);
+        if here(key as usize) {
+            return key as usize;
+        }
+        self.keys.iter().position(|places| first(places) == Some(key)).unwrap_or(0)
+    }
+}
+
+fn quickly(part: Part<'_>, first: &State) -> Option<Vec<u32>> {
+    match first {
+        State::Queue(_) => queue::order(part),
+        State::Set(_) => set::order(part),
+        State::Counter(_) => counter::order(part),
+        State::Owned { .. } | State::Permits { .. } => lock::order(part),
+        State::Fenced(..) => lock::order_by_token(part),
+        _ => None,
+    }
+}
+
+/// The operations of each key that may have happened. All are looked at once, because they are
+/// large.
+fn by_key(history: &Objects, together: bool) -> Vec<Vec<u32>> {
+    let (calls, mut greatest) = (&history.calls, 0);
+    let mut all: Vec<u32> = Vec::with_capacity(calls.len());
+    for (call, i) in calls.iter().zip(0..) {
+        greatest = greatest.max(call.key as usize);
+        if call.may_have_happened() {
+            all.push(i);
+        }
+    }
+    if together || greatest == 0 {
+        return vec![all];
+    }
+    if greatest > 4 * calls.len() + 1024 {
+        let mut keys: std::collections::BTreeMap<u32, Vec<u32>> = std::collections::BTreeMap::new();
+        all.into_iter().for_each(|i| keys.entry(calls[i as usize].key).or_default().push(i));
+        return keys.into_values().collect();
+    }
+    let mut keys = vec![Vec::new(); greatest + 1];
+    all.into_iter().for_each(|i| keys[calls[i as usize].key as usize].push(i));
+    keys
+}
+
+/// The definition of an object, as the exact search asks for it.
+struct Searched<'a> {
+    history: &'a Objects,
+    first: &'a State,
+}
+
+impl SequentialModel for Searched<'_> {
+    type State = State;
+    type Call = u32;
+    type Answer = ();
+
+    fn initial(&self) -> State {
+        self.first.clone()
+    }
+
+    fn step(&self, state: &State, call: &u32, answer: Option<&()>) -> Option<State> {
+        let (mut next, call) = (state.clone(), &self.history.calls[*call as usize]);
+        let unknown = Call { outcome: history::Outcome::Info, ..*call };
+        next.run(self.history, if answer.is_some() { call } else { &unknown }).then_some(next)
+    }
+
+    fn is_read(&self, call: &u32, _answer: Option<&()>) -> bool {
+        let call = &self.history.calls[*call as usize];
+        matches!(call.action, Action::Read | Action::Contains | Action::Get)
+    }
+}
+
+fn searched(part: Part<'_>, first: &State, options: &Options) -> Option<Vec<u32>> {
+    let interval = |(i, call): (u32, &Call)| Interval {
+        process: call.process,
+        call: i,
+        answer: call.is_ok().then_some(()),
+        invoked: call.invoked,
+        completed: (call.completed != NEVER).then_some(call.completed),
+    };
+    let intervals: Vec<Interval<u32, ()>> = part.calls().map(interval).collect();
+    match linearize(&Searched { history: part.history, first }, &intervals, options) {
+        Linearized::Order(order) => Some(order.into_iter().map(|at| part.places[at as usize]).collect()),
+        _ => None,
+    }
+}

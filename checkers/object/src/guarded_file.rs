@@ -1,0 +1,207 @@
+//! Files that are written under locks with leases. `O(n log n)`, exact where holders write one
+//! thing after another.
+//!
+//! A lock with a lease may go to the next holder without having been given back, so that "held by
+//! one at a time" cannot be seen from outside. What can be seen is what fencing promises: tokens
+//! grow, and a write is taken only with the last token that was given. So tokens put all acquires
+//! and writes in one order, and every read has its place behind the write that it saw. Such an
+//! order keeps real time if no two operations contradict it: none had ended before another began
+//! that comes earlier in the order. (Of intervals, two in a longer ring of contradictions already
+//! make one: whichever ended first.)
+//!
+//! An acquire of unknown outcome gave nobody a token. A write of unknown outcome happened if
+//! somebody read it, and else had better not.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use check_report::words::client;
+use check_types::Options;
+use history::object::{Action, Call, NOTHING, Objects};
+
+use super::{Exactness, Findings, Object, Part, each_key};
+
+/// A file and its lock.
+pub static GUARDED_FILE: Object = Object {
+    name: "guarded-file",
+    summary: "every holder of a lock has a greater token, only the last holder writes, and a read sees the last write",
+    exactness: Exactness::Exact,
+    decide: |history: &Objects, options: &Options| each_key(history, options, &judge),
+};
+
+/// An operation, and its place in the order. Those with the same place may come in any order.
+#[derive(Clone, Copy)]
+struct Placed<'a> {
+    place: (i64, u64),
+    at: usize,
+    call: &'a Call,
+}
+
+fn judge(part: Part<'_>) -> Findings {
+    let mut findings = Findings::default();
+    let calls: Vec<(usize, &Call)> = part.happened().collect();
+    let acquires = calls.iter().filter(|(_, call)| call.action == Action::Acquire && call.is_ok());
+    let acquires: Vec<Placed<'_>> = acquires.map(|&(at, call)| Placed { place: (call.result, 0), at, call }).collect();
+    let reads: Vec<(usize, &Call)> =
+        calls.iter().copied().filter(|(_, call)| call.action == Action::Read && call.is_ok()).collect();
+    let Some(writes) = writes_in_order(part, &calls, &reads, &mut findings) else { return findings };
+    given_twice(part, &acquires, &mut findings);
+    let taken = acquires.iter().copied().chain(writes.values().copied()).collect();
+    if let Some((early, late)) = contradiction(taken) {
+        tell_order(part, &acquires, early, late, &mut findings);
+    }
+    let mut seen: Vec<Placed<'_>> = writes.values().copied().collect();
+    for (at, call) in reads {
+        match writes.get(&call.result) {
+            // Behind its write, and before the next.
+            Some(write) => seen.push(Placed { place: (write.place.0, write.place.1 + 1), at, call }),
+            None if call.result == NOTHING => seen.push(Placed { place: (i64::MIN, 0), at, call }),
+            None => {
+                let because = format!("{} was read, but no write of it was taken", part.history.show(call.result));
+                findings.add("phantom read", part.name(), because, [at]);
+            }
+        }
+    }
+    if let Some((early, late)) = contradiction(seen) {
+        tell_read(part, &acquires, &writes, early, late, &mut findings);
+    }
+    findings
+}
+
+/// The writes that were taken, by value, each in its place: by token, and then as their holder
+/// began them. `None`: nobody knows the order.
+fn writes_in_order<'a>(
+    part: Part<'a>,
+    calls: &[(usize, &'a Call)],
+    reads: &[(usize, &Call)],
+    findings: &mut Findings,
+) -> Option<BTreeMap<i64, Placed<'a>>> {
+    let read: BTreeSet<i64> = reads.iter().map(|(_, call)| call.result).collect();
+    let is_taken = |call: &Call| call.action == Action::Write && (call.is_ok() || read.contains(&call.argument));
+    let mut writes: Vec<(usize, &Call)> = calls.iter().copied().filter(|(_, call)| is_taken(call)).collect();
+    writes.sort_by_key(|(_, call)| (call.result, call.invoked));
+    let at_once =
+        |pair: &&[(usize, &Call)]| pair[0].1.result == pair[1].1.result && pair[0].1.completed > pair[1].1.invoked;
+    let unordered = writes.windows(2).find(at_once).map(|pair| pair[0].1.result);
+    let place = |(order, (at, call)): (u64, (usize, &'a Call))| {
+        (call.argument, Placed { place: (call.result, 2 * order), at, call })
+    };
+    let placed: BTreeMap<i64, Placed<'a>> = (1..).zip(writes.iter().copied()).map(place).collect();
+    if writes.first().is_some_and(|(_, call)| call.result == NOTHING) {
+        findings.undecided(format!("a write does not say its token, {}", part.name()));
+        return None;
+    }
+    if let Some(token) = unordered {
+        let token = part.history.show(token);
+        findings.undecided(format!("the holder of token {token} writes several things at a time, {}", part.name()));
+        return None;
+    }
+    if placed.len() < writes.len() {
+        findings.undecided(format!("a value is written twice, {}", part.name()));
+        return None;
+    }
+    Some(placed)
+}
+
+fn given_twice(part: Part<'_>, acquires: &[Placed<'_>], findings: &mut Findings) {
+    let mut first: BTreeMap<i64, usize> = BTreeMap::new();
+    for acquire in acquires {
+        let earlier = *first.entry(acquire.call.result).or_insert(acquire.at);
+        if earlier != acquire.at {
+            let token = part.history.show(acquire.call.result);
+            let because = format!("two holders were given token {token}");
+            return findings.add("token given twice", part.name(), because, [earlier, acquire.at]);
+        }
+    }
+}
+
+/// Of the operations that began when one that comes after them in the order had ended, the first to
+/// begin; and the first of those to end.
+fn contradiction(mut all: Vec<Placed<'_>>) -> Option<(Placed<'_>, Placed<'_>)> {
+    all.sort_by_key(|placed| std::cmp::Reverse(placed.place));
+    let (mut found, mut first): (Option<(Placed<'_>, Placed<'_>)>, Option<Placed<'_>>) = (None, None);
+    for same in all.chunk_by(|a, b| a.place == b.place) {
+        for &placed in same {
+            if let Some(later) = first
+                && later.call.completed < placed.call.invoked
+                && found.is_none_or(|(early, _)| placed.call.invoked < early.call.invoked)
+            {
+                found = Some((placed, later));
+            }
+        }
+        let ended = same.iter().copied().chain(first).min_by_key(|placed| placed.call.completed);
+        first = ended;
+    }
+    found
+}
+
+/// The acquire that gave the token of an operation: without it nobody could say what the token was.
+fn acquire_of(acquires: &[Placed<'_>], operation: &Call) -> Option<usize> {
+    acquires.iter().find(|acquire| acquire.call.result == operation.result).map(|acquire| acquire.at)
+}
+
+/// Acquires and writes that do not follow their tokens.
+fn tell_order(part: Part<'_>, acquires: &[Placed<'_>], early: Placed<'_>, late: Placed<'_>, findings: &mut Findings) {
+    let [own, other] = [early, late].map(|placed| client(&part.history.labels, placed.call.process));
+    let [token, newer] = [early, late].map(|placed| part.history.show(placed.call.result));
+    let had = if late.call.action == Action::Acquire { "been given" } else { "written with" };
+    let (title, because) = if early.call.action == Action::Write {
+        let value = part.history.show(early.call.argument);
+        let because =
+            format!("{own} wrote {value} with token {token} after {other} had {had} token {newer}, and it was taken");
+        ("late write", because)
+    } else {
+        ("token did not grow", format!("{own} was given token {token} after {other} had {had} token {newer}"))
+    };
+    let witness: BTreeSet<usize> = [early.at, late.at].into_iter().chain(acquire_of(acquires, late.call)).collect();
+    findings.add(title, part.name(), because, witness);
+}
+
+/// Reads that do not follow the writes.
+fn tell_read(
+    part: Part<'_>,
+    acquires: &[Placed<'_>],
+    writes: &BTreeMap<i64, Placed<'_>>,
+    early: Placed<'_>,
+    late: Placed<'_>,
+    findings: &mut Findings,
+) {
+    let reads = |placed: Placed<'_>| placed.call.action == Action::Read;
+    let value = |placed: Placed<'_>| if reads(placed) { placed.call.result } else { placed.call.argument };
+    let [own, other] = [early, late].map(|placed| client(&part.history.labels, placed.call.process));
+    let [old, new] = [early, late].map(|placed| part.history.show(value(placed)));
+    let sources: Vec<Placed<'_>> =
+        [early, late].iter().filter_map(|placed| writes.get(&value(*placed)).copied()).collect();
+    let given = sources.iter().filter_map(|write| acquire_of(acquires, write.call));
+    let witness: BTreeSet<usize> =
+        [early.at, late.at].into_iter().chain(sources.iter().map(|write| write.at)).chain(given).collect();
+    if reads(early)
+        && let Some(because) = taken_late(part, writes, value(early), value(late))
+    {
+        return findings.add("late write", part.name(), format!("{because}: {own} read it"), witness);
+    }
+    let (title, because) = match (reads(early), reads(late)) {
+        (true, true) => {
+            ("stale read", format!("{own} read {old} after {other} had read {new}, which was written later"))
+        }
+        (true, false) => ("stale read", format!("{own} read {old} after {other} had written {new} over it")),
+        (false, true) if old == new => ("read from the future", format!("{other} read {new} before it was written")),
+        // A write that comes too late for its token: told as such.
+        (false, _) => return,
+    };
+    findings.add(title, part.name(), because, witness);
+}
+
+/// Why a value that was read after a newer one was written late: its holder was not done with it
+/// when the next one had written.
+fn taken_late(part: Part<'_>, writes: &BTreeMap<i64, Placed<'_>>, old: i64, new: i64) -> Option<String> {
+    let (late, next) = (writes.get(&old)?.call, writes.get(&new)?.call);
+    if next.completed >= late.completed || late.result >= next.result {
+        return None;
+    }
+    let [former, holder] = [late, next].map(|write| client(&part.history.labels, write.process));
+    let [token, greater] = [late, next].map(|write| part.history.show(write.result));
+    let [old, new] = [old, new].map(|value| part.history.show(value));
+    Some(format!(
+        "{former} wrote {old} with token {token}, which was taken after {holder} had written {new} with token {greater}"
+    ))
+}

@@ -1,0 +1,165 @@
+//! A history, key by key, on several threads.
+
+use std::sync::atomic::AtomicUsize;
+use std::sync::atomic::Ordering::Relaxed;
+use std::thread;
+
+use check_types::Options;
+use check_types::prefetch::fetch;
+use history::object::{Call, Objects};
+
+use super::Findings;
+
+/// How many operations ahead the next is asked for.
+const AHEAD: usize = 64;
+
+/// Some operations on one key.
+#[derive(Clone, Copy)]
+pub(crate) struct Part<'a> {
+    pub(crate) history: &'a Objects,
+    pub(crate) key: u32,
+    /// Where they are in the history, in order of invocation.
+    pub(crate) places: &'a [u32],
+}
+
+impl<'a> Part<'a> {
+    /// The operations that may have happened, with their places.
+    pub(crate) fn happened(self) -> impl Iterator<Item = (usize, &'a Call)> {
+        let calls = self.places.iter().map(move |&i| (i as usize, &self.history.calls[i as usize]));
+        calls.filter(|(_, call)| call.may_have_happened())
+    }
+
+    /// The same, as long as `see` gives something. Where keys are many, every operation is a wait
+    /// for memory: they are fetched a few at a time, so that the waits overlap.
+    #[inline]
+    pub(crate) fn each_that_happened(self, mut see: impl FnMut(usize, &Call) -> Option<()>) -> Option<()> {
+        let calls = &self.history.calls;
+        let Some(&first) = self.places.first() else { return Some(()) };
+        let mut buffer = [calls[first as usize]; 32];
+        // All of them: they lie there in this very order.
+        let in_order = self.places.len() == calls.len();
+        for places in self.places.chunks(buffer.len()) {
+            let first = places[0] as usize;
+            let fetched = if in_order {
+                &calls[first..first + places.len()]
+            } else {
+                places.iter().zip(&mut buffer).for_each(|(&i, call)| *call = calls[i as usize]);
+                &buffer[..]
+            };
+            for (&i, call) in places.iter().zip(fetched) {
+                if in_order {
+                    fetch(calls, i as usize + AHEAD);
+                }
+                if call.may_have_happened() {
+                    see(i as usize, call)?;
+                }
+            }
+        }
+        Some(())
+    }
+
+    /// Where it is, for people.
+    pub(crate) fn name(self) -> String {
+        if !self.history.labels.has_keys() {
+            return String::new();
+        }
+        format!("key {}", self.history.key_name(self.key))
+    }
+}
+
+/// What judges a key: called by reference, so that the threads' code is compiled once and not for
+/// each object.
+type Judge<'a> = &'a (dyn Fn(Part<'_>) -> Findings + Sync);
+
+/// Judges each key by itself, on `options.threads` threads, until the limit stops it.
+pub(crate) fn each_key(history: &Objects, options: &Options, judge: Judge<'_>) -> Findings {
+    let keys = Keys::of(history);
+    let next = AtomicUsize::new(0);
+    let work = || {
+        let mut found: Vec<(usize, Findings)> = Vec::new();
+        loop {
+            let at = next.fetch_add(1, Relaxed);
+            let Some(part) = keys.part(history, at) else { return found };
+            if let Some(reason) = options.limit.exceeded() {
+                let mut rest = Findings::default();
+                rest.undecided(format!("{reason}; {at} of {} keys are decided", keys.count()));
+                found.push((at, rest));
+                return found;
+            }
+            let of_key = judge(part);
+            if !of_key.is_clean() {
+                found.push((at, of_key));
+            }
+        }
+    };
+    let mut found = match options.threads.clamp(1, 64).min(keys.count()) {
+        0 | 1 => work(),
+        threads => thread::scope(|scope| {
+            let handles: Vec<_> = (0..threads).map(|_| scope.spawn(work)).collect();
+            let joined = handles.into_iter().map(|handle| handle.join());
+            joined.flat_map(|found| found.unwrap_or_else(|panic| std::panic::resume_unwind(panic))).collect()
+        }),
+    };
+    found.sort_unstable_by_key(|(at, _)| *at);
+    let mut findings = Findings::default();
+    found.into_iter().for_each(|(_, of_key)| findings.extend(of_key));
+    findings
+}
+
+/// The places of each key's operations, key after key.
+struct Keys {
+    places: Vec<u32>,
+    /// Where each key's places begin, and where the last end.
+    starts: Vec<u32>,
+}
+
+impl Keys {
+    /// Linear where keys are dense. The operations are looked at once, because they are large.
+    fn of(history: &Objects) -> Keys {
+        let (calls, count) = (&history.calls, history.calls.len() as u32);
+        if calls.iter().all(|call| call.key == calls[0].key) {
+            return Keys { places: (0..count).collect(), starts: if count == 0 { vec![0] } else { vec![0, count] } };
+        }
+        let keys: Vec<u32> = calls.iter().map(|call| call.key).collect();
+        let greatest = keys.iter().copied().max().unwrap_or(0) as usize;
+        if greatest > 4 * keys.len() + 1024 { Keys::sorted(&keys) } else { Keys::counted(&keys, greatest) }
+    }
+
+    fn sorted(keys: &[u32]) -> Keys {
+        let mut places: Vec<u32> = (0..keys.len() as u32).collect();
+        places.sort_unstable_by_key(|&i| (keys[i as usize], i));
+        let mut starts = vec![0];
+        for (at, pair) in places.windows(2).enumerate() {
+            if keys[pair[0] as usize] != keys[pair[1] as usize] {
+                starts.push(at as u32 + 1);
+            }
+        }
+        starts.push(keys.len() as u32);
+        Keys { places, starts }
+    }
+
+    fn counted(keys: &[u32], greatest: usize) -> Keys {
+        let mut at = vec![0u32; greatest + 2];
+        keys.iter().for_each(|key| at[*key as usize + 1] += 1);
+        (0..=greatest).for_each(|key| at[key + 1] += at[key]);
+        let mut starts = at.clone();
+        starts.dedup();
+        let mut places = vec![0; keys.len()];
+        for (key, i) in keys.iter().zip(0..) {
+            let at = &mut at[*key as usize];
+            places[*at as usize] = i;
+            *at += 1;
+        }
+        Keys { places, starts }
+    }
+
+    fn count(&self) -> usize {
+        self.starts.len() - 1
+    }
+
+    fn part<'a>(&'a self, history: &'a Objects, at: usize) -> Option<Part<'a>> {
+        let (begin, end) = (*self.starts.get(at)?, *self.starts.get(at + 1)?);
+        let places = &self.places[begin as usize..end as usize];
+        Some(Part { history, key: history.calls[*places.first()? as usize].key, places })
+    }
+}

@@ -1,0 +1,345 @@
+//! Which pop took which push, where values repeat.
+//!
+//! Walk over the returns in time, with [`WIDTH`] configurations at a time, the most promising ones.
+//! How each stack may have come about stays open as long as it can ([`Stacks`]). So the order of
+//! operations that overlap is not guessed, but follows from what is popped.
+//!
+//! - A push goes on the stack when it returns. A pop may take the value of a push that is still
+//!   open: that disturbs nobody.
+//! - A pop takes effect when it returns, or earlier: where its value is in the way of another, or
+//!   would be buried when the other has gone first.
+//! - A push of unknown outcome is as one that is open for ever. A pop of unknown outcome takes a
+//!   value where one is in the way.
+//!
+//! Promising is what needed few operations of unknown outcome, and few that had not returned. Of
+//! configurations that agree on the top of their stacks one is followed, because the others differ
+//! in what will not matter for long. Where none can go on, something was wrong some while ago: the
+//! walk goes back, farther each time and later with more configurations, and takes others by
+//! chance.
+//!
+//! This is a search for what is likely. What it finds is judged apart, and that it finds nothing
+//! proves nothing.
+
+use check_search::{Budget, Map, Table};
+
+use super::spans::{Cell, EMPTY, Stacks};
+use super::{Done, Problem};
+use crate::cut::Cut;
+
+/// Configurations at a return, and how many are followed at it for each of them.
+const WIDTH: usize = 16;
+const CHOICES: usize = 8;
+/// How many are followed for each return, and in all.
+const PATIENCE: usize = 100;
+const MOST: usize = 2_000_000;
+/// How many values from the top tell configurations apart.
+const TOP: usize = 4;
+/// Returns after which a way back is kept, and the length of the shortest one.
+const KEPT: usize = 32;
+const BACK: usize = 128;
+/// How much less promising an operation of unknown outcome makes a configuration that needs it, and
+/// how much less chance can, after a way back.
+const UNKNOWN: u32 = 16;
+const CHANCE: u32 = 24;
+/// Operations that may be open at a time, and values that may be in the way of one.
+const OPEN: usize = 128;
+const DEEP: usize = 16;
+
+const NONE: u32 = u32::MAX;
+
+/// An order, if one was found.
+pub(super) fn search(problem: &Problem, budget: &Budget) -> Option<Vec<u32>> {
+    let Problem { pushes, pops, empties, .. } = problem;
+    let list = |all: &[Done], kind: Kind| -> Vec<(u64, Kind, u32)> {
+        (0..).zip(all).map(|(at, done)| (done.returned, kind, at)).collect()
+    };
+    let mut returns = [list(pushes, Kind::Push), list(pops, Kind::Pop), list(empties, Kind::Empty)].concat();
+    returns.sort_unstable();
+    let search = Search {
+        problem,
+        returns,
+        stacks: Stacks::default(),
+        used: Table::default(),
+        trail: Vec::new(),
+        steps: 0,
+        chance: 0,
+    };
+    search.run(budget)
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Kind {
+    Push,
+    Pop,
+    Empty,
+}
+
+#[derive(Clone, Copy)]
+struct Config {
+    /// The stack.
+    top: u32,
+    /// Pushes and pops that were dealt with.
+    pushes: Cut,
+    pops: Cut,
+    /// The last pop, and the last that found nothing, were not before.
+    popped: u64,
+    floor: u64,
+    /// Operations of unknown outcome that took effect: pushes, as the name of a [`Used`], and how
+    /// many pops.
+    used: u32,
+    took: u32,
+    trail: u32,
+}
+
+impl Config {
+    /// Pops that were invoked and are not dealt with, in order of return.
+    fn open_pops(self, problem: &Problem, now: u64) -> impl Iterator<Item = usize> {
+        let pops = (self.pops.low as usize..problem.pops.len()).take(OPEN);
+        pops.filter(move |&pop| !self.pops.has(pop) && problem.pops[pop].invoked <= now)
+    }
+}
+
+/// How many pushes of unknown outcome were popped, by value, where there are any.
+type Used = Vec<(u32, u32)>;
+
+/// What follows at a return.
+struct Step {
+    now: u64,
+    /// Those that have dealt with it, and those that have not.
+    next: Vec<Config>,
+    todo: Vec<Config>,
+    seen: Map<(u32, Cut, Cut, u64, u32, u32), ()>,
+}
+
+struct Search<'a> {
+    problem: &'a Problem,
+    returns: Vec<(u64, Kind, u32)>,
+    stacks: Stacks,
+    used: Table<Used>,
+    /// The step before, and the operations of a push and its pop.
+    trail: Vec<[u32; 3]>,
+    steps: usize,
+    chance: u32,
+}
+
+impl Search<'_> {
+    fn run(mut self, budget: &Budget) -> Option<Vec<u32>> {
+        let (cut, used) = (Cut::default(), self.used.place(Used::new()));
+        let start = Config { top: EMPTY, pushes: cut, pops: cut, popped: 0, floor: 0, used, took: 0, trail: NONE };
+        let (mut all, mut kept) = (vec![start], Vec::new());
+        let (mut level, mut furthest, mut tries) = (0, 0, 0);
+        let patience = MOST.min(PATIENCE * self.returns.len()).min(budget.configurations);
+        while level < self.returns.len() {
+            if self.steps > patience || budget.limit.exceeded().is_some() {
+                return None;
+            }
+            if level % KEPT == 0 {
+                kept.push((level, all.clone()));
+            }
+            let is_past = level > furthest + KEPT;
+            let width = if is_past { WIDTH } else { WIDTH << (tries / 8).min(4) };
+            all = self.follow(level, all, width);
+            level += 1;
+            if all.is_empty() {
+                tries = if is_past { 1 } else { tries + 1 };
+                furthest = furthest.max(level);
+                self.chance += 1;
+                let back = BACK << (2 * ((tries - 1) % 4));
+                let near = kept.iter().rposition(|(at, _)| at + back <= level).unwrap_or(0);
+                kept.truncate(near + 1);
+                (level, all) = kept.pop()?;
+            }
+        }
+        all.iter().find_map(|config| self.problem.order(&self.pairs(config), true))
+    }
+
+    fn pairs(&self, config: &Config) -> Vec<(Done, Done)> {
+        let Problem { pushes, pops, takers, pending, .. } = self.problem;
+        let all = [pushes, pops, takers].into_iter().chain(pending).flatten();
+        let done: Map<u32, Done> = all.map(|done| (done.operation, *done)).collect();
+        let (mut pairs, mut at) = (Vec::new(), config.trail);
+        while at != NONE {
+            let [before, push, pop] = self.trail[at as usize];
+            pairs.push((done[&push], done[&pop]));
+            at = before;
+        }
+        pairs
+    }
+
+    /// The most promising configurations after a return.
+    fn follow(&mut self, level: usize, todo: Vec<Config>, width: usize) -> Vec<Config> {
+        let (now, kind, at) = self.returns[level];
+        let mut step = Step { now, next: Vec::new(), todo, seen: Map::default() };
+        let mut done = 0;
+        while done < step.todo.len().min(CHOICES * width) {
+            self.step(step.todo[done], kind, at as usize, &mut step);
+            done += 1;
+        }
+        self.steps += done;
+        step.next.sort_by_cached_key(|config| self.rank(config));
+        let (mut best, mut tops) = (Vec::new(), Map::default());
+        for config in step.next {
+            let mut top = [NONE; TOP];
+            top.iter_mut().zip(self.stacks.down(config.top)).for_each(|(top, cell)| *top = cell.push);
+            if best.len() < width && tops.insert((config.pushes, config.pops, top), ()).is_none() {
+                best.push(config);
+            }
+        }
+        best
+    }
+
+    /// The less the more promising.
+    fn rank(&self, config: &Config) -> u32 {
+        let early = config.pops.mask.count_ones() + config.pushes.mask.count_ones();
+        let chance = (config.top ^ config.trail).wrapping_mul(0x9E37_79B1).wrapping_add(self.chance) >> 16;
+        let chance = if self.chance > 0 { chance % CHANCE } else { 0 };
+        let pushes: u32 = self.used.all[config.used as usize].iter().map(|(_, popped)| popped).sum();
+        early + UNKNOWN * (config.took + pushes) + chance
+    }
+
+    fn step(&mut self, mut config: Config, kind: Kind, at: usize, step: &mut Step) -> Option<()> {
+        match kind {
+            Kind::Push if !config.pushes.has(at) => {
+                let push = self.problem.pushes[at];
+                let span = (push.invoked.max(config.floor), push.returned);
+                config.top = self.stacks.lay(config.top, (at as u32, push.value), span);
+                config.pushes = config.pushes.with(at)?;
+            }
+            Kind::Pop if !config.pops.has(at) => return self.choose(config, kind, at, step),
+            // Otherwise the last that found nothing can have been at the same instant.
+            Kind::Empty if self.problem.empties[at].invoked > config.floor => {
+                return self.choose(config, kind, at, step);
+            }
+            _ => {}
+        }
+        step.next.push(config);
+        Some(())
+    }
+
+    /// A pop that returns goes first, or others do.
+    fn choose(&mut self, config: Config, kind: Kind, at: usize, step: &mut Step) -> Option<()> {
+        let Config { top, pushes, pops, popped, used, took, .. } = config;
+        if step.seen.insert((top, pushes, pops, popped, used, took), ()).is_some() {
+            return None;
+        }
+        self.hurry(config, kind, at, step);
+        self.answer(config, kind, at, &mut step.next);
+        if kind == Kind::Pop {
+            self.take_open(config, at, step);
+        }
+        self.dig(config, kind, at, step)
+    }
+
+    /// Open pops go first whose value would be buried, or which would find something.
+    fn hurry(&mut self, config: Config, kind: Kind, at: usize, step: &mut Step) {
+        let problem = self.problem;
+        let asked = if kind == Kind::Pop { problem.pops[at] } else { problem.empties[at] };
+        let after = config.popped.max(asked.invoked);
+        for other in config.open_pops(problem, step.now) {
+            let Done { invoked, value, .. } = problem.pops[other];
+            let since = config.popped.max(invoked);
+            let free = |since| self.stacks.tops(config.top, since).filter(|cell: &&Cell| cell.value == value);
+            if since < after && free(since).count() > free(after).count() {
+                self.pop(config, other, &mut step.todo);
+            }
+        }
+        let first = problem.empties.partition_point(|empty| empty.returned < step.now);
+        for empty in problem.empties[first..].iter().take(OPEN) {
+            let is_open = empty.invoked > config.floor && empty.invoked < after;
+            if is_open && !self.stacks.is_after(config.top, after) {
+                self.find_nothing(config, *empty, &mut step.todo);
+            }
+        }
+    }
+
+    /// Open pops take what is in the way of one, and those of unknown outcome where no other does.
+    fn dig(&mut self, mut config: Config, kind: Kind, at: usize, step: &mut Step) -> Option<()> {
+        let problem = self.problem;
+        let before = step.next.len();
+        for _ in 0..DEEP {
+            let mut after = Vec::new();
+            let mut others = config.open_pops(problem, step.now).filter(|other| kind != Kind::Pop || *other != at);
+            while let (true, Some(other)) = (after.is_empty(), others.next()) {
+                self.pop(config, other, &mut after);
+            }
+            if after.is_empty() {
+                self.take_unknown(config, step.now, &mut after);
+            }
+            config = *after.first()?;
+            self.answer(config, kind, at, &mut step.next);
+            if step.next.len() > before {
+                break;
+            }
+        }
+        Some(())
+    }
+
+    fn answer(&mut self, config: Config, kind: Kind, at: usize, to: &mut Vec<Config>) {
+        if kind == Kind::Pop {
+            self.pop(config, at, to);
+        } else {
+            self.find_nothing(config, self.problem.empties[at], to);
+        }
+    }
+
+    /// A pop finds nothing, if everything on the stack can have been pushed later.
+    fn find_nothing(&mut self, config: Config, empty: Done, to: &mut Vec<Config>) {
+        let since = config.popped.max(empty.invoked);
+        if self.stacks.is_after(config.top, since) {
+            let top = self.stacks.after(config.top, since);
+            to.push(Config { top, popped: since, floor: since, ..config });
+        }
+    }
+
+    /// Each way in which a pop takes its value from the stack.
+    fn pop(&mut self, config: Config, pop: usize, to: &mut Vec<Config>) -> Option<()> {
+        let (done, pops) = (self.problem.pops[pop], config.pops.with(pop)?);
+        let popped = config.popped.max(done.invoked);
+        for (top, push) in self.stacks.pop(config.top, done, popped) {
+            let push = self.problem.pushes[push as usize];
+            to.push(self.with_pair(Config { top, pops, popped, ..config }, push, done));
+        }
+        Some(())
+    }
+
+    /// The next pop of unknown outcome takes a value.
+    fn take_unknown(&mut self, config: Config, now: u64, to: &mut Vec<Config>) -> Option<()> {
+        let taker = *self.problem.takers.get(config.took as usize).filter(|taker| taker.invoked <= now)?;
+        let popped = config.popped.max(taker.invoked);
+        for (top, push) in self.stacks.pop(config.top, taker, popped) {
+            let push = self.problem.pushes[push as usize];
+            to.push(self.with_pair(Config { top, popped, took: config.took + 1, ..config }, push, taker));
+        }
+        Some(())
+    }
+
+    /// A pop takes the value of a push that has not returned.
+    fn take_open(&mut self, config: Config, pop: usize, step: &mut Step) -> Option<()> {
+        let (problem, now) = (self.problem, step.now);
+        let (done, pops) = (problem.pops[pop], config.pops.with(pop)?);
+        let mut open = (config.pushes.low as usize..problem.pushes.len()).take(OPEN).filter(|&push| {
+            let push_done = problem.pushes[push];
+            push_done.value == done.value && push_done.invoked <= now && !config.pushes.has(push)
+        });
+        if let Some(push) = open.next() {
+            let pushes = config.pushes.with(push)?;
+            step.next.push(self.with_pair(Config { pushes, pops, ..config }, problem.pushes[push], done));
+        }
+        let mut used = self.used.all[config.used as usize].clone();
+        let place = used.binary_search_by_key(&done.value, |(value, _)| *value).unwrap_or_else(|place| {
+            used.insert(place, (done.value, 0));
+            place
+        });
+        let push =
+            *problem.pending[done.value as usize].get(used[place].1 as usize).filter(|push| push.invoked <= now)?;
+        used[place].1 += 1;
+        let used = self.used.place(used);
+        step.next.push(self.with_pair(Config { used, pops, ..config }, push, done));
+        Some(())
+    }
+
+    fn with_pair(&mut self, config: Config, push: Done, pop: Done) -> Config {
+        self.trail.push([config.trail, push.operation, pop.operation]);
+        Config { trail: self.trail.len() as u32 - 1, ..config }
+    }
+}

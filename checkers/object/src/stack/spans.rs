@@ -1,0 +1,100 @@
+//! Stacks of which is known in which span of time each value was pushed.
+//!
+//! Nobody saw when a push took effect, so that stays open as long as it can. When a value is
+//! popped, every other must have been pushed before it or after the pop, and its span ends or
+//! begins there; a value that can be neither is in the way.
+
+use check_search::Table;
+
+use super::Done;
+
+/// The name of an empty stack.
+pub(super) const EMPTY: u32 = u32::MAX;
+
+/// A value on a stack, which is its name. Values lie in order of the ends of their spans.
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+pub(super) struct Cell {
+    pub(super) push: u32,
+    pub(super) value: u32,
+    /// When it was pushed, at the earliest and at the latest.
+    pub(super) span: (u64, u64),
+    pub(super) below: u32,
+}
+
+/// All stacks that were built, which share what is the same below.
+#[derive(Default)]
+pub(super) struct Stacks(Table<Cell>);
+
+impl Stacks {
+    /// The values from the top down.
+    pub(super) fn down(&self, top: u32) -> impl Iterator<Item = &Cell> {
+        let mut next = top;
+        std::iter::from_fn(move || {
+            let cell = self.0.all.get(next as usize)?;
+            next = cell.below;
+            Some(cell)
+        })
+    }
+
+    /// The stack with a value on it.
+    pub(super) fn lay(&mut self, below: u32, (push, value): (u32, u32), span: (u64, u64)) -> u32 {
+        self.0.place(Cell { push, value, span, below })
+    }
+
+    /// Whether everything on the stack can have been pushed at `since` or later.
+    pub(super) fn is_after(&self, top: u32, since: u64) -> bool {
+        self.down(top).all(|cell| cell.span.1 >= since)
+    }
+
+    /// The stack when everything on it was pushed at `since` or later.
+    pub(super) fn after(&mut self, top: u32, since: u64) -> u32 {
+        let all: Vec<Cell> = self.down(top).copied().collect();
+        all.into_iter().rev().fold(EMPTY, |below, Cell { push, value, span, .. }| {
+            self.lay(below, (push, value), (span.0.max(since), span.1))
+        })
+    }
+
+    /// The values that can be popped at `since` or later, with those above them, from the top down.
+    pub(super) fn tops(&self, top: u32, since: u64) -> impl Iterator<Item = &Cell> {
+        let mut latest = 0;
+        self.down(top).take_while(move |cell| {
+            let free = cell.span.1 >= latest;
+            if cell.span.1 < since {
+                latest = latest.max(cell.span.0);
+            }
+            free
+        })
+    }
+
+    /// Each stack that is left when a pop took its value from this one at `since` or later, and the
+    /// push of that value. Of equal values that lie on one another the one that was pushed latest
+    /// is taken; another only if it must have been pushed later.
+    pub(super) fn pop(&mut self, top: u32, pop: Done, since: u64) -> Vec<(u32, u32)> {
+        let any = pop.returned == u64::MAX;
+        if !any && !self.tops(top, since).any(|cell| cell.value == pop.value) {
+            return Vec::new();
+        }
+        let tops: Vec<Cell> = self.tops(top, since).copied().collect();
+        let better = |place: usize| {
+            let cell = tops[place];
+            let mut alike = tops[..place].iter().rev().take_while(|other| other.value == cell.value);
+            alike.any(|other| other.span.0 >= cell.span.0)
+        };
+        let fits = |place: &usize| (any || tops[*place].value == pop.value) && !better(*place);
+        let places: Vec<usize> = (0..tops.len()).filter(fits).collect();
+        places.into_iter().map(|place| (self.without(&tops, place, since), tops[place].push)).collect()
+    }
+
+    /// The stack without the value at a place of its `tops`, which was popped at `since` or later.
+    fn without(&mut self, tops: &[Cell], place: usize, since: u64) -> u32 {
+        let Cell { span: (_, pushed), below, .. } = tops[place];
+        let narrowed = tops[..place].iter().map(|cell| match cell.span {
+            (begin, end) if begin > pushed => (end, begin.max(since), cell.push, cell.value),
+            (begin, end) if end < since => (end.min(pushed), begin, cell.push, cell.value),
+            (begin, end) => (end, begin, cell.push, cell.value),
+        });
+        let mut above: Vec<(u64, u64, u32, u32)> = narrowed.collect();
+        above.sort_unstable();
+        above.into_iter().fold(below, |below, (end, begin, push, value)| self.lay(below, (push, value), (begin, end)))
+    }
+}

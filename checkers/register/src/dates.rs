@@ -1,0 +1,438 @@
+//! Dates: since when each value was there, so that failed compare-and-sets found others than they
+//! expected.
+//!
+//! A value comes at an instant at which its mutation is open, when all operations on those before
+//! it were invoked, and not after the first completion of itself or of anything behind it. A
+//! compare-and-set that failed though it expected this value was invoked before it came, or
+//! answered after the next one did. So each value comes as late as it may, which leaves the fewest
+//! such compare-and-sets to the next one; their earliest answer is its *deadline*. Where the next
+//! value is written too late for that, another one comes between: one that is written by then and
+//! can be gone in time. For an order of the values there are no better dates than these; if they do
+//! not suffice, another order may still do.
+
+use check_report::AnomalyKind;
+use check_types::sort::nearly_sorted;
+use history::{ErrorKind, Function, NIL, Outcome};
+use verifier::register::Since;
+
+use super::clusters::{Cluster, KeyState, NONE, Writer};
+use super::decide::{Decider, Suspects};
+use super::zones::{Zone, Zones};
+use crate::witness;
+
+/// A value, or values that follow each other.
+#[derive(Clone, Copy)]
+struct Chain {
+    /// When the first value must have come. `NEVER` of a mutation without an answer whose value
+    /// nobody saw: it need not come.
+    by: u64,
+    /// Among those that come by the same instant, the one that stays comes last.
+    forward: bool,
+    /// The latest invocation.
+    s: u64,
+    /// The first cluster.
+    head: u32,
+}
+
+const NEVER: u64 = u64::MAX;
+
+/// How many values on each side of one that does not fit are suspects with it.
+const AROUND: usize = 4;
+
+/// How many chains can be put in another order, once they came.
+const RECENT: usize = 8;
+
+impl Decider<'_> {
+    /// Dates the values of the keys that need it: for failed compare-and-sets, or for an order.
+    /// Those whose dates are not found are left to the search.
+    pub(super) fn date(&mut self, zones: &Zones, next: &[u32]) {
+        let wants = |key: &KeyState| {
+            key.touched && !key.broken && !key.ambiguous && (key.has_failed_cas || self.options.certificate)
+        };
+        let wanted: Vec<u32> =
+            (0..).zip(&self.clusters.keys).filter(|(_, key)| wants(key)).map(|(key, _)| key).collect();
+        if wanted.is_empty() {
+            return;
+        }
+        let (misses, mut spare) = (self.misses(), self.spare());
+        let mut since = Vec::with_capacity(self.clusters.all.len());
+        for key in wanted {
+            let chains = chains(zones.of(key), &std::mem::take(&mut spare[key as usize]));
+            let begin = since.len();
+            let now = State { rows: begin, latest: 0, deadline: NEVER };
+            let (decider, misses, chains, rows) = (&*self, &misses, &chains[..], &mut since);
+            let mut dates =
+                Dates { decider, next, misses, chains, rows, begin, now, came: Vec::new(), around: Vec::new() };
+            if !dates.fill(key) {
+                let around = dates.around;
+                since.truncate(begin);
+                self.doubt(key, &around, misses);
+            }
+        }
+        if self.options.certificate {
+            self.orders(&since);
+        }
+        let row =
+            |dated: &Dated| Since { key: self.key_name(dated.key), value: self.value(dated.id), since: dated.since };
+        self.shard.since = since.iter().map(row).collect();
+    }
+
+    /// There are no dates for these values: they are a contradiction, or it is left to the search.
+    fn doubt(&mut self, key: u32, around: &[u32], misses: &Misses) {
+        // Seen before and after: that is certain, and needs no look at the whole history for each
+        // key.
+        let refused = |&id: &u32| {
+            let Cluster { f, s, .. } = self.clusters.all[id as usize];
+            let inside = |&i: &usize| f < self.columns.sent[i] && self.columns.done[i] < s;
+            misses.of(id).find(inside).map(|i| Suspects::Refused(id, i as u32))
+        };
+        if let Some(refused) = around.iter().find_map(refused) {
+            return self.break_key(key, AnomalyKind::NoOrder, refused);
+        }
+        let mut suspects = self.operations_of(around);
+        let until = around.iter().map(|&id| self.clusters.all[id as usize].s).max().unwrap_or(0);
+        let missed = around.iter().flat_map(|&id| misses.of(id)).filter(|&i| self.columns.sent[i] <= until);
+        suspects.extend(missed.map(|i| i as u32));
+        match witness::is_contradiction(self.columns, self.operations_of_key(key), &suspects) {
+            true => self.break_key(key, AnomalyKind::NoOrder, Suspects::Named(suspects)),
+            false => self.clusters.keys[key as usize].ambiguous = true,
+        }
+    }
+
+    /// The value of a cluster.
+    fn value(&self, id: u32) -> u64 {
+        match self.clusters.all[id as usize].write {
+            NONE => NIL,
+            write => self.columns.argument[write as usize],
+        }
+    }
+
+    /// The failed compare-and-sets, by what they expected.
+    fn misses(&self) -> Misses {
+        let mut misses = Misses { latest: vec![NONE; self.clusters.all.len()], all: Vec::new() };
+        for i in 0..self.columns.len() {
+            let (outcome, error) = (self.columns.outcome[i], self.columns.error[i]);
+            if self.columns.function[i] == Function::Cas
+                && (outcome, error) == (Outcome::Fail, ErrorKind::Precondition)
+                && let Some(key) = self.part.local(self.keys.dense[i])
+                && let Some(id) = self.existing(key, self.columns.expected[i])
+            {
+                let before = std::mem::replace(&mut misses.latest[id as usize], misses.all.len() as u32);
+                misses.all.push((i as u32, before));
+            }
+        }
+        misses
+    }
+
+    /// Of each key, the mutations that may have happened unseen.
+    fn spare(&self) -> Vec<Vec<u32>> {
+        let mut spare = vec![Vec::new(); self.clusters.keys.len()];
+        for (cluster, id) in self.clusters.all.iter().zip(0..) {
+            if cluster.writer == Writer::Pending && !cluster.seen {
+                spare[cluster.key as usize].push(id);
+            }
+        }
+        spare
+    }
+}
+
+/// The chains of a key in the order in which they come.
+fn chains(zones: &[Zone], spare: &[u32]) -> Vec<Chain> {
+    let forward: Vec<&Zone> = zones.iter().filter(|zone| zone.forward).collect();
+    let mut behind = 0;
+    let mut chain = |zone: &Zone| {
+        if zone.forward {
+            behind += 1;
+            return Chain { by: zone.low, forward: true, s: zone.high, head: zone.cluster };
+        }
+        // A value that is seen while another one stays comes before that.
+        let ends = |stays: &&Zone| stays.high <= zone.high;
+        let later = &forward[behind..];
+        let later = if later.first().is_some_and(ends) { &later[later.partition_point(ends)..] } else { later };
+        let by = later.first().map_or(NEVER, |stays| stays.low).min(zone.high);
+        Chain { by, forward: false, s: zone.low, head: zone.cluster }
+    };
+    let mut chains: Vec<Chain> = zones.iter().map(&mut chain).collect();
+    nearly_sorted(&mut chains, |chain| (chain.by, chain.forward, chain.s, chain.head));
+    chains.extend(spare.iter().map(|&head| Chain { by: NEVER, forward: false, s: 0, head }));
+    chains
+}
+
+/// Failed compare-and-sets.
+struct Misses {
+    /// Of each cluster, the latest one that expected its value.
+    latest: Vec<u32>,
+    /// Its operation, and which one is before it.
+    all: Vec<(u32, u32)>,
+}
+
+impl Misses {
+    /// Those that expected the value of a cluster.
+    fn of(&self, id: u32) -> impl Iterator<Item = usize> + '_ {
+        let mut at = self.latest[id as usize];
+        std::iter::from_fn(move || {
+            let (i, before) = *self.all.get(at as usize)?;
+            at = before;
+            Some(i as usize)
+        })
+    }
+}
+
+/// Since when the value of a cluster was there.
+pub(super) struct Dated {
+    pub(super) key: u32,
+    pub(super) id: u32,
+    pub(super) since: u64,
+}
+
+/// The dates of a key so far.
+struct Dates<'a, 'b> {
+    decider: &'a Decider<'b>,
+    next: &'a [u32],
+    misses: &'a Misses,
+    chains: &'a [Chain],
+    rows: &'a mut Vec<Dated>,
+    /// Its first row.
+    begin: usize,
+    now: State,
+    /// The chains that came last, each with the state before.
+    came: Vec<(usize, State)>,
+    /// The values around the latest one that did not fit.
+    around: Vec<u32>,
+}
+
+#[derive(Clone, Copy)]
+struct State {
+    /// How many values came.
+    rows: usize,
+    /// The latest invocation on one of them.
+    latest: u64,
+    /// When the next value must have come.
+    deadline: u64,
+}
+
+impl Dates<'_, '_> {
+    /// `false`: none were found.
+    fn fill(&mut self, key: u32) -> bool {
+        let mut waiting = Waiting::new(self.chains);
+        let mut moved = vec![false; self.chains.len()];
+        if !self.put(key, self.by(waiting.first(0))) {
+            return false;
+        }
+        let mut first = waiting.first(0);
+        while self.by(first) != NEVER || self.now.deadline != NEVER {
+            let due = first.filter(|_| self.by(first) != NEVER);
+            let after = self.by(due.and_then(|due| waiting.first(due + 1)));
+            let by = self.by(due).min(after).min(self.now.deadline);
+            let comes = due.filter(|&due| self.earliest(self.chains[due].head) <= by).map(|due| (due, after));
+            let came = match comes.or_else(|| waiting.choose(self, due).map(|other| (other, self.by(due)))) {
+                Some((chain, before)) => {
+                    waiting.over[chain] = true;
+                    self.come(chain, before)
+                }
+                None => {
+                    self.does_not_fit(self.rows.len(), waiting.some());
+                    self.hasten(self.by(due), &mut moved)
+                }
+            };
+            if !came {
+                return false;
+            }
+            first = waiting.first(first.unwrap_or(0));
+        }
+        true
+    }
+
+    /// Notes the values before this row, and others, unless others are to be mended already.
+    fn does_not_fit(&mut self, row: usize, others: impl Iterator<Item = u32>) {
+        if self.around.is_empty() {
+            let latest = self.rows[row.saturating_sub(AROUND).max(self.begin)..row].iter().map(|row| row.id);
+            self.around = latest.chain(others).collect();
+        }
+    }
+
+    /// When a chain must have come, if there is one.
+    fn by(&self, chain: Option<usize>) -> u64 {
+        chain.map_or(NEVER, |chain| self.chains[chain].by)
+    }
+
+    fn come(&mut self, chain: usize, before: u64) -> bool {
+        if self.came.len() > 8 * RECENT {
+            self.came.drain(..7 * RECENT);
+        }
+        self.came.push((chain, self.now));
+        self.put(self.chains[chain].head, before)
+    }
+
+    /// Lets the chain that came last, and must be gone too soon, come before some of those before
+    /// it. Each can do so once.
+    fn hasten(&mut self, before: u64, moved: &mut [bool]) -> bool {
+        let kept = self.came.len().saturating_sub(RECENT);
+        let tail = self.came.split_off(kept);
+        let Some(((last, _), others)) = tail.split_last() else { return false };
+        if std::mem::replace(&mut moved[*last], true) {
+            return false;
+        }
+        (0..others.len()).rev().any(|at| {
+            self.came.truncate(kept);
+            self.came.extend_from_slice(&others[..at]);
+            self.now = others[at].1;
+            self.rows.truncate(self.now.rows);
+            let by =
+                |from: usize| others[from..].iter().map(|(chain, _)| self.chains[*chain].by).fold(before, u64::min);
+            let befores: Vec<u64> = (at..=others.len()).map(by).collect();
+            let order = std::iter::once(*last).chain(others[at..].iter().map(|(chain, _)| *chain));
+            order.zip(befores).all(|(chain, before)| self.come(chain, before))
+        }) && {
+            self.around.clear();
+            true
+        }
+    }
+
+    fn cluster(&self, id: u32) -> &Cluster {
+        &self.decider.clusters.all[id as usize]
+    }
+
+    /// The earliest instant at which the value of a cluster can come now.
+    fn earliest(&self, id: u32) -> u64 {
+        match self.cluster(id).write {
+            NONE => self.now.latest,
+            write => self.decider.columns.sent[write as usize].max(self.now.latest),
+        }
+    }
+
+    /// The earliest answer of those that expected the value of a cluster, which came at this
+    /// instant.
+    fn left(&self, id: u32, since: u64) -> u64 {
+        let columns = self.decider.columns;
+        let initial = self.cluster(id).writer == Writer::Initial;
+        let left = self.misses.of(id).filter(|&i| initial || columns.sent[i] > since);
+        left.map(|i| columns.done[i]).min().unwrap_or(NEVER)
+    }
+
+    /// The values of a chain come, before what comes after that. `false`: one cannot.
+    fn put(&mut self, head: u32, before: u64) -> bool {
+        let (begin, mut id) = (self.rows.len(), head);
+        while id != NONE {
+            let Cluster { key, f, .. } = *self.cluster(id);
+            self.rows.push(Dated { key, id, since: f });
+            id = self.next.get(id as usize).copied().unwrap_or(NONE);
+        }
+        let mut by = before;
+        for row in self.rows[begin..].iter_mut().rev() {
+            by = by.min(row.since);
+            row.since = by;
+        }
+        for row in begin..self.rows.len() {
+            let Dated { id, since, .. } = self.rows[row];
+            let since = since.min(self.now.deadline);
+            if since < self.earliest(id) {
+                self.does_not_fit(row + 1, None.into_iter());
+                return false;
+            }
+            self.rows[row].since = since;
+            self.now.latest = self.now.latest.max(self.cluster(id).s);
+            self.now.deadline = self.left(id, since);
+        }
+        self.now.rows = self.rows.len();
+        true
+    }
+}
+
+/// The chains that have not come.
+struct Waiting<'a> {
+    chains: &'a [Chain],
+    over: Vec<bool>,
+    /// All chains by invocation, once that is needed.
+    by_sent: Vec<u32>,
+    /// How many of them were invoked so far, and which of these have not come.
+    begun: usize,
+    open: Vec<u32>,
+}
+
+impl<'a> Waiting<'a> {
+    fn new(chains: &'a [Chain]) -> Waiting<'a> {
+        Waiting { chains, over: vec![false; chains.len()], by_sent: Vec::new(), begun: 0, open: Vec::new() }
+    }
+
+    /// The first chain, from this one on.
+    fn first(&self, from: usize) -> Option<usize> {
+        (from..self.chains.len()).find(|&at| !self.over[at])
+    }
+
+    /// The first cluster of some.
+    fn some(&self) -> impl Iterator<Item = u32> {
+        let waiting = self.chains.iter().zip(&self.over).skip_while(|(_, over)| **over);
+        waiting.filter(|(_, over)| !**over).take(AROUND).map(|(chain, _)| chain.head)
+    }
+
+    /// A chain that can come by the deadline and be gone before the one that is `due`: that which
+    /// leaves the most time then.
+    fn choose(&mut self, dates: &Dates, due: Option<usize>) -> Option<usize> {
+        let before = dates.by(due);
+        let head = |at: u32| dates.cluster(self.chains[at as usize].head);
+        if self.by_sent.is_empty() {
+            self.by_sent = (0..self.chains.len() as u32).collect();
+            nearly_sorted(&mut self.by_sent, |&at| head(at).write);
+        }
+        let sent = |at: u32| dates.decider.columns.sent[head(at).write as usize];
+        let waiting = &self.by_sent[self.begun..];
+        let more = waiting.iter().take_while(|&&at| sent(at) <= dates.now.deadline).count();
+        self.open.extend_from_slice(&waiting[..more]);
+        self.begun += more;
+        self.open.retain(|&at| !self.over[at as usize]);
+        let since = before.min(dates.now.deadline);
+        let comes = |&&at: &&u32| {
+            let chain = &self.chains[at as usize];
+            // A compare-and-set comes behind what it found.
+            let from = head(at).from;
+            let follows = from == NONE || dates.rows.last().is_some_and(|last| last.id == from);
+            follows && Some(at as usize) != due && dates.earliest(chain.head) <= since && chain.s <= before
+        };
+        let leaves = |&&at: &&u32| {
+            let chain = &self.chains[at as usize];
+            // A compare-and-set that nobody saw can come now or never.
+            (dates.left(chain.head, since), head(at).from != NONE, std::cmp::Reverse(chain.by))
+        };
+        self.open.iter().filter(comes).max_by_key(leaves).map(|&at| at as usize)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use base::{Rng, Seed};
+    use history::History;
+    use testkit::{Mix, brute, random_history};
+
+    use super::super::clusters::greatest_dense;
+    use super::super::decide::{What, decide_shard};
+    use super::super::{Keys, Part, refute};
+    use check_types::Options;
+
+    /// Nearly all linearizable histories have dates: the search is for the rest.
+    #[test]
+    fn finds_dates_where_there_are_some() {
+        let mut rng = Rng::new(Seed(3).derive("dates"));
+        let mix = Mix { operations: 9, keys: 1, unique: true, cas: 0.7, pending: 0.15, lies: 0.1 };
+        let (mut all, mut searched) = (0, 0);
+        for round in 0..200_000 {
+            let mix = [mix, Mix { pending: 0.4, ..mix }, Mix { operations: 12, cas: 0.5, ..mix }][round % 3];
+            let operations = random_history(&mut rng, mix);
+            let columns = History::from_operations(operations.iter().copied()).operations;
+            let (keys, part) = (Keys::of(&columns), Part { shard: 0, bits: 0 });
+            let certificate = rng.chance(0.5);
+            let options = Options { budget: 0, certificate, ..Options::default() };
+            let shard = decide_shard(&columns, &keys, part, greatest_dense(&columns), 1, &options);
+            let holds = brute::linearizable(&operations);
+            let undecided = shard.troubles.iter().any(|trouble| matches!(trouble.what, What::Undecided(_)));
+            all += u32::from(holds);
+            searched += u32::from(holds && undecided);
+            if undecided {
+                continue;
+            }
+            assert_eq!(shard.troubles.is_empty(), holds, "{operations:#?}");
+            assert!(!holds || refute(&columns, &[shard]).is_none(), "{operations:#?}");
+        }
+        assert!(searched < all / 1000, "{searched} of {all}");
+    }
+}

@@ -1,0 +1,210 @@
+//! Linearizability of key-value registers with compare-and-set, in linear time when the values
+//! written to a key are unique.
+//!
+//! All operations that see one value form its *cluster*: the write, the reads, the compare-and-set
+//! that replaces it. Let `f` be the earliest completion in it and `s` the latest invocation. If
+//! `f < s` the register must hold the value from `f` to `s` (a *forward* zone); otherwise it needs
+//! the value at one instant between `s` and `f` only (a *backward* zone). The key is linearizable
+//! if and only if no read completes before its write is invoked, forward zones do not overlap, and
+//! no backward zone lies inside a forward one (Gibbons & Korach, *Testing Shared Memories*, SIAM J.
+//! Comput. 26, 1997).
+//!
+//! - A write with unknown outcome never completes. If nobody saw its value it is left out; else it
+//!   happened.
+//! - A successful compare-and-set glues its cluster behind that of the value it found. Glued
+//!   clusters form a *chain*, which is one zone, after its inner order has been checked.
+//! - A failed compare-and-set says only what the value was *not*. Each value is dated: it is given
+//!   an instant from which it was there, so that every compare-and-set that failed can have found
+//!   another one than it expected. Where no dates are found, the few operations around may be a
+//!   contradiction by themselves. If not, and whenever a value was written twice, `exact` search
+//!   decides within its budget.
+//! - Nearly all histories of unique values need no zones, if they are linearizable: `single_pass`
+//!   shows it.
+//!
+//! Zones touch leniently: an operation that completes at the instant at which another is invoked is
+//! concurrent with it.
+//!
+//! # The map
+//!
+//! - `single_pass` shows most histories at once. Where only some failed compare-and-sets do not
+//!   fit, what is `around` each of them is decided alone;
+//! - `keys` shares the others out among threads, which `decide` each key in stages: `clusters`
+//!   gathers, `chains` glues, `zones` are made and swept, `dates` make room for failed
+//!   compare-and-sets, `orders` are made of them;
+//! - `suspects` finds the operations that a contradiction is told by.
+
+#![forbid(unsafe_code)]
+
+mod chains;
+mod clusters;
+mod dates;
+mod decide;
+mod exact;
+mod keys;
+mod orders;
+mod single_pass;
+mod suspects;
+mod witness;
+mod zones;
+
+use std::collections::BTreeSet;
+
+use check_report::Report;
+use check_types::{Options, Verdict};
+use history::{Columns, History};
+use verifier::evidence::Evidence;
+
+use clusters::greatest_dense;
+use decide::{Shard, Suspects, Trouble, What, decide_shard};
+use keys::{Keys, Part, in_parallel};
+
+/// Decides linearizability, key by key (it is a local property), on `options.threads` threads.
+/// Linear in the history, but for keys that need the exact search.
+pub fn linearizable(history: &History, options: &Options) -> Report {
+    let Some(mut decided) = decide(&history.operations, options.anomalies.max(1), options) else {
+        return Report::new("linearizable", Verdict::Valid, history.len());
+    };
+    let doubt = doubt(&history.operations, &decided, options);
+    let order = options.certificate.then(|| {
+        let mut orders = std::collections::BTreeMap::new();
+        decided.iter_mut().for_each(|shard| orders.append(&mut shard.orders));
+        orders.into_values().flatten().collect()
+    });
+    let mut troubles: Vec<Trouble> = decided.into_iter().flat_map(|shard| shard.troubles).collect();
+    troubles.sort_by_key(|trouble| trouble.key);
+    let report = judge(history, troubles, order, options);
+    match doubt {
+        Some(doubt) => Report::new(report.model, Verdict::bug(doubt), report.operations),
+        None => report,
+    }
+}
+
+/// Whether a history is certainly linearizable; nothing is explained.
+pub fn is_linearizable(history: &History, options: &Options) -> bool {
+    let columns = &history.operations;
+    let right = |shards: &[Shard]| shards.iter().all(|shard| shard.troubles.is_empty());
+    decide(columns, 0, options).is_none_or(|shards| right(&shards) && doubt(columns, &shards, options).is_none())
+}
+
+/// What is known of the keys, with the suspects of so many as are `told`; `None`: all are right,
+/// which was seen at once.
+fn decide(columns: &Columns, told: usize, options: &Options) -> Option<Vec<Shard>> {
+    let keys = Keys::of(columns);
+    let shown = match options {
+        Options { certificate: true, .. } => false,
+        // An order that was replayed says as much, and is looked at once.
+        Options { recheck: true, .. } => verifier::values::refute(columns, None, evidence).is_none(),
+        _ => single_pass::shows(columns, &keys, options.threads),
+    };
+    if shown {
+        return None;
+    }
+    let greatest = greatest_dense(columns);
+    Some(in_parallel(&keys.parts(options.threads), |part| decide_shard(columns, &keys, part, greatest, told, options)))
+}
+
+/// Decides a small history on one thread, without the single pass, and returns the proof.
+fn evidence(columns: &Columns, budget: usize) -> Evidence {
+    let (keys, options) = (Keys::of(columns), Options { budget, ..Options::default() });
+    let all = Part { shard: 0, bits: 0 };
+    collect_evidence(&[decide_shard(columns, &keys, all, greatest_dense(columns), 0, &options)])
+}
+
+/// The keys of a small history that are not shown to be linearizable within `budget`.
+fn undecided(columns: &Columns, budget: usize) -> BTreeSet<u32> {
+    evidence(columns, budget).unproven
+}
+
+fn collect_evidence(shards: &[Shard]) -> Evidence {
+    let mut evidence = Evidence::default();
+    for shard in shards {
+        evidence.orders.extend(shard.orders.iter().map(|(key, order)| (*key, order.clone())));
+        evidence.since.extend(&shard.since);
+        evidence.unproven.extend(shard.troubles.iter().map(|trouble| trouble.key));
+    }
+    evidence
+}
+
+/// With [`Options::recheck`]: why the verifier rejects a `valid` verdict, if it does.
+fn doubt(columns: &Columns, decided: &[Shard], options: &Options) -> Option<String> {
+    let valid = decided.iter().all(|shard| shard.troubles.is_empty());
+    (options.recheck && valid).then(|| refute(columns, decided)).flatten()
+}
+
+fn refute(columns: &Columns, decided: &[Shard]) -> Option<String> {
+    verifier::evidence::refute(columns, &collect_evidence(decided), evidence)
+}
+
+/// Turns troubles into a verdict. A witness that is no contradiction alone is a bug of ours and
+/// makes the key unknown.
+fn judge(history: &History, troubles: Vec<Trouble>, order: Option<Vec<u32>>, options: &Options) -> Report {
+    let mut verdict = Verdict::Valid;
+    let mut anomalies = Vec::new();
+    let mut broken = 0;
+    let mut undecided = 0;
+    for trouble in troubles {
+        let found = match trouble.what {
+            What::Undecided(reason) => Err(reason),
+            What::Broken(..) if anomalies.len() >= options.anomalies.max(1) => Ok(None),
+            What::Broken(kind, Suspects::Named(suspects)) => witness::confirm(history, kind, &suspects).map(Some),
+            What::Broken(..) => Err("too many contradictions could not be confirmed".to_string()),
+        };
+        match found {
+            Ok(anomaly) => {
+                broken += 1;
+                verdict = Verdict::Invalid;
+                anomalies.extend(anomaly);
+            }
+            Err(reason) => {
+                undecided += 1;
+                if undecided == 1 {
+                    verdict =
+                        verdict.merge(Verdict::unknown(format!("key {}: {reason}", history.key_name(trouble.key))));
+                }
+            }
+        }
+    }
+    if let (Verdict::Unknown { reason }, true) = (&mut verdict, undecided > 1) {
+        reason.push_str(&format!(" (and {} more keys)", undecided - 1));
+    }
+    let order = order.filter(|_| verdict == Verdict::Valid);
+    Report { anomalies, broken, order, ..Report::new("linearizable", verdict, history.len()) }
+}
+
+#[cfg(test)]
+mod tests {
+    use base::{Rng, Seed, Time};
+    use history::History;
+    use testkit::{Mix, random_history};
+
+    use super::{Keys, evidence, single_pass, undecided};
+    use verifier::values;
+
+    /// Both who look only around what does not fit say what a look at everything says, and nearly
+    /// as often that all is right.
+    #[test]
+    fn a_part_says_what_the_whole_does() {
+        let mut rng = Rng::new(Seed(5).derive("around"));
+        let mix = Mix { operations: 60, keys: 2, unique: true, cas: 0.6, pending: 0.03, lies: 0.01 };
+        let (mut all, mut shown, mut refuted) = (0, 0, 0);
+        for round in 0..30_000 {
+            let mix = [mix, Mix { keys: 1, ..mix }, Mix { cas: 0.4, lies: 0.02, ..mix }][round % 3];
+            let length = rng.within(8..=90);
+            let mut operations = random_history(&mut rng, Mix { operations: length, ..mix });
+            // On a coarse clock much happens at one instant.
+            let coarse = [1, 1, 3, 8][round % 4];
+            let rounded = |time: Time| Time(if time == Time::MAX { time.0 } else { time.0 / coarse * coarse });
+            for operation in &mut operations {
+                (operation.sent, operation.done) = (rounded(operation.sent), rounded(operation.done));
+            }
+            let columns = History::from_operations(operations.iter().copied()).operations;
+            let whole = undecided(&columns, 10_000).is_empty();
+            let pass = single_pass::shows(&columns, &Keys::of(&columns), 1);
+            let order = values::refute(&columns, None, evidence).is_none();
+            assert!(whole || !pass && !order, "{pass} {order} {operations:#?}");
+            (all, shown, refuted) =
+                (all + u32::from(whole), shown + u32::from(pass), refuted + u32::from(whole && !order));
+        }
+        assert!(all < 29_000 && shown > all * 97 / 100 && refuted < all / 50, "{shown} and {refuted} of {all}");
+    }
+}

@@ -1,0 +1,50 @@
+//! Orders: what the dates of the values say of operations.
+
+use check_types::sort::nearly_sorted;
+
+use super::clusters::NONE;
+use super::dates::Dated;
+use super::decide::Decider;
+use crate::exact::{Op, Step};
+
+impl Decider<'_> {
+    /// An order of the operations of each key whose values are dated: in the time of each value its
+    /// mutation first, then what changed nothing, by invocation.
+    pub(super) fn orders(&mut self, dated: &[Dated]) {
+        let mut rows = vec![NONE; self.clusters.all.len()];
+        dated.iter().zip(0..).for_each(|(dated, row)| rows[dated.id as usize] = row);
+        let mut places: Vec<Vec<(u32, bool, u64, u32)>> = vec![Vec::new(); self.clusters.keys.len()];
+        for i in 0..self.columns.len() as u32 {
+            let key = self.part.local(self.keys.dense[i as usize]);
+            // The initial value of a key has a row if any has.
+            let Some(key) = key.filter(|&key| rows[key as usize] != NONE) else { continue };
+            let Some(op) = Op::of(self.columns, i) else { continue };
+            let row = |value| self.existing(key, value).map_or(NONE, |id| rows[id as usize]);
+            let row = match op.step {
+                Step::Read(value) | Step::Write(value) | Step::Cas(_, value) => row(value),
+                Step::Not(value) => without(dated, rows[key as usize], row(value), op.sent),
+            };
+            if row != NONE {
+                places[key as usize].push((row, op.step.sets().is_none(), op.sent, i));
+            }
+        }
+        for (key, mut places) in (0..).zip(places).filter(|(key, _)| rows[*key as usize] != NONE) {
+            nearly_sorted(&mut places, |place| *place);
+            self.shard.orders.insert(self.key_name(key), places.into_iter().map(|(.., i)| i).collect());
+        }
+    }
+}
+
+/// The row of a key in whose time an operation takes effect that was invoked at `sent` and found
+/// another value than that of one row, if that value was there at all. `begin`: the first row of
+/// the key.
+fn without(dated: &[Dated], begin: u32, row: u32, sent: u64) -> u32 {
+    let key = dated[begin as usize].key;
+    let begun = dated[begin as usize..].partition_point(|dated| dated.key == key && dated.since <= sent) as u32;
+    let now = begin + begun - 1;
+    match row {
+        NONE => now,
+        _ if row != begin && sent <= dated[row as usize].since => now.min(row - 1),
+        _ => now.max(row + 1),
+    }
+}

@@ -1,0 +1,359 @@
+//! Both halves of a history at once, each in a pass of its own: the second does not know what was
+//! written before, and the first goes on into the second half until nothing else can be wrong.
+//!
+//! Compare-and-sets make chains of values; without any, each value is a chain. Say that *shared*
+//! chains are those with operations in both halves, and that the latest of these operations on a
+//! key was invoked at `u`. Once the first pass is past `u` it has seen all operations on chains of
+//! the first half, and the second pass all those on the others. So what can be wrong with one chain
+//! alone is seen. Two chains conflict if and only if each completed first before the latest
+//! invocation of the other: of chains in different halves only a shared one can conflict with
+//! another. Let `B` of the second half conflict with a shared chain, so that it completed first
+//! before `u`, and let the first pass have seen a forward zone that began after `u`, of a chain
+//! `C`. Then it has seen all of `B` too, or `B` was invoked again after that: it conflicts with
+//! `C`, which the second pass sees.
+//!
+//! Where the second half has failed compare-and-sets, `u` is not before the middle. What was there
+//! up to `u` is gone once there was `C`, so the second pass is right on those that the first pass
+//! has not seen. Both may leave some: for these each chain is known to the first pass if it comes
+//! by `u`, and to the second if it comes later.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::iter::successors;
+use std::thread;
+
+use history::{Columns, Function};
+use verifier::around::{self, Zone};
+
+use super::batch::{self, Batch};
+use super::{Cluster, GONE, Keys, Part, Pass, WRITTEN};
+
+/// Two halves of a history.
+#[derive(Debug)]
+pub(super) struct Halves {
+    /// Where the second begins.
+    pub(super) middle: usize,
+    /// What is less is taken to be written in the first half; if it is written in the second, one
+    /// pass must do.
+    pub(super) least: u64,
+    /// How many operations of the second half the first pass looks at while there is another pass
+    /// for them.
+    pub(super) ahead: usize,
+    /// How many more it looks at before it asks again whether that is enough.
+    pub(super) step: usize,
+}
+
+impl Halves {
+    /// `None` if they are too short for a thread each, many keys are written too seldom, or chains
+    /// hardly end.
+    pub(super) fn of(columns: &Columns, keys: &Keys) -> Option<Halves> {
+        let step = 1024 + 4 * keys.count;
+        let ahead = (4 * step).min(columns.len() / 8);
+        let middle = (columns.len() - ahead) / 2;
+        let soon = middle..columns.len().min(middle + (1 << 12));
+        let count = |function| columns.function[soon.clone()].iter().filter(|other| **other == function).count();
+        let is_long = columns.len() >= (1 << 14).max(64 * keys.count);
+        // Only what is simply written ends a chain.
+        if !is_long || 8 * count(Function::Write) < count(Function::Cas) {
+            return None;
+        }
+        let first = columns.argument[soon].iter().min()?;
+        Some(Halves { middle, least: first.saturating_sub(1 << 12), ahead, step })
+    }
+
+    /// Whether the keys of this part are shown to be linearizable, on two threads.
+    pub(super) fn show<const CHAINS: bool>(&self, columns: &Columns, keys: &Keys, part: Part) -> bool {
+        let (first, second) = thread::scope(|scope| {
+            let second = scope.spawn(|| self.second::<CHAINS>(columns, keys, part));
+            (self.first::<CHAINS>(columns, keys, part), second.join())
+        });
+        self.agree(first, second.unwrap_or_else(|panic| std::panic::resume_unwind(panic))).0
+    }
+
+    /// The first pass, which is `ahead` of the middle, and what it knew there.
+    fn first<'a, const CHAINS: bool>(
+        &self,
+        columns: &'a Columns,
+        keys: &'a Keys,
+        part: Part,
+    ) -> Option<(Pass<'a, CHAINS>, Middle)> {
+        let mut pass = Pass::new(columns, keys, part, 0, 0);
+        pass.run(0..self.middle)?;
+        let middle = Middle::of(&pass, self);
+        pass.run(self.middle..columns.len().min(self.middle + self.ahead))?;
+        Some((pass, middle))
+    }
+
+    fn second<'a, const CHAINS: bool>(
+        &self,
+        columns: &'a Columns,
+        keys: &'a Keys,
+        part: Part,
+    ) -> Option<Pass<'a, CHAINS>> {
+        let mut pass = Pass::new(columns, keys, part, self.middle, self.least);
+        pass.run(self.middle..columns.len()).map(|()| pass)
+    }
+
+    /// Lets the first pass look at the second half as far as must be: whether all is shown then,
+    /// and how many operations it has seen.
+    fn agree<const CHAINS: bool>(
+        &self,
+        first: Option<(Pass<CHAINS>, Middle)>,
+        second: Option<Pass<CHAINS>>,
+    ) -> (bool, usize) {
+        let Some((mut first, middle)) = first else { return (false, self.middle) };
+        let mut both = second.and_then(|second| middle.shared_with(&second).map(|shared| (second, shared)));
+        let end = first.columns.len();
+        let mut seen = end.min(self.middle + self.ahead);
+        while seen < end {
+            if let Some((second, shared)) = &mut both
+                && first.is_past(shared, seen)
+            {
+                return (first.agrees_with(second, shared, seen), seen);
+            }
+            let next = end.min(seen + self.step);
+            if first.run(seen..next).is_none() {
+                return (false, next);
+            }
+            seen = next;
+        }
+        (first.unwritten == 0 && first.misses_fit(), end)
+    }
+}
+
+/// What the first pass knew in the middle.
+struct Middle {
+    /// The clusters of the values that may be written in the second half, too.
+    clusters: Vec<Cluster>,
+    /// The values that were seen or found but not written.
+    unwritten: BTreeSet<u32>,
+    /// Whether a compare-and-set without an answer may have found a value that was not written.
+    is_open: bool,
+}
+
+/// The keys of chains with operations in both halves, and one more than the latest of these
+/// operations.
+type Shared = BTreeMap<u32, usize>;
+
+impl Middle {
+    fn of<const CHAINS: bool>(first: &Pass<CHAINS>, halves: &Halves) -> Middle {
+        let shared = (first.ids.first as usize).saturating_add(halves.least as usize);
+        Middle {
+            clusters: first.clusters.get(shared..).unwrap_or(&[]).to_vec(),
+            unwritten: first.unwritten_before(halves.middle),
+            is_open: first.unsure.iter().any(|id| first.may_come_of_unwritten(*id)),
+        }
+    }
+
+    /// `None`: a value may have been written in both halves, or a chain may go on unseen.
+    fn shared_with<const CHAINS: bool>(&self, second: &Pass<CHAINS>) -> Option<Shared> {
+        let is_changed = |cluster: &Cluster| cluster.owner & (GONE | WRITTEN) != 0;
+        let mut both = self.clusters.iter().zip(&second.clusters[second.ids.first as usize..]);
+        if self.is_open || both.any(|(before, after)| is_changed(before) && is_changed(after)) {
+            return None;
+        }
+        let (begin, end) = (second.begin as usize, second.columns.len());
+        let early = second.unwritten_in((begin..end).step_by(batch::LENGTH), end);
+        let late = self.unwritten.iter().filter_map(|id| second.like(*id));
+        // A failed compare-and-set may have expected what was there in the middle.
+        let missed = (0..).zip(&second.misses.keys).filter(|(_, has_some)| **has_some);
+        let mut shared: Shared = missed.map(|(key, _)| (key, begin + 1)).collect();
+        for id in (1..second.ids.first).chain(early).chain(late).chain(second.entered.iter().copied()) {
+            let chain = &second.clusters[second.root_of(id) as usize];
+            if chain.owner > GONE {
+                return None;
+            }
+            if chain.place != 0 {
+                let until = shared.entry(chain.key()).or_insert(0);
+                *until = (chain.place as usize).max(*until);
+            }
+        }
+        Some(shared)
+    }
+}
+
+impl<const CHAINS: bool> Pass<'_, CHAINS> {
+    /// Whether the value of a compare-and-set without an answer, which nobody saw so far, may have
+    /// come of one that is still to be written.
+    fn may_come_of_unwritten(&self, id: u32) -> bool {
+        let cluster = self.clusters[id as usize];
+        let expected = || self.columns.expected[cluster.place as usize - 1];
+        let is_written = |from: u64| self.clusters.get(from as usize).is_some_and(|found| found.owner & WRITTEN != 0);
+        cluster.owner > GONE && !is_written(self.ids.of(cluster.key(), expected()))
+    }
+
+    /// Whether a forward zone of each of these keys began after the last operation on its shared
+    /// chains, and was seen.
+    fn is_past(&self, shared: &Shared, seen: usize) -> bool {
+        shared.iter().all(|(key, until)| *until <= seen && self.lasts_after(*key, self.columns.sent[*until - 1]))
+    }
+
+    /// Whether a forward zone of a key began after this, and was seen.
+    fn lasts_after(&self, key: u32, instant: u64) -> bool {
+        let sent = |place: u32| self.columns.sent[place as usize - 1];
+        let before = |place: &u32| place.checked_sub(self.begin).map(|i| self.previous[i as usize]);
+        let mut places =
+            successors(Some(self.keys[key as usize].latest), before).take_while(|at| *at != 0 && sent(*at) > instant);
+        places.any(|at| (instant + 1..sent(at)).contains(&self.clusters[self.root_at(at, key) as usize].f))
+    }
+
+    /// Whether what was `seen`, past all shared chains, is right together with what the second pass
+    /// knows.
+    fn agrees_with(&mut self, second: &mut Self, shared: &Shared, seen: usize) -> bool {
+        let is_written = |id| second.like(id).is_some_and(|id| second.clusters[id as usize].owner & WRITTEN != 0);
+        self.unwritten_before(seen).into_iter().all(is_written) && self.misses_fit_with(second, shared, seen)
+    }
+
+    /// The cluster that another pass, which looks at everything, has under this number; `None` if
+    /// there is no such cluster here.
+    fn like(&self, id: u32) -> Option<u32> {
+        let own = u64::from(id).checked_sub(self.ids.least)?;
+        (own >= self.ids.first.into() && own < self.clusters.len() as u64).then_some(own as u32)
+    }
+
+    /// The values of the operations before this one that were seen or found but not written.
+    fn unwritten_before(&self, end: usize) -> BTreeSet<u32> {
+        self.unwritten_in((0..end).step_by(batch::LENGTH).rev(), end)
+    }
+
+    /// Those of the batches that start here, which are looked at until all are found.
+    fn unwritten_in(&self, starts: impl Iterator<Item = usize>, end: usize) -> BTreeSet<u32> {
+        let (mut found, mut batch) = (BTreeSet::new(), Batch::new());
+        for start in starts {
+            if found.len() == self.unwritten as usize
+                || batch.read::<CHAINS>(self.columns, self.all, self.part, self.ids, start, end).is_none()
+            {
+                break;
+            }
+            let mut see = |id: u32| {
+                let is_unwritten = self.clusters.get(id as usize).is_some_and(Cluster::is_unwritten);
+                found.extend(is_unwritten.then_some(id));
+                Some(())
+            };
+            batch.happened.try_each(|j| see(batch.row(j).id));
+            for swapped in [batch.swapped, batch.unsure] {
+                swapped.try_each(|j| see(batch.swap(self.columns, self.ids, j).from as u32));
+            }
+        }
+        found
+    }
+
+    /// Whether there is an instant for each compare-and-set that failed.
+    fn misses_fit_with(&mut self, second: &mut Self, shared: &Shared, seen: usize) -> bool {
+        let mut left = self.misses_since(0);
+        left.extend(second.misses_since(seen));
+        left.retain(|&i| {
+            let expected = self.columns.expected[i as usize];
+            second.zone_after(shared, i as usize, expected).is_none() || !second.finds_instant(i)
+        });
+        let zone = |i, value| second.zone_after(shared, i, value).or_else(|| self.zone(i, value));
+        left.is_empty() || around::fit(self.columns, &left, &zone, &crate::undecided)
+    }
+
+    /// The zone of a value of the key of an operation, if it comes after all shared chains.
+    fn zone_after(&self, shared: &Shared, i: usize, value: u64) -> Option<Zone> {
+        let key = self.key_of(i);
+        let is_after = |zone: &Zone| shared.get(&key).is_none_or(|until| zone.low() > self.columns.sent[*until - 1]);
+        self.zone(i, value).filter(|zone| self.ids.of(key, value) >= self.ids.first.into() && is_after(zone))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use base::{Rng, Seed, Time};
+    use history::{ErrorKind, History, Operation};
+    use testkit::{Mix, Small, brute, random_history};
+
+    use super::*;
+
+    /// Some operations take long, and at times a value is written twice.
+    fn random(rng: &mut Rng, mix: Mix) -> Vec<Operation> {
+        let mix = Mix { keys: rng.within(1..=2), ..mix };
+        let mut history = random_history(rng, mix);
+        for operation in &mut history {
+            if rng.chance(0.1) {
+                operation.done = Time(operation.done.0.saturating_add(rng.below(80)));
+            }
+        }
+        if rng.chance(0.05) {
+            let value = rng.pick(&history).request.argument;
+            let place = rng.below(history.len() as u64) as usize;
+            history[place].request.argument = value;
+        }
+        history
+    }
+
+    /// Whether the whole is shown, and for each of these whether it is by two halves, and whether
+    /// the first pass had to see all.
+    fn shows<const CHAINS: bool>(history: &[Operation], halves: &[Halves]) -> (bool, Vec<(bool, bool)>) {
+        let columns = History::from_operations(history.iter().copied()).operations;
+        let (keys, part) = (Keys::of(&columns), Part { shard: 0, bits: 0 });
+        let whole = Pass::<CHAINS>::shows(&columns, &keys, part);
+        let agree = |halves: &Halves| {
+            let (first, second) = (halves.first(&columns, &keys, part), halves.second(&columns, &keys, part));
+            let (shown, seen) = halves.agree::<CHAINS>(first, second);
+            (shown, seen == columns.len())
+        };
+        (whole, halves.iter().map(agree).collect())
+    }
+
+    /// Mostly of a kind that needs no more than some of the second half.
+    fn random_halves(rng: &mut Rng, count: u64) -> Halves {
+        let (middle, near) = (rng.below(count / 2 + 1), rng.chance(0.5));
+        let least = if near { middle.saturating_sub(rng.below(5)) } else { rng.below(count + 2) };
+        Halves { middle: middle as usize, least, ahead: rng.below(6) as usize, step: rng.within(1..=6) as usize }
+    }
+
+    const MIX: Mix = Mix { operations: 8, keys: 1, unique: true, cas: 0.0, pending: 0.1, lies: 0.15 };
+
+    #[test]
+    fn two_halves_say_what_the_whole_does() {
+        let mut rng = Rng::new(Seed(9).derive("halves"));
+        let (mut shown, mut early) = (0, 0);
+        for round in 0..200_000 {
+            let (operations, lies) = [(8, 0.15), (20, 0.05), (60, 0.01)][round % 3];
+            let cas = [0.0, 0.2, 0.6, 0.9][round % 4];
+            let mut history = random(&mut rng, Mix { operations, lies, cas, ..MIX });
+            history.retain(|operation| operation.completion.error != ErrorKind::Precondition);
+            let halves = [random_halves(&mut rng, history.len() as u64)];
+            let shows = if cas > 0.0 { shows::<true> } else { shows::<false> };
+            let (whole, both) = shows(&history, &halves);
+            assert_eq!(both[0].0, whole, "{halves:?} {history:#?}");
+            (shown, early) = (shown + u32::from(whole), early + u32::from(both[0] == (true, false)));
+        }
+        assert!((40_000..180_000).contains(&shown) && early > shown / 10, "{early} of {shown}");
+    }
+
+    /// Where compare-and-sets failed, nothing else is shown, and nearly as much.
+    #[test]
+    fn two_halves_show_failed_compare_and_sets() {
+        let mut rng = Rng::new(Seed(10).derive("halves"));
+        let (mut all, mut shown, mut early) = (0, 0, 0);
+        for round in 0..200_000 {
+            let (operations, lies) = [(8, 0.15), (12, 0.05), (60, 0.01)][round % 3];
+            let history = random(&mut rng, Mix { operations, lies, cas: [0.4, 0.6, 0.8][round / 3 % 3], ..MIX });
+            let halves = random_halves(&mut rng, history.len() as u64);
+            let (whole, both) = shows::<true>(&history, &[halves]);
+            let (by_both, saw_all) = both[0];
+            assert!(whole || !by_both || operations < 60 && brute::linearizable(&history), "{history:#?}");
+            (all, shown) = (all + u32::from(whole), shown + u32::from(whole && by_both));
+            early += u32::from(by_both && !saw_all);
+        }
+        assert!(all < 180_000 && shown > all * 95 / 100 && early > all / 20, "{early}, {shown} of {all}");
+    }
+
+    #[test]
+    fn the_halves_of_every_small_history_say_what_the_whole_does() {
+        let halves: Vec<Halves> = (1..4)
+            .flat_map(|middle| {
+                [0, 2, 3, u64::MAX - 1].map(|least| Halves { middle, least, step: 1, ahead: middle % 2 })
+            })
+            .collect();
+        let (mut all, mut shown) = (0, 0);
+        testkit::every_history(Small { operations: 4, cas: false, failures: false, pending: false }, &mut |history| {
+            let (whole, both) = shows::<false>(history, &halves);
+            assert!(both.iter().all(|both| both.0 == whole), "{both:?} {history:#?}");
+            (all, shown) = (all + 1, shown + u32::from(whole));
+        });
+        assert!(shown > 1000 && shown < all / 2, "{shown} of {all}");
+    }
+}

@@ -1,0 +1,250 @@
+//! From suspects to a witness: operations that are a contradiction alone, and no longer one when
+//! any is taken away.
+//!
+//! A value that is seen keeps the writes that could have made it: without them every read would be
+//! a contradiction, which explains nothing. A compare-and-set makes its value whatever it replaced,
+//! unless that is in question, too: else each would bring all before it.
+
+use std::cell::Cell;
+use std::collections::{BTreeMap, BTreeSet};
+
+use check_report::{Anomaly, AnomalyKind, explain, picture};
+use check_search::minimal;
+use check_types::BUG;
+use check_types::sort::nearly_sorted;
+use history::{Columns, Function, History, NIL, Outcome};
+
+use crate::exact::{self, Op, Search, Step};
+
+/// Configurations of one search.
+const BUDGET: usize = 1_000_000;
+/// Operations searched for one witness, over all searches: enough to make thousands of suspects
+/// minimal in a second. When it runs out the witness is what it is then: a contradiction, but
+/// perhaps not the smallest.
+const WORK: usize = 1_000_000;
+/// Configurations of one search while shrinking: a piece whose absence makes the rest hard to
+/// decide stays.
+const SHRINK_BUDGET: usize = 2_000;
+
+/// Shrinks the suspects (of one key) and confirms that what is left is a contradiction by itself,
+/// by search, which shares no reasoning with the zones that raised the suspicion. `Err`: it is not;
+/// the key is undecided and the bench has a bug.
+pub fn confirm(history: &History, kind: AnomalyKind, suspects: &[u32]) -> Result<Anomaly, String> {
+    let columns = &history.operations;
+    let Some(&first) = suspects.first() else {
+        return Err("a contradiction without operations (a bug in assize)".into());
+    };
+    let key = columns.key[first as usize];
+    let of_key = (0..columns.len() as u32).filter(|&i| columns.key[i as usize] == key);
+    let (mut shrinker, start) = Shrinker::of(columns, of_key, suspects);
+    if !shrinker.is_contradiction(&start) {
+        return Err(format!("a suspected {} could not be confirmed by search", kind.title()));
+    }
+    shrinker.budget = SHRINK_BUDGET;
+    let witness = shrinker.with_last_write(shrinker.shrink(start));
+    let mut indices: BTreeSet<u32> = witness.iter().map(|op| op.index).collect();
+    let places: Vec<u32> = indices.iter().copied().collect();
+    if verifier::witness::register_contradicts(columns, &places) == Some(false) {
+        return Err(format!("the witness of a {} is no contradiction {BUG}", kind.title()));
+    }
+    indices.extend(failed_writes(columns, key, &witness));
+    let indices: Vec<u32> = indices.into_iter().collect();
+    let operations: Vec<_> = indices.iter().map(|&i| columns.get(i as usize)).collect();
+    // What is left may be simpler than what raised the suspicion.
+    let reads: BTreeSet<u64> = witness.iter().filter_map(|op| op.step.needs()).collect();
+    let kind = match kind {
+        AnomalyKind::SplitBrain if reads.len() < 2 => AnomalyKind::StaleRead,
+        AnomalyKind::NoOrder if shrinker.is_refused(&witness) => AnomalyKind::FalseRefusal,
+        kind => kind,
+    };
+    let title = check_report::words::title(history, kind.title(), key);
+    let (story, drawing) = (explain::story_in(history, kind, &operations), picture::of(history, &title, &operations));
+    Ok(Anomaly { kind, title, story, operations, indices, drawing })
+}
+
+/// Whether some operations of one key are a contradiction by themselves, which is found at once.
+/// `of_key`: all of its operations.
+pub fn is_contradiction(columns: &Columns, of_key: &[u32], suspects: &[u32]) -> bool {
+    let (shrinker, start) = Shrinker::of(columns, of_key.iter().copied(), suspects);
+    shrinker.is_contradiction(&start)
+}
+
+/// Failed writes of values that the witness saw although nobody else wrote them.
+fn failed_writes(columns: &Columns, key: u32, witness: &[Op]) -> Vec<u32> {
+    let needed: BTreeSet<u64> = witness.iter().filter_map(|op| op.step.needs()).filter(|&value| value != NIL).collect();
+    let made: BTreeSet<u64> = witness.iter().filter_map(|op| op.step.sets()).collect();
+    let failed = |&i: &usize| {
+        columns.key[i] == key
+            && columns.function[i] != Function::Read
+            && columns.outcome[i] == Outcome::Fail
+            && needed.contains(&columns.argument[i])
+            && !made.contains(&columns.argument[i])
+    };
+    (0..columns.len()).filter(failed).map(|i| i as u32).collect()
+}
+
+/// Whether an operation began and ended between these two instants.
+fn is_inside(op: &Op, seen: Option<&(u64, u64)>) -> bool {
+    seen.is_some_and(|(f, s)| *f < op.sent && op.done < *s)
+}
+
+struct Shrinker {
+    /// The mutations of the key, in order of invocation.
+    mutations: Vec<Op>,
+    /// What each of them made, and which: in order of the values.
+    made: Vec<(u64, u32)>,
+    work: Cell<usize>,
+    /// Configurations of one search.
+    budget: usize,
+}
+
+impl Shrinker {
+    /// With some operations of a key, and what belongs to them.
+    fn of(columns: &Columns, of_key: impl Iterator<Item = u32>, suspects: &[u32]) -> (Shrinker, Vec<Op>) {
+        let mutations = of_key.filter_map(|i| Op::of(columns, i)).filter(|op| op.step.sets().is_some()).collect();
+        let shrinker = Shrinker::new(mutations);
+        let mut start: Vec<Op> = suspects.iter().filter_map(|&i| Op::of(columns, i)).collect();
+        let found: BTreeSet<u64> = start.iter().filter_map(|op| op.step.needs()).collect();
+        start.extend(found.into_iter().flat_map(|value| shrinker.makers(value)));
+        let start = shrinker.closed(start);
+        (shrinker, start)
+    }
+
+    fn new(mut mutations: Vec<Op>) -> Shrinker {
+        mutations.sort_unstable_by_key(|op| op.sent);
+        let mut made: Vec<(u64, u32)> = mutations.iter().filter_map(|op| op.step.sets()).zip(0..).collect();
+        nearly_sorted(&mut made, |made| *made);
+        Shrinker { mutations, made, work: Cell::new(WORK), budget: BUDGET }
+    }
+
+    /// The mutations that may have made a value.
+    fn makers(&self, value: u64) -> impl Iterator<Item = &Op> {
+        let from = self.made.partition_point(|(made, _)| *made < value);
+        let those = self.made[from..].iter().take_while(move |(made, _)| *made == value);
+        those.map(|(_, at)| &self.mutations[*at as usize])
+    }
+
+    /// Fewer of them that are a contradiction, with what belongs to them.
+    fn shrink(&self, ops: Vec<Op>) -> Vec<Op> {
+        let contradicts = |ops: &[Op]| (self.work.get() > 0).then(|| self.is_contradiction(ops));
+        minimal(ops, |ops| self.closed(ops), contradicts)
+    }
+
+    /// A read of nothing contradicts every write before it: the last of them says most.
+    fn with_last_write(&self, witness: Vec<Op>) -> Vec<Op> {
+        let read = witness.iter().find(|op| op.step == Step::Read(NIL)).filter(|_| witness.len() == 2).copied();
+        let last = read.and_then(|read| {
+            let before = self.mutations.iter().filter(|op| matches!(op.step, Step::Write(_)) && op.done < read.sent);
+            Some(vec![*before.max_by_key(|op| op.done)?, read])
+        });
+        last.filter(|last| self.is_contradiction(last)).unwrap_or(witness)
+    }
+
+    /// Adds the writes of all values that are seen; of a value that was not found, whatever may
+    /// have stood in its place, unless it was seen before and after. `O(n log n)`.
+    fn closed(&self, ops: Vec<Op>) -> Vec<Op> {
+        let missed = self.missed(&ops);
+        let in_place = |mutation: &&Op| {
+            let before = missed.partition_point(|(since, _)| *since <= mutation.done);
+            before > 0 && missed[before - 1].1 >= mutation.sent
+        };
+        let mut chosen = ops;
+        if !missed.is_empty() {
+            chosen.extend(self.mutations.iter().filter(in_place));
+        }
+        let read = |op: &Op| op.step.needs().filter(|_| op.step.sets().is_none());
+        let read: BTreeSet<u64> = chosen.iter().filter_map(read).collect();
+        chosen.extend(read.into_iter().flat_map(|value| self.makers(value)));
+        chosen.sort_unstable_by_key(|op| op.index);
+        chosen.dedup_by_key(|op| op.index);
+        chosen
+    }
+
+    /// When values that were not found may have been replaced: since when, in order, and until when
+    /// at the latest of all so far.
+    fn missed(&self, ops: &[Op]) -> Vec<(u64, u64)> {
+        let written = |value| match value {
+            NIL => Some(0),
+            _ => self.makers(value).map(|maker| maker.sent).min(),
+        };
+        let seen = self.seen(ops);
+        let missed = ops.iter().filter_map(|op| match op.step {
+            Step::Not(value) if !is_inside(op, seen.get(&value)) => Some((written(value)?, op.done)),
+            _ => None,
+        });
+        let mut missed: Vec<(u64, u64)> = missed.collect();
+        missed.sort_unstable();
+        let mut latest = 0;
+        for (_, until) in &mut missed {
+            latest = latest.max(*until);
+            *until = latest;
+        }
+        missed
+    }
+
+    /// Of each value that was there once only, the earliest completion and the latest invocation of
+    /// these operations on it.
+    fn seen(&self, ops: &[Op]) -> BTreeMap<u64, (u64, u64)> {
+        let mut seen = BTreeMap::from([(NIL, (0, 0))]);
+        // What never returned may not have happened.
+        for op in ops.iter().filter(|op| op.done != u64::MAX) {
+            for value in [op.step.needs(), op.step.sets()].into_iter().flatten() {
+                let (f, s) = seen.entry(value).or_insert((u64::MAX, 0));
+                (*f, *s) = ((*f).min(op.done), (*s).max(op.sent));
+            }
+        }
+        seen.retain(|value, _| self.makers(*value).count() == usize::from(*value != NIL));
+        seen
+    }
+
+    /// Whether a compare-and-set failed while the value that it expected was there all the time: as
+    /// that was seen again, or no other could have replaced it.
+    fn is_refused(&self, ops: &[Op]) -> bool {
+        let seen = self.seen(ops);
+        let alone = |value| ops.iter().all(|op| op.step.sets().is_none_or(|set| set == value));
+        let is_there = |op: &Op, value| seen.get(&value).is_some_and(|(f, _)| *f < op.sent) && alone(value);
+        let refused = |op: &Op, value| is_inside(op, seen.get(&value)) || is_there(op, value);
+        ops.iter().any(|op| matches!(op.step, Step::Not(value) if refused(op, value)))
+    }
+
+    fn is_contradiction(&self, ops: &[Op]) -> bool {
+        self.work.set(self.work.get().saturating_sub(ops.len()));
+        let mut made: BTreeMap<u64, usize> = BTreeMap::new();
+        ops.iter().filter_map(|op| op.step.sets()).for_each(|value| *made.entry(value).or_default() += 1);
+        let is_made_elsewhere = |value| made.get(&value).copied().unwrap_or(0) < self.makers(value).count();
+        let step = |step| match step {
+            Step::Cas(found, value) if is_made_elsewhere(found) => Step::Write(value),
+            step => step,
+        };
+        let ops: Vec<Op> = ops.iter().map(|op| Op { step: step(op.step), ..*op }).collect();
+        matches!(exact::search(&ops, NIL, self.budget), Search::None { .. })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use base::{Rng, Seed};
+    use testkit::{Mix, brute, random_history};
+
+    use super::*;
+
+    #[test]
+    fn no_part_of_a_linearizable_history_is_a_contradiction() {
+        let mut rng = Rng::new(Seed(5).derive("witness"));
+        let mix = Mix { operations: 10, keys: 1, unique: true, cas: 0.7, pending: 0.3, lies: 0.05 };
+        let mut parts = 0;
+        for round in 0..100_000 {
+            let mix = [mix, Mix { pending: 0.1, ..mix }, Mix { unique: false, ..mix }][round % 3];
+            let operations = random_history(&mut rng, mix);
+            let columns = History::from_operations(operations.iter().copied()).operations;
+            let all: Vec<u32> = (0..columns.len() as u32).collect();
+            let suspects: Vec<u32> = all.iter().copied().filter(|_| rng.chance(0.4)).collect();
+            if !suspects.is_empty() && brute::linearizable(&operations) {
+                parts += 1;
+                let said: Vec<_> = (0..columns.len() as u32).filter_map(|i| Op::of(&columns, i)).collect();
+                assert!(!is_contradiction(&columns, &all, &suspects), "{suspects:?} {said:#?}");
+            }
+        }
+        assert!(parts > 30_000, "{parts}");
+    }
+}

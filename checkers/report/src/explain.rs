@@ -1,0 +1,264 @@
+//! A witness in words that a tired person can follow.
+
+use std::collections::BTreeMap;
+
+use history::{Function, History, NIL, Operation, Outcome};
+
+use crate::AnomalyKind;
+use crate::words::Words;
+
+/// Tells why the operations (of one key, in order of invocation) are a contradiction, one sentence
+/// each.
+pub fn story(kind: AnomalyKind, operations: &[Operation]) -> Vec<String> {
+    story_in(&History::default(), kind, operations)
+}
+
+/// The same in the words of the history that they are of.
+pub fn story_in(history: &History, kind: AnomalyKind, operations: &[Operation]) -> Vec<String> {
+    let words = Words::of(history);
+    match kind {
+        AnomalyKind::PhantomRead => phantom(words, operations),
+        AnomalyKind::AbortedRead => aborted(words, operations),
+        AnomalyKind::ReadFromTheFuture => future(words, operations),
+        AnomalyKind::LostUpdate => lost_update(words, operations),
+        AnomalyKind::StaleRead | AnomalyKind::SplitBrain => two_values(words, operations),
+        AnomalyKind::FalseRefusal => false_refusal(words, operations),
+        AnomalyKind::CasCycle | AnomalyKind::NoOrder | AnomalyKind::Object(_) | AnomalyKind::Isolation => None,
+    }
+    .unwrap_or_else(|| no_order(words, operations))
+}
+
+/// A value as people read it.
+pub fn show_value(value: u64) -> String {
+    Words::of(&History::default()).value(value)
+}
+
+/// What an operation did: `read 4`, `wrote 5`, `replaced 4 by 5`, `found something else than 4`.
+pub fn deed(operation: &Operation) -> String {
+    Words::of(&History::default()).deed(operation)
+}
+
+fn sees(operation: &Operation) -> Option<u64> {
+    match (operation.request.function, operation.completion.outcome) {
+        (Function::Read, Outcome::Ok) => Some(operation.completion.result),
+        (Function::Cas, Outcome::Ok | Outcome::Info) => Some(operation.request.expected),
+        _ => None,
+    }
+}
+
+fn makes(operation: &Operation) -> Option<u64> {
+    let mutation = operation.request.function.is_mutation() && operation.completion.outcome != Outcome::Fail;
+    mutation.then_some(operation.request.argument)
+}
+
+fn phantom(words: Words<'_>, operations: &[Operation]) -> Option<Vec<String>> {
+    let reader = operations.iter().find(|op| sees(op).is_some())?;
+    let value = words.value(sees(reader)?);
+    Some(vec![format!("{}, but nobody ever wrote {value}.", words.told(reader))])
+}
+
+fn aborted(words: Words<'_>, operations: &[Operation]) -> Option<Vec<String>> {
+    let reader = operations.iter().find(|op| sees(op).is_some())?;
+    let value = sees(reader)?;
+    let failed = operations.iter().find(|op| {
+        op.completion.outcome == Outcome::Fail && op.request.argument == value && op.request.function.is_mutation()
+    })?;
+    Some(vec![
+        format!("{}, so that value {} must never be seen.", words.told(failed), words.value(value)),
+        format!("But {}.", words.told(reader)),
+    ])
+}
+
+fn future(words: Words<'_>, operations: &[Operation]) -> Option<Vec<String>> {
+    let reader = operations.iter().find(|op| sees(op).is_some())?;
+    let value = sees(reader)?;
+    let writer = operations.iter().find(|op| makes(op) == Some(value))?;
+    let (value, process) = (words.value(value), words.process(writer));
+    let later = if words.has_times() { format!("later, at {}", words.instant(writer.sent)) } else { "later".into() };
+    Some(vec![
+        format!("{}.", words.told(reader)),
+        format!("But the only write of {value} was invoked by {process} {later}."),
+    ])
+}
+
+fn false_refusal(words: Words<'_>, operations: &[Operation]) -> Option<Vec<String>> {
+    let refused = operations.iter().find(|op| op.completion.outcome == Outcome::Fail)?;
+    let value = refused.request.expected;
+    let on_value =
+        |op: &&Operation| op.completion.outcome == Outcome::Ok && (sees(op) == Some(value) || makes(op) == Some(value));
+    let before = operations.iter().filter(on_value).min_by_key(|op| op.done).filter(|op| op.done < refused.sent);
+    let after = operations.iter().filter(on_value).max_by_key(|op| op.sent).filter(|op| op.sent > refused.done);
+    let found = before
+        .map_or(format!("At first the key held {}.", words.initial()), |before| format!("{}.", words.told(before)));
+    let value = words.value(value);
+    let stayed = match after {
+        Some(after) => {
+            format!("Later {}. Nothing is written twice, so {value} was there all the time.", words.told(after))
+        }
+        None => format!("Nobody wrote anything that can have replaced {value} by then."),
+    };
+    Some(vec![found, stayed, format!("But {}.", words.told(refused))])
+}
+
+fn lost_update(words: Words<'_>, operations: &[Operation]) -> Option<Vec<String>> {
+    let mut by_expected: BTreeMap<u64, Vec<&Operation>> = BTreeMap::new();
+    for op in operations.iter().filter(|op| op.request.function == Function::Cas && makes(op).is_some()) {
+        by_expected.entry(op.request.expected).or_default().push(op);
+    }
+    let (value, pair) = by_expected.into_iter().find(|(_, ops)| ops.len() >= 2)?;
+    let once = if value == NIL { words.only_at_first() } else { format!("{value} was written only once") };
+    Some(vec![
+        format!("{}.", words.told(pair[0])),
+        format!("{}.", words.told(pair[1])),
+        format!("Both replaced {}, but {once}: one of the two updates was lost.", words.value(value)),
+    ])
+}
+
+/// Two values, each of which had to be there before the other; or two chains of values that
+/// compare-and-sets put in each other's place.
+pub(crate) struct Clash<'a> {
+    /// The first value of each.
+    values: (u64, u64),
+    /// Why the first value came before the second.
+    forth: Pair<'a>,
+    /// Why the second came before the first; ends with the later invocation, the surprise.
+    back: Pair<'a>,
+}
+
+/// An operation that had ended before another was invoked; without the former, the other found the
+/// key no longer empty.
+type Pair<'a> = (Option<&'a Operation>, &'a Operation);
+
+impl<'a> Clash<'a> {
+    /// The clash in a witness, if it is of that kind.
+    pub(crate) fn of(operations: &'a [Operation]) -> Option<Clash<'a>> {
+        Clash::between(operations, |value| value).or_else(|| {
+            let clash = Clash::between(operations, |value| first_of_chain(operations, value))?;
+            (clash.values.0 != NIL && clash.values.1 != NIL).then_some(clash)
+        })
+    }
+
+    /// The clash between values that have different first ones.
+    fn between(operations: &'a [Operation], first: impl Fn(u64) -> u64) -> Option<Clash<'a>> {
+        let seen = operations.iter().flat_map(|op| [sees(op), makes(op)]).flatten();
+        let mut values: Vec<u64> = seen.map(&first).collect();
+        values.sort_unstable();
+        values.dedup();
+        let pairs = values.iter().flat_map(|&a| values.iter().filter(move |&&b| b != a).map(move |&b| (a, b)));
+        let clash = |(a, b)| {
+            let (forth, back) = (precedence(operations, &first, a, b)?, precedence(operations, &first, b, a)?);
+            (forth.1.sent <= back.1.sent).then_some(Clash { values: (a, b), forth, back })
+        };
+        pairs.into_iter().find_map(clash)
+    }
+
+    /// The two precedences between operations, the surprise last.
+    pub(crate) fn arrows(&self) -> impl Iterator<Item = (&'a Operation, &'a Operation)> {
+        [self.forth, self.back].into_iter().filter_map(|(early, late)| Some((early?, late)))
+    }
+}
+
+fn two_values(words: Words<'_>, operations: &[Operation]) -> Option<Vec<String>> {
+    Clash::of(operations).map(|clash| contradiction(words, operations, &clash))
+}
+
+/// An operation of value `a` that had ended before one of value `b` was invoked. The initial value
+/// precedes all others.
+fn precedence(operations: &[Operation], first: impl Fn(u64) -> u64, a: u64, b: u64) -> Option<Pair<'_>> {
+    let of = |value: u64| operations.iter().filter(|op| sole_value(op).map(&first) == Some(value)).collect::<Vec<_>>();
+    let late = of(b).into_iter().max_by_key(|op| op.sent)?;
+    if a == NIL {
+        return Some((None, late));
+    }
+    let early = of(a).into_iter().min_by_key(|op| op.done)?;
+    (early.done < late.sent).then_some((Some(early), late))
+}
+
+/// The value that was there before compare-and-sets put one value after the other in its place.
+fn first_of_chain(operations: &[Operation], mut value: u64) -> u64 {
+    for _ in operations {
+        let replaced = |op: &&Operation| op.request.function == Function::Cas && makes(op) == Some(value);
+        value = operations.iter().find(replaced).map_or(value, |op| op.request.expected);
+    }
+    value
+}
+
+/// The value whose cluster an operation belongs to: what a read saw, what a mutation made.
+fn sole_value(operation: &Operation) -> Option<u64> {
+    makes(operation).or_else(|| sees(operation))
+}
+
+fn contradiction(words: Words<'_>, operations: &[Operation], Clash { forth, back, .. }: &Clash<'_>) -> Vec<String> {
+    let value = |op: &Operation| words.value(sole_value(op).unwrap_or(NIL));
+    let came = |late: &Operation, early: &Operation| match value(late) {
+        nothing if nothing == words.value(NIL) => {
+            format!("so the key held {nothing} after it had held {}", value(early))
+        }
+        late => format!("so {late} came after {}", value(early)),
+    };
+    let first = match forth.0 {
+        None => format!("At first the key held {}; then {}.", words.initial(), words.told(forth.1)),
+        Some(early) => format!("{}. After that {}: {}.", words.told(early), words.told(forth.1), came(forth.1, early)),
+    };
+    let second = match back.0 {
+        None => format!("But {}, when the key had held {} before.", words.told(back.1), value(back.1)),
+        Some(early) => format!("But {}: {}.", afterwards(words, early, back.1), came(back.1, early)),
+    };
+    let mut story = vec![first, second];
+    let (Some(one), Some(other)) = (forth.0, back.0) else {
+        story.push(words.why_only_at_first());
+        return story;
+    };
+    if sole_value(one) == sole_value(back.1) && sole_value(other) == sole_value(forth.1) {
+        let (one, other) = (value(one), value(other));
+        story.push(format!("Each value was written once, so {one} cannot come both before and after {other}."));
+        return story;
+    }
+    let replaced = |op: &&Operation| {
+        op.request.function == Function::Cas
+            && operations.iter().any(|other| sole_value(other) == Some(op.request.expected))
+    };
+    let replaced = operations.iter().filter(replaced);
+    story.extend(replaced.map(|op| {
+        let (before, after) = (words.value(op.request.expected), words.value(op.request.argument));
+        format!("But {}: nothing can have come between {before} and {after}.", words.told(op))
+    }));
+    story
+}
+
+/// `at 0.017000 s p2 asked n1 and read 4, 10.0 ms after p0's write of 5 had returned`, as far as
+/// the history says that.
+fn afterwards(words: Words<'_>, early: &Operation, late: &Operation) -> String {
+    let (process, begins, past) = (words.process(late), begins(words, late), past(words, early));
+    if !words.has_times() {
+        return format!("after {past}, {process} {begins}");
+    }
+    let gap = base::units::show_duration(late.sent.since(early.done));
+    format!("at {} {process} {begins}, {gap} after {past}", words.instant(late.sent))
+}
+
+/// `asked n1 and read 4`, `wrote 5 on n1`: an invocation and what came of it.
+fn begins(words: Words<'_>, operation: &Operation) -> String {
+    let deed = words.deed(operation);
+    match (operation.request.function, words.node(operation)) {
+        (Function::Read, Some(node)) => format!("asked {node} and {deed}"),
+        (Function::Read, None) => format!("asked and {deed}"),
+        (_, Some(node)) => format!("{deed} on {node}"),
+        (_, None) => deed,
+    }
+}
+
+/// `p0's write of 5 had returned`, `p1 had read 5`.
+fn past(words: Words<'_>, operation: &Operation) -> String {
+    let process = words.process(operation);
+    match operation.request.function {
+        Function::Write => format!("{process}'s write of {} had returned", words.value(operation.request.argument)),
+        _ => format!("{process} had {}", words.deed(operation)),
+    }
+}
+
+fn no_order(words: Words<'_>, operations: &[Operation]) -> Vec<String> {
+    let mut story: Vec<String> = operations.iter().map(|op| format!("{}.", words.told(op))).collect();
+    story.push("No order of these operations that respects their times explains what they returned.".to_string());
+    story
+}

@@ -1,0 +1,105 @@
+//! Values that a history reads and nobody wrote, because the registers began with them.
+
+use check_types::Class;
+use history::txn::{INITIAL, Kind, Micro, NEVER, Transactions};
+use history::{Columns, Function, History, NIL, Outcome};
+
+use crate::{Anomaly, AnomalyKind, Report};
+
+/// Where a user says what registers hold at first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Setting {
+    /// An option of the command that judges a file.
+    Option,
+    /// The plan of a run.
+    Plan,
+}
+
+impl Setting {
+    /// What to write there.
+    pub fn told(self, value: &str) -> String {
+        let plain = |c: char| c.is_alphanumeric() || "-_.:/".contains(c);
+        match self {
+            Setting::Plan => format!("workload.initial = {value}"),
+            Setting::Option if value.chars().all(plain) => format!("--option initial={value}"),
+            Setting::Option => format!("--option 'initial={}'", value.replace('\'', "'\\''")),
+        }
+    }
+
+    /// The advice, for a value that nobody wrote.
+    pub fn advice(self, value: &str) -> String {
+        let setting = self.told(value);
+        format!(
+            "Nobody wrote {value}, which is read before the first write only: if registers begin with it, say `{setting}`."
+        )
+    }
+}
+
+/// Adds to an anomaly what to say if the value that nobody wrote was there from the beginning.
+pub fn suggest_initial(report: &mut Report, history: &History, setting: Setting) {
+    let unwritten = |anomaly: &&mut Anomaly| anomaly.kind == AnomalyKind::PhantomRead;
+    let Some(anomaly) = report.anomalies.iter_mut().find(unwritten) else { return };
+    let seen = anomaly.operations.iter().find_map(|op| match op.request.function {
+        Function::Read => Some((op.request.key, op.completion.result)),
+        Function::Cas => Some((op.request.key, op.request.expected)),
+        _ => None,
+    });
+    let Some((key, value)) = seen.filter(|(_, value)| *value != NIL) else { return };
+    if is_read_before_writes_only(&history.operations, key, value) {
+        anomaly.story.push(setting.advice(&history.value_name(value)));
+    }
+}
+
+/// The same of transactions on registers.
+pub fn suggest_initial_of_transactions(report: &mut Report, history: &Transactions) {
+    let Some(anomaly) = report.anomalies.iter_mut().find(|anomaly| anomaly.title == Class::GarbageRead.name()) else {
+        return;
+    };
+    let reads = anomaly.indices.iter().flat_map(|t| history.ops(*t)).filter(|op| op.kind == Kind::Read);
+    let unwritten = |op: &&Micro| op.value < INITIAL && is_read_first(history, op);
+    if let Some(op) = reads.clone().find(unwritten) {
+        anomaly.story.push(Setting::Option.advice(&history.value(op.value)));
+    }
+}
+
+/// Whether nobody wrote the version, and whoever saw it had begun before the first write to its key
+/// was over.
+fn is_read_first(history: &Transactions, seen: &Micro) -> bool {
+    let (mut first_write, mut last_read) = (NEVER, 0);
+    for t in 0..history.len() as u32 {
+        let ok = history.outcome[t as usize] == Outcome::Ok;
+        for op in history.ops(t).iter().filter(|op| op.key == seen.key) {
+            match op.kind {
+                Kind::Write if op.value == seen.value => return false,
+                Kind::Write if ok => first_write = first_write.min(history.completed[t as usize]),
+                Kind::Read if ok && op.value == seen.value => last_read = last_read.max(history.invoked[t as usize]),
+                _ => {}
+            }
+        }
+    }
+    last_read <= first_write
+}
+
+/// Whether nobody tried to write the value to the key, and whoever saw it had asked before the
+/// first write was over.
+fn is_read_before_writes_only(columns: &Columns, key: u32, value: u64) -> bool {
+    let (mut first_write, mut last_read) = (u64::MAX, 0);
+    for at in (0..columns.len()).filter(|at| columns.key[*at] == key) {
+        let (function, ok) = (columns.function[at], columns.outcome[at] == Outcome::Ok);
+        if function.is_mutation() {
+            if columns.argument[at] == value {
+                return false;
+            }
+            first_write = first_write.min(if ok { columns.done[at] } else { u64::MAX });
+        }
+        let sees = match function {
+            Function::Read => columns.result[at],
+            Function::Cas => columns.expected[at],
+            _ => NIL,
+        };
+        if ok && sees == value {
+            last_read = last_read.max(columns.sent[at]);
+        }
+    }
+    last_read <= first_write
+}

@@ -1,0 +1,111 @@
+//! What stories and pictures call the processes, values, nodes and times of a history: as its
+//! source does, and nothing that it does not say.
+
+use base::Time;
+use history::{Function, History, Labels, NIL, Operation, Outcome};
+
+/// A process by the name that its source gives it: `process 9`, `process "reader"`.
+pub fn process(name: &str) -> String {
+    let is_number = !name.is_empty() && name.bytes().all(|byte| byte.is_ascii_digit());
+    if is_number { format!("process {name}") } else { format!("process {name:?}") }
+}
+
+/// The same; in a run of ours, which names the nodes too, `p9` as everywhere in its report.
+pub fn client(labels: &Labels, number: u32) -> String {
+    let name = labels.process_name(number);
+    if labels.has_nodes() && name == number.to_string() { format!("p{number}") } else { process(&name) }
+}
+
+/// The title of an anomaly: `stale read, key 1`; without the key where the history has none.
+pub fn title(history: &History, what: &str, key: u32) -> String {
+    if history.labels.has_keys() { format!("{what}, key {}", history.key_name(key)) } else { what.to_string() }
+}
+
+/// Operations on registers, in the words of their history.
+#[derive(Clone, Copy)]
+pub struct Words<'a> {
+    history: &'a History,
+}
+
+impl<'a> Words<'a> {
+    pub fn of(history: &'a History) -> Words<'a> {
+        Words { history }
+    }
+
+    /// A value as people read it.
+    pub fn value(self, value: u64) -> String {
+        match self.history.value_name(value) {
+            name if value == NIL && name == "nil" => "nothing".to_string(),
+            name => name.into_owned(),
+        }
+    }
+
+    /// What every key holds at first.
+    pub fn initial(self) -> String {
+        self.value(NIL)
+    }
+
+    /// Why no two updates can both find what was there at first.
+    pub fn only_at_first(self) -> String {
+        match self.initial().as_str() {
+            "nothing" => "a key is empty only once".to_string(),
+            initial => format!("a key holds {initial} only at first"),
+        }
+    }
+
+    pub fn why_only_at_first(self) -> String {
+        match self.initial().as_str() {
+            "nothing" => "Nothing deletes, so a key is empty only before its first write.".to_string(),
+            initial => format!("Nobody writes {initial}, so a key holds it only before its first write."),
+        }
+    }
+
+    pub fn process(self, operation: &Operation) -> String {
+        client(&self.history.labels, operation.process.0)
+    }
+
+    /// The node that was asked, if the history says so.
+    pub fn node(self, operation: &Operation) -> Option<String> {
+        self.history.has_nodes().then(|| operation.node.to_string())
+    }
+
+    /// Whether the history tells times; without, they only put operations in order.
+    pub fn has_times(self) -> bool {
+        self.history.has_times()
+    }
+
+    /// What an operation did: `read 4`, `wrote 5`, `replaced 4 by 5`.
+    pub fn deed(self, operation: &Operation) -> String {
+        let request = &operation.request;
+        let (argument, expected) = (self.value(request.argument), self.value(request.expected));
+        match (request.function, operation.completion.outcome) {
+            (Function::Read, _) => format!("read {}", self.value(operation.completion.result)),
+            (Function::Write, Outcome::Ok) => format!("wrote {argument}"),
+            (Function::Write, Outcome::Info) => format!("tried to write {argument} (outcome unknown)"),
+            (Function::Write, Outcome::Fail) => format!("failed to write {argument} ({})", operation.completion.error),
+            (_, Outcome::Ok) => format!("replaced {expected} by {argument}"),
+            (_, Outcome::Info) => format!("tried to replace {expected} by {argument} (outcome unknown)"),
+            (_, Outcome::Fail) => {
+                format!("failed to replace {expected} by {argument} ({})", operation.completion.error)
+            }
+        }
+    }
+
+    /// The operation and when it ran: `p3 read 4 (1.180 s to 1.200 s)`.
+    pub fn told(self, operation: &Operation) -> String {
+        let (process, deed) = (self.process(operation), self.deed(operation));
+        let ended = operation.done != Time::MAX;
+        match (self.has_times(), ended) {
+            (true, true) => {
+                format!("{process} {deed} ({} to {})", self.instant(operation.sent), self.instant(operation.done))
+            }
+            (true, false) => format!("{process} {deed} ({}, never answered)", self.instant(operation.sent)),
+            (false, _) => format!("{process} {deed}"),
+        }
+    }
+
+    /// Seconds, with as many digits as tell instants of a network apart.
+    pub fn instant(self, time: Time) -> String {
+        format!("{:.6} s", time.seconds())
+    }
+}

@@ -1,0 +1,127 @@
+//! A cycle of transactions in sentences: who did what, and why each must precede the next.
+
+use check_report::words;
+use check_types::{Edge, EdgeKind, TxnAnomaly};
+use history::txn::{INITIAL, Kind, Micro, Transactions, UNREAD};
+
+use super::cycles::Found;
+use super::overwrites;
+
+/// The witness of a cycle: its transactions, and a sentence per edge.
+pub fn explain(transactions: &Transactions, found: Found) -> TxnAnomaly {
+    let members: Vec<u32> = found.cycle.iter().map(|edge| edge.from).collect();
+    let mut story: Vec<String> = members.iter().map(|t| show_transaction(transactions, *t)).collect();
+    story.extend(found.cycle.iter().map(|edge| precedence(transactions, edge)));
+    let names: Vec<String> = members.iter().chain(members.first()).map(|t| transactions.name(*t)).collect();
+    let plain = found.class.in_plain_words(found.variant).map_or(String::new(), |word| format!(" ({word})"));
+    story.push(format!("so {}: no order is left{plain}", names.join(" before ")));
+    TxnAnomaly { class: found.class, variant: found.variant, story, transactions: members, cycle: found.cycle }
+}
+
+/// `T0 must precede T1: T1 read x = 1 of T0`
+pub fn precedence(transactions: &Transactions, edge: &Edge) -> String {
+    let (from, to) = (transactions.name(edge.from), transactions.name(edge.to));
+    format!("{from} must precede {to}: {}", reason(transactions, edge))
+}
+
+/// `T3 (process 1): append x 1, read y [2]`
+pub fn show_transaction(transactions: &Transactions, t: u32) -> String {
+    let ops: Vec<String> = transactions.ops(t).iter().map(|op| transactions.show(op)).collect();
+    let outcome = match transactions.outcome[t as usize] {
+        history::Outcome::Ok => "",
+        history::Outcome::Fail => " (failed)",
+        history::Outcome::Info => " (unknown outcome, but observed)",
+    };
+    let process = process(transactions, t).map_or(String::new(), |process| format!(" ({process})"));
+    format!("{}{process}: {}{outcome}", transactions.name(t), ops.join(", "))
+}
+
+/// `process 9`, as the history calls it; `None` if it names none.
+pub fn process(transactions: &Transactions, t: u32) -> Option<String> {
+    (!transactions.anonymous).then(|| words::process(&transactions.process_name(transactions.process[t as usize])))
+}
+
+/// Why the first transaction of an edge must precede the second.
+pub fn reason(transactions: &Transactions, edge: &Edge) -> String {
+    let (from, to) = (transactions.name(edge.from), transactions.name(edge.to));
+    match edge.kind() {
+        EdgeKind::So => match process(transactions, edge.from) {
+            Some(process) => format!("{process} ran {from} first"),
+            None => format!("{from} came first"),
+        },
+        EdgeKind::Rt => {
+            let (done, sent) = (transactions.done[edge.from as usize], transactions.sent[edge.to as usize]);
+            let gap = sent.since(done);
+            if gap.is_zero() {
+                return format!("{from} had completed when {to} was invoked");
+            }
+            format!("{from} had completed {} before {to} was invoked", base::units::show_duration(gap))
+        }
+        EdgeKind::Wr => saw(transactions, edge),
+        EdgeKind::Rw => missed(transactions, edge),
+        EdgeKind::Ww => overwrites::reason(transactions, edge),
+    }
+}
+
+/// The second transaction read what the first wrote.
+fn saw(transactions: &Transactions, edge: &Edge) -> String {
+    let (from, to, name) = described(transactions, edge);
+    let versions = written(transactions, edge.from, edge.key());
+    let shown = |op: &&Micro| versions.iter().rfind(|version| sees(transactions, op, **version)).copied();
+    let read = reads(transactions, edge.to, edge.key()).find_map(|op| Some((op, shown(&op)?)));
+    match read {
+        Some((op, _)) if op.kind == Kind::Read => format!("{to} read {name} = {} of {from}", seen(transactions, op)),
+        Some((op, version)) => {
+            format!("{to} read {name} = {}, with {} of {from}", seen(transactions, op), transactions.value(version))
+        }
+        None => format!("{to} read {name} from {from}"),
+    }
+}
+
+/// The first transaction read a state from before the second wrote.
+fn missed(transactions: &Transactions, edge: &Edge) -> String {
+    let (from, to, name) = described(transactions, edge);
+    let versions = written(transactions, edge.to, edge.key());
+    let unseen = |op: &&Micro| versions.iter().find(|version| !sees(transactions, op, **version)).copied();
+    let own =
+        |op: &Micro| matches!(op.kind, Kind::Read) && op.value != INITIAL && replaced(transactions, edge, op.value);
+    let mut all = reads(transactions, edge.from, edge.key());
+    let Some((op, version)) = all.find_map(|op| Some((op, unseen(&op)?))) else {
+        return format!("{from} read {name} before {to} wrote to it");
+    };
+    let (read, version) = (seen(transactions, op), transactions.value(version));
+    if own(op) {
+        return format!("{from} read {name} = {read}, which {to} read too and replaced by {version}");
+    }
+    format!("{from} read {name} = {read}, without {version} of {to}")
+}
+
+/// Whether the second transaction of an edge read a version before it wrote.
+fn replaced(transactions: &Transactions, edge: &Edge, version: u32) -> bool {
+    reads(transactions, edge.to, edge.key()).any(|op| op.value == version)
+}
+
+fn described<'a>(transactions: &'a Transactions, edge: &Edge) -> (String, String, &'a str) {
+    (transactions.name(edge.from), transactions.name(edge.to), &transactions.keys[edge.key() as usize])
+}
+
+fn written(transactions: &Transactions, t: u32, key: u32) -> Vec<u32> {
+    let ops = transactions.ops(t).iter();
+    ops.filter(|op| op.key == key && matches!(op.kind, Kind::Append | Kind::Write)).map(|op| op.value).collect()
+}
+
+fn sees(transactions: &Transactions, op: &Micro, version: u32) -> bool {
+    op.kind == Kind::Read && op.value == version || transactions.list(op).contains(&version)
+}
+
+fn reads(transactions: &Transactions, t: u32, key: u32) -> impl Iterator<Item = &Micro> {
+    let ops = transactions.ops(t).iter();
+    ops.filter(move |op| op.key == key && op.kind.is_read() && op.value != UNREAD)
+}
+
+fn seen(transactions: &Transactions, op: &Micro) -> String {
+    match op.kind {
+        Kind::ReadList => transactions.show_list(transactions.list(op)),
+        _ => transactions.value(op.value),
+    }
+}

@@ -1,0 +1,156 @@
+//! Why a key had one transaction's version before another's, in words: who saw it.
+
+use std::collections::{BTreeMap, VecDeque};
+
+use check_types::Edge;
+use history::Outcome;
+use history::txn::{INITIAL, Kind, Micro, Transactions, UNREAD};
+
+/// The order of the versions of a key that two transactions wrote, and who tells it. Linear in the
+/// history, so best told of a part.
+pub fn reason(transactions: &Transactions, edge: &Edge) -> String {
+    let order = Order::new(transactions, edge);
+    let told = order.by_replacement().or_else(|| order.by_list()).or_else(|| order.by_reader());
+    told.unwrap_or_else(|| {
+        let (from, to) = (transactions.name(edge.from), transactions.name(edge.to));
+        format!("{} had the version of {from} before that of {to}", order.key)
+    })
+}
+
+struct Order<'a> {
+    transactions: &'a Transactions,
+    edge: &'a Edge,
+    /// The name of the key.
+    key: &'a str,
+    /// What the first transaction wrote to it, and what the second did.
+    first: Vec<u32>,
+    second: Vec<u32>,
+}
+
+impl<'a> Order<'a> {
+    fn new(transactions: &'a Transactions, edge: &'a Edge) -> Order<'a> {
+        let writes = |t: u32| -> Vec<u32> {
+            let ops = transactions.ops(t).iter().filter(|op| op.key == edge.key());
+            ops.filter(|op| matches!(op.kind, Kind::Append | Kind::Write)).map(|op| op.value).collect()
+        };
+        let key = &transactions.keys[edge.key() as usize];
+        Order { transactions, edge, key, first: writes(edge.from), second: writes(edge.to) }
+    }
+
+    fn names(&self) -> (String, String) {
+        (self.transactions.name(self.edge.from), self.transactions.name(self.edge.to))
+    }
+
+    /// All reads of the key.
+    fn reads(&self) -> impl Iterator<Item = (u32, &'a Micro)> {
+        let ok = |t: &u32| self.transactions.outcome[*t as usize] == Outcome::Ok;
+        let key = self.edge.key();
+        (0..self.transactions.len() as u32).filter(ok).flat_map(move |t| {
+            let read = move |op: &&Micro| op.key == key && op.kind.is_read() && op.value != UNREAD;
+            self.transactions.ops(t).iter().filter(read).map(move |op| (t, op))
+        })
+    }
+
+    /// The second transaction read what the first wrote, and replaced it.
+    fn by_replacement(&self) -> Option<String> {
+        let ops = self.transactions.ops(self.edge.to).iter().filter(|op| op.key == self.edge.key());
+        let ops: Vec<&Micro> = ops.collect();
+        let read = ops.iter().position(|op| op.kind == Kind::Read && self.first.contains(&op.value))?;
+        let write = ops[read..].iter().find(|op| op.kind == Kind::Write)?;
+        let (from, to) = self.names();
+        let (old, new) = (self.transactions.value(ops[read].value), self.transactions.value(write.value));
+        Some(format!("{to} read {} = {old} of {from} and replaced it by {new}", self.key))
+    }
+
+    /// A list shows an element of the first transaction before one of the second; else one shows
+    /// nothing of the second yet.
+    fn by_list(&self) -> Option<String> {
+        let (from, to) = self.names();
+        let value = |version: &u32| self.transactions.value(*version);
+        let lists = || self.reads().map(|(t, op)| (t, self.transactions.list(op)));
+        let neighbours = |list: &[u32]| -> Option<(u32, u32)> {
+            let late = |at: usize| list[at..].iter().find(|version| self.second.contains(version)).copied();
+            let early = (0..list.len()).rev().filter(|at| self.first.contains(&list[*at]));
+            early.into_iter().find_map(|at| Some((list[at], late(at)?)))
+        };
+        let both = lists().filter_map(|(t, list)| Some((list.len(), t, list, neighbours(list)?))).min();
+        if let Some((_, t, list, (a, b))) = both {
+            let (reader, list) = (self.transactions.name(t), self.transactions.show_list(list));
+            let (a, b) = (value(&a), value(&b));
+            return Some(format!("{reader} read {} = {list}, with {a} of {from} before {b} of {to}", self.key));
+        }
+        let shows = |version: &&u32| lists().any(|(_, list)| list.contains(version));
+        let unseen = self.second.iter().find(|version| !shows(version))?;
+        let ends = |list: &[u32]| list.iter().rfind(|version| self.first.contains(version)).copied();
+        let (_, t, list, last) = lists().filter_map(|(t, list)| Some((list.len(), t, list, ends(list)?))).min()?;
+        let (reader, list) = (self.transactions.name(t), self.transactions.show_list(list));
+        let (last, unseen) = (value(&last), value(unseen));
+        Some(format!("{reader} read {} = {list}, with {last} of {from} and not yet {unseen} of {to}", self.key))
+    }
+
+    /// Somebody had the first transaction behind it and read what the second wrote: then that came
+    /// later.
+    fn by_reader(&self) -> Option<String> {
+        let saw = |op: &Micro| match op.kind {
+            Kind::Read => self.second.contains(&op.value),
+            _ => self.transactions.list(op).last().is_some_and(|last| self.second.contains(last)),
+        };
+        let readers: BTreeMap<u32, &Micro> = self.reads().filter(|(t, op)| *t != self.edge.from && saw(op)).collect();
+        let (way, reader) = self.way(&readers)?;
+        let op = readers[&reader];
+        let read = match op.kind {
+            Kind::Read => self.transactions.value(op.value),
+            _ => self.transactions.show_list(self.transactions.list(op)),
+        };
+        let (from, to) = self.names();
+        let key = self.key;
+        let reader = self.transactions.name(reader);
+        Some(format!("{way}, yet {reader} read {key} = {read} of {to}: so {key} had the version of {from} before that"))
+    }
+
+    /// How one of these transactions has the first behind it, and which it is: the nearest.
+    fn way(&self, readers: &BTreeMap<u32, &Micro>) -> Option<(String, u32)> {
+        let mut steps: BTreeMap<u32, String> = BTreeMap::new();
+        let mut queue = VecDeque::from([(self.edge.from, String::new())]);
+        while let Some((t, way)) = queue.pop_front() {
+            if t != self.edge.from && readers.contains_key(&t) {
+                return Some((way, t));
+            }
+            for next in (0..self.transactions.len() as u32).filter(|next| *next != self.edge.from) {
+                if steps.contains_key(&next) {
+                    continue;
+                }
+                if let Some(step) = self.step(t, next) {
+                    let way = if way.is_empty() { step.clone() } else { format!("{way}, {step}") };
+                    steps.insert(next, step);
+                    queue.push_back((next, way));
+                }
+            }
+        }
+        None
+    }
+
+    /// Why a transaction has another behind it: it read from it, or followed it in its process.
+    fn step(&self, before: u32, after: u32) -> Option<String> {
+        let transactions = self.transactions;
+        if transactions.outcome[after as usize] != Outcome::Ok {
+            return None;
+        }
+        let wrote = |version: &u32| {
+            let mut ops = transactions.ops(before).iter();
+            ops.any(|op| matches!(op.kind, Kind::Append | Kind::Write) && op.value == *version)
+        };
+        let (a, b) = (transactions.name(before), transactions.name(after));
+        let seen = transactions.ops(after).iter().filter(|op| op.kind.is_read()).find_map(|op| {
+            let versions = if op.kind == Kind::Read { std::slice::from_ref(&op.value) } else { transactions.list(op) };
+            let version = versions.iter().rfind(|version| **version < INITIAL && wrote(version))?;
+            Some((&transactions.keys[op.key as usize], transactions.value(*version)))
+        });
+        if let Some((key, value)) = seen {
+            return Some(format!("{b} saw {value} of {a} in {key}"));
+        }
+        let same =
+            !transactions.anonymous && transactions.process[before as usize] == transactions.process[after as usize];
+        (same && before < after).then(|| format!("{b} followed {a} in its process"))
+    }
+}

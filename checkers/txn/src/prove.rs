@@ -1,0 +1,269 @@
+//! Orders for the levels that hold where no schedule proves them all: found here, believed only
+//! after [`isolation`](verifier::isolation) has replayed them.
+//!
+//! Levels are sets of forbidden anomalies, so what has to be shown is that each of these is absent.
+//! The strongest question comes first, as its order answers most of the others. Where the order of
+//! versions is known, an order is one that keeps the edges which the rule has: begun with the order
+//! of time, which nearly all of them keep. Elsewhere it is what the checkers of weak levels and the
+//! solver found.
+
+use check_types::{Class, Classes, Commits, Edge, EdgeKind, Rule, Variant, class_bit};
+use history::txn::{Kind, NEVER, Transactions};
+use verifier::isolation::{NONE, Replay, excluded, previous, replay};
+
+use super::statements;
+use super::weak::windows::{Edges, Order};
+
+/// What is known of a history.
+pub struct Material {
+    /// Which transactions happened.
+    pub live: Vec<bool>,
+    /// Their dependencies; all of them, if `known`.
+    pub edges: Vec<Edge>,
+    /// Whether the order of versions is known.
+    pub known: bool,
+    /// Orders that were found on the way.
+    pub stock: Vec<Commits>,
+}
+
+/// What was proven.
+#[derive(Default)]
+pub struct Proven {
+    /// The orders, each replayed.
+    pub commits: Vec<Commits>,
+    /// The anomalies that are absent then.
+    pub absent: Classes,
+    /// Orders that were refused, what they should have shown, and why they do not.
+    pub refused: Vec<(Classes, String)>,
+}
+
+/// Questions, strongest first, and the rule whose orders answer each.
+const QUESTIONS: [(Class, Rule); 13] = [
+    (Class::G2Item, Rule::Serial),
+    (Class::GNonadjacent, Rule::Snapshot),
+    (Class::PrefixCycle, Rule::Prefix),
+    (Class::GUpdate, Rule::Updates),
+    (Class::GMsr, Rule::Statements),
+    (Class::GSingle, Rule::Parallel),
+    (Class::GMonotonic, Rule::MonotonicView),
+    (Class::StaleCausal, Rule::Causal),
+    (Class::FracturedRead, Rule::Atomic),
+    (Class::VanishedTransaction, Rule::MonotonicAtomic),
+    (Class::LostUpdate, Rule::Cursor),
+    (Class::G1c, Rule::Committed),
+    (Class::G0, Rule::Written),
+];
+
+/// Shows that none of the `wanted` anomalies is there, as far as orders can; those that are
+/// `broken` are.
+pub fn prove(transactions: &Transactions, (wanted, broken): (Classes, Classes), material: &Material) -> Proven {
+    let mut proven = Proven::default();
+    for (class, rule) in QUESTIONS {
+        for variant in Variant::ALL.into_iter().rev() {
+            let question = class_bit(class, variant);
+            if wanted & question & !proven.absent != 0 {
+                let asked = Asked { question, rule: fitting(rule, broken), keep: variant, broken };
+                answer(transactions, &asked, material, &mut proven);
+            }
+        }
+    }
+    proven
+}
+
+/// A question, what may answer it, and what no answer may contradict.
+struct Asked {
+    question: Classes,
+    rule: Rule,
+    keep: Variant,
+    broken: Classes,
+}
+
+fn answer(transactions: &Transactions, asked: &Asked, material: &Material, proven: &mut Proven) {
+    let (rule, keep) = (asked.rule, asked.keep);
+    let fits = |rule, keep| {
+        let shown = excluded(rule, keep);
+        shown & asked.question != 0 && shown & asked.broken == 0
+    };
+    let found = material.stock.iter().find(|commits| fits(commits.rule, commits.keep)).cloned();
+    let own = || {
+        fits(rule, keep)
+            .then(|| order(transactions, material, rule, keep).map(|order| Commits { rule, keep, order }))
+            .flatten()
+    };
+    let Some(commits) = found.or_else(own) else { return };
+    let shown = excluded(commits.rule, commits.keep);
+    match replay(transactions, &commits) {
+        Replay::Fits => {
+            proven.absent |= shown;
+            proven.commits.push(commits);
+        }
+        Replay::Doubt(doubt) => proven.refused.push((shown, doubt.why)),
+        Replay::TooLong => {}
+    }
+}
+
+/// A rule that fits the history.
+fn fitting(rule: Rule, broken: Classes) -> Rule {
+    match rule {
+        Rule::Parallel if broken & class_bit(Class::Internal, Variant::Plain) != 0 => Rule::Consistent,
+        rule => rule,
+    }
+}
+
+/// An order of transactions, or of their starts and commits, that keeps what a rule asks for.
+/// O(edges + transactions).
+fn order(transactions: &Transactions, material: &Material, rule: Rule, keep: Variant) -> Option<Vec<u32>> {
+    // Versions that nobody read may come in any order where only the order of commits counts.
+    let any = rule == Rule::Written || rule == Rule::Committed;
+    if !material.known && !any {
+        return None;
+    }
+    if rule == Rule::Statements {
+        return statements::commits(transactions, &material.live, &material.edges);
+    }
+    let nodes = Nodes { transactions, rule, width: if rule.is_split() { 2 } else { 1 } };
+    let time = Time::new(&nodes, material, keep);
+    let mut order = Order::given(time.at);
+    order.keep(&Known { nodes: &nodes, edges: &material.edges, time: &time.edges }).ok()?;
+    // One or two nodes each: a division takes much longer.
+    let inside = |node: &u32| material.live.get((node >> (nodes.width - 1)) as usize).copied().unwrap_or(false);
+    Some(order.at.into_iter().filter(inside).collect())
+}
+
+/// What is known from the data and from time.
+struct Known<'a> {
+    nodes: &'a Nodes<'a>,
+    edges: &'a [Edge],
+    time: &'a [Edge],
+}
+
+impl Edges for Known<'_> {
+    #[inline(always)]
+    fn each(&self, mut visit: impl FnMut(Edge, bool)) {
+        self.nodes.edges(self.edges, &mut visit);
+        self.time.iter().for_each(|edge| visit(*edge, true));
+    }
+}
+
+/// A node for each transaction, or one for its start and one for its commit.
+struct Nodes<'a> {
+    transactions: &'a Transactions,
+    rule: Rule,
+    width: u32,
+}
+
+impl Nodes<'_> {
+    fn start(&self, t: u32) -> u32 {
+        t * self.width
+    }
+
+    fn commit(&self, t: u32) -> u32 {
+        t * self.width + self.width - 1
+    }
+
+    #[inline(always)]
+    fn edges(&self, edges: &[Edge], mut visit: impl FnMut(Edge, bool)) {
+        let writes = |t: u32| self.transactions.ops(t).iter().any(|op| matches!(op.kind, Kind::Append | Kind::Write));
+        // From the start or the commit of the one to those of the other, by kind, which is as good
+        // as random: so nothing branches on it.
+        let (start, commit) = (0, self.width - 1);
+        let ends = [EdgeKind::Ww, EdgeKind::Wr, EdgeKind::Rw, EdgeKind::So, EdgeKind::Rt].map(|kind| match kind {
+            EdgeKind::Rw => (start, commit, self.rule <= Rule::Prefix),
+            EdgeKind::Wr => (commit, start, self.rule != Rule::Written),
+            EdgeKind::Ww if self.rule == Rule::Prefix => (commit, commit, true),
+            _ => (commit, start, true),
+        });
+        for edge in edges {
+            let (from, to, counts) = ends[edge.kind() as usize];
+            let counts = counts || self.rule == Rule::Updates && writes(edge.from);
+            visit(edge.between(edge.from * self.width + from, edge.to * self.width + to), counts);
+        }
+        if self.width == 2 {
+            let both = |t: u32| Edge::new(EdgeKind::So, self.start(t), self.commit(t), 0);
+            (0..self.transactions.len() as u32).for_each(|t| visit(both(t), true));
+        }
+    }
+}
+
+/// What is known without the data.
+struct Time {
+    /// The nodes in order of time; where real time counts, instants behind completions too.
+    at: Vec<u32>,
+    edges: Vec<Edge>,
+}
+
+impl Time {
+    fn new(nodes: &Nodes, material: &Material, keep: Variant) -> Time {
+        let count = nodes.transactions.len() * 3;
+        let mut time = Time { at: Vec::with_capacity(count), edges: Vec::with_capacity(count) };
+        if keep == Variant::Realtime && nodes.transactions.timed {
+            time.instants(nodes, &material.live);
+            return time;
+        }
+        for (t, completion) in events(nodes.transactions) {
+            // Which of two comes next is as good as random, so a start and a commit are put down
+            // alike.
+            if nodes.width == 2 || completion {
+                time.at.push(t * nodes.width + (nodes.width - 1) * u32::from(completion));
+            }
+            if !completion & (nodes.transactions.completed[t as usize] == NEVER) {
+                time.at.push(nodes.commit(t));
+            }
+        }
+        if keep >= Variant::Process {
+            time.sessions(nodes, &material.live);
+        }
+        time
+    }
+
+    /// An instant behind completions that no invocation comes between: what is invoked later comes
+    /// behind it.
+    fn instants(&mut self, nodes: &Nodes, live: &[bool]) {
+        let transactions = nodes.transactions;
+        // The next instant, whether it is still to come, and the last one.
+        let (mut instant, mut comes, mut last) = (transactions.len() as u32 * nodes.width, false, None);
+        for (t, completion) in events(transactions) {
+            if completion {
+                self.at.push(nodes.commit(t));
+                if live[t as usize] {
+                    self.edges.push(Edge::new(EdgeKind::Rt, nodes.commit(t), instant, 0));
+                    comes = true;
+                }
+                continue;
+            }
+            if std::mem::take(&mut comes) {
+                self.at.push(instant);
+                self.edges.extend(last.map(|last| Edge::new(EdgeKind::Rt, last, instant, 0)));
+                last = Some(instant);
+                instant += 1;
+            }
+            if nodes.width == 2 {
+                self.at.push(nodes.start(t));
+            }
+            if transactions.completed[t as usize] == NEVER {
+                self.at.push(nodes.commit(t));
+            }
+            self.edges.extend(last.map(|last| Edge::new(EdgeKind::Rt, last, nodes.start(t), 0)));
+        }
+        self.at.extend(comes.then_some(instant));
+    }
+
+    fn sessions(&mut self, nodes: &Nodes, live: &[bool]) {
+        let before = previous(nodes.transactions).into_iter().zip(0..);
+        let follows = before.filter(|(before, t)| *before != NONE && live[*t as usize]);
+        self.edges.extend(follows.map(|(before, t)| Edge::new(EdgeKind::So, nodes.commit(before), nodes.start(t), 0)));
+    }
+}
+
+/// Invocations and completions of all transactions, in order of time.
+fn events(transactions: &Transactions) -> impl Iterator<Item = (u32, bool)> {
+    let count = transactions.len() as u32;
+    let mut events = vec![NEVER; 2 * count as usize];
+    for t in 0..count {
+        events[transactions.invoked[t as usize] as usize] = 2 * t;
+        if let Some(event) = events.get_mut(transactions.completed[t as usize] as usize) {
+            *event = 2 * t + 1;
+        }
+    }
+    events.into_iter().filter(|event| *event != NEVER).map(|event| (event / 2, event % 2 == 1))
+}

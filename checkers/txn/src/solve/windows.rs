@@ -1,0 +1,248 @@
+//! An order of transactions that is wrong in few places, mended there.
+//!
+//! One after another, in the order that [`greedy`] makes of them, most transactions read what they
+//! did read. Where one does not, a *window* is opened: from the transaction that comes too early to
+//! the one that comes too late. Everything before it comes before everything in it, so what is
+//! known and open inside is a small problem of its own, which is solved exactly:
+//! - if it has a solution in which the versions that are read later come last, the window is put in
+//!   that order;
+//! - if it has none even without its surroundings, neither has the whole;
+//! - else the window was too small.
+
+use check_types::{Edge, EdgeKind, Variant};
+use history::txn::Transactions;
+
+use super::form::Form;
+use super::problem::{Data, Problem};
+use super::saturate::Graph;
+use super::search::Searched;
+use super::{Effort, Solution, commits, greedy, order};
+use crate::graph::Adjacency;
+use crate::weak::NOBODY;
+
+/// Transactions in a window, at most.
+pub const WIDEST: usize = 4000;
+/// Steps of the search in one window.
+const STEPS: u64 = 1 << 19;
+
+/// An order of all transactions, or some that have none; `None` if windows do not tell. Of
+/// registers only.
+pub fn mend(
+    transactions: &Transactions,
+    data: &Data,
+    form: Form,
+    variant: Variant,
+    effort: &Effort,
+) -> Option<Solution> {
+    if !data.edges.is_empty() {
+        return None;
+    }
+    let effort = Effort { steps: effort.steps.min(STEPS), limit: effort.limit.clone() };
+    let mut windows = Windows::new(transactions, data, (form, variant), effort);
+    let mut open = windows.conflicts();
+    while !open.is_empty() {
+        merge(&mut open);
+        // Narrow ones first: they take less time and have the smaller witnesses.
+        open.sort_by_key(|(begin, end)| end - begin);
+        let too_wide = open.last().is_some_and(|(begin, end)| end - begin > WIDEST);
+        let (mut cores, mut widest, mut wider) = (Vec::new(), WIDEST, Vec::new());
+        for (begin, end) in open {
+            let width = end - begin;
+            if width > widest {
+                break;
+            }
+            if windows.effort.limit.exceeded().is_some() {
+                return None;
+            }
+            match windows.solve(begin, end) {
+                Solution::Order(order) => windows.put(begin, order),
+                Solution::None(core) => {
+                    cores.push(core);
+                    widest = widest.min(width * 2);
+                }
+                Solution::Unknown(_) if width == data.members.len() => return None,
+                Solution::Unknown(_) => {
+                    wider.push((begin.saturating_sub(width), (end + width).min(data.members.len())))
+                }
+            }
+        }
+        if let Some(core) = cores.into_iter().min_by_key(Vec::len) {
+            return Some(Solution::None(core));
+        }
+        if too_wide {
+            return None;
+        }
+        open = wider;
+    }
+    Some(Solution::Order(if form.split() { windows.events } else { windows.order }))
+}
+
+/// Joins those that overlap.
+fn merge(windows: &mut Vec<(usize, usize)>) {
+    windows.sort_unstable();
+    windows.dedup_by(|next, last| {
+        let overlap = next.0 < last.1;
+        last.1 = if overlap { last.1.max(next.1) } else { last.1 };
+        overlap
+    });
+}
+
+/// Which transactions prove that there is no order, by edges and pairs of them.
+type Core = fn(&Graph, Vec<u32>, Vec<(u32, u32)>) -> Vec<u32>;
+
+struct Windows<'a> {
+    transactions: &'a Transactions,
+    data: &'a Data,
+    question: (Form, Variant),
+    effort: Effort,
+    /// The transactions, in the order in which they commit, and the place of each.
+    order: Vec<u32>,
+    places: Vec<usize>,
+    /// If a transaction starts and commits: both, where no window begins or ends in between.
+    events: Vec<u32>,
+    /// Slots are versions: places in [`Data::writes`], and after them a slot for the initial
+    /// version of every key.
+    written: Adjacency,
+    read: Adjacency,
+    readers: Adjacency,
+}
+
+impl<'a> Windows<'a> {
+    fn new(transactions: &'a Transactions, data: &'a Data, question: (Form, Variant), effort: Effort) -> Windows<'a> {
+        let (count, slots) = (transactions.len(), data.writes.len() + transactions.keys.len());
+        let reads = greedy::reads(data);
+        let order = greedy::sketch(transactions, data, question.1, &effort.limit);
+        let mut places = vec![usize::MAX; count];
+        order.iter().enumerate().for_each(|(place, t)| places[*t as usize] = place);
+        Windows {
+            transactions,
+            data,
+            question,
+            effort,
+            events: order.iter().flat_map(|t| [t * 2, t * 2 + 1]).collect(),
+            order,
+            places,
+            written: Adjacency::new(count, data.writes.iter().zip(0..).map(|((_, writer), slot)| (*writer, slot))),
+            read: Adjacency::new(count, reads.iter().copied()),
+            readers: Adjacency::new(slots, reads.iter().map(|(reader, slot)| (*slot, *reader))),
+        }
+    }
+
+    /// Takes over the order of a window.
+    fn put(&mut self, begin: usize, order: Vec<u32>) {
+        let order = match self.question.0.split() {
+            true => {
+                self.events[begin * 2..begin * 2 + order.len()].copy_from_slice(&order);
+                commits(order)
+            }
+            false => order,
+        };
+        for (place, t) in (begin..).zip(order) {
+            self.order[place] = t;
+            self.places[t as usize] = place;
+        }
+    }
+
+    /// An order of a window that fits its surroundings, or that it has none without them either.
+    fn solve(&self, begin: usize, end: usize) -> Solution {
+        let mut members = self.order[begin..end].to_vec();
+        members.sort_unstable();
+        match self.search(&self.between(&members, end), |_, _, _| Vec::new()) {
+            Solution::None(_) => {
+                match self.search(&self.alone(&members), |graph, edges, pairs| graph.transactions(edges, pairs)) {
+                    Solution::Order(_) => Solution::Unknown("it depends on the surroundings".to_string()),
+                    other => other,
+                }
+            }
+            other => other,
+        }
+    }
+
+    fn search(&self, data: &Data, core: Core) -> Solution {
+        let (form, variant) = self.question;
+        let problem = Problem::new(self.transactions, data, variant);
+        if form == Form::Parallel {
+            // Snapshots are more than enough, and found faster: their graph has all
+            // anti-dependencies from the beginning.
+            let mut graph = Graph::new(&problem, Form::Snapshot);
+            if let Searched::Order(nodes) = order(&mut graph, &self.effort) {
+                return Solution::Order(commits(graph.members(&nodes)));
+            }
+        }
+        let mut graph = Graph::new(&problem, form);
+        match order(&mut graph, &self.effort) {
+            Searched::Order(nodes) => Solution::Order(graph.members(&nodes)),
+            Searched::None { edges, pairs, .. } => Solution::None(core(&graph, edges, pairs)),
+            Searched::GaveUp(reason) => Solution::Unknown(reason),
+        }
+    }
+
+    /// Key and writer.
+    fn version(&self, slot: u32) -> (u32, u32) {
+        let initial = || (slot - self.data.writes.len() as u32, NOBODY);
+        self.data.writes.get(slot as usize).copied().unwrap_or_else(initial)
+    }
+
+    /// For every read of something else than the latest version, from where to where something must
+    /// change.
+    fn conflicts(&self) -> Vec<(usize, usize)> {
+        let versions = self.data.writes.len();
+        let slots = versions + self.transactions.keys.len();
+        let mut current: Vec<u32> = (versions as u32..slots as u32).collect();
+        let mut replaced = vec![0; slots];
+        let mut conflicts = Vec::new();
+        for (place, t) in self.order.iter().enumerate() {
+            for slot in self.read.targets(*t) {
+                let (key, writer) = self.version(slot);
+                if current[key as usize] == slot {
+                    continue;
+                }
+                let written = if writer == NOBODY { 0 } else { self.places[writer as usize] };
+                conflicts.push(if written > place {
+                    (place, written + 1)
+                } else {
+                    (replaced[slot as usize], place + 1)
+                });
+            }
+            for slot in self.written.targets(*t) {
+                let old = std::mem::replace(&mut current[self.version(slot).0 as usize], slot);
+                replaced[old as usize] = place;
+            }
+        }
+        conflicts
+    }
+
+    /// What is known of some transactions if all others are left out.
+    fn alone(&self, members: &[u32]) -> Data {
+        let places = members.iter().map(|t| self.places[*t as usize] as u64).collect();
+        let mut data = Data { members: members.to_vec(), places, ..Data::default() };
+        for t in members {
+            data.writes.extend(self.written.targets(*t).map(|slot| self.version(slot)));
+            let reads = self.read.targets(*t).map(|slot| self.version(slot));
+            let known = reads.filter(|(_, writer)| *writer == NOBODY || members.binary_search(writer).is_ok());
+            data.reads.extend(known.map(|(key, writer)| (key, writer, *t)));
+        }
+        data.sorted()
+    }
+
+    /// What is known of the transactions of a window if others come before, and others after its
+    /// `end`.
+    fn between(&self, members: &[u32], end: usize) -> Data {
+        let mut data = self.alone(members);
+        for t in members {
+            let reads = self.read.targets(*t).map(|slot| self.version(slot));
+            let before = reads.filter(|(_, writer)| *writer != NOBODY && members.binary_search(writer).is_err());
+            data.reads.extend(before.map(|(key, _)| (key, NOBODY, *t)));
+            for slot in self.written.targets(*t) {
+                if self.readers.targets(slot).any(|reader| self.places[reader as usize] >= end) {
+                    let key = self.version(slot).0;
+                    let from = data.writes.partition_point(|(other, _)| *other < key);
+                    let same = data.writes[from..].iter().take_while(|(other, _)| *other == key);
+                    let others = same.filter(|(_, writer)| writer != t);
+                    data.edges.extend(others.map(|(_, writer)| Edge::new(EdgeKind::Ww, *writer, *t, key)));
+                }
+            }
+        }
+        data.sorted()
+    }
+}

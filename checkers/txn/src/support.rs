@@ -1,0 +1,277 @@
+//! What the order in a cycle may rest on beside its own transactions: proposals, which
+//! [`witness`](super::witness) judges.
+//!
+//! - Of lists: a read that shows an element of the one transaction before one of the other, or not
+//!   yet one of the other.
+//! - Of registers: a reader of the later version that had the writer of the earlier one behind it,
+//!   and the way from the one to the other.
+//! - Whoever wrote what the transactions read, and whoever saw a transaction of unknown outcome.
+
+use std::cell::OnceCell;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+
+use check_types::{EdgeKind, TxnAnomaly};
+use history::Outcome;
+use history::txn::{INITIAL, Kind, Micro, Transactions, UNREAD};
+
+use crate::graph::Adjacency;
+
+const NONE: u32 = u32::MAX;
+
+/// Proposes supporters for the anomalies of a history. What it needs to know of the whole is looked
+/// up once.
+pub struct Support<'a> {
+    transactions: &'a Transactions,
+    /// Who wrote each version; the last one, if several did.
+    writers: Vec<u32>,
+    /// Who follows whom by a process or by reading.
+    followers: OnceCell<Adjacency>,
+}
+
+/// One transaction wrote a version of a key before another did.
+#[derive(Clone, Copy)]
+struct Precedes {
+    before: u32,
+    after: u32,
+    key: u32,
+}
+
+impl<'a> Support<'a> {
+    pub fn new(transactions: &'a Transactions) -> Support<'a> {
+        let mut writers = vec![NONE; transactions.sizes().1];
+        for t in 0..transactions.len() as u32 {
+            for op in transactions.ops(t).iter().filter(|op| writes(op)) {
+                let known = &mut writers[op.value as usize];
+                if *known == NONE || transactions.outcome[t as usize] != Outcome::Fail {
+                    *known = t;
+                }
+            }
+        }
+        Support { transactions, writers, followers: OnceCell::new() }
+    }
+
+    /// Whether somebody wrote a version.
+    pub fn writer(&self, version: u32) -> Option<u32> {
+        Some(self.writers[version as usize]).filter(|writer| *writer != NONE)
+    }
+
+    /// The transactions of an anomaly and those that it may rest on.
+    pub fn of(&self, found: &TxnAnomaly) -> Vec<u32> {
+        let orders = self.orders(found);
+        let keys: BTreeSet<u32> = orders.iter().map(|order| order.key).chain(self.touched(found)).collect();
+        let readers = self.readers(&keys);
+        let mut all: BTreeSet<u32> = found.transactions.iter().copied().collect();
+        for order in orders {
+            let reads = readers.get(&order.key).map_or(&[][..], |reads| reads);
+            all.extend(self.list_with_both(order, reads));
+            all.extend(self.way_to_reader(order, reads));
+        }
+        for &t in &found.transactions {
+            if self.transactions.outcome[t as usize] == Outcome::Info {
+                all.extend(self.witness_of(t, &readers));
+            }
+        }
+        all.extend(self.forks(found, &keys));
+        let sources: Vec<u32> = all.iter().flat_map(|t| self.sources(*t, &keys)).collect();
+        all.extend(sources);
+        all.into_iter().collect()
+    }
+
+    /// The same with all who wrote what these read, and what those read, and so on; as many as fit.
+    pub fn with_sources(&self, some: &[u32], most: usize) -> Vec<u32> {
+        let mut all: BTreeSet<u32> = some.iter().copied().collect();
+        let mut open: VecDeque<u32> = some.iter().copied().collect();
+        while let Some(t) = open.pop_front() {
+            let reads = self.transactions.ops(t).iter().filter(|op| is_known_read(op));
+            let versions = reads.flat_map(|op| match op.kind {
+                Kind::Read => std::slice::from_ref(&op.value),
+                _ => self.transactions.list(op),
+            });
+            for writer in versions.filter(|version| **version != INITIAL).filter_map(|version| self.writer(*version)) {
+                if all.len() < most && all.insert(writer) {
+                    open.push_back(writer);
+                }
+            }
+        }
+        all.into_iter().collect()
+    }
+
+    /// The transactions on the keys of an anomaly that are nearest to it in time, of about so many
+    /// micro-operations.
+    pub fn near(&self, found: &TxnAnomaly, operations: usize) -> Vec<u32> {
+        let keys: BTreeSet<u32> = self.touched(found).collect();
+        let distance = |t: u32| found.transactions.iter().map(|member| member.abs_diff(t)).min().unwrap_or(t);
+        let on_keys = |t: &u32| self.transactions.ops(*t).iter().any(|op| keys.is_empty() || keys.contains(&op.key));
+        let mut near: Vec<u32> = (0..self.transactions.len() as u32).filter(on_keys).collect();
+        near.sort_by_key(|t| distance(*t));
+        let mut left = operations;
+        near.retain(|t| {
+            let ops = self.transactions.ops(*t);
+            let size = ops.len() + ops.iter().map(|op| self.transactions.list(op).len()).sum::<usize>();
+            let fits = size <= left;
+            left = left.saturating_sub(size);
+            fits || distance(*t) == 0
+        });
+        near
+    }
+
+    /// Which versions an anomaly says to be in order: those of its overwrites; without a cycle, all
+    /// that two of its transactions wrote.
+    fn orders(&self, found: &TxnAnomaly) -> Vec<Precedes> {
+        if !found.cycle.is_empty() {
+            let overwrites = found.cycle.iter().filter(|edge| edge.kind() == EdgeKind::Ww);
+            return overwrites.map(|edge| Precedes { before: edge.from, after: edge.to, key: edge.key() }).collect();
+        }
+        let pairs = found.transactions.iter().flat_map(|a| found.transactions.iter().map(move |b| (*a, *b)));
+        let both = |(before, after): (u32, u32)| {
+            let written = |t: u32| self.transactions.ops(t).iter().filter(|op| writes(op)).map(|op| op.key);
+            let others: BTreeSet<u32> = written(after).collect();
+            let keys: BTreeSet<u32> = written(before).filter(|key| others.contains(key)).collect();
+            keys.into_iter().map(move |key| Precedes { before, after, key })
+        };
+        pairs.filter(|(a, b)| a != b).flat_map(both).collect()
+    }
+
+    /// The keys that matter to an anomaly: those of its cycle, or all of its transactions.
+    fn touched(&self, found: &TxnAnomaly) -> impl Iterator<Item = u32> {
+        let data = found.cycle.iter().filter(|edge| !matches!(edge.kind(), EdgeKind::So | EdgeKind::Rt));
+        let named = found.transactions.iter().filter(|_| found.cycle.is_empty());
+        data.map(|edge| edge.key()).chain(named.flat_map(|t| self.transactions.ops(*t).iter().map(|op| op.key)))
+    }
+
+    /// Who read these keys, and what.
+    fn readers(&self, keys: &BTreeSet<u32>) -> BTreeMap<u32, Vec<(u32, &'a Micro)>> {
+        let mut readers: BTreeMap<u32, Vec<(u32, &Micro)>> = BTreeMap::new();
+        for t in (0..self.transactions.len() as u32).filter(|t| self.transactions.outcome[*t as usize] == Outcome::Ok) {
+            for op in self.transactions.ops(t).iter().filter(|op| is_known_read(op) && keys.contains(&op.key)) {
+                readers.entry(op.key).or_default().push((t, op));
+            }
+        }
+        readers
+    }
+
+    fn written(&self, t: u32, key: u32) -> Vec<u32> {
+        let ops = self.transactions.ops(t).iter();
+        ops.filter(|op| writes(op) && op.key == key).map(|op| op.value).collect()
+    }
+
+    /// The shortest list that shows the order of two versions; else one that shows the earlier one
+    /// alone.
+    fn list_with_both(&self, order: Precedes, reads: &[(u32, &Micro)]) -> Option<u32> {
+        let (first, second) = (self.written(order.before, order.key), self.written(order.after, order.key));
+        let rank = |(reader, op): &(u32, &Micro)| {
+            let list = self.transactions.list(op);
+            let early = list.iter().position(|version| first.contains(version))?;
+            let late = list.iter().rposition(|version| second.contains(version));
+            let all = late.is_some();
+            (late.unwrap_or(list.len()) > early).then_some((!all, list.len(), *reader))
+        };
+        reads.iter().filter_map(rank).min().map(|(.., reader)| reader)
+    }
+
+    /// Somebody who had one transaction behind it and read the version of the other, with the
+    /// transactions between.
+    fn way_to_reader(&self, order: Precedes, reads: &[(u32, &Micro)]) -> Vec<u32> {
+        let versions = self.written(order.after, order.key);
+        let saw = |op: &Micro| match op.kind {
+            Kind::Read => versions.contains(&op.value),
+            _ => self.transactions.list(op).last().is_some_and(|last| versions.contains(last)),
+        };
+        let mut found = Vec::new();
+        let readers: BTreeSet<u32> = reads.iter().filter(|(_, op)| saw(op)).map(|(reader, _)| *reader).collect();
+        // Read committed asks for more: what was read first, and what after it.
+        let in_turn = |reader: &&u32| {
+            let ops = self.transactions.ops(**reader);
+            let begun = ops.iter().position(|op| self.shows(op, order.before));
+            begun.is_some_and(|begun| ops[begun + 1..].iter().any(|op| op.key == order.key && saw(op)))
+        };
+        found.extend(readers.iter().find(in_turn));
+        found.extend(self.shortest_way(order.before, &readers));
+        found
+    }
+
+    fn shortest_way(&self, from: u32, to: &BTreeSet<u32>) -> Vec<u32> {
+        let followers = self.followers.get_or_init(|| self.follow());
+        let (mut before, mut queue) = (BTreeMap::from([(from, NONE)]), VecDeque::from([from]));
+        while let Some(t) = queue.pop_front() {
+            if to.contains(&t) && t != from {
+                return std::iter::successors(Some(t), |t| before.get(t).copied().filter(|t| *t != NONE)).collect();
+            }
+            for next in followers.targets(t) {
+                before.entry(next).or_insert_with(|| {
+                    queue.push_back(next);
+                    t
+                });
+            }
+        }
+        Vec::new()
+    }
+
+    /// The order of processes, and who read from whom.
+    fn follow(&self) -> Adjacency {
+        let mut edges = Vec::new();
+        let mut last: BTreeMap<u32, u32> = BTreeMap::new();
+        for t in (0..self.transactions.len() as u32).filter(|t| self.transactions.outcome[*t as usize] == Outcome::Ok) {
+            let before = last.insert(self.transactions.process[t as usize], t);
+            edges.extend(before.map(|before| (before, t)));
+            for op in self.transactions.ops(t).iter().filter(|op| is_known_read(op)) {
+                let seen =
+                    if op.kind == Kind::Read { Some(op.value) } else { self.transactions.list(op).last().copied() };
+                let writer = seen.filter(|seen| *seen != INITIAL).and_then(|seen| self.writer(seen));
+                edges.extend(writer.filter(|writer| *writer != t).map(|writer| (writer, t)));
+            }
+        }
+        Adjacency::new(self.transactions.len(), edges.iter().copied())
+    }
+
+    /// Whether a read shows anything that a transaction wrote.
+    fn shows(&self, op: &Micro, writer: u32) -> bool {
+        let of_writer = |version: &u32| *version != INITIAL && self.writers[*version as usize] == writer;
+        match op.kind {
+            Kind::Read => op.value != UNREAD && of_writer(&op.value),
+            _ => self.transactions.list(op).iter().any(of_writer),
+        }
+    }
+
+    /// Somebody who saw what a transaction did: the one who read least.
+    fn witness_of(&self, t: u32, readers: &BTreeMap<u32, Vec<(u32, &Micro)>>) -> Option<u32> {
+        let saw = |(_, op): &&(u32, &Micro)| self.shows(op, t);
+        readers.values().flatten().filter(saw).min_by_key(|(_, op)| op.length).map(|(reader, _)| *reader)
+    }
+
+    /// Who wrote the elements at which two lists of an anomaly part.
+    fn forks(&self, found: &TxnAnomaly, keys: &BTreeSet<u32>) -> Vec<u32> {
+        let ops = found.transactions.iter().flat_map(|t| self.transactions.ops(*t));
+        let lists: Vec<(u32, &[u32])> = ops
+            .filter(|op| op.kind == Kind::ReadList && op.value != UNREAD && keys.contains(&op.key))
+            .map(|op| (op.key, self.transactions.list(op)))
+            .collect();
+        let mut writers = Vec::new();
+        for (at, (key, one)) in lists.iter().enumerate() {
+            for (_, other) in lists[..at].iter().filter(|(other, _)| other == key) {
+                let common = one.iter().zip(*other).take_while(|(a, b)| a == b).count();
+                let parted = [one.get(common), other.get(common)].into_iter().flatten();
+                writers.extend(parted.filter_map(|version| self.writer(*version)));
+            }
+        }
+        writers
+    }
+
+    /// Who wrote what a transaction read last of some keys.
+    fn sources(&self, t: u32, keys: &BTreeSet<u32>) -> Vec<u32> {
+        let reads = self.transactions.ops(t).iter().filter(|op| is_known_read(op) && keys.contains(&op.key));
+        let last = reads.filter_map(|op| match op.kind {
+            Kind::Read => Some(op.value).filter(|version| *version != INITIAL),
+            _ => self.transactions.list(op).last().copied(),
+        });
+        last.filter_map(|version| self.writer(version)).collect()
+    }
+}
+
+fn writes(op: &Micro) -> bool {
+    matches!(op.kind, Kind::Append | Kind::Write)
+}
+
+fn is_known_read(op: &Micro) -> bool {
+    op.kind.is_read() && op.value != UNREAD
+}

@@ -1,0 +1,138 @@
+//! Witnesses that stand alone: a few transactions that show an anomaly even if nothing else is
+//! known of the history, none of which can be left out.
+//!
+//! A cycle names those that must precede each other, and often rests on others: the read that shows
+//! in which order two values were written, the reader that saw half of a transaction. [`support`]
+//! proposes them; whoever the anomaly does not need is taken away again. What is left is judged
+//! like any history, so a witness that is told was found twice.
+
+use std::cell::Cell;
+
+use check_report::{Anomaly, AnomalyKind};
+use check_search::minimal;
+use check_types::{Options, TxnAnomaly};
+use history::txn::Transactions;
+
+use super::explain::show_transaction;
+use super::part::Part;
+use super::support::Support;
+use super::{check_transactions_with, picture};
+
+/// Micro-operations judged for the witnesses of one report: a second or less. When they are used
+/// up, a witness is what it is then.
+const WORK: usize = 1_000_000;
+/// Micro-operations that are judged to find what one anomaly rests on, if nobody who was proposed
+/// shows it.
+const NEAR: [usize; 3] = [300, 3_000, 30_000];
+/// Transactions that are looked at for the sake of what others read.
+const SOURCES: usize = 200;
+/// Steps of a search for an order of versions among so few.
+const BUDGET: usize = 100;
+
+/// An anomaly in a history of its own.
+pub struct Witness {
+    /// The transactions that show it.
+    pub part: Part,
+    /// The anomaly, in the numbers of the part.
+    pub anomaly: TxnAnomaly,
+}
+
+impl Witness {
+    /// In words and as a picture, with the places of the transactions in the whole history.
+    pub fn tell(&self) -> Anomaly {
+        Anomaly {
+            kind: AnomalyKind::Isolation,
+            title: self.anomaly.name(),
+            story: self.anomaly.story.clone(),
+            operations: Vec::new(),
+            indices: self.part.outside(&self.anomaly.transactions),
+            drawing: Some(picture::svg(&self.part.alone, &self.anomaly)),
+        }
+    }
+}
+
+/// Finds the witnesses of a history's anomalies.
+pub struct Witnesses<'a> {
+    transactions: &'a Transactions,
+    support: Support<'a>,
+    work: Cell<usize>,
+}
+
+impl<'a> Witnesses<'a> {
+    /// For the anomalies of this history.
+    pub fn new(transactions: &'a Transactions) -> Witnesses<'a> {
+        Witnesses { transactions, support: Support::new(transactions), work: Cell::new(WORK) }
+    }
+
+    /// The witness of an anomaly.
+    pub fn of(&self, found: &TxnAnomaly) -> Witness {
+        let members = self.complete(found).unwrap_or_else(|| sorted(found.transactions.clone()));
+        let part = Part::of(self.transactions, &members, |_| true);
+        // What is wrong without a cycle is told from the whole, where it is known what nobody
+        // wrote.
+        let again = if found.cycle.is_empty() { None } else { self.judge(&part, found) };
+        let mut anomaly = again.unwrap_or_else(|| part.inside(found));
+        let others: Vec<u32> = (0..members.len() as u32).filter(|t| !anomaly.transactions.contains(t)).collect();
+        // The story of a cycle begins with its transactions.
+        let listed = if found.cycle.is_empty() { 0 } else { anomaly.transactions.len() };
+        anomaly.transactions.extend(others);
+        let rest = anomaly.transactions[listed..].iter().map(|t| show_transaction(&part.alone, *t));
+        anomaly.story.splice(listed..listed, rest.collect::<Vec<String>>());
+        Witness { part, anomaly }
+    }
+
+    /// The transactions that show an anomaly alone, ascending; `None`: they were not found.
+    fn complete(&self, found: &TxnAnomaly) -> Option<Vec<u32>> {
+        let support = self.support.of(found);
+        let sources = self.support.with_sources(&support, SOURCES);
+        let near = NEAR.iter().map(|operations| self.support.near(found, *operations));
+        let proposed = [found.transactions.clone(), support.clone(), sources].into_iter().chain(near).map(sorted);
+        // A history that has all that the transactions read shows the same again. Where that is too
+        // much, they are enough without it.
+        self.fewest(found, proposed, |some| self.shows(some, found))
+            .or_else(|| self.fewest(found, [support].into_iter(), |some| self.shows_strictly(some, found)))
+    }
+
+    /// The first proposal that shows the anomaly, without those that it does not need.
+    fn fewest(
+        &self,
+        found: &TxnAnomaly,
+        mut proposed: impl Iterator<Item = Vec<u32>>,
+        shows: impl Fn(&[u32]) -> Option<bool>,
+    ) -> Option<Vec<u32>> {
+        let mut enough = proposed.find(|some| shows(some) == Some(true))?;
+        // Those that the anomaly names are the last to go.
+        enough.sort_unstable_by_key(|t| (found.transactions.contains(t), *t));
+        Some(sorted(minimal(enough, |some| some, |some| shows(&sorted(some.to_vec())))))
+    }
+
+    /// Whether some transactions show an anomaly, both with all that they read and without what
+    /// others wrote. `None`: no more may be spent.
+    fn shows(&self, some: &[u32], found: &TxnAnomaly) -> Option<bool> {
+        let strictly = self.shows_strictly(some, found)?;
+        Some(strictly && self.judge(&Part::of(self.transactions, some, |_| true), found).is_some())
+    }
+
+    /// The same without what others wrote.
+    fn shows_strictly(&self, some: &[u32], found: &TxnAnomaly) -> Option<bool> {
+        // What nobody wrote stays: that is wrong by itself.
+        let is_known = |version| self.support.writer(version).is_none_or(|writer| some.binary_search(&writer).is_ok());
+        let part = Part::of(self.transactions, some, is_known);
+        self.work.set(self.work.get().checked_sub(part.alone.ops.len() + part.alone.elements.len())?);
+        Some(self.judge(&part, found).is_some())
+    }
+
+    /// The same anomaly in a part, in its numbers.
+    fn judge(&self, part: &Part, found: &TxnAnomaly) -> Option<TxnAnomaly> {
+        let options = Options { budget: BUDGET, ..Options::default() };
+        let judged = check_transactions_with(&part.alone, &options);
+        let same = |again: &TxnAnomaly| again.class == found.class && again.variant == found.variant;
+        judged.anomalies.into_iter().find(same)
+    }
+}
+
+fn sorted(mut transactions: Vec<u32>) -> Vec<u32> {
+    transactions.sort_unstable();
+    transactions.dedup();
+    transactions
+}

@@ -1,0 +1,35 @@
+//! Plain data that the checkers and the certificate verifier share. Nothing here checks a history.
+//!
+//! - [`Verdict`]: `valid`, `unknown` or `invalid`.
+//! - [`Options`]: how to check; [`Limit`]: cancels a check and reports its progress.
+//! - [`SequentialModel`]: the sequential specification of an object; [`Interval`]: one operation.
+//! - [`models`]: which consistency model of registers implies which.
+//! - Transactions: [`level`] (isolation levels), [`Class`] (the anomalies that they forbid),
+//!   [`Edge`] (a dependency), [`Commits`] (a commit order that proves a level).
+//! - [`prefetch`] and [`sort`]: two helpers for passes over long histories.
+//!
+//! Users import these types through the crate `check`.
+
+#![deny(unsafe_code)]
+
+mod anomaly;
+mod commits;
+mod edge;
+pub mod level;
+mod limit;
+pub mod models;
+mod options;
+#[allow(unsafe_code, reason = "the prefetch instruction takes a raw pointer")]
+pub mod prefetch;
+mod sequential;
+pub mod sort;
+mod verdict;
+
+pub use anomaly::{Class, Classes, TxnAnomaly, Variant, class_bit};
+pub use commits::{Commits, Rule};
+pub use edge::{Edge, EdgeKind};
+pub use level::{LEVELS, Level};
+pub use limit::Limit;
+pub use options::{Bound, Options};
+pub use sequential::{Budget, Interval, IntervalOf, Searched, SequentialModel};
+pub use verdict::{BUG, Verdict};

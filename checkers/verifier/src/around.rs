@@ -1,0 +1,231 @@
+//! Failed compare-and-sets that do not fit the plain instants of the values: other instants are
+//! looked for around each of them alone.
+//!
+//! The plain instants put the *chains* of a key (a value, and those that compare-and-sets made of
+//! it) in the order of `low`, the lesser of the earliest completion `f` and the latest invocation
+//! `s`. One that lasts, from `f` to a later `s`, comes at its `f` then, and everything before it is
+//! gone. So what is there between the `f` of two chains that last can be put in another order, and
+//! at other instants, and nothing else notices: it is a history of its own, in which only what is
+//! open in between counts. A compare-and-set that began before or ended after that can have failed
+//! there.
+
+use std::cell::Cell;
+use std::collections::BTreeSet;
+
+use base::Time;
+use history::{Columns, ErrorKind, Function, Operation, Outcome};
+
+/// What is known of a value that was there, and of its chain.
+#[derive(Clone, Copy)]
+pub struct Zone {
+    /// The earliest completion on the value, or on one that came of it.
+    pub by: u64,
+    /// The earliest one on the chain, which is 0 if that began with the initial value.
+    pub f: u64,
+    /// The latest invocation on the chain.
+    pub s: u64,
+    /// Whether its first value was there from `f` on for some time.
+    pub lasts: bool,
+}
+
+impl Zone {
+    /// By this the chains of a key come in order.
+    pub fn low(&self) -> u64 {
+        self.f.min(self.s)
+    }
+}
+
+/// How many operations before those in between are looked at for mutations that were open then.
+/// Where one is missed, no instants are found.
+const BEFORE: usize = 256;
+
+/// How many chains that last are left on each side of one that does not fit, and what may be spent
+/// on a search; and how many more, where these are too few.
+const LEFT: [(usize, usize); 3] = [(1, 100), (2, 1000), (8, 10_000)];
+
+/// Where half of the operations are around such compare-and-sets, and more than these, all are
+/// decided together.
+const MANY: usize = 1024;
+
+type Undecided<'a> = &'a dyn Fn(&Columns, usize) -> BTreeSet<u32>;
+
+const NEVER: u64 = u64::MAX;
+
+/// Whether some failed compare-and-sets fit other instants, in a history that is linearizable but
+/// for these. `zone`: of a value of the key of an operation, if it was there. `undecided`: the keys
+/// of a small history that are not proven linearizable within a search budget.
+pub fn fit(
+    columns: &Columns,
+    misses: &[u32],
+    zone: &dyn Fn(usize, u64) -> Option<Zone>,
+    undecided: Undecided<'_>,
+) -> bool {
+    let at = |&i: &u32| {
+        let low = zone(i as usize, columns.expected[i as usize]).map_or(0, |zone| zone.low());
+        Span { key: columns.key[i as usize], since: low, until: low }
+    };
+    let around = Around { columns, zone, steps: Cell::new(0) };
+    let left: Vec<Span> = misses.iter().filter(|&&i| !around.can_wait(i as usize)).map(at).collect();
+    left.is_empty() || around.fit(left, undecided).is_some()
+}
+
+/// What is between the `f` of two chains of a key that last.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Span {
+    key: u32,
+    since: u64,
+    until: u64,
+}
+
+/// In order, those that overlap as one.
+fn merged(mut spans: Vec<Span>) -> Vec<Span> {
+    spans.sort_unstable();
+    spans.dedup_by(|next, span| {
+        let overlap = next.key == span.key && next.since < span.until;
+        span.until = if overlap { span.until.max(next.until) } else { span.until };
+        overlap
+    });
+    spans
+}
+
+struct Around<'a> {
+    columns: &'a Columns,
+    zone: &'a dyn Fn(usize, u64) -> Option<Zone>,
+    /// How many operations were looked at.
+    steps: Cell<usize>,
+}
+
+impl Around<'_> {
+    /// Whether the chain of the value that a compare-and-set expected can come later than by the
+    /// plain instants: from this value on, only when the compare-and-set had been invoked, or else
+    /// when the next chain comes. What was there before it stays longer then, which no other one
+    /// that failed must have expected.
+    fn can_wait(&self, i: usize) -> bool {
+        let columns = self.columns;
+        let (expected, until) = (columns.expected[i], columns.sent[i]);
+        let low = |j: usize, value: u64| (self.zone)(j, value).map_or(0, |zone| zone.low());
+        let Some(mine) = (self.zone)(i, expected).filter(|mine| mine.by >= until && self.has_time().is_some()) else {
+            return false;
+        };
+        // A chain that comes before this one, and the latest of those that others expected
+        // meanwhile: it must be gone by then.
+        let (mut before, mut needed) = (0, 0);
+        for j in (i.saturating_sub(BEFORE)..i).rev().filter(|&j| columns.key[j] == columns.key[i]) {
+            self.steps.set(self.steps.get() + 1);
+            if columns.sent[j] <= before {
+                return needed < before;
+            }
+            let failed_meanwhile = columns.error[j] == ErrorKind::Precondition
+                && columns.expected[j] != expected
+                && (mine.low()..until).contains(&columns.done[j]);
+            match seen(columns, j) {
+                Some(value) if low(j, value) < mine.low() => before = before.max(low(j, value)),
+                None if failed_meanwhile && low(j, columns.expected[j]) <= mine.low() => {
+                    needed = needed.max(low(j, columns.expected[j]));
+                }
+                _ => (),
+            }
+        }
+        false
+    }
+
+    /// `None`: there are no other instants, or that takes too long.
+    fn fit(&self, mut wrong: Vec<Span>, undecided: Undecided<'_>) -> Option<()> {
+        let mut right = BTreeSet::new();
+        for (chains, budget) in LEFT {
+            let wide = self.widen(wrong, chains)?;
+            let mut open = merged(wide.into_iter().chain(right.iter().copied()).collect());
+            open.retain(|span| !right.contains(span));
+            let left = undecided(&self.operations(&open)?, budget);
+            if left.is_empty() {
+                return Some(());
+            }
+            let (more, fit): (Vec<_>, Vec<_>) = (0..).zip(open).partition(|(place, _)| left.contains(place));
+            wrong = more.into_iter().map(|(_, span)| span).collect();
+            right.extend(fit.into_iter().map(|(_, span)| span));
+        }
+        None
+    }
+
+    /// With so many more chains that last on each side, in order. `None`: that takes too long.
+    fn widen(&self, mut spans: Vec<Span>, chains: usize) -> Option<Vec<Span>> {
+        let sent = |instant: u64| self.columns.sent.partition_point(|sent| *sent <= instant);
+        let mut wide: Vec<Span> = Vec::with_capacity(spans.len());
+        spans.sort_unstable();
+        for mut span in spans {
+            if wide.last().is_some_and(|last| last.key == span.key && span.until < last.until) {
+                continue;
+            }
+            let lasts = |i: usize| self.lasts(span.key, i);
+            for _ in 0..chains {
+                let (before, after) = (0..sent(span.since), sent(span.until)..self.columns.len());
+                span.since = before.rev().filter_map(lasts).find(|f| *f < span.since).unwrap_or(0);
+                span.until = after.filter_map(lasts).find(|f| *f > span.until).unwrap_or(NEVER);
+            }
+            wide.push(span);
+            self.has_time()?;
+        }
+        Some(merged(wide))
+    }
+
+    fn has_time(&self) -> Option<()> {
+        (self.steps.get() <= 4 * self.columns.len() + MANY).then_some(())
+    }
+
+    /// The `f` of the chain that an operation of a key saw, if that lasts.
+    fn lasts(&self, key: u32, i: usize) -> Option<u64> {
+        self.steps.set(self.steps.get() + 1);
+        let value = seen(self.columns, i).filter(|_| self.columns.key[i] == key)?;
+        (self.zone)(i, value).filter(|zone| zone.lasts).map(|zone| zone.f)
+    }
+
+    /// The operations in each of these places, as another key. `None`: they are too many to be
+    /// looked at apart.
+    fn operations(&self, spans: &[Span]) -> Option<Columns> {
+        let mut operations = Vec::new();
+        for (place, span) in (0..).zip(spans) {
+            let begin = self.columns.sent.partition_point(|sent| *sent < span.since).saturating_sub(BEFORE);
+            let end = self.columns.sent.partition_point(|sent| *sent <= span.until);
+            self.steps.set(self.steps.get() + end - begin);
+            self.has_time()?;
+            if operations.len() > self.columns.len() / 2 + MANY {
+                return None;
+            }
+            for mut operation in (begin..end).filter_map(|i| self.inside(span, i)) {
+                operation.request.key = place;
+                operations.push(operation);
+            }
+        }
+        operations.sort_by_key(|operation| operation.sent);
+        Some(operations.as_slice().into())
+    }
+
+    /// What of an operation is to be looked at in a place.
+    fn inside(&self, &Span { key, since, until }: &Span, i: usize) -> Option<Operation> {
+        let (columns, sent, done) = (self.columns, self.columns.sent[i], self.columns.done[i]);
+        if columns.key[i] != key || done < since {
+            return None;
+        }
+        let zone = |value: u64| (self.zone)(i, value).filter(|zone| (since..until).contains(&zone.low()));
+        let Some(value) = seen(columns, i) else {
+            let refused = columns.error[i] == ErrorKind::Precondition && (since..until).contains(&sent) && done < until;
+            return (refused && zone(columns.expected[i]).is_some()).then(|| columns.get(i));
+        };
+        let zone = zone(value)?;
+        let mut operation = columns.get(i);
+        // Those that are not looked at may have seen the value before its mutation completed.
+        let done = if operation.request.function == Function::Read { done } else { done.min(zone.by) };
+        (operation.sent, operation.done) = (Time(sent.max(since)), Time(done.min(until)));
+        operation.completion.outcome = Outcome::Ok;
+        Some(operation)
+    }
+}
+
+/// The value that an operation read or wrote, if it happened or may have.
+fn seen(columns: &Columns, i: usize) -> Option<u64> {
+    match (columns.function[i], columns.outcome[i]) {
+        (_, Outcome::Fail) | (Function::Read, Outcome::Info) => None,
+        (Function::Read, _) => Some(columns.result[i]),
+        _ => Some(columns.argument[i]),
+    }
+}

@@ -1,0 +1,45 @@
+//! Which anomalies a cycle is, by its edges alone, whatever it is called: Adya's cycles, and what
+//! the weak levels forbid (Cerone, Bernardi & Gotsman 2015; Biswas & Enea 2019).
+
+use check_types::{Class, Edge, EdgeKind, Variant};
+use history::txn::Transactions;
+
+use super::cycle::{Order, weakest_order};
+
+/// Every class that the cycle is of, with the order of transactions that it needs. Its edges were
+/// shown before.
+pub(super) fn of_cycle(transactions: &Transactions, cycle: &[Edge]) -> Vec<(Class, Variant)> {
+    let kind = |at: usize| cycle[at % cycle.len()].kind();
+    let count = |kind| cycle.iter().filter(|edge| edge.kind() == kind).count();
+    let places = 0..cycle.len();
+    let missing = count(EdgeKind::Rw);
+    let adjacent = missing > 1 && places.clone().any(|at| kind(at) == EdgeKind::Rw && kind(at + 1) == EdgeKind::Rw);
+    let follows = |at: usize| matches!(kind(at + cycle.len() - 1), EdgeKind::Wr | EdgeKind::So);
+    let order = if count(EdgeKind::Ww) == 0 { Some(Order::Versions) } else { weakest_order(transactions, cycle) };
+    let Some(order) = order else { return Vec::new() };
+    let sessions = count(EdgeKind::So) > 0 || order >= Order::Session;
+    let variant = match () {
+        () if count(EdgeKind::Rt) > 0 => Variant::Realtime,
+        () if sessions => Variant::Process,
+        () => Variant::Plain,
+    };
+    let mut classes = Vec::new();
+    let mut is = |holds: bool, class: Class| classes.extend(holds.then_some((class, variant)));
+    // What statements saw one after the other says nothing to read committed, and is an order of
+    // versions to all that contains monotonic atomic view.
+    let by_data = order <= Order::Statements;
+    is(missing == 0 && by_data, Class::VanishedTransaction);
+    is(missing + count(EdgeKind::Wr) == 0 && order == Order::Versions, Class::G0);
+    is(missing == 0 && order == Order::Versions, Class::G1c);
+    is(missing == 1 && by_data, Class::GSingle);
+    is(missing >= 1 && by_data && !adjacent, Class::GNonadjacent);
+    is(missing >= 1 && by_data, Class::G2Item);
+    let prefix = places.clone().all(|at| kind(at) != EdgeKind::Rw || follows(at));
+    is(missing >= 1 && by_data && prefix, Class::PrefixCycle);
+    let two =
+        cycle.len() == 2 && missing == 1 && follows(places.clone().find(|at| kind(*at) == EdgeKind::Rw).unwrap_or(0));
+    is(order <= Order::Session && (missing == 0 || two), Class::FracturedRead);
+    let seen = missing == 1 && count(EdgeKind::Wr) + count(EdgeKind::So) + 1 == cycle.len();
+    is(missing == 0 || seen, Class::StaleCausal);
+    classes
+}

@@ -1,0 +1,78 @@
+//! Eventual convergence, by the definition: when all writing of a key had ended, every read saw the
+//! same value, and no acknowledged write was invoked after the last write of that value had
+//! completed. What a write of unknown outcome may have made proves nothing, whoever sees it.
+
+use std::collections::{BTreeSet, HashMap};
+use std::hash::BuildHasherDefault;
+
+use base::Fingerprint;
+use history::{Columns, Function, NIL, Outcome, Phase};
+
+/// Why the keys for which `broken` says so are not those that do not converge; `None`: they are.
+/// Linear.
+pub fn refute(columns: &Columns, broken: impl Fn(u32) -> bool) -> Option<String> {
+    let keys = gather(columns);
+    let wrong = keys.iter().filter(|(key, known)| known.converges() == Some(broken(**key)));
+    let key = wrong.map(|(key, _)| *key).min()?;
+    Some(format!("by the definition, key {key} {}", if broken(key) { "converges" } else { "does not converge" }))
+}
+
+/// What the definition asks of a key.
+#[derive(Default)]
+struct Key {
+    /// When all acknowledged writes had completed, and the last of them was invoked.
+    ended: u64,
+    latest: Option<u64>,
+    /// What writes of unknown outcome may have made.
+    open: BTreeSet<u64>,
+    /// Whether a final read was invoked while there was still a write: of that the definition does
+    /// not speak.
+    early: bool,
+    /// What final reads saw: the first value, and whether there is another.
+    seen: Option<u64>,
+    disagrees: bool,
+    /// When the last acknowledged write of that value had completed.
+    made: Option<u64>,
+}
+
+impl Key {
+    fn converges(&self) -> Option<bool> {
+        let Some(seen) = self.seen.filter(|_| !self.early) else { return (!self.early).then_some(true) };
+        Some(!self.disagrees && (seen == NIL || self.made.is_some()) && self.latest <= self.made)
+    }
+}
+
+fn gather(columns: &Columns) -> HashMap<u32, Key, BuildHasherDefault<Fingerprint>> {
+    let all = || 0..columns.len();
+    let mut keys: HashMap<u32, Key, BuildHasherDefault<Fingerprint>> = HashMap::default();
+    for i in all().filter(|&i| columns.function[i].is_mutation()) {
+        let key = keys.entry(columns.key[i]).or_default();
+        match columns.outcome[i] {
+            Outcome::Ok => {
+                (key.ended, key.latest) = (key.ended.max(columns.done[i]), key.latest.max(Some(columns.sent[i])));
+            }
+            Outcome::Info => _ = key.open.insert(columns.argument[i]),
+            Outcome::Fail => {}
+        }
+    }
+    let is_read = |i: &usize| columns.function[*i] == Function::Read && columns.outcome[*i] == Outcome::Ok;
+    let has_phase = all().filter(is_read).any(|i| columns.phase[i] == Phase::Final);
+    for i in all().filter(is_read) {
+        let key = keys.entry(columns.key[i]).or_default();
+        let early = columns.sent[i] < key.ended;
+        if if has_phase { columns.phase[i] != Phase::Final } else { early } {
+            continue;
+        }
+        key.early |= early;
+        if !key.open.contains(&columns.result[i]) {
+            key.disagrees |= *key.seen.get_or_insert(columns.result[i]) != columns.result[i];
+        }
+    }
+    for i in all().filter(|&i| columns.function[i].is_mutation() && columns.outcome[i] == Outcome::Ok) {
+        let key = keys.entry(columns.key[i]).or_default();
+        if key.seen == Some(columns.argument[i]) {
+            key.made = key.made.max(Some(columns.done[i]));
+        }
+    }
+    keys
+}

@@ -1,0 +1,93 @@
+//! The order of processes and of real time, that an order of transactions may have to keep.
+
+use std::collections::BTreeMap;
+
+use check_types::Variant;
+use history::Outcome;
+use history::txn::{NEVER, Transactions};
+
+/// No transaction.
+pub const NONE: u32 = u32::MAX;
+
+/// What an order so far says about time.
+pub(crate) struct Keep<'a> {
+    transactions: &'a Transactions,
+    variant: Variant,
+    /// The `ok` transaction before each in its process, where that order counts. What follows an
+    /// unknown outcome need not follow that transaction.
+    previous: Vec<u32>,
+    /// Who has committed.
+    over: Vec<bool>,
+    /// The latest invocation of one that has started.
+    latest: u32,
+}
+
+impl<'a> Keep<'a> {
+    /// Without intervals, the order of processes takes the place of real time.
+    pub(crate) fn new(transactions: &'a Transactions, variant: Variant) -> Keep<'a> {
+        let variant = if transactions.timed { variant } else { variant.min(Variant::Process) };
+        let previous = if variant == Variant::Process { previous(transactions) } else { Vec::new() };
+        Keep { transactions, variant, previous, over: vec![false; transactions.len()], latest: 0 }
+    }
+
+    /// The same, and who precedes whom in a process is known even if real time contains that order.
+    pub(crate) fn with_sessions(transactions: &'a Transactions, variant: Variant) -> Keep<'a> {
+        let keep = Keep::new(transactions, variant);
+        if keep.is_real_time() { Keep { previous: previous(transactions), ..keep } } else { keep }
+    }
+
+    /// Whether a transaction may start here.
+    pub(crate) fn start(&mut self, t: u32) -> bool {
+        match self.variant {
+            Variant::Plain => true,
+            Variant::Process => self.before(t).is_none_or(|before| self.over[before as usize]),
+            Variant::Realtime => {
+                self.latest = self.latest.max(self.transactions.invoked[t as usize]);
+                true
+            }
+        }
+    }
+
+    /// Whether it may commit here, once: it was not over before another began that has started.
+    pub(crate) fn commit(&mut self, t: u32) -> bool {
+        let over = self.transactions.completed[t as usize];
+        let late = self.variant == Variant::Realtime && over != NEVER && over < self.latest;
+        !std::mem::replace(&mut self.over[t as usize], true) && !late
+    }
+
+    /// The one that a transaction must follow in its process.
+    pub(crate) fn before(&self, t: u32) -> Option<u32> {
+        self.previous.get(t as usize).copied().filter(|before| *before != NONE)
+    }
+
+    /// Whether real time counts.
+    pub(crate) fn is_real_time(&self) -> bool {
+        self.variant == Variant::Realtime
+    }
+
+    /// Whether a transaction has committed.
+    pub(crate) fn is_over(&self, t: u32) -> bool {
+        self.over[t as usize]
+    }
+
+    /// An `ok` transaction that has not committed.
+    pub(crate) fn missing(&self) -> Option<u32> {
+        let missing = |t: &usize| !self.over[*t] && self.transactions.outcome[*t] == Outcome::Ok;
+        (0..self.over.len()).find(missing).map(|t| t as u32)
+    }
+}
+
+/// Of each transaction the last one before it in its process that is `ok`, or [`NONE`].
+pub fn previous(transactions: &Transactions) -> Vec<u32> {
+    let most = transactions.process.iter().max().map_or(0, |most| *most as usize);
+    let (mut dense, mut sparse) = (Vec::new(), BTreeMap::new());
+    if most < 2 * transactions.len() + 1024 {
+        dense.resize(most + 1, NONE);
+    }
+    let all = transactions.process.iter().zip(&transactions.outcome).zip(0..);
+    all.map(|((process, outcome), t)| {
+        let last = dense.get_mut(*process as usize).unwrap_or_else(|| sparse.entry(*process).or_insert(NONE));
+        if *outcome == Outcome::Ok { std::mem::replace(last, t) } else { *last }
+    })
+    .collect()
+}

@@ -1,0 +1,101 @@
+//! Starts and commits: a transaction sees what was committed before it started, and its own writes.
+
+use check_types::Variant;
+use history::Outcome;
+use history::txn::{Transactions, UNREAD};
+
+use super::super::file::Doubt;
+use super::sessions::Keep;
+use super::store::{ELSEWHERE, State, Store, is_write};
+
+const NONE: u32 = u32::MAX;
+
+/// What is wrong with starts (`2 t`) and commits (`2 t + 1`). With `conflicts`, nobody else commits
+/// to the keys of a transaction between its start and its commit. O(micro-operations + list
+/// elements).
+pub(super) fn doubt(transactions: &Transactions, events: &[u32], conflicts: bool, variant: Variant) -> Option<Doubt> {
+    let mut replay = Snapshots {
+        transactions,
+        store: Store::new(transactions),
+        keep: Keep::new(transactions, variant),
+        started: vec![NONE; transactions.len()],
+        // One more than the place of the last commit to each key.
+        committed: vec![0; transactions.keys.len()],
+        conflicts,
+    };
+    for (place, event) in events.iter().enumerate() {
+        let (t, commits) = (event / 2, event % 2 == 1);
+        if t as usize >= transactions.len() || transactions.outcome[t as usize] == Outcome::Fail {
+            return Some(Doubt::of_transaction(place, t, "failed, or does not exist"));
+        }
+        let wrong = if commits { replay.commit(place, t) } else { replay.start(place, t) };
+        if let Err(why) = wrong {
+            return Some(Doubt::of_transaction(place, t, why));
+        }
+    }
+    let open = replay.started.iter().zip(0..).find(|(at, t)| **at != NONE && !replay.keep.is_over(*t));
+    let left = replay.keep.missing().or(open.map(|(_, t)| t));
+    left.map(|t| Doubt::of_transaction(events.len(), t, "does not commit"))
+}
+
+struct Snapshots<'a> {
+    transactions: &'a Transactions,
+    store: Store<'a>,
+    keep: Keep<'a>,
+    /// By transaction, the place of its start.
+    started: Vec<u32>,
+    committed: Vec<u32>,
+    conflicts: bool,
+}
+
+impl Snapshots<'_> {
+    fn start(&mut self, place: usize, t: u32) -> Result<(), &'static str> {
+        if std::mem::replace(&mut self.started[t as usize], place as u32) != NONE {
+            return Err("starts twice");
+        }
+        if !self.keep.start(t) {
+            return Err("starts before one that precedes it has committed");
+        }
+        if self.transactions.outcome[t as usize] != Outcome::Ok {
+            return Ok(());
+        }
+        for op in self.transactions.ops(t) {
+            if is_write(op) {
+                self.store.write(t, op);
+            } else if op.value != UNREAD {
+                match self.store.read(t, op, true) {
+                    State::Committed(state) if state != self.store.len(op.key) => {
+                        return Err("does not read the last version before its start");
+                    }
+                    State::Never => return Err("does not read what was committed before its start"),
+                    _ => {}
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn commit(&mut self, place: usize, t: u32) -> Result<(), &'static str> {
+        let started = self.started[t as usize];
+        if started == NONE {
+            return Err("commits before it starts");
+        }
+        if !self.keep.commit(t) {
+            return Err("commits twice, or was over before another began that has started");
+        }
+        // Each write is looked at once: which operations are writes is as good as random.
+        let (now, mut hindered) = (place as u32 + 1, false);
+        let is_new = self.store.commit(t, |key| {
+            let last = std::mem::replace(&mut self.committed[key as usize], now);
+            hindered |= last > started && last != now;
+        });
+        // If nobody else writes to its keys, its appends stand where it read them.
+        let ok = self.transactions.outcome[t as usize] == Outcome::Ok;
+        match (is_new, hindered && self.conflicts) {
+            (_, true) => Err("writes to a key that another has written to since its start"),
+            (false, _) => Err("writes what was written before"),
+            _ if hindered && ok && !self.store.keeps_lists(t) => Err(ELSEWHERE),
+            _ => Ok(()),
+        }
+    }
+}

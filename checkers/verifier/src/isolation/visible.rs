@@ -1,0 +1,283 @@
+//! An order of commits: of each key a transaction reads a version such that no later one is visible
+//! to it, by one rule or another.
+//!
+//! What is visible was committed before, so whoever knew of it stands between the two in the order.
+//! There is mostly nothing to look up: few reads miss a version that was committed before their
+//! transaction was, and then only by a little.
+
+use check_types::Variant;
+use history::Outcome;
+use history::txn::{Micro, Transactions, UNREAD};
+
+use super::super::file::Doubt;
+use super::sessions::Keep;
+use super::store::{ELSEWHERE, State, Store, is_write};
+use super::{Replay, Rule};
+
+const NONE: u32 = u32::MAX;
+/// Transactions looked at for each of the history, on average, to find out who knew of what.
+const PATIENCE: usize = 400;
+
+/// Replays the order by a rule that looks at commits alone.
+pub(super) fn replay(transactions: &Transactions, rule: Rule, keep: Variant, order: &[u32]) -> Replay {
+    let mut visible = Visible::new(transactions, rule, keep, order);
+    for (place, &t) in order.iter().enumerate() {
+        match visible.take(place, t) {
+            Ok(()) => {}
+            Err(why) => return Replay::Doubt(Doubt::of_transaction(place, t, why)),
+        }
+        if visible.spent > PATIENCE * (order.len() + 1000) {
+            return Replay::TooLong;
+        }
+    }
+    let missing = visible.keep.missing();
+    missing.map(|t| Doubt::of_transaction(order.len(), t, "is not in the order")).into()
+}
+
+struct Visible<'a> {
+    transactions: &'a Transactions,
+    order: &'a [u32],
+    rule: Rule,
+    store: Store<'a>,
+    keep: Keep<'a>,
+    /// By transaction, its place in the order.
+    place: Vec<u32>,
+    /// By transaction: one more than the last one that it was found visible to.
+    seen: Vec<u32>,
+    /// By key: one more than the last reader before whose reads somebody must have written it, and
+    /// read it.
+    touched: Vec<(u32, u32)>,
+    /// The reads of the transaction at hand: statement, key, and how much of the key they saw.
+    reads: Vec<(usize, u32, u32)>,
+    spent: usize,
+}
+
+impl<'a> Visible<'a> {
+    fn new(transactions: &'a Transactions, rule: Rule, keep: Variant, order: &'a [u32]) -> Visible<'a> {
+        let all = vec![NONE; transactions.len()];
+        // What a transaction has read so far is all that counts by this rule.
+        let of = if rule == Rule::MonotonicAtomic { Keep::new } else { Keep::with_sessions };
+        Visible {
+            transactions,
+            order,
+            rule,
+            store: Store::new(transactions),
+            keep: of(transactions, keep),
+            place: all,
+            seen: vec![0; transactions.len()],
+            touched: vec![(0, 0); transactions.keys.len()],
+            reads: Vec::new(),
+            spent: 0,
+        }
+    }
+
+    fn take(&mut self, place: usize, t: u32) -> Result<(), &'static str> {
+        let at = t as usize;
+        if at >= self.transactions.len() || self.transactions.outcome[at] == Outcome::Fail {
+            return Err("failed, or does not exist");
+        }
+        if !self.keep.start(t) || !self.keep.commit(t) {
+            return Err("is in the order twice, or behind one that it precedes");
+        }
+        self.place[at] = place as u32;
+        if self.transactions.outcome[at] == Outcome::Ok {
+            self.look(t)?;
+            self.judge(t)?;
+        }
+        if !self.store.commit(t, |_| ()) {
+            return Err("writes what was written before");
+        }
+        let ok = self.transactions.outcome[at] == Outcome::Ok;
+        if ok && !self.store.keeps_lists(t) { Err(ELSEWHERE) } else { Ok(()) }
+    }
+
+    /// What the transaction reads: states of the store.
+    fn look(&mut self, t: u32) -> Result<(), &'static str> {
+        self.reads.clear();
+        for (statement, op) in self.transactions.ops(t).iter().enumerate() {
+            if is_write(op) {
+                self.store.write(t, op);
+            } else if op.value != UNREAD {
+                match self.store.read(t, op, self.rule.is_strict()) {
+                    State::Committed(state) => self.reads.push((statement, op.key, state)),
+                    State::Own => {}
+                    State::Never => return Err("reads what was not committed before it"),
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn judge(&mut self, t: u32) -> Result<(), &'static str> {
+        if self.rule == Rule::Cursor && self.loses_update(t) {
+            return Err("does not replace the version that it read");
+        }
+        if self.rule == Rule::Statements && self.goes_back() {
+            return Err("reads an older state than at a statement before");
+        }
+        if matches!(self.rule, Rule::Cursor | Rule::Committed | Rule::Statements) {
+            return Ok(());
+        }
+        let missed = |(_, key, state): &(usize, u32, u32)| *state < self.store.len(*key);
+        if !self.reads.iter().any(missed) {
+            return Ok(());
+        }
+        let reads = std::mem::take(&mut self.reads);
+        let stale = match self.rule {
+            Rule::Updates => self.writes(t) || self.misses_update(t, &reads),
+            _ => self.sees_stale(t, &reads),
+        };
+        self.reads = reads;
+        if stale { Err("does not read the last version that is visible to it") } else { Ok(()) }
+    }
+
+    /// Whether somebody came between what was read first of a key, and the transaction's own write
+    /// to it.
+    fn loses_update(&self, t: u32) -> bool {
+        let mut ops = self.transactions.ops(t).iter().filter(|op| is_write(op));
+        ops.any(|op| {
+            let first = self.reads.iter().find(|(_, key, _)| *key == op.key);
+            first.is_some_and(|(_, key, state)| *state < self.store.len(*key))
+        })
+    }
+
+    /// Whether no states of the store, none older than the one before, explain the reads one after
+    /// another.
+    fn goes_back(&self) -> bool {
+        let after = |writer: u32| self.place[writer as usize] + 1;
+        let mut commits = 0;
+        self.reads.iter().any(|(_, key, state)| {
+            commits = self.store.shown(*key, *state).map_or(0, after).max(commits);
+            self.store.behind(*key, *state).first().is_some_and(|next| commits >= after(*next))
+        })
+    }
+
+    fn writes(&self, t: u32) -> bool {
+        self.transactions.ops(t).iter().any(is_write)
+    }
+
+    /// Whether something that these reads missed comes before something that they saw in every
+    /// serial order of the transactions that write. These are serial here, so one must come before
+    /// another if they touch the same key and one of them writes it, or if there are such steps
+    /// between them.
+    fn misses_update(&mut self, t: u32, reads: &[(usize, u32, u32)]) -> bool {
+        for (_, key, state) in reads {
+            if let Some(writer) = self.store.shown(*key, *state) {
+                self.seen[writer as usize] = t + 1;
+            }
+        }
+        for place in (self.oldest(reads)..self.place[t as usize]).rev() {
+            let earlier = self.order[place as usize];
+            self.spent += 1;
+            if !self.writes(earlier) {
+                continue;
+            }
+            let is_ok = self.transactions.outcome[earlier as usize] == Outcome::Ok;
+            let ops = self.transactions.ops(earlier).iter().filter(|op| is_write(op) || is_ok && op.value != UNREAD);
+            let touched = |op: &Micro| {
+                let (written, read) = self.touched[op.key as usize];
+                written == t + 1 || is_write(op) && read == t + 1
+            };
+            if self.seen[earlier as usize] == t + 1 || ops.clone().any(touched) {
+                self.seen[earlier as usize] = t + 1;
+                for op in ops {
+                    let (written, read) = &mut self.touched[op.key as usize];
+                    *(if is_write(op) { written } else { read }) = t + 1;
+                }
+            }
+        }
+        let visible = |writer: &u32| self.seen[*writer as usize] == t + 1;
+        reads.iter().any(|(_, key, state)| self.store.behind(*key, *state).iter().any(visible))
+    }
+
+    fn sees_stale(&mut self, t: u32, reads: &[(usize, u32, u32)]) -> bool {
+        let by_statement = matches!(self.rule, Rule::MonotonicView | Rule::MonotonicAtomic);
+        if !by_statement {
+            self.mark(t, usize::MAX, self.oldest(reads));
+        }
+        reads.iter().enumerate().any(|(at, (statement, key, state))| {
+            if *state == self.store.len(*key) {
+                return false;
+            }
+            if by_statement {
+                self.mark(t, *statement, self.oldest(&reads[at..=at]));
+            }
+            let behind = self.store.behind(*key, *state);
+            let visible = |writer: &u32| self.seen[*writer as usize] == t + 1;
+            behind.iter().any(visible)
+        })
+    }
+
+    /// The first place in the order of what these reads missed.
+    fn oldest(&self, reads: &[(usize, u32, u32)]) -> u32 {
+        let missed = reads.iter().flat_map(|(_, key, state)| self.store.behind(*key, *state));
+        missed.map(|writer| self.place[*writer as usize]).min().unwrap_or(NONE)
+    }
+
+    /// Marks what is visible to the transaction at one of its statements, as far back as a place in
+    /// the order.
+    fn mark(&mut self, t: u32, statement: usize, oldest: u32) {
+        let until = match self.rule {
+            Rule::MonotonicAtomic => statement,
+            _ => statement.saturating_add(1),
+        };
+        self.mark_direct(t, t, until);
+        if self.rule == Rule::MonotonicAtomic {
+            return;
+        }
+        if self.rule == Rule::Atomic {
+            let mut before = self.keep.before(t);
+            while let Some(earlier) = before.filter(|earlier| self.place[*earlier as usize] >= oldest) {
+                self.seen[earlier as usize] = t + 1;
+                before = self.keep.before(earlier);
+                self.spent += 1;
+            }
+            return;
+        }
+        let mut invoked = self.transactions.invoked[t as usize];
+        let real_time = self.keep.is_real_time();
+        for place in (oldest..self.place[t as usize]).rev() {
+            let earlier = self.order[place as usize];
+            self.spent += 1;
+            if real_time && self.transactions.completed[earlier as usize] < invoked {
+                self.seen[earlier as usize] = t + 1;
+            }
+            if self.seen[earlier as usize] == t + 1 {
+                invoked = invoked.max(self.transactions.invoked[earlier as usize]);
+                self.mark_direct(t, earlier, usize::MAX);
+            }
+        }
+    }
+
+    /// Marks for `t` what `earlier` read from, followed, or replaced before one of its statements.
+    fn mark_direct(&mut self, t: u32, earlier: u32, until: usize) {
+        let ops = self.transactions.ops(earlier);
+        let reads = self.transactions.outcome[earlier as usize] == Outcome::Ok;
+        for op in &ops[..until.min(ops.len())] {
+            let writer = match is_write(op) {
+                true if self.replaces() && earlier != t => self.store.replaced(op.value, op.key),
+                true if self.replaces() => self.store.last(op.key),
+                false if reads && op.value != UNREAD => self.read_from(earlier, op),
+                _ => None,
+            };
+            if let Some(writer) = writer {
+                self.seen[writer as usize] = t + 1;
+            }
+        }
+        if let Some(before) = self.keep.before(earlier).filter(|_| self.rule != Rule::MonotonicAtomic) {
+            self.seen[before as usize] = t + 1;
+        }
+    }
+
+    fn replaces(&self) -> bool {
+        matches!(self.rule, Rule::Parallel | Rule::Consistent | Rule::MonotonicView)
+    }
+
+    /// Who wrote the last version that a read shows, of those that others wrote.
+    fn read_from(&self, reader: u32, op: &Micro) -> Option<u32> {
+        let single = std::slice::from_ref(&op.value);
+        let list = if op.kind == history::txn::Kind::ReadList { self.transactions.list(op) } else { single };
+        let writers = list.iter().rev().map(|version| self.store.writer_of(*version));
+        writers.flatten().find(|writer| *writer != reader)
+    }
+}

@@ -1,0 +1,111 @@
+//! Read uncommitted: what is read was written by somebody, and writes to each key are in the order
+//! of the transactions; nothing else is asked of reads.
+//!
+//! A list that was read says in which order its elements were written, whoever wrote them; a
+//! register that was read and then written, that the one write follows the other.
+
+use check_types::Variant;
+use history::Outcome;
+use history::txn::{INITIAL, Kind, Transactions, UNREAD};
+
+use super::super::file::Doubt;
+use super::sessions::Keep;
+use super::store::is_write;
+
+const NONE: u32 = u32::MAX;
+
+/// What is wrong with the order. O(micro-operations + list elements).
+pub(super) fn doubt(transactions: &Transactions, order: &[u32], variant: Variant) -> Option<Doubt> {
+    let mut keep = Keep::new(transactions, variant);
+    for (place, &t) in order.iter().enumerate() {
+        let exists = (t as usize) < transactions.len() && transactions.outcome[t as usize] != Outcome::Fail;
+        if !exists || !keep.start(t) || !keep.commit(t) {
+            return Some(Doubt::of_transaction(place, t, "does not stand where it may"));
+        }
+    }
+    let mut written = Written::new(transactions);
+    let reads = (0..transactions.len() as u32).filter(|t| transactions.outcome[*t as usize] == Outcome::Ok);
+    let odd = reads.clone().find(|t| !written.note(*t)).or_else(|| reads.clone().find(|t| !written.agrees(*t)));
+    let odd = odd.or_else(|| (!written.has_places()).then_some(0));
+    if let Some(t) = odd {
+        return Some(Doubt::of_transaction(order.len(), t, "reads what nobody wrote, or in another order than others"));
+    }
+    let late = order.iter().enumerate().find(|(_, t)| !written.follows(**t));
+    let late = late.map(|(place, t)| Doubt::of_transaction(place, *t, "writes before one that it follows"));
+    late.or_else(|| keep.missing().map(|t| Doubt::of_transaction(order.len(), t, "is not in the order")))
+}
+
+struct Written<'a> {
+    transactions: &'a Transactions,
+    /// Who wrote each version; failed ones count where nobody else did.
+    writer: Vec<u32>,
+    /// The place of each version in the longest list of its key that was read.
+    place: Vec<u32>,
+    longest: Vec<&'a [u32]>,
+    /// By key, the place of the last write so far.
+    last: Vec<u32>,
+    /// Who has been passed.
+    passed: Vec<bool>,
+}
+
+impl<'a> Written<'a> {
+    fn new(transactions: &'a Transactions) -> Written<'a> {
+        let (keys, versions) = transactions.sizes();
+        let mut writer = vec![NONE; versions];
+        for t in 0..transactions.len() as u32 {
+            for op in transactions.ops(t).iter().filter(|op| is_write(op)) {
+                if writer[op.value as usize] == NONE || transactions.outcome[t as usize] != Outcome::Fail {
+                    writer[op.value as usize] = t;
+                }
+            }
+        }
+        let (longest, passed) = (vec![&[][..]; keys], vec![false; transactions.len()]);
+        Written { transactions, writer, place: vec![NONE; versions], longest, last: vec![0; keys], passed }
+    }
+
+    /// The lists that a transaction read; and whether all that it read was written.
+    fn note(&mut self, t: u32) -> bool {
+        let transactions = self.transactions;
+        transactions.ops(t).iter().all(|op| {
+            let list = transactions.list(op);
+            if list.len() > self.longest[op.key as usize].len() {
+                self.longest[op.key as usize] = list;
+            }
+            let single = op.kind == Kind::Read && op.value != UNREAD && op.value != INITIAL;
+            !single || self.writer[op.value as usize] != NONE
+        })
+    }
+
+    fn agrees(&self, t: u32) -> bool {
+        let mut ops = self.transactions.ops(t).iter();
+        ops.all(|op| self.longest[op.key as usize].starts_with(self.transactions.list(op)))
+    }
+
+    /// Whether every element of the longest lists was written, and stands there once.
+    fn has_places(&mut self) -> bool {
+        let lists = std::mem::take(&mut self.longest);
+        let mut all = lists.iter().flat_map(|list| list.iter().zip(0..));
+        all.all(|(version, at)| {
+            self.writer[*version as usize] != NONE && std::mem::replace(&mut self.place[*version as usize], at) == NONE
+        })
+    }
+
+    /// Whether all that a transaction writes comes behind what was written to the same key before;
+    /// what no list shows comes last.
+    fn follows(&mut self, t: u32) -> bool {
+        self.passed[t as usize] = true;
+        let ops = self.transactions.ops(t);
+        let ok = self.transactions.outcome[t as usize] == Outcome::Ok;
+        ops.iter().filter(|op| is_write(op)).all(|op| {
+            let place = self.place[op.value as usize];
+            let before = std::mem::replace(&mut self.last[op.key as usize], place);
+            // What it did to the key first, if that is a read.
+            let replaced = ops.iter().find(|first| first.key == op.key).filter(|first| ok && first.kind == Kind::Read);
+            let writer = replaced.and_then(|read| self.writer.get(read.value as usize));
+            let known = |writer: &u32| {
+                self.passed[*writer as usize] || self.transactions.outcome[*writer as usize] == Outcome::Fail
+            };
+            (op.kind == Kind::Write || before <= place) && writer.is_none_or(known)
+        })
+    }
+}

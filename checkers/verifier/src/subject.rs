@@ -1,0 +1,110 @@
+//! The history that a certificate is about, and the fingerprint that ties the two together.
+
+use std::collections::BTreeMap;
+use std::hash::Hasher;
+
+use base::Fingerprint;
+use history::object::Objects;
+use history::txn::Transactions;
+use history::{Columns, History};
+
+use crate::observed;
+
+/// A history of any kind. Operations are numbered in order of invocation, from 0.
+#[derive(Clone, Copy, Debug)]
+#[non_exhaustive]
+pub enum HistoryRef<'a> {
+    /// Registers.
+    Registers(&'a History),
+    /// Any other object.
+    Objects(&'a Objects),
+    /// Transactions.
+    Transactions(&'a Transactions),
+}
+
+impl HistoryRef<'_> {
+    /// Calls `then` with the history rewritten so that the setting `initial` is the empty value.
+    pub fn with_initial<T>(self, settings: &BTreeMap<String, String>, then: impl FnOnce(HistoryRef<'_>) -> T) -> T {
+        match (self, settings.get("initial")) {
+            (HistoryRef::Registers(history), Some(value)) => {
+                then(HistoryRef::Registers(&history.beginning_with(value)))
+            }
+            (HistoryRef::Transactions(history), Some(value)) => {
+                then(HistoryRef::Transactions(&history.beginning_with(value).0))
+            }
+            // The definitions of objects read the setting themselves.
+            _ => then(self),
+        }
+    }
+
+    /// How many operations or transactions.
+    pub fn len(self) -> usize {
+        match self {
+            HistoryRef::Registers(history) => history.len(),
+            HistoryRef::Objects(history) => history.len(),
+            HistoryRef::Transactions(history) => history.len(),
+        }
+    }
+
+    /// Whether there are none.
+    pub fn is_empty(self) -> bool {
+        self.len() == 0
+    }
+
+    /// Why nothing is known of the history, if nothing was observed: then it proves no promise.
+    pub fn unobserved(self) -> Option<String> {
+        match self {
+            HistoryRef::Registers(history) => observed::registers(&history.operations),
+            HistoryRef::Objects(history) => observed::objects(history),
+            HistoryRef::Transactions(history) => observed::transactions(history),
+        }
+    }
+
+    /// A number that another history hardly has: over all that is judged, in order. It tells a
+    /// mistake, it does not stop a forger.
+    pub fn fingerprint(self) -> u64 {
+        let mut all = Fingerprint::new();
+        match self {
+            HistoryRef::Registers(history) => registers(&mut all, &history.operations),
+            HistoryRef::Objects(history) => objects(&mut all, history),
+            HistoryRef::Transactions(history) => transactions(&mut all, history),
+        }
+        all.finish()
+    }
+}
+
+fn registers(all: &mut Fingerprint, columns: &Columns) {
+    for i in 0..columns.len() {
+        let what = u64::from(columns.key[i]) << 16 | (columns.function[i] as u64) << 8 | columns.outcome[i] as u64;
+        let seen = [columns.argument[i], columns.expected[i], columns.result[i]];
+        [what, columns.sent[i], columns.done[i], columns.process[i].into()]
+            .iter()
+            .chain(&seen)
+            .for_each(|word| all.word(*word));
+    }
+}
+
+fn objects(all: &mut Fingerprint, history: &Objects) {
+    for call in &history.calls {
+        let what = u64::from(call.key) << 16 | (call.action as u64) << 8 | call.outcome as u64;
+        let seen = [call.argument as u64, call.result as u64, u64::from(call.list.len)];
+        [what, call.invoked, call.completed, call.process.into()].iter().chain(&seen).for_each(|word| all.word(*word));
+    }
+    history.elements.iter().for_each(|element| all.word(*element as u64));
+    history.names.iter().for_each(|name| all.write(name.as_bytes()));
+}
+
+fn transactions(all: &mut Fingerprint, history: &Transactions) {
+    for t in 0..history.len() {
+        let when = u64::from(history.invoked[t]) << 32 | u64::from(history.completed[t]);
+        let what = u64::from(history.process[t]) << 8 | history.outcome[t] as u64;
+        [when, what, history.first[t].into()].iter().for_each(|word| all.word(*word));
+    }
+    for op in &history.ops {
+        all.word(u64::from(op.key) << 8 | op.kind as u64);
+        all.word(u64::from(op.value) << 32 | u64::from(op.length));
+    }
+    history.elements.iter().for_each(|element| all.word((*element).into()));
+    history.version_value.iter().for_each(|value| all.word(*value as u64));
+    history.keys.iter().for_each(|key| all.write(key.as_bytes()));
+}

@@ -1,0 +1,84 @@
+//! Orders of transactions: run one after another, on lists and registers that hold what was put in.
+//!
+//! An order that explains every read, and keeps real time (of histories without intervals: the
+//! order of each process), makes the history strict serializable, and with that every level holds.
+
+use check_types::Variant;
+use history::Outcome;
+use history::txn::{INITIAL, Kind, Micro, Transactions, UNREAD};
+
+use super::file::Doubt;
+use super::isolation::Keep;
+
+/// Why the order does not prove that the transactions are strict serializable; `None`: it does.
+/// Linear in micro-operations and list elements.
+pub fn refute_order(transactions: &Transactions, order: &[u32]) -> Option<String> {
+    doubt(transactions, order, Variant::Realtime).map(|doubt| doubt.why)
+}
+
+/// The same, and at which place of the order.
+pub(super) fn doubt(transactions: &Transactions, order: &[u32], keep: Variant) -> Option<Doubt> {
+    let mut store = Store::new(transactions);
+    let mut keep = Keep::new(transactions, keep);
+    for (place, &t) in order.iter().enumerate() {
+        let at = t as usize;
+        if at >= transactions.len() || keep.is_over(t) || transactions.outcome[at] == Outcome::Fail {
+            return Some(Doubt::of_transaction(place, t, "is in the order twice, failed, or does not exist"));
+        }
+        if !keep.start(t) || !keep.commit(t) {
+            return Some(Doubt::of_transaction(place, t, "was over before one that precedes it had begun"));
+        }
+        if !transactions.ops(t).iter().all(|op| store.run(op)) {
+            return Some(Doubt::of_transaction(place, t, "does not read what the ones before it have written"));
+        }
+    }
+    keep.missing().map(|t| Doubt::of_transaction(order.len(), t, "is not in the order"))
+}
+
+/// What every key holds.
+struct Store<'a> {
+    transactions: &'a Transactions,
+    /// The elements of all lists, those of a key together.
+    elements: Vec<u32>,
+    /// Of each key, where its list begins, and ends so far.
+    lists: Vec<(u32, u32)>,
+    registers: Vec<u32>,
+}
+
+impl<'a> Store<'a> {
+    /// With room for everything that is appended, so that no list ever moves.
+    fn new(transactions: &'a Transactions) -> Store<'a> {
+        let keys = transactions.keys.len();
+        let mut lists = vec![(0, 0); keys];
+        let appends = transactions.ops.iter().filter(|op| op.kind == Kind::Append);
+        appends.for_each(|op| lists[op.key as usize].1 += 1);
+        let mut end = 0;
+        for list in &mut lists {
+            let begin = end;
+            end += list.1;
+            *list = (begin, begin);
+        }
+        Store { transactions, elements: vec![0; end as usize], lists, registers: vec![INITIAL; keys] }
+    }
+
+    /// False: a read returned something else.
+    #[inline]
+    fn run(&mut self, op: &Micro) -> bool {
+        let key = op.key as usize;
+        match op.kind {
+            Kind::Append => {
+                let (_, end) = &mut self.lists[key];
+                self.elements[*end as usize] = op.value;
+                *end += 1;
+            }
+            Kind::Write => self.registers[key] = op.value,
+            Kind::Read | Kind::ReadList if op.value == UNREAD => {}
+            Kind::Read => return self.registers[key] == op.value,
+            Kind::ReadList => {
+                let (begin, end) = self.lists[key];
+                return self.elements[begin as usize..end as usize] == *self.transactions.list(op);
+            }
+        }
+        true
+    }
+}

@@ -1,0 +1,106 @@
+//! 2-atomicity, by the definition. Shares nothing with the checker.
+//!
+//! Let the writes of a key have an order, and let each take effect as soon as it can: when it and
+//! all before it were invoked, and everything that was invoked on a value but the latest two. The
+//! order explains all reads if nothing on a value had completed by then.
+
+use std::collections::BTreeMap;
+
+use history::{Columns, NIL};
+
+use super::staleness::{read, write};
+
+/// All that is kept of the operations on a value: the invocation of its write, the earliest
+/// completion and the latest invocation of a read.
+#[derive(Clone, Copy)]
+struct Value {
+    written: u64,
+    first: u64,
+    read: u64,
+    happened: bool,
+}
+
+const UNKNOWN: Value = Value { written: u64::MAX, first: u64::MAX, read: 0, happened: false };
+
+/// How far the writes of a key came.
+#[derive(Clone, Copy, Default)]
+struct Now {
+    /// When the latest write took effect.
+    instant: u64,
+    /// The latest invocation of a read of the latest value, and of all before it.
+    latest: u64,
+    before: u64,
+}
+
+impl Now {
+    /// After the next write. `None`: it completed, or was seen, too early.
+    fn after(self, value: &Value) -> Option<Now> {
+        let instant = self.instant.max(value.written).max(self.before);
+        (instant <= value.first).then_some(Now { instant, latest: value.read, before: self.before.max(self.latest) })
+    }
+}
+
+/// Why these orders of the values of each key do not explain all reads; `None`: they do.
+/// `O(n log n)`.
+pub fn refute(columns: &Columns, orders: &BTreeMap<u32, Vec<u64>>) -> Option<String> {
+    for (key, values) in gather(columns) {
+        let order = orders.get(&key).map_or(&[][..], |order| order);
+        let (mut now, mut placed) = (Now::default(), values.clone());
+        for (place, name) in order.iter().enumerate() {
+            let value = placed.remove(name).filter(|_| *name != NIL || place == 0);
+            let Some(next) = value.and_then(|value| now.after(&value)) else {
+                return Some(format!("value {name} of key {key} does not fit after those before it"));
+            };
+            now = next;
+        }
+        if let Some((name, _)) = placed.iter().find(|(_, value)| value.happened) {
+            return Some(format!("value {name} of key {key} has no place"));
+        }
+    }
+    None
+}
+
+/// Whether no order of their writes explains these operations of one key; `None`: too many to tell.
+pub fn contradicts(columns: &Columns, places: &[u32]) -> Option<bool> {
+    const MOST: usize = 9;
+    let operations: Vec<_> = places.iter().map(|&i| columns.get(i as usize)).collect();
+    let keys = gather(&operations.as_slice().into());
+    // What is seen of a value whose write is not among them says nothing.
+    let counts = |value: &Value| value.happened && value.written < u64::MAX;
+    let values = |values: BTreeMap<u64, Value>| values.into_iter().filter(|(_, value)| counts(value)).collect();
+    let keys: Vec<Vec<(u64, Value)>> = keys.into_values().map(values).collect();
+    keys.iter()
+        .all(|values| values.len() <= MOST)
+        .then(|| !keys.iter().all(|values| some_order(Now::default(), values)))
+}
+
+/// Whether some order of these values explains all reads. The initial one, if it is left, is next.
+fn some_order(now: Now, left: &[(u64, Value)]) -> bool {
+    let initial = left.iter().any(|(name, _)| *name == NIL);
+    left.is_empty()
+        || left.iter().enumerate().filter(|(_, (name, _))| !initial || *name == NIL).any(|(at, (_, value))| {
+            let rest: Vec<(u64, Value)> = [&left[..at], &left[at + 1..]].concat();
+            now.after(value).is_some_and(|now| some_order(now, &rest))
+        })
+}
+
+fn gather(columns: &Columns) -> BTreeMap<u32, BTreeMap<u64, Value>> {
+    let mut keys: BTreeMap<u32, BTreeMap<u64, Value>> = BTreeMap::new();
+    for op in columns.iter() {
+        let values = keys.entry(op.request.key).or_default();
+        if let Some(read) = read(op, 0) {
+            let value = values.entry(read.completion.result).or_insert(UNKNOWN);
+            (value.first, value.read, value.happened) = (value.first.min(op.done.0), value.read.max(op.sent.0), true);
+            if read.completion.result == NIL {
+                value.written = 0;
+            }
+        }
+        if let Some(write) = write(op) {
+            let value = values.entry(write.request.argument).or_insert(UNKNOWN);
+            value.written = value.written.min(op.sent.0);
+            value.first = value.first.min(op.done.0);
+            value.happened |= op.completion.outcome == history::Outcome::Ok;
+        }
+    }
+    keys
+}

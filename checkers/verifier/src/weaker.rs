@@ -1,0 +1,285 @@
+//! Witnesses against the models of registers that are weaker than linearizability: a few
+//! operations, judged by the definitions alone, trying all orders. Sequential consistency (Lamport,
+//! 1979), PRAM (Lipton & Sandberg, 1988), causal consistency, memory and convergence (Bouajjani et
+//! al., 2017, definitions 1 to 3), session guarantees (Terry et al., 1994).
+//!
+//! What can be explained stays so when operations are left out that nobody left saw. So it is a
+//! proof against the whole history if what the witness saw was written in the witness, and by
+//! nobody else.
+
+use std::collections::{BTreeMap, HashSet};
+
+use history::{Columns, Function, NIL, Outcome};
+
+/// Most operations of a witness.
+const MOST: usize = 24;
+/// Steps of all searches.
+const STEPS: usize = 200_000;
+
+/// Whether these operations (ascending) contradict the model by themselves. `None`: it cannot be
+/// told from them, or takes too long. Linear in the history, and a bounded search.
+pub fn contradicts(columns: &Columns, model: &str, witness: &[u32]) -> Option<bool> {
+    let ops = operations(columns, witness);
+    if ops.len() > MOST {
+        return None;
+    }
+    let mut scene = Scene { sources: Vec::new(), steps: STEPS, ops };
+    for at in 0..scene.ops.len() {
+        match scene.source(columns, at) {
+            Source::Nobody => return Some(true),
+            Source::Unclear => return None,
+            Source::Known(source) => scene.sources.push(source),
+        }
+    }
+    let kept = scene.keeps(model)?;
+    (scene.steps > 0).then_some(!kept)
+}
+
+/// Something that happened.
+struct Op {
+    index: u32,
+    session: (u32, u32),
+    key: u32,
+    needs: Option<u64>,
+    sets: Option<u64>,
+    /// It saw only what a value was not.
+    unclear: bool,
+    unknown: bool,
+}
+
+/// What happened for certain; an operation of unknown outcome if it was seen, and it ends its
+/// session.
+fn operations(columns: &Columns, witness: &[u32]) -> Vec<Op> {
+    let mut lives: BTreeMap<u32, u32> = BTreeMap::new();
+    let mut ops = Vec::new();
+    for index in 0..witness.last().map_or(0, |last| last + 1) {
+        let operation = columns.get(index as usize);
+        let life = lives.entry(operation.process.0).or_default();
+        let session = (operation.process.0, *life);
+        let unknown = operation.completion.outcome == Outcome::Info;
+        *life += u32::from(unknown);
+        let (request, completion) = (&operation.request, &operation.completion);
+        let (needs, sets, unclear) = match (request.function, completion.outcome) {
+            (Function::Read, Outcome::Ok) => (Some(completion.result), None, false),
+            (Function::Write, Outcome::Ok | Outcome::Info) => (None, Some(request.argument), false),
+            (Function::Cas, Outcome::Ok | Outcome::Info) => (Some(request.expected), Some(request.argument), false),
+            (Function::Cas, Outcome::Fail) => (None, None, true),
+            _ => continue,
+        };
+        if witness.binary_search(&index).is_ok() {
+            ops.push(Op { index, session, key: request.key, needs, sets, unclear, unknown });
+        }
+    }
+    let seen =
+        |op: &Op| ops.iter().any(|other| other.index != op.index && other.key == op.key && other.needs == op.sets);
+    let happened: Vec<bool> = ops.iter().map(|op| !op.unknown || seen(op)).collect();
+    ops.into_iter().zip(happened).filter(|(_, happened)| *happened).map(|(op, _)| op).collect()
+}
+
+/// Who wrote what an operation saw.
+enum Source {
+    /// One of the witness; `None`: it saw nothing, or the initial value.
+    Known(Option<usize>),
+    Nobody,
+    Unclear,
+}
+
+struct Scene {
+    ops: Vec<Op>,
+    sources: Vec<Option<usize>>,
+    steps: usize,
+}
+
+type Matrix = Vec<Vec<bool>>;
+
+impl Scene {
+    fn source(&self, columns: &Columns, at: usize) -> Source {
+        let op = &self.ops[at];
+        let Some(value) = op.needs else { return if op.unclear { Source::Unclear } else { Source::Known(None) } };
+        let writes = |i: &u32| {
+            let at = *i as usize;
+            columns.key[at] == op.key
+                && *i != op.index
+                && columns.function[at].is_mutation()
+                && columns.outcome[at] != Outcome::Fail
+                && columns.argument[at] == value
+        };
+        let mut writers = (0..columns.len() as u32).filter(writes);
+        match (writers.next(), writers.next()) {
+            (None, _) if value == NIL => Source::Known(None),
+            (None, _) => Source::Nobody,
+            (Some(one), None) if value != NIL => {
+                let place = self.ops.iter().position(|other| other.index == one);
+                place.map_or(Source::Unclear, |place| Source::Known(Some(place)))
+            }
+            _ => Source::Unclear,
+        }
+    }
+
+    /// Whether the model holds; `None`: it is none of these.
+    fn keeps(&mut self, model: &str) -> Option<bool> {
+        let all: Vec<usize> = (0..self.ops.len()).collect();
+        let order = self.matrix(|scene, a, b| scene.precedes(a, b));
+        let causes = closure(self.matrix(|scene, a, b| scene.precedes(a, b) || scene.sources[b] == Some(a)));
+        let acyclic = all.iter().all(|op| !causes[*op][*op]);
+        let past = |op: usize| all.iter().copied().filter(|i| causes[*i][op] || *i == op).collect::<Vec<usize>>();
+        Some(match model {
+            "sequential" => self.fits(&all, &order, |_| true),
+            "pram" => all.iter().all(|one| {
+                let own = self.session_of(*one);
+                let known: Vec<usize> =
+                    all.iter().copied().filter(|i| own[*i] || self.ops[*i].sets.is_some()).collect();
+                self.fits(&known, &order, |i| own[i])
+            }),
+            "causal" => acyclic && all.iter().all(|op| self.fits(&past(*op), &causes, |i| i == *op)),
+            "causal-memory" => {
+                acyclic
+                    && all.iter().all(|op| {
+                        let own = self.session_of(*op);
+                        self.fits(&past(*op), &causes, |i| own[i])
+                    })
+            }
+            "causal-convergence" => acyclic && self.converges(&causes, &mut Vec::new()),
+            "read-your-writes" | "monotonic-reads" | "monotonic-writes" | "writes-follow-reads" => {
+                self.has_views(model)
+            }
+            _ => return None,
+        })
+    }
+
+    fn matrix(&self, related: impl Fn(&Scene, usize, usize) -> bool) -> Matrix {
+        let count = self.ops.len();
+        (0..count).map(|a| (0..count).map(|b| related(self, a, b)).collect()).collect()
+    }
+
+    fn precedes(&self, a: usize, b: usize) -> bool {
+        a < b && self.ops[a].session == self.ops[b].session
+    }
+
+    fn session_of(&self, op: usize) -> Vec<bool> {
+        self.ops.iter().map(|other| other.session == self.ops[op].session).collect()
+    }
+
+    /// Whether some order of these that keeps `before` explains what those in scope saw.
+    fn fits(&mut self, those: &[usize], before: &Matrix, scope: impl Fn(usize) -> bool) -> bool {
+        let mut tried: HashSet<(u32, BTreeMap<u32, u64>)> = HashSet::new();
+        let mut open = vec![(0u32, BTreeMap::new())];
+        while let Some((taken, held)) = open.pop() {
+            let left: Vec<usize> = those.iter().copied().filter(|op| taken >> op & 1 == 0).collect();
+            if left.is_empty() {
+                return true;
+            }
+            for op in left.iter().copied().filter(|op| !left.iter().any(|other| before[*other][*op])) {
+                let Op { key, needs, sets, .. } = &self.ops[op];
+                self.steps = self.steps.saturating_sub(1);
+                let fits = needs.is_none_or(|value| held.get(key).copied().unwrap_or(NIL) == value);
+                if self.steps == 0 || scope(op) && !fits {
+                    continue;
+                }
+                let mut held: BTreeMap<u32, u64> = held.clone();
+                sets.map(|value| held.insert(*key, value));
+                if tried.insert((taken | 1 << op, held.clone())) {
+                    open.push((taken | 1 << op, held));
+                }
+            }
+        }
+        false
+    }
+
+    /// Whether one order of everything explains what each saw by the causes of each.
+    fn converges(&mut self, causes: &Matrix, order: &mut Vec<usize>) -> bool {
+        if order.len() == self.ops.len() {
+            return true;
+        }
+        for op in 0..self.ops.len() {
+            let ready = !order.contains(&op) && (0..self.ops.len()).all(|i| !causes[i][op] || order.contains(&i));
+            let known =
+                |i: &&usize| causes[**i][op] && self.ops[**i].key == self.ops[op].key && self.ops[**i].sets.is_some();
+            let shown = order.iter().rev().find(known).and_then(|i| self.ops[*i].sets).unwrap_or(NIL);
+            self.steps = self.steps.saturating_sub(1);
+            if self.steps == 0 || !ready || self.ops[op].needs.is_some_and(|value| value != shown) {
+                continue;
+            }
+            order.push(op);
+            if self.converges(causes, order) {
+                return true;
+            }
+            order.pop();
+        }
+        false
+    }
+
+    /// Whether each process has an order of the writes of each key by which the latest of those
+    /// that are visible to it is what it read.
+    fn has_views(&mut self, model: &str) -> bool {
+        let writes = |scene: &Scene, i: usize| scene.ops[i].sets.is_some();
+        let needed = closure(self.matrix(|scene, a, b| match model {
+            "monotonic-writes" => scene.precedes(a, b) && writes(scene, a) && writes(scene, b),
+            "writes-follow-reads" => {
+                let read = |i: usize| scene.sources[i] == Some(a) && (scene.precedes(i, b) || i == b);
+                writes(scene, b) && (0..scene.ops.len()).any(read)
+            }
+            _ => false,
+        }));
+        let all = 0..self.ops.len();
+        all.clone().all(|op| !needed[op][op])
+            && all.clone().all(|reader| {
+                let sees: Vec<Option<Vec<bool>>> =
+                    all.clone().map(|read| self.visible(model, &needed, reader, read)).collect();
+                self.view(&needed, &sees, self.ops[reader].key, &mut Vec::new())
+            })
+    }
+
+    /// The writes that are visible to a read, if it is one of the same session and key as another.
+    fn visible(&self, model: &str, needed: &Matrix, other: usize, read: usize) -> Option<Vec<bool>> {
+        let (one, same) = (&self.ops[read], &self.ops[other]);
+        if one.needs.is_none() || one.session != same.session || one.key != same.key {
+            return None;
+        }
+        let first: Vec<usize> = match model {
+            "read-your-writes" => {
+                let own = |i: &usize| self.precedes(*i, read) && self.ops[*i].sets.is_some();
+                (0..self.ops.len()).filter(own).chain(self.sources[read]).collect()
+            }
+            _ => (0..=read).filter(|i| *i == read || self.precedes(*i, read)).filter_map(|i| self.sources[i]).collect(),
+        };
+        let all = 0..self.ops.len();
+        Some(all.map(|i| first.contains(&i) || first.iter().any(|seen| needed[i][*seen])).collect())
+    }
+
+    fn view(&mut self, needed: &Matrix, sees: &[Option<Vec<bool>>], key: u32, order: &mut Vec<usize>) -> bool {
+        let writes: Vec<usize> =
+            (0..self.ops.len()).filter(|i| self.ops[*i].key == key && self.ops[*i].sets.is_some()).collect();
+        if order.len() == writes.len() {
+            // By the write, not by its value: a compare-and-set of 2 by 2 cannot have seen itself.
+            return sees.iter().zip(&self.sources).all(|(sees, source)| {
+                let latest = sees.as_ref().map(|sees| order.iter().rev().find(|write| sees[**write]));
+                latest.is_none_or(|latest| latest.copied() == *source)
+            });
+        }
+        for op in writes.iter().copied() {
+            let early = |i: &usize| needed[*i][op] || self.precedes(*i, op);
+            let ready = !order.contains(&op) && writes.iter().filter(|i| early(i)).all(|i| order.contains(i));
+            self.steps = self.steps.saturating_sub(1);
+            if self.steps == 0 || !ready {
+                continue;
+            }
+            order.push(op);
+            if self.view(needed, sees, key, order) {
+                return true;
+            }
+            order.pop();
+        }
+        false
+    }
+}
+
+fn closure(mut related: Matrix) -> Matrix {
+    for by in 0..related.len() {
+        let behind = related[by].clone();
+        for row in related.iter_mut().filter(|row| row[by]) {
+            row.iter_mut().zip(&behind).for_each(|(one, other)| *one |= other);
+        }
+    }
+    related
+}
