@@ -1,4 +1,5 @@
-use crate::change::Change;
+use crate::action::FaultAction;
+use crate::compat::{self, Change};
 use crate::link::LinkRule;
 use crate::machine::MachineRule;
 use crate::registry::Kind;
@@ -20,8 +21,19 @@ pub struct Fault {
 
 /// What a kind of fault does, with its options settled. Pure data with one function.
 pub trait Action: fmt::Debug + fmt::Display + Send + Sync {
-    /// The changes that make it happen, given which nodes it affects.
-    fn changes(&self, context: &mut Context<'_>) -> Vec<Change>;
+    /// The actions that inject the fault into `context.targets`.
+    ///
+    /// Every implementation must define this method. The default exists only for implementations
+    /// that were written before it and define `changes` instead.
+    fn actions(&self, context: &mut Context<'_>) -> Vec<FaultAction> {
+        compat::to_actions(&self.changes(context))
+    }
+
+    /// The released form of [`actions`](Self::actions).
+    #[doc(hidden)]
+    fn changes(&self, context: &mut Context<'_>) -> Vec<Change> {
+        compat::to_changes(self.actions(context))
+    }
 
     /// Whether the nodes that it kills lose what their disks had not made durable. A world in which
     /// every kill does that need not ask.
@@ -55,9 +67,9 @@ pub struct Context<'a> {
 impl Fault {
     /// The changes that this fault makes to the system as it is now. Empty when there is nobody to
     /// strike.
-    pub fn resolve(&self, cluster: &Cluster, rng: &mut Rng) -> Vec<Change> {
+    pub fn actions(&self, cluster: &Cluster, rng: &mut Rng) -> Vec<FaultAction> {
         let targets = self.target.pick(cluster, rng);
-        self.action.changes(&mut Context { cluster, targets: &targets, rng })
+        self.action.actions(&mut Context { cluster, targets: &targets, rng })
     }
 
     /// Whether it cannot disturb a cluster of this size: a ring of three nodes, the follower of a
@@ -67,10 +79,10 @@ impl Fault {
         if nodes > 64 {
             return false;
         }
-        let changes = self.resolve(&Cluster::new(nodes, Some(NodeId(0))), &mut Seed(0).rng());
-        changes.iter().all(|change| match change {
-            Change::Link { rule, .. } => rule.is_clear(),
-            Change::Machine { rule, .. } => rule.is_clear(),
+        let actions = self.actions(&Cluster::new(nodes, Some(NodeId(0))), &mut Seed(0).rng());
+        actions.iter().all(|action| match action {
+            FaultAction::Link { rule, .. } => rule.is_clear(),
+            FaultAction::Machine { rule, .. } => rule.is_clear(),
             _ => false,
         })
     }
@@ -100,17 +112,17 @@ impl PartialEq for Fault {
 
 impl Context<'_> {
     /// The same rule for the machine of every target.
-    pub fn on_machines(&self, rule: MachineRule) -> Vec<Change> {
-        self.targets.iter().map(|node| Change::Machine { node: *node, rule }).collect()
+    pub fn machine_actions(&self, rule: MachineRule) -> Vec<FaultAction> {
+        self.targets.iter().map(|node| FaultAction::Machine { node: *node, rule }).collect()
     }
 
     /// The same rule on every link that begins or ends at a target.
-    pub fn on_links(&self, rule: LinkRule) -> Vec<Change> {
+    pub fn link_actions(&self, rule: LinkRule) -> Vec<FaultAction> {
         let nodes = &self.cluster.nodes;
         let links = nodes.iter().flat_map(|from| nodes.iter().map(move |to| (*from, *to)));
         links
             .filter(|(from, to)| from != to && (self.targets.contains(from) || self.targets.contains(to)))
-            .map(|(from, to)| Change::Link { from, to, rule })
+            .map(|(from, to)| FaultAction::Link { from, to, rule })
             .collect()
     }
 }

@@ -1,20 +1,21 @@
-//! Faults: what can go wrong, and when. Pure: effects go out as [`Change`]s, randomness comes in as
+//! Faults: what can go wrong, and when. Pure: effects go out as [`FaultAction`]s, randomness comes in as
 //! an argument.
 //!
 //! - [`FAULTS`]: the registry. One file per kind under `kinds/`, one line each in the list.
 //! - [`Fault`]: one thing that goes wrong: a kind with its options, and a [`Selector`] of nodes.
 //! - [`Schedule`]: which [`Injection`] happens when, read from the section `[faults]` of a plan.
-//! - [`Injection::resolve`]: the changes that one fault makes to a cluster as it is now; [`undo`]
+//! - [`Injection::actions`]: the changes that one fault makes to a cluster as it is now; [`undo_actions`]
 //!   takes them back.
-//! - [`InForce`]: what overlapping faults ask for together, and what changes when one of them
+//! - [`ActiveFaults`]: what overlapping faults ask for together, and what changes when one of them
 //!   begins or ends.
 //! - [`LinkRule`]: the fate of one message on one link; the simulator and the relays of the real
 //!   testbed share it.
 //! - [`MachineRule`]: what is wrong with the clock and the disk under a node.
 
-mod change;
+mod action;
+mod active;
+mod compat;
 mod fault;
-mod in_force;
 mod kinds;
 mod link;
 mod machine;
@@ -24,9 +25,11 @@ mod selector;
 #[cfg(test)]
 mod tests;
 
-pub use change::{Change, undo};
+pub use action::{FaultAction, undo_actions};
+pub use active::ActiveFaults;
+#[doc(hidden)]
+pub use compat::*;
 pub use fault::{Action, Context, Fault};
-pub use in_force::InForce;
 pub use kinds::clock::{CLOCK, Clock};
 pub use kinds::delay::{DELAY, Delay};
 pub use kinds::failing_disk::{FAILING_DISK, FailingDisk};

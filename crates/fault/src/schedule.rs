@@ -1,7 +1,7 @@
 //! Which fault happens when: a pure function of the plan, the seed, the length of the load phase
 //! and the nodes.
 
-use crate::change::Change;
+use crate::action::FaultAction;
 use crate::fault::Fault;
 use crate::registry::{FAULTS, Kind, Need};
 use crate::selector::{Cluster, Selector};
@@ -35,8 +35,8 @@ impl Injection {
     }
 
     /// The changes it makes to the system as it is now; the same for the same cluster, always.
-    pub fn resolve(&self, cluster: &Cluster) -> Vec<Change> {
-        self.fault.resolve(cluster, &mut self.seed.rng())
+    pub fn actions(&self, cluster: &Cluster) -> Vec<FaultAction> {
+        self.fault.actions(cluster, &mut self.seed.rng())
     }
 }
 

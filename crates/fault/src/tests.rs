@@ -1,9 +1,9 @@
 //! Faults on trial: pictures of what they cut, and properties over many seeds.
 
 use crate::{
-    Action, CLOCK, Change, Clock, Cluster, DELAY, Delay, FAULTS, FULL_DISK, Fate, Fault, FullDisk, InForce, KILL, Kill,
-    Kind, LOSS, LinkRule, Loss, MachineRule, PARTITION, PAUSE, Partition, Pause, SLOW_DISK, Schedule, Selector, Shape,
-    SlowDisk, WIPE, Wipe, reference,
+    Action, ActiveFaults, CLOCK, Clock, Cluster, DELAY, Delay, FAULTS, FULL_DISK, Fate, Fault, FaultAction, FullDisk,
+    KILL, Kill, Kind, LOSS, LinkRule, Loss, MachineRule, PARTITION, PAUSE, Partition, Pause, SLOW_DISK, Schedule,
+    Selector, Shape, SlowDisk, WIPE, Wipe, reference,
 };
 use base::{NodeId, Rng, Seed};
 use expect_test::{Expect, expect};
@@ -28,36 +28,38 @@ impl World {
         World { up: NodeId::all(nodes).collect(), ..World::default() }
     }
 
-    fn apply(&mut self, changes: &[Change]) {
+    fn apply(&mut self, changes: &[FaultAction]) {
         for change in changes {
             match *change {
-                Change::Kill(node) => {
+                FaultAction::Kill(node) => {
                     assert!(self.up.remove(&node), "killed twice: {node}");
                     self.paused.remove(&node);
                 }
-                Change::Start(node) => {
+                FaultAction::Start(node) => {
                     assert!(self.up.insert(node), "started while running: {node}");
                     self.wiped.remove(&node);
                 }
-                Change::Wipe(node) => {
+                FaultAction::Wipe(node) => {
                     self.up.remove(&node);
                     self.paused.remove(&node);
                     self.wiped.insert(node);
                 }
-                Change::Machine { node, rule } if rule.is_clear() => {
+                FaultAction::Machine { node, rule } if rule.is_clear() => {
                     assert!(self.machines.remove(&node).is_some(), "set right what was right: {node}");
                 }
-                Change::Machine { node, rule } => drop(self.machines.insert(node, rule)),
-                Change::Pause(node) => assert!(self.up.contains(&node) && self.paused.insert(node), "paused: {node}"),
+                FaultAction::Machine { node, rule } => drop(self.machines.insert(node, rule)),
+                FaultAction::Pause(node) => {
+                    assert!(self.up.contains(&node) && self.paused.insert(node), "paused: {node}")
+                }
                 // One that lies goes on as well.
-                Change::Resume(node) => {
+                FaultAction::Resume(node) => {
                     assert!(self.up.contains(&node), "resumed: {node}");
                     self.paused.remove(&node);
                 }
-                Change::Link { from, to, rule } if rule == LinkRule::CLEAR => {
+                FaultAction::Link { from, to, rule } if rule == LinkRule::CLEAR => {
                     assert!(self.rules.remove(&(from, to)).is_some(), "healed a healthy link {from} -> {to}");
                 }
-                Change::Link { from, to, rule } => {
+                FaultAction::Link { from, to, rule } => {
                     assert_ne!(from, to);
                     self.rules.insert((from, to), rule);
                 }
@@ -123,7 +125,7 @@ fn what_each_shape_of_partition_cuts() {
     for shape in SHAPES {
         let fault = Fault { kind: &PARTITION, action: partition(shape), target: Selector::Leader };
         let mut world = World::new(5);
-        world.apply(&fault.resolve(&Cluster::new(5, Some(NodeId(0))), &mut Seed(4).rng()));
+        world.apply(&fault.actions(&Cluster::new(5, Some(NodeId(0))), &mut Seed(4).rng()));
         out += &format!("{fault}\n{}\n", world.picture(5));
     }
     expect![[r#"
@@ -183,11 +185,11 @@ fn what_each_shape_of_partition_cuts() {
 fn a_ring_leaves_every_node_a_majority_and_no_two_the_same() {
     for seed in 0..50 {
         let fault = Fault { kind: &PARTITION, action: partition(Shape::Ring), target: Selector::All };
-        let changes = fault.resolve(&Cluster::new(5, None), &mut Seed(seed).rng());
+        let changes = fault.actions(&Cluster::new(5, None), &mut Seed(seed).rng());
         let mut views: BTreeMap<NodeId, BTreeSet<NodeId>> =
             NodeId::all(5).map(|node| (node, NodeId::all(5).collect())).collect();
         for change in changes {
-            let Change::Link { from, to, .. } = change else { panic!("{change}") };
+            let FaultAction::Link { from, to, .. } = change else { panic!("{change}") };
             views.get_mut(&to).unwrap().remove(&from);
         }
         assert!(views.values().all(|seen| seen.len() == 3), "{views:?}");
@@ -202,11 +204,11 @@ fn undoing_a_fault_restores_the_system() {
         for leader in [None, Some(NodeId(nodes as u16 - 1)), Some(NodeId(40))] {
             for fault in every_selector().into_iter().flat_map(every_fault) {
                 for seed in 0..5 {
-                    let changes = fault.resolve(&Cluster::new(nodes, leader), &mut Seed(seed).rng());
+                    let changes = fault.actions(&Cluster::new(nodes, leader), &mut Seed(seed).rng());
                     let mut world = World::new(nodes);
                     world.apply(&changes);
                     struck += usize::from(world != World::new(nodes));
-                    world.apply(&crate::undo(&changes));
+                    world.apply(&crate::undo_actions(&changes));
                     assert_eq!(world, World::new(nodes), "{fault} of {nodes} nodes");
                 }
             }
@@ -221,9 +223,9 @@ fn the_target_is_in_the_minority_of_halves() {
         for seed in 0..20 {
             let fault = Fault { kind: &PARTITION, action: partition(Shape::Halves), target: Selector::Leader };
             let cluster = Cluster::new(nodes, Some(NodeId(1)));
-            let changes = fault.resolve(&cluster, &mut Seed(seed).rng());
-            let unheard = |change: &Change| match change {
-                Change::Link { from: NodeId(1), to, .. } => Some(*to),
+            let changes = fault.actions(&cluster, &mut Seed(seed).rng());
+            let unheard = |change: &FaultAction| match change {
+                FaultAction::Link { from: NodeId(1), to, .. } => Some(*to),
                 _ => None,
             };
             let other_side = changes.iter().filter_map(unheard).count();
@@ -238,38 +240,38 @@ fn overlapping_faults_end_one_by_one() {
     for seed in 0..300 {
         let mut rng = Seed(seed).rng();
         let cluster = Cluster::new(5, Some(NodeId(2)));
-        let (mut world, mut in_force) = (World::new(5), InForce::default());
-        let mut active: BTreeMap<u32, Vec<Change>> = BTreeMap::new();
+        let (mut world, mut active_faults) = (World::new(5), ActiveFaults::default());
+        let mut active: BTreeMap<u32, Vec<FaultAction>> = BTreeMap::new();
         for id in 0..20 {
             if rng.chance(0.6) {
-                let changes = rng.pick(&faults).resolve(&cluster, &mut rng);
-                world.apply(&in_force.begin(id, &changes));
+                let changes = rng.pick(&faults).actions(&cluster, &mut rng);
+                world.apply(&active_faults.begin(id, &changes));
                 active.insert(id, changes);
             } else if let Some(ended) = active.keys().next().copied() {
-                world.apply(&in_force.end(ended));
+                world.apply(&active_faults.end(ended));
                 active.remove(&ended);
             }
             assert_is_what_faults_ask_for(&world, &active);
         }
-        assert!(in_force.ids().eq(active.keys().copied()));
-        world.apply(&in_force.end_all());
+        assert!(active_faults.ids().eq(active.keys().copied()));
+        world.apply(&active_faults.end_all());
         assert_eq!(world, World::new(5), "seed {seed}");
     }
 }
 
-fn assert_is_what_faults_ask_for(world: &World, active: &BTreeMap<u32, Vec<Change>>) {
-    let all: Vec<Change> = active.values().flatten().copied().collect();
+fn assert_is_what_faults_ask_for(world: &World, active: &BTreeMap<u32, Vec<FaultAction>>) {
+    let all: Vec<FaultAction> = active.values().flatten().copied().collect();
     for node in NodeId::all(5) {
-        let down = all.contains(&Change::Kill(node)) || all.contains(&Change::Wipe(node));
+        let down = all.contains(&FaultAction::Kill(node)) || all.contains(&FaultAction::Wipe(node));
         assert_eq!(world.up.contains(&node), !down, "{node} of {active:?}");
-        assert!(!all.contains(&Change::Wipe(node)) || world.wiped.contains(&node), "{node} of {active:?}");
-        let wrong = all.iter().any(|it| matches!(it, Change::Machine { node: other, .. } if *other == node));
+        assert!(!all.contains(&FaultAction::Wipe(node)) || world.wiped.contains(&node), "{node} of {active:?}");
+        let wrong = all.iter().any(|it| matches!(it, FaultAction::Machine { node: other, .. } if *other == node));
         assert_eq!(world.machines.contains_key(&node), wrong, "{node} of {active:?}");
-        let paused = world.up.contains(&node) && all.contains(&Change::Pause(node));
+        let paused = world.up.contains(&node) && all.contains(&FaultAction::Pause(node));
         assert_eq!(world.paused.contains(&node), paused, "{node} of {active:?}");
         for other in NodeId::all(5) {
             let asked =
-                all.iter().any(|it| matches!(it, Change::Link { from, to, .. } if (*from, *to) == (node, other)));
+                all.iter().any(|it| matches!(it, FaultAction::Link { from, to, .. } if (*from, *to) == (node, other)));
             assert_eq!(world.rules.contains_key(&(node, other)), asked, "{node} -> {other} of {active:?}");
         }
     }
@@ -468,7 +470,7 @@ fn an_injection_resolves_to_the_same_changes_always() {
     let document = Document::parse("plan.toml", "[faults.random]\ntargets = ['minority', 'random']").unwrap();
     let cluster = Cluster::new(5, None);
     for injection in read(&document, 3, Duration::from_secs(300)).injections {
-        assert_eq!(injection.resolve(&cluster), injection.resolve(&cluster));
+        assert_eq!(injection.actions(&cluster), injection.actions(&cluster));
     }
 }
 

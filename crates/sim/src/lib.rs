@@ -21,6 +21,7 @@
 
 mod act;
 mod choices;
+mod compat;
 mod core;
 mod dialogue;
 mod disk;

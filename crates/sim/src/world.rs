@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use base::{NodeId, Time};
-use fault::{Change, LinkRule, MachineRule};
+use fault::{FaultAction, LinkRule, MachineRule};
 use history::{Action, AdminOperation, Answer, Completion, ErrorKind, Invocation, Operation, Phase, Request};
 use proto::{Address, Barrier, Observation, Protocol, Target, Token};
 
@@ -238,19 +238,24 @@ impl World {
 
     // Links.
 
-    /// Makes a change that the fault vocabulary names, as the real testbeds do.
-    pub fn apply(&mut self, change: &Change) {
-        match *change {
-            Change::Kill(node) => self.kill(node),
-            Change::Start(node) => self.restart(node),
-            Change::Pause(node) => self.pause(node),
-            Change::Resume(node) => self.resume(node),
-            Change::Link { from, to, rule } => self.set_link(Address::Node(from), Address::Node(to), rule),
-            Change::Wipe(node) => {
+    /// Applies a fault action, as the real testbeds do.
+    ///
+    /// # Panics
+    ///
+    /// If the simulator does not implement the action. It implements all that exist today.
+    pub fn inject(&mut self, action: &FaultAction) {
+        match *action {
+            FaultAction::Kill(node) => self.kill(node),
+            FaultAction::Start(node) => self.restart(node),
+            FaultAction::Pause(node) => self.pause(node),
+            FaultAction::Resume(node) => self.resume(node),
+            FaultAction::Link { from, to, rule } => self.set_link(Address::Node(from), Address::Node(to), rule),
+            FaultAction::Wipe(node) => {
                 self.kill(node);
                 self.wipe(node);
             }
-            Change::Machine { node, rule } => self.set_machine(node, rule),
+            FaultAction::Machine { node, rule } => self.set_machine(node, rule),
+            _ => panic!("the simulator cannot apply `{action}`"),
         }
     }
 

@@ -9,7 +9,7 @@ use crate::error::{Context, Result};
 use crate::evidence::{Evidence, Exit, LinkCounters};
 use crate::layout::{Layout, PortSpec};
 use crate::nodes::{Footprint, Nodes};
-use fault::{Change, LinkRule};
+use fault::{FaultAction, LinkRule};
 
 /// Where the nodes of one run live. Dropping it stops every node and undoes every change.
 ///
@@ -100,30 +100,35 @@ pub trait Testbed: Send {
         ClientNamespace::default()
     }
 
-    /// Makes the changes in order; rules of links that stand side by side are set at once.
-    fn apply(&mut self, changes: &[Change]) -> Result<Vec<Evidence>> {
+    /// Applies the actions in order. Consecutive link rules are set together.
+    fn inject(&mut self, actions: &[FaultAction]) -> Result<Vec<Evidence>> {
         let mut evidence = Vec::new();
         let mut links = Vec::new();
-        for change in changes {
-            if let Change::Link { from, to, rule } = change {
+        for action in actions {
+            if let FaultAction::Link { from, to, rule } = action {
                 links.push(LinkChange { from: *from, to: *to, rule: *rule });
                 continue;
             }
             evidence.extend(self.set_links(&std::mem::take(&mut links))?);
-            evidence.push(match change {
-                Change::Kill(node) => self.kill(*node)?,
-                Change::Start(node) => self.restart(*node)?,
-                Change::Pause(node) => self.pause(*node)?,
-                Change::Resume(node) => self.resume(*node)?,
-                Change::Link { .. } => continue,
-                Change::Wipe(_) | Change::Machine { .. } => {
+            evidence.push(match action {
+                FaultAction::Kill(node) => self.kill(*node)?,
+                FaultAction::Start(node) => self.restart(*node)?,
+                FaultAction::Pause(node) => self.pause(*node)?,
+                FaultAction::Resume(node) => self.resume(*node)?,
+                _ => {
                     let way_out = "choose `testbed = \"simulated\"`";
-                    return Err(crate::Error::Unsupported { what: format!("`{change}`"), way_out });
+                    return Err(crate::Error::Unsupported { what: format!("`{action}`"), way_out });
                 }
             });
         }
         evidence.extend(self.set_links(&links)?);
         Ok(evidence)
+    }
+
+    /// The released form of [`inject`](Self::inject).
+    #[doc(hidden)]
+    fn apply(&mut self, changes: &[fault::Change]) -> Result<Vec<Evidence>> {
+        self.inject(&changes.iter().copied().map(FaultAction::from).collect::<Vec<_>>())
     }
 
     /// [`Testbed::set_links`] for one link.

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use base::NodeId;
 use common::{Stage, run_id};
-use fault::Change;
+use fault::FaultAction;
 use proto::wire::{self, Hello, Kind};
 use testbed::{Evidence, Framing, Guard, Layout, LinkChange, LinkRule, Loopback, LoopbackOptions, PortSpec, Testbed};
 
@@ -214,9 +214,9 @@ fn a_rule_can_ask_for_a_reset_when_it_ends() {
     let mut pair = Pair::new("asks");
     let (mut up, _down) = pair.connected();
     let rule = LinkRule { reset_on_heal: true, ..CUT };
-    let change = |rule| Change::Link { from: N1, to: N2, rule };
-    pair.bed.apply(&[change(rule)]).unwrap();
-    pair.bed.apply(&[change(LinkRule::CLEAR)]).unwrap();
+    let change = |rule| FaultAction::Link { from: N1, to: N2, rule };
+    pair.bed.inject(&[change(rule)]).unwrap();
+    pair.bed.inject(&[change(LinkRule::CLEAR)]).unwrap();
     assert_eq!(up.read(&mut [0]).unwrap_err().kind(), ErrorKind::ConnectionReset);
 }
 

@@ -1,6 +1,6 @@
 //! A clock that is wrong: set by hand, stepped by a time server, or running too fast.
 
-use crate::change::Change;
+use crate::action::FaultAction;
 use crate::fault::{Action, Context};
 use crate::machine::MachineRule;
 use crate::registry::{Kind, Need};
@@ -84,9 +84,9 @@ impl Clock {
 }
 
 impl Action for Clock {
-    fn changes(&self, context: &mut Context<'_>) -> Vec<Change> {
+    fn actions(&self, context: &mut Context<'_>) -> Vec<FaultAction> {
         let Clock { ahead_ns, drift_ppm } = *self;
-        context.on_machines(MachineRule { ahead_ns, drift_ppm, ..MachineRule::CLEAR })
+        context.machine_actions(MachineRule { ahead_ns, drift_ppm, ..MachineRule::CLEAR })
     }
 }
 

@@ -1,6 +1,6 @@
 //! A slow link: the far data centre, the full buffer.
 
-use crate::change::Change;
+use crate::action::FaultAction;
 use crate::fault::{Action, Context};
 use crate::link::LinkRule;
 use crate::registry::{Kind, Need};
@@ -49,8 +49,8 @@ pub struct Delay {
 }
 
 impl Action for Delay {
-    fn changes(&self, context: &mut Context<'_>) -> Vec<Change> {
-        context.on_links(LinkRule { delay: self.delay, jitter: self.jitter, ..LinkRule::CLEAR })
+    fn actions(&self, context: &mut Context<'_>) -> Vec<FaultAction> {
+        context.link_actions(LinkRule { delay: self.delay, jitter: self.jitter, ..LinkRule::CLEAR })
     }
 }
 

@@ -1,6 +1,6 @@
 //! A disk that breaks: bad sectors, a controller that hangs up, a volume that the network has lost.
 
-use crate::change::Change;
+use crate::action::FaultAction;
 use crate::fault::{Action, Context};
 use crate::machine::MachineRule;
 use crate::registry::{Kind, Need};
@@ -27,8 +27,8 @@ pub struct FailingDisk;
 impl Action for FailingDisk {
     /// A full disk is the nearest that a rule can say. Worlds in which disks can fail ask
     /// [`fails_disks`](Action::fails_disks) first.
-    fn changes(&self, context: &mut Context<'_>) -> Vec<Change> {
-        context.on_machines(MachineRule { full: true, ..MachineRule::CLEAR })
+    fn actions(&self, context: &mut Context<'_>) -> Vec<FaultAction> {
+        context.machine_actions(MachineRule { full: true, ..MachineRule::CLEAR })
     }
 
     fn fails_disks(&self) -> bool {

@@ -1,6 +1,6 @@
 //! A bad cable or switch port: what it does not lose, it carries late.
 
-use crate::change::Change;
+use crate::action::FaultAction;
 use crate::fault::{Action, Context};
 use crate::link::LinkRule;
 use crate::registry::{Kind, Need};
@@ -68,8 +68,8 @@ pub struct Flaky {
 }
 
 impl Action for Flaky {
-    fn changes(&self, context: &mut Context<'_>) -> Vec<Change> {
-        context.on_links(LinkRule { loss: self.loss, delay: self.delay, jitter: self.jitter, ..LinkRule::CLEAR })
+    fn actions(&self, context: &mut Context<'_>) -> Vec<FaultAction> {
+        context.link_actions(LinkRule { loss: self.loss, delay: self.delay, jitter: self.jitter, ..LinkRule::CLEAR })
     }
 }
 

@@ -1,6 +1,6 @@
 //! A disk without room: logs that nobody rotates, a neighbour's core dump.
 
-use crate::change::Change;
+use crate::action::FaultAction;
 use crate::fault::{Action, Context};
 use crate::machine::MachineRule;
 use crate::registry::{Kind, Need};
@@ -26,8 +26,8 @@ pub static FULL_DISK: Kind = Kind {
 pub struct FullDisk;
 
 impl Action for FullDisk {
-    fn changes(&self, context: &mut Context<'_>) -> Vec<Change> {
-        context.on_machines(MachineRule { full: true, ..MachineRule::CLEAR })
+    fn actions(&self, context: &mut Context<'_>) -> Vec<FaultAction> {
+        context.machine_actions(MachineRule { full: true, ..MachineRule::CLEAR })
     }
 }
 

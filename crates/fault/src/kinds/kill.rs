@@ -1,6 +1,6 @@
 //! The crash of a process: the oldest fault, and the one that every system claims to survive.
 
-use crate::change::Change;
+use crate::action::FaultAction;
 use crate::fault::{Action, Context};
 use crate::registry::{Kind, Need};
 use std::fmt;
@@ -26,8 +26,8 @@ pub static KILL: Kind = Kind {
 pub struct Kill;
 
 impl Action for Kill {
-    fn changes(&self, context: &mut Context<'_>) -> Vec<Change> {
-        context.targets.iter().map(|node| Change::Kill(*node)).collect()
+    fn actions(&self, context: &mut Context<'_>) -> Vec<FaultAction> {
+        context.targets.iter().map(|node| FaultAction::Kill(*node)).collect()
     }
 }
 

@@ -7,7 +7,7 @@ use base::{Lie as Way, Lies, Rng};
 use plan::Table;
 use plan::reference::field;
 
-use crate::change::Change;
+use crate::action::FaultAction;
 use crate::fault::{Action, Context};
 use crate::registry::{Kind, Need};
 
@@ -65,8 +65,8 @@ impl Lying {
 impl Action for Lying {
     /// Nothing that a testbed does to a process: worlds in which nodes can lie ask
     /// [`lies`](Action::lies). That the node goes on names which nodes it affects.
-    fn changes(&self, context: &mut Context<'_>) -> Vec<Change> {
-        context.targets.iter().map(|node| Change::Resume(*node)).collect()
+    fn actions(&self, context: &mut Context<'_>) -> Vec<FaultAction> {
+        context.targets.iter().map(|node| FaultAction::Resume(*node)).collect()
     }
 
     fn lies(&self) -> Lies {

@@ -1,6 +1,6 @@
 //! A link that loses some of what it carries.
 
-use crate::change::Change;
+use crate::action::FaultAction;
 use crate::fault::{Action, Context};
 use crate::link::LinkRule;
 use crate::registry::{Kind, Need};
@@ -42,8 +42,8 @@ pub struct Loss {
 }
 
 impl Action for Loss {
-    fn changes(&self, context: &mut Context<'_>) -> Vec<Change> {
-        context.on_links(LinkRule { loss: self.share, ..LinkRule::CLEAR })
+    fn actions(&self, context: &mut Context<'_>) -> Vec<FaultAction> {
+        context.link_actions(LinkRule { loss: self.share, ..LinkRule::CLEAR })
     }
 }
 

@@ -1,7 +1,7 @@
 //! Links that carry nothing. Which links, is the shape; clients reach every node throughout, which
 //! is what shows a split brain.
 
-use crate::change::Change;
+use crate::action::FaultAction;
 use crate::fault::{Action, Context};
 use crate::link::LinkRule;
 use crate::registry::{Kind, Need};
@@ -86,7 +86,7 @@ fn reset(table: &Table<'_>) -> bool {
 }
 
 impl Action for Partition {
-    fn changes(&self, context: &mut Context<'_>) -> Vec<Change> {
+    fn actions(&self, context: &mut Context<'_>) -> Vec<FaultAction> {
         let (targets, cluster) = (context.targets, context.cluster);
         let links = match self.shape {
             Shape::Isolate => both_ways(targets, &cluster.others(targets)),
@@ -100,7 +100,7 @@ impl Action for Partition {
             Shape::Bridge => bridge(&cluster.others(targets), context.rng),
         };
         let rule = LinkRule { reset_on_heal: self.reset_on_heal, ..LinkRule::CUT };
-        links.into_iter().map(|(from, to)| Change::Link { from, to, rule }).collect()
+        links.into_iter().map(|(from, to)| FaultAction::Link { from, to, rule }).collect()
     }
 }
 

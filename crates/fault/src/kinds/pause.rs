@@ -1,7 +1,7 @@
 //! The long garbage collection, the live migration, the overloaded host: a process that stands
 //! still and does not know.
 
-use crate::change::Change;
+use crate::action::FaultAction;
 use crate::fault::{Action, Context};
 use crate::registry::{Kind, Need};
 use std::fmt;
@@ -27,8 +27,8 @@ pub static PAUSE: Kind = Kind {
 pub struct Pause;
 
 impl Action for Pause {
-    fn changes(&self, context: &mut Context<'_>) -> Vec<Change> {
-        context.targets.iter().map(|node| Change::Pause(*node)).collect()
+    fn actions(&self, context: &mut Context<'_>) -> Vec<FaultAction> {
+        context.targets.iter().map(|node| FaultAction::Pause(*node)).collect()
     }
 }
 

@@ -1,6 +1,6 @@
 //! The crash of a machine: the plug, the blown fuse, the hypervisor that dies with all its guests.
 
-use crate::change::Change;
+use crate::action::FaultAction;
 use crate::fault::{Action, Context};
 use crate::registry::{Kind, Need};
 use std::fmt;
@@ -25,8 +25,8 @@ pub static POWER_CUT: Kind = Kind {
 pub struct PowerCut;
 
 impl Action for PowerCut {
-    fn changes(&self, context: &mut Context<'_>) -> Vec<Change> {
-        context.targets.iter().map(|node| Change::Kill(*node)).collect()
+    fn actions(&self, context: &mut Context<'_>) -> Vec<FaultAction> {
+        context.targets.iter().map(|node| FaultAction::Kill(*node)).collect()
     }
 
     fn cuts_power(&self) -> bool {

@@ -1,7 +1,7 @@
 //! A disk that takes its time: a RAID that rebuilds, a neighbour who writes, a cloud volume out of
 //! credits.
 
-use crate::change::Change;
+use crate::action::FaultAction;
 use crate::fault::{Action, Context};
 use crate::machine::MachineRule;
 use crate::registry::{Kind, Need};
@@ -38,8 +38,8 @@ pub struct SlowDisk {
 }
 
 impl Action for SlowDisk {
-    fn changes(&self, context: &mut Context<'_>) -> Vec<Change> {
-        context.on_machines(MachineRule { slower: self.times.max(1), ..MachineRule::CLEAR })
+    fn actions(&self, context: &mut Context<'_>) -> Vec<FaultAction> {
+        context.machine_actions(MachineRule { slower: self.times.max(1), ..MachineRule::CLEAR })
     }
 }
 

@@ -1,7 +1,7 @@
 //! A machine that comes back empty: the replaced instance, the ephemeral volume, the reinstalled
 //! host.
 
-use crate::change::Change;
+use crate::action::FaultAction;
 use crate::fault::{Action, Context};
 use crate::registry::{Kind, Need};
 use std::fmt;
@@ -25,8 +25,8 @@ pub static WIPE: Kind = Kind {
 pub struct Wipe;
 
 impl Action for Wipe {
-    fn changes(&self, context: &mut Context<'_>) -> Vec<Change> {
-        context.targets.iter().map(|node| Change::Wipe(*node)).collect()
+    fn actions(&self, context: &mut Context<'_>) -> Vec<FaultAction> {
+        context.targets.iter().map(|node| FaultAction::Wipe(*node)).collect()
     }
 }
 

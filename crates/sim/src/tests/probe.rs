@@ -353,9 +353,13 @@ fn a_change_of_the_fault_vocabulary_is_made_and_undone() {
     let script: Script = |_, _, _| {};
     let mut world = world(script, Options { seed: Seed(9), transcript: Transcript::Story, ..steady() });
     let rule = LinkRule { loss: 0.5, ..LinkRule::CLEAR };
-    let changes = [fault::Change::Kill(N1), fault::Change::Pause(N2), fault::Change::Link { from: N1, to: N2, rule }];
-    changes.iter().for_each(|change| world.apply(change));
-    fault::undo(&changes).iter().for_each(|change| world.apply(change));
+    let changes = [
+        fault::FaultAction::Kill(N1),
+        fault::FaultAction::Pause(N2),
+        fault::FaultAction::Link { from: N1, to: N2, rule },
+    ];
+    changes.iter().for_each(|change| world.inject(change));
+    fault::undo_actions(&changes).iter().for_each(|change| world.inject(change));
     let told: Vec<String> = world.take_transcript().iter().map(|line| line.to_string().trim().to_owned()).collect();
     expect![[r#"
         0.000  n1 crashes

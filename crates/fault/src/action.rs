@@ -1,0 +1,58 @@
+use crate::active::ActiveFaults;
+use crate::link::LinkRule;
+use crate::machine::MachineRule;
+use base::NodeId;
+use std::fmt;
+
+/// One step that a testbed takes to inject or heal a fault. Every action is idempotent.
+#[derive(Clone, Copy, Debug, PartialEq)]
+#[non_exhaustive]
+pub enum FaultAction {
+    /// The node's processes die at once (SIGKILL); nothing is flushed.
+    Kill(NodeId),
+    /// A killed node is started again with the command it was first started with.
+    Start(NodeId),
+    /// The node's processes are stopped (SIGSTOP); their sockets stay open.
+    Pause(NodeId),
+    /// A paused node continues (SIGCONT).
+    Resume(NodeId),
+    /// From now on, this rule applies to the directed link, replacing the previous one.
+    Link {
+        /// The sender.
+        from: NodeId,
+        /// The receiver.
+        to: NodeId,
+        /// The new rule; [`LinkRule::CLEAR`] heals.
+        rule: LinkRule,
+    },
+    /// The node's processes die at once, and its disk is emptied.
+    Wipe(NodeId),
+    /// From now on, this rule applies to the node's clock and disk, replacing the previous one.
+    Machine {
+        /// The affected node.
+        node: NodeId,
+        /// The new rule; [`MachineRule::CLEAR`] heals.
+        rule: MachineRule,
+    },
+}
+
+/// The actions that heal a system to which `actions` were applied.
+pub fn undo_actions(actions: &[FaultAction]) -> Vec<FaultAction> {
+    let mut active_faults = ActiveFaults::default();
+    active_faults.begin(0, actions);
+    active_faults.end(0)
+}
+
+impl fmt::Display for FaultAction {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            FaultAction::Kill(node) => write!(f, "kill {node}"),
+            FaultAction::Start(node) => write!(f, "start {node}"),
+            FaultAction::Pause(node) => write!(f, "pause {node}"),
+            FaultAction::Resume(node) => write!(f, "resume {node}"),
+            FaultAction::Link { from, to, rule } => write!(f, "{from} -> {to}: {rule}"),
+            FaultAction::Wipe(node) => write!(f, "wipe {node}"),
+            FaultAction::Machine { node, rule } => write!(f, "{node}: {rule}"),
+        }
+    }
+}
