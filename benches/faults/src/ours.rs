@@ -3,11 +3,11 @@
 
 use std::time::Duration;
 
-use base::{Bytes, NodeId, Seed, Table, Time};
+use base::{Bytes, NodeId, Seed, StableMap, Time};
 use history::{Completion, Request};
 use ours::{Message, Raft, Replica, Settings};
 use proto::{
-    Access, Actor, Address, Context, Input, Malformed, Observation, Oracle, Protocol, Recovered, Service, StateMachine,
+    Access, Actor, Address, Context, Input, DecodeError, Observation, Oracle, Protocol, RecoveredState, Service, StateMachine,
     TimerId,
 };
 use sim::{FaultMix, Network, Options, World};
@@ -99,7 +99,7 @@ impl Protocol for Cluster {
     type Server = Proposer;
     type Client = <Raft<Sum> as Protocol>::Client;
 
-    fn boot(&self, me: NodeId, disk: Recovered, ctx: &mut Context<'_, Message>) -> Proposer {
+    fn boot(&self, me: NodeId, disk: RecoveredState, ctx: &mut Context<'_, Message>) -> Proposer {
         Proposer { replica: self.raft.boot(me, disk, ctx), proposes: false, number: ctx.now.wall.0 }
     }
 
@@ -136,7 +136,7 @@ impl Oracle<Proposer> for Inner {
 #[derive(Default)]
 struct Rules {
     /// Who led in each term.
-    leaders: Table<u64, NodeId>,
+    leaders: StableMap<u64, NodeId>,
     /// By server, the term in which it was seen to lead last.
     led: [u64; 8],
     /// What was committed, by index.
@@ -208,8 +208,8 @@ impl StateMachine for Sum {
         Bytes::copy_from_slice(&self.0.to_le_bytes())
     }
 
-    fn restore(snapshot: &Bytes) -> Result<Self, Malformed> {
-        let sum = snapshot[..].try_into().map_err(|_| Malformed("a sum has 8 bytes".into()))?;
+    fn restore(snapshot: &Bytes) -> Result<Self, DecodeError> {
+        let sum = snapshot[..].try_into().map_err(|_| DecodeError("a sum has 8 bytes".into()))?;
         Ok(Sum(u64::from_le_bytes(sum)))
     }
 

@@ -7,7 +7,7 @@
 use base::{Bytes, NodeId, Rng, Seed, Time};
 use ours::{Message, Replica, Settings};
 use proto::{
-    Access, Actor, Address, Barrier, Context, Input, Malformed, Now, Out, Output, Recovered, StateMachine, TimerId,
+    Access, Actor, Address, Barrier, Context, Input, DecodeError, Now, Out, Output, RecoveredState, StateMachine, TimerId,
 };
 
 use crate::trio::{self, Trio};
@@ -30,8 +30,8 @@ impl StateMachine for Machine {
         Bytes::copy_from_slice(&self.0.applied.to_le_bytes())
     }
 
-    fn restore(_: &Bytes) -> Result<Self, Malformed> {
-        Err(Malformed("nobody falls behind".into()))
+    fn restore(_: &Bytes) -> Result<Self, DecodeError> {
+        Err(DecodeError("nobody falls behind".into()))
     }
 
     fn digest(&self) -> u64 {
@@ -57,7 +57,7 @@ pub fn start() -> Trio<Node> {
     Trio::new([0, 1, 2].map(|me| {
         let (mut rng, mut out) = (Rng::new(Seed(u64::from(me))), Out::new());
         let mut ctx = Context { now: Now::default(), rng: &mut rng, out: &mut out };
-        let replica = Replica::boot(NodeId(me), Settings::new(3), Recovered::default(), &mut ctx);
+        let replica = Replica::boot(NodeId(me), Settings::new(3), RecoveredState::default(), &mut ctx);
         Node { me: NodeId(me), now: Time::ZERO, replica, out, rng, proposed: 0 }
     }))
 }

@@ -1,4 +1,6 @@
-/// One setting.
+//! Describes one plan setting for the generated reference pages.
+
+/// The documentation of one setting: its key, type, default and description.
 #[derive(Clone, Copy, Debug)]
 pub struct Field {
     /// Its name.

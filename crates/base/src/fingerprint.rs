@@ -1,3 +1,5 @@
+//! A deterministic 64-bit hasher, used to fingerprint states and runs.
+
 use std::hash::{Hash, Hasher};
 
 /// A 64-bit hash that is the same on every machine and in every run (unlike the standard

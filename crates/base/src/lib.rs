@@ -1,39 +1,45 @@
-//! The words that every other crate shares. Knows nothing of plans, protocols or machines.
+//! Basic types that every other crate shares. This crate knows nothing about plans, protocols or
+//! machines.
 //!
-//! - [`NodeId`], [`ProcessId`]: who.
-//! - [`NodeNames`]: what nodes are called that name themselves.
-//! - [`NodeSet`]: sets of nodes, as words.
-//! - [`Time`]: when, in nanoseconds of one clock domain.
-//! - [`Seed`], [`Rng`]: the only source of randomness; streams are derived, never shared.
-//! - [`units`]: durations, rates, sizes and shares as people write them in plans.
-//! - [`escape`]: text made safe for HTML, XML and terminals.
-//! - [`Field`]: a setting, for the reference pages.
+//! - [`NodeId`], [`ProcessId`]: the identifiers of servers and of logical clients.
+//! - [`NodeNames`]: custom display names for nodes.
+//! - [`NodeSet`]: a bit set of nodes.
+//! - [`Time`]: a point in time, in nanoseconds of one clock domain.
+//! - [`Seed`], [`Rng`]: the only source of randomness. Streams are derived, never shared.
+//! - [`units`]: parsing and formatting of durations, rates, sizes and percentages.
+//! - [`escape`]: escaping of text for HTML, XML and terminals.
+//! - [`Field`]: the documentation of a setting, for the reference pages.
 //! - [`Fingerprint`]: a 64-bit hash that is the same on every machine and in every run.
-//! - [`trouble`]: errors of the operating system, with their file and the way out.
-//! - [`Lie`], [`Lies`]: the ways in which a server can lie.
-//! - [`Table`]: a map by such a hash, of which nobody asks the order.
+//! - [`io_error`]: I/O errors with a path and a hint.
+//! - [`ByzantineMode`], [`ByzantineModes`]: the ways in which a Byzantine node misbehaves.
+//! - [`StableMap`]: a deterministic hash map that is only used for lookups.
 
+#![forbid(unsafe_code)]
+
+mod byzantine;
+mod compat;
 pub mod escape;
 mod field;
 mod fingerprint;
 mod id;
-mod lies;
+pub mod io_error;
 mod naming;
-mod nodes;
+mod node_set;
 mod rng;
-mod table;
+mod stable_map;
 pub mod text;
 mod time;
-pub mod trouble;
 pub mod units;
 
 pub use bytes::Bytes;
+pub use byzantine::{ByzantineMode, ByzantineModes};
+#[doc(hidden)]
+pub use compat::*;
 pub use field::{Field, field};
 pub use fingerprint::Fingerprint;
 pub use id::{NodeId, ProcessId};
-pub use lies::{Lie, Lies};
 pub use naming::NodeNames;
-pub use nodes::NodeSet;
+pub use node_set::NodeSet;
 pub use rng::{Rng, Seed, mix};
-pub use table::Table;
+pub use stable_map::StableMap;
 pub use time::Time;

@@ -1,8 +1,10 @@
+//! Seeds and the seeded random number generator, from which all randomness in a run comes.
+
 use std::fmt;
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
-/// What a run is repeated from.
+/// The number from which a run can be reproduced.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Seed(pub u64);
 

@@ -1,4 +1,4 @@
-//! Texts as people save them.
+//! Decodes text files saved as UTF-8, UTF-16 or Latin-1.
 
 use std::io;
 
@@ -17,7 +17,7 @@ pub fn decode(bytes: Vec<u8>) -> io::Result<String> {
         // No text has zeros; in UTF-16 every second byte of a Latin letter is one.
         [a, 0, b, 0, ..] if a > 0 && b > 0 => words(&bytes, u16::from_le_bytes),
         [0, a, 0, b, ..] if a > 0 && b > 0 => words(&bytes, u16::from_be_bytes),
-        _ if bytes.contains(&0) => return Err(io::Error::new(io::ErrorKind::InvalidData, "it is no text")),
+        _ if bytes.contains(&0) => return Err(io::Error::new(io::ErrorKind::InvalidData, "it is not a text file")),
         _ => {
             String::from_utf8(bytes).unwrap_or_else(|other| other.as_bytes().iter().copied().map(char::from).collect())
         }

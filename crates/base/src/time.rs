@@ -1,3 +1,5 @@
+//! Points in time, counted from the start of a run or a simulation.
+
 use std::fmt;
 use std::hash::{Hash, Hasher};
 use std::ops::{Add, AddAssign, Sub};

@@ -1,4 +1,4 @@
-//! Quantities as people write them: `250ms`, `2000/s`, `4KiB`, `5%`.
+//! Parses and formats the quantities used in plans: `250ms`, `2000/s`, `4KiB`, `5%`.
 
 use std::time::Duration;
 
@@ -63,7 +63,7 @@ pub fn parse_size(text: &str) -> Result<u64, String> {
 
 /// Reads `5MB/min`, `1GB/h`, `100kB/s`, or `0`; the result is bytes per second.
 pub fn parse_growth(text: &str) -> Result<f64, String> {
-    let wrong = || format!("`{text}` is not a growth; write it like `5MB/min` or `1GB/h`");
+    let wrong = || format!("`{text}` is not a growth rate; write it like `5MB/min` or `1GB/h`");
     let (size, per) = match text.split_once('/') {
         Some(parts) => parts,
         None if text.trim() == "0" => return Ok(0.0),

@@ -2,7 +2,7 @@ use std::collections::BTreeMap;
 
 use base::{Rng, Seed};
 use history::Outcome;
-use history::object::{Action, Call, NOTHING, Objects};
+use history::object::{Call, NOTHING, ObjectAction, Objects};
 
 use crate::ClosedLoop;
 
@@ -61,7 +61,7 @@ impl LargeObject {
         for number in 1..=self.operations as i64 {
             let turn = clients.next(&mut rng);
             let key = rng.below(u64::from(self.keys)) as u32;
-            let mut call = Call::new(turn.process, Action::Read, turn.sent, turn.done);
+            let mut call = Call::new(turn.process, ObjectAction::Read, turn.sent, turn.done);
             call.key = key;
             let lost = rng.chance(self.pending);
             // A lock that nobody knows to hold would stay taken for ever.
@@ -73,7 +73,7 @@ impl LargeObject {
                 call.result = NOTHING;
             }
             // A process that neither holds the lock nor can have it does nothing.
-            if call.action != Action::Generate {
+            if call.action != ObjectAction::Generate {
                 made.push((call, if lost { Vec::new() } else { list }));
             }
             clients.done(&mut rng, turn, lost);
@@ -92,23 +92,29 @@ impl LargeObject {
         match self.kind {
             Kind::Queue | Kind::PriorityQueue => {
                 (call.action, call.argument) =
-                    if mutates { (Action::Enqueue, value) } else { (Action::Dequeue, NOTHING) };
+                    if mutates { (ObjectAction::Enqueue, value) } else { (ObjectAction::Dequeue, NOTHING) };
                 call.result = match (mutates, self.kind) {
                     (true, kind) => contents.put(value, kind == Kind::PriorityQueue),
                     (false, _) => contents.take_first(),
                 };
             }
             Kind::Stack => {
-                (call.action, call.argument) = if mutates { (Action::Push, value) } else { (Action::Pop, NOTHING) };
+                (call.action, call.argument) =
+                    if mutates { (ObjectAction::Push, value) } else { (ObjectAction::Pop, NOTHING) };
                 call.result = if mutates { contents.put(value, false) } else { contents.take_last() };
             }
             Kind::Set => {
                 call.argument = if self.values > 0 { value } else { (value - 1) / 4 };
-                call.action = *rng.pick(&[Action::Add, Action::Remove, Action::Contains, Action::Contains]);
+                call.action = *rng.pick(&[
+                    ObjectAction::Add,
+                    ObjectAction::Remove,
+                    ObjectAction::Contains,
+                    ObjectAction::Contains,
+                ]);
                 let has = contents.counts.contains_key(&call.argument);
                 match call.action {
-                    Action::Add => drop(contents.counts.insert(call.argument, 1)),
-                    Action::Remove => drop(contents.counts.remove(&call.argument)),
+                    ObjectAction::Add => drop(contents.counts.insert(call.argument, 1)),
+                    ObjectAction::Remove => drop(contents.counts.remove(&call.argument)),
                     _ => call.result = i64::from(has),
                 }
             }
@@ -117,25 +123,25 @@ impl LargeObject {
                 if rng.below(contents.counts.len() as u64 + 2) == 0 {
                     list = contents.counts.keys().copied().collect();
                 } else {
-                    (call.action, call.argument) = (Action::Add, value);
+                    (call.action, call.argument) = (ObjectAction::Add, value);
                     contents.counts.insert(value, 1);
                 }
             }
             Kind::Counter | Kind::Amounts => {
                 if mutates {
                     let amount = if self.kind == Kind::Counter { 1 } else { rng.within(1..=9) as i64 - 4 };
-                    (call.action, call.argument) = (Action::Add, amount);
+                    (call.action, call.argument) = (ObjectAction::Add, amount);
                     contents.sum += amount;
                 } else {
                     call.result = contents.sum;
                 }
             }
             Kind::Lock => match contents.holder {
-                None => (call.action, contents.holder) = (Action::Acquire, Some(call.process)),
+                None => (call.action, contents.holder) = (ObjectAction::Acquire, Some(call.process)),
                 Some(holder) if holder == call.process => {
-                    (call.action, contents.holder) = (Action::Release, None);
+                    (call.action, contents.holder) = (ObjectAction::Release, None);
                 }
-                Some(_) => call.action = Action::Generate,
+                Some(_) => call.action = ObjectAction::Generate,
             },
         }
         list

@@ -1,7 +1,7 @@
 use std::fmt::Write as _;
 
-use history::object::{Action, Call, NOTHING, Objects};
-use history::txn::{Kind, Micro, Transactions};
+use history::object::{Call, NOTHING, ObjectAction, Objects};
+use history::txn::{MicroOp, MicroOpKind, Transactions};
 use history::{History, Outcome};
 
 /// A history of registers as Jepsen writes it, without what we know beyond that.
@@ -47,8 +47,12 @@ fn word(outcome: Outcome, ends: bool) -> &'static str {
 fn value(call: &Call, ends: bool) -> String {
     let argument = || if call.argument == NOTHING { "nil".to_string() } else { call.argument.to_string() };
     match call.action {
-        Action::Contains => format!("[{} {}]", argument(), if ends && call.result != 0 { "true" } else { "false" }),
-        Action::Dequeue | Action::Read if ends && call.is_ok() && call.result != NOTHING => call.result.to_string(),
+        ObjectAction::Contains => {
+            format!("[{} {}]", argument(), if ends && call.result != 0 { "true" } else { "false" })
+        }
+        ObjectAction::Dequeue | ObjectAction::Read if ends && call.is_ok() && call.result != NOTHING => {
+            call.result.to_string()
+        }
         _ => argument(),
     }
 }
@@ -70,14 +74,14 @@ pub fn edn_of_transactions(history: &Transactions) -> String {
     text
 }
 
-fn step(text: &mut String, history: &Transactions, op: &Micro, ends: bool) {
+fn step(text: &mut String, history: &Transactions, op: &MicroOp, ends: bool) {
     let key = &history.keys[op.key as usize];
     let shown = match op.kind {
-        Kind::Append => format!("[:append {key} {}] ", history.value(op.value)),
-        Kind::Write => format!("[:w {key} {}] ", history.value(op.value)),
-        Kind::Read | Kind::ReadList if !ends => format!("[:r {key} nil] "),
-        Kind::Read => format!("[:r {key} {}] ", history.value(op.value)),
-        Kind::ReadList => {
+        MicroOpKind::Append => format!("[:append {key} {}] ", history.value(op.value)),
+        MicroOpKind::Write => format!("[:w {key} {}] ", history.value(op.value)),
+        MicroOpKind::Read | MicroOpKind::ReadList if !ends => format!("[:r {key} nil] "),
+        MicroOpKind::Read => format!("[:r {key} {}] ", history.value(op.value)),
+        MicroOpKind::ReadList => {
             let list: Vec<String> = history.list(op).iter().map(|version| history.value(*version)).collect();
             format!("[:r {key} [{}]] ", list.join(" "))
         }

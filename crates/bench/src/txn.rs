@@ -42,7 +42,11 @@ impl LargeTxn {
                         (Outcome::Ok, true) => builder.read_list(*key, versions),
                         (Outcome::Ok, false) => builder.read(*key, versions.last().copied()),
                         (_, lists) => {
-                            let kind = if lists { history::txn::Kind::ReadList } else { history::txn::Kind::Read };
+                            let kind = if lists {
+                                history::txn::MicroOpKind::ReadList
+                            } else {
+                                history::txn::MicroOpKind::Read
+                            };
                             builder.unread(kind, *key);
                         }
                     }

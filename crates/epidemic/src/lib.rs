@@ -7,6 +7,8 @@
 //! - [`Mistakes`]: deaths that were none.
 //! - [`WatchedWorld`]: the members that these look at, ours or those of another implementation.
 
+#![forbid(unsafe_code)]
+
 mod deaths;
 mod watched;
 

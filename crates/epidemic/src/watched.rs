@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use base::{NodeId, Time};
 use gossip::{Condition, Event, Gossip, Server, Settings};
-use proto::{Context, Oracle, Protocol, Recovered};
+use proto::{Context, Oracle, Protocol, RecoveredState};
 use sim::{Options, World};
 
 /// What a member did.
@@ -81,7 +81,7 @@ impl Protocol for Watched {
     type Server = Server;
     type Client = gossip::Client;
 
-    fn boot(&self, me: NodeId, disk: Recovered, ctx: &mut Context<'_, gossip::Message>) -> Server {
+    fn boot(&self, me: NodeId, disk: RecoveredState, ctx: &mut Context<'_, gossip::Message>) -> Server {
         self.gossip.boot(me, disk, ctx)
     }
 

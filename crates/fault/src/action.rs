@@ -1,3 +1,6 @@
+//! The primitive actions that inject and heal faults. A fault resolves to a list of them, and each
+//! backend applies them in its own way.
+
 use crate::active::ActiveFaults;
 use crate::link::LinkRule;
 use crate::machine::MachineRule;

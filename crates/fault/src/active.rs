@@ -1,10 +1,12 @@
+//! Combines overlapping faults, and computes the actions to apply when one of them starts or ends.
+
 use crate::action::FaultAction;
 use crate::link::LinkRule;
 use crate::machine::MachineRule;
 use base::NodeId;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The faults in force, and what they ask for together.
+/// The faults that are currently active, and their combined effect.
 ///
 /// Faults may overlap: a node that two faults killed starts when the second ends, a link that two
 /// faults disturb meets both rules at once. Whoever applies faults begins and ends them here and
@@ -14,9 +16,9 @@ pub struct ActiveFaults {
     faults: BTreeMap<u32, Vec<FaultAction>>,
 }
 
-/// What the system should look like.
+/// The state that the active faults require of the system.
 #[derive(Default)]
-struct State {
+struct DesiredState {
     down: BTreeSet<NodeId>,
     /// Down too, with nothing on their disks.
     wiped: BTreeSet<NodeId>,
@@ -53,8 +55,8 @@ impl ActiveFaults {
         self.faults.keys().copied()
     }
 
-    fn state(&self) -> State {
-        let mut state = State::default();
+    fn state(&self) -> DesiredState {
+        let mut state = DesiredState::default();
         for action in self.faults.values().flatten() {
             match *action {
                 FaultAction::Kill(node) => drop(state.down.insert(node)),
@@ -81,8 +83,8 @@ impl ActiveFaults {
 
 /// Links and machines are healed before nodes start, so that a node comes up in the network and on
 /// the machine it will live with.
-fn difference(before: &State, after: &State) -> Vec<FaultAction> {
-    let rule = |state: &State, link| state.links.get(link).copied().unwrap_or(LinkRule::CLEAR);
+fn difference(before: &DesiredState, after: &DesiredState) -> Vec<FaultAction> {
+    let rule = |state: &DesiredState, link| state.links.get(link).copied().unwrap_or(LinkRule::CLEAR);
     let links: BTreeSet<&(NodeId, NodeId)> = before.links.keys().chain(after.links.keys()).collect();
     let changed = links.into_iter().filter(|link| rule(before, link) != rule(after, link));
     let mut actions: Vec<FaultAction> =
@@ -99,8 +101,8 @@ fn difference(before: &State, after: &State) -> Vec<FaultAction> {
     actions
 }
 
-fn machines(before: &State, after: &State) -> Vec<FaultAction> {
-    let rule = |state: &State, node| state.machines.get(node).copied().unwrap_or(MachineRule::CLEAR);
+fn machines(before: &DesiredState, after: &DesiredState) -> Vec<FaultAction> {
+    let rule = |state: &DesiredState, node| state.machines.get(node).copied().unwrap_or(MachineRule::CLEAR);
     let nodes: BTreeSet<&NodeId> = before.machines.keys().chain(after.machines.keys()).collect();
     let changed = nodes.into_iter().filter(|node| rule(before, node) != rule(after, node));
     changed.map(|node| FaultAction::Machine { node: *node, rule: rule(after, node) }).collect()

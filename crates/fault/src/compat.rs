@@ -3,7 +3,12 @@
 //! [`Change`] is the frozen predecessor of [`FaultAction`]. The functions here that return it panic
 //! when a fault needs an action that was added later, because they have no way to report an error.
 
-use crate::{ActiveFaults, Cluster, Context, Fault, FaultAction, Injection, LinkRule, MachineRule};
+pub use crate::{
+    Byzantine as Lying, ClusterView as Cluster, Delivery as Fate, FaultContext as Context, FaultEffect as Action,
+    FaultKind as Kind, PartitionShape as Shape, Requirement as Need,
+};
+
+use crate::{ActiveFaults, ClusterView, Fault, FaultAction, FaultContext, Injection, LinkRule, MachineRule};
 use base::{NodeId, Rng};
 use std::fmt;
 
@@ -96,20 +101,20 @@ impl InForce {
 
 #[doc(hidden)]
 impl Fault {
-    pub fn resolve(&self, cluster: &Cluster, rng: &mut Rng) -> Vec<Change> {
+    pub fn resolve(&self, cluster: &ClusterView, rng: &mut Rng) -> Vec<Change> {
         to_changes(self.actions(cluster, rng))
     }
 }
 
 #[doc(hidden)]
 impl Injection {
-    pub fn resolve(&self, cluster: &Cluster) -> Vec<Change> {
+    pub fn resolve(&self, cluster: &ClusterView) -> Vec<Change> {
         to_changes(self.actions(cluster))
     }
 }
 
 #[doc(hidden)]
-impl Context<'_> {
+impl FaultContext<'_> {
     pub fn on_machines(&self, rule: MachineRule) -> Vec<Change> {
         to_changes(self.machine_actions(rule))
     }

@@ -1,37 +1,39 @@
+//! A fault, which is a kind with its options and a target, and the trait that each kind implements.
+
 use crate::action::FaultAction;
 use crate::compat::{self, Change};
 use crate::link::LinkRule;
 use crate::machine::MachineRule;
-use crate::registry::Kind;
-use crate::selector::{Cluster, Selector};
-use base::{Lies, NodeId, Rng, Seed};
+use crate::registry::FaultKind;
+use crate::selector::{ClusterView, Selector};
+use base::{ByzantineModes, NodeId, Rng, Seed};
 use std::fmt;
 use std::sync::Arc;
 
-/// One thing that goes wrong.
+/// One fault: what happens, and to which nodes.
 #[derive(Clone)]
 pub struct Fault {
     /// Its entry in the registry.
-    pub kind: &'static Kind,
+    pub kind: &'static FaultKind,
     /// The kind with its options.
-    pub action: Arc<dyn Action>,
+    pub action: Arc<dyn FaultEffect>,
     /// Whom it strikes.
     pub target: Selector,
 }
 
-/// What a kind of fault does, with its options settled. Pure data with one function.
-pub trait Action: fmt::Debug + fmt::Display + Send + Sync {
+/// A kind of fault together with its options. It is pure data that resolves to [`FaultAction`]s.
+pub trait FaultEffect: fmt::Debug + fmt::Display + Send + Sync {
     /// The actions that inject the fault into `context.targets`.
     ///
     /// Every implementation must define this method. The default exists only for implementations
     /// that were written before it and define `changes` instead.
-    fn actions(&self, context: &mut Context<'_>) -> Vec<FaultAction> {
+    fn actions(&self, context: &mut FaultContext<'_>) -> Vec<FaultAction> {
         compat::to_actions(&self.changes(context))
     }
 
     /// The released form of [`actions`](Self::actions).
     #[doc(hidden)]
-    fn changes(&self, context: &mut Context<'_>) -> Vec<Change> {
+    fn changes(&self, context: &mut FaultContext<'_>) -> Vec<Change> {
         compat::to_changes(self.actions(context))
     }
 
@@ -48,16 +50,16 @@ pub trait Action: fmt::Debug + fmt::Display + Send + Sync {
     }
 
     /// How the nodes that it changes lie while it lasts.
-    fn lies(&self) -> Lies {
-        Lies::NONE
+    fn lies(&self) -> ByzantineModes {
+        ByzantineModes::NONE
     }
 }
 
-/// What an action may look at.
+/// The inputs from which a [`FaultEffect`] computes its actions.
 #[derive(Debug)]
-pub struct Context<'a> {
+pub struct FaultContext<'a> {
     /// The system as it is now.
-    pub cluster: &'a Cluster,
+    pub cluster: &'a ClusterView,
     /// Whom the fault strikes, in ascending order.
     pub targets: &'a [NodeId],
     /// Chance, for what the options leave open.
@@ -67,9 +69,9 @@ pub struct Context<'a> {
 impl Fault {
     /// The changes that this fault makes to the system as it is now. Empty when there is nobody to
     /// strike.
-    pub fn actions(&self, cluster: &Cluster, rng: &mut Rng) -> Vec<FaultAction> {
+    pub fn actions(&self, cluster: &ClusterView, rng: &mut Rng) -> Vec<FaultAction> {
         let targets = self.target.pick(cluster, rng);
-        self.action.actions(&mut Context { cluster, targets: &targets, rng })
+        self.action.actions(&mut FaultContext { cluster, targets: &targets, rng })
     }
 
     /// Whether it cannot disturb a cluster of this size: a ring of three nodes, the follower of a
@@ -79,7 +81,7 @@ impl Fault {
         if nodes > 64 {
             return false;
         }
-        let actions = self.actions(&Cluster::new(nodes, Some(NodeId(0))), &mut Seed(0).rng());
+        let actions = self.actions(&ClusterView::new(nodes, Some(NodeId(0))), &mut Seed(0).rng());
         actions.iter().all(|action| match action {
             FaultAction::Link { rule, .. } => rule.is_clear(),
             FaultAction::Machine { rule, .. } => rule.is_clear(),
@@ -110,7 +112,7 @@ impl PartialEq for Fault {
     }
 }
 
-impl Context<'_> {
+impl FaultContext<'_> {
     /// The same rule for the machine of every target.
     pub fn machine_actions(&self, rule: MachineRule) -> Vec<FaultAction> {
         self.targets.iter().map(|node| FaultAction::Machine { node: *node, rule }).collect()

@@ -1,3 +1,5 @@
+//! Network faults on one directed link: decides for each message whether it is dropped or delayed.
+
 use base::{Rng, units};
 use std::fmt;
 use std::time::Duration;
@@ -18,9 +20,9 @@ pub struct LinkRule {
     pub reset_on_heal: bool,
 }
 
-/// What becomes of one message.
+/// Whether one message is dropped, or delivered after some delay.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Fate {
+pub enum Delivery {
     /// It arrives, this much later than it would have. A link stays first in, first out: whoever
     /// delivers holds a message back until those before it are through.
     Deliver {
@@ -46,15 +48,15 @@ impl LinkRule {
 
     /// Decides about one message. Draws from `rng` only what the rule leaves to chance.
     #[inline]
-    pub fn fate(&self, rng: &mut Rng) -> Fate {
+    pub fn fate(&self, rng: &mut Rng) -> Delivery {
         if self.cut || (self.loss > 0.0 && rng.chance(self.loss)) {
-            return Fate::Drop;
+            return Delivery::Drop;
         }
         if self.jitter.is_zero() {
-            return Fate::Deliver { after: self.delay };
+            return Delivery::Deliver { after: self.delay };
         }
         let range = self.delay.saturating_sub(self.jitter)..=self.delay.saturating_add(self.jitter);
-        Fate::Deliver { after: rng.duration(range) }
+        Delivery::Deliver { after: rng.duration(range) }
     }
 
     /// Both rules at once, as for two faults that overlap: chances to arrive multiply, delays add

@@ -1,8 +1,10 @@
+//! The faults of a node's clock and disk, and how overlapping ones combine.
+
 use base::units::show_duration;
 use std::fmt;
 use std::time::Duration;
 
-/// In what state the machine under a node is: its clock and its disk.
+/// The faults that currently affect a node's clock and disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct MachineRule {
     /// How far the wall clock is ahead of true time, in nanoseconds; negative when behind.

@@ -1,4 +1,7 @@
-use crate::fault::Action;
+//! The registry of fault kinds, from which plans are parsed and the help and the reference page are
+//! generated.
+
+use crate::fault::FaultEffect;
 use crate::kinds::{
     clock, delay, failing_disk, flaky, full_disk, kill, lie, loss, partition, pause, power_cut, slow_disk, wipe,
 };
@@ -9,7 +12,7 @@ use std::fmt;
 use std::sync::Arc;
 
 /// Every kind of fault. Help, docs, `assize list` and plans read this list.
-pub static FAULTS: &[&Kind] = &[
+pub static FAULTS: &[&FaultKind] = &[
     &kill::KILL,
     &power_cut::POWER_CUT,
     &pause::PAUSE,
@@ -25,8 +28,8 @@ pub static FAULTS: &[&Kind] = &[
     &lie::LIE,
 ];
 
-/// A kind of fault: what people should know about it, and how it is made from a plan.
-pub struct Kind {
+/// A kind of fault: its documentation, and how to read its options from a plan.
+pub struct FaultKind {
     /// Its name in plans.
     pub name: &'static str,
     /// What it is, in one sentence.
@@ -38,19 +41,19 @@ pub struct Kind {
     /// What proves that it bit.
     pub evidence: &'static str,
     /// What a testbed must be able to do.
-    pub needs: &'static [Need],
+    pub needs: &'static [Requirement],
     /// Its settings beside `at`, `lasts`, `kind` and `target`.
     pub options: &'static [Field],
     /// Reads the options from an entry of the schedule. `None` when something is wrong; the table
     /// has been told.
-    pub read: fn(&Table<'_>) -> Option<Arc<dyn Action>>,
+    pub read: fn(&Table<'_>) -> Option<Arc<dyn FaultEffect>>,
     /// As `read`, for random schedules: options that are not set are drawn.
-    pub draw: fn(&Table<'_>, &mut Rng) -> Option<Arc<dyn Action>>,
+    pub draw: fn(&Table<'_>, &mut Rng) -> Option<Arc<dyn FaultEffect>>,
 }
 
-/// What a fault demands of a testbed.
+/// A capability that a testbed must have to inject a fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum Need {
+pub enum Requirement {
     /// It can kill, start, stop and continue the processes of a node.
     ProcessControl,
     /// It can set a [`crate::LinkRule`] on each directed link between nodes.
@@ -63,19 +66,19 @@ pub enum Need {
     Root,
 }
 
-impl fmt::Display for Need {
+impl fmt::Display for Requirement {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            Need::ProcessControl => "control of the nodes' processes",
-            Need::LinkRules => "rules on the links between nodes",
-            Need::Clock => "control of the nodes' clocks",
-            Need::Disk => "control of the nodes' disks",
-            Need::Root => "root",
+            Requirement::ProcessControl => "control of the nodes' processes",
+            Requirement::LinkRules => "rules on the links between nodes",
+            Requirement::Clock => "control of the nodes' clocks",
+            Requirement::Disk => "control of the nodes' disks",
+            Requirement::Root => "root",
         })
     }
 }
 
-impl fmt::Debug for Kind {
+impl fmt::Debug for FaultKind {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "Kind({})", self.name)
     }
@@ -84,8 +87,8 @@ impl fmt::Debug for Kind {
 /// The page about faults, in Markdown: every kind, then the settings of the schedule.
 pub fn page() -> String {
     let mut out = "# Faults\n\n<!-- Generated from the registry of faults; a test compares it. -->\n\n".to_owned();
-    for Kind { name, about, effect, reveals, evidence, needs, options, .. } in FAULTS {
-        let needs: Vec<String> = needs.iter().map(Need::to_string).collect();
+    for FaultKind { name, about, effect, reveals, evidence, needs, options, .. } in FAULTS {
+        let needs: Vec<String> = needs.iter().map(Requirement::to_string).collect();
         out.push_str(&format!("## {name}\n\n{}\n\n", reference::sentence(about)));
         out.push_str(&format!("- effect: {effect}\n- may reveal: {reveals}\n"));
         out.push_str(&format!("- evidence: {evidence}\n- needs: {}\n\n", needs.join(", ")));

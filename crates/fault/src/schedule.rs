@@ -1,10 +1,10 @@
-//! Which fault happens when: a pure function of the plan, the seed, the length of the load phase
-//! and the nodes.
+//! Builds the fault schedule of a run. It is a pure function of the plan, the seed, the length of
+//! the load phase and the number of nodes.
 
 use crate::action::FaultAction;
 use crate::fault::Fault;
-use crate::registry::{FAULTS, Kind, Need};
-use crate::selector::{Cluster, Selector};
+use crate::registry::{FAULTS, FaultKind, Requirement};
+use crate::selector::{ClusterView, Selector};
 use base::units::show_duration;
 use base::{Rng, Seed};
 use plan::reference::{Section, field};
@@ -13,7 +13,7 @@ use std::collections::BTreeSet;
 use std::fmt;
 use std::time::Duration;
 
-/// One fault at its time.
+/// One scheduled fault.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Injection {
     /// Counts from 1 in the order of time.
@@ -35,7 +35,7 @@ impl Injection {
     }
 
     /// The changes it makes to the system as it is now; the same for the same cluster, always.
-    pub fn actions(&self, cluster: &Cluster) -> Vec<FaultAction> {
+    pub fn actions(&self, cluster: &ClusterView) -> Vec<FaultAction> {
         self.fault.actions(cluster, &mut self.seed.rng())
     }
 }
@@ -66,7 +66,7 @@ impl Schedule {
 
     /// As [`Schedule::from_plan`], with a registry of one's own.
     pub fn from_plan_with(
-        kinds: &[&'static Kind],
+        kinds: &[&'static FaultKind],
         faults: &Table<'_>,
         seed: Seed,
         load: Duration,
@@ -76,20 +76,21 @@ impl Schedule {
             return Schedule::default();
         }
         let seed = faults.get("seed").map_or_else(|| seed.derive("faults"), Seed);
-        let frame = Frame {
+        let frame = Constraints {
             kinds: kinds.iter().map(|kind| (kind.name, *kind)).collect(),
             load,
             nodes,
             recover: faults.or("recover", Duration::from_secs(3)),
             beyond_quorum: faults.or("beyond_quorum", false),
         };
-        let mut planned: Vec<Planned> = faults.tables("at").iter().filter_map(|entry| frame.explicit(entry)).collect();
+        let mut planned: Vec<PlannedFault> =
+            faults.tables("at").iter().filter_map(|entry| frame.explicit(entry)).collect();
         if let Some(random) = faults.table("random") {
             let drawn = frame.random(&random, &planned, &mut seed.derive("random").rng());
             planned.extend(drawn);
         }
         planned.sort_by_key(|it| (it.at, it.lasts));
-        let numbered = planned.into_iter().zip(1..).map(|(Planned { at, lasts, fault }, id)| Injection {
+        let numbered = planned.into_iter().zip(1..).map(|(PlannedFault { at, lasts, fault }, id)| Injection {
             id,
             at,
             lasts,
@@ -103,7 +104,7 @@ impl Schedule {
     }
 
     /// What a testbed must be able to do for all of them.
-    pub fn needs(&self) -> BTreeSet<Need> {
+    pub fn needs(&self) -> BTreeSet<Requirement> {
         self.injections.iter().flat_map(|injection| injection.fault.kind.needs).copied().collect()
     }
 
@@ -113,46 +114,46 @@ impl Schedule {
     }
 }
 
-struct Planned {
+struct PlannedFault {
     at: Duration,
     lasts: Duration,
     fault: Fault,
 }
 
-/// What every fault of one schedule has to fit into.
-struct Frame<'k> {
-    kinds: Vec<(&'k str, &'static Kind)>,
+/// The constraints that every fault of one schedule must satisfy.
+struct Constraints<'k> {
+    kinds: Vec<(&'k str, &'static FaultKind)>,
     load: Duration,
     nodes: usize,
     recover: Duration,
     beyond_quorum: bool,
 }
 
-/// Enough for an hour with a fault every second, and an end to a schedule of a million.
-const MOST: usize = 3600;
+/// Enough for an hour with one fault per second, and a bound for absurd settings.
+const MAX_RANDOM_FAULTS: usize = 3600;
 
-/// Draws until one has an effect. When one kind in ten can have any, all of them miss once in 10^22
-/// schedules.
-const DRAWS: usize = 500;
+/// How often to draw a fault before giving up on finding one with an effect. If one kind in ten has
+/// an effect, all draws miss once in 10^22 schedules.
+const MAX_DRAWS: usize = 500;
 
-impl Frame<'_> {
+impl Constraints<'_> {
     /// One entry `[[faults.at]]`.
-    fn explicit(&self, entry: &Table<'_>) -> Option<Planned> {
+    fn explicit(&self, entry: &Table<'_>) -> Option<PlannedFault> {
         let (at, lasts) = (entry.need::<Duration>("at"), entry.need::<Duration>("lasts"));
         let target = entry.need::<Selector>("target");
         let kind = entry.choice_needed("kind", &self.kinds);
         let action = kind.and_then(|kind| (kind.read)(entry));
         if let (Some(at), Some(lasts)) = (at, lasts) {
-            self.judge_time(entry, at, lasts);
+            self.check_time(entry, at, lasts);
         }
         let fault = Fault { kind: kind?, action: action?, target: target? };
-        if self.judge_target(entry, "target", fault.target) {
-            self.judge_effect(entry, &fault);
+        if self.check_target(entry, "target", fault.target) {
+            self.check_effect(entry, &fault);
         }
-        Some(Planned { at: at?, lasts: lasts?, fault })
+        Some(PlannedFault { at: at?, lasts: lasts?, fault })
     }
 
-    fn judge_time(&self, entry: &Table<'_>, at: Duration, lasts: Duration) {
+    fn check_time(&self, entry: &Table<'_>, at: Duration, lasts: Duration) {
         let load = show_duration(self.load);
         let end = at.saturating_add(lasts);
         if lasts.is_zero() {
@@ -175,7 +176,7 @@ impl Frame<'_> {
         }
     }
 
-    fn judge_target(&self, entry: &Table<'_>, key: &str, target: Selector) -> bool {
+    fn check_target(&self, entry: &Table<'_>, key: &str, target: Selector) -> bool {
         let nodes = self.nodes;
         match target {
             Selector::Node(node) if node.index() >= nodes => {
@@ -187,7 +188,7 @@ impl Frame<'_> {
         }
     }
 
-    fn judge_effect(&self, entry: &Table<'_>, fault: &Fault) {
+    fn check_effect(&self, entry: &Table<'_>, fault: &Fault) {
         if fault.is_idle(self.nodes) {
             let cluster = format!("a cluster of {}", self.nodes);
             let message = format!("`{}` would do nothing: `{fault}` has no effect in {cluster}", entry.path());
@@ -196,7 +197,7 @@ impl Frame<'_> {
     }
 
     /// The section `[faults.random]`: faults one after another with a calm between them.
-    fn random(&self, random: &Table<'_>, explicit: &[Planned], rng: &mut Rng) -> Vec<Planned> {
+    fn random(&self, random: &Table<'_>, explicit: &[PlannedFault], rng: &mut Rng) -> Vec<PlannedFault> {
         let gap = random.or("gap", seconds(2, 4));
         let lasts = random.or("lasts", seconds(1, 3));
         let overlap = random.or("overlap", false);
@@ -206,7 +207,7 @@ impl Frame<'_> {
         }
         let mut planned = Vec::new();
         let mut from = Duration::ZERO;
-        while planned.len() < MOST {
+        while planned.len() < MAX_RANDOM_FAULTS {
             let at = from.saturating_add(rng.duration(gap.min..=gap.max));
             let lasts = rng.duration(lasts.min..=lasts.max);
             let Some(fault) = self.draw(random, &kinds, &targets, rng) else { return planned };
@@ -216,7 +217,7 @@ impl Frame<'_> {
             if end.saturating_add(self.recover) > self.load {
                 break;
             }
-            planned.push(Planned { at, lasts, fault });
+            planned.push(PlannedFault { at, lasts, fault });
             from = if overlap { at } else { end };
         }
         if planned.is_empty() {
@@ -227,8 +228,14 @@ impl Frame<'_> {
     }
 
     /// One fault that can disturb this cluster. `None` when there is none; the table has been told.
-    fn draw(&self, random: &Table<'_>, kinds: &[&'static Kind], targets: &[Selector], rng: &mut Rng) -> Option<Fault> {
-        for _ in 0..DRAWS {
+    fn draw(
+        &self,
+        random: &Table<'_>,
+        kinds: &[&'static FaultKind],
+        targets: &[Selector],
+        rng: &mut Rng,
+    ) -> Option<Fault> {
+        for _ in 0..MAX_DRAWS {
             let (kind, target) = (*rng.pick(kinds), *rng.pick(targets));
             let fault = Fault { kind, action: (kind.draw)(random, rng)?, target };
             if !fault.is_idle(self.nodes) {
@@ -241,7 +248,7 @@ impl Frame<'_> {
         None
     }
 
-    fn random_choices(&self, random: &Table<'_>) -> Option<(Vec<&'static Kind>, Vec<Selector>)> {
+    fn random_choices(&self, random: &Table<'_>) -> Option<(Vec<&'static FaultKind>, Vec<Selector>)> {
         let names = random.or("kinds", ["kill", "pause", "partition"].map(str::to_owned).to_vec());
         let targets = random.or("targets", vec![Selector::Leader, Selector::Random]);
         let kinds = match random.choices("kinds", &self.kinds) {
@@ -264,7 +271,7 @@ impl Frame<'_> {
     fn random_is_possible(
         &self,
         random: &Table<'_>,
-        kinds: &[&'static Kind],
+        kinds: &[&'static FaultKind],
         targets: &[Selector],
         gap: DurationRange,
         lasts: DurationRange,
@@ -276,13 +283,14 @@ impl Frame<'_> {
             random.error(key, format!("`faults.random.{key}` may be 0"), "write it like `1s..3s`");
             return false;
         }
-        if !targets.iter().all(|target| self.judge_target(random, "targets", *target)) {
+        if !targets.iter().all(|target| self.check_target(random, "targets", *target)) {
             return false;
         }
-        let allow = "set `faults.beyond_quorum = true` if the system should be brought to its knees";
+        let allow = "set `faults.beyond_quorum = true` to allow faults that take down a majority";
         let minority = self.nodes.saturating_sub(1) / 2;
-        let process =
-            kinds.iter().find(|kind| kind.needs.iter().any(|need| matches!(need, Need::ProcessControl | Need::Disk)));
+        let process = kinds
+            .iter()
+            .find(|kind| kind.needs.iter().any(|need| matches!(need, Requirement::ProcessControl | Requirement::Disk)));
         let greedy = targets.iter().find(|target| target.most(self.nodes) > minority);
         if let (Some(kind), Some(target), false) = (process, greedy, self.beyond_quorum) {
             let message =
@@ -298,9 +306,9 @@ impl Frame<'_> {
 }
 
 /// The first time from `at` at which a fault of this length meets no explicit one.
-fn after_explicit(at: Duration, lasts: Duration, explicit: &[Planned], gap: Duration) -> Duration {
+fn after_explicit(at: Duration, lasts: Duration, explicit: &[PlannedFault], gap: Duration) -> Duration {
     let mut at = at;
-    let mut sorted: Vec<&Planned> = explicit.iter().collect();
+    let mut sorted: Vec<&PlannedFault> = explicit.iter().collect();
     sorted.sort_by_key(|it| it.at);
     for other in sorted {
         let other_end = other.at.saturating_add(other.lasts);
@@ -325,7 +333,7 @@ pub fn reference() -> Vec<Section> {
     sections
 }
 
-fn options(path: &'static str, key: &'static str, kind: &Kind) -> Section {
+fn options(path: &'static str, key: &'static str, kind: &FaultKind) -> Section {
     Section { path, when: Some((key, kind.name)), about: kind.about, fields: kind.options }
 }
 

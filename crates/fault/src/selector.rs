@@ -1,21 +1,23 @@
+//! Selects the nodes that a fault affects: the leader, a follower, a minority and so on.
+
 use base::{NodeId, Rng};
 use plan::{FromValue, Item, Wrong, nearest};
 use std::fmt;
 use std::str::FromStr;
 
-/// The system as far as faults care: who is there, and who leads.
+/// The nodes of a cluster and its current leader.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Cluster {
+pub struct ClusterView {
     /// Every node.
     pub nodes: Vec<NodeId>,
     /// The leader as last observed, if the system has one and it is known.
     pub leader: Option<NodeId>,
 }
 
-impl Cluster {
+impl ClusterView {
     /// A cluster of the first `count` nodes.
     pub fn new(count: usize, leader: Option<NodeId>) -> Self {
-        Cluster { nodes: NodeId::all(count).collect(), leader }
+        ClusterView { nodes: NodeId::all(count).collect(), leader }
     }
 
     /// The nodes that are not among `some`.
@@ -29,7 +31,7 @@ impl Cluster {
     }
 }
 
-/// Which nodes a fault strikes. Resolved when it strikes.
+/// Which nodes a fault affects. It is resolved when the fault starts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Selector {
     /// The leader; any node when no leader is known.
@@ -59,7 +61,7 @@ const NAMED: [(&str, Selector); 6] = [
 
 impl Selector {
     /// The nodes it means now, in ascending order.
-    pub fn pick(self, cluster: &Cluster, rng: &mut Rng) -> Vec<NodeId> {
+    pub fn pick(self, cluster: &ClusterView, rng: &mut Rng) -> Vec<NodeId> {
         let leader = cluster.leader.filter(|leader| cluster.nodes.contains(leader));
         match self {
             Selector::Leader => leader.map_or_else(|| some(&cluster.nodes, 1, rng), |leader| vec![leader]),

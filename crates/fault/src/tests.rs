@@ -1,9 +1,10 @@
-//! Faults on trial: pictures of what they cut, and properties over many seeds.
+//! Tests of faults: diagrams of the links that each partition cuts, and properties checked over
+//! many seeds.
 
 use crate::{
-    Action, ActiveFaults, CLOCK, Clock, Cluster, DELAY, Delay, FAULTS, FULL_DISK, Fate, Fault, FaultAction, FullDisk,
-    KILL, Kill, Kind, LOSS, LinkRule, Loss, MachineRule, PARTITION, PAUSE, Partition, Pause, SLOW_DISK, Schedule,
-    Selector, Shape, SlowDisk, WIPE, Wipe, reference,
+    ActiveFaults, CLOCK, Clock, ClusterView, DELAY, Delay, Delivery, FAULTS, FULL_DISK, Fault, FaultAction,
+    FaultEffect, FaultKind, FullDisk, KILL, Kill, LOSS, LinkRule, Loss, MachineRule, PARTITION, PAUSE, Partition,
+    PartitionShape, Pause, SLOW_DISK, Schedule, Selector, SlowDisk, WIPE, Wipe, reference,
 };
 use base::{NodeId, Rng, Seed};
 use expect_test::{Expect, expect};
@@ -12,9 +13,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-/// A system that takes changes as a testbed does, and complains about those that make no sense.
+/// Applies actions as a testbed does, and panics on those that make no sense.
 #[derive(Clone, Debug, Default, PartialEq)]
-struct World {
+struct FakeTestbed {
     up: BTreeSet<NodeId>,
     paused: BTreeSet<NodeId>,
     rules: BTreeMap<(NodeId, NodeId), LinkRule>,
@@ -23,9 +24,9 @@ struct World {
     wiped: BTreeSet<NodeId>,
 }
 
-impl World {
+impl FakeTestbed {
     fn new(nodes: usize) -> Self {
-        World { up: NodeId::all(nodes).collect(), ..World::default() }
+        FakeTestbed { up: NodeId::all(nodes).collect(), ..FakeTestbed::default() }
     }
 
     fn apply(&mut self, changes: &[FaultAction]) {
@@ -88,18 +89,24 @@ impl World {
     }
 }
 
-const SHAPES: [Shape; 6] =
-    [Shape::Isolate, Shape::Halves, Shape::OneWayIn, Shape::OneWayOut, Shape::Ring, Shape::Bridge];
+const SHAPES: [PartitionShape; 6] = [
+    PartitionShape::Isolate,
+    PartitionShape::Halves,
+    PartitionShape::OneWayIn,
+    PartitionShape::OneWayOut,
+    PartitionShape::Ring,
+    PartitionShape::Bridge,
+];
 
-fn partition(shape: Shape) -> Arc<dyn Action> {
+fn partition(shape: PartitionShape) -> Arc<dyn FaultEffect> {
     Arc::new(Partition { shape, reset_on_heal: false })
 }
 
 /// Every kind, with its defaults and with options of ours, and every shape.
 fn every_fault(target: Selector) -> Vec<Fault> {
-    let fault = |kind: &'static Kind, action| Fault { kind, action, target };
+    let fault = |kind: &'static FaultKind, action| Fault { kind, action, target };
     let mut all = vec![
-        fault(&KILL, Arc::new(Kill) as Arc<dyn Action>),
+        fault(&KILL, Arc::new(Kill) as Arc<dyn FaultEffect>),
         fault(&PAUSE, Arc::new(Pause)),
         fault(&DELAY, Arc::new(Delay { delay: Duration::from_millis(20), jitter: Duration::from_millis(5) })),
         fault(&LOSS, Arc::new(Loss { share: 0.3 })),
@@ -124,8 +131,8 @@ fn what_each_shape_of_partition_cuts() {
     let mut out = String::new();
     for shape in SHAPES {
         let fault = Fault { kind: &PARTITION, action: partition(shape), target: Selector::Leader };
-        let mut world = World::new(5);
-        world.apply(&fault.actions(&Cluster::new(5, Some(NodeId(0))), &mut Seed(4).rng()));
+        let mut world = FakeTestbed::new(5);
+        world.apply(&fault.actions(&ClusterView::new(5, Some(NodeId(0))), &mut Seed(4).rng()));
         out += &format!("{fault}\n{}\n", world.picture(5));
     }
     expect![[r#"
@@ -184,8 +191,8 @@ fn what_each_shape_of_partition_cuts() {
 #[test]
 fn a_ring_leaves_every_node_a_majority_and_no_two_the_same() {
     for seed in 0..50 {
-        let fault = Fault { kind: &PARTITION, action: partition(Shape::Ring), target: Selector::All };
-        let changes = fault.actions(&Cluster::new(5, None), &mut Seed(seed).rng());
+        let fault = Fault { kind: &PARTITION, action: partition(PartitionShape::Ring), target: Selector::All };
+        let changes = fault.actions(&ClusterView::new(5, None), &mut Seed(seed).rng());
         let mut views: BTreeMap<NodeId, BTreeSet<NodeId>> =
             NodeId::all(5).map(|node| (node, NodeId::all(5).collect())).collect();
         for change in changes {
@@ -204,12 +211,12 @@ fn undoing_a_fault_restores_the_system() {
         for leader in [None, Some(NodeId(nodes as u16 - 1)), Some(NodeId(40))] {
             for fault in every_selector().into_iter().flat_map(every_fault) {
                 for seed in 0..5 {
-                    let changes = fault.actions(&Cluster::new(nodes, leader), &mut Seed(seed).rng());
-                    let mut world = World::new(nodes);
+                    let changes = fault.actions(&ClusterView::new(nodes, leader), &mut Seed(seed).rng());
+                    let mut world = FakeTestbed::new(nodes);
                     world.apply(&changes);
-                    struck += usize::from(world != World::new(nodes));
+                    struck += usize::from(world != FakeTestbed::new(nodes));
                     world.apply(&crate::undo_actions(&changes));
-                    assert_eq!(world, World::new(nodes), "{fault} of {nodes} nodes");
+                    assert_eq!(world, FakeTestbed::new(nodes), "{fault} of {nodes} nodes");
                 }
             }
         }
@@ -221,8 +228,8 @@ fn undoing_a_fault_restores_the_system() {
 fn the_target_is_in_the_minority_of_halves() {
     for nodes in 3..=9 {
         for seed in 0..20 {
-            let fault = Fault { kind: &PARTITION, action: partition(Shape::Halves), target: Selector::Leader };
-            let cluster = Cluster::new(nodes, Some(NodeId(1)));
+            let fault = Fault { kind: &PARTITION, action: partition(PartitionShape::Halves), target: Selector::Leader };
+            let cluster = ClusterView::new(nodes, Some(NodeId(1)));
             let changes = fault.actions(&cluster, &mut Seed(seed).rng());
             let unheard = |change: &FaultAction| match change {
                 FaultAction::Link { from: NodeId(1), to, .. } => Some(*to),
@@ -239,8 +246,8 @@ fn overlapping_faults_end_one_by_one() {
     let faults: Vec<Fault> = every_selector().into_iter().flat_map(every_fault).collect();
     for seed in 0..300 {
         let mut rng = Seed(seed).rng();
-        let cluster = Cluster::new(5, Some(NodeId(2)));
-        let (mut world, mut active_faults) = (World::new(5), ActiveFaults::default());
+        let cluster = ClusterView::new(5, Some(NodeId(2)));
+        let (mut world, mut active_faults) = (FakeTestbed::new(5), ActiveFaults::default());
         let mut active: BTreeMap<u32, Vec<FaultAction>> = BTreeMap::new();
         for id in 0..20 {
             if rng.chance(0.6) {
@@ -255,11 +262,11 @@ fn overlapping_faults_end_one_by_one() {
         }
         assert!(active_faults.ids().eq(active.keys().copied()));
         world.apply(&active_faults.end_all());
-        assert_eq!(world, World::new(5), "seed {seed}");
+        assert_eq!(world, FakeTestbed::new(5), "seed {seed}");
     }
 }
 
-fn assert_is_what_faults_ask_for(world: &World, active: &BTreeMap<u32, Vec<FaultAction>>) {
+fn assert_is_what_faults_ask_for(world: &FakeTestbed, active: &BTreeMap<u32, Vec<FaultAction>>) {
     let all: Vec<FaultAction> = active.values().flatten().copied().collect();
     for node in NodeId::all(5) {
         let down = all.contains(&FaultAction::Kill(node)) || all.contains(&FaultAction::Wipe(node));
@@ -285,8 +292,8 @@ fn a_link_with_loss_and_jitter_keeps_its_word() {
     let (mut lost, mut sum, mut least, mut most) = (0u32, Duration::ZERO, Duration::MAX, Duration::ZERO);
     for _ in 0..100_000 {
         match rule.fate(&mut rng) {
-            Fate::Drop => lost += 1,
-            Fate::Deliver { after } => {
+            Delivery::Drop => lost += 1,
+            Delivery::Deliver { after } => {
                 sum += after;
                 (least, most) = (least.min(after), most.max(after));
             }
@@ -304,11 +311,11 @@ fn a_link_with_loss_and_jitter_keeps_its_word() {
 fn a_cut_link_and_a_clear_one_leave_nothing_to_chance() {
     let mut rng = Seed(1).rng();
     let untouched = rng.clone();
-    assert_eq!(LinkRule::CUT.fate(&mut rng), Fate::Drop);
-    assert_eq!(LinkRule::CLEAR.fate(&mut rng), Fate::Deliver { after: Duration::ZERO });
+    assert_eq!(LinkRule::CUT.fate(&mut rng), Delivery::Drop);
+    assert_eq!(LinkRule::CLEAR.fate(&mut rng), Delivery::Deliver { after: Duration::ZERO });
     assert_eq!(rng, untouched);
     let certain = LinkRule { loss: 1.0, ..LinkRule::CLEAR };
-    assert!((0..1000).all(|_| certain.fate(&mut rng) == Fate::Drop));
+    assert!((0..1000).all(|_| certain.fate(&mut rng) == Delivery::Drop));
 }
 
 /// The schedule that a plan makes, one injection a line, or what its author is told.
@@ -468,7 +475,7 @@ fn every_random_schedule_is_healed_before_the_end_and_never_overlaps() {
 #[test]
 fn an_injection_resolves_to_the_same_changes_always() {
     let document = Document::parse("plan.toml", "[faults.random]\ntargets = ['minority', 'random']").unwrap();
-    let cluster = Cluster::new(5, None);
+    let cluster = ClusterView::new(5, None);
     for injection in read(&document, 3, Duration::from_secs(300)).injections {
         assert_eq!(injection.actions(&cluster), injection.actions(&cluster));
     }

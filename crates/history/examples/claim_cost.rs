@@ -1,4 +1,5 @@
-//! What one record costs the engine: nanoseconds per claim and completion, steady and worst.
+//! Benchmarks the recorder: nanoseconds to record an invocation and its completion, typical and
+//! worst case.
 //!
 //! `cargo run --release -p assize-history --example claim_cost [OPERATIONS] [OPERATIONS PER
 //! SECOND]`

@@ -1,13 +1,15 @@
+//! Admin operations, such as membership changes and leader transfers. They are recorded beside
+//! client operations, and checkers ignore them.
+
 use std::fmt;
 
 use base::{NodeId, NodeSet, Time};
 
 use crate::operation::{Completion, ErrorKind, Outcome};
 
-/// What an operator asks of a replicated system, beside its clients: operations of a kind of their
-/// own, of which no object knows.
+/// What an operator requests from a replicated system.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum Action {
+pub enum AdminAction {
     /// These servers, and no others, are to be the members.
     Members(NodeSet),
     /// This server is to lead.
@@ -16,36 +18,36 @@ pub enum Action {
     Compact,
 }
 
-impl fmt::Display for Action {
+impl fmt::Display for AdminAction {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Action::Members(nodes) => write!(f, "members {nodes}"),
-            Action::Transfer(node) => write!(f, "transfer {node}"),
-            Action::Compact => f.write_str("compact"),
+            AdminAction::Members(nodes) => write!(f, "members {nodes}"),
+            AdminAction::Transfer(node) => write!(f, "transfer {node}"),
+            AdminAction::Compact => f.write_str("compact"),
         }
     }
 }
 
-impl std::str::FromStr for Action {
+impl std::str::FromStr for AdminAction {
     type Err = String;
 
     /// Reads `members n1 n2 n3`, `transfer n2` or `compact`.
     fn from_str(text: &str) -> Result<Self, String> {
         let (verb, rest) = text.trim().split_once(char::is_whitespace).unwrap_or((text.trim(), ""));
         match verb {
-            "members" if !rest.trim().is_empty() => Ok(Action::Members(rest.parse()?)),
-            "transfer" => Ok(Action::Transfer(rest.trim().parse()?)),
-            "compact" if rest.is_empty() => Ok(Action::Compact),
+            "members" if !rest.trim().is_empty() => Ok(AdminAction::Members(rest.parse()?)),
+            "transfer" => Ok(AdminAction::Transfer(rest.trim().parse()?)),
+            "compact" if rest.is_empty() => Ok(AdminAction::Compact),
             _ => Err(format!("`{text}` is no action")),
         }
     }
 }
 
-/// One action of an operator, from invocation to completion. Checkers of objects never see it.
+/// One admin action, from invocation to completion.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct AdminOperation {
     /// What was asked.
-    pub action: Action,
+    pub action: AdminAction,
     /// When it was invoked.
     pub sent: Time,
     /// When it completed; [`Time::MAX`] for `info`, which stays open for ever.
@@ -56,7 +58,7 @@ pub struct AdminOperation {
 
 impl AdminOperation {
     /// An action that is under way.
-    pub fn begun(action: Action, sent: Time) -> Self {
+    pub fn begun(action: AdminAction, sent: Time) -> Self {
         AdminOperation { action, sent, done: Time::MAX, completion: Completion::info(ErrorKind::Abandoned) }
     }
 
@@ -76,10 +78,10 @@ mod tests {
     #[test]
     fn an_action_is_read_as_it_is_shown() {
         for text in ["members n1 n3", "transfer n2", "compact"] {
-            assert_eq!(text.parse::<Action>().unwrap().to_string(), text);
+            assert_eq!(text.parse::<AdminAction>().unwrap().to_string(), text);
         }
         for wrong in ["members", "transfer", "grow", "compact n1", "members n99"] {
-            assert!(wrong.parse::<Action>().is_err(), "{wrong}");
+            assert!(wrong.parse::<AdminAction>().is_err(), "{wrong}");
         }
     }
 }

@@ -1,9 +1,8 @@
-//! The side file of one writer, `NNN.bodies`: what operations carry that does not fit a record, as
-//! JSON, one after another.
+//! Reads and writes `NNN.bodies`, the side file of one recorder. It holds the arguments and results
+//! that do not fit into a fixed-size record, as consecutive JSON texts.
 //!
-//! A body is written before the record that names its place, with one call to the kernel, and is as
-//! safe as the record then: a `kill -9` of assize loses neither. What a writer was killed over is
-//! behind every place that a record names.
+//! A body is written with one system call, before the record that points to it, so a `kill -9` of
+//! assize loses neither. A partly written body lies past every offset that a record points to.
 //!
 //! | offset | width | |
 //! | ---: | ---: | --- |
@@ -53,16 +52,16 @@ impl BodyWriter {
     }
 }
 
-/// The bodies of a writer that is at work, one by one.
+/// Reads single bodies from a file that is still being written.
 #[derive(Debug)]
-pub(crate) struct GrowingBodies {
+pub(crate) struct BodyTail {
     path: PathBuf,
     file: Option<File>,
 }
 
-impl GrowingBodies {
-    pub(crate) fn new(dir: &Path, writer: u16) -> GrowingBodies {
-        GrowingBodies { path: dir.join(file_name(writer)), file: None }
+impl BodyTail {
+    pub(crate) fn new(dir: &Path, writer: u16) -> BodyTail {
+        BodyTail { path: dir.join(file_name(writer)), file: None }
     }
 
     /// The body at this place, which a record names: so it is whole.
@@ -105,7 +104,7 @@ impl Bodies {
             let length = u32::from_le_bytes(*rest.first_chunk()?) as usize;
             std::str::from_utf8(rest.get(4..4 + length)?).ok()
         };
-        text().ok_or_else(|| self.malformed(place, "a record names a value here, and there is none"))
+        text().ok_or_else(|| self.malformed(place, "a record points to a value here, but there is none"))
     }
 
     /// Something wrong with the body at this place.

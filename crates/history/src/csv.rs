@@ -1,8 +1,7 @@
-//! CSV for spreadsheets: a line per operation, in order of invocation.
+//! Exports a history as CSV, with one line per operation in order of invocation.
 //!
-//! Times are whole microseconds since the start of the run; what did not happen is empty. Names are
-//! text that a spreadsheet must not calculate: one that it would take for a formula gets an
-//! apostrophe in front.
+//! Times are whole microseconds since the start of the run, and are empty for events that did not
+//! happen. A name that a spreadsheet would evaluate as a formula is prefixed with an apostrophe.
 
 use std::borrow::Cow;
 use std::io::{self, Write};

@@ -1,13 +1,13 @@
-//! Values of any shape: what an operation carries when a number does not say it.
+//! A JSON-like value, for arguments and results that are more than one number.
 
 use std::fmt::{self, Write as _};
 use std::sync::Arc;
 
-use crate::event::{Short, Wrong};
+use crate::event::{EventError, ShortText};
 use crate::import::notation::{Notation, Scanner, Sink};
 use crate::quote;
 
-/// A value as JSON has it. Copies share what is inside.
+/// A JSON-like value. Clones share their contents.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Datum {
     /// Nothing: `null`.
@@ -40,12 +40,12 @@ impl Datum {
     ///
     /// # Errors
     /// What is no JSON, and at which byte.
-    pub fn parse(json: &str) -> Result<Datum, Wrong> {
+    pub fn parse(json: &str) -> Result<Datum, EventError> {
         let mut scanner = Scanner::new(json, Notation::Json);
-        let mut stack = Stack::default();
+        let mut stack = DatumBuilder::default();
         scanner.value(&mut stack)?;
         if scanner.peek()?.is_some() {
-            return Err(Wrong::new(scanner.at, "expected the end of the value"));
+            return Err(EventError::new(scanner.at, "expected the end of the value"));
         }
         Ok(stack.values.pop().unwrap_or_default())
     }
@@ -144,14 +144,14 @@ fn quoted(text: &str, f: &mut fmt::Formatter<'_>) -> fmt::Result {
     f.write_str(&out)
 }
 
-/// Builds values from the tokens of a scanner: those of a list stand on the stack until it is
+/// Builds values from a scanner's tokens. The items of a list stay on a stack until the list is
 /// closed.
 #[derive(Default)]
-struct Stack {
+struct DatumBuilder {
     values: Vec<Datum>,
 }
 
-impl Sink for Stack {
+impl Sink for DatumBuilder {
     fn nil(&mut self) {
         self.values.push(Datum::Nil);
     }
@@ -164,7 +164,7 @@ impl Sink for Stack {
     fn string(&mut self, text: &str) {
         self.values.push(Datum::Text(text.into()));
     }
-    fn short(&mut self, short: Short, is_text: bool) {
+    fn short(&mut self, short: ShortText, is_text: bool) {
         let text = short.text();
         if is_text { self.string(&text) } else { self.word(&text) }
     }

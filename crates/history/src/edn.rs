@@ -1,9 +1,9 @@
-//! Jepsen's histories in EDN: a map per event, `{:index 4, :time 1200, :type :invoke, :process 3,
-//! :f :write, :value 5}`.
+//! Exports register histories in Jepsen's EDN format, one map per event: `{:index 4, :time 1200,
+//! :type :invoke, :process 3, :f :write, :value 5}`.
 //!
-//! Reading is in [`import`] (events) and [`register`] (what they mean). Written is a map per line,
-//! and beside it on each invocation what Jepsen does not know (`:due`, `:node`, `:phase`, `:size`),
-//! so that reading it again gives the same operations.
+//! Each invocation also gets the fields that Jepsen does not have (`:due`, `:node`, `:phase`,
+//! `:size`), so that importing the file gives the same operations. Parsing is done by [`import`]
+//! and [`register`].
 
 use std::borrow::Cow;
 use std::fmt::Write;
@@ -14,7 +14,7 @@ use crate::error::TextError;
 use crate::history::History;
 use crate::import::{self, Format};
 use crate::operation::{ErrorKind, Function, Operation};
-use crate::order::{self, End, Interval};
+use crate::order::{self, Endpoint, Interval};
 use crate::quote;
 use crate::register;
 
@@ -31,7 +31,7 @@ pub fn export(history: &History) -> String {
     let intervals: Vec<Interval> = operations.iter().map(interval).collect();
     let events = order::ends(&intervals);
     let mut out = String::with_capacity(events.len() * 110);
-    for (index, End { operation, completes: ended, time }) in events.into_iter().enumerate() {
+    for (index, Endpoint { operation, completes: ended, time }) in events.into_iter().enumerate() {
         let op = &operations[operation];
         let kind = if ended { op.completion.outcome.name() } else { "invoke" };
         let _ = write!(out, "{{:index {index}, :time {}, :type :{kind}", time);

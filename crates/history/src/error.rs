@@ -1,8 +1,10 @@
+//! The errors that occur when a history is read, with their position in the file.
+
 use std::fmt;
 use std::io;
 use std::path::PathBuf;
 
-use base::trouble::explain;
+use base::io_error::explain;
 
 /// Why a history could not be read.
 #[derive(Debug)]
@@ -77,13 +79,13 @@ pub(crate) fn place(text: &[u8], at: usize) -> (usize, usize) {
 
 impl TextError {
     /// The mistake at its line and column.
-    pub(crate) fn of(text: &[u8], wrong: crate::event::Wrong) -> TextError {
+    pub(crate) fn of(text: &[u8], wrong: crate::event::EventError) -> TextError {
         let (line, column) = place(text, wrong.at);
         TextError { line, column, message: wrong.message }
     }
 }
 
-/// A place in a text and what is wrong there; becomes [`OpenError::Malformed`] once the file is
+/// A parse error with its position. It becomes [`OpenError::Malformed`] once the file name is
 /// known.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TextError {

@@ -1,50 +1,51 @@
-//! Events: what an imported history is made of, whatever its format and whatever the object or
-//! transaction.
+//! The common form of all imported histories: a flat list of Jepsen-style events.
 //!
-//! A client's process *invokes* a function and later *completes* it (`ok`, `fail`, `info`).
-//! [`Events`] holds all of them flat: a row of fixed size per event, and one arena of eight-byte
-//! tokens for all values, so that a list of a thousand elements costs eight kilobytes and no
-//! allocation. Every reader fills it; every checker's columns are made from [`Events::operations`],
-//! which pairs invocations with completions.
+//! A client process *invokes* a function and later *completes* it as `ok`, `fail` or `info`.
+//! [`Events`] stores one fixed-size row per event, and all values as eight-byte tokens in one
+//! arena, so a list of a thousand elements costs eight kilobytes and no allocation. Every importer
+//! fills it. Every checker's input is built from [`Events::operations`], which pairs invocations
+//! with completions.
 //!
-//! - A missing completion means unknown, as `info` does.
-//! - Order in the file is order in real time. An operation's ranks are the places of its two
-//!   events, so an operation whose completion stands before another's invocation happened before
-//!   it. A format without real time ([`Events::real_time`] is false) leaves every completion at
-//!   [`NEVER`]: nothing happened before anything else.
-//! - The order of a process breaks at an unknown outcome: a process that goes on after `info` is a
-//!   new [`Paired::session`].
-//! - The answer to a transaction has the micro-operations that were asked for, and the completion
-//!   of an update names no other key or value than its invocation; any other line is refused.
-//! - Where events name no process, a completion belongs to the earliest open invocation that it
-//!   fits.
+//! - A missing completion means an unknown outcome, like `info`.
+//! - The order in the file is the real-time order. An operation's ranks are the positions of its
+//!   two events, so A happened before B if A's completion precedes B's invocation. In a format
+//!   without real time ([`Events::real_time`] is false) every completion has the rank [`NEVER`],
+//!   and all operations are concurrent.
+//! - An unknown outcome breaks process order: a process that continues after `info` starts a new
+//!   [`EventPair::session`].
+//! - A transaction must complete with the micro-operations that it was invoked with, and an update
+//!   must complete with the same key and value. Other completions are rejected.
+//! - If events have no process, a completion belongs to the earliest pending invocation that it
+//!   matches.
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::labels::{self, Labels, ProcessNames};
 use crate::operation::Outcome;
-use reply::Replies;
+use reply::ReplyValidator;
 
 mod export;
 mod intern;
-mod meanings;
+mod name_cache;
+mod normalize;
 mod reply;
-mod settle;
 mod value;
 
+#[doc(hidden)]
+pub use crate::compat::event::*;
 pub use export::{Notation, export};
 pub use intern::Interner;
-pub(crate) use meanings::Meanings;
-pub(crate) use value::{Arena, Mark, Short};
+pub(crate) use name_cache::NameCache;
+pub(crate) use value::{Arena, ArenaPos, ShortText};
 pub use value::{Symbol, Value};
 
-/// The rank of a completion that never came, or of whose time nothing is known.
+/// The rank of a completion that is missing, or whose time is unknown.
 pub const NEVER: u32 = u32::MAX;
 
-/// What an event says about its operation.
+/// The `:type` of an event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum Kind {
+pub enum EventKind {
     /// The client asks.
     Invoke,
     /// It happened.
@@ -55,29 +56,29 @@ pub enum Kind {
     Info,
 }
 
-impl Kind {
+impl EventKind {
     /// The name in histories.
     pub fn name(self) -> &'static str {
         match self {
-            Kind::Invoke => "invoke",
-            Kind::Ok => "ok",
-            Kind::Fail => "fail",
-            Kind::Info => "info",
+            EventKind::Invoke => "invoke",
+            EventKind::Ok => "ok",
+            EventKind::Fail => "fail",
+            EventKind::Info => "info",
         }
     }
 
     /// The kind of this name.
-    pub fn find(name: &str) -> Option<Kind> {
-        Short::of(name).and_then(Kind::find_short)
+    pub fn find(name: &str) -> Option<EventKind> {
+        ShortText::of(name).and_then(EventKind::find_short)
     }
 
     #[inline]
-    pub(crate) fn find_short(name: Short) -> Option<Kind> {
-        const NAMES: [(Option<Short>, Kind); 4] = [
-            (Short::of("invoke"), Kind::Invoke),
-            (Short::of("ok"), Kind::Ok),
-            (Short::of("fail"), Kind::Fail),
-            (Short::of("info"), Kind::Info),
+    pub(crate) fn find_short(name: ShortText) -> Option<EventKind> {
+        const NAMES: [(Option<ShortText>, EventKind); 4] = [
+            (ShortText::of("invoke"), EventKind::Invoke),
+            (ShortText::of("ok"), EventKind::Ok),
+            (ShortText::of("fail"), EventKind::Fail),
+            (ShortText::of("info"), EventKind::Info),
         ];
         NAMES.iter().find(|(known, _)| *known == Some(name)).map(|(_, kind)| *kind)
     }
@@ -94,12 +95,12 @@ impl<'a> Event<'a> {
     /// Who; `None` where the history names no processes.
     #[inline]
     pub fn process(self) -> Option<u32> {
-        (self.row.process != NOBODY).then_some(self.row.process)
+        (self.row.process != NO_PROCESS).then_some(self.row.process)
     }
 
     /// What it says.
     #[inline]
-    pub fn kind(self) -> Kind {
+    pub fn kind(self) -> EventKind {
         self.row.kind
     }
 
@@ -162,11 +163,11 @@ impl<'a> Event<'a> {
 }
 
 /// What functions mean.
-pub(crate) type Functions<T> = Meanings<Symbol, T>;
+pub(crate) type Functions<T> = NameCache<Symbol, T>;
 
 /// An invocation and its completion.
 #[derive(Clone, Copy, Debug)]
-pub struct Paired<'a> {
+pub struct EventPair<'a> {
     /// Who, as the history says; 0, 1, ... by the first free number where it names nobody.
     pub process: u32,
     /// The process, until an outcome is unknown: dense, counted in order of the first invocation.
@@ -187,7 +188,7 @@ pub struct Paired<'a> {
     pub(crate) ended: u32,
 }
 
-impl<'a> Paired<'a> {
+impl<'a> EventPair<'a> {
     /// What was asked.
     #[inline]
     pub fn function(&self) -> &'a str {
@@ -209,23 +210,23 @@ impl<'a> Paired<'a> {
     }
 }
 
-/// What is wrong with an event, and at which byte of the text.
+/// An error in an event, with its byte offset in the text.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Wrong {
+pub struct EventError {
     /// The byte where it stands.
     pub at: usize,
     /// What was expected, and what is there.
     pub message: String,
 }
 
-impl Wrong {
+impl EventError {
     /// Something wrong at this byte.
-    pub fn new(at: usize, message: impl Into<String>) -> Wrong {
-        Wrong { at, message: crate::excerpt(&message.into()).into_owned() }
+    pub fn new(at: usize, message: impl Into<String>) -> EventError {
+        EventError { at, message: crate::excerpt(&message.into()).into_owned() }
     }
 }
 
-const NOBODY: u32 = u32::MAX;
+const NO_PROCESS: u32 = u32::MAX;
 const NO_TIME: u64 = u64::MAX;
 
 /// One event in 56 bytes; values are places in the arena.
@@ -237,21 +238,21 @@ pub(crate) struct Row {
     pub value_behind: u32,
     pub process: u32,
     pub function: Symbol,
-    pub key: Mark,
-    pub value: Mark,
-    pub error: Mark,
-    pub extra: Mark,
-    pub kind: Kind,
+    pub key: ArenaPos,
+    pub value: ArenaPos,
+    pub error: ArenaPos,
+    pub extra: ArenaPos,
+    pub kind: EventKind,
 }
 
 impl Row {
-    pub(crate) fn new(at: usize, kind: Kind, function: Symbol) -> Row {
-        let nil = Mark::NIL;
+    pub(crate) fn new(at: usize, kind: EventKind, function: Symbol) -> Row {
+        let nil = ArenaPos::NIL;
         Row {
             time: NO_TIME,
             at,
             value_behind: 0,
-            process: NOBODY,
+            process: NO_PROCESS,
             function,
             key: nil,
             value: nil,
@@ -332,7 +333,9 @@ impl Events {
             processes: self.processes.all().to_vec(),
             lacks_times: self.rows.iter().any(|row| row.time == NO_TIME),
             lacks_order: !self.real_time,
-            lacks_nodes: self.iter().any(|event| event.kind() == Kind::Invoke && event.extra().get("node").is_none()),
+            lacks_nodes: self
+                .iter()
+                .any(|event| event.kind() == EventKind::Invoke && event.extra().get("node").is_none()),
             ..Labels::default()
         }
     }
@@ -343,7 +346,7 @@ impl Events {
     }
 
     /// What each says, and when.
-    pub(crate) fn kinds_and_times(&self) -> impl Iterator<Item = (Kind, Option<u64>)> + '_ {
+    pub(crate) fn kinds_and_times(&self) -> impl Iterator<Item = (EventKind, Option<u64>)> + '_ {
         self.rows.iter().map(|row| (row.kind, (row.time != NO_TIME).then_some(row.time)))
     }
 
@@ -362,7 +365,7 @@ impl Events {
 
     /// Pairs invocations with completions, in order of invocation. Linear, but for open operations
     /// of nobody.
-    pub fn operations(&self) -> Result<Operations<'_>, Wrong> {
+    pub fn operations(&self) -> Result<Operations<'_>, EventError> {
         let mut pairing = Pairing::of(self);
         for index in 0..self.rows.len() {
             pairing.event(index as u32)?;
@@ -391,10 +394,10 @@ impl Events {
             // The invocation is good: then the outcome is unknown.
             Some(pair)
                 if pair.complete == place as u32
-                    && self.rows[place].kind != Kind::Info
+                    && self.rows[place].kind != EventKind::Info
                     && self.rows[pair.invoke as usize].at != self.rows[place].at =>
             {
-                self.rows[place].kind = Kind::Info;
+                self.rows[place].kind = EventKind::Info;
             }
             Some(Pair { invoke, complete, .. }) => {
                 let mut place = 0..;
@@ -408,7 +411,7 @@ impl Events {
     /// Leaves out completions without an invocation, and gives an operation that its process left
     /// behind an unknown outcome. Afterwards [`Events::operations`] finds no mistake. Every mistake
     /// is told to `note`.
-    pub(crate) fn repair(&mut self, mut note: impl FnMut(Wrong)) {
+    pub(crate) fn repair(&mut self, mut note: impl FnMut(EventError)) {
         let mut rows = Vec::with_capacity(self.rows.len());
         let mut pairing = Pairing::of(self);
         for index in 0..self.rows.len() {
@@ -418,15 +421,15 @@ impl Events {
                 continue;
             };
             note(wrong);
-            if row.kind == Kind::Invoke {
-                rows.push(Row::new(row.at, Kind::Info, pairing.under_way(row.process)).of(row.process));
+            if row.kind == EventKind::Invoke {
+                rows.push(Row::new(row.at, EventKind::Info, pairing.under_way(row.process)).of(row.process));
                 pairing.abandon(row.process);
                 rows.push(row);
                 let _ = pairing.event(index as u32);
             } else if pairing.under_way_of(row.process).is_some() {
                 // The completion of another function: nothing is known of the operation.
                 row.function = pairing.under_way(row.process);
-                row.kind = Kind::Info;
+                row.kind = EventKind::Info;
                 pairing.abandon(row.process);
                 rows.push(row);
             }
@@ -463,17 +466,17 @@ impl<'a> Operations<'a> {
 
     /// One operation. Panics when `index` is not below [`Operations::len`].
     #[inline]
-    pub fn get(&self, index: usize) -> Paired<'a> {
+    pub fn get(&self, index: usize) -> EventPair<'a> {
         let pair = self.pairs[index];
         let invoke = self.events.get(pair.invoke as usize);
         let complete = (pair.complete != NEVER).then(|| self.events.get(pair.complete as usize));
         let outcome = match complete.map(|event| event.kind()) {
-            Some(Kind::Ok) => Outcome::Ok,
-            Some(Kind::Fail) => Outcome::Fail,
+            Some(EventKind::Ok) => Outcome::Ok,
+            Some(EventKind::Fail) => Outcome::Fail,
             _ => Outcome::Info,
         };
         let known = self.events.real_time && outcome != Outcome::Info;
-        Paired {
+        EventPair {
             process: pair.process,
             session: pair.session,
             outcome,
@@ -486,7 +489,7 @@ impl<'a> Operations<'a> {
     }
 
     /// All of them, in order of invocation.
-    pub fn iter(&self) -> impl Iterator<Item = Paired<'a>> + '_ {
+    pub fn iter(&self) -> impl Iterator<Item = EventPair<'a>> + '_ {
         (0..self.len()).map(|index| self.get(index))
     }
 }
@@ -497,39 +500,39 @@ struct Pairing<'a> {
     pairs: Vec<Pair>,
     /// The operation under way of each process, by a dense table first and a tree for large
     /// numbers.
-    open: Slots,
+    open: ProcessStates,
     /// Open operations of nobody, by the number they borrow.
     nobody: BTreeMap<u32, u32>,
     /// The processes that events name; found when the first operation of nobody begins.
     named: Option<BTreeSet<u32>>,
     sessions: u32,
-    replies: Replies,
+    replies: ReplyValidator,
 }
 
-/// What is known of a process.
+/// The pending invocation and the session of a process.
 #[derive(Clone, Copy)]
-struct Slot {
+struct ProcessState {
     /// Its operation under way, or [`NEVER`].
     pair: u32,
     /// Its session, or [`NEVER`] if the next invocation begins one.
     session: u32,
 }
 
-const IDLE: Slot = Slot { pair: NEVER, session: NEVER };
+const IDLE: ProcessState = ProcessState { pair: NEVER, session: NEVER };
 
-/// Slots by process: processes below [`DENSE`] in an array.
+/// The state of each process. Processes below [`DENSE_PROCESSES`] are kept in an array.
 #[derive(Default)]
-struct Slots {
-    dense: Vec<Slot>,
-    sparse: BTreeMap<u32, Slot>,
+struct ProcessStates {
+    dense: Vec<ProcessState>,
+    sparse: BTreeMap<u32, ProcessState>,
 }
 
-const DENSE: u32 = 1 << 16;
+const DENSE_PROCESSES: u32 = 1 << 16;
 
-impl Slots {
+impl ProcessStates {
     #[inline]
-    fn of(&mut self, process: u32) -> &mut Slot {
-        if process >= DENSE {
+    fn of(&mut self, process: u32) -> &mut ProcessState {
+        if process >= DENSE_PROCESSES {
             return self.sparse.entry(process).or_insert(IDLE);
         }
         if self.dense.len() <= process as usize {
@@ -544,40 +547,40 @@ impl<'a> Pairing<'a> {
         Pairing {
             events,
             pairs: Vec::with_capacity(events.len() / 2),
-            open: Slots::default(),
+            open: ProcessStates::default(),
             nobody: BTreeMap::new(),
             named: None,
             sessions: 0,
-            replies: Replies::default(),
+            replies: ReplyValidator::default(),
         }
     }
 
-    fn event(&mut self, index: u32) -> Result<(), Wrong> {
+    fn event(&mut self, index: u32) -> Result<(), EventError> {
         let row = &self.events.rows[index as usize];
         match (row.kind, row.process) {
-            (Kind::Invoke, NOBODY) => {
+            (EventKind::Invoke, NO_PROCESS) => {
                 let process = self.first_free();
                 self.nobody.insert(process, self.pairs.len() as u32);
                 self.invoke(index, process)
             }
-            (Kind::Invoke, process) => self.invoke(index, process),
-            (_, NOBODY) => match self.fitting(index) {
+            (EventKind::Invoke, process) => self.invoke(index, process),
+            (_, NO_PROCESS) => match self.fitting(index) {
                 Some(process) => {
                     self.nobody.remove(&process);
                     self.complete(index, process)
                 }
-                None => Err(Wrong::new(row.at, "expected an open invocation that this completes")),
+                None => Err(EventError::new(row.at, "expected an open invocation that this completes")),
             },
             (_, process) => self.complete(index, process),
         }
     }
 
-    fn invoke(&mut self, index: u32, process: u32) -> Result<(), Wrong> {
+    fn invoke(&mut self, index: u32, process: u32) -> Result<(), EventError> {
         let pair = self.pairs.len() as u32;
         let slot = self.open.of(process);
         if slot.pair != NEVER {
             let at = self.events.rows[index as usize].at;
-            return Err(Wrong::new(
+            return Err(EventError::new(
                 at,
                 format!(
                     "process {} invokes before its last operation has completed",
@@ -594,30 +597,30 @@ impl<'a> Pairing<'a> {
         Ok(())
     }
 
-    fn complete(&mut self, index: u32, process: u32) -> Result<(), Wrong> {
+    fn complete(&mut self, index: u32, process: u32) -> Result<(), EventError> {
         let row = &self.events.rows[index as usize];
         let slot = self.open.of(process);
         if slot.pair == NEVER {
             let message =
                 format!("process {} completes an operation that it did not invoke", self.events.process_name(process));
-            return Err(Wrong::new(row.at, message));
+            return Err(EventError::new(row.at, message));
         }
         let pair = &mut self.pairs[slot.pair as usize];
         let invoked = self.events.rows[pair.invoke as usize].function;
         if invoked != row.function {
             let name = |symbol| self.events.arena.name(symbol);
             let message = format!("expected the completion of a {}, not of a {}", name(invoked), name(row.function));
-            return Err(Wrong::new(row.at, message));
+            return Err(EventError::new(row.at, message));
         }
-        if row.kind == Kind::Ok {
+        if row.kind == EventKind::Ok {
             let (invocation, completion) = (self.events.get(pair.invoke as usize), self.events.get(index as usize));
             if let Some(message) = self.replies.mistake(invocation, completion) {
-                return Err(Wrong::new(row.at, message));
+                return Err(EventError::new(row.at, message));
             }
         }
         pair.complete = index;
         slot.pair = NEVER;
-        if row.kind == Kind::Info {
+        if row.kind == EventKind::Info {
             slot.session = NEVER;
         }
         Ok(())
@@ -625,7 +628,7 @@ impl<'a> Pairing<'a> {
 
     /// The function of the operation that the process has under way.
     fn under_way_of(&mut self, process: u32) -> Option<Symbol> {
-        let pair = if process == NOBODY { NEVER } else { self.open.of(process).pair };
+        let pair = if process == NO_PROCESS { NEVER } else { self.open.of(process).pair };
         (pair != NEVER).then(|| self.events.rows[self.pairs[pair as usize].invoke as usize].function)
     }
 
@@ -641,7 +644,7 @@ impl<'a> Pairing<'a> {
     fn first_free(&mut self) -> u32 {
         let rows = &self.events.rows;
         let named = self.named.get_or_insert_with(|| rows.iter().map(|row| row.process).collect());
-        (0..NOBODY).find(|number| !self.nobody.contains_key(number) && !named.contains(number)).unwrap_or(0)
+        (0..NO_PROCESS).find(|number| !self.nobody.contains_key(number) && !named.contains(number)).unwrap_or(0)
     }
 
     /// The earliest open operation of nobody with the same function and a value that may have

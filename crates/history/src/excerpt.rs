@@ -1,4 +1,4 @@
-//! Excerpts of values that are too long to print.
+//! Shortens values and messages that are too long to print.
 
 use std::borrow::Cow;
 

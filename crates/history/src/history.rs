@@ -1,3 +1,5 @@
+//! [`History`], the in-memory form of a register history, stored as one array per field.
+
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -7,7 +9,7 @@ use std::path::{Path, PathBuf};
 use base::{NodeId, ProcessId, Time};
 
 use crate::error::OpenError;
-use crate::import::{self, Format, Problems};
+use crate::import::{self, Format, SkippedErrors};
 use crate::labels::{FIRST_WORD, Labels};
 use crate::operation::{Completion, ErrorKind, Function, NIL, Operation, Outcome, Phase, Request};
 use crate::segment::{self, ClockDomain, Header};
@@ -55,12 +57,12 @@ impl History {
     /// Reads a run folder, its `history` folder, one segment of records, JSON Lines, or registers
     /// in any of the formats of [`import`]; which, is recognised by the content.
     pub fn open(path: impl AsRef<Path>) -> Result<History, OpenError> {
-        Ok(read(path.as_ref(), &mut Problems::new(false))?.0)
+        Ok(read(path.as_ref(), &mut SkippedErrors::new(false))?.0)
     }
 
     /// The same, but what is malformed in a text is skipped: how often, and the first mistake.
     pub fn open_lenient(path: impl AsRef<Path>) -> Result<(History, Option<(usize, OpenError)>), OpenError> {
-        let mut problems = Problems::new(true);
+        let mut problems = SkippedErrors::new(true);
         let (history, format) = read(path.as_ref(), &mut problems)?;
         let first = problems.first.map(|wrong| import::malformed(path.as_ref(), format, wrong));
         Ok((history, first.map(|first| (problems.count, first))))
@@ -125,21 +127,20 @@ impl History {
     }
 }
 
-/// Operations on their way into columns. They go there many at a time, so that each column grows by
-/// a piece.
+/// Buffers operations and appends them to the columns in batches.
 pub(crate) struct Collector {
     history: History,
     waiting: Vec<Operation>,
 }
 
 impl Collector {
-    const AT_A_TIME: usize = 256;
+    const BATCH_LEN: usize = 256;
 
     /// Nothing yet, with room for so many.
     pub(crate) fn with_room(operations: usize) -> Collector {
         let mut history = History::default();
         history.operations.reserve(operations);
-        Collector { history, waiting: Vec::with_capacity(Self::AT_A_TIME) }
+        Collector { history, waiting: Vec::with_capacity(Self::BATCH_LEN) }
     }
 
     #[inline]
@@ -147,7 +148,7 @@ impl Collector {
         if operation.was_never_sent() {
             return self.history.never_sent.extend(&[operation]);
         }
-        if self.waiting.len() == Self::AT_A_TIME {
+        if self.waiting.len() == Self::BATCH_LEN {
             self.history.operations.extend(&self.waiting);
             self.waiting.clear();
         }
@@ -263,7 +264,7 @@ impl Columns {
         order.sort_by_key(|index| self.sent[*index]);
         let mut sorted = Columns::default();
         sorted.reserve(self.len());
-        for indices in order.chunks(Collector::AT_A_TIME) {
+        for indices in order.chunks(Collector::BATCH_LEN) {
             sorted.extend(&indices.iter().map(|index| self.get(*index)).collect::<Vec<_>>());
         }
         *self = sorted;
@@ -292,7 +293,7 @@ fn read_segments(paths: &[PathBuf]) -> Result<History, OpenError> {
 }
 
 /// A history, and how it is written.
-fn read(path: &Path, problems: &mut Problems) -> Result<(History, Format), OpenError> {
+fn read(path: &Path, problems: &mut SkippedErrors) -> Result<(History, Format), OpenError> {
     let io = |source| OpenError::Io { path: path.to_owned(), source };
     if fs::metadata(path).map_err(io)?.is_dir() {
         let inner = path.join("history");
@@ -306,7 +307,7 @@ fn read(path: &Path, problems: &mut Problems) -> Result<(History, Format), OpenE
     read_text(path, problems)
 }
 
-fn read_text(path: &Path, problems: &mut Problems) -> Result<(History, Format), OpenError> {
+fn read_text(path: &Path, problems: &mut SkippedErrors) -> Result<(History, Format), OpenError> {
     let mut window = import::window_of(path)?;
     let format = import::recognise(path, &window, None)?;
     let stopped = |stop| import::stopped(path, format, stop);

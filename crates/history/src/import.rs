@@ -1,23 +1,27 @@
-//! Histories from elsewhere: every format becomes [`Events`].
+//! Imports histories written by other tools. Every format is parsed into [`Events`].
 //!
-//! - [`find`]: the history in the folder of a Jepsen run.
-//! - [`open`]: a file; compression and [`Format`] are recognised by the content. [`Import`]: what
-//!   came of it.
-//! - [`read`]: bytes of a known format.
-//! - `jepsen`: Jepsen's EDN, its JSON twins, Porcupine's key-value logs. `columns`: a line per
-//!   event, below a `header` or none. `sessions`, `dbcop`: transactions by session. `notation`: the scanner of EDN and JSON, over
-//!   `swar`; `keys`: the keys of maps that are all alike. `compressed`: `.zst` and `.gz`.
-//! - `places`: the lines in which events stand.
-//! - `window`: the text of a file, a part at a time.
+//! - [`find`] locates the history in the folder of a Jepsen run.
+//! - [`open`] reads a file into an [`Import`]. It detects the compression and the [`Format`] from
+//!   the content.
+//! - [`read`] parses bytes of a known format.
+//!
+//! The private modules are:
+//!
+//! - `jepsen`: Jepsen's EDN, its JSON equivalent, and Porcupine's key-value logs;
+//! - `columns` and `header`: tables with one event per line;
+//! - `sessions` and `dbcop`: transactions grouped by session;
+//! - `notation`, `swar` and `keys`: the EDN and JSON scanner and its fast paths;
+//! - `compressed` and `window`: decompression and chunked reading;
+//! - `line_numbers`: the lines on which events were found.
 
 use std::fs::File;
 use std::io::Read;
 use std::path::{Path, PathBuf};
 
 use crate::error::OpenError;
-use crate::event::{Events, Wrong};
+use crate::event::{EventError, Events};
 use crate::recorded;
-use window::{PORTION, Stop, Window};
+use window::{CHUNK_BYTES, ReadError, Window};
 
 mod columns;
 mod compressed;
@@ -27,9 +31,9 @@ mod format;
 mod header;
 mod jepsen;
 pub(crate) mod keys;
+mod line_numbers;
 pub(crate) mod lines;
 pub(crate) mod notation;
-mod places;
 mod sessions;
 mod swar;
 pub(crate) mod window;
@@ -72,7 +76,7 @@ pub fn open(path: &Path, options: &ImportOptions) -> Result<Import, OpenError> {
     }
     let window = window_of(path)?;
     let format = recognise(path, &window, options.format)?;
-    let mut problems = Problems::new(options.lenient);
+    let mut problems = SkippedErrors::new(options.lenient);
     let events = read_events(window, format, &mut problems).map_err(|stop| stopped(path, format, stop))?;
     let first_skipped = problems.first.map(|wrong| malformed(path, format, wrong));
     Ok(Import { events, format, skipped: problems.count, first_skipped, path: path.to_owned() })
@@ -102,33 +106,33 @@ pub fn holds_events(path: &Path) -> Result<bool, OpenError> {
 
 impl Import {
     /// The error of an event that means nothing, with its place in the file. Reads the file again.
-    pub fn malformed(&self, wrong: Wrong) -> OpenError {
+    pub fn malformed(&self, wrong: EventError) -> OpenError {
         malformed(&self.path, self.format, wrong)
     }
 }
 
 /// Reads bytes of this format. Our own records hold no events, and are refused.
-pub fn read(bytes: &[u8], format: Format) -> Result<Events, Wrong> {
-    read_stream(bytes, format, PORTION)
+pub fn read(bytes: &[u8], format: Format) -> Result<Events, EventError> {
+    read_stream(bytes, format, CHUNK_BYTES)
 }
 
 /// Reads a stream of this format, `portion` bytes at a time.
-pub fn read_stream(source: impl Read, format: Format, portion: usize) -> Result<Events, Wrong> {
-    let window = Window::open(source, portion).map_err(Stop::Io)?;
-    Ok(read_with(window, format, &mut Problems::new(false))?)
+pub fn read_stream(source: impl Read, format: Format, portion: usize) -> Result<Events, EventError> {
+    let window = Window::open(source, portion).map_err(ReadError::Io)?;
+    Ok(read_with(window, format, &mut SkippedErrors::new(false))?)
 }
 
 /// Reads bytes of this format, and lets mistakes pass; how many they were.
-pub fn read_lenient(bytes: &[u8], format: Format) -> Result<(Events, usize), Wrong> {
-    let mut problems = Problems::new(true);
-    let events = read_events(Window::open(bytes, PORTION).map_err(Stop::Io)?, format, &mut problems)?;
+pub fn read_lenient(bytes: &[u8], format: Format) -> Result<(Events, usize), EventError> {
+    let mut problems = SkippedErrors::new(true);
+    let events = read_events(Window::open(bytes, CHUNK_BYTES).map_err(ReadError::Io)?, format, &mut problems)?;
     Ok((events, problems.count))
 }
 
 /// The first window of a file, decompressed.
 pub(crate) fn window_of(path: &Path) -> Result<Window<'static>, OpenError> {
     let io = |source| OpenError::Io { path: path.to_owned(), source };
-    compressed::expand(File::open(path).map_err(io)?).and_then(|text| Window::open(text, PORTION)).map_err(io)
+    compressed::expand(File::open(path).map_err(io)?).and_then(|text| Window::open(text, CHUNK_BYTES)).map_err(io)
 }
 
 /// The format that was asked for, or that the content shows.
@@ -139,7 +143,11 @@ pub(crate) fn recognise(path: &Path, window: &Window<'_>, asked: Option<Format>)
 }
 
 /// Reads events; where mistakes are let pass, events that fit no other are mistakes too.
-pub(crate) fn read_events(window: Window<'_>, format: Format, problems: &mut Problems) -> Result<Events, Stop> {
+pub(crate) fn read_events(
+    window: Window<'_>,
+    format: Format,
+    problems: &mut SkippedErrors,
+) -> Result<Events, ReadError> {
     let mut events = read_with(window, format, problems)?;
     if problems.lenient {
         events.repair(|wrong| problems.note(wrong));
@@ -150,7 +158,7 @@ pub(crate) fn read_events(window: Window<'_>, format: Format, problems: &mut Pro
 
 /// Skips operations of registers and transactions that say something else than the others: a value
 /// without its key, a micro-operation of two parts.
-fn skip_what_means_nothing(events: &mut Events, problems: &mut Problems) {
+fn skip_what_means_nothing(events: &mut Events, problems: &mut SkippedErrors) {
     let only = |known: &[&str]| events.functions().all(|name| known.contains(&name));
     let others = ["send", "poll", "read", "write"].iter().any(|name| events.mention(name));
     let lists = events.mention("append");
@@ -168,14 +176,14 @@ fn skip_what_means_nothing(events: &mut Events, problems: &mut Problems) {
     }
 }
 
-fn read_with(window: Window<'_>, format: Format, problems: &mut Problems) -> Result<Events, Stop> {
+fn read_with(window: Window<'_>, format: Format, problems: &mut SkippedErrors) -> Result<Events, ReadError> {
     let mut events = read_rows(window, format, problems)?;
-    events.settle();
+    events.normalize();
     events.levels_with_sessions = format.levels_with_sessions();
     Ok(events)
 }
 
-fn read_rows(window: Window<'_>, format: Format, problems: &mut Problems) -> Result<Events, Stop> {
+fn read_rows(window: Window<'_>, format: Format, problems: &mut SkippedErrors) -> Result<Events, ReadError> {
     match format {
         Format::JepsenEdn => jepsen::read(window, notation::Notation::Edn, problems),
         Format::JepsenJson => jepsen::read(window, notation::Notation::Json, problems),
@@ -186,21 +194,21 @@ fn read_rows(window: Window<'_>, format: Format, problems: &mut Problems) -> Res
         Format::DbcopJson => dbcop::read(window, problems),
         Format::DbcopBincode => Ok(dbcop::read_bincode(&window.all()?)?),
         Format::JsonLines => lines::read(window, problems),
-        Format::Records => Err(Wrong::new(0, "a run of ours holds no events").into()),
+        Format::Records => Err(EventError::new(0, "an assize run folder holds records, not events").into()),
     }
 }
 
 /// Why a file could not be read.
-pub(crate) fn stopped(path: &Path, format: Format, stop: Stop) -> OpenError {
+pub(crate) fn stopped(path: &Path, format: Format, stop: ReadError) -> OpenError {
     match stop {
-        Stop::Io(source) => OpenError::Io { path: path.to_owned(), source },
-        Stop::Wrong(wrong) => malformed(path, format, wrong),
+        ReadError::Io(source) => OpenError::Io { path: path.to_owned(), source },
+        ReadError::Wrong(wrong) => malformed(path, format, wrong),
     }
 }
 
 /// The mistake at its line and column. Reads the file again, up to there.
-pub(crate) fn malformed(path: &Path, format: Format, wrong: Wrong) -> OpenError {
-    let Wrong { at, message } = wrong;
+pub(crate) fn malformed(path: &Path, format: Format, wrong: EventError) -> OpenError {
+    let EventError { at, message } = wrong;
     if format == Format::DbcopBincode {
         return OpenError::Malformed { path: path.to_owned(), line: 0, column: at, message };
     }
@@ -228,28 +236,28 @@ fn place_in(text: impl Read, at: usize) -> std::io::Result<(usize, usize)> {
     }
 }
 
-/// Mistakes that were let pass.
+/// The errors that a lenient import has skipped.
 #[derive(Debug, Default)]
-pub(crate) struct Problems {
+pub(crate) struct SkippedErrors {
     lenient: bool,
     /// How many.
     pub count: usize,
     /// The first of them.
-    pub first: Option<Wrong>,
+    pub first: Option<EventError>,
 }
 
-impl Problems {
-    pub(crate) fn new(lenient: bool) -> Problems {
-        Problems { lenient, ..Problems::default() }
+impl SkippedErrors {
+    pub(crate) fn new(lenient: bool) -> SkippedErrors {
+        SkippedErrors { lenient, ..SkippedErrors::default() }
     }
 
     /// None yet, let pass as these are.
-    pub(crate) fn anew(&self) -> Problems {
-        Problems::new(self.lenient)
+    pub(crate) fn anew(&self) -> SkippedErrors {
+        SkippedErrors::new(self.lenient)
     }
 
     /// Counts the mistake, or gives it back.
-    pub(crate) fn pass(&mut self, wrong: Wrong) -> Result<(), Wrong> {
+    pub(crate) fn pass(&mut self, wrong: EventError) -> Result<(), EventError> {
         if !self.lenient {
             return Err(wrong);
         }
@@ -257,7 +265,7 @@ impl Problems {
         Ok(())
     }
 
-    fn note(&mut self, wrong: Wrong) {
+    fn note(&mut self, wrong: EventError) {
         self.count += 1;
         self.first.get_or_insert(wrong);
     }

@@ -1,16 +1,16 @@
-//! Histories of registers that begin with a value.
+//! Supports registers whose initial value is not nil.
 //!
-//! Checkers know registers that hold nothing at first. A register that begins with 0 is the same
-//! with other names: 0 is called nothing, and nothing becomes a value like any other.
+//! The checkers assume that registers start as nil. A history whose registers start as 0 is made
+//! equivalent by renaming: 0 becomes nil, and nil becomes an ordinary value.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::history::History;
 use crate::labels::{FIRST_WORD, quoted};
 use crate::operation::{Completion, Function, NIL, Outcome, Request};
-use crate::txn::{INITIAL, Kind, Transactions, UNREAD};
+use crate::txn::{INITIAL, MicroOpKind, Transactions, UNREAD};
 
-/// What registers hold at first, as the numbers of one history.
+/// The initial value of the registers, in the value numbering of one history.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct InitialValue {
     value: u64,
@@ -115,13 +115,17 @@ impl Transactions {
             let value = self.value(version);
             version < INITIAL && (value == initial || value == quoted || value == bare)
         };
-        let written: BTreeSet<u32> =
-            self.ops.iter().filter(|op| op.kind == Kind::Write && is_initial(op.value)).map(|op| op.value).collect();
+        let written: BTreeSet<u32> = self
+            .ops
+            .iter()
+            .filter(|op| op.kind == MicroOpKind::Write && is_initial(op.value))
+            .map(|op| op.value)
+            .collect();
         let mut nothing: BTreeMap<u32, u32> = BTreeMap::new();
         let mut left_out = 0;
         for at in 0..begun.ops.len() {
             let op = begun.ops[at];
-            if op.kind != Kind::Read {
+            if op.kind != MicroOpKind::Read {
                 continue;
             }
             begun.ops[at].value = match op.value {

@@ -1,16 +1,16 @@
-//! Operations of any object: a [`Request`] or [`Completion`] of fixed size, and beside it whatever
-//! is no number.
+//! Operations on any kind of object: a fixed-size [`Request`] or [`Completion`], with an optional
+//! body.
 //!
-//! A register's read or write is its request alone. A transaction, a list or a text is a [`Datum`]
-//! beside it, and then the request's `argument` (the completion's `result`) says nothing.
+//! A register read or write needs only the request. A transaction, a list or a string is carried as
+//! a [`Datum`] body, and the request's `argument` (or the completion's `result`) is then unused.
 
 use crate::datum::Datum;
 use crate::operation::{Completion, Function, NIL, Outcome, Request};
 
-/// The object that a [`Request`] alone speaks of.
+/// The object of a [`Request`] without a body.
 pub const REGISTER: &str = "register";
 
-/// What is asked of a system.
+/// An operation as it is sent to a system.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Invocation {
     /// Of which object: `register`, `set`, `queue`. A system that serves several needs to know.
@@ -51,7 +51,7 @@ impl From<Request> for Invocation {
     }
 }
 
-/// What came of it.
+/// The response to an [`Invocation`].
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Answer {
     /// The outcome, and the result if it is a natural number.

@@ -1,4 +1,5 @@
-//! JSON Lines: one object per operation, in order of invocation.
+//! Exports and parses register histories as JSON Lines, with one object per operation in order of
+//! invocation.
 //!
 //! | field | value |
 //! | --- | --- |
@@ -21,14 +22,14 @@ use std::fmt::Write;
 use base::{NodeId, ProcessId, Time};
 
 use crate::error::TextError;
-use crate::event::{Meanings, Short, Wrong};
+use crate::event::{EventError, NameCache, ShortText};
 use crate::history::{Collector, History, Origin};
-use crate::import::keys::Keys;
+use crate::import::keys::KeyCache;
 use crate::import::notation::{Notation, Scalar, Scanner};
-use crate::import::window::{PORTION, Stop, Window};
-use crate::import::{self, Format, Problems, lines};
+use crate::import::window::{CHUNK_BYTES, ReadError, Window};
+use crate::import::{self, Format, SkippedErrors, lines};
 use crate::labels::{Labels, ProcessNames};
-use crate::names::Names;
+use crate::names::KeyNames;
 use crate::operation::{Completion, ErrorKind, Function, NIL, Operation, Outcome, Phase, Request};
 use crate::quote;
 use crate::register;
@@ -74,8 +75,8 @@ fn or_null(number: u64) -> String {
 
 /// Reads what [`export`] writes, and what others write in its fields.
 pub fn parse(text: &str) -> Result<History, TextError> {
-    let registers = || -> Result<History, Stop> {
-        if let Some(history) = read(Window::open(text.as_bytes(), PORTION)?, &mut Problems::new(false))? {
+    let registers = || -> Result<History, ReadError> {
+        if let Some(history) = read(Window::open(text.as_bytes(), CHUNK_BYTES)?, &mut SkippedErrors::new(false))? {
             return Ok(history);
         }
         Ok(register::from_events(&import::read(text.as_bytes(), Format::JsonLines)?)?)
@@ -87,15 +88,17 @@ pub fn parse(text: &str) -> Result<History, TextError> {
 pub(crate) fn is_of_registers(start: &[u8]) -> bool {
     // The last line may be cut.
     let whole = start.iter().rposition(|byte| *byte == b'\n').map_or(start, |end| &start[..end]);
-    let read = Window::open(whole, PORTION).map_err(Stop::Io).and_then(|window| read(window, &mut Problems::new(true)));
+    let read = Window::open(whole, CHUNK_BYTES)
+        .map_err(ReadError::Io)
+        .and_then(|window| read(window, &mut SkippedErrors::new(true)));
     !matches!(read, Ok(None))
 }
 
 /// Reads registers, a window at a time. `None`: the text holds operations that are not of registers
 /// with natural numbers, keys and times; [`import`](crate::import) reads them all.
-pub(crate) fn read(window: Window<'_>, problems: &mut Problems) -> Result<Option<History>, Stop> {
+pub(crate) fn read(window: Window<'_>, problems: &mut SkippedErrors) -> Result<Option<History>, ReadError> {
     let mut operations = Collector::with_room(0);
-    let mut reader = Reader::new();
+    let mut reader = JsonlReader::new();
     let mut has_others = false;
     window.lines(problems, &mut |at, line| {
         if has_others {
@@ -106,7 +109,7 @@ pub(crate) fn read(window: Window<'_>, problems: &mut Problems) -> Result<Option
             Ok(operation) => operations.push(operation),
             // An object that goes on in the next line, or an array of them.
             Err(_) if lines::is_operation(line) || at == 0 && !line.ends_with('}') => has_others = true,
-            Err(wrong) => return Err(Wrong { at: at + wrong.at, ..wrong }),
+            Err(wrong) => return Err(EventError { at: at + wrong.at, ..wrong }),
         }
         Ok(())
     })?;
@@ -124,23 +127,23 @@ pub(crate) fn read(window: Window<'_>, problems: &mut Problems) -> Result<Option
 pub(crate) const FIELDS: [&str; 13] =
     ["process", "f", "key", "value", "expected", "sent", "done", "outcome", "error", "due", "node", "phase", "size"];
 
-/// What lines have in common.
-struct Reader {
-    keys: Keys,
-    names: Names,
+/// The parser's state between lines.
+struct JsonlReader {
+    keys: KeyCache,
+    names: KeyNames,
     processes: ProcessNames,
     /// Whether a line names no node.
     lacks_nodes: bool,
-    functions: Meanings<Short, Function>,
-    outcomes: Meanings<Short, Outcome>,
-    errors: Meanings<Short, ErrorKind>,
-    nodes: Meanings<Short, NodeId>,
-    phases: Meanings<Short, Phase>,
+    functions: NameCache<ShortText, Function>,
+    outcomes: NameCache<ShortText, Outcome>,
+    errors: NameCache<ShortText, ErrorKind>,
+    nodes: NameCache<ShortText, NodeId>,
+    phases: NameCache<ShortText, Phase>,
 }
 
-/// What a line says; what is null is not there.
+/// The fields of one line. A null field counts as missing.
 #[derive(Default)]
-struct Line {
+struct LineFields {
     process: Option<u32>,
     function: Option<Function>,
     key: Option<u32>,
@@ -160,28 +163,28 @@ struct Line {
     end: usize,
 }
 
-impl Reader {
-    fn new() -> Reader {
-        Reader {
-            keys: Keys::new(&FIELDS),
-            names: Names::default(),
+impl JsonlReader {
+    fn new() -> JsonlReader {
+        JsonlReader {
+            keys: KeyCache::new(&FIELDS),
+            names: KeyNames::default(),
             processes: ProcessNames::default(),
             lacks_nodes: false,
-            functions: Meanings::default(),
-            outcomes: Meanings::default(),
-            errors: Meanings::default(),
-            nodes: Meanings::default(),
-            phases: Meanings::default(),
+            functions: NameCache::default(),
+            outcomes: NameCache::default(),
+            errors: NameCache::default(),
+            nodes: NameCache::default(),
+            phases: NameCache::default(),
         }
     }
 
-    fn line(&mut self, scanner: &mut Scanner<'_>) -> Result<Line, Wrong> {
+    fn line(&mut self, scanner: &mut Scanner<'_>) -> Result<LineFields, EventError> {
         if scanner.peek()? != Some(b'{') {
-            return Err(Wrong::new(scanner.at, "expected an operation: `{\"process\": ...}`"));
+            return Err(EventError::new(scanner.at, "expected an operation: `{\"process\": ...}`"));
         }
         let begin = scanner.at;
         scanner.at += 1;
-        let mut line = Line::default();
+        let mut line = LineFields::default();
         let mut field = self.keys.begin();
         while let Some(next) = self.keys.next(scanner, field, begin)? {
             field = next;
@@ -212,14 +215,14 @@ impl Reader {
             }
         }
         if scanner.peek()?.is_some() {
-            return Err(Wrong::new(scanner.at, "expected the end of the line"));
+            return Err(EventError::new(scanner.at, "expected the end of the line"));
         }
         line.end = scanner.at.saturating_sub(1);
         self.lacks_nodes |= line.node.is_none();
         Ok(line)
     }
 
-    fn process(&mut self, scanner: &mut Scanner<'_>) -> Result<Option<u32>, Wrong> {
+    fn process(&mut self, scanner: &mut Scanner<'_>) -> Result<Option<u32>, EventError> {
         let at = scanner.at;
         let number = match scanner.natural() {
             Some(number) => number,
@@ -227,35 +230,35 @@ impl Reader {
                 Some(Scalar::Nil) => return Ok(None),
                 Some(Scalar::Integer(number)) => number,
                 Some(Scalar::Word(name)) => return Ok(Some(self.processes.name(&name))),
-                None => return Err(Wrong::new(at, "expected a process: a number or a name")),
+                None => return Err(EventError::new(at, "expected a process: a number or a name")),
             },
         };
         Ok(Some(self.processes.number(number)))
     }
 
-    fn key(&mut self, scanner: &mut Scanner<'_>) -> Result<Option<u32>, Wrong> {
+    fn key(&mut self, scanner: &mut Scanner<'_>) -> Result<Option<u32>, EventError> {
         let at = scanner.at;
         match scanner.scalar()? {
             Some(Scalar::Integer(number)) if u32::try_from(number).is_ok() => Ok(Some(self.names.number(number))),
             Some(Scalar::Word(name)) => Ok(Some(self.names.name(&name))),
             Some(Scalar::Nil) => Ok(None),
-            _ => Err(Wrong::new(at, "expected a key: a number of 32 bits or a name")),
+            _ => Err(EventError::new(at, "expected a key: a number of 32 bits or a name")),
         }
     }
 }
 
 /// The value that stands there, if it is a natural number. A string is a text, whatever it says.
 #[inline]
-fn number(scanner: &mut Scanner<'_>, field: usize) -> Result<Option<u64>, Wrong> {
+fn number(scanner: &mut Scanner<'_>, field: usize) -> Result<Option<u64>, EventError> {
     if scanner.peek()? == Some(b'"') {
-        return Err(Wrong::new(scanner.at, format!("expected a natural number in `{}`", FIELDS[field])));
+        return Err(EventError::new(scanner.at, format!("expected a natural number in `{}`", FIELDS[field])));
     }
     natural(scanner, field)
 }
 
 /// The natural number that stands there, as such or as a string.
 #[inline]
-fn natural<T: TryFrom<u64>>(scanner: &mut Scanner<'_>, field: usize) -> Result<Option<T>, Wrong> {
+fn natural<T: TryFrom<u64>>(scanner: &mut Scanner<'_>, field: usize) -> Result<Option<T>, EventError> {
     let at = scanner.at;
     let number = match scanner.natural() {
         Some(number) => u64::try_from(number).ok(),
@@ -267,7 +270,7 @@ fn natural<T: TryFrom<u64>>(scanner: &mut Scanner<'_>, field: usize) -> Result<O
         },
     };
     let number = number.and_then(|number| T::try_from(number).ok());
-    number.map(Some).ok_or_else(|| Wrong::new(at, format!("expected a natural number in `{}`", FIELDS[field])))
+    number.map(Some).ok_or_else(|| EventError::new(at, format!("expected a natural number in `{}`", FIELDS[field])))
 }
 
 /// What the string means that stands there: `find` tells it, or what was expected.
@@ -275,9 +278,9 @@ fn natural<T: TryFrom<u64>>(scanner: &mut Scanner<'_>, field: usize) -> Result<O
 fn pick<T: Copy>(
     scanner: &mut Scanner<'_>,
     field: usize,
-    known: &mut Meanings<Short, T>,
+    known: &mut NameCache<ShortText, T>,
     find: impl Fn(&str) -> Result<T, String>,
-) -> Result<Option<T>, Wrong> {
+) -> Result<Option<T>, EventError> {
     let at = scanner.at;
     if let Some(word) = scanner.short_here() {
         if let Some(meaning) = known.of(word, || find(word.text().as_ref()).ok()) {
@@ -287,8 +290,8 @@ fn pick<T: Copy>(
     }
     match scanner.scalar()? {
         Some(Scalar::Nil) => Ok(None),
-        Some(Scalar::Word(word)) => find(&word).map(Some).map_err(|message| Wrong::new(at, message)),
-        _ => Err(Wrong::new(at, format!("expected a string in `{}`", FIELDS[field]))),
+        Some(Scalar::Word(word)) => find(&word).map(Some).map_err(|message| EventError::new(at, message)),
+        _ => Err(EventError::new(at, format!("expected a string in `{}`", FIELDS[field]))),
     }
 }
 
@@ -302,12 +305,12 @@ fn one_of<T: Copy>(all: &'static [T], name: impl Fn(T) -> &'static str) -> impl 
     }
 }
 
-impl Line {
-    fn missing(&self, name: &str) -> Wrong {
-        Wrong::new(self.end, format!("expected `{name}` in the operation"))
+impl LineFields {
+    fn missing(&self, name: &str) -> EventError {
+        EventError::new(self.end, format!("expected `{name}` in the operation"))
     }
 
-    fn operation(&self) -> Result<Operation, Wrong> {
+    fn operation(&self) -> Result<Operation, EventError> {
         let process = self.process.ok_or_else(|| self.missing("process"))?;
         let function = self.function.ok_or_else(|| self.missing("f"))?;
         let outcome = self.outcome.ok_or_else(|| self.missing("outcome"))?;
@@ -334,18 +337,18 @@ impl Line {
         })
     }
 
-    fn done(&self, outcome: Outcome, error: ErrorKind, sent: u64) -> Result<Time, Wrong> {
+    fn done(&self, outcome: Outcome, error: ErrorKind, sent: u64) -> Result<Time, EventError> {
         match self.done {
             _ if outcome == Outcome::Info => Ok(Time::MAX),
             Some(done) if done >= sent => Ok(Time(done)),
             Some(done) => {
                 let message = format!("expected a time in `done` that is not before `sent`, {sent}, not {done}");
-                Err(Wrong::new(self.done_at, message))
+                Err(EventError::new(self.done_at, message))
             }
             None if error == ErrorKind::NeverSent => Ok(Time::MAX),
             None => {
                 let message = format!("expected a number in `done`: the operation is `{outcome}`");
-                Err(Wrong::new(self.outcome_at, message))
+                Err(EventError::new(self.outcome_at, message))
             }
         }
     }

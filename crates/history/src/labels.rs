@@ -1,8 +1,10 @@
+//! Keeps the original names of an imported history's processes and values, for use in reports.
+
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
-/// What the source of a history calls its processes and values, and what it does not say. Stories
-/// and pictures show this, and nothing that is not in the file.
+/// The names of processes and values in the source file, and which information the file lacks.
+/// Counterexamples and diagrams show only what the file contains.
 ///
 /// The labels of a history that was made in memory or recorded by us are the default: a process is
 /// its number, and times and nodes are known.
@@ -63,7 +65,7 @@ pub(crate) const FIRST_WORD: u64 = 1 << 63;
 const FIRST_NAMED: u32 = u32::MAX - 1;
 
 /// Processes below this are called by their number.
-const NUMBERS: u32 = 1 << 31;
+const NUMBERED_PROCESS_LIMIT: u32 = 1 << 31;
 
 /// Gives numbers to processes that are called by a name.
 ///
@@ -79,7 +81,7 @@ impl ProcessNames {
     /// The process of this number.
     pub(crate) fn number(&mut self, number: i64) -> u32 {
         match u32::try_from(number) {
-            Ok(number) if number < NUMBERS => number,
+            Ok(number) if number < NUMBERED_PROCESS_LIMIT => number,
             _ => self.named(&number.to_string()),
         }
     }
@@ -91,7 +93,7 @@ impl ProcessNames {
         // `007` and `+7` are names of their own.
         let is_plain =
             digits.starts_with(|c: char| c.is_ascii_digit()) && (digits.len() == 1 || !digits.starts_with('0'));
-        let number = digits.parse::<u32>().ok().filter(|number| is_plain && *number < NUMBERS);
+        let number = digits.parse::<u32>().ok().filter(|number| is_plain && *number < NUMBERED_PROCESS_LIMIT);
         number.unwrap_or_else(|| self.named(name))
     }
 

@@ -1,28 +1,29 @@
-//! What clients saw: operations, their outcomes, and the history they make.
+//! Records, stores, imports and exports histories: the operations that clients invoked, and their
+//! outcomes.
 //!
-//! - [`Request`]: what is asked; [`Completion`]: what came of it; [`Operation`]: both, with their
+//! - [`Request`], [`Completion`], [`Operation`]: an invocation, its outcome, and both with their
 //!   times.
-//! - [`Invocation`] and [`Answer`]: the same with arguments and answers of any shape ([`Datum`]):
-//!   lists, texts, whole transactions.
-//! - [`AdminOperation`]: what an operator did meanwhile, of which no checker of objects knows.
+//! - [`Invocation`] and [`Answer`]: the same with arguments and results of any shape ([`Datum`]),
+//!   such as lists, strings and transactions.
+//! - [`AdminOperation`]: admin operations such as membership changes. Checkers ignore them.
 //! - [`History`]: all operations of a run, as the checkers read them. [`History::open`] reads a run
-//!   folder, JSON Lines or Jepsen's EDN and recognises which by the content.
-//! - [`Labels`]: what the source of a history calls its processes and values, for stories and
-//!   pictures.
+//!   folder, JSON Lines or Jepsen's EDN, and detects the format from the content.
+//! - [`Labels`]: the original names of processes and values, for counterexamples and diagrams.
 //! - [`object`]: histories of queues, sets, counters, locks and other objects.
-//! - [`Recorder`]: writes one fixed-size record per operation, claimed before the request leaves
-//!   and completed in place.
-//! - [`Tail`]: reads the records while they are written, as events in the order of time.
-//! - [`recorded`]: the records of a run as events, whatever its object.
-//! - [`record`]: the 64 bytes of one record; [`segment`]: the files they live in.
-//! - [`event`]: what imported histories of any object or transaction are made of, and the pairing
-//!   of invocation and completion.
+//! - [`Recorder`]: writes one fixed-size record per operation before the request is sent, and
+//!   completes it in place.
+//! - [`Tail`]: reads the records while they are being written, as events in time order.
+//! - [`recorded`]: converts the records of a run to events, for any object.
+//! - [`record`], [`segment`]: the 64-byte record format, and the files that hold records.
+//! - [`event`]: the common form of imported histories, and the pairing of invocations with
+//!   completions.
 //! - [`txn`]: transactions and their micro-operations, as the isolation checkers read them.
-//! - [`jsonl`], [`edn`]: the text formats that `export` writes and [`History::open`] reads again.
-//! - [`csv`]: a line per operation, for spreadsheets.
+//! - [`jsonl`], [`edn`]: the text formats that `export` writes and [`History::open`] reads.
+//! - [`csv`]: one line per operation, for spreadsheets.
 
 mod admin;
 mod bodies;
+mod compat;
 pub mod csv;
 mod datum;
 pub mod edn;
@@ -50,7 +51,9 @@ pub mod segment;
 mod tail;
 pub mod txn;
 
-pub use admin::{Action, AdminOperation};
+pub use admin::{AdminAction, AdminOperation};
+#[doc(hidden)]
+pub use compat::*;
 pub use datum::Datum;
 pub use error::{OpenError, TextError};
 pub use excerpt::excerpt;
@@ -61,4 +64,4 @@ pub use labels::Labels;
 pub use operation::{Claim, Completion, ErrorKind, Function, NIL, Operation, Outcome, Phase, Request};
 pub use recorder::{Recorder, Slot};
 pub use segment::ClockDomain;
-pub use tail::{Tail, Told};
+pub use tail::{Tail, TailEvent};

@@ -1,3 +1,5 @@
+//! Assigns numbers to the named keys of an imported history.
+
 use std::collections::BTreeMap;
 
 use crate::history::History;
@@ -7,7 +9,7 @@ use crate::history::History;
 /// As long as every key is a small natural number, keys are those numbers. Otherwise all are names,
 /// numbered in order of appearance. The number 1 and the text `"1"` are two keys.
 #[derive(Debug, Default)]
-pub(crate) struct Names {
+pub(crate) struct KeyNames {
     texts: BTreeMap<String, u32>,
     /// Numbers that are negative or not below [`FIRST_NAME`].
     numbers: BTreeMap<i64, u32>,
@@ -16,7 +18,7 @@ pub(crate) struct Names {
 /// Names are numbered from the top while it is unknown whether numbers occur beside them.
 const FIRST_NAME: u32 = 1 << 31;
 
-impl Names {
+impl KeyNames {
     #[inline]
     pub(crate) fn number(&mut self, number: i64) -> u32 {
         if (0..i64::from(FIRST_NAME)).contains(&number) {

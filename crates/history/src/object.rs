@@ -1,8 +1,9 @@
-//! Histories of objects other than registers: queues, stacks, sets, counters, locks, logs, banks.
+//! Histories of objects other than registers: queues, stacks, sets, counters, locks, logs and
+//! banks.
 //!
-//! [`Objects`] holds one [`Call`] of fixed size per operation, in order of invocation, and one
-//! arena for all lists. What argument, result and list mean depends on the [`Action`] and stands
-//! there. [`from_events`] makes them of an imported history.
+//! [`Objects`] holds one fixed-size [`Call`] per operation, in order of invocation, and one arena
+//! for all lists. Each [`ObjectAction`] documents what the argument, the result and the list mean
+//! for it. [`from_events`] builds them from an imported history.
 
 use std::borrow::Cow;
 use std::fmt;
@@ -12,6 +13,8 @@ use crate::operation::Outcome;
 
 mod from_events;
 
+#[doc(hidden)]
+pub use crate::compat::object::*;
 pub use from_events::{from_events, is_keyed};
 
 /// A result that is nothing: an empty queue, no token, a balance that is missing. Also an argument
@@ -23,21 +26,21 @@ pub const NEVER: u64 = u64::MAX;
 
 macro_rules! actions {
     ($($(#[doc = $doc:literal])+ $variant:ident = $name:literal;)+) => {
-        /// What an operation asks of its object.
+        /// The function that an operation calls on its object.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-        pub enum Action { $($(#[doc = $doc])+ $variant,)+ }
+        pub enum ObjectAction { $($(#[doc = $doc])+ $variant,)+ }
 
-        impl Action {
+        impl ObjectAction {
             /// Every action.
-            pub const ALL: &[Action] = &[$(Action::$variant,)+];
+            pub const ALL: &[ObjectAction] = &[$(ObjectAction::$variant,)+];
 
             /// The name in histories and reports.
             pub fn name(self) -> &'static str {
-                match self { $(Action::$variant => $name,)+ }
+                match self { $(ObjectAction::$variant => $name,)+ }
             }
 
             /// The action of this name.
-            pub fn find(name: &str) -> Option<Action> {
+            pub fn find(name: &str) -> Option<ObjectAction> {
                 Self::ALL.iter().copied().find(|action| action.name() == name)
             }
         }
@@ -97,7 +100,7 @@ actions! {
     Transact = "txn";
 }
 
-impl fmt::Display for Action {
+impl fmt::Display for ObjectAction {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(self.name())
     }
@@ -120,7 +123,7 @@ pub struct Call {
     /// Of which object, counted densely from 0.
     pub key: u32,
     /// What was asked.
-    pub action: Action,
+    pub action: ObjectAction,
     /// What came of it.
     pub outcome: Outcome,
     /// With which argument; [`NOTHING`] if none.
@@ -137,7 +140,7 @@ pub struct Call {
 
 impl Call {
     /// An operation that is `ok`, with neither argument nor result.
-    pub fn new(process: u32, action: Action, invoked: u64, completed: u64) -> Call {
+    pub fn new(process: u32, action: ObjectAction, invoked: u64, completed: u64) -> Call {
         Call {
             process,
             key: 0,

@@ -1,3 +1,6 @@
+//! The basic types of a history: functions, outcomes, error kinds, phases, and the operation that
+//! combines them.
+
 use std::fmt;
 
 use base::{NodeId, ProcessId, Time};
@@ -104,7 +107,7 @@ impl fmt::Display for Function {
     }
 }
 
-/// What became of an operation.
+/// The outcome of an operation, as in Jepsen.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Outcome {
     /// It happened.
@@ -208,7 +211,7 @@ impl fmt::Display for ErrorKind {
     }
 }
 
-/// What is asked of the system: plain data, the same for every system that serves the object.
+/// The fixed-size part of an invocation. It is the same for every system that serves the object.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Request {
     /// What to do.
@@ -240,7 +243,7 @@ impl Request {
     }
 }
 
-/// What came of a request.
+/// The outcome and result of a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Completion {
     /// Whether it happened.
@@ -316,7 +319,7 @@ impl fmt::Display for Phase {
     }
 }
 
-/// What is known of an operation when it is invoked.
+/// The fields of an operation that are recorded when it is invoked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Claim {
     /// Who asks.

@@ -1,10 +1,10 @@
-//! Operations with times as a sequence of events: an invocation and a completion each, as Jepsen
-//! writes them.
+//! Orders timed operations into a sequence of invocation and completion events, as Jepsen writes
+//! them.
 //!
-//! At one instant invocations come first, so that operations that touch are concurrent. Within a
-//! process they are not: an operation that ends in the nanosecond in which its process begins the
-//! next one ends first. (Where two processes do so in the same nanosecond, no sequence says both;
-//! then the order of each process counts.)
+//! At equal times, invocations come first, so operations that touch count as concurrent. The
+//! exception is a process that invokes an operation in the nanosecond in which its previous one
+//! completes: the completion comes first. If two processes do this in the same nanosecond, no
+//! sequence satisfies both rules, and process order wins.
 
 use std::collections::BTreeMap;
 
@@ -17,9 +17,9 @@ pub(crate) struct Interval {
     pub done: Option<u64>,
 }
 
-/// One end of an operation.
+/// The invocation or the completion of an operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct End {
+pub(crate) struct Endpoint {
     /// The place of the operation among the intervals.
     pub operation: usize,
     /// Whether it is the completion.
@@ -29,28 +29,28 @@ pub(crate) struct End {
 
 /// Both ends of all operations, in order. An operation without an end completes before its process
 /// goes on, or last of all.
-pub(crate) fn ends(intervals: &[Interval]) -> Vec<End> {
+pub(crate) fn ends(intervals: &[Interval]) -> Vec<Endpoint> {
     let mut places: Vec<usize> = (0..intervals.len()).collect();
     places.sort_by_key(|place| intervals[*place].sent);
-    let mut line = Line { ends: Vec::with_capacity(intervals.len() * 2) };
-    let mut last_of: BTreeMap<u32, Last> = BTreeMap::new();
+    let mut line = Timeline { ends: Vec::with_capacity(intervals.len() * 2) };
+    let mut last_of: BTreeMap<u32, LastOperation> = BTreeMap::new();
     for operation in places {
         let Interval { process, sent, done } = intervals[operation];
         let before = last_of.get(&process);
         if let Some(open) = before.filter(|last| last.done.is_none()) {
-            line.put(sent, 0, End { operation: open.operation, completes: true, time: sent });
+            line.put(sent, 0, Endpoint { operation: open.operation, completes: true, time: sent });
         }
         let step = before.filter(|last| last.done == Some(sent)).map_or(0, |last| last.step + 1);
-        line.put(sent, step, End { operation, completes: false, time: sent });
+        line.put(sent, step, Endpoint { operation, completes: false, time: sent });
         let step = if done == Some(sent) { step + 1 } else { 1 };
         if let Some(done) = done {
-            line.put(done, step, End { operation, completes: true, time: done });
+            line.put(done, step, Endpoint { operation, completes: true, time: done });
         }
-        last_of.insert(process, Last { operation, done, step });
+        last_of.insert(process, LastOperation { operation, done, step });
     }
     let end = line.ends.iter().map(|(time, ..)| *time).max().unwrap_or(0);
     for open in last_of.into_values().filter(|last| last.done.is_none()) {
-        line.put(u64::MAX, 0, End { operation: open.operation, completes: true, time: end });
+        line.put(u64::MAX, 0, Endpoint { operation: open.operation, completes: true, time: end });
     }
     // Stable: what was put first at one step comes first.
     line.ends.sort_by_key(|(time, step, _)| (*time, *step));
@@ -58,20 +58,20 @@ pub(crate) fn ends(intervals: &[Interval]) -> Vec<End> {
 }
 
 /// The last operation of a process.
-struct Last {
+struct LastOperation {
     operation: usize,
     done: Option<u64>,
     /// The step at which it ended.
     step: u32,
 }
 
-/// Ends by their time, and by steps within it.
-struct Line {
-    ends: Vec<(u64, u32, End)>,
+/// Endpoints sorted by time, then by step within one instant.
+struct Timeline {
+    ends: Vec<(u64, u32, Endpoint)>,
 }
 
-impl Line {
-    fn put(&mut self, time: u64, step: u32, end: End) {
+impl Timeline {
+    fn put(&mut self, time: u64, step: u32, end: Endpoint) {
         self.ends.push((time, step, end));
     }
 }
@@ -85,7 +85,7 @@ mod tests {
             .iter()
             .map(|(process, sent, done)| Interval { process: *process, sent: *sent, done: *done })
             .collect();
-        let shown = |end: End| format!("{}{}", end.operation, if end.completes { ")" } else { "(" });
+        let shown = |end: Endpoint| format!("{}{}", end.operation, if end.completes { ")" } else { "(" });
         ends(&intervals).into_iter().map(shown).collect::<Vec<_>>().join(" ")
     }
 

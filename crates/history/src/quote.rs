@@ -1,3 +1,5 @@
+//! Writes quoted and escaped strings for the JSON and EDN exporters.
+
 use std::fmt::Write;
 
 /// Puts the text between quotation marks, as JSON and EDN both read it.

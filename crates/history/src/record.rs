@@ -1,4 +1,5 @@
-//! The 64 bytes of one operation, little-endian.
+//! The on-disk record of one operation: 64 bytes, little-endian. A "place" is an offset into the
+//! side file of bodies.
 //!
 //! | offset | width | field |
 //! | ---: | ---: | --- |
@@ -16,9 +17,9 @@
 //! | 62 | 1 | function |
 //! | 63 | 1 | bits 0 to 3: status; 4, 5: phase; 6: the argument is a place; 7: the result is a place. Written last |
 //!
-//! The status is stored after everything else, in release order, so that a record which shows a
-//! status is whole: a writer that is killed between two stores leaves an empty record or one that
-//! is still claimed, never a wrong one.
+//! The status is stored last, with release ordering, so a record that shows a status is complete. A
+//! writer that is killed between two stores leaves a record that is empty or still claimed, but
+//! never a wrong one.
 
 use std::sync::atomic::{AtomicU8, Ordering};
 
@@ -29,7 +30,7 @@ use crate::operation::{Claim, Completion, ErrorKind, Function, NIL, Operation, O
 /// Bytes of one record: a cache line.
 pub const SIZE: usize = 64;
 
-/// Where a record is in its life.
+/// How far a record has been written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(u8)]
 pub enum Status {
@@ -77,12 +78,12 @@ struct Record {
 
 const _: () = assert!(size_of::<Record>() == SIZE && cfg!(target_endian = "little"));
 
-const LARGEST_SIZE: u32 = (1 << 24) - 1;
+const MAX_VALUE_SIZE: u32 = (1 << 24) - 1;
 
 /// In the last byte: the argument is the place of a body.
-const ASKED_BODY: u8 = 1 << 6;
+const ARGUMENT_IS_BODY: u8 = 1 << 6;
 /// In the last byte: the result is the place of a body.
-const ANSWERED_BODY: u8 = 1 << 7;
+const RESULT_IS_BODY: u8 = 1 << 7;
 
 /// Writes a claimed record.
 ///
@@ -101,7 +102,7 @@ pub unsafe fn write_claim(place: *mut u8, claim: &Claim, status: Status) {
 /// As for [`write_claim`].
 pub(crate) unsafe fn write_claim_of_body(place: *mut u8, claim: &Claim, status: Status) {
     // SAFETY: the caller vouches for the place.
-    unsafe { write_marked(place, claim, status as u8 | ASKED_BODY) }
+    unsafe { write_marked(place, claim, status as u8 | ARGUMENT_IS_BODY) }
 }
 
 #[inline]
@@ -118,7 +119,7 @@ unsafe fn write_marked(place: *mut u8, claim: &Claim, marks: u8) {
         (&raw mut (*record).result).write(NIL);
         (&raw mut (*record).process).write(claim.process.0);
         (&raw mut (*record).key).write(claim.request.key);
-        (&raw mut (*record).size_and_error).write(claim.request.size.min(LARGEST_SIZE));
+        (&raw mut (*record).size_and_error).write(claim.request.size.min(MAX_VALUE_SIZE));
         (&raw mut (*record).node).write(claim.node.0);
         (&raw mut (*record).function).write(claim.request.function as u8);
         (*record).status.store(marks | (claim.phase as u8) << 4, Ordering::Release);
@@ -142,7 +143,7 @@ pub unsafe fn write_completion(place: *mut u8, done: Time, completion: &Completi
 /// As for [`write_completion`].
 pub(crate) unsafe fn write_completion_of_body(place: *mut u8, done: Time, completion: &Completion) {
     // SAFETY: the caller vouches for the place.
-    unsafe { write_marked_completion(place, done, completion, ANSWERED_BODY) }
+    unsafe { write_marked_completion(place, done, completion, RESULT_IS_BODY) }
 }
 
 #[inline]
@@ -155,7 +156,7 @@ unsafe fn write_marked_completion(place: *mut u8, done: Time, completion: &Compl
             (&raw mut (*record).done).write(done.0);
         }
         (&raw mut (*record).result).write(completion.result);
-        let packed = (&raw const (*record).size_and_error).read() & LARGEST_SIZE;
+        let packed = (&raw const (*record).size_and_error).read() & MAX_VALUE_SIZE;
         (&raw mut (*record).size_and_error).write(packed | error);
         let kept = (*record).status.load(Ordering::Relaxed) & 0xF0;
         (*record).status.store(Status::of(completion.outcome) as u8 | kept | marks, Ordering::Release);
@@ -173,7 +174,7 @@ pub fn read(bytes: &[u8; SIZE]) -> Result<Option<Operation>, String> {
     let error = ErrorKind::from_code((packed >> 24) as u16).ok_or_else(|| format!("error code {}", packed >> 24))?;
     let function = Function::from_code(bytes[62]).ok_or_else(|| format!("function code {}", bytes[62]))?;
     let phase = Phase::from_code(bytes[63] >> 4 & 3).ok_or_else(|| format!("phase code {}", bytes[63] >> 4 & 3))?;
-    let BodyPlaces { asked, answered } = bodies(bytes);
+    let BodyOffsets { asked, answered } = bodies(bytes);
     let (argument, result) = (asked.map_or(u64_at(bytes, 24), |_| NIL), answered.map_or(u64_at(bytes, 40), |_| NIL));
     let completion = match status {
         Status::Ok => Completion { outcome: Outcome::Ok, result, error },
@@ -190,7 +191,7 @@ pub fn read(bytes: &[u8; SIZE]) -> Result<Option<Operation>, String> {
             key: u32_at(bytes, 52),
             argument,
             expected: u64_at(bytes, 32),
-            size: packed & LARGEST_SIZE,
+            size: packed & MAX_VALUE_SIZE,
         },
         due: Time(u64_at(bytes, 0)),
         sent: Time(u64_at(bytes, 8)),
@@ -200,17 +201,18 @@ pub fn read(bytes: &[u8; SIZE]) -> Result<Option<Operation>, String> {
     }))
 }
 
-/// Where the bodies of an operation stand in the side file; `None` of what is a number.
+/// The offsets of an operation's bodies in the side file. `None` means that the value is a plain
+/// number.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct BodyPlaces {
+pub(crate) struct BodyOffsets {
     pub(crate) asked: Option<u64>,
     pub(crate) answered: Option<u64>,
 }
 
 /// Those of a record.
-pub(crate) fn bodies(bytes: &[u8; SIZE]) -> BodyPlaces {
+pub(crate) fn bodies(bytes: &[u8; SIZE]) -> BodyOffsets {
     let place = |mark, at| (bytes[63] & mark != 0).then(|| u64_at(bytes, at));
-    BodyPlaces { asked: place(ASKED_BODY, 24), answered: place(ANSWERED_BODY, 40) }
+    BodyOffsets { asked: place(ARGUMENT_IS_BODY, 24), answered: place(RESULT_IS_BODY, 40) }
 }
 
 /// A record as it is now, while its writer may be completing it; and whether it is complete. What
@@ -222,22 +224,22 @@ pub(crate) fn bodies(bytes: &[u8; SIZE]) -> BodyPlaces {
 pub unsafe fn peek(place: *const u8) -> Result<Option<(Operation, bool)>, String> {
     // SAFETY: the caller vouches for the place.
     let peeked = unsafe { peek_all(place) }?;
-    Ok(peeked.map(|Peeked { operation, ended, .. }| (operation, ended)))
+    Ok(peeked.map(|RecordSnapshot { operation, ended, .. }| (operation, ended)))
 }
 
 /// What [`peek_all`] sees.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Peeked {
+pub(crate) struct RecordSnapshot {
     pub(crate) operation: Operation,
     pub(crate) ended: bool,
-    pub(crate) bodies: BodyPlaces,
+    pub(crate) bodies: BodyOffsets,
 }
 
 /// The same with the places of its bodies.
 ///
 /// # Safety
 /// As for [`peek`].
-pub(crate) unsafe fn peek_all(place: *const u8) -> Result<Option<Peeked>, String> {
+pub(crate) unsafe fn peek_all(place: *const u8) -> Result<Option<RecordSnapshot>, String> {
     let mut bytes = [0; SIZE];
     // SAFETY: the place is readable. After the status of a claim nothing but what the completion
     // writes changes, and that is not read here; after that of a completion, nothing does.
@@ -254,7 +256,7 @@ pub(crate) unsafe fn peek_all(place: *const u8) -> Result<Option<Peeked>, String
             std::ptr::copy_nonoverlapping(place.add(range.start), to, range.len());
         }
         bytes[SIZE - 1] = status;
-        Ok(read(&bytes)?.map(|operation| Peeked { operation, ended: !claimed, bodies: bodies(&bytes) }))
+        Ok(read(&bytes)?.map(|operation| RecordSnapshot { operation, ended: !claimed, bodies: bodies(&bytes) }))
     }
 }
 

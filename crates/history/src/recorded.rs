@@ -1,5 +1,5 @@
-//! The records of a run as [`Events`]: so that a run of any object is judged as a history of it
-//! from elsewhere is.
+//! Converts the records of a run to [`Events`], so that a run on any object is checked in the same
+//! way as an imported history.
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
@@ -8,11 +8,11 @@ use std::path::{Path, PathBuf};
 use crate::bodies::Bodies;
 use crate::datum::Datum;
 use crate::error::OpenError;
-use crate::event::{Events, Kind, Mark, Row, Symbol, Wrong};
+use crate::event::{ArenaPos, EventError, EventKind, Events, Row, Symbol};
 use crate::import::notation::{Notation, Scanner};
 use crate::operation::{Function, NIL, Operation, Outcome};
-use crate::order::{self, End, Interval};
-use crate::record::BodyPlaces;
+use crate::order::{self, Endpoint, Interval};
+use crate::record::BodyOffsets;
 use crate::segment::{self, Header};
 
 /// The segments of a run folder, of its `history` folder, or the one segment that is named; and
@@ -49,7 +49,7 @@ pub fn is_of_registers(path: &Path) -> Result<bool, OpenError> {
 /// If a segment or its side file cannot be read.
 pub fn events(path: &Path) -> Result<Events, OpenError> {
     let (dir, paths) = segments(path)?;
-    let mut maker = Maker::new();
+    let mut maker = EventsBuilder::new();
     let mut bodies = BTreeMap::new();
     let mut operations = Vec::new();
     for path in paths {
@@ -65,7 +65,7 @@ pub fn events(path: &Path) -> Result<Events, OpenError> {
     Ok(maker.finish())
 }
 
-struct Maker {
+struct EventsBuilder {
     events: Events,
     intervals: Vec<Interval>,
     /// The invocation and the completion of each.
@@ -76,14 +76,14 @@ struct Maker {
     keyed: bool,
 }
 
-impl Maker {
-    fn new() -> Maker {
+impl EventsBuilder {
+    fn new() -> EventsBuilder {
         let mut events = Events::default();
         let (node, phase) = (events.arena.symbol("node"), events.arena.symbol("phase"));
-        Maker { events, intervals: Vec::new(), rows: Vec::new(), node, phase, keyed: false }
+        EventsBuilder { events, intervals: Vec::new(), rows: Vec::new(), node, phase, keyed: false }
     }
 
-    fn operation(&mut self, operation: &Operation, places: BodyPlaces, bodies: &Bodies) -> Result<(), OpenError> {
+    fn operation(&mut self, operation: &Operation, places: BodyOffsets, bodies: &Bodies) -> Result<(), OpenError> {
         if operation.was_never_sent() {
             return Ok(());
         }
@@ -95,26 +95,26 @@ impl Maker {
         };
         let (sent, process) = (operation.sent.nanos(), operation.process.0);
         let function = self.events.arena.symbol(request.function.name());
-        let mut row = Row::new(0, Kind::Invoke, function).of(process);
+        let mut row = Row::new(0, EventKind::Invoke, function).of(process);
         // There is a value, though no text where it stands.
         row.value_behind = 1;
         (row.time, row.value, row.extra) = (sent, asked, self.extra(operation)?);
         row.key = self.number(u64::from(request.key))?;
         self.keyed |= request.key > 0;
         let (kind, error) = match completion.outcome {
-            Outcome::Ok => (Kind::Ok, None),
-            Outcome::Fail => (Kind::Fail, Some(completion.error)),
-            Outcome::Info => (Kind::Info, Some(completion.error)),
+            Outcome::Ok => (EventKind::Ok, None),
+            Outcome::Fail => (EventKind::Fail, Some(completion.error)),
+            Outcome::Info => (EventKind::Info, Some(completion.error)),
         };
         let answered = match places.answered {
             // What did not certainly happen has no answer: it is the reason.
-            Some(_) if kind != Kind::Ok => asked,
+            Some(_) if kind != EventKind::Ok => asked,
             Some(place) => self.text(bodies, place)?,
             // What changes an object and answers nothing is told again, as Jepsen has it.
             None if completion.result == NIL && request.function.is_mutation() => asked,
             None => self.number(completion.result)?,
         };
-        let mut end = Row { kind, value: answered, extra: Mark::NIL, ..row };
+        let mut end = Row { kind, value: answered, extra: ArenaPos::NIL, ..row };
         if let Some(error) = error {
             end.error = self.mark()?;
             match places.answered {
@@ -127,28 +127,28 @@ impl Maker {
             }
         }
         self.rows.push([row, end]);
-        let done = (kind != Kind::Info).then_some(operation.done.nanos());
+        let done = (kind != EventKind::Info).then_some(operation.done.nanos());
         self.intervals.push(Interval { process, sent, done });
         Ok(())
     }
 
-    fn mark(&self) -> Result<Mark, OpenError> {
+    fn mark(&self) -> Result<ArenaPos, OpenError> {
         let message = || "the history has more than 2^32 values".to_string();
         self.events.arena.mark().ok_or_else(|| OpenError::Unrecognised { path: "history".into(), message: message() })
     }
 
-    fn text(&mut self, bodies: &Bodies, place: u64) -> Result<Mark, OpenError> {
+    fn text(&mut self, bodies: &Bodies, place: u64) -> Result<ArenaPos, OpenError> {
         let text = bodies.get(place)?;
         let mark = self.mark()?;
         Scanner::new(text, Notation::Json)
             .value(&mut self.events.arena)
-            .map_err(|wrong| bodies.malformed(place, Wrong::from(wrong).message))?;
+            .map_err(|wrong| bodies.malformed(place, EventError::from(wrong).message))?;
         Ok(mark)
     }
 
-    fn number(&mut self, number: u64) -> Result<Mark, OpenError> {
+    fn number(&mut self, number: u64) -> Result<ArenaPos, OpenError> {
         if number == NIL {
-            return Ok(Mark::NIL);
+            return Ok(ArenaPos::NIL);
         }
         let mark = self.mark()?;
         self.put(number);
@@ -163,7 +163,7 @@ impl Maker {
         }
     }
 
-    fn pair(&mut self, expected: u64, new: u64) -> Result<Mark, OpenError> {
+    fn pair(&mut self, expected: u64, new: u64) -> Result<ArenaPos, OpenError> {
         let mark = self.mark()?;
         let open = self.events.arena.open();
         self.put(expected);
@@ -172,7 +172,7 @@ impl Maker {
         Ok(mark)
     }
 
-    fn extra(&mut self, operation: &Operation) -> Result<Mark, OpenError> {
+    fn extra(&mut self, operation: &Operation) -> Result<ArenaPos, OpenError> {
         let mark = self.mark()?;
         let arena = &mut self.events.arena;
         let open = arena.open();
@@ -186,8 +186,8 @@ impl Maker {
 
     fn finish(mut self) -> Events {
         let ends = order::ends(&self.intervals).into_iter();
-        let row = |end: End| Row { time: end.time, ..self.rows[end.operation][usize::from(end.completes)] };
-        let without_key = |row| Row { key: Mark::NIL, ..row };
+        let row = |end: Endpoint| Row { time: end.time, ..self.rows[end.operation][usize::from(end.completes)] };
+        let without_key = |row| Row { key: ArenaPos::NIL, ..row };
         self.events.rows = if self.keyed { ends.map(row).collect() } else { ends.map(row).map(without_key).collect() };
         self.events
     }

@@ -1,16 +1,16 @@
-//! Writes one record per operation: claimed before the request leaves, completed in place.
+//! Writes one record per operation. The record is claimed before the request is sent, and completed
+//! in place.
 //!
-//! One recorder per engine thread, no locks. What is claimed survives a `kill -9` of the process,
-//! because the pages of a shared file mapping belong to the kernel (a power cut is another matter:
-//! nothing here is synced).
+//! Each load thread has its own recorder, so there are no locks. A claimed record survives a `kill
+//! -9` of the process, because the pages of a shared file mapping belong to the kernel. It does not
+//! survive a power cut, because nothing is synced.
 //!
-//! A store must never fault on the engine's thread: that would count as the generator's lateness.
-//! The first store to a page of a file faults, and on ext4 that fault may wait for a journal
-//! commit, of which the nodes under test cause many; so does the first store after the kernel has
-//! written the page back. A background thread therefore makes the next segment while the current
-//! one fills, and stores to pages shortly before and after the writer's place, again and again, so
-//! that the faults are its own. Segments are reserved (`fallocate`) but not zeroed: the disk sees
-//! each byte once.
+//! A store must never cause a page fault on the load thread, because that would delay the load
+//! generator. The first store to a file page faults, as does the first store after writeback. On
+//! ext4 such a fault may wait for a journal commit, and the nodes under test cause many of those. A
+//! background thread therefore creates the next segment while the current one fills, and keeps
+//! touching the pages around the writer's position, so that it takes the faults instead. Segments
+//! are reserved with `fallocate` but not zeroed, so each byte is written to disk once.
 
 use std::io;
 use std::ops::Range;
@@ -21,7 +21,7 @@ use std::sync::mpsc::{Receiver, SyncSender, TryRecvError, TrySendError, sync_cha
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
-use base::{Time, trouble};
+use base::{Time, io_error};
 use memmap2::MmapRaw;
 
 use crate::bodies::BodyWriter;
@@ -30,7 +30,7 @@ use crate::invocation::Answer;
 use crate::operation::{Claim, Completion, Request};
 use crate::record::{self, Status};
 use crate::segment::{ClockDomain, HEADER_SIZE, Header, Segment};
-use crate::tail::{Gate, Tail};
+use crate::tail::{CloseGuard, Tail};
 
 /// Records of the first, the second and every later segment: short runs stay small, long ones
 /// switch rarely.
@@ -38,7 +38,7 @@ const CAPACITIES: [usize; 3] = [(4 << 20) / record::SIZE, (16 << 20) / record::S
 
 const PAGE: usize = 4096;
 
-/// The place of a claimed operation.
+/// The position of a claimed record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Slot {
     segment: u32,
@@ -52,12 +52,12 @@ pub struct Recorder {
     /// Records used of the last segment.
     used: usize,
     next: Receiver<io::Result<Segment>>,
-    ahead: Arc<Ahead>,
+    ahead: Arc<WriterPosition>,
     thread: Option<JoinHandle<()>>,
     stalls: u64,
     failure: Option<io::Error>,
     /// Keeps tails away from what is cut off at the end.
-    gate: Arc<Gate>,
+    gate: Arc<CloseGuard>,
     dir: PathBuf,
     writer: u16,
     /// Where records go after a failure, so that the engine need not care: they are lost, and
@@ -72,9 +72,9 @@ struct Scratch([u8; record::SIZE]);
 
 const SCRATCH: Slot = Slot { segment: u32::MAX, index: 0 };
 
-/// What writer and background thread share.
+/// The state shared by the writer and the background thread.
 #[derive(Debug, Default)]
-struct Ahead {
+struct WriterPosition {
     /// Segment number (high half) and records used of it (low half).
     position: AtomicU64,
     stop: AtomicBool,
@@ -84,13 +84,13 @@ impl Recorder {
     /// Starts the records of one writer in `dir` (made if missing; the `history` folder of a run).
     /// Writers of a run must differ.
     pub fn create(dir: &Path, writer: u16, clock: &ClockDomain) -> io::Result<Recorder> {
-        std::fs::create_dir_all(dir).map_err(|error| trouble::at(dir, error))?;
-        let maker = Maker { dir: dir.to_owned(), header: Header { writer, segment: 0, clock: clock.clone() } };
+        std::fs::create_dir_all(dir).map_err(|error| io_error::at(dir, error))?;
+        let maker = SegmentFactory { dir: dir.to_owned(), header: Header { writer, segment: 0, clock: clock.clone() } };
         let first = maker.make(0)?;
-        let ahead = Arc::new(Ahead::default());
+        let ahead = Arc::new(WriterPosition::default());
         let (sender, next) = sync_channel(1);
         let mut background =
-            Background { maker, ahead: Arc::clone(&ahead), maps: vec![first.map()], released: 0, tick: 0 };
+            Prefaulter { maker, ahead: Arc::clone(&ahead), maps: vec![first.map()], released: 0, tick: 0 };
         background.touch_around(0, 0, NEAR_PAGES);
         let thread =
             thread::Builder::new().name(format!("record-ahead-{writer}")).spawn(move || background.run(&sender))?;
@@ -243,9 +243,9 @@ impl Recorder {
             Ok(next) => next,
             Err(TryRecvError::Empty) => {
                 self.stalls += 1;
-                self.next.recv().unwrap_or_else(|_| Err(io::Error::other("the thread that makes segments died")))
+                self.next.recv().unwrap_or_else(|_| Err(io::Error::other("the thread that creates segments died")))
             }
-            Err(TryRecvError::Disconnected) => Err(io::Error::other("the thread that makes segments died")),
+            Err(TryRecvError::Disconnected) => Err(io::Error::other("the thread that creates segments died")),
         };
         match next {
             Ok(segment) => {
@@ -286,17 +286,17 @@ impl Drop for Recorder {
 
 /// Makes segments, in order.
 #[derive(Debug)]
-struct Maker {
+struct SegmentFactory {
     dir: PathBuf,
     header: Header,
 }
 
-impl Maker {
+impl SegmentFactory {
     fn make(&self, segment: u32) -> io::Result<Segment> {
         let capacity = CAPACITIES[(segment as usize).min(CAPACITIES.len() - 1)];
         let header = Header { segment, ..self.header.clone() };
         Segment::create(&self.dir, &header, capacity)
-            .map_err(|error| trouble::at(&self.dir.join(header.file_name()), error))
+            .map_err(|error| io_error::at(&self.dir.join(header.file_name()), error))
     }
 }
 
@@ -308,16 +308,16 @@ const BEHIND_PAGES: usize = 4096;
 const TICK: Duration = Duration::from_millis(10);
 const SLOW_TICKS: u64 = 100;
 
-struct Background {
-    maker: Maker,
-    ahead: Arc<Ahead>,
+struct Prefaulter {
+    maker: SegmentFactory,
+    ahead: Arc<WriterPosition>,
     maps: Vec<Arc<MmapRaw>>,
     /// So many segments, from the first, are left to the kernel.
     released: usize,
     tick: u64,
 }
 
-impl Background {
+impl Prefaulter {
     fn run(&mut self, sender: &SyncSender<io::Result<Segment>>) {
         let mut waiting = None;
         while !self.ahead.stop.load(Ordering::Relaxed) {

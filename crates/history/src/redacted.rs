@@ -1,4 +1,5 @@
-//! Operations that carry secrets: clients and workloads see the real value, the history another.
+//! Keeps secrets out of histories. Clients and workloads see the real value, and the history
+//! records a substitute.
 
 use crate::datum::Datum;
 

@@ -1,35 +1,34 @@
-//! Registers from events: what `read`, `write` and `cas` of an imported history mean.
+//! Converts imported `read`, `write` and `cas` events to a register history.
 //!
-//! - `cas` is of `[old new]`. With several keys every value is a tuple `[key value]`, as in
-//!   `jepsen.independent`. A list may be a value too: [`is_keyed`] tells by the whole history which
-//!   it is.
-//! - nil, and the keyword `:nil`, are the value of a key that holds none; so is the value before
-//!   the first write.
-//! - A `fail` did not happen. That a cas found another value is an observation only where the error
-//!   says so (`precondition-failed`, `:precondition`); Knossos drops failed operations, and so do
-//!   we otherwise.
-//! - An event comes after all events before it, whatever their times: a completion and a later
-//!   invocation at the same nanosecond are told apart.
+//! - The value of a `cas` is `[old new]`. With several keys, every value is a tuple `[key value]`,
+//!   as in `jepsen.independent`. A list can also be a plain value, so [`is_keyed`] looks at the
+//!   whole history to decide.
+//! - nil and the keyword `:nil` mean that a key has no value, as before the first write.
+//! - A `fail` did not take effect. A failed cas counts as having observed a different value only if
+//!   its error says so (`precondition-failed`, `:precondition`). Other failed operations are
+//!   dropped, as in Knossos.
+//! - Events are ordered by their position, whatever their times, so a completion still precedes a
+//!   later invocation in the same nanosecond.
 
 use base::{NodeId, ProcessId, Time};
 
-use crate::event::{Event, Events, Functions, Interner, Kind, Paired, Value, Wrong};
+use crate::event::{Event, EventError, EventKind, EventPair, Events, Functions, Interner, Value};
 use crate::history::{Collector, History, Origin};
 use crate::labels::{FIRST_WORD, Labels};
-use crate::names::Names;
+use crate::names::KeyNames;
 use crate::operation::{Completion, ErrorKind, Function, NIL, Operation, Outcome, Phase, Request};
 
 /// The registers of these events, keys and values as they are called there.
-pub fn from_events(events: &Events) -> Result<History, Wrong> {
+pub fn from_events(events: &Events) -> Result<History, EventError> {
     from_events_with(events, is_keyed(events))
 }
 
 /// The same, where it is known whether a list of two is a key and its value. A read may then be
 /// asked without its key: its answer tells it.
-pub fn from_events_with(events: &Events, keyed: bool) -> Result<History, Wrong> {
+pub fn from_events_with(events: &Events, keyed: bool) -> Result<History, EventError> {
     let operations = events.operations()?;
     let times = times(events);
-    let mut builder = Builder { keyed, ..Builder::default() };
+    let mut builder = RegisterBuilder { keyed, ..RegisterBuilder::default() };
     let mut converted = Collector::with_room(operations.len());
     for pair in operations.iter() {
         let operation = builder.operation(&pair, &times);
@@ -50,7 +49,7 @@ pub(crate) fn times(events: &Events) -> Vec<u64> {
     let mut after_completion = false;
     let mut times = Vec::with_capacity(events.len());
     for (kind, time) in events.kinds_and_times() {
-        let invokes = kind == Kind::Invoke;
+        let invokes = kind == EventKind::Invoke;
         let earliest = now + u64::from(invokes && after_completion);
         now = time.map_or(now + 1, |time| time.max(earliest));
         after_completion = !invokes;
@@ -70,7 +69,7 @@ pub fn is_keyed(events: &Events) -> bool {
     for event in events.iter() {
         let function =
             event.meaning(&mut functions, |name| Function::OF_REGISTERS.iter().copied().find(|f| f.name() == name));
-        let asks = function == Some(Function::Read) && event.kind() == Kind::Invoke;
+        let asks = function == Some(Function::Read) && event.kind() == EventKind::Invoke;
         if event.value().is_nil() {
             asked_without_key |= asks;
             continue;
@@ -88,30 +87,30 @@ pub fn is_keyed(events: &Events) -> bool {
 }
 
 /// The first value that is no tuple, where a read asks for `[key nil]`.
-fn mixed(events: &Events, wrong: Wrong) -> Wrong {
+fn mixed(events: &Events, wrong: EventError) -> EventError {
     let odd = events.iter().find(|event| !event.value().is_nil() && event.value().tuple::<2>().is_none());
-    odd.map_or(wrong, |event| Wrong::new(event.value_at(), EXPECTED_TUPLE))
+    odd.map_or(wrong, |event| EventError::new(event.value_at(), EXPECTED_TUPLE))
 }
 
 const EXPECTED_TUPLE: &str = "expected a tuple `[key value]` as elsewhere in this history";
 
 #[derive(Default)]
-struct Builder<'a> {
+struct RegisterBuilder<'a> {
     keyed: bool,
     /// A read was asked for `[key nil]` all the same.
     mixed: bool,
     functions: Functions<Function>,
-    names: Names,
+    names: KeyNames,
     /// Values that are no natural numbers.
     others: Interner<'a>,
 }
 
-impl<'a> Builder<'a> {
-    fn operation(&mut self, pair: &Paired<'a>, times: &[u64]) -> Result<Operation, Wrong> {
+impl<'a> RegisterBuilder<'a> {
+    fn operation(&mut self, pair: &EventPair<'a>, times: &[u64]) -> Result<Operation, EventError> {
         let event = &pair.invoke;
         let find = |name: &str| Function::OF_REGISTERS.iter().copied().find(|function| function.name() == name);
         let function = event.meaning(&mut self.functions, find).ok_or_else(|| {
-            Wrong::new(event.at(), format!("expected `:read`, `:write` or `:cas`, not `:{}`", pair.function()))
+            EventError::new(event.at(), format!("expected `:read`, `:write` or `:cas`, not `:{}`", pair.function()))
         })?;
         let (key, value) = match &pair.complete {
             Some(answer) if self.keyed && function == Function::Read && event.value().is_nil() => {
@@ -123,10 +122,13 @@ impl<'a> Builder<'a> {
         match function {
             Function::Read if !self.keyed && value.tuple().is_some_and(|[_, nothing]| nothing.is_nil()) => {
                 self.mixed = true;
-                return Err(Wrong::new(event.value_at(), "expected a read without a key as elsewhere in this history"));
+                return Err(EventError::new(
+                    event.value_at(),
+                    "expected a read without a key as elsewhere in this history",
+                ));
             }
             Function::Write if event.value_at() == event.at() => {
-                return Err(Wrong::new(event.at(), "expected `:value`: what is written"));
+                return Err(EventError::new(event.at(), "expected `:value`: what is written"));
             }
             // The client chose the value after the invocation was recorded.
             Function::Write if value.is_nil() && pair.outcome == Outcome::Ok => {
@@ -159,7 +161,7 @@ impl<'a> Builder<'a> {
         Ok(operation)
     }
 
-    fn completion(&mut self, pair: &Paired<'a>, request: &Request) -> Result<Completion, Wrong> {
+    fn completion(&mut self, pair: &EventPair<'a>, request: &Request) -> Result<Completion, EventError> {
         let Some(event) = &pair.complete else { return Ok(Completion::info(ErrorKind::Abandoned)) };
         let error = error(event.error());
         Ok(match pair.outcome {
@@ -168,7 +170,7 @@ impl<'a> Builder<'a> {
             Outcome::Ok if request.function == Function::Read => {
                 let (key, value) = self.key_and_value(event)?;
                 if key != request.key {
-                    return Err(Wrong::new(event.value_at(), "expected the key that was invoked"));
+                    return Err(EventError::new(event.value_at(), "expected the key that was invoked"));
                 }
                 Completion::ok(self.value(value))
             }
@@ -176,7 +178,7 @@ impl<'a> Builder<'a> {
         })
     }
 
-    fn key_and_value(&mut self, event: &Event<'a>) -> Result<(u32, Value<'a>), Wrong> {
+    fn key_and_value(&mut self, event: &Event<'a>) -> Result<(u32, Value<'a>), EventError> {
         if !event.key().is_nil() {
             return Ok((self.key(event, event.key())?, event.value()));
         }
@@ -185,15 +187,15 @@ impl<'a> Builder<'a> {
         }
         match event.value().tuple() {
             Some([key, value]) => Ok((self.key(event, key)?, value)),
-            None => Err(Wrong::new(event.value_at(), EXPECTED_TUPLE)),
+            None => Err(EventError::new(event.value_at(), EXPECTED_TUPLE)),
         }
     }
 
-    fn key(&mut self, event: &Event<'_>, key: Value<'_>) -> Result<u32, Wrong> {
+    fn key(&mut self, event: &Event<'_>, key: Value<'_>) -> Result<u32, EventError> {
         match (key.integer(), key.word()) {
             (Some(key), _) => Ok(self.names.number(key)),
             (_, Some(name)) => Ok(self.names.name(name)),
-            _ => Err(Wrong::new(event.value_at(), format!("expected a key, not {}", key.describe()))),
+            _ => Err(EventError::new(event.value_at(), format!("expected a key, not {}", key.describe()))),
         }
     }
 
@@ -209,10 +211,10 @@ impl<'a> Builder<'a> {
         FIRST_WORD + u64::from(self.others.id(value))
     }
 
-    fn pair(&mut self, event: &Event<'a>, value: Value<'a>) -> Result<(u64, u64), Wrong> {
+    fn pair(&mut self, event: &Event<'a>, value: Value<'a>) -> Result<(u64, u64), EventError> {
         match value.tuple() {
             Some([old, new]) => Ok((self.value(old), self.value(new))),
-            None => Err(Wrong::new(event.value_at(), format!("expected `[old new]`, not {}", value.describe()))),
+            None => Err(EventError::new(event.value_at(), format!("expected `[old new]`, not {}", value.describe()))),
         }
     }
 }

@@ -1,8 +1,7 @@
-//! The files that records live in: `NNN-SEGM.rec`, writer and segment number.
+//! The files that hold records. They are named `NNN-SEGM.rec`, by writer and segment number.
 //!
-//! A segment is a header of one page and then records, each at a multiple of 64 bytes. Its length
-//! is given when it is made; records that were not written are zero, and the first of them ends the
-//! segment.
+//! A segment is a one-page header followed by 64-byte records. Its length is fixed when it is
+//! created. Unwritten records are zero, and the first of them marks the end.
 //!
 //! | offset | width | field of the header, little-endian |
 //! | ---: | ---: | --- |
@@ -28,7 +27,7 @@ use rustix::fs::FallocateFlags;
 
 use crate::error::OpenError;
 use crate::operation::Operation;
-use crate::record::{self, BodyPlaces};
+use crate::record::{self, BodyOffsets};
 
 /// Bytes before the first record: a page, so that records are aligned in memory as in the file.
 pub const HEADER_SIZE: usize = 4096;
@@ -37,7 +36,7 @@ pub const HEADER_SIZE: usize = 4096;
 pub const FORMAT: u32 = 1;
 
 const MAGIC: &[u8; 8] = b"ASSIZE\0\x01";
-const LONGEST_NAME: usize = 256;
+const MAX_CLOCK_NAME_BYTES: usize = 256;
 
 /// Which clock the times of a segment were read from, so that histories of several machines can be
 /// joined soundly.
@@ -57,7 +56,7 @@ impl Default for ClockDomain {
     }
 }
 
-/// What a segment says of itself.
+/// The header of a segment file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Header {
     /// Which writer's.
@@ -76,7 +75,7 @@ impl Header {
 
     fn encode(&self) -> Vec<u8> {
         let mut name = self.clock.name.clone();
-        while name.len() > LONGEST_NAME {
+        while name.len() > MAX_CLOCK_NAME_BYTES {
             name.pop();
         }
         let mut bytes = Vec::with_capacity(HEADER_SIZE);
@@ -106,8 +105,8 @@ impl Header {
             return Err((12, format!("expected records of {} bytes, not {}", record::SIZE, u32_at(12))));
         }
         let length = u32_at(40) as usize;
-        if length > LONGEST_NAME {
-            return Err((40, format!("expected a name of at most {LONGEST_NAME} bytes, not {length}")));
+        if length > MAX_CLOCK_NAME_BYTES {
+            return Err((40, format!("expected a name of at most {MAX_CLOCK_NAME_BYTES} bytes, not {length}")));
         }
         let clock = ClockDomain {
             name: String::from_utf8_lossy(&bytes[44..44 + length]).into_owned(),
@@ -174,7 +173,7 @@ pub fn read(path: &Path, mut each: impl FnMut(Operation)) -> Result<Option<Heade
 /// The same, with the places of what is no number.
 pub(crate) fn read_with_bodies(
     path: &Path,
-    mut each: impl FnMut(Operation, BodyPlaces),
+    mut each: impl FnMut(Operation, BodyOffsets),
 ) -> Result<Option<Header>, OpenError> {
     let wrong =
         |at: usize, message: String| OpenError::Malformed { path: path.to_owned(), line: 0, column: at, message };

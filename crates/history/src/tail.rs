@@ -1,12 +1,11 @@
-//! Reads records while they are written, as events in the order of time: for checkers that run
-//! while the load runs.
+//! Reads records while they are being written and yields events in time order, for checkers that
+//! run during the load.
 //!
-//! The recorder does nothing for it. A tail maps the same files and looks at the status of records:
-//! claims come one after another, and an operation under way is looked at again at every poll.
-//! Claims of a writer are in the order of their times, and a completion that is earlier than a
-//! claim was stored before it. So everything up to the newest claim can be told in order. Should a
-//! completion be seen later than that, it is told late, which makes the operation seem longer:
-//! harmless to a checker of real time.
+//! The recorder does no extra work for this. A tail maps the same files and polls the status of new
+//! and pending records. A writer's claims are in time order, and a completion that is earlier than
+//! a claim was stored before it, so all events up to the newest claim can be yielded in order. A
+//! completion that is seen later than that is yielded late. This only makes the operation look
+//! longer, which is harmless to a real-time checker.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BinaryHeap, VecDeque};
@@ -18,15 +17,15 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use base::{ProcessId, Time};
 use memmap2::{MmapOptions, MmapRaw};
 
-use crate::bodies::GrowingBodies;
+use crate::bodies::BodyTail;
 use crate::datum::Datum;
 use crate::operation::{Completion, Operation, Outcome, Request};
-use crate::record::{self, Peeked};
+use crate::record::{self, RecordSnapshot};
 use crate::segment::{ClockDomain, HEADER_SIZE, Header};
 
-/// An event, as a tail tells it.
+/// An invocation or a completion that a [`Tail`] has read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Told {
+pub enum TailEvent {
     /// An operation is invoked.
     Invoked {
         /// Its place among those under way: free again when it has ended.
@@ -54,37 +53,37 @@ pub enum Told {
 pub struct Tail {
     dir: PathBuf,
     header: Header,
-    gate: Arc<Gate>,
+    gate: Arc<CloseGuard>,
     /// The segments that are still looked at.
     maps: BTreeMap<u32, MmapRaw>,
     /// Where the next claim will be.
     segment: u32,
     index: usize,
     /// Claimed and not complete.
-    open: Vec<Place>,
+    open: Vec<RecordPosition>,
     /// Not told yet: claims, in order, with the places of their bodies.
-    claims: VecDeque<(Place, Operation, Option<u64>)>,
+    claims: VecDeque<(RecordPosition, Operation, Option<u64>)>,
     /// Not told yet: completions, by time.
     ended: BinaryHeap<Reverse<(Time, u32)>>,
     /// What came of the operation in each slot, with the place of its body.
     completions: Vec<Option<(Completion, Option<u64>)>>,
     free: Vec<u32>,
-    bodies: GrowingBodies,
+    bodies: BodyTail,
 }
 
 #[derive(Clone, Copy, Debug)]
-struct Place {
+struct RecordPosition {
     segment: u32,
     index: usize,
     slot: u32,
 }
 
-/// Whether the recorder has ended: the last segment is cut to its length then, and nobody may look
-/// behind that.
+/// Whether the recorder has finished. It then truncates the last segment, and readers must not
+/// access the mapping past its end.
 #[derive(Debug, Default)]
-pub(crate) struct Gate(Mutex<bool>);
+pub(crate) struct CloseGuard(Mutex<bool>);
 
-impl Gate {
+impl CloseGuard {
     /// From now on no tail reads. Waits for the one that does.
     pub(crate) fn close(&self) -> MutexGuard<'_, bool> {
         let mut closed = self.0.lock().unwrap_or_else(PoisonError::into_inner);
@@ -94,7 +93,7 @@ impl Gate {
 }
 
 impl Tail {
-    pub(crate) fn new(dir: &Path, writer: u16, gate: Arc<Gate>) -> Tail {
+    pub(crate) fn new(dir: &Path, writer: u16, gate: Arc<CloseGuard>) -> Tail {
         Tail {
             dir: dir.to_owned(),
             header: Header { writer, segment: 0, clock: ClockDomain::default() },
@@ -107,7 +106,7 @@ impl Tail {
             ended: BinaryHeap::new(),
             completions: Vec::new(),
             free: Vec::new(),
-            bodies: GrowingBodies::new(dir, writer),
+            bodies: BodyTail::new(dir, writer),
         }
     }
 
@@ -115,7 +114,7 @@ impl Tail {
     ///
     /// # Errors
     /// If a segment cannot be mapped, or holds what is no record.
-    pub fn poll(&mut self, told: &mut dyn FnMut(Told)) -> io::Result<bool> {
+    pub fn poll(&mut self, told: &mut dyn FnMut(TailEvent)) -> io::Result<bool> {
         self.poll_bodies(&mut |event, _| told(event))
     }
 
@@ -123,7 +122,7 @@ impl Tail {
     ///
     /// # Errors
     /// As [`poll`](Tail::poll), and if the side file cannot be read.
-    pub fn poll_bodies(&mut self, told: &mut dyn FnMut(Told, Datum)) -> io::Result<bool> {
+    pub fn poll_bodies(&mut self, told: &mut dyn FnMut(TailEvent, Datum)) -> io::Result<bool> {
         let gate = Arc::clone(&self.gate);
         let closed = gate.0.lock().unwrap_or_else(PoisonError::into_inner);
         if *closed {
@@ -148,14 +147,14 @@ impl Tail {
                 (self.segment, self.index) = (self.segment + 1, 0);
                 continue;
             }
-            let Some(Peeked { operation, ended, bodies }) = self.peek(self.segment, self.index)? else { break };
+            let Some(RecordSnapshot { operation, ended, bodies }) = self.peek(self.segment, self.index)? else { break };
             let (segment, index) = (self.segment, self.index);
             self.index += 1;
             if operation.was_never_sent() {
                 continue;
             }
             newest = Some(operation.sent);
-            let place = Place { segment, index, slot: self.take_slot() };
+            let place = RecordPosition { segment, index, slot: self.take_slot() };
             self.claims.push_back((place, operation, bodies.asked));
             if ended && operation.completion.outcome != Outcome::Info {
                 self.note(place, &operation.completion, bodies.answered, operation.done);
@@ -173,7 +172,7 @@ impl Tail {
         let Some(newest) = newest else { return Ok(()) };
         for place in std::mem::take(&mut self.open) {
             match self.peek(place.segment, place.index)? {
-                Some(Peeked { operation, ended: true, bodies }) => {
+                Some(RecordSnapshot { operation, ended: true, bodies }) => {
                     let unknown = operation.completion.outcome == Outcome::Info;
                     let at = if unknown { newest } else { operation.done };
                     self.note(place, &operation.completion, bodies.answered, at);
@@ -184,7 +183,7 @@ impl Tail {
         Ok(())
     }
 
-    fn note(&mut self, place: Place, completion: &Completion, body: Option<u64>, at: Time) {
+    fn note(&mut self, place: RecordPosition, completion: &Completion, body: Option<u64>, at: Time) {
         self.completions[place.slot as usize] = Some((*completion, body));
         self.ended.push(Reverse((at, place.slot)));
     }
@@ -198,23 +197,23 @@ impl Tail {
 
     /// Tells all invocations, and the completions before the newest: at the same instant,
     /// invocations come first.
-    fn tell(&mut self, newest: Time, told: &mut dyn FnMut(Told, Datum)) -> io::Result<()> {
+    fn tell(&mut self, newest: Time, told: &mut dyn FnMut(TailEvent, Datum)) -> io::Result<()> {
         while let Some((place, operation, body)) = self.claims.pop_front() {
             self.tell_ended(operation.sent, told)?;
             let Operation { process, request, sent: at, .. } = operation;
-            told(Told::Invoked { slot: place.slot, process, request, at }, self.body(body)?);
+            told(TailEvent::Invoked { slot: place.slot, process, request, at }, self.body(body)?);
         }
         self.tell_ended(newest, told)
     }
 
     /// Tells the completions before an instant.
-    fn tell_ended(&mut self, before: Time, told: &mut dyn FnMut(Told, Datum)) -> io::Result<()> {
+    fn tell_ended(&mut self, before: Time, told: &mut dyn FnMut(TailEvent, Datum)) -> io::Result<()> {
         while let Some(&Reverse((at, slot))) = self.ended.peek()
             && at < before
         {
             self.ended.pop();
             if let Some((completion, body)) = self.completions[slot as usize].take() {
-                told(Told::Ended { slot, completion, at }, self.body(body)?);
+                told(TailEvent::Ended { slot, completion, at }, self.body(body)?);
             }
             self.free.push(slot);
         }
@@ -243,7 +242,7 @@ impl Tail {
         Ok(Some((length - HEADER_SIZE) / record::SIZE))
     }
 
-    fn peek(&self, segment: u32, index: usize) -> io::Result<Option<Peeked>> {
+    fn peek(&self, segment: u32, index: usize) -> io::Result<Option<RecordSnapshot>> {
         let Some(map) = self.maps.get(&segment) else { return Ok(None) };
         let at = HEADER_SIZE + index * record::SIZE;
         if at + record::SIZE > map.len() {

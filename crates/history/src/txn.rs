@@ -1,13 +1,13 @@
-//! Transactions: what each did, in flat columns.
+//! Transactional histories, stored in flat columns for the isolation checkers.
 //!
-//! - [`Transactions`]: processes, intervals and outcomes of all transactions, their
-//!   micro-operations, and the lists they read.
-//! - [`Builder`]: makes one, from any order of input; keys and values get small numbers.
-//! - [`from_events`]: those of an imported history.
-//! - [`notation`]: transactions as one draws them on a whiteboard, for tests and documents.
+//! - [`Transactions`]: the processes, intervals, outcomes and micro-operations of all transactions,
+//!   and the lists that they read.
+//! - [`Builder`]: builds them from input in any order, and gives keys and values dense numbers.
+//! - [`from_events`]: converts an imported history.
+//! - [`notation`]: parses a compact whiteboard notation, for tests and docs.
 //!
-//! A *version* is a pair of key and value. It has one number, so that "who wrote it" is an array,
-//! not a map.
+//! A *version* is a pair of key and value. Each has one number, so its writer can be looked up in
+//! an array instead of a map.
 
 mod builder;
 mod import;
@@ -20,6 +20,8 @@ use base::Time;
 use crate::labels::Labels;
 use crate::operation::Outcome;
 
+#[doc(hidden)]
+pub use crate::compat::txn::*;
 pub use builder::{Builder, TooLarge};
 pub use import::from_events;
 pub use notation::notation;
@@ -36,7 +38,7 @@ pub const NEVER: u32 = u32::MAX;
 /// What a micro-operation does.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[repr(u8)]
-pub enum Kind {
+pub enum MicroOpKind {
     /// Appends a value to a list.
     Append,
     /// Reads a whole list.
@@ -47,19 +49,19 @@ pub enum Kind {
     Read,
 }
 
-impl Kind {
+impl MicroOpKind {
     /// Whether it reads a list or a register.
     #[inline(always)]
     pub fn is_read(self) -> bool {
-        matches!(self, Kind::Read | Kind::ReadList)
+        matches!(self, MicroOpKind::Read | MicroOpKind::ReadList)
     }
 }
 
 /// One step of a transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Micro {
+pub struct MicroOp {
     /// What it does.
-    pub kind: Kind,
+    pub kind: MicroOpKind,
     /// To which key.
     pub key: u32,
     /// The version written or read ([`INITIAL`] for none yet); of a list read, where its elements
@@ -88,7 +90,7 @@ pub struct Transactions {
     /// Where its micro-operations begin in `ops`; one more entry than transactions.
     pub first: Vec<u32>,
     /// The micro-operations of all transactions, one after another.
-    pub ops: Vec<Micro>,
+    pub ops: Vec<MicroOp>,
     /// The versions of all list reads, one after another.
     pub elements: Vec<u32>,
     /// The names of the keys.
@@ -148,15 +150,15 @@ impl Transactions {
 
     /// The micro-operations of a transaction.
     #[inline]
-    pub fn ops(&self, transaction: u32) -> &[Micro] {
+    pub fn ops(&self, transaction: u32) -> &[MicroOp] {
         let at = transaction as usize;
         &self.ops[self.first[at] as usize..self.first[at + 1] as usize]
     }
 
     /// What a list read returned; empty for other micro-operations and unknown results.
     #[inline]
-    pub fn list(&self, op: &Micro) -> &[u32] {
-        if op.kind != Kind::ReadList || op.value == UNREAD {
+    pub fn list(&self, op: &MicroOp) -> &[u32] {
+        if op.kind != MicroOpKind::ReadList || op.value == UNREAD {
             return &[];
         }
         &self.elements[op.value as usize..op.value as usize + op.length as usize]
@@ -177,14 +179,14 @@ impl Transactions {
     }
 
     /// A micro-operation in words: `append x 1`, `read x [1 2]`, `write x 3`, `read x nil`.
-    pub fn show(&self, op: &Micro) -> String {
+    pub fn show(&self, op: &MicroOp) -> String {
         let key = &self.keys[op.key as usize];
         match op.kind {
-            Kind::Append => format!("append {key} {}", self.value(op.value)),
-            Kind::Write => format!("write {key} {}", self.value(op.value)),
-            Kind::Read => format!("read {key} {}", self.value(op.value)),
-            Kind::ReadList if op.value == UNREAD => format!("read {key} ?"),
-            Kind::ReadList => format!("read {key} {}", self.show_list(self.list(op))),
+            MicroOpKind::Append => format!("append {key} {}", self.value(op.value)),
+            MicroOpKind::Write => format!("write {key} {}", self.value(op.value)),
+            MicroOpKind::Read => format!("read {key} {}", self.value(op.value)),
+            MicroOpKind::ReadList if op.value == UNREAD => format!("read {key} ?"),
+            MicroOpKind::ReadList => format!("read {key} {}", self.show_list(self.list(op))),
         }
     }
 

@@ -19,7 +19,7 @@ use base::{Bytes, NodeId};
 use host::log::{Batch, Log, LogOptions};
 use host::{Observed, Options};
 use proto::DiskWrite;
-use proto::wire::{self, Kind};
+use proto::wire::{self, FrameKind};
 use rustix::event::epoll::{self, CreateFlags, EventData, EventFlags};
 use toy::{Caller, Toy};
 
@@ -125,7 +125,7 @@ fn cluster(what: &str, nodes: usize, first: u8) {
 /// Closed loop: each client asks again as soon as it is answered. Returns the latencies.
 fn load(addr: SocketAddr, first: u8, span: Duration) -> (Vec<Duration>, Duration) {
     let mut request = Vec::new();
-    wire::put_frame(&mut request, Kind::Message, &[first; 256]);
+    wire::put_frame(&mut request, FrameKind::Message, &[first; 256]);
     let poll = epoll::create(CreateFlags::CLOEXEC).unwrap();
     let mut callers: Vec<_> = (0..CLIENTS).map(|_| Caller::dial(addr)).collect();
     let mut arrived = vec![0usize; CLIENTS];

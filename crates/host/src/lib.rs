@@ -13,6 +13,8 @@
 //! Inside: `node` is the loop, `net` the sockets, `disk` the thread that syncs, `timers` the
 //! timers.
 
+#![forbid(unsafe_code)]
+
 mod disk;
 pub mod log;
 mod net;

@@ -10,7 +10,7 @@ use std::io::Write;
 use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
 use base::{Bytes, NodeId, Rng, Time};
-use proto::{Actor, Address, Barrier, Context, Input, Now, Out, Output, Recovered};
+use proto::{Actor, Address, Barrier, Context, Input, Now, Out, Output, RecoveredState};
 
 use crate::disk::Writer;
 use crate::log::Opened;
@@ -67,7 +67,7 @@ impl Node {
     /// Boots the actor and serves it to the end.
     pub fn run<B>(mut self, opened: Opened, boot: B) -> Result<(), HostError>
     where
-        B: FnOnce(NodeId, Recovered, &mut Context<'_, Bytes>) -> Hosted,
+        B: FnOnce(NodeId, RecoveredState, &mut Context<'_, Bytes>) -> Hosted,
     {
         self.now = self.read_clocks();
         self.tell_of_recovery(&opened);

@@ -5,8 +5,8 @@ use std::io::{self, Read, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::time::{Duration, Instant};
 
-use base::Lies;
-use proto::wire::{self, Hello, Kind};
+use base::ByzantineModes;
+use proto::wire::{self, FrameKind, Hello};
 use serde::{Deserialize, Serialize};
 
 /// A node as seen from outside: what its actor says of itself, and what its runtime has counted
@@ -46,18 +46,18 @@ pub struct Observed {
 /// What is written to a node, over a connection of its own, to be told its observation.
 pub fn probe_request() -> Vec<u8> {
     let mut request = Vec::new();
-    wire::put_frame(&mut request, Kind::Hello, &Hello::Client.encode());
-    wire::put_frame(&mut request, Kind::Probe, &[]);
+    wire::put_frame(&mut request, FrameKind::Hello, &Hello::Client.encode());
+    wire::put_frame(&mut request, FrameKind::Probe, &[]);
     request
 }
 
 /// What is written to a node, over a connection of its own, to make a liar of it, or an honest one
-/// of a liar ([`Lies::NONE`]). The answer is its observation.
-pub fn lie_request(lies: Lies) -> Vec<u8> {
+/// of a liar ([`ByzantineModes::NONE`]). The answer is its observation.
+pub fn lie_request(lies: ByzantineModes) -> Vec<u8> {
     let mut request = Vec::new();
-    wire::put_frame(&mut request, Kind::Hello, &Hello::Client.encode());
+    wire::put_frame(&mut request, FrameKind::Hello, &Hello::Client.encode());
     wire::put_lies(&mut request, lies);
-    wire::put_frame(&mut request, Kind::Probe, &[]);
+    wire::put_frame(&mut request, FrameKind::Probe, &[]);
     request
 }
 
@@ -69,7 +69,7 @@ pub fn read_observation(mut bytes: &[u8]) -> io::Result<Option<Observed>> {
     while let Some(size) = wire::frame_size(bytes).map_err(nonsense)? {
         let (frame, rest) = bytes.split_at(size);
         match wire::open_frame(&base::Bytes::copy_from_slice(frame)).map_err(nonsense)? {
-            (Kind::Observation, json) => return serde_json::from_slice(&json).map(Some).map_err(nonsense),
+            (FrameKind::Observation, json) => return serde_json::from_slice(&json).map(Some).map_err(nonsense),
             // A protocol may greet its clients; that is not for us.
             _ => bytes = rest,
         }
@@ -114,8 +114,8 @@ mod tests {
     fn an_observation_is_read_past_greetings_and_only_once_it_is_whole() {
         let seen = Observed { node: "n1".into(), role: "leader".into(), epoch: 3, ..Observed::default() };
         let mut bytes = Vec::new();
-        wire::put_frame(&mut bytes, Kind::Message, b"welcome");
-        wire::put_frame(&mut bytes, Kind::Observation, &serde_json::to_vec(&seen).unwrap());
+        wire::put_frame(&mut bytes, FrameKind::Message, b"welcome");
+        wire::put_frame(&mut bytes, FrameKind::Observation, &serde_json::to_vec(&seen).unwrap());
         for cut in 0..bytes.len() {
             assert_eq!(read_observation(&bytes[..cut]).unwrap(), None, "after {cut} bytes");
         }

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use base::{Bytes, NodeId, Seed};
-use proto::{Actor, Context, Recovered};
+use proto::{Actor, Context, RecoveredState};
 use rustix::fs::FlockOperation;
 
 use crate::disk::{Disk, Writer};
@@ -103,7 +103,7 @@ pub enum HostError {
 /// stopped also keeps the rest of what it wrote, on a volatile disk too: only a kill loses.
 pub fn serve<B>(options: Options, boot: B) -> Result<(), HostError>
 where
-    B: FnOnce(NodeId, Recovered, &mut Context<'_, Bytes>) -> Box<dyn Actor<Message = Bytes>>,
+    B: FnOnce(NodeId, RecoveredState, &mut Context<'_, Bytes>) -> Box<dyn Actor<Message = Bytes>>,
 {
     let addr = options.listen;
     let listener = listen(addr).map_err(|error| HostError::Listen { addr, error })?;
@@ -113,7 +113,7 @@ where
 /// Like [`serve`], on a socket that listens already; `options.listen` is not used.
 pub fn serve_on<B>(listener: TcpListener, options: Options, boot: B) -> Result<(), HostError>
 where
-    B: FnOnce(NodeId, Recovered, &mut Context<'_, Bytes>) -> Box<dyn Actor<Message = Bytes>>,
+    B: FnOnce(NodeId, RecoveredState, &mut Context<'_, Bytes>) -> Box<dyn Actor<Message = Bytes>>,
 {
     let _held = occupy(&options.dir)?;
     let (log, opened) = Log::open(&options.dir, options.log).map_err(HostError::Log)?;

@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 
 use base::NodeId;
 use host::{Disk, HostError, Options, Stop};
-use proto::wire::Kind;
+use proto::wire::FrameKind;
 use toy::{Caller, Cluster, Toy};
 
 const PATIENCE: Duration = Duration::from_secs(10);
@@ -44,7 +44,7 @@ fn a_client_is_answered_in_order() {
     std::thread::scope(|scope| {
         scope.spawn(|| {
             let mut frame = Vec::new();
-            proto::wire::put_frame(&mut frame, Kind::Message, &big);
+            proto::wire::put_frame(&mut frame, FrameKind::Message, &big);
             half.write_all(&frame).unwrap();
         });
         assert!(writer.hear() == big);
@@ -139,7 +139,7 @@ fn a_client_that_does_not_read_is_not_read_and_harms_no_other() {
     let mut deaf = Caller::dial(cluster.addrs[0]);
     deaf.stream.set_write_timeout(Some(Duration::from_millis(300))).unwrap();
     let mut frame = Vec::new();
-    proto::wire::put_frame(&mut frame, Kind::Message, &[b'e'; 60_000]);
+    proto::wire::put_frame(&mut frame, FrameKind::Message, &[b'e'; 60_000]);
     let taken = (0..2000).take_while(|_| deaf.stream.write_all(&frame).is_ok()).count();
     assert!(taken < 600, "{taken} requests of 60 kB were taken from a client that reads no answer");
     let mut good = Caller::dial(cluster.addrs[0]);

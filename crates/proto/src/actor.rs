@@ -1,9 +1,12 @@
+//! The [`Actor`] trait and its inputs. An actor is one participant of a protocol, written as a
+//! deterministic state machine without I/O.
+
 use std::collections::BTreeMap;
 use std::fmt;
 use std::hash::{Hash, Hasher};
 
-use base::{Bytes, Fingerprint, Lies, NodeId, Rng, Time, mix};
-use history::{Action, Invocation, Request};
+use base::{Bytes, ByzantineModes, Fingerprint, NodeId, Rng, Time, mix};
+use history::{AdminAction, Invocation, Request};
 
 use crate::out::{Barrier, Out};
 
@@ -14,7 +17,7 @@ use crate::out::{Barrier, Out};
 /// inputs and the same random stream it must do the same, so it iterates only over ordered
 /// collections and reads no clock but `ctx.now`.
 pub trait Actor: 'static {
-    /// What participants say to each other.
+    /// A message between actors: plain data that can be cloned, hashed, encoded and decoded.
     type Message: Message;
 
     /// Takes one input and answers into `ctx.out`.
@@ -69,7 +72,7 @@ pub trait Actor: 'static {
 
     /// What it would say in place of `honest` if it lied with all that it has: another statement
     /// that is signed as well as this one. Without an idea of its own (`None`) a liar garbles what
-    /// it says ([`Liar`](crate::Liar)). Protocols that sign have one.
+    /// it says ([`ByzantineNode`](crate::ByzantineNode)). Protocols that sign have one.
     fn lie(&self, _honest: &Self::Message, _rng: &mut Rng) -> Option<Self::Message> {
         None
     }
@@ -90,7 +93,7 @@ pub trait Message: Clone + fmt::Debug + Hash + Send + 'static {
     fn encode(&self, buffer: &mut Vec<u8>);
 
     /// Reads a whole message back. Payloads may share `bytes`.
-    fn decode(bytes: &Bytes) -> Result<Self, Malformed>;
+    fn decode(bytes: &Bytes) -> Result<Self, DecodeError>;
 
     /// A short name of the kind of message, for transcripts and link filters: `append`, `vote`.
     fn kind(&self) -> &'static str;
@@ -101,7 +104,7 @@ impl Message for Bytes {
         buffer.extend_from_slice(self);
     }
 
-    fn decode(bytes: &Bytes) -> Result<Self, Malformed> {
+    fn decode(bytes: &Bytes) -> Result<Self, DecodeError> {
         Ok(bytes.clone())
     }
 
@@ -110,19 +113,20 @@ impl Message for Bytes {
     }
 }
 
-/// Bytes that are not a message, and what was wrong with them.
+/// The reason why some bytes are not a valid message.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Malformed(pub String);
+pub struct DecodeError(pub String);
 
-impl fmt::Display for Malformed {
+impl fmt::Display for DecodeError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "malformed message: {}", self.0)
     }
 }
 
-impl std::error::Error for Malformed {}
+impl std::error::Error for DecodeError {}
 
-/// Whom a message is for or from. `from` is a claim unless the channel authenticates.
+/// The sender or recipient of a message. A sender can be forged unless the channel is
+/// authenticated.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Address {
     /// A server.
@@ -140,15 +144,16 @@ impl fmt::Display for Address {
     }
 }
 
-/// A timer of an actor, by a number of its own choosing. Setting one that is set moves it.
+/// Identifies one of an actor's timers. The actor chooses the number. Setting a running timer
+/// reschedules it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct TimerId(pub u32);
 
-/// An operation under way in a client, by a number of the runtime's choosing.
+/// Identifies an operation that is pending in a client. The runtime chooses the number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Token(pub u32);
 
-/// Which node a client should ask.
+/// The node to which a client should send an operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Target {
     /// Whoever the client thinks leads; redirects are followed.
@@ -170,7 +175,7 @@ pub struct Now {
     pub wall: Time,
 }
 
-/// What a step may use: clocks, the node's own random stream, and the place for answers.
+/// What a step may use: the clocks, the node's own random stream and the output buffer.
 pub struct Context<'a, M> {
     /// The node's clocks.
     pub now: Now,
@@ -180,7 +185,7 @@ pub struct Context<'a, M> {
     pub out: &'a mut Out<M>,
 }
 
-/// One thing that happens to an actor.
+/// One event that an actor handles.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Input<M> {
@@ -237,15 +242,15 @@ pub enum Input<M> {
         /// Names the action in `complete`.
         token: Token,
         /// What to do.
-        action: Action,
+        action: AdminAction,
         /// Which node to ask.
         target: Target,
     },
     /// The runtime gave up on an operation (its time is over): forget it, answer nothing.
     Abandon(Token),
-    /// To [`Wired`](crate::Wired) alone: from now on the server lies so. No actor is told.
-    Lie(Lies),
-    /// To [`Wired`](crate::Wired) alone: a message arrived that a liar has sent. The actor is told
+    /// To [`EncodedActor`](crate::EncodedActor) alone: from now on the server lies so. No actor is told.
+    Lie(ByzantineModes),
+    /// To [`EncodedActor`](crate::EncodedActor) alone: a message arrived that a liar has sent. The actor is told
     /// of a message like any other.
     Lied {
         /// Who sent it.
@@ -255,7 +260,7 @@ pub enum Input<M> {
     },
 }
 
-/// What a node's disk kept: all that a boot knows of earlier lives.
+/// The contents of a node's disk at boot, which is all that it knows from before the restart.
 ///
 /// **What was synced is all here**, and of the rest an arbitrary part: the log ends before the
 /// first record that a crash tore or lost, a blob has its old content or a later one. Nothing that
@@ -264,9 +269,9 @@ pub enum Input<M> {
 /// because a server that comes back with less than it promised to keep breaks every quorum that it
 /// was part of ("Protocol-Aware Recovery for Consensus-Based Storage", Alagappan et al., FAST
 /// 2018). Such a server stays down until somebody gives it an empty disk, and then
-/// [`replaced`](Self::replaced) is all that it knows: see [`Survives::wiped`](crate::Survives).
+/// [`replaced`](Self::replaced) is all that it knows: see [`FaultTolerance::wiped`](crate::FaultTolerance).
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Recovered {
+pub struct RecoveredState {
     /// Index of the first record of `log` (records before it were discarded by compaction).
     pub first_index: u64,
     /// The records of the durable log, in order.
@@ -279,14 +284,14 @@ pub struct Recovered {
     pub replaced: bool,
 }
 
-impl Recovered {
+impl RecoveredState {
     /// Whether the disk holds nothing: a first start, or a wiped disk.
     pub fn is_empty(&self) -> bool {
         self.log.is_empty() && self.first_index == 0 && self.blobs.is_empty()
     }
 }
 
-/// What an operator would see of a participant from outside.
+/// The externally visible status of an actor.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Observation {
     /// Its role in the protocol's words: `leader`, `follower`, `acceptor`. Empty if it has none.

@@ -1,4 +1,7 @@
-/// A bug that can be planted in a specimen by one switch, to prove that the bench finds it.
+//! PlantedBug bugs: deliberate mistakes that a setting switches on in a reference protocol, to show
+//! that the checkers find them.
+
+/// The description of a bug that can be planted in a reference protocol.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Bug {
     /// The switch: `stale-read`.
@@ -12,7 +15,7 @@ pub struct Bug {
     pub caught_by: &'static str,
 }
 
-/// Makes the registry of planted bugs of a specimen: `enum Planted`, with a variant for each, and
+/// Makes the registry of planted bugs of a specimen: `enum PlantedBug`, with a variant for each, and
 /// `const BUGS: &[Bug]`.
 ///
 /// ```
@@ -20,32 +23,36 @@ pub struct Bug {
 ///     "echo";
 ///     Silent = "silent", "progress", "somebody's echo, issue 1", "the server answers nothing";
 /// }
-/// assert_eq!(Planted::parse("silent"), Ok(Some(Planted::Silent)));
-/// assert_eq!(Planted::parse("none"), Ok(None));
-/// assert_eq!(Planted::Silent.about(), &BUGS[0]);
+/// assert_eq!(PlantedBug::parse("silent"), Ok(Some(PlantedBug::Silent)));
+/// assert_eq!(PlantedBug::parse("none"), Ok(None));
+/// assert_eq!(PlantedBug::Silent.about(), &BUGS[0]);
 /// ```
 #[macro_export]
 macro_rules! bugs {
-    ($specimen:literal; $($variant:ident = $name:literal, $caught_by:expr, $source:literal, $about:literal;)+) => {
+    ($protocol:literal; $($variant:ident = $name:literal, $caught_by:expr, $source:literal, $about:literal;)+) => {
         /// A planted bug.
         #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-        pub enum Planted { $(#[doc = $about] $variant,)+ }
+        pub enum PlantedBug { $(#[doc = $about] $variant,)+ }
 
-        impl Planted {
+        #[doc(hidden)]
+        #[allow(unused_imports)]
+        pub use PlantedBug as Planted; // The released name.
+
+        impl PlantedBug {
             /// Every bug, in the order of [`BUGS`].
-            pub const ALL: &[Planted] = &[$(Planted::$variant,)+];
+            pub const ALL: &[PlantedBug] = &[$(PlantedBug::$variant,)+];
 
             /// The bug that a setting names; empty and `none` name none.
             ///
             /// # Errors
             /// If there is no such bug: which there are.
-            pub fn parse(text: &str) -> Result<Option<Planted>, String> {
+            pub fn parse(text: &str) -> Result<Option<PlantedBug>, String> {
                 match text {
                     "" | "none" => Ok(None),
-                    $($name => Ok(Some(Planted::$variant)),)+
+                    $($name => Ok(Some(PlantedBug::$variant)),)+
                     _ => Err(format!(
-                        "`{text}` is no bug of {}; there are {}",
-                        $specimen,
+                        "`{text}` is not a bug of {}; known: {}",
+                        $protocol,
                         BUGS.iter().map(|bug| bug.name).collect::<Vec<_>>().join(", "),
                     )),
                 }
@@ -74,12 +81,12 @@ mod tests {
 
     #[test]
     fn every_bug_is_found_by_its_name_and_a_wrong_name_names_the_right_ones() {
-        for (bug, planted) in BUGS.iter().zip(Planted::ALL) {
-            assert_eq!(Planted::parse(bug.name), Ok(Some(*planted)));
+        for (bug, planted) in BUGS.iter().zip(PlantedBug::ALL) {
+            assert_eq!(PlantedBug::parse(bug.name), Ok(Some(*planted)));
             assert_eq!(planted.about(), bug);
         }
-        assert_eq!([Planted::parse(""), Planted::parse("none")], [Ok(None), Ok(None)]);
-        let wrong = Planted::parse("typo").unwrap_err();
-        assert_eq!(wrong, "`typo` is no bug of echo; there are silent, twice");
+        assert_eq!([PlantedBug::parse(""), PlantedBug::parse("none")], [Ok(None), Ok(None)]);
+        let wrong = PlantedBug::parse("typo").unwrap_err();
+        assert_eq!(wrong, "`typo` is not a bug of echo; known: silent, twice");
     }
 }

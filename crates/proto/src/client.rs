@@ -1,19 +1,21 @@
-//! The contract between the load engine and whatever speaks to a system under test.
+//! The interface between the load engine and the clients of a system under test.
 //!
-//! A [`Client`] is sans-IO: bytes in, bytes and completions out. The engine owns the sockets and
-//! the clock; the client owns the protocol, redirects and the decision between `ok`, `fail` and
-//! `info`. [`ActorClient`] makes one of a specimen's client actor, so that the same code decides
-//! outcomes in the simulated world and on real connections.
+//! A [`Client`] is sans-IO: it takes bytes, and returns bytes and completions. The engine owns the
+//! sockets and the clock. The client owns the protocol, redirects, and the decision between `ok`,
+//! `fail` and `info`. [`ActorClient`] adapts the client actor of a reference protocol, so that the
+//! same code decides outcomes in simulation and on real connections.
 
+#[doc(hidden)]
+pub use crate::compat::client::*;
 use std::collections::VecDeque;
 use std::time::Duration;
 
 use base::{Bytes, NodeId, Rng, Time};
-use history::{Action, Answer, Completion, ErrorKind, Invocation, Request};
+use history::{AdminAction, Answer, Completion, ErrorKind, Invocation, Request};
 
 use crate::actor::{Actor, Address, Context, Input, Now, Target, TimerId, Token};
 use crate::out::{Out, Output};
-use crate::wire::{self, Frame, Kind};
+use crate::wire::{self, Frame, FrameKind};
 
 /// Speaks to a system on behalf of one or more logical processes.
 ///
@@ -35,7 +37,7 @@ pub trait Client: Send {
     }
 
     /// Starts what an operator asks for. A client that has no such thing refuses.
-    fn administer(&mut self, _now: Time, token: Token, _action: Action, _target: Target, effects: &mut Effects) {
+    fn administer(&mut self, _now: Time, token: Token, _action: AdminAction, _target: Target, effects: &mut Effects) {
         effects.complete(token, Completion::fail(ErrorKind::Other));
     }
 
@@ -54,7 +56,7 @@ pub trait Client: Send {
 
     /// As [`lost`](Client::lost), for protocols to which it matters how a connection ends. The load
     /// engine calls this one.
-    fn ended(&mut self, now: Time, node: NodeId, end: &End<'_>, effects: &mut Effects) {
+    fn ended(&mut self, now: Time, node: NodeId, end: &ConnectionEnd<'_>, effects: &mut Effects) {
         self.lost(now, node, end.unsent, effects);
     }
 
@@ -67,9 +69,9 @@ pub trait Client: Send {
     }
 }
 
-/// How a connection came to its end.
+/// How a connection ended.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct End<'a> {
+pub struct ConnectionEnd<'a> {
     /// No byte written since the connection was last down has left.
     pub unsent: bool,
     /// No byte of what was last written has left; earlier bytes may have.
@@ -80,7 +82,7 @@ pub struct End<'a> {
     pub rest: &'a [u8],
 }
 
-/// One thing that a client wants done.
+/// One action that a client requests from the engine.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Effect {
@@ -105,7 +107,7 @@ pub enum Effect {
     CancelTimer(TimerId),
 }
 
-/// Where a client's wishes go: reusable lists, so that an operation allocates nothing.
+/// The output buffer of a client. It is reused, so that an operation allocates nothing.
 #[derive(Debug, Default)]
 pub struct Effects {
     /// The wishes, in order.
@@ -152,7 +154,8 @@ impl Effects {
     }
 }
 
-/// A specimen's client actor as a [`Client`]: messages travel as frames of [`wire`].
+/// Adapts the client actor of a reference protocol to [`Client`]. Messages are sent as [`wire`]
+/// frames.
 pub struct ActorClient<A> {
     actor: A,
     rng: Rng,
@@ -186,9 +189,9 @@ impl<A: Actor<Message = Bytes>> ActorClient<A> {
                         let greet = !std::mem::replace(&mut self.greeted[node.index()], true);
                         effects.write(node, |bytes| {
                             if greet {
-                                wire::put_frame(bytes, Kind::Hello, &wire::Hello::Client.encode());
+                                wire::put_frame(bytes, FrameKind::Hello, &wire::Hello::Client.encode());
                             }
-                            wire::put_frame(bytes, Kind::Message, &message);
+                            wire::put_frame(bytes, FrameKind::Message, &message);
                         });
                     }
                     Output::Complete { token, completion, .. } => effects.complete(token, completion),
@@ -220,7 +223,7 @@ impl<A: Actor<Message = Bytes> + Send> Client for ActorClient<A> {
         self.step(now, Input::Ask { token, invocation: Box::new(invocation.clone()), target }, effects);
     }
 
-    fn administer(&mut self, now: Time, token: Token, action: Action, target: Target, effects: &mut Effects) {
+    fn administer(&mut self, now: Time, token: Token, action: AdminAction, target: Target, effects: &mut Effects) {
         self.step(now, Input::Administer { token, action, target }, effects);
     }
 
@@ -237,7 +240,8 @@ impl<A: Actor<Message = Bytes> + Send> Client for ActorClient<A> {
                     consumed += size;
                     // A liar's answer is an answer: what it does to the client shows in the
                     // history.
-                    if let Ok(Frame::Usual(Kind::Message, message) | Frame::Lied(message)) = wire::open_any(&frame) {
+                    if let Ok(Frame::Usual(FrameKind::Message, message) | Frame::Lied(message)) = wire::open_any(&frame)
+                    {
                         self.step(now, Input::Message { from: Address::Node(node), message }, effects);
                     }
                 }

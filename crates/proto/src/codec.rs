@@ -1,9 +1,9 @@
-//! What encodings of messages are made of: numbers as LEB128 varints, so that small ones take a
-//! byte, and payloads that share the bytes of the frame they came in.
+//! Building blocks for message encodings: LEB128 varints, so that small numbers take one byte, and
+//! payloads that share the buffer of the frame they arrived in.
 
 use base::Bytes;
 
-use crate::actor::Malformed;
+use crate::actor::DecodeError;
 
 /// Appends numbers as LEB128 varints: seven bits a byte, low ones first, the top bit says that more
 /// follows.
@@ -28,7 +28,7 @@ pub fn put_bytes(buffer: &mut Vec<u8>, bytes: &[u8]) {
     buffer.extend_from_slice(bytes);
 }
 
-/// Reads back what [`put`] and its like wrote. Every error names what is wrong; none panics.
+/// Decodes what [`put`] and its relatives wrote. It returns descriptive errors and never panics.
 #[derive(Debug)]
 pub struct Reader<'a> {
     bytes: &'a Bytes,
@@ -47,23 +47,23 @@ impl<'a> Reader<'a> {
     }
 
     /// One byte.
-    pub fn byte(&mut self) -> Result<u8, Malformed> {
+    pub fn byte(&mut self) -> Result<u8, DecodeError> {
         let byte = *self.bytes.get(self.at).ok_or_else(|| self.cut())?;
         self.at += 1;
         Ok(byte)
     }
 
     /// A byte that is 0 or 1.
-    pub fn flag(&mut self) -> Result<bool, Malformed> {
+    pub fn flag(&mut self) -> Result<bool, DecodeError> {
         match self.byte()? {
             0 => Ok(false),
             1 => Ok(true),
-            other => Err(Malformed(format!("flag of value {other}"))),
+            other => Err(DecodeError(format!("flag of value {other}"))),
         }
     }
 
     /// A varint of at most 64 bits.
-    pub fn number(&mut self) -> Result<u64, Malformed> {
+    pub fn number(&mut self) -> Result<u64, DecodeError> {
         let mut number = 0;
         for shift in (0..64).step_by(7) {
             let byte = self.byte()?;
@@ -75,24 +75,24 @@ impl<'a> Reader<'a> {
                 return Ok(number);
             }
         }
-        Err(Malformed("number of more than 64 bits".into()))
+        Err(DecodeError("number of more than 64 bits".into()))
     }
 
     /// A varint that fits a smaller type; `what` names it in the error.
-    pub fn small<T: TryFrom<u64>>(&mut self, what: &str) -> Result<T, Malformed> {
+    pub fn small<T: TryFrom<u64>>(&mut self, what: &str) -> Result<T, DecodeError> {
         let number = self.number()?;
-        T::try_from(number).map_err(|_| Malformed(format!("{what} {number} is too large")))
+        T::try_from(number).map_err(|_| DecodeError(format!("{what} {number} is too large")))
     }
 
     /// The next `length` bytes, shared.
-    pub fn take(&mut self, length: u64) -> Result<Bytes, Malformed> {
+    pub fn take(&mut self, length: u64) -> Result<Bytes, DecodeError> {
         let start = self.at;
         self.slice(length)?;
         Ok(self.bytes.slice(start..self.at))
     }
 
     /// The next `length` bytes, for whoever copies them: cheaper where they are few.
-    pub fn slice(&mut self, length: u64) -> Result<&'a [u8], Malformed> {
+    pub fn slice(&mut self, length: u64) -> Result<&'a [u8], DecodeError> {
         if length > self.left() as u64 {
             return Err(self.cut());
         }
@@ -102,7 +102,7 @@ impl<'a> Reader<'a> {
     }
 
     /// A payload behind its length, shared.
-    pub fn bytes(&mut self) -> Result<Bytes, Malformed> {
+    pub fn bytes(&mut self) -> Result<Bytes, DecodeError> {
         let length = self.number()?;
         self.take(length)
     }
@@ -115,15 +115,15 @@ impl<'a> Reader<'a> {
     }
 
     /// Nothing may be left behind a `kind`.
-    pub fn finish(&self, kind: &str) -> Result<(), Malformed> {
+    pub fn finish(&self, kind: &str) -> Result<(), DecodeError> {
         match self.left() {
             0 => Ok(()),
-            left => Err(Malformed(format!("{left} bytes after a {kind}"))),
+            left => Err(DecodeError(format!("{left} bytes after a {kind}"))),
         }
     }
 
-    fn cut(&self) -> Malformed {
-        Malformed(format!("message cut off after {} bytes", self.bytes.len()))
+    fn cut(&self) -> DecodeError {
+        DecodeError(format!("message cut off after {} bytes", self.bytes.len()))
     }
 }
 

@@ -1,29 +1,32 @@
-//! The contract of consensus, as oracles that every protocol which decides is held to (Chandra &
-//! Toueg 1996, section 4.1; Cachin, Guerraoui & Rodrigues, "Introduction to Reliable and Secure
-//! Distributed Programming", module 5.2):
+//! Oracles (invariant checkers) for the properties of consensus (Chandra & Toueg 1996, section 4.1;
+//! Cachin, Guerraoui & Rodrigues, "Introduction to Reliable and Secure Distributed Programming",
+//! module 5.2):
 //!
-//! - *agreement*: no two servers decide differently, whether they live on or not;
-//! - *validity*: what is decided was proposed;
-//! - *integrity*: within a life no server decides twice;
-//! - *termination* is no invariant of a step: a trial demands it after the faults, as progress.
+//! - *agreement*: no two servers decide differently, even if one crashes later;
+//! - *validity*: a decided value was proposed;
+//! - *integrity*: no server decides twice between two restarts;
+//! - *termination* cannot be checked step by step. A simulation checks it as progress after the
+//!   faults are healed.
 //!
-//! A protocol says what it proposes and decides ([`Decides`]). For a library that keeps a log under
-//! leaders, [`Replicates`] is all that it takes: the contract comes with it, and
-//! [`replicas::oracles`] and [`replicas::raft_oracles`] hold it to much more.
+//! A protocol reports its proposals and decisions through [`ConsensusNode`]. A library with a
+//! leader and a replicated log only needs to implement [`LogReplica`]: it then gets these oracles,
+//! and [`replicas::oracles`] and [`replicas::raft_oracles`] check much more.
 
-mod clauses;
+mod invariants;
 pub mod replicas;
 
-use base::{NodeId, Table, Time};
+use base::{NodeId, StableMap, Time};
 
+#[doc(hidden)]
+pub use crate::compat::consensus::*;
 use crate::protocol::Oracle;
-pub use replicas::Replicates;
+pub use replicas::LogReplica;
 
-/// What is decided once: a slot of a log, a version of a key.
+/// Identifies one consensus instance, such as a log slot or a version of a key.
 pub type Instance = (u64, u64);
 
-/// A server that proposes and decides.
-pub trait Decides {
+/// A server that reports the values it has proposed and decided.
+pub trait ConsensusNode {
     /// Tells the proposals since the oracle last looked: instance, and a fingerprint of the value.
     /// `cursor` is 0 in a new life, and else what the last call returned.
     fn proposed(&self, cursor: u64, tell: &mut dyn FnMut(Instance, u64)) -> u64;
@@ -36,68 +39,68 @@ pub trait Decides {
 }
 
 /// The oracle of all its clauses, for a world of `nodes` servers: they share what the server tells.
-pub fn oracles<S: Decides + 'static>(nodes: usize) -> Vec<Box<dyn Oracle<S>>> {
-    vec![Box::new(Contract { nodes: vec![Cursors::default(); nodes], ..Contract::default() })]
+pub fn oracles<S: ConsensusNode + 'static>(nodes: usize) -> Vec<Box<dyn Oracle<S>>> {
+    vec![Box::new(ConsensusOracle { nodes: vec![Cursors::default(); nodes], ..ConsensusOracle::default() })]
 }
 
 #[derive(Clone, Debug, Default, Hash)]
-struct Contract {
+struct ConsensusOracle {
     instances: Instances,
     /// Further values that were proposed for an instance, beside the first.
-    rivals: Table<(Instance, u64), ()>,
+    rivals: StableMap<(Instance, u64), ()>,
     nodes: Vec<Cursors>,
     /// The clause that was broken last.
     broken: &'static str,
 }
 
-/// What is known of an instance.
+/// The proposals and the decision seen for one instance.
 #[derive(Clone, Copy, Debug, Default, Hash)]
-struct Known {
+struct InstanceState {
     /// The value that was proposed first.
     proposed: Option<u64>,
     /// What was decided first, and by whom.
     decided: Option<(u64, NodeId)>,
 }
 
-/// Up to where the oracle has looked at a server, in this life of it.
+/// How many proposals and decisions of a server the oracle has seen since its last restart.
 #[derive(Clone, Debug, Default, Hash)]
 struct Cursors {
     proposals: u64,
     decisions: u64,
-    decided: Decided,
+    decided: InstanceSet,
 }
 
-/// What is known of instances. The slots of a log count up from 1: they are a list.
+/// The state of all instances. Log slots count up from 1, so they are kept in a vector.
 #[derive(Clone, Debug, Default, Hash)]
 struct Instances {
-    slots: Vec<Known>,
-    others: Table<Instance, Known>,
+    slots: Vec<InstanceState>,
+    others: StableMap<Instance, InstanceState>,
 }
 
 impl Instances {
     #[inline]
-    fn entry(&mut self, instance: Instance) -> &mut Known {
-        /// So much further than the last slot is still the same list.
-        const GAP: usize = 1 << 10;
+    fn entry(&mut self, instance: Instance) -> &mut InstanceState {
+        /// A slot at most this far past the last one still goes into the vector.
+        const MAX_SLOT_GAP: usize = 1 << 10;
         let slot = instance.0 as usize;
-        if instance.1 != 0 || slot >= self.slots.len() + GAP {
+        if instance.1 != 0 || slot >= self.slots.len() + MAX_SLOT_GAP {
             return self.others.entry(instance);
         }
         if slot >= self.slots.len() {
-            self.slots.resize(slot + 1, Known::default());
+            self.slots.resize(slot + 1, InstanceState::default());
         }
         &mut self.slots[slot]
     }
 }
 
-/// A set of instances: a run of slots, as of a log, and others.
+/// A set of instances, stored as one range of slots and the rest.
 #[derive(Clone, Debug, Default, Hash)]
-struct Decided {
+struct InstanceSet {
     run: std::ops::Range<u64>,
-    others: Table<Instance, ()>,
+    others: StableMap<Instance, ()>,
 }
 
-impl Decided {
+impl InstanceSet {
     /// Whether the instance is new to the set.
     #[inline]
     fn insert(&mut self, instance: Instance) -> bool {
@@ -125,7 +128,7 @@ impl Decided {
     }
 }
 
-impl<S: Decides + 'static> Oracle<S> for Contract {
+impl<S: ConsensusNode + 'static> Oracle<S> for ConsensusOracle {
     crate::fork_by_clone!(S);
 
     /// The clause that was broken last.
@@ -134,7 +137,7 @@ impl<S: Decides + 'static> Oracle<S> for Contract {
     }
 
     fn after_step(&mut self, _at: Time, node: NodeId, server: &S) -> Result<(), String> {
-        let Contract { instances, rivals, nodes, .. } = self;
+        let ConsensusOracle { instances, rivals, nodes, .. } = self;
         let own = &mut nodes[node.index()];
         own.proposals = server.proposed(own.proposals, &mut |instance, value| {
             let known = instances.entry(instance);
@@ -157,7 +160,7 @@ impl<S: Decides + 'static> Oracle<S> for Contract {
             }
         });
         let (clause, sentence) = if let Some(instance) = strange {
-            ("validity", format!("{node} decided {} by a value that nobody proposed", S::show(instance)))
+            ("validity", format!("{node} decided {} with a value that nobody proposed", S::show(instance)))
         } else if let Some((instance, by)) = other {
             ("agreement", format!("{by} and {node} decided {} differently", S::show(instance)))
         } else if let Some(instance) = twice {
@@ -182,7 +185,7 @@ mod tests {
 
     /// Proposes and decides what its lists say, one after another.
     #[derive(Default)]
-    struct Parrot {
+    struct ScriptedNode {
         proposed: Vec<(Instance, u64)>,
         decided: Vec<(Instance, u64)>,
     }
@@ -192,7 +195,7 @@ mod tests {
         list.len() as u64
     }
 
-    impl Decides for Parrot {
+    impl ConsensusNode for ScriptedNode {
         fn proposed(&self, cursor: u64, tell: &mut dyn FnMut(Instance, u64)) -> u64 {
             told(&self.proposed, cursor, tell)
         }
@@ -209,9 +212,9 @@ mod tests {
     /// What the oracles say when n1 proposes 7 for slot 1 and decides `first`, and then n2 decides
     /// `second`.
     fn judged(first: &[(Instance, u64)], second: &[(Instance, u64)]) -> Vec<String> {
-        let mut oracles = oracles::<Parrot>(2);
-        let n1 = Parrot { proposed: vec![((1, 0), 7), ((1, 0), 8)], decided: first.to_vec() };
-        let n2 = Parrot { decided: second.to_vec(), ..Parrot::default() };
+        let mut oracles = oracles::<ScriptedNode>(2);
+        let n1 = ScriptedNode { proposed: vec![((1, 0), 7), ((1, 0), 8)], decided: first.to_vec() };
+        let n2 = ScriptedNode { decided: second.to_vec(), ..ScriptedNode::default() };
         let mut said = Vec::new();
         for oracle in &mut oracles {
             for (node, server) in [(NodeId(0), &n1), (NodeId(1), &n2)] {

@@ -1,9 +1,10 @@
-//! A key-value store as a state machine: read, write and compare-and-set of keys, and beside them
-//! transactions, sets, counters, queues, locks, logs and accounts ([`objects`]).
+//! The key-value state machine that the reference protocols replicate. It serves read, write and
+//! compare-and-set, and also transactions, sets, counters, queues, locks, logs and accounts
+//! ([`objects`]).
 //!
-//! Commands and replies of registers are small binary records; a value is an eight-byte number
-//! followed by padding, so that a workload can choose its size without the checker having to
-//! compare strings. Those of other objects are JSON behind a byte that says so.
+//! Register commands and replies are small binary records. A value is an eight-byte number followed
+//! by padding, so that a workload can choose the value size while the checker only compares
+//! numbers. Commands and replies of other objects are a tag byte followed by JSON.
 
 mod cells;
 mod objects;
@@ -14,12 +15,12 @@ use std::hash::Hasher;
 use base::{Bytes, Fingerprint};
 use history::{Answer, Completion, Datum, ErrorKind, Function, Invocation, NIL, Request};
 
-use crate::actor::Malformed;
+use crate::actor::DecodeError;
 use crate::state_machine::{Access, Service, StateMachine};
-use cells::{Cells, Use};
-use objects::{Call, Refused};
+use cells::{CellAccess, Cells};
+use objects::{Call, Rejection};
 
-/// The store: number of a key to its value.
+/// The store, which maps numeric keys to values.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Kv {
     /// With the fingerprint of each key and its value.
@@ -89,7 +90,7 @@ impl Kv {
 
     fn reply(&self, question: &[u8]) -> Bytes {
         if question.first() == Some(&CALL) {
-            return call(Use::Question(&self.cells), question);
+            return call(CellAccess::Question(&self.cells), question);
         }
         match head(question) {
             Some((READ, key)) => match self.values.get(&key) {
@@ -104,7 +105,7 @@ impl Kv {
 impl StateMachine for Kv {
     fn apply(&mut self, command: &[u8]) -> Bytes {
         if command.first() == Some(&CALL) {
-            return call(Use::Command(&mut self.cells), command);
+            return call(CellAccess::Command(&mut self.cells), command);
         }
         let Some((function, key)) = head(command) else { return Bytes::from_static(&[INVALID]) };
         match function {
@@ -143,7 +144,7 @@ impl StateMachine for Kv {
         bytes.into()
     }
 
-    fn restore(snapshot: &Bytes) -> Result<Self, Malformed> {
+    fn restore(snapshot: &Bytes) -> Result<Self, DecodeError> {
         let mut store = Kv::default();
         let mut at = 0;
         while at < snapshot.len() {
@@ -151,11 +152,11 @@ impl StateMachine for Kv {
                 store.cells = Cells::restore(&snapshot[at + 4..])?;
                 break;
             }
-            let head = snapshot.get(at..at + 8).ok_or_else(|| Malformed("snapshot ends in a key".into()))?;
+            let head = snapshot.get(at..at + 8).ok_or_else(|| DecodeError("snapshot ends in a key".into()))?;
             let key = u32::from_le_bytes(head[..4].try_into().expect("four bytes"));
             let length = u32::from_le_bytes(head[4..].try_into().expect("four bytes")) as usize;
             if snapshot.len() < at + 8 + length {
-                return Err(Malformed("snapshot ends in a value".into()));
+                return Err(DecodeError("snapshot ends in a value".into()));
             }
             store.set(key, &snapshot[at + 8..at + 8 + length]);
             at += 8 + length;
@@ -173,11 +174,11 @@ impl StateMachine for Kv {
         let place = [object.clone(), key.clone()];
         let written = objects::touched(&self.cells, &place, steps, |kind| kind != "r")?.digest();
         let mut touched = objects::touched(&self.cells, &place, steps, |_| true)?;
-        Some((written, call(Use::Command(&mut touched), command)))
+        Some((written, call(CellAccess::Command(&mut touched), command)))
     }
 
     fn lose_prefetched(&mut self) {
-        objects::lose_prefetched(&mut Use::Command(&mut self.cells));
+        objects::lose_prefetched(&mut CellAccess::Command(&mut self.cells));
     }
 }
 
@@ -222,7 +223,7 @@ impl Service for Kv {
         let Request { function, key, .. } = invocation.request;
         let asked: Datum = [invocation.object.into(), function.name().into(), key.into(), invocation.value()].into();
         let bytes = format!("{}{asked}", char::from(CALL)).into();
-        Some(if is_question(invocation) { Access::Query(bytes) } else { Access::Command(bytes) })
+        Some(if is_read_only(invocation) { Access::Query(bytes) } else { Access::Command(bytes) })
     }
 
     fn answer(invocation: &Invocation, reply: &Bytes) -> Answer {
@@ -243,7 +244,7 @@ fn asked(command: &[u8]) -> Option<Datum> {
 }
 
 /// Does what a command or question asks of an object that is no register.
-fn call(mut cells: Use<'_>, command: &[u8]) -> Bytes {
+fn call(mut cells: CellAccess<'_>, command: &[u8]) -> Bytes {
     let asked = asked(command).unwrap_or_default();
     let [object, function, key, value] = asked.items() else { return Bytes::from_static(&[INVALID]) };
     let (Some(name), Some(function)) = (object.text(), function.text().and_then(Function::find)) else {
@@ -251,12 +252,12 @@ fn call(mut cells: Use<'_>, command: &[u8]) -> Bytes {
     };
     match objects::serve(&mut cells, name, &Call { place: [object.clone(), key.clone()], function, value }) {
         Ok(answer) => format!("{}{answer}", char::from(ANSWER)).into(),
-        Err(Refused) => Bytes::from_static(&[CONFLICT]),
+        Err(Rejection) => Bytes::from_static(&[CONFLICT]),
     }
 }
 
 /// Whether it changes nothing: then it is a question, and needs no place in the log.
-fn is_question(invocation: &Invocation) -> bool {
+fn is_read_only(invocation: &Invocation) -> bool {
     let reads = |step: &Datum| matches!(step.items().first().and_then(Datum::text), Some("r" | "poll"));
     match invocation.request.function {
         Function::Txn => invocation.body.items().iter().all(reads),

@@ -1,3 +1,6 @@
+//! Coverage marks: named rare code paths of a protocol, so that a seed search can report which ones
+//! it never reached.
+
 /// Makes the registry of rare paths of a specimen: `enum Mark`, with a variant for each, and
 /// `const MARKS: &[&str]`, their names. At most 64.
 ///

@@ -1,3 +1,6 @@
+//! The outputs of an actor's step (messages, disk writes, timers and completions) and the buffer
+//! that collects them.
+
 use std::borrow::Cow;
 use std::hash::{Hash, Hasher};
 use std::time::Duration;
@@ -8,8 +11,8 @@ use history::{Answer, Completion};
 use crate::actor::{Address, TimerId, Token};
 use crate::records::Records;
 
-/// A point in the sequence of an actor's durable writes: "everything up to the n-th write of this
-/// life".
+/// A position in an actor's sequence of durable writes: all writes up to the n-th since its last
+/// restart.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Barrier(pub u64);
 
@@ -51,7 +54,7 @@ pub enum DiskWrite {
     },
 }
 
-/// One thing that an actor wants done.
+/// One effect that an actor requests from its runtime.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Output<M> {
@@ -64,7 +67,7 @@ pub enum Output<M> {
         /// What must be durable first.
         after: Barrier,
     },
-    /// The same of a lie ([`Liar`](crate::Liar)): runtimes count whether anybody acts on it.
+    /// The same of a lie ([`ByzantineNode`](crate::ByzantineNode)): runtimes count whether anybody acts on it.
     Lie {
         /// Whom to.
         to: Address,
@@ -136,7 +139,7 @@ pub enum Output<M> {
     Halt(String),
 }
 
-/// Where a step's answers go: one reusable list, in order.
+/// The reusable buffer that collects a step's outputs, in order.
 ///
 /// Invariant: `written` counts the writes of this life of the actor that uses it, so barriers only
 /// grow.

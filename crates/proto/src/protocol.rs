@@ -1,12 +1,15 @@
+//! The [`Protocol`] trait, which creates a protocol's servers and clients and declares its
+//! invariants and the faults it tolerates.
+
 use std::collections::BTreeMap;
 use std::hash::Hasher;
 use std::time::Duration;
 
-use base::{Lies, NodeId, Time};
+use base::{ByzantineModes, NodeId, Time};
 
-use crate::actor::{Actor, Context, Message, Recovered, TimerId};
+use crate::actor::{Actor, Context, Message, RecoveredState, TimerId};
 
-/// All participants of a specimen: how its servers and clients come up.
+/// A protocol: how its servers and clients start.
 ///
 /// A value of the type holds the settings of one cluster (size, timeouts, planted bug). Adding a
 /// specimen is one crate under `protocols/` with one type that implements this, and one line in the
@@ -20,14 +23,14 @@ pub trait Protocol: Send + Sync + 'static {
     type Client: Actor<Message = Self::Message> + Send;
 
     /// Starts or restarts a server with what its disk kept. The only way to come up.
-    fn boot(&self, me: NodeId, disk: Recovered, ctx: &mut Context<'_, Self::Message>) -> Self::Server;
+    fn boot(&self, me: NodeId, disk: RecoveredState, ctx: &mut Context<'_, Self::Message>) -> Self::Server;
 
     /// Starts a client. Clients have no disk.
     fn client(&self, ctx: &mut Context<'_, Self::Message>) -> Self::Client;
 
     /// What its cluster promises to survive, beyond what every protocol must.
-    fn survives(&self) -> Survives {
-        Survives::default()
+    fn survives(&self) -> FaultTolerance {
+        FaultTolerance::default()
     }
 
     /// The same cluster for a simulated world, where what only costs time can be cheaper:
@@ -42,7 +45,7 @@ pub trait Protocol: Send + Sync + 'static {
 
     /// The servers that lie from each of their boots on, and how: for settings that include liars.
     /// A fault can make a liar of any other.
-    fn liars(&self) -> Vec<(NodeId, Lies)> {
+    fn liars(&self) -> Vec<(NodeId, ByzantineModes)> {
         Vec::new()
     }
 
@@ -66,7 +69,7 @@ pub trait Protocol: Send + Sync + 'static {
 /// synced, pauses, partitions, lost and late messages. A world keeps random faults within it, so
 /// that a correct protocol raises no alarm; scripts may go beyond.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Survives {
+pub struct FaultTolerance {
     /// How many servers may be gone for good while the others still make progress.
     pub lost: usize,
     /// How many of these may come back under their old name with an empty disk: wiped, or another
@@ -80,15 +83,15 @@ pub struct Survives {
     pub replays: bool,
 }
 
-impl Default for Survives {
+impl Default for FaultTolerance {
     /// No server may be lost; clocks may do what they like, and old messages may come again.
     fn default() -> Self {
-        Survives { lost: 0, wiped: 0, drift_ppm: u32::MAX, replays: true }
+        FaultTolerance { lost: 0, wiped: 0, drift_ppm: u32::MAX, replays: true }
     }
 }
 
-/// An invariant over all servers, checked incrementally: it is shown a server after each of its
-/// steps.
+/// An invariant over all servers. It is checked incrementally, by inspecting a server after each of
+/// its steps.
 pub trait Oracle<S>: Send + Sync {
     /// The name of the property: `election-safety`.
     fn name(&self) -> &'static str;

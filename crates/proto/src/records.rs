@@ -1,3 +1,6 @@
+//! A reference-counted batch of log records, which a log, its disk and its messages can share
+//! without copying.
+
 use std::fmt;
 use std::hash::{Hash, Hasher};
 use std::ops::Deref;
@@ -5,7 +8,7 @@ use std::sync::Arc;
 
 use base::Bytes;
 
-/// Records that are shared together: a copy costs one count, however many there are.
+/// A shared batch of records. Cloning it increments one reference count.
 ///
 /// A log, its disk and the messages that carry it elsewhere can hold the same ones, so that sharing
 /// costs once a batch and not once a record. It reads as a slice, and is compared and hashed as

@@ -1,3 +1,6 @@
+//! The traits of a replicated state machine, and the translation between client operations and its
+//! commands.
+
 use std::time::Duration;
 
 use base::{Bytes, Time};
@@ -18,7 +21,7 @@ pub trait StateMachine: Clone + Default + Send + 'static {
     fn snapshot(&self) -> Bytes;
 
     /// The state that [`snapshot`](Self::snapshot) made, or what is wrong with the bytes.
-    fn restore(snapshot: &Bytes) -> Result<Self, crate::Malformed>;
+    fn restore(snapshot: &Bytes) -> Result<Self, crate::DecodeError>;
 
     /// A hash of the state: equal states have equal digests, on every machine.
     fn digest(&self) -> u64;
@@ -76,7 +79,7 @@ pub trait StateMachine: Clone + Default + Send + 'static {
     }
 }
 
-/// Something that a client is told without having asked.
+/// A notification that a client receives without a request.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Event {
     /// Whom: see [`StateMachine::listener`].
@@ -94,7 +97,8 @@ pub enum Access {
     Query(Bytes),
 }
 
-/// A state machine that serves an object: the two translations that its clients need.
+/// A state machine that serves a workload's object. It translates operations to commands, and
+/// replies to completions.
 pub trait Service: StateMachine {
     /// The command or question that does `request`.
     fn access(request: &Request) -> Access;

@@ -1,15 +1,18 @@
-//! Frames on a connection between nodes, or between a client and a node.
+//! The frame format on connections between nodes, and between a client and a node.
 //!
-//! A frame is `length: u32` (little endian, of what follows), `kind: u8`, then the payload. The
-//! first frame of a connection is a [`Kind::Hello`] that says who dialled: a node's connection
-//! carries messages one way, from the dialler; a client's carries them both ways. Relays of the
-//! testbed forward, delay and drop whole frames and know no more than this.
+//! A frame is `length: u32` (little endian, counting what follows), `kind: u8`, then the payload.
+//! The first frame of a connection is a [`FrameKind::Hello`] that identifies the side that
+//! connected. A connection between nodes carries messages only from that side; a client's
+//! connection carries them both ways. The testbed's relays forward, delay and drop whole frames,
+//! and know nothing else about them.
 
-use base::{Bytes, Lies, NodeId};
+#[doc(hidden)]
+pub use crate::compat::wire::*;
+use base::{Bytes, ByzantineModes, NodeId};
 
-use crate::actor::Malformed;
+use crate::actor::DecodeError;
 
-/// Longest frame that is read: a larger length means that the peer does not speak this protocol.
+/// The longest frame that is accepted. A larger length means that the peer speaks another protocol.
 pub const MAX_FRAME: usize = 64 << 20;
 
 /// Bytes of a frame before its payload.
@@ -18,7 +21,7 @@ pub const HEADER: usize = 5;
 /// What a frame carries.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(u8)]
-pub enum Kind {
+pub enum FrameKind {
     /// Who dialled: see [`Hello`].
     Hello = 1,
     /// A message of the protocol.
@@ -29,25 +32,24 @@ pub enum Kind {
     Observation = 4,
 }
 
-/// A frame that one of our own nodes understands beside those of [`Kind`], for the sake of nodes
-/// that lie.
+/// A frame of a built-in node: one of the [`FrameKind`]s, or one that controls Byzantine behaviour.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Frame {
     /// One of the usual.
-    Usual(Kind, Bytes),
+    Usual(FrameKind, Bytes),
     /// From the conductor: lie in these ways from now on, until the next such frame.
-    Lie(Lies),
+    Lie(ByzantineModes),
     /// A message that a liar has sent: to be taken like any other, and counted.
     Lied(Bytes),
 }
 
-/// The kinds of the frames that are not in [`Kind`].
+/// The kinds of the frames that are not in [`FrameKind`].
 const LIE: u8 = 5;
 const LIED: u8 = 6;
 
 /// Appends the frame that makes a liar of a node, or an honest one of a liar.
-pub fn put_lies(buffer: &mut Vec<u8>, lies: Lies) {
+pub fn put_lies(buffer: &mut Vec<u8>, lies: ByzantineModes) {
     put_raw(buffer, LIE, &[lies.bits()]);
 }
 
@@ -60,9 +62,9 @@ pub fn put_lied(buffer: &mut Vec<u8>, message: &[u8]) {
 ///
 /// # Errors
 /// What is wrong with the frame.
-pub fn open_any(frame: &Bytes) -> Result<Frame, Malformed> {
+pub fn open_any(frame: &Bytes) -> Result<Frame, DecodeError> {
     match frame.get(4..) {
-        Some([LIE, bits]) => Ok(Frame::Lie(Lies::from_bits(*bits))),
+        Some([LIE, bits]) => Ok(Frame::Lie(ByzantineModes::from_bits(*bits))),
         Some([LIED, ..]) => Ok(Frame::Lied(frame.slice(HEADER..))),
         _ => open_frame(frame).map(|(kind, payload)| Frame::Usual(kind, payload)),
     }
@@ -91,17 +93,17 @@ impl Hello {
     }
 
     /// Reads the payload of a hello frame.
-    pub fn decode(payload: &[u8]) -> Result<Self, Malformed> {
+    pub fn decode(payload: &[u8]) -> Result<Self, DecodeError> {
         match payload {
             [1, low, high] => Ok(Hello::Node(NodeId(u16::from_le_bytes([*low, *high])))),
             [2, 0, 0] => Ok(Hello::Client),
-            _ => Err(Malformed(format!("hello of {} bytes", payload.len()))),
+            _ => Err(DecodeError(format!("hello of {} bytes", payload.len()))),
         }
     }
 }
 
 /// Appends a frame to `buffer`.
-pub fn put_frame(buffer: &mut Vec<u8>, kind: Kind, payload: &[u8]) {
+pub fn put_frame(buffer: &mut Vec<u8>, kind: FrameKind, payload: &[u8]) {
     put_raw(buffer, kind as u8, payload);
 }
 
@@ -114,23 +116,23 @@ fn put_raw(buffer: &mut Vec<u8>, kind: u8, payload: &[u8]) {
 
 /// The size in bytes of the whole frame at the front of `buffer`, header included; `None` if more
 /// bytes are needed.
-pub fn frame_size(buffer: &[u8]) -> Result<Option<usize>, Malformed> {
+pub fn frame_size(buffer: &[u8]) -> Result<Option<usize>, DecodeError> {
     let Some(prefix) = buffer.first_chunk::<4>() else { return Ok(None) };
     let length = u32::from_le_bytes(*prefix) as usize;
     if length == 0 || length > MAX_FRAME {
-        return Err(Malformed(format!("frame of {length} bytes")));
+        return Err(DecodeError(format!("frame of {length} bytes")));
     }
     Ok((buffer.len() >= 4 + length).then_some(4 + length))
 }
 
 /// Splits a whole frame into kind and payload. `frame` must be as long as [`frame_size`] said.
-pub fn open_frame(frame: &Bytes) -> Result<(Kind, Bytes), Malformed> {
+pub fn open_frame(frame: &Bytes) -> Result<(FrameKind, Bytes), DecodeError> {
     let kind = match frame.get(4) {
-        Some(1) => Kind::Hello,
-        Some(2) => Kind::Message,
-        Some(3) => Kind::Probe,
-        Some(4) => Kind::Observation,
-        other => return Err(Malformed(format!("frame of kind {other:?}"))),
+        Some(1) => FrameKind::Hello,
+        Some(2) => FrameKind::Message,
+        Some(3) => FrameKind::Probe,
+        Some(4) => FrameKind::Observation,
+        other => return Err(DecodeError(format!("frame of kind {other:?}"))),
     };
     Ok((kind, frame.slice(HEADER..)))
 }

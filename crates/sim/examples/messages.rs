@@ -19,7 +19,7 @@ use std::collections::BinaryHeap;
 use std::time::Duration;
 
 use base::{Bytes, NodeId, Rng, Seed};
-use proto::{Actor, Address, Context, Input, Malformed, Message, Protocol, Recovered, TimerId};
+use proto::{Actor, Address, Context, DecodeError, Input, Message, Protocol, RecoveredState, TimerId};
 use sim::{Network, Options, World};
 
 const TICK: TimerId = TimerId(0);
@@ -50,9 +50,9 @@ impl Message for Ping {
         buffer.extend_from_slice(&self.number.to_le_bytes());
     }
 
-    fn decode(bytes: &Bytes) -> Result<Self, Malformed> {
+    fn decode(bytes: &Bytes) -> Result<Self, DecodeError> {
         let number = bytes.get(1..9).and_then(|word| word.try_into().ok()).map(u64::from_le_bytes);
-        number.map(|number| Ping { wants_echo: bytes[0] == 1, number }).ok_or(Malformed("a short ping".into()))
+        number.map(|number| Ping { wants_echo: bytes[0] == 1, number }).ok_or(DecodeError("a short ping".into()))
     }
 
     fn kind(&self) -> &'static str {
@@ -109,7 +109,7 @@ impl Protocol for Echo {
     type Server = Server;
     type Client = Client;
 
-    fn boot(&self, me: NodeId, _disk: Recovered, ctx: &mut Context<'_, Ping>) -> Server {
+    fn boot(&self, me: NodeId, _disk: RecoveredState, ctx: &mut Context<'_, Ping>) -> Server {
         match self.workload {
             Workload::Mesh => ctx.out.set_timer(TICK, ctx.rng.duration(Duration::ZERO..=PERIOD)),
             Workload::Window if me.0 > 0 => {

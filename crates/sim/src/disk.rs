@@ -9,13 +9,13 @@
 //! it: for the log, it and all that follows; for a blob, the new content. What had been *synced*
 //! and fails its checksum (bit rot) is another matter: the actor has promised things on the
 //! strength of it. Then the server does not boot at all, as a node of the real runtime does not:
-//! see [`proto::Recovered`].
+//! see [`proto::RecoveredState`].
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 use base::Bytes;
-use proto::{Barrier, DiskWrite, Recovered};
+use proto::{Barrier, DiskWrite, RecoveredState};
 
 use crate::choices::{Choices, Stream};
 
@@ -183,7 +183,7 @@ impl Platter {
     ///
     /// # Errors
     /// What had been durable and fails its checksum.
-    pub(crate) fn recovered(&self) -> Result<Recovered, String> {
+    pub(crate) fn recovered(&self) -> Result<RecoveredState, String> {
         let (records, blobs) = &self.health.rotten;
         if let Some(index) = records.first() {
             return Err(format!("record {index} of its log fails its checksum"));
@@ -192,8 +192,9 @@ impl Platter {
             return Err(format!("blob `{name}` fails its checksum"));
         }
         let log = self.log.iter().cloned().collect();
-        let recovered = Recovered { first_index: self.first_index, log, blobs: self.blobs.clone(), replaced: false };
-        Ok(Recovered { replaced: self.health.replaced && recovered.is_empty(), ..recovered })
+        let recovered =
+            RecoveredState { first_index: self.first_index, log, blobs: self.blobs.clone(), replaced: false };
+        Ok(RecoveredState { replaced: self.health.replaced && recovered.is_empty(), ..recovered })
     }
 
     // What is wrong with it.
@@ -304,7 +305,7 @@ mod tests {
         platter.write(DiskWrite::Append(Bytes::from_static(text.as_bytes())));
     }
 
-    fn recovered(platter: &Platter) -> Recovered {
+    fn recovered(platter: &Platter) -> RecoveredState {
         platter.recovered().expect("nothing is rotten")
     }
 

@@ -19,6 +19,8 @@
 //! small generic `troupe` (actors, messages under way, oracles) behind a trait that speaks of slot
 //! numbers: a new protocol compiles one `step`.
 
+#![forbid(unsafe_code)]
+
 mod act;
 mod choices;
 mod compat;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use base::{Lies, NodeId};
+use base::{ByzantineModes, NodeId};
 
 use crate::event::Who;
 use crate::world::World;
@@ -41,9 +41,9 @@ impl Rumours {
 
 impl World {
     /// From now on a server lies in these ways, until it crashes or is told otherwise
-    /// ([`Lies::NONE`]). Whatever it is told, it goes on as an honest one would: only what it says
+    /// ([`ByzantineModes::NONE`]). Whatever it is told, it goes on as an honest one would: only what it says
     /// is changed on its way out.
-    pub fn lie(&mut self, node: NodeId, lies: Lies) {
+    pub fn lie(&mut self, node: NodeId, lies: ByzantineModes) {
         if self.lies(node) != lies {
             let what = if lies.is_empty() { "is honest again".into() } else { format!("lies: {lies}") };
             self.tell(format!("{node} {what}"));
@@ -53,7 +53,7 @@ impl World {
     }
 
     /// In which ways a server lies.
-    pub fn lies(&self, node: NodeId) -> Lies {
+    pub fn lies(&self, node: NodeId) -> ByzantineModes {
         self.cast.lies(Who(node.0)).0
     }
 

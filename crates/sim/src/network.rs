@@ -343,7 +343,7 @@ impl Links {
             // The rule is the one that relays of the real testbed obey, so it draws from a
             // generator of its own.
             let mut rng = Rng::new(Seed(u64::from(draws.choose(u32::MAX))));
-            let fault::Fate::Deliver { after: delay } = rule.fate(&mut rng) else {
+            let fault::Delivery::Deliver { after: delay } = rule.fate(&mut rng) else {
                 bitten.0 += 1;
                 return Err(Fate::Lost);
             };

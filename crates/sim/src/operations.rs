@@ -6,7 +6,8 @@ use std::time::Duration;
 
 use base::{NodeId, ProcessId, Time};
 use history::{
-    Action, AdminOperation, Answer, Completion, Datum, ErrorKind, Invocation, NIL, Operation, Outcome, Phase, Request,
+    AdminAction, AdminOperation, Answer, Completion, Datum, ErrorKind, Invocation, NIL, Operation, Outcome, Phase,
+    Request,
 };
 use proto::{Address, Target, Token};
 
@@ -22,7 +23,7 @@ struct Operator {
     client: u32,
     think: (Duration, Duration),
     /// What it asks for, the last first.
-    actions: Vec<(Action, Target)>,
+    actions: Vec<(AdminAction, Target)>,
 }
 
 #[derive(Clone, Default)]
@@ -49,7 +50,7 @@ struct Entry {
     operation: Operation,
     target: Target,
     /// What an operator asked; the request means nothing then.
-    action: Option<Action>,
+    action: Option<AdminAction>,
     client: u32,
     open: bool,
 }
@@ -88,11 +89,18 @@ impl Operations {
     }
 
     /// Writes an operator's action down before it is asked.
-    pub(crate) fn claim_action(&mut self, client: u32, action: Action, target: Target, now: Time) -> Token {
+    pub(crate) fn claim_action(&mut self, client: u32, action: AdminAction, target: Target, now: Time) -> Token {
         self.claim_any(client, Request::read(0), Some(action), target, now)
     }
 
-    fn claim_any(&mut self, client: u32, request: Request, action: Option<Action>, target: Target, now: Time) -> Token {
+    fn claim_any(
+        &mut self,
+        client: u32,
+        request: Request,
+        action: Option<AdminAction>,
+        target: Target,
+        now: Time,
+    ) -> Token {
         let token = Token(self.all.len() as u32);
         let node = match target {
             Target::Node(node) | Target::Only(node) => node,
@@ -253,18 +261,23 @@ impl Operations {
     }
 
     /// What an operator asked for, if the operation is one of an operator.
-    pub(crate) fn action(&self, token: Token) -> Option<Action> {
+    pub(crate) fn action(&self, token: Token) -> Option<AdminAction> {
         self.all.get(token.0 as usize)?.action
     }
 
     /// Lets a further client ask for these actions, one after another.
-    pub(crate) fn operate(&mut self, client: u32, think: (Duration, Duration), mut actions: Vec<(Action, Target)>) {
+    pub(crate) fn operate(
+        &mut self,
+        client: u32,
+        think: (Duration, Duration),
+        mut actions: Vec<(AdminAction, Target)>,
+    ) {
         actions.reverse();
         self.operators.push(Operator { client, think, actions });
     }
 
     /// The next action, if this client is an operator.
-    pub(crate) fn next_action(&mut self, client: u32) -> Option<(Action, Target)> {
+    pub(crate) fn next_action(&mut self, client: u32) -> Option<(AdminAction, Target)> {
         self.operators.iter_mut().find(|operator| operator.client == client)?.actions.pop()
     }
 

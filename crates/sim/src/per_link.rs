@@ -1,7 +1,7 @@
 //! Something for each link: a table of all pairs while participants are few, and of many only what
 //! was ever set.
 
-use base::Table;
+use base::StableMap;
 
 use crate::event::Who;
 
@@ -17,7 +17,7 @@ pub(crate) struct PerLink<T> {
     /// By `from * width + to`. Empty until something is set, and when participants are many.
     all: Vec<T>,
     /// By both numbers, when participants are many.
-    some: Table<u64, T>,
+    some: StableMap<u64, T>,
 }
 
 impl<T: Copy + Default + PartialEq> PerLink<T> {

@@ -50,7 +50,7 @@ use std::time::Duration;
 use base::units::{parse_duration, parse_share};
 use base::{NodeId, Seed};
 use fault::LinkRule;
-use history::{Action, Request};
+use history::{AdminAction, Request};
 use proto::{Address, Parameters, Target};
 
 use crate::act::Act;
@@ -302,9 +302,9 @@ impl Player<'_> {
     fn administer(&mut self, verb: &str, words: &[&str]) -> Result<(), String> {
         let nodes = words.iter().map(|word| self.node(word)).collect::<Result<Vec<_>, _>>()?;
         let (action, target) = match (verb, &nodes[..]) {
-            ("members", [_, ..]) => (Action::Members(nodes.into_iter().collect()), Target::Leader),
-            ("transfer", [node]) => (Action::Transfer(*node), Target::Leader),
-            ("compact", [node]) => (Action::Compact, Target::Only(*node)),
+            ("members", [_, ..]) => (AdminAction::Members(nodes.into_iter().collect()), Target::Leader),
+            ("transfer", [node]) => (AdminAction::Transfer(*node), Target::Leader),
+            ("compact", [node]) => (AdminAction::Compact, Target::Only(*node)),
             _ => return Err("write it like `members n1 n2`, `transfer n2` or `compact n1`".into()),
         };
         let client = self.idle_client()?;

@@ -15,7 +15,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use base::{NodeId, Time};
-use history::{Action, Function, Request};
+use history::{AdminAction, Function, Request};
 use proto::{Target, TimerId};
 use serde::{Deserialize, Serialize};
 
@@ -183,7 +183,7 @@ impl World {
     }
 
     /// An action that a client is about to be asked for.
-    pub(crate) fn note_action(&mut self, client: u32, action: Action, target: Target) {
+    pub(crate) fn note_action(&mut self, client: u32, action: AdminAction, target: Target) {
         self.log.more = false;
         self.note(|_| Step::Administer(client, action.to_string(), Aim::at(target)));
     }
@@ -274,7 +274,7 @@ impl Puppet {
                 Some((request, target)) => world.invoke(*client, request, target).is_some(),
                 None => false,
             },
-            Step::Administer(client, action, aim) => match action.parse::<Action>() {
+            Step::Administer(client, action, aim) => match action.parse::<AdminAction>() {
                 Ok(action) => world.administer(*client, action, aim.target()).is_some(),
                 Err(_) => false,
             },

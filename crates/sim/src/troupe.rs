@@ -8,11 +8,11 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-use base::{Bytes, Fingerprint, Lies, NodeId, Rng, Seed};
+use base::{Bytes, ByzantineModes, Fingerprint, NodeId, Rng, Seed};
 use history::Answer;
 use proto::{
-    Actor, Address, Barrier, Context, DiskWrite, Input, Liar, Message, Now, Observation, Oracle, Out, Output, Protocol,
-    Recovered, Survives, TimerId, Token,
+    Actor, Address, Barrier, ByzantineNode, Context, DiskWrite, FaultTolerance, Input, Message, Now, Observation,
+    Oracle, Out, Output, Protocol, RecoveredState, TimerId, Token,
 };
 
 use crate::choices::Stream;
@@ -74,7 +74,7 @@ impl fmt::Display for Handed {
 /// The actors of a protocol, as the core sees them.
 pub(crate) trait Cast {
     /// Brings a server up with what its disk kept.
-    fn boot(&mut self, core: &mut Core, who: Who, disk: Recovered);
+    fn boot(&mut self, core: &mut Core, who: Who, disk: RecoveredState);
     /// Brings a client up.
     fn add_client(&mut self, core: &mut Core, who: Who);
     /// Hands a message to a participant that is up: the input that comes most often, in registers.
@@ -87,9 +87,9 @@ pub(crate) trait Cast {
     /// A server loses its memory.
     fn crash(&mut self, core: &Core, who: Who);
     /// Makes a liar of a server, or an honest one of a liar.
-    fn lie(&mut self, who: Who, lies: Lies, seed: Seed);
+    fn lie(&mut self, who: Who, lies: ByzantineModes, seed: Seed);
     /// In which ways a server lies, and how many lies it has told.
-    fn lies(&self, who: Who) -> (Lies, u64);
+    fn lies(&self, who: Who) -> (ByzantineModes, u64);
     /// Forgets a message.
     fn free(&mut self, mail: u32);
     /// Copies a message.
@@ -115,7 +115,7 @@ pub(crate) trait Cast {
     /// Looks at the messages that will be handed over next, and at whom they go to.
     fn warm(&self, core: &Core);
     /// What the protocol promises to survive.
-    fn survives(&self) -> Survives;
+    fn survives(&self) -> FaultTolerance;
     /// Messages that are kept.
     fn mail(&self) -> usize;
     /// Itself, to be asked for the typed actors.
@@ -148,7 +148,7 @@ struct Seat<A: Actor> {
     written: Barrier,
     rng: Rng,
     /// It lies.
-    liar: Option<Box<Liar<A::Message>>>,
+    liar: Option<Box<ByzantineNode<A::Message>>>,
     /// How many lies it told in earlier times.
     told: u64,
 }
@@ -158,7 +158,7 @@ impl<A: Actor> Seat<A> {
         Seat { actor: None, written: Barrier::NONE, rng: Rng::new(Seed(0)), liar: None, told: 0 }
     }
 
-    fn lie(&mut self, liar: Option<Box<Liar<A::Message>>>) {
+    fn lie(&mut self, liar: Option<Box<ByzantineNode<A::Message>>>) {
         let before = std::mem::replace(&mut self.liar, liar);
         self.told += before.map_or(0, |liar| liar.told());
     }
@@ -344,7 +344,7 @@ impl<P: Protocol> Troupe<P> {
 }
 
 impl<P: Protocol> Cast for Troupe<P> {
-    fn boot(&mut self, core: &mut Core, who: Who, disk: Recovered) {
+    fn boot(&mut self, core: &mut Core, who: Who, disk: RecoveredState) {
         let seat = &mut self.servers[who.index()];
         seat.rng = core.begin_life(who).rng();
         self.out.resume(Barrier::NONE);
@@ -357,7 +357,7 @@ impl<P: Protocol> Cast for Troupe<P> {
         let writes = flush(&mut self.out, &mut self.mail, core, who);
         if let Some((_, lies)) = self.protocol.liars().into_iter().find(|(node, _)| *node == NodeId(who.0)) {
             let seed = Seed(seat.rng.next_u64());
-            seat.lie(Some(Box::new(Liar::new(lies, seed))));
+            seat.lie(Some(Box::new(ByzantineNode::new(lies, seed))));
         }
         self.after_server_step(core, who, BOOT, writes);
     }
@@ -407,13 +407,13 @@ impl<P: Protocol> Cast for Troupe<P> {
         }
     }
 
-    fn lie(&mut self, who: Who, lies: Lies, seed: Seed) {
-        self.servers[who.index()].lie((!lies.is_empty()).then(|| Box::new(Liar::new(lies, seed))));
+    fn lie(&mut self, who: Who, lies: ByzantineModes, seed: Seed) {
+        self.servers[who.index()].lie((!lies.is_empty()).then(|| Box::new(ByzantineNode::new(lies, seed))));
     }
 
-    fn lies(&self, who: Who) -> (Lies, u64) {
+    fn lies(&self, who: Who) -> (ByzantineModes, u64) {
         let Seat { liar, told, .. } = &self.servers[who.index()];
-        liar.as_ref().map_or((Lies::NONE, *told), |liar| (liar.lies(), told + liar.told()))
+        liar.as_ref().map_or((ByzantineModes::NONE, *told), |liar| (liar.lies(), told + liar.told()))
     }
 
     fn free(&mut self, mail: u32) {
@@ -488,7 +488,7 @@ impl<P: Protocol> Cast for Troupe<P> {
         std::hint::black_box(core.queue.arrivals().fold(0, |sum, arrival| sum ^ touch(arrival)));
     }
 
-    fn survives(&self) -> Survives {
+    fn survives(&self) -> FaultTolerance {
         self.protocol.survives()
     }
 

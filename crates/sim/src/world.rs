@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use base::{NodeId, Time};
 use fault::{FaultAction, LinkRule, MachineRule};
-use history::{Action, AdminOperation, Answer, Completion, ErrorKind, Invocation, Operation, Phase, Request};
+use history::{AdminAction, AdminOperation, Answer, Completion, ErrorKind, Invocation, Operation, Phase, Request};
 use proto::{Address, Barrier, Observation, Protocol, Target, Token};
 
 use crate::act::Act;
@@ -379,7 +379,7 @@ impl World {
 
     /// Asks a client to do what an operator asks for. `None` if it has something under way, or
     /// there is no such client.
-    pub fn administer(&mut self, client: u32, action: Action, target: Target) -> Option<Token> {
+    pub fn administer(&mut self, client: u32, action: AdminAction, target: Target) -> Option<Token> {
         let who = Who::at(Address::Client(client), self.core.servers);
         if who.index() >= self.core.people.len() || self.core.operations.is_open(client) {
             return None;
@@ -398,7 +398,7 @@ impl World {
 
     /// Lets a client of its own, beside others, ask for these actions, one after another, with a
     /// pause before each.
-    pub fn operate(&mut self, pause: (Duration, Duration), actions: Vec<(Action, Target)>) {
+    pub fn operate(&mut self, pause: (Duration, Duration), actions: Vec<(AdminAction, Target)>) {
         let client = self.add_client();
         self.core.operations.operate(client, pause, actions);
         self.core.queue.push(self.core.now + pause.0, Event::Think { client });

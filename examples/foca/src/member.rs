@@ -10,7 +10,7 @@ use epidemic::{Note, Notes};
 use foca::{
     Config, Foca, Identity, Member, NoCustomBroadcast, Notification, PeriodicParams, PostcardCodec, Runtime, Timer,
 };
-use proto::{Actor, Address, Context, Input, Protocol, Recovered, TimerId};
+use proto::{Actor, Address, Context, Input, Protocol, RecoveredState, TimerId};
 use rand::SeedableRng;
 use rand::rngs::SmallRng;
 use serde::{Deserialize, Serialize};
@@ -65,7 +65,7 @@ impl Protocol for FocaCluster {
     type Server = FocaMember;
     type Client = Nobody;
 
-    fn boot(&self, me: NodeId, _disk: Recovered, ctx: &mut Context<'_, Bytes>) -> FocaMember {
+    fn boot(&self, me: NodeId, _disk: RecoveredState, ctx: &mut Context<'_, Bytes>) -> FocaMember {
         let rng = SmallRng::seed_from_u64(ctx.rng.next_u64());
         let foca = Foca::new(Name { node: me.0, life: 0 }, self.config(), rng, PostcardCodec);
         // It probes from the moment on when it knows somebody. Members that start together do not

@@ -7,7 +7,7 @@ use std::collections::{BTreeSet, VecDeque};
 use base::{Bytes, NodeId};
 use history::{Completion, ErrorKind, Function, NIL};
 use proto::codec::{Reader, put};
-use proto::{Actor, Address, Barrier, Context, Input, Malformed, Protocol, Recovered, TimerId, Token};
+use proto::{Actor, Address, Barrier, Context, DecodeError, Input, Protocol, RecoveredState, TimerId, Token};
 
 /// The cluster. `hasty`: the primary counts a write before its own disk has it, a mistake for the
 /// world to find.
@@ -31,7 +31,7 @@ impl proto::Message for Message {
         put(buffer, &self.0);
     }
 
-    fn decode(bytes: &Bytes) -> Result<Self, Malformed> {
+    fn decode(bytes: &Bytes) -> Result<Self, DecodeError> {
         let mut reader = Reader::new(bytes);
         let mut next = || reader.number();
         Ok(Message([next()?, next()?, next()?, next()?, next()?, next()?]))
@@ -148,7 +148,7 @@ impl Protocol for PrimaryBackup {
     type Server = Server;
     type Client = Client;
 
-    fn boot(&self, me: NodeId, disk: Recovered, ctx: &mut Context<'_, Message>) -> Server {
+    fn boot(&self, me: NodeId, disk: RecoveredState, ctx: &mut Context<'_, Message>) -> Server {
         let number = |bytes: &[u8]| u64::from_le_bytes(*bytes.first_chunk().expect("it was written whole"));
         let log: Vec<[u64; 2]> = disk.log.iter().map(|record| [number(record), number(&record[8..])]).collect();
         let durable = (0..self.servers).map(|server| if server == me.index() { log.len() } else { 0 }).collect();

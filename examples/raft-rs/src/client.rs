@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use base::{NodeId, Time};
-use history::{Action, Completion, ErrorKind, NIL, Request};
+use history::{AdminAction, Completion, ErrorKind, NIL, Request};
 use proto::{Actor, Address, Context, Input, Service, Target, TimerId, Token, kv::Kv};
 
 use crate::message::{Answer, Message};
@@ -26,7 +26,7 @@ pub struct Client {
 #[derive(Clone, Copy)]
 enum What {
     Request(Request),
-    Action(Action),
+    Action(AdminAction),
 }
 
 struct Pending {

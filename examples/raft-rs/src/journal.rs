@@ -9,7 +9,7 @@ use std::cell::Cell;
 use std::collections::VecDeque;
 
 use base::Bytes;
-use proto::{Barrier, Out, Recovered};
+use proto::{Barrier, Out, RecoveredState};
 use protobuf::Message as _;
 use raft::eraftpb::{ConfState, Entry, HardState, Snapshot};
 use raft::{Error, GetEntriesContext, RaftState, Storage, StorageError};
@@ -58,7 +58,7 @@ fn read<M: protobuf::Message>(bytes: &[u8]) -> M {
 }
 
 impl Journal {
-    pub fn recover(first_members: ConfState, disk: &Recovered) -> Journal {
+    pub fn recover(first_members: ConfState, disk: &RecoveredState) -> Journal {
         let records = disk.first_index + disk.log.len() as u64;
         let mut journal = Journal { first_members, records, ..Journal::default() };
         for bytes in &disk.log {

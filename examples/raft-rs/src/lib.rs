@@ -25,7 +25,7 @@ pub mod settings;
 pub mod specimen;
 
 use base::NodeId;
-use proto::{Context, Oracle, Protocol, Recovered, Survives};
+use proto::{Context, Oracle, Protocol, RecoveredState, FaultTolerance};
 
 use client::Client;
 use message::Message;
@@ -43,7 +43,7 @@ impl Protocol for RaftRs {
     type Server = Server;
     type Client = Client;
 
-    fn boot(&self, me: NodeId, disk: Recovered, ctx: &mut Context<'_, Message>) -> Server {
+    fn boot(&self, me: NodeId, disk: RecoveredState, ctx: &mut Context<'_, Message>) -> Server {
         Server::boot(me, self.settings, &disk, ctx)
     }
 
@@ -51,8 +51,8 @@ impl Protocol for RaftRs {
         Client::new(self.nodes, ctx)
     }
 
-    fn survives(&self) -> Survives {
-        Survives { lost: self.settings.members.saturating_sub(1) / 2, ..Survives::default() }
+    fn survives(&self) -> FaultTolerance {
+        FaultTolerance { lost: self.settings.members.saturating_sub(1) / 2, ..FaultTolerance::default() }
     }
 
     fn oracles(&self) -> Vec<Box<dyn Oracle<Server>>> {

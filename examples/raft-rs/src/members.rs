@@ -1,7 +1,7 @@
 //! Who the members are, and how to come to others.
 
 use base::{NodeId, NodeSet};
-use proto::consensus::replicas::{LogEntry, ReplicaStatus, ReplicaVoters, Replicates};
+use proto::consensus::replicas::{LogEntry, ReplicaStatus, ReplicaVoters, LogReplica};
 use raft::eraftpb::{ConfChange, ConfChangeSingle, ConfChangeTransition, ConfChangeType, ConfChangeV2, EntryType};
 use raft::{RawNode, StateRole};
 
@@ -53,7 +53,7 @@ pub fn change(now: ReplicaVoters, wanted: NodeSet, settings: Settings) -> Option
 
 /// All that the oracles of replicated logs must know: election safety, leader completeness and the
 /// others come with it.
-impl Replicates for Server {
+impl LogReplica for Server {
     fn status(&self) -> ReplicaStatus {
         let raft = &self.node.raft;
         ReplicaStatus {

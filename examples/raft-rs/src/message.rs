@@ -4,9 +4,9 @@
 use std::hash::{Hash, Hasher};
 
 use base::{Bytes, NodeId};
-use history::Action;
+use history::AdminAction;
 use proto::codec::{self, Reader};
-use proto::{Access, Malformed};
+use proto::{Access, DecodeError};
 use protobuf::Message as _;
 use raft::eraftpb::{self, MessageType};
 
@@ -17,7 +17,7 @@ pub enum Message {
     /// A client asks; if `here`, nobody but this server is to answer.
     Ask { id: u64, here: bool, access: Access },
     /// An operator asks.
-    Administer { id: u64, action: Action },
+    Administer { id: u64, action: AdminAction },
     /// A server answers.
     Answer { id: u64, answer: Answer },
 }
@@ -71,9 +71,9 @@ impl proto::Message for Message {
         }
     }
 
-    fn decode(bytes: &Bytes) -> Result<Self, Malformed> {
+    fn decode(bytes: &Bytes) -> Result<Self, DecodeError> {
         let mut reader = Reader::new(bytes);
-        let malformed = |what: &str| Malformed(what.into());
+        let malformed = |what: &str| DecodeError(what.into());
         Ok(match reader.number()? {
             0 => {
                 let message = eraftpb::Message::parse_from_bytes(&reader.rest());
@@ -87,7 +87,7 @@ impl proto::Message for Message {
             2 => {
                 let (id, text) = (reader.number()?, reader.rest());
                 let text = std::str::from_utf8(&text).map_err(|_| malformed("no text"))?;
-                Message::Administer { id, action: text.parse().map_err(Malformed)? }
+                Message::Administer { id, action: text.parse().map_err(DecodeError)? }
             }
             _ => {
                 let (id, kind) = (reader.number()?, reader.number()?);

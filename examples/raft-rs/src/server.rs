@@ -8,9 +8,9 @@ use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 use base::{Bytes, NodeId, NodeSet, Time, mix};
-use history::Action;
+use history::AdminAction;
 use proto::consensus::replicas::ReplicaVoters;
-use proto::{Access, Actor, Address, Barrier, Context, Input, Observation, Recovered, StateMachine, TimerId, kv::Kv};
+use proto::{Access, Actor, Address, Barrier, Context, Input, Observation, RecoveredState, StateMachine, TimerId, kv::Kv};
 use protobuf::Message as _;
 use raft::eraftpb::{ConfChange, ConfChangeV2, ConfState, Entry, EntryType, MessageType, Snapshot};
 use raft::{Config, RawNode, SnapshotStatus, StateRole};
@@ -133,7 +133,7 @@ impl Actor for Server {
 }
 
 impl Server {
-    pub fn boot(me: NodeId, settings: Settings, disk: &Recovered, ctx: Ctx<'_, '_>) -> Server {
+    pub fn boot(me: NodeId, settings: Settings, disk: &RecoveredState, ctx: Ctx<'_, '_>) -> Server {
         let first = NodeId::all(settings.members).map(id_of).collect::<Vec<_>>();
         let journal = Journal::recover(ConfState::from((first, vec![])), disk);
         let applied = journal.snapshot_index();
@@ -263,18 +263,18 @@ impl Server {
         self.reads.insert(self.next_read, read);
     }
 
-    fn on_administer(&mut self, ctx: Ctx<'_, '_>, from: Address, id: u64, action: Action) {
+    fn on_administer(&mut self, ctx: Ctx<'_, '_>, from: Address, id: u64, action: AdminAction) {
         let (leader, leads) = (self.leader(), self.node.raft.state == StateRole::Leader);
         let answer = match action {
-            Action::Compact => {
+            AdminAction::Compact => {
                 self.take_snapshot(ctx);
                 Some(Answer::Done(Bytes::new()))
             }
-            Action::Transfer(to) if leads => {
+            AdminAction::Transfer(to) if leads => {
                 self.node.transfer_leader(id_of(to));
                 Some(Answer::Done(Bytes::new()))
             }
-            Action::Members(wanted) if leads => self.change_members(from, id, wanted),
+            AdminAction::Members(wanted) if leads => self.change_members(from, id, wanted),
             _ => Some(Answer::Elsewhere(leader)),
         };
         answer.into_iter().for_each(|answer| ctx.out.send_now(from, Message::Answer { id, answer }));

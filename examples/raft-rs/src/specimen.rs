@@ -3,7 +3,7 @@
 
 use base::{NodeId, NodeSet, Rng};
 use check::Verdict;
-use history::{Action, History, Operation};
+use history::{AdminAction, History, Operation};
 use proto::{Parameters, Target};
 use sim::explore::{Case, Finding, Judgement, Specimen};
 use sim::{Options, World};
@@ -28,16 +28,16 @@ impl Specimen for RaftRsSpecimen {
     /// Three members stay. The library goes by changes of members that it has applied, and a crash
     /// may take a server back to before the last of them. Of one or two members nobody may be able
     /// to lead then.
-    fn actions(&self, rng: &mut Rng, nodes: usize, most: usize) -> Vec<(Action, Target)> {
+    fn actions(&self, rng: &mut Rng, nodes: usize, most: usize) -> Vec<(AdminAction, Target)> {
         let kinds = *rng.pick(&[(0, 2), (0, 3), (0, 4), (2, 3)]);
         let node = |rng: &mut Rng| NodeId(rng.below(nodes as u64) as u16);
         let mut action = |_| match rng.within(kinds.0..=kinds.1 - 1) {
             0 | 1 => {
                 let gone: NodeSet = (0..rng.within(0..=nodes.saturating_sub(3) as u64)).map(|_| node(rng)).collect();
-                (Action::Members(NodeSet::first(nodes).without(gone)), Target::Leader)
+                (AdminAction::Members(NodeSet::first(nodes).without(gone)), Target::Leader)
             }
-            2 => (Action::Transfer(node(rng)), Target::Leader),
-            _ => (Action::Compact, Target::Only(node(rng))),
+            2 => (AdminAction::Transfer(node(rng)), Target::Leader),
+            _ => (AdminAction::Compact, Target::Only(node(rng))),
         };
         (0..most).map(&mut action).collect()
     }

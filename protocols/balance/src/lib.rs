@@ -47,6 +47,8 @@
 //! - The outlier detection and the panic threshold of Envoy; the moving average with penalties for
 //!   open requests of Finagle.
 
+#![forbid(unsafe_code)]
+
 mod balancer;
 mod health;
 mod queues;

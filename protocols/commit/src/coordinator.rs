@@ -7,7 +7,7 @@ use std::sync::Arc;
 use base::{NodeId, NodeSet, Time};
 use proto::Address;
 
-use crate::bugs::Planted;
+use crate::bugs::PlantedBug;
 use crate::id::{Age, Decision, TxnId};
 use crate::journal::Record;
 use crate::marks::Mark;
@@ -180,7 +180,7 @@ impl Server {
                 Phase::Doubtful => self.tell_now(ctx, node, Message::Inquire { id }),
                 Phase::Telling => {
                     let message = Message::Decided { id, decision: Decision::Commit(at) };
-                    match self.has(Planted::DecisionNotDurable) {
+                    match self.has(PlantedBug::DecisionNotDurable) {
                         true => self.tell_now(ctx, node, message),
                         false => self.tell(ctx, node, message),
                     }
@@ -214,7 +214,7 @@ impl Server {
             return self.finish(ctx, id, |reads| Answer::Done(reads.into()));
         }
         let Task { participants, at, .. } = *task;
-        if !self.has(Planted::NoCommitRecord) {
+        if !self.has(PlantedBug::NoCommitRecord) {
             self.append(ctx, &Record::Ready { id, participants, at });
         }
         match self.settings.protocol {
@@ -242,7 +242,7 @@ impl Server {
         if let Some((client, request)) = waits {
             self.figures.committed += 1;
             let reply = Message::Reply { id: request, answer: Answer::Done(reads.into()) };
-            match self.has(Planted::DecisionNotDurable) {
+            match self.has(PlantedBug::DecisionNotDurable) {
                 true => ctx.out.send_now(Address::Client(client), reply),
                 false => ctx.out.send(Address::Client(client), reply),
             }
@@ -350,7 +350,7 @@ impl Server {
     pub(crate) fn answer_as_coordinator(&mut self, ctx: Ctx<'_, '_>, from: NodeId, id: TxnId) -> bool {
         let Some(task) = self.tasks.get(&id) else { return false };
         match task.phase {
-            Phase::Voting if self.has(Planted::RecoveryAbortsActive) => {
+            Phase::Voting if self.has(PlantedBug::RecoveryAbortsActive) => {
                 self.tell_now(ctx, from, Message::Decided { id, decision: Decision::Abort });
             }
             Phase::Voting | Phase::PreCommitting | Phase::Proposing => self.tell_now(ctx, from, Message::Wait { id }),

@@ -3,7 +3,7 @@
 use std::fmt;
 
 use base::NodeId;
-use proto::Malformed;
+use proto::DecodeError;
 use proto::codec::{Reader, put};
 
 /// Low bits of a sequence number that count the transactions of one life.
@@ -29,7 +29,7 @@ impl TxnId {
         put(buffer, &[u64::from(self.node.0), self.sequence]);
     }
 
-    pub(crate) fn decode(reader: &mut Reader<'_>) -> Result<Self, Malformed> {
+    pub(crate) fn decode(reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
         Ok(TxnId { node: NodeId(reader.small("node")?), sequence: reader.number()? })
     }
 }
@@ -59,7 +59,7 @@ impl Age {
         put(buffer, &[self.stamp, u64::from(self.node.0), self.count]);
     }
 
-    pub(crate) fn decode(reader: &mut Reader<'_>) -> Result<Self, Malformed> {
+    pub(crate) fn decode(reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
         Ok(Age { stamp: reader.number()?, node: NodeId(reader.small("node")?), count: reader.number()? })
     }
 }
@@ -86,7 +86,7 @@ impl Decision {
         }
     }
 
-    pub(crate) fn decode(reader: &mut Reader<'_>) -> Result<Self, Malformed> {
+    pub(crate) fn decode(reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
         Ok(if reader.flag()? { Decision::Commit(reader.number()?) } else { Decision::Abort })
     }
 }

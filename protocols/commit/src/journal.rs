@@ -6,9 +6,9 @@
 
 use base::{Bytes, NodeId, NodeSet};
 use proto::codec::{Reader, put, put_bytes};
-use proto::{Barrier, Malformed, Recovered};
+use proto::{Barrier, DecodeError, RecoveredState};
 
-use crate::bugs::Planted;
+use crate::bugs::PlantedBug;
 use crate::coordinator::{Phase, Task};
 use crate::id::{Decision, TxnId};
 use crate::marks::Mark;
@@ -118,7 +118,7 @@ impl Record {
         }
     }
 
-    fn decode(reader: &mut Reader<'_>) -> Result<Record, Malformed> {
+    fn decode(reader: &mut Reader<'_>) -> Result<Record, DecodeError> {
         let record = match reader.byte()? {
             1 => Record::Prepared { id: TxnId::decode(reader)?, work: Work::decode(reader)?, at: reader.number()? },
             2 => Record::PreCommitted { id: TxnId::decode(reader)?, at: reader.number()? },
@@ -135,7 +135,7 @@ impl Record {
             }
             7 => Record::Cell { key: Key::decode(reader)?, value: Value::decode(reader)?, at: reader.number()? },
             8 => Record::Oldest { node: NodeId(reader.small("node")?), sequence: reader.number()? },
-            other => return Err(Malformed(format!("record of kind {other}"))),
+            other => return Err(DecodeError(format!("record of kind {other}"))),
         };
         reader.finish("record")?;
         Ok(record)
@@ -186,7 +186,7 @@ impl Server {
                 tell(&Record::PreCommitted { id: *id, at });
             }
         }
-        for (id, task) in self.tasks.iter().filter(|_| !self.has(Planted::CheckpointForgets)) {
+        for (id, task) in self.tasks.iter().filter(|_| !self.has(PlantedBug::CheckpointForgets)) {
             task.record(*id).iter().for_each(&mut *tell);
         }
         for (id, instance) in &self.instances {
@@ -195,7 +195,7 @@ impl Server {
     }
 
     /// Comes back with what the disk kept.
-    pub(crate) fn recover(&mut self, ctx: Ctx<'_, '_>, disk: Recovered) -> Result<(), Malformed> {
+    pub(crate) fn recover(&mut self, ctx: Ctx<'_, '_>, disk: RecoveredState) -> Result<(), DecodeError> {
         if let Some(bytes) = disk.blobs.get(LIFE) {
             self.life = Reader::new(bytes).number()?;
         }
@@ -250,7 +250,7 @@ impl Server {
                     Commitment::ThreePhase => Phase::Doubtful,
                     Commitment::TwoPhase => Phase::Telling,
                 };
-                let own = self.parts.get(&id).map(|part| part.at).filter(|_| self.has(Planted::RecoveryTime));
+                let own = self.parts.get(&id).map(|part| part.at).filter(|_| self.has(PlantedBug::RecoveryTime));
                 self.tasks.insert(id, Task::restored(participants, own.unwrap_or(at), phase, self.now));
             }
             Record::Ended { id } => drop(self.tasks.remove(&id)),
@@ -274,7 +274,7 @@ impl Server {
             return self.fates.insert(id, Decision::Commit(at));
         }
         let (rank, mut part) = Part::new(id, work, self.now);
-        if self.has(Planted::ReadsInDoubt) {
+        if self.has(PlantedBug::ReadsInDoubt) {
             part.keys = part.keys.iter().map(|(key, _)| (key.clone(), false)).collect();
         }
         (part.effect, part.at, part.stage, part.recovered) = (effect, at, Stage::Prepared, true);

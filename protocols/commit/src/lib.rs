@@ -85,7 +85,7 @@
 //! Read locks are kept as long as the others, and a vote for reads alone is on disk too. The usual
 //! shortcut, that who only reads votes and is out, is for protocols that do all the work before
 //! they ask for votes. Here both are one message: another participant may still wait for its locks,
-//! and what was read may be written before it gets them ([`Planted::ReadLocksEarly`]).
+//! and what was read may be written before it gets them ([`PlantedBug::ReadLocksEarly`]).
 //!
 //! # What must hold
 //!
@@ -109,8 +109,11 @@
 //! actors; [`Message`] what they say. A transaction is a list of [`Step`]s, each of a [`Key`],
 //! which `service.rs` makes of what clients ask.
 
+#![forbid(unsafe_code)]
+
 mod bugs;
 mod client;
+mod compat;
 mod coordinator;
 mod fates;
 mod id;
@@ -132,8 +135,10 @@ mod store;
 mod termination;
 mod wire;
 
-pub use bugs::{BUGS, Planted};
+pub use bugs::{BUGS, PlantedBug};
 pub use client::Client;
+#[doc(hidden)]
+pub use compat::*;
 pub use id::{Age, Decision, TxnId};
 pub use marks::MARKS;
 pub use message::{Answer, Ballot, Message, Work};

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use base::{NodeId, Time};
 
-use crate::bugs::Planted;
+use crate::bugs::PlantedBug;
 use crate::fates::drop_before;
 use crate::id::{Decision, TxnId};
 use crate::journal::Record;
@@ -123,7 +123,7 @@ impl Server {
         self.note(Event::Voted { id, at });
         if alone {
             self.settle(id, Decision::Commit(at));
-        } else if reads_only && self.has(Planted::ReadLocksEarly) {
+        } else if reads_only && self.has(PlantedBug::ReadLocksEarly) {
             self.release_locks(id);
         }
     }
@@ -284,7 +284,7 @@ mod tests {
 
     use base::{NodeSet, Rng, Seed};
     use history::Datum;
-    use proto::{Actor as _, Address, Context, DiskWrite, Input, Now, Out, Output, Recovered};
+    use proto::{Actor as _, Address, Context, DiskWrite, Input, Now, Out, Output, RecoveredState};
 
     use super::*;
     use crate::id::Age;
@@ -293,7 +293,7 @@ mod tests {
 
     const COORDINATOR: NodeId = NodeId(2);
 
-    fn ask(server: &mut Server, disk: &mut Recovered, message: Message) -> Vec<Message> {
+    fn ask(server: &mut Server, disk: &mut RecoveredState, message: Message) -> Vec<Message> {
         let (mut rng, mut out) = (Rng::new(Seed(1)), Out::new());
         for input in [Input::Message { from: Address::Node(COORDINATOR), message }, Input::BatchEnd] {
             server.step(&mut Context { now: Now::default(), rng: &mut rng, out: &mut out }, input);
@@ -309,7 +309,7 @@ mod tests {
         answers
     }
 
-    fn boot(disk: &Recovered) -> Server {
+    fn boot(disk: &RecoveredState) -> Server {
         let (mut rng, mut out) = (Rng::new(Seed(1)), Out::new());
         let mut ctx = Context { now: Now::default(), rng: &mut rng, out: &mut out };
         Server::boot(NodeId(0), Settings::new(3), disk.clone(), &mut ctx)
@@ -330,7 +330,7 @@ mod tests {
     /// The client was told that nothing happened, and a copy of the question was still on its way.
     #[test]
     fn whoever_takes_part_alone_stays_with_its_no_after_a_restart() {
-        let mut disk = Recovered::default();
+        let mut disk = RecoveredState::default();
         let mut server = boot(&disk);
         let replace = || prepare(1, Act::Cas(Datum::Integer(7), value(8)));
         let answers = ask(&mut server, &mut disk, replace());

@@ -1,7 +1,7 @@
 //! A cluster: how its servers and clients come up.
 
 use base::NodeId;
-use proto::{Context, Oracle, Parameters, Protocol, Recovered, Survives, TimerId};
+use proto::{Context, FaultTolerance, Oracle, Parameters, Protocol, RecoveredState, TimerId};
 
 use crate::client::Client;
 use crate::message::Message;
@@ -40,7 +40,7 @@ impl Protocol for CommitKv {
     type Server = Server;
     type Client = Client;
 
-    fn boot(&self, me: NodeId, disk: Recovered, ctx: &mut Context<'_, Message>) -> Server {
+    fn boot(&self, me: NodeId, disk: RecoveredState, ctx: &mut Context<'_, Message>) -> Server {
         Server::boot(me, self.settings.clone(), disk, ctx)
     }
 
@@ -49,8 +49,8 @@ impl Protocol for CommitKv {
     }
 
     /// Every disk counts: a key is on it and nowhere else, or on all that have it.
-    fn survives(&self) -> Survives {
-        Survives::default()
+    fn survives(&self) -> FaultTolerance {
+        FaultTolerance::default()
     }
 
     fn timer(&self, timer: TimerId) -> &'static str {

@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use base::{NodeId, NodeSet, Time};
 
-use crate::bugs::Planted;
+use crate::bugs::PlantedBug;
 use crate::coordinator::Phase;
 use crate::id::{Decision, TxnId};
 use crate::journal::Record;
@@ -52,7 +52,7 @@ impl Server {
     /// Under which key an acceptor keeps what it accepts at a ballot: all ballots of a transaction
     /// must meet there.
     fn place_of(&self, id: TxnId, ballot: Ballot) -> TxnId {
-        if self.has(Planted::AbortOfOtherKey) && ballot.round > 0 {
+        if self.has(PlantedBug::AbortOfOtherKey) && ballot.round > 0 {
             return TxnId { sequence: id.sequence | 1 << 63, ..id };
         }
         id

@@ -9,9 +9,9 @@ use std::hash::{Hash, Hasher};
 use std::time::Duration;
 
 use base::{NodeId, NodeSet, Time};
-use proto::{Actor, Address, Barrier, Context, Input, Observation, Recovered, TimerId};
+use proto::{Actor, Address, Barrier, Context, Input, Observation, RecoveredState, TimerId};
 
-use crate::bugs::Planted;
+use crate::bugs::PlantedBug;
 use crate::coordinator::{Phase, Task};
 use crate::fates::Fates;
 use crate::id::{Decision, TxnId};
@@ -203,7 +203,7 @@ impl Actor for Server {
 
 impl Server {
     /// Starts or restarts with what the disk kept.
-    pub fn boot(me: NodeId, settings: Settings, disk: Recovered, ctx: &mut Context<'_, Message>) -> Self {
+    pub fn boot(me: NodeId, settings: Settings, disk: RecoveredState, ctx: &mut Context<'_, Message>) -> Self {
         let mut server = Server {
             me,
             settings,
@@ -363,7 +363,7 @@ impl Server {
     }
 
     /// Whether this bug is planted.
-    pub(crate) fn has(&self, bug: Planted) -> bool {
+    pub(crate) fn has(&self, bug: PlantedBug) -> bool {
         self.settings.has(bug)
     }
 

@@ -6,7 +6,7 @@ use base::units::{parse_count, parse_duration};
 use base::{NodeId, NodeSet};
 use proto::Parameters;
 
-use crate::bugs::Planted;
+use crate::bugs::PlantedBug;
 use crate::id::TxnId;
 
 /// How participants come to one decision.
@@ -38,7 +38,7 @@ pub struct Settings {
     /// After so many records of the log a checkpoint is written.
     pub checkpoint: u64,
     /// The bug planted in this cluster, if any.
-    pub bug: Option<Planted>,
+    pub bug: Option<PlantedBug>,
 }
 
 impl Settings {
@@ -71,11 +71,11 @@ impl Settings {
 
     /// With a planted bug, and with the part of the system in which it is.
     #[must_use]
-    pub fn with_bug(&self, bug: Option<Planted>) -> Self {
+    pub fn with_bug(&self, bug: Option<PlantedBug>) -> Self {
         let mut settings = Settings { bug, ..self.clone() };
         match bug {
-            Some(Planted::AbortOfOtherKey) => settings.coordinators = settings.coordinators.max(3),
-            Some(Planted::SilenceIsDeath) => {
+            Some(PlantedBug::AbortOfOtherKey) => settings.coordinators = settings.coordinators.max(3),
+            Some(PlantedBug::SilenceIsDeath) => {
                 (settings.protocol, settings.coordinators) = (Commitment::ThreePhase, 1);
             }
             _ => {}
@@ -84,7 +84,7 @@ impl Settings {
     }
 
     /// Whether this bug is planted.
-    pub fn has(&self, bug: Planted) -> bool {
+    pub fn has(&self, bug: PlantedBug) -> bool {
         self.bug == Some(bug)
     }
 
@@ -113,7 +113,7 @@ impl Settings {
             "silence" => self.silence = parse_duration(text)?,
             "patience" => self.patience = parse_duration(text)?,
             "checkpoint" => self.checkpoint = parse_count(text)? as u64,
-            "bug" => self.bug = Planted::parse(text)?,
+            "bug" => self.bug = PlantedBug::parse(text)?,
             _ => return Err("commit-kv has no such setting".into()),
         }
         Ok(())
@@ -149,7 +149,7 @@ mod tests {
         let parse = |pairs: &[(&str, &str)]| Settings::parse(&proto::parameters(pairs), 4);
         let settings = parse(&[("coordinators", "3"), ("copies", "2"), ("bug", "reads-in-doubt")]).expect("legal");
         assert_eq!((settings.coordinators, settings.copies), (3, 2));
-        assert!(settings.has(Planted::ReadsInDoubt));
+        assert!(settings.has(PlantedBug::ReadsInDoubt));
         let three = parse(&[("bug", "silence-is-death")]).expect("legal");
         assert_eq!(three.protocol, Commitment::ThreePhase, "a bug brings what it is a bug of");
         for (name, text) in [

@@ -2,12 +2,12 @@
 
 use base::{Field, Rng, field};
 use history::Function;
-use proto::{Bug, Parameters, Specimen, parameters};
+use proto::{Bug, Parameters, ReferenceProtocol, parameters};
 
 use crate::CommitKv;
 use crate::settings::Settings;
 
-impl Specimen for CommitKv {
+impl ReferenceProtocol for CommitKv {
     const NAME: &'static str = "commit-kv";
     const ABOUT: &'static str = "a store of transactions spread over the nodes, committed in two phases or three; every node is a process of this binary";
     const BUGS: &'static [Bug] = crate::BUGS;

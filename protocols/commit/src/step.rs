@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use base::{Fingerprint, NodeId, NodeSet};
 use history::Datum;
-use proto::Malformed;
+use proto::DecodeError;
 use proto::codec::{Reader, put, put_bytes};
 
 /// One thing that the store keeps a value for.
@@ -89,12 +89,12 @@ impl Key {
         put_datum(buffer, &self.cell);
     }
 
-    pub(crate) fn decode(reader: &mut Reader<'_>) -> Result<Self, Malformed> {
+    pub(crate) fn decode(reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
         let object = match reader.number()? {
             0 => Object::Register,
             1 => Object::Cells,
             2 => Object::Bank,
-            other => return Err(Malformed(format!("key of an object {other}"))),
+            other => return Err(DecodeError(format!("key of an object {other}"))),
         };
         Ok(Key { object, part: reader.small("part")?, cell: datum(reader)? })
     }
@@ -122,7 +122,7 @@ impl Value {
         buffer.resize(buffer.len() + padding(self.size), b'.');
     }
 
-    pub(crate) fn decode(reader: &mut Reader<'_>) -> Result<Self, Malformed> {
+    pub(crate) fn decode(reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
         let value = Value { datum: datum(reader)?, size: reader.small("size")? };
         reader.take(padding(value.size) as u64)?;
         Ok(value)
@@ -166,15 +166,15 @@ impl Step {
         }
     }
 
-    pub(crate) fn decode(reader: &mut Reader<'_>) -> Result<Self, Malformed> {
+    pub(crate) fn decode(reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
         let key = Key::decode(reader)?;
         let act = match reader.number()? {
             0 => Act::Read,
             1 => Act::Write(Value::decode(reader)?),
             2 => Act::Append(datum(reader)?),
             3 => Act::Cas(datum(reader)?, Value::decode(reader)?),
-            4 => Act::Move(datum(reader)?.integer().ok_or_else(|| Malformed("an amount that is no number".into()))?),
-            other => return Err(Malformed(format!("step of kind {other}"))),
+            4 => Act::Move(datum(reader)?.integer().ok_or_else(|| DecodeError("an amount that is no number".into()))?),
+            other => return Err(DecodeError(format!("step of kind {other}"))),
         };
         Ok(Step { key, act })
     }
@@ -202,7 +202,7 @@ pub(crate) fn put_steps(buffer: &mut Vec<u8>, steps: &[(u16, Step)]) {
     }
 }
 
-pub(crate) fn steps(reader: &mut Reader<'_>) -> Result<Steps, Malformed> {
+pub(crate) fn steps(reader: &mut Reader<'_>) -> Result<Steps, DecodeError> {
     let count: u16 = reader.small("number of steps")?;
     (0..count).map(|_| Ok((reader.small("place")?, Step::decode(reader)?))).collect()
 }
@@ -222,7 +222,7 @@ fn put_datum(buffer: &mut Vec<u8>, datum: &Datum) {
     }
 }
 
-fn datum(reader: &mut Reader<'_>) -> Result<Datum, Malformed> {
+fn datum(reader: &mut Reader<'_>) -> Result<Datum, DecodeError> {
     match reader.byte()? {
         0 => Ok(Datum::Nil),
         1 => {
@@ -231,9 +231,9 @@ fn datum(reader: &mut Reader<'_>) -> Result<Datum, Malformed> {
         }
         2 => {
             let bytes = reader.bytes()?;
-            let text = std::str::from_utf8(&bytes).map_err(|_| Malformed("a value that is no text".into()))?;
-            Datum::parse(text).map_err(|wrong| Malformed(format!("a value that is no JSON: {}", wrong.message)))
+            let text = std::str::from_utf8(&bytes).map_err(|_| DecodeError("a value that is no text".into()))?;
+            Datum::parse(text).map_err(|wrong| DecodeError(format!("a value that is no JSON: {}", wrong.message)))
         }
-        other => Err(Malformed(format!("value of kind {other}"))),
+        other => Err(DecodeError(format!("value of kind {other}"))),
     }
 }

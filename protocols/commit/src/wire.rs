@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use base::{Bytes, NodeId, NodeSet};
-use proto::Malformed;
+use proto::DecodeError;
 use proto::codec::{Reader, put};
 
 use crate::id::{Age, Decision, TxnId};
@@ -17,7 +17,7 @@ impl Work {
         put_steps(buffer, &self.steps);
     }
 
-    pub(crate) fn decode(reader: &mut Reader<'_>) -> Result<Self, Malformed> {
+    pub(crate) fn decode(reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
         let (age, oldest) = (Age::decode(reader)?, reader.number()?);
         Ok(Work { age, oldest, participants: NodeSet(reader.number()?), steps: steps(reader)? })
     }
@@ -28,7 +28,7 @@ impl Ballot {
         put(buffer, &[self.round, u64::from(self.node.0), self.life]);
     }
 
-    pub(crate) fn decode(reader: &mut Reader<'_>) -> Result<Self, Malformed> {
+    pub(crate) fn decode(reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
         Ok(Ballot { round: reader.number()?, node: NodeId(reader.small("node")?), life: reader.number()? })
     }
 }
@@ -41,7 +41,7 @@ pub(crate) fn put_accepted(buffer: &mut Vec<u8>, accepted: Option<(Ballot, Decis
     }
 }
 
-pub(crate) fn accepted(reader: &mut Reader<'_>) -> Result<Option<(Ballot, Decision)>, Malformed> {
+pub(crate) fn accepted(reader: &mut Reader<'_>) -> Result<Option<(Ballot, Decision)>, DecodeError> {
     Ok(if reader.flag()? { Some((Ballot::decode(reader)?, Decision::decode(reader)?)) } else { None })
 }
 
@@ -53,7 +53,7 @@ fn put_reads(buffer: &mut Vec<u8>, reads: &[(u16, Value)]) {
     }
 }
 
-fn reads(reader: &mut Reader<'_>) -> Result<Arc<[(u16, Value)]>, Malformed> {
+fn reads(reader: &mut Reader<'_>) -> Result<Arc<[(u16, Value)]>, DecodeError> {
     let count: u16 = reader.small("number of reads")?;
     (0..count).map(|_| Ok((reader.small("place")?, Value::decode(reader)?))).collect()
 }
@@ -131,7 +131,7 @@ impl proto::Message for Message {
         }
     }
 
-    fn decode(bytes: &Bytes) -> Result<Self, Malformed> {
+    fn decode(bytes: &Bytes) -> Result<Self, DecodeError> {
         let mut reader = Reader::new(bytes);
         let message = match reader.byte()? {
             1 => Message::Request { id: reader.number()?, steps: steps(&mut reader)? },
@@ -168,9 +168,9 @@ impl proto::Message for Message {
     }
 }
 
-fn decode_of_servers(reader: &mut Reader<'_>, tag: u8) -> Result<Message, Malformed> {
+fn decode_of_servers(reader: &mut Reader<'_>, tag: u8) -> Result<Message, DecodeError> {
     if !(3..=19).contains(&tag) {
-        return Err(Malformed(format!("message of tag {tag}")));
+        return Err(DecodeError(format!("message of tag {tag}")));
     }
     let id = TxnId::decode(reader)?;
     Ok(match tag {
@@ -211,14 +211,14 @@ impl Answer {
         }
     }
 
-    fn decode(reader: &mut Reader<'_>) -> Result<Self, Malformed> {
+    fn decode(reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
         Ok(match reader.number()? {
             0 => Answer::Done(reads(reader)?),
             1 => Answer::Precondition,
             2 => Answer::Unavailable,
             3 => Answer::Unknown,
             4 => Answer::Overloaded,
-            code => return Err(Malformed(format!("reply of code {code}"))),
+            code => return Err(DecodeError(format!("reply of code {code}"))),
         })
     }
 }

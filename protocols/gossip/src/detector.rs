@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use base::{NodeId, Rng, Time};
 
-use crate::bugs::Planted;
+use crate::bugs::PlantedBug;
 use crate::marks::Mark;
 use crate::message::{Message, News};
 use crate::round::{Round, pick};
@@ -128,7 +128,7 @@ impl Server {
         };
         let (me, Probe { node, number, .. }) = (self.me, probe);
         let can_help = |other: NodeId| other != me && other != node && self.view.get(other).is_member();
-        let relays = if self.has(Planted::NobodyElseAsked) { 0 } else { self.settings.relays };
+        let relays = if self.has(PlantedBug::NobodyElseAsked) { 0 } else { self.settings.relays };
         let helpers = pick(ctx.rng, self.settings.nodes, relays, can_help);
         let others = self.view.members().saturating_sub(2).min(self.settings.relays);
         self.detector.probe = Some(Probe { asked: Some((ctx.now.monotonic, helpers.len(), others)), ..probe });
@@ -276,7 +276,7 @@ impl Server {
         if let Some(suspicion) = self.suspects.get(&node).filter(|suspicion| suspicion.is_own) {
             self.events.push(Event::Buried { node, was_told: suspicion.is_told });
         }
-        let incarnation = self.view.get(node).incarnation() + u32::from(self.has(Planted::RaisesForOthers));
+        let incarnation = self.view.get(node).incarnation() + u32::from(self.has(PlantedBug::RaisesForOthers));
         let standing = Standing::new(incarnation, Condition::Dead);
         self.hear(ctx, News { node, standing, accusers: Vec::new() });
     }

@@ -6,7 +6,7 @@
 
 use base::Bytes;
 use proto::codec::Reader;
-use proto::{Barrier, Malformed, Recovered};
+use proto::{Barrier, DecodeError, RecoveredState};
 
 use crate::marks::Mark;
 use crate::message::{items, put_items};
@@ -44,7 +44,7 @@ impl Journal {
 
 impl Server {
     /// Takes back what the disk has kept. Returns the last incarnation.
-    pub(crate) fn recover(&mut self, disk: Recovered) -> Result<u32, Malformed> {
+    pub(crate) fn recover(&mut self, disk: RecoveredState) -> Result<u32, DecodeError> {
         self.journal.next = disk.first_index + disk.log.len() as u64;
         self.journal.records = disk.log.len() as u64;
         for record in disk.blobs.get(CHECKPOINT).into_iter().chain(&disk.log) {
@@ -55,7 +55,7 @@ impl Server {
             reader.finish("record")?;
         }
         let Some(blob) = disk.blobs.get(INCARNATION) else { return Ok(0) };
-        let word = blob.first_chunk().ok_or_else(|| Malformed("a short incarnation".into()))?;
+        let word = blob.first_chunk().ok_or_else(|| DecodeError("a short incarnation".into()))?;
         Standing::from_word(u64::from_le_bytes(*word)).map(Standing::incarnation)
     }
 

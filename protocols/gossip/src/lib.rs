@@ -91,8 +91,11 @@
 //! [`Gossip`] is a cluster, [`Settings`] its settings; [`Server`] and [`Client`] are the actors,
 //! [`Message`] is what they send. [`View`] is what a member knows of others, [`Store`] its data.
 
+#![forbid(unsafe_code)]
+
 mod bugs;
 mod client;
+mod compat;
 mod detector;
 mod hot;
 mod journal;
@@ -112,8 +115,10 @@ mod standing;
 mod store;
 mod view;
 
-pub use bugs::{BUGS, Planted};
+pub use bugs::{BUGS, PlantedBug};
 pub use client::Client;
+#[doc(hidden)]
+pub use compat::*;
 pub use marks::MARKS;
 pub use message::{Ask, Message, News, Reply};
 pub use protocol::Gossip;

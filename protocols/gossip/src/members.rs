@@ -2,7 +2,7 @@
 
 use base::NodeId;
 
-use crate::bugs::Planted;
+use crate::bugs::PlantedBug;
 use crate::detector::Suspicion;
 use crate::journal::INCARNATION;
 use crate::marks::Mark;
@@ -49,7 +49,7 @@ impl Server {
             }
             return false;
         }
-        let revives = self.has(Planted::SuspicionRevives) && said.is(Condition::Suspect);
+        let revives = self.has(PlantedBug::SuspicionRevives) && said.is(Condition::Suspect);
         let overrides = said > known || revives && known == said.held_for(Condition::Dead);
         if !overrides || node.index() >= self.settings.nodes {
             return false;
@@ -104,7 +104,7 @@ impl Server {
     /// against that one, so that it can object in time (Lifeguard's buddy system).
     pub(crate) fn news_for(&mut self, to: NodeId) -> Vec<News> {
         let is_accused = !self.view.get(to).is(Condition::Alive) && self.view.get(to) != Standing::UNKNOWN;
-        let first = Some(to).filter(|_| is_accused && !self.has(Planted::SuspectNotTold));
+        let first = Some(to).filter(|_| is_accused && !self.has(PlantedBug::SuspectNotTold));
         if let Some(suspicion) = first.and_then(|to| self.suspects.get_mut(&to)) {
             suspicion.is_told = true;
         }
@@ -114,7 +114,7 @@ impl Server {
 
     /// Lets a suspect know that this member has accused it.
     pub(crate) fn warn(&mut self, ctx: Ctx<'_, '_>, node: NodeId) {
-        let tells = !self.has(Planted::SuspectNotTold);
+        let tells = !self.has(PlantedBug::SuspectNotTold);
         if let Some(suspicion) = self.suspects.get_mut(&node) {
             (suspicion.is_own, suspicion.is_told) = (true, suspicion.is_told || tells);
         }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use base::{Bytes, NodeId};
-use proto::Malformed;
+use proto::DecodeError;
 use proto::codec::{Reader, put};
 
 use crate::standing::Standing;
@@ -176,7 +176,7 @@ impl proto::Message for Message {
         }
     }
 
-    fn decode(bytes: &Bytes) -> Result<Self, Malformed> {
+    fn decode(bytes: &Bytes) -> Result<Self, DecodeError> {
         let mut reader = Reader::new(bytes);
         let reader = &mut reader;
         let message = match reader.byte()? {
@@ -201,7 +201,7 @@ impl proto::Message for Message {
                 Message::Members { all: all.into(), asks }
             }
             10 => Message::Items { items: items(reader)?, wanted: list(reader, |reader| reader.small("leaf"))? },
-            other => return Err(Malformed(format!("message of kind {other}"))),
+            other => return Err(DecodeError(format!("message of kind {other}"))),
         };
         reader.finish(message.kind())?;
         Ok(message)
@@ -227,16 +227,16 @@ impl proto::Message for Message {
 /// message.
 fn list<T>(
     reader: &mut Reader<'_>,
-    mut read: impl FnMut(&mut Reader<'_>) -> Result<T, Malformed>,
-) -> Result<Vec<T>, Malformed> {
+    mut read: impl FnMut(&mut Reader<'_>) -> Result<T, DecodeError>,
+) -> Result<Vec<T>, DecodeError> {
     let length = reader.number()?;
     if length > reader.left() as u64 {
-        return Err(Malformed(format!("a list of {length} in {} bytes", reader.left())));
+        return Err(DecodeError(format!("a list of {length} in {} bytes", reader.left())));
     }
     (0..length).map(|_| read(reader)).collect()
 }
 
-fn node(reader: &mut Reader<'_>) -> Result<NodeId, Malformed> {
+fn node(reader: &mut Reader<'_>) -> Result<NodeId, DecodeError> {
     Ok(NodeId(reader.small("node")?))
 }
 
@@ -248,7 +248,7 @@ fn put_news(buffer: &mut Vec<u8>, news: &[News]) {
     }
 }
 
-fn news(reader: &mut Reader<'_>) -> Result<Vec<News>, Malformed> {
+fn news(reader: &mut Reader<'_>) -> Result<Vec<News>, DecodeError> {
     list(reader, |reader| {
         let (of, standing) = (node(reader)?, Standing::from_word(reader.number()?)?);
         Ok(News { node: of, standing, accusers: list(reader, node)? })
@@ -263,16 +263,16 @@ pub(crate) fn put_items(buffer: &mut Vec<u8>, items: &[Item]) {
     }
 }
 
-pub(crate) fn items(reader: &mut Reader<'_>) -> Result<Vec<Item>, Malformed> {
+pub(crate) fn items(reader: &mut Reader<'_>) -> Result<Vec<Item>, DecodeError> {
     list(reader, |reader| {
         let id = ItemId { object: object(reader)?, key: reader.small("key")?, part: reader.number()? };
         Ok((id, ItemValue { rank: reader.number()?, content: reader.number()? }))
     })
 }
 
-fn object(reader: &mut Reader<'_>) -> Result<Object, Malformed> {
+fn object(reader: &mut Reader<'_>) -> Result<Object, DecodeError> {
     let number = reader.byte()?;
-    Object::ALL.get(usize::from(number)).copied().ok_or_else(|| Malformed(format!("object of kind {number}")))
+    Object::ALL.get(usize::from(number)).copied().ok_or_else(|| DecodeError(format!("object of kind {number}")))
 }
 
 fn put_ask(buffer: &mut Vec<u8>, ask: Ask) {
@@ -285,14 +285,14 @@ fn put_ask(buffer: &mut Vec<u8>, ask: Ask) {
     }
 }
 
-fn ask(reader: &mut Reader<'_>) -> Result<Ask, Malformed> {
+fn ask(reader: &mut Reader<'_>) -> Result<Ask, DecodeError> {
     Ok(match reader.byte()? {
         0 => Ask::Read(object(reader)?, reader.small("key")?),
         1 => Ask::Add(object(reader)?, reader.small("key")?, reader.number()? as i64),
         2 => Ask::Remove(reader.small("key")?, reader.number()? as i64),
         3 => Ask::Contains(reader.small("key")?, reader.number()? as i64),
         4 => Ask::Write(reader.small("key")?, reader.number()?),
-        other => return Err(Malformed(format!("request of kind {other}"))),
+        other => return Err(DecodeError(format!("request of kind {other}"))),
     })
 }
 
@@ -307,12 +307,12 @@ fn put_reply(buffer: &mut Vec<u8>, reply: &Reply) {
     }
 }
 
-fn reply(reader: &mut Reader<'_>) -> Result<Reply, Malformed> {
+fn reply(reader: &mut Reader<'_>) -> Result<Reply, DecodeError> {
     Ok(match reader.byte()? {
         0 => Reply::Nothing,
         1 => Reply::Number(reader.number()? as i64),
         2 => Reply::Elements(list(reader, |reader| Ok(reader.number()? as i64))?.into()),
-        other => return Err(Malformed(format!("reply of kind {other}"))),
+        other => return Err(DecodeError(format!("reply of kind {other}"))),
     })
 }
 

@@ -1,7 +1,7 @@
 //! A cluster: how its members and clients come up.
 
 use base::NodeId;
-use proto::{Context, Oracle, Protocol, Recovered, Survives, TimerId};
+use proto::{Context, FaultTolerance, Oracle, Protocol, RecoveredState, TimerId};
 
 use crate::client::Client;
 use crate::message::Message;
@@ -32,7 +32,7 @@ impl Protocol for Gossip {
     type Server = Server;
     type Client = Client;
 
-    fn boot(&self, me: NodeId, disk: Recovered, ctx: &mut Context<'_, Message>) -> Server {
+    fn boot(&self, me: NodeId, disk: RecoveredState, ctx: &mut Context<'_, Message>) -> Server {
         Server::boot(me, self.settings.clone(), disk, ctx)
     }
 
@@ -42,8 +42,8 @@ impl Protocol for Gossip {
 
     /// Any number of members may stop for a while. None may be lost: what it acknowledged a moment
     /// ago is on its disk alone.
-    fn survives(&self) -> Survives {
-        Survives::default()
+    fn survives(&self) -> FaultTolerance {
+        FaultTolerance::default()
     }
 
     fn timer(&self, timer: TimerId) -> &'static str {

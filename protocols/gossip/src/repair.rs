@@ -9,7 +9,7 @@
 use base::NodeId;
 use proto::Address;
 
-use crate::bugs::Planted;
+use crate::bugs::PlantedBug;
 use crate::marks::Mark;
 use crate::message::Message;
 use crate::server::{Ctx, Event, REPAIR, Server};
@@ -29,7 +29,8 @@ impl Server {
         if partner == self.me {
             return;
         }
-        let branches = if self.has(Planted::RumoursOnly) { Vec::new() } else { vec![(ROOT, self.store.digest(ROOT))] };
+        let branches =
+            if self.has(PlantedBug::RumoursOnly) { Vec::new() } else { vec![(ROOT, self.store.digest(ROOT))] };
         self.say(ctx, partner, Message::Compare { view: Some(self.view.digest()), branches });
     }
 
@@ -104,10 +105,10 @@ impl Server {
 
     /// The least value that is not less than either: idempotent, commutative and associative.
     fn join(&self, id: ItemId, before: ItemValue, said: ItemValue) -> ItemValue {
-        if self.has(Planted::AddsWhenMerging) && id.object == Object::Counter {
+        if self.has(PlantedBug::AddsWhenMerging) && id.object == Object::Counter {
             return ItemValue { rank: before.rank.saturating_add(said.rank), ..before };
         }
-        if self.has(Planted::LastHeardWins) { said } else { before.max(said) }
+        if self.has(PlantedBug::LastHeardWins) { said } else { before.max(said) }
     }
 
     /// Items have new values: they go to the disk and to others.

@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 
 use base::{NodeId, Rng};
-use proto::{Actor, Address, Barrier, Context, Input, Observation, Recovered, TimerId};
+use proto::{Actor, Address, Barrier, Context, Input, Observation, RecoveredState, TimerId};
 
-use crate::bugs::Planted;
+use crate::bugs::PlantedBug;
 use crate::detector::{Detector, Suspicion};
 use crate::hot::Hot;
 use crate::journal::Journal;
@@ -102,7 +102,7 @@ pub struct Server {
 
 impl Server {
     /// Starts or restarts a member.
-    pub(crate) fn boot(me: NodeId, settings: Settings, disk: Recovered, ctx: Ctx<'_, '_>) -> Self {
+    pub(crate) fn boot(me: NodeId, settings: Settings, disk: RecoveredState, ctx: Ctx<'_, '_>) -> Self {
         let first = Standing::new(1, Condition::Alive);
         let known = if settings.joined { first } else { Standing::UNKNOWN };
         let mut server = Server {
@@ -120,11 +120,11 @@ impl Server {
             events: Vec::new(),
             settings,
         };
-        if server.has(Planted::AssumesContacts) {
+        if server.has(PlantedBug::AssumesContacts) {
             NodeId::all(server.settings.nodes).filter(|node| *node != me).for_each(|node| server.change(node, first));
         }
         match server.recover(disk) {
-            Ok(_) if server.has(Planted::IncarnationRestarts) => server.live(ctx, 1),
+            Ok(_) if server.has(PlantedBug::IncarnationRestarts) => server.live(ctx, 1),
             Ok(incarnation) => server.live(ctx, incarnation + 1),
             Err(error) => ctx.out.halt(format!("the disk says what no member wrote: {error}")),
         }
@@ -158,7 +158,7 @@ impl Server {
         self.view.get(self.me)
     }
 
-    pub(crate) fn has(&self, bug: Planted) -> bool {
+    pub(crate) fn has(&self, bug: PlantedBug) -> bool {
         self.settings.has(bug)
     }
 
@@ -168,7 +168,7 @@ impl Server {
     }
 
     fn on_message(&mut self, ctx: Ctx<'_, '_>, from: NodeId, message: Message) {
-        if self.has(Planted::SilentToTheDead) && self.view.get(from).is(Condition::Dead) {
+        if self.has(PlantedBug::SilentToTheDead) && self.view.get(from).is(Condition::Dead) {
             return;
         }
         match message {

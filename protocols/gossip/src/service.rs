@@ -3,7 +3,7 @@
 use history::{Answer, Completion, Datum, Function, Invocation};
 use proto::Address;
 
-use crate::bugs::Planted;
+use crate::bugs::PlantedBug;
 use crate::message::{Ask, Message, Reply};
 use crate::server::{Ctx, Server};
 use crate::store::{Item, ItemId, ItemValue, Object, own_part};
@@ -13,7 +13,7 @@ impl Server {
         let (new, reply) = self.serve(ask);
         self.keep(ctx, new.as_slice());
         let reply = Message::Reply { id, reply };
-        if self.has(Planted::AnswersFromMemory) {
+        if self.has(PlantedBug::AnswersFromMemory) {
             return ctx.out.send_now(Address::Client(client), reply);
         }
         ctx.out.send(Address::Client(client), reply);

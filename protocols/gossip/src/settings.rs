@@ -5,7 +5,7 @@ use std::time::Duration;
 use base::units::{parse_count, parse_duration};
 use proto::Parameters;
 
-use crate::bugs::Planted;
+use crate::bugs::PlantedBug;
 
 /// Who says what is new: in each round a member turns to others at random.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -65,7 +65,7 @@ pub struct Settings {
     /// How long a client looks for a server that answers.
     pub patience: Duration,
     /// The bug planted in this cluster, if any.
-    pub bug: Option<Planted>,
+    pub bug: Option<PlantedBug>,
 }
 
 /// How many independent accusers make a suspicion as short as it can be.
@@ -108,7 +108,7 @@ impl Settings {
     }
 
     /// Whether this bug is planted.
-    pub fn has(&self, bug: Planted) -> bool {
+    pub fn has(&self, bug: PlantedBug) -> bool {
         self.bug == Some(bug)
     }
 
@@ -144,7 +144,7 @@ impl Settings {
             "repair" => self.repair = parse_duration(text)?,
             "checkpoint" => self.checkpoint = parse_count(text)? as u64,
             "patience" => self.patience = parse_duration(text)?,
-            "bug" => self.bug = Planted::parse(text)?,
+            "bug" => self.bug = PlantedBug::parse(text)?,
             _ => return Err("gossip has no such setting".into()),
         }
         Ok(())

@@ -2,12 +2,12 @@
 
 use base::{Field, Rng, field};
 use history::Function;
-use proto::{Bug, Parameters, Specimen, parameters};
+use proto::{Bug, Parameters, ReferenceProtocol, parameters};
 
 use crate::Gossip;
 use crate::settings::Settings;
 
-impl Specimen for Gossip {
+impl ReferenceProtocol for Gossip {
     const NAME: &'static str = "gossip";
     const ABOUT: &'static str = "members that find each other and share sets, counters and registers by gossip; every node is a process of this binary";
     const BUGS: &'static [Bug] = crate::BUGS;

@@ -5,7 +5,7 @@
 //! condition). So two accounts of a member merge by taking the greater, in whatever order they come
 //! and however often: a join.
 
-use proto::Malformed;
+use proto::DecodeError;
 
 /// What a member is held for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -70,13 +70,13 @@ impl Standing {
         u64::from(self.0)
     }
 
-    pub(crate) fn from_word(word: u64) -> Result<Self, Malformed> {
+    pub(crate) fn from_word(word: u64) -> Result<Self, DecodeError> {
         let standing = u32::try_from(word).ok().map(Standing);
         let is_one = |standing: &Standing| match standing.condition() {
             None => standing.0 == 0,
             Some(condition) => *standing == standing.held_for(condition),
         };
-        standing.filter(is_one).ok_or_else(|| Malformed(format!("standing {word}")))
+        standing.filter(is_one).ok_or_else(|| DecodeError(format!("standing {word}")))
     }
 }
 

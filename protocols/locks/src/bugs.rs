@@ -1,7 +1,7 @@
 //! Bugs that can be planted by one switch each, to prove that the bench finds them.
 //!
 //! Each is one `if` at the place in the code where somebody's implementation really had it; search
-//! for `Planted::`.
+//! for `PlantedBug::`.
 
 proto::bugs! {
     "locks";
@@ -22,7 +22,7 @@ proto::bugs! {
         "a session is counted from a time that is behind, and ends before its client expects it to";
 }
 
-impl Planted {
+impl PlantedBug {
     /// The bug in a set of bugs, for those that the state machine must know of.
     pub(crate) fn bit(self) -> u8 {
         1 << self as u8

@@ -5,7 +5,7 @@
 use std::time::Duration;
 
 use base::{Bytes, Time};
-use proto::Malformed;
+use proto::DecodeError;
 use proto::codec::{Reader, put, put_bytes};
 
 /// Who may hold a lock beside its holder.
@@ -44,7 +44,7 @@ pub enum Command {
         /// How long it lives after the last sign of life.
         lease: Duration,
         /// Bugs that are planted in how the service treats it, as bits: see
-        /// [`Planted`](crate::Planted).
+        /// [`PlantedBug`](crate::PlantedBug).
         planted: u8,
     },
     /// A sign of life of several sessions.
@@ -184,7 +184,7 @@ impl Command {
     ///
     /// # Errors
     /// What is wrong with the bytes.
-    pub fn decode(bytes: &[u8]) -> Result<Command, Malformed> {
+    pub fn decode(bytes: &[u8]) -> Result<Command, DecodeError> {
         let bytes = Bytes::copy_from_slice(bytes);
         let reader = &mut Reader::new(&bytes);
         let command = match reader.byte()? {
@@ -215,14 +215,14 @@ impl Command {
                     (0, _) => Condition::None,
                     (1, number) => Condition::Holds(number),
                     (2, token) => Condition::Sequencer(token),
-                    (kind, _) => return Err(Malformed(format!("condition of kind {kind}"))),
+                    (kind, _) => return Err(DecodeError(format!("condition of kind {kind}"))),
                 };
                 let ephemeral = (reader.flag()?, reader.number()?);
                 let ephemeral = ephemeral.0.then_some(ephemeral.1);
                 Command::Write { path: text(&reader.bytes()?)?, content: reader.rest(), condition, ephemeral }
             }
             7 => Command::Remove { path: text(&reader.rest())? },
-            kind => return Err(Malformed(format!("command of kind {kind}"))),
+            kind => return Err(DecodeError(format!("command of kind {kind}"))),
         };
         reader.finish("command").map(|()| command)
     }
@@ -242,13 +242,13 @@ impl Question {
     ///
     /// # Errors
     /// What is wrong with the bytes.
-    pub fn decode(bytes: &Bytes) -> Result<Question, Malformed> {
+    pub fn decode(bytes: &Bytes) -> Result<Question, DecodeError> {
         let reader = &mut Reader::new(bytes);
         let (kind, path) = (reader.byte()?, text(&reader.rest())?);
         match kind {
             0 => Ok(Question::Read(path)),
             1 => Ok(Question::List(path)),
-            _ => Err(Malformed(format!("question of kind {kind}"))),
+            _ => Err(DecodeError(format!("question of kind {kind}"))),
         }
     }
 }
@@ -294,7 +294,7 @@ impl Reply {
     ///
     /// # Errors
     /// What is wrong with the bytes.
-    pub fn decode(bytes: &Bytes) -> Result<Reply, Malformed> {
+    pub fn decode(bytes: &Bytes) -> Result<Reply, DecodeError> {
         let reader = &mut Reader::new(bytes);
         let reply = match reader.byte()? {
             0 => Reply::Done,
@@ -326,7 +326,7 @@ impl Reply {
                 Reply::Got(session, path, token, reader.rest())
             }
             10 => Reply::Ended(reader.number()?),
-            kind => return Err(Malformed(format!("reply of kind {kind}"))),
+            kind => return Err(DecodeError(format!("reply of kind {kind}"))),
         };
         reader.finish("reply").map(|()| reply)
     }
@@ -342,7 +342,7 @@ fn put_lock(buffer: &mut Vec<u8>, (session, path, token): &(u64, String, u64)) {
     put_bytes(buffer, path.as_bytes());
 }
 
-fn read_lock(reader: &mut Reader<'_>) -> Result<(u64, String, u64), Malformed> {
+fn read_lock(reader: &mut Reader<'_>) -> Result<(u64, String, u64), DecodeError> {
     let (session, token) = (reader.number()?, reader.number()?);
     Ok((session, text(&reader.bytes()?)?, token))
 }
@@ -356,8 +356,8 @@ pub(crate) fn number(content: &Bytes) -> u64 {
     content.first_chunk::<8>().map_or(history::NIL, |bytes| u64::from_le_bytes(*bytes))
 }
 
-pub(crate) fn text(bytes: &Bytes) -> Result<String, Malformed> {
-    String::from_utf8(bytes.to_vec()).map_err(|_| Malformed("a path that is no text".into()))
+pub(crate) fn text(bytes: &Bytes) -> Result<String, DecodeError> {
+    String::from_utf8(bytes.to_vec()).map_err(|_| DecodeError("a path that is no text".into()))
 }
 
 #[cfg(test)]

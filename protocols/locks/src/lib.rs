@@ -72,9 +72,12 @@
 //! and takes each [`Command`]; [`Client`] speaks for processes. Registers are files here, and sets
 //! are directories: `objects.rs`.
 
+#![forbid(unsafe_code)]
+
 mod bugs;
 mod client;
 mod command;
+mod compat;
 mod marks;
 mod objects;
 pub mod oracle;
@@ -84,9 +87,11 @@ mod settings;
 mod specimen;
 mod summed;
 
-pub use bugs::{BUGS, Planted};
+pub use bugs::{BUGS, PlantedBug};
 pub use client::{Client, path_of};
 pub use command::{Command, Condition, Mode, Question, Reply};
+#[doc(hidden)]
+pub use compat::*;
 pub use marks::{ALL_MARKS, MARKS, Mark};
 pub use protocol::Locks;
 pub use service::{Lock, LockService, Node, STEP, Session};

@@ -1,7 +1,7 @@
 //! A cluster: how its servers and clients come up.
 
 use base::NodeId;
-use proto::{Context, Oracle, Protocol, Recovered, Survives, TimerId};
+use proto::{Context, FaultTolerance, Oracle, Protocol, RecoveredState, TimerId};
 use raft::{Message, Raft, Replica};
 
 use crate::client::Client;
@@ -29,7 +29,7 @@ impl Protocol for Locks {
     type Server = Replica<LockService>;
     type Client = Client;
 
-    fn boot(&self, me: NodeId, disk: Recovered, ctx: &mut Context<'_, Message>) -> Replica<LockService> {
+    fn boot(&self, me: NodeId, disk: RecoveredState, ctx: &mut Context<'_, Message>) -> Replica<LockService> {
         self.raft.boot(me, disk, ctx)
     }
 
@@ -37,12 +37,12 @@ impl Protocol for Locks {
         Client::new(self.settings.clone(), ctx)
     }
 
-    fn survives(&self) -> Survives {
+    fn survives(&self) -> FaultTolerance {
         // Two clocks that are off by d / (2 + d) each, one ahead and one behind, differ by the
         // factor 1 + d.
         let off = (1e6 * self.settings.drift / (2.0 + self.settings.drift)) as u32;
         let raft = self.raft.survives();
-        Survives { drift_ppm: off.min(raft.drift_ppm), ..raft }
+        FaultTolerance { drift_ppm: off.min(raft.drift_ppm), ..raft }
     }
 
     fn timer(&self, timer: TimerId) -> &'static str {

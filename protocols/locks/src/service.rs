@@ -12,9 +12,9 @@ use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
 
 use base::{Bytes, Time};
-use proto::{Event, Malformed, StateMachine};
+use proto::{DecodeError, Event, StateMachine};
 
-use crate::bugs::Planted;
+use crate::bugs::PlantedBug;
 use crate::command::{Command, Mode, Question, Reply};
 use crate::summed::Summed;
 
@@ -86,7 +86,7 @@ pub struct Session {
 }
 
 impl Session {
-    fn has(&self, bug: Planted) -> bool {
+    fn has(&self, bug: PlantedBug) -> bool {
         self.planted & bug.bit() != 0
     }
 }
@@ -169,7 +169,7 @@ impl LockService {
     fn renew(&mut self, session: u64, listener: u64) -> bool {
         let time = self.time;
         let renewed = self.sessions.change(&session, |session| {
-            let behind = if session.has(Planted::LaggingClock) { Duration::ZERO } else { STEP };
+            let behind = if session.has(PlantedBug::LaggingClock) { Duration::ZERO } else { STEP };
             session.ends = session.ends.max(time + behind + session.lease);
             session.listener = listener;
         });
@@ -199,7 +199,7 @@ impl LockService {
         let time = self.time;
         for path in &session.locks {
             self.locks.change(path, |lock| {
-                if !session.has(Planted::DeadWaiter) {
+                if !session.has(PlantedBug::DeadWaiter) {
                     lock.waiters.retain(|(waiter, _)| *waiter != id);
                 }
                 if lock.holders.remove(&id) && expired {
@@ -302,7 +302,7 @@ impl StateMachine for LockService {
         snapshot::write(self)
     }
 
-    fn restore(snapshot: &Bytes) -> Result<Self, Malformed> {
+    fn restore(snapshot: &Bytes) -> Result<Self, DecodeError> {
         snapshot::read(snapshot)
     }
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 use base::units::{parse_duration, parse_share};
 use proto::Parameters;
 
-use crate::bugs::Planted;
+use crate::bugs::PlantedBug;
 
 /// What can be chosen about a lock service. Every server and client of it has the same.
 #[derive(Clone, Debug, PartialEq)]
@@ -30,7 +30,7 @@ pub struct Settings {
     /// How long it stands still.
     pub stall: Duration,
     /// The bug planted in the service, if any.
-    pub bug: Option<Planted>,
+    pub bug: Option<PlantedBug>,
 }
 
 impl Settings {
@@ -79,7 +79,7 @@ impl Settings {
     }
 
     /// Whether this bug is planted.
-    pub fn has(&self, bug: Planted) -> bool {
+    pub fn has(&self, bug: PlantedBug) -> bool {
         self.bug == Some(bug)
     }
 
@@ -94,7 +94,7 @@ impl Settings {
             "fencing" => self.fencing = parse_switch(text)?,
             "stalls" => self.stalls = parse_share(text)?,
             "stall" => self.stall = parse_duration(text)?,
-            "bug" => self.bug = Planted::parse(text)?,
+            "bug" => self.bug = PlantedBug::parse(text)?,
             _ => return Ok(false),
         }
         Ok(true)

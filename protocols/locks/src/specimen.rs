@@ -1,14 +1,14 @@
 //! The lock service as a system under test: its name, its settings and what a hunt varies.
 
 use base::{Field, Rng, field};
-use history::{Action, Function};
-use proto::{Bug, Parameters, Specimen, Target, parameters};
+use history::{AdminAction, Function};
+use proto::{Bug, Parameters, ReferenceProtocol, Target, parameters};
 use raft::RaftKv;
 
 use crate::protocol::Locks;
 use crate::settings::Settings;
 
-impl Specimen for Locks {
+impl ReferenceProtocol for Locks {
     const NAME: &'static str = "locks";
     const ABOUT: &'static str = "our own lock service after Chubby, on Raft; every node is a process of this binary";
     const LEADER: &'static str = "leader";
@@ -52,7 +52,7 @@ impl Specimen for Locks {
         chosen
     }
 
-    fn actions(rng: &mut Rng, nodes: usize, most: usize) -> Vec<(Action, Target)> {
+    fn actions(rng: &mut Rng, nodes: usize, most: usize) -> Vec<(AdminAction, Target)> {
         RaftKv::actions(rng, nodes, most)
     }
 }

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use base::{Rng, Seed};
 use history::{Answer, Datum, Function, Invocation, Outcome};
-use locks::{ALL_MARKS, Locks, Planted, Settings};
+use locks::{ALL_MARKS, Locks, PlantedBug, Settings};
 use proto::Target;
 use sim::{Dialogue, Failure, FaultMix, Network, Options, Trial, World};
 
@@ -72,7 +72,7 @@ impl Dialogue for Processes {
 }
 
 /// Leases that end within the time that an operation may take.
-fn settings(seed: u64, bug: Option<Planted>) -> Settings {
+fn settings(seed: u64, bug: Option<PlantedBug>) -> Settings {
     let mut raft = raft::Settings { election_timeout: ms(100)..=ms(200), ..raft::Settings::new(3) };
     if seed.is_multiple_of(2) {
         (raft.snapshot_entries, raft.snapshot_keep) = (20, 5);
@@ -83,7 +83,7 @@ fn settings(seed: u64, bug: Option<Planted>) -> Settings {
 }
 
 /// What a trial found, how operations ended, and which rare paths were taken.
-fn trial(seed: u64, bug: Option<Planted>, faults: FaultMix) -> (Option<Failure>, BTreeMap<Outcome, usize>, u64) {
+fn trial(seed: u64, bug: Option<PlantedBug>, faults: FaultMix) -> (Option<Failure>, BTreeMap<Outcome, usize>, u64) {
     let options = Options {
         seed: Seed(seed),
         network: Network::lossy(),
@@ -122,7 +122,7 @@ fn holders_keep_what_they_are_promised_under_faults() {
 
 #[test]
 fn the_bugs_of_the_servers_are_caught_by_what_the_registry_says() {
-    for bug in [Planted::DeadWaiter, Planted::LaggingClock] {
+    for bug in [PlantedBug::DeadWaiter, PlantedBug::LaggingClock] {
         let faults = || FaultMix { drift: (ms(300), (ms(200), ms(1_000))), ..FaultMix::none() };
         let unsafe_by = |seed| match trial(seed, Some(bug), faults()).0 {
             Some(Failure::Unsafe(violation)) => Some((seed, violation.oracle)),

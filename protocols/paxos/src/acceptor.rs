@@ -3,13 +3,13 @@
 //!
 //! Pure: what it answers and what changed is returned, and the server sees to disk and network.
 
-use proto::Malformed;
+use proto::DecodeError;
 use proto::codec::{Reader, put};
 
 use base::Bytes;
 
 use crate::ballot::{Ballot, Value};
-use crate::bugs::Planted;
+use crate::bugs::PlantedBug;
 use crate::settings::Settings;
 
 /// One key as an acceptor and learner has it. Version n + 1 is the open instance while n is the
@@ -45,7 +45,7 @@ impl Register {
         let verdict = self.consider(settings, version, ballot);
         if verdict == Verdict::Granted {
             self.promised = self.promised.max(ballot);
-            if settings.has(Planted::OneBallot)
+            if settings.has(PlantedBug::OneBallot)
                 && let Some((at, _)) = &mut self.accepted
             {
                 *at = ballot;
@@ -57,11 +57,11 @@ impl Register {
     /// Phase 2: asks to accept `value` at `ballot` for the instance `version`.
     pub fn accept(&mut self, settings: &Settings, version: u64, ballot: Ballot, value: &Value) -> Verdict {
         let mut verdict = self.consider(settings, version, ballot);
-        if settings.has(Planted::AcceptsBelowPromise) && verdict == Verdict::Refused {
+        if settings.has(PlantedBug::AcceptsBelowPromise) && verdict == Verdict::Refused {
             verdict = Verdict::Granted;
         }
         if verdict == Verdict::Granted {
-            if !settings.has(Planted::AcceptDoesNotPromise) {
+            if !settings.has(PlantedBug::AcceptDoesNotPromise) {
                 self.promised = self.promised.max(ballot);
             }
             self.accepted = Some((ballot, value.clone()));
@@ -70,8 +70,11 @@ impl Register {
     }
 
     fn consider(&self, settings: &Settings, version: u64, ballot: Ballot) -> Verdict {
-        let below =
-            if settings.has(Planted::BallotTies) { ballot.round < self.promised.round } else { ballot < self.promised };
+        let below = if settings.has(PlantedBug::BallotTies) {
+            ballot.round < self.promised.round
+        } else {
+            ballot < self.promised
+        };
         match version {
             _ if version <= self.version => Verdict::Over,
             _ if version > self.version + 1 => Verdict::Behind,
@@ -83,7 +86,7 @@ impl Register {
     /// Version `version` is decided and holds `value`. Says whether that was news.
     pub fn learn(&mut self, settings: &Settings, version: u64, value: &Value) -> bool {
         if version <= self.version {
-            if settings.has(Planted::ForgetsWhenChosen) {
+            if settings.has(PlantedBug::ForgetsWhenChosen) {
                 (self.promised, self.accepted) = (Ballot::ZERO, None);
             }
             return false;
@@ -125,7 +128,7 @@ impl Register {
         }
     }
 
-    pub(crate) fn decode(reader: &mut Reader<'_>) -> Result<(u32, Register), Malformed> {
+    pub(crate) fn decode(reader: &mut Reader<'_>) -> Result<(u32, Register), DecodeError> {
         let key = reader.small("key")?;
         let (version, value) = (reader.number()?, Value::decode(reader)?);
         let promised = Ballot::decode(reader)?;

@@ -4,7 +4,7 @@ use std::fmt;
 
 use base::{Bytes, NodeId};
 use history::NIL;
-use proto::Malformed;
+use proto::DecodeError;
 use proto::codec::{Reader, put, put_bytes};
 
 /// The number of an attempt: no two attempts of a key have the same, and any two can be compared.
@@ -29,7 +29,7 @@ impl Ballot {
         put(buffer, &[self.round, u64::from(self.node.0), self.life]);
     }
 
-    pub(crate) fn decode(reader: &mut Reader<'_>) -> Result<Ballot, Malformed> {
+    pub(crate) fn decode(reader: &mut Reader<'_>) -> Result<Ballot, DecodeError> {
         Ok(Ballot { round: reader.number()?, node: NodeId(reader.small("node")?), life: reader.number()? })
     }
 }
@@ -84,11 +84,11 @@ impl Value {
         put_bytes(buffer, &self.payload);
     }
 
-    pub(crate) fn decode(reader: &mut Reader<'_>) -> Result<Value, Malformed> {
+    pub(crate) fn decode(reader: &mut Reader<'_>) -> Result<Value, DecodeError> {
         let author = Ballot::decode(reader)?;
         let length = reader.number()?;
         if length > TRAIL as u64 {
-            return Err(Malformed(format!("value with {length} authors")));
+            return Err(DecodeError(format!("value with {length} authors")));
         }
         let trail = (0..length).map(|_| Ballot::decode(reader)).collect::<Result<_, _>>()?;
         Ok(Value { author, trail, payload: reader.bytes()? })

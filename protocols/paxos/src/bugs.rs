@@ -1,7 +1,7 @@
 //! Bugs that can be planted by one switch each, to prove that the bench finds them.
 //!
 //! Each is one `if` at the place in the code where somebody's implementation really had it; search
-//! for `Planted::`.
+//! for `PlantedBug::`.
 
 proto::bugs! {
     "paxos";

@@ -81,10 +81,13 @@
 //! the actors; [`Message`] what they say; [`Register`] what an acceptor keeps of a key, [`Value`]
 //! and [`Ballot`] what it is made of.
 
+#![forbid(unsafe_code)]
+
 mod acceptor;
 mod ballot;
 mod bugs;
 mod client;
+mod compat;
 mod marks;
 mod message;
 pub mod oracle;
@@ -96,8 +99,10 @@ mod specimen;
 
 pub use acceptor::{Register, Verdict};
 pub use ballot::{Ballot, Value};
-pub use bugs::{BUGS, Planted};
+pub use bugs::{BUGS, PlantedBug};
 pub use client::Client;
+#[doc(hidden)]
+pub use compat::*;
 pub use marks::MARKS;
 pub use message::{Answer, Message};
 pub use protocol::PaxosRegister;

@@ -4,7 +4,7 @@ use std::fmt;
 
 use base::Bytes;
 use history::{Function, Request};
-use proto::Malformed;
+use proto::DecodeError;
 use proto::codec::{Reader, put};
 
 use crate::ballot::{Ballot, Value};
@@ -189,7 +189,7 @@ impl proto::Message for Message {
         }
     }
 
-    fn decode(bytes: &Bytes) -> Result<Self, Malformed> {
+    fn decode(bytes: &Bytes) -> Result<Self, DecodeError> {
         let mut reader = Reader::new(bytes);
         let message = decode(&mut reader)?;
         reader.finish(message.kind())?;
@@ -289,13 +289,13 @@ fn encode_reply(buffer: &mut Vec<u8>, id: u64, answer: &Answer) {
     }
 }
 
-fn decode(reader: &mut Reader<'_>) -> Result<Message, Malformed> {
+fn decode(reader: &mut Reader<'_>) -> Result<Message, DecodeError> {
     let tag = reader.byte()?;
     match tag {
         1 => return decode_request(reader),
         2 => return decode_reply(reader),
         3..=12 => {}
-        _ => return Err(Malformed(format!("message of tag {tag}"))),
+        _ => return Err(DecodeError(format!("message of tag {tag}"))),
     }
     let key = reader.small("key")?;
     Ok(match tag {
@@ -325,30 +325,31 @@ fn decode(reader: &mut Reader<'_>) -> Result<Message, Malformed> {
     })
 }
 
-fn decode_current(reader: &mut Reader<'_>, key: u32) -> Result<Message, Malformed> {
+fn decode_current(reader: &mut Reader<'_>, key: u32) -> Result<Message, DecodeError> {
     let (id, version, flags) = (reader.number()?, reader.number()?, reader.number()?);
     if flags > 3 {
-        return Err(Malformed(format!("current with flags {flags}")));
+        return Err(DecodeError(format!("current with flags {flags}")));
     }
     let value = if flags & 2 != 0 { Some(Value::decode(reader)?) } else { None };
     Ok(Message::Current { key, id, version, value, in_flight: flags & 1 != 0 })
 }
 
-fn decode_request(reader: &mut Reader<'_>) -> Result<Message, Malformed> {
+fn decode_request(reader: &mut Reader<'_>) -> Result<Message, DecodeError> {
     let id = reader.number()?;
     let function: usize = reader.small("function")?;
-    let function = *Function::ALL.get(function).ok_or_else(|| Malformed(format!("request of function {function}")))?;
+    let function =
+        *Function::ALL.get(function).ok_or_else(|| DecodeError(format!("request of function {function}")))?;
     let key = reader.small("key")?;
     let (argument, expected) = (reader.number()?, reader.number()?);
     let size: u32 = reader.small("size")?;
     let padding = if function.is_mutation() { (size as usize).saturating_sub(8) } else { 0 };
     if reader.rest().len() != padding {
-        return Err(Malformed(format!("request of {size} bytes, padded otherwise")));
+        return Err(DecodeError(format!("request of {size} bytes, padded otherwise")));
     }
     Ok(Message::Request { id, request: Request { function, key, argument, expected, size } })
 }
 
-fn decode_reply(reader: &mut Reader<'_>) -> Result<Message, Malformed> {
+fn decode_reply(reader: &mut Reader<'_>) -> Result<Message, DecodeError> {
     let id = reader.number()?;
     let answer = match reader.number()? {
         0 => Answer::Done,
@@ -357,7 +358,7 @@ fn decode_reply(reader: &mut Reader<'_>) -> Result<Message, Malformed> {
         3 => Answer::Unavailable,
         4 => Answer::Unknown,
         5 => Answer::Overloaded,
-        code => return Err(Malformed(format!("reply of code {code}"))),
+        code => return Err(DecodeError(format!("reply of code {code}"))),
     };
     Ok(Message::Reply { id, answer })
 }

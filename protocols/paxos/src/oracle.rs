@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use base::{NodeId, Time};
 use proto::Oracle;
-use proto::consensus::{self, Decides, Instance};
+use proto::consensus::{self, ConsensusNode, Instance};
 
 use crate::ballot::Ballot;
 use crate::server::{Event, Server};
@@ -25,7 +25,7 @@ pub fn all(nodes: usize) -> Vec<Box<dyn Oracle<Server>>> {
 }
 
 /// A version of a key is decided once.
-impl Decides for Server {
+impl ConsensusNode for Server {
     fn proposed(&self, _cursor: u64, tell: &mut dyn FnMut(Instance, u64)) -> u64 {
         for event in self.events() {
             if let Event::Proposed { instance: (key, version), value, .. } = event {

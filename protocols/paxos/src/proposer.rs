@@ -19,7 +19,7 @@ use proto::{Address, TimerId};
 
 use crate::acceptor::Register;
 use crate::ballot::{Ballot, Value};
-use crate::bugs::Planted;
+use crate::bugs::PlantedBug;
 use crate::marks::Mark;
 use crate::message::{Answer, Message};
 use crate::server::{Ctx, Event, Server};
@@ -109,7 +109,7 @@ impl Tally {
     }
 
     fn count(self, settings: &Settings) -> usize {
-        if settings.has(Planted::AcksCountedTwice) { self.messages } else { self.nodes.count_ones() as usize }
+        if settings.has(PlantedBug::AcksCountedTwice) { self.messages } else { self.nodes.count_ones() as usize }
     }
 }
 
@@ -226,8 +226,8 @@ impl Server {
     /// With the answers of a quorum: nothing that was chosen before the read began is unknown, or
     /// in flight.
     fn answer_query(&mut self, ctx: Ctx<'_, '_>, key: u32) {
-        let local = self.settings.has(Planted::ReadLocal);
-        let (quorum, skips) = (self.settings.promises(), self.settings.has(Planted::ReadSkipsInFlight));
+        let local = self.settings.has(PlantedBug::ReadLocal);
+        let (quorum, skips) = (self.settings.promises(), self.settings.has(PlantedBug::ReadSkipsInFlight));
         let Some(entry) = self.keys.get_mut(&key) else { return };
         let Some(Task { phase: Phase::Query { answers, in_flight, .. }, .. }) = &entry.task else { return };
         if answers.count(&self.settings) < quorum && !local {
@@ -261,7 +261,7 @@ impl Server {
 
     pub(crate) fn on_promise(&mut self, ctx: Ctx<'_, '_>, from: NodeId, promise: Message) {
         let Message::Promise { key, ballot, accepted: told, .. } = promise else { return };
-        let first = self.settings.has(Planted::FirstAcceptedWins);
+        let first = self.settings.has(PlantedBug::FirstAcceptedWins);
         let quorum = self.settings.promises();
         let Some(Task { ballot: mine, phase: Phase::Prepare { promises, accepted }, .. }) = self.task(key) else {
             return;
@@ -290,7 +290,7 @@ impl Server {
 
     /// Phase 2: the value of the highest ballot that was told, or else the operation's own.
     fn propose(&mut self, ctx: Ctx<'_, '_>, key: u32) {
-        let own_first = self.settings.has(Planted::OwnValueFirst);
+        let own_first = self.settings.has(PlantedBug::OwnValueFirst);
         let Some(Key { register, task: Some(task), .. }) = self.keys.get_mut(&key) else { return };
         let Phase::Prepare { accepted, .. } = &mut task.phase else { return };
         let told = accepted.take().map(|(_, value)| value);
@@ -314,7 +314,7 @@ impl Server {
     pub(crate) fn on_accepted(&mut self, ctx: Ctx<'_, '_>, from: NodeId, key: u32, version: u64, ballot: Ballot) {
         let Some(Key { task: Some(task), .. }) = self.keys.get_mut(&key) else { return };
         let Phase::Accept { acceptances, value } = &mut task.phase else { return };
-        if (task.ballot, task.version) != (ballot, version) && !self.settings.has(Planted::AcksOfAnyInstance) {
+        if (task.ballot, task.version) != (ballot, version) && !self.settings.has(PlantedBug::AcksOfAnyInstance) {
             return ctx.out.mark(Mark::LateAnswer);
         }
         acceptances.add(from);
@@ -329,7 +329,7 @@ impl Server {
 
     /// Somebody was promised more: waits, and tries again with a higher ballot.
     pub(crate) fn on_refused(&mut self, ctx: Ctx<'_, '_>, key: u32, ballot: Ballot, promised: Ballot) {
-        let blind = self.settings.has(Planted::RetriesBlindly);
+        let blind = self.settings.has(PlantedBug::RetriesBlindly);
         let Some(entry) = self.keys.get_mut(&key) else { return };
         entry.round = entry.round.max(promised.round);
         let Some(task) = entry.task.as_mut().filter(|task| task.ballot == ballot) else { return };

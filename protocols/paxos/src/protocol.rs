@@ -1,7 +1,7 @@
 //! A cluster: how its servers and clients come up.
 
 use base::NodeId;
-use proto::{Context, Oracle, Parameters, Protocol, Recovered, Survives};
+use proto::{Context, FaultTolerance, Oracle, Parameters, Protocol, RecoveredState};
 
 use crate::client::Client;
 use crate::message::Message;
@@ -37,7 +37,7 @@ impl Protocol for PaxosRegister {
     type Server = Server;
     type Client = Client;
 
-    fn boot(&self, me: NodeId, disk: Recovered, ctx: &mut Context<'_, Message>) -> Server {
+    fn boot(&self, me: NodeId, disk: RecoveredState, ctx: &mut Context<'_, Message>) -> Server {
         Server::boot(me, self.settings.clone(), disk, ctx)
     }
 
@@ -45,11 +45,11 @@ impl Protocol for PaxosRegister {
         Client::new(self.settings.clone(), ctx)
     }
 
-    fn survives(&self) -> Survives {
+    fn survives(&self) -> FaultTolerance {
         let Settings { nodes, prepare_quorum, accept_quorum, .. } = self.settings;
         let lost = nodes.saturating_sub(prepare_quorum.max(accept_quorum));
         // A server whose disk was emptied has no vote: for the others it is as good as gone.
-        Survives { lost, wiped: lost, ..Survives::default() }
+        FaultTolerance { lost, wiped: lost, ..FaultTolerance::default() }
     }
 
     fn marks(&self) -> &'static [&'static str] {

@@ -9,11 +9,11 @@ use std::hash::{Hash, Hasher};
 
 use base::{Bytes, Fingerprint, NodeId};
 use proto::codec::{Reader, put};
-use proto::{Actor, Address, Barrier, Context, Input, Malformed, Observation, Recovered, TimerId};
+use proto::{Actor, Address, Barrier, Context, DecodeError, Input, Observation, RecoveredState, TimerId};
 
 use crate::acceptor::{Register, Verdict};
 use crate::ballot::{Ballot, Value};
-use crate::bugs::Planted;
+use crate::bugs::PlantedBug;
 use crate::marks::Mark;
 use crate::message::Message;
 use crate::proposer::Key;
@@ -115,7 +115,7 @@ impl Actor for Server {
             }
             Input::Timer(TimerId(key)) => self.on_timer(ctx, key),
             Input::Durable(barrier) => self.on_durable(ctx, barrier),
-            Input::DiskFailed { .. } if self.settings.has(Planted::DiskErrorIgnored) => self.diskless = true,
+            Input::DiskFailed { .. } if self.settings.has(PlantedBug::DiskErrorIgnored) => self.diskless = true,
             Input::DiskFailed { error } => {
                 ctx.out.mark(Mark::DiskRefused);
                 self.halt(ctx, format!("disk failed: {error}"));
@@ -164,7 +164,7 @@ impl Actor for Server {
 
 impl Server {
     /// Starts or restarts with what the disk kept.
-    pub fn boot(me: NodeId, settings: Settings, disk: Recovered, ctx: &mut Context<'_, Message>) -> Self {
+    pub fn boot(me: NodeId, settings: Settings, disk: RecoveredState, ctx: &mut Context<'_, Message>) -> Self {
         let mut server = Server {
             me,
             life: 0,
@@ -177,7 +177,7 @@ impl Server {
             next_index: disk.first_index + disk.log.len() as u64,
             records: disk.log.len() as u64,
             discard: None,
-            forgot: disk.replaced && !settings.has(Planted::WipedVotes),
+            forgot: disk.replaced && !settings.has(PlantedBug::WipedVotes),
             diskless: false,
             halted: false,
             settings,
@@ -204,7 +204,7 @@ impl Server {
         &self.events
     }
 
-    fn recover(&mut self, disk: Recovered) -> Result<(), Malformed> {
+    fn recover(&mut self, disk: RecoveredState) -> Result<(), DecodeError> {
         if let Some(bytes) = disk.blobs.get(LIFE) {
             let mut reader = Reader::new(bytes);
             self.life = reader.number()?;
@@ -226,7 +226,7 @@ impl Server {
     }
 
     /// Takes over a register as the disk has it, unless a later record had it too.
-    fn recover_register(&mut self, reader: &mut Reader<'_>) -> Result<(), Malformed> {
+    fn recover_register(&mut self, reader: &mut Reader<'_>) -> Result<(), DecodeError> {
         let (key, register) = Register::decode(reader)?;
         if let Entry::Vacant(place) = self.keys.entry(key) {
             place.insert(Key::default()).register = register;
@@ -235,7 +235,7 @@ impl Server {
     }
 
     fn begin_life(&mut self, ctx: Ctx<'_, '_>) {
-        if self.settings.has(Planted::BallotReused) {
+        if self.settings.has(PlantedBug::BallotReused) {
             self.serving = true;
             return;
         }
@@ -274,7 +274,7 @@ impl Server {
         if verdict != Verdict::Granted {
             return self.decline(ctx, from, key, ballot, verdict);
         }
-        let hides = self.settings.has(Planted::PromiseHidesAccepted);
+        let hides = self.settings.has(PlantedBug::PromiseHidesAccepted);
         let accepted = entry.register.accepted.clone().filter(|_| !hides);
         let changed = entry.register.promised != before;
         self.grant(
@@ -282,7 +282,7 @@ impl Server {
             from,
             key,
             changed,
-            Planted::PromiseNotSaved,
+            PlantedBug::PromiseNotSaved,
             Message::Promise { key, version, ballot, accepted },
         );
     }
@@ -304,11 +304,11 @@ impl Server {
         if verdict != Verdict::Granted {
             return self.decline(ctx, from, key, ballot, verdict);
         }
-        self.grant(ctx, from, key, true, Planted::AcceptNotSaved, Message::Accepted { key, version, ballot });
+        self.grant(ctx, from, key, true, PlantedBug::AcceptNotSaved, Message::Accepted { key, version, ballot });
     }
 
     /// Sends a promise or acceptance once it is on disk.
-    fn grant(&mut self, ctx: Ctx<'_, '_>, to: NodeId, key: u32, changed: bool, unsaved: Planted, answer: Message) {
+    fn grant(&mut self, ctx: Ctx<'_, '_>, to: NodeId, key: u32, changed: bool, unsaved: PlantedBug, answer: Message) {
         self.events.push(Event::Promised { key });
         let saved = !self.settings.has(unsaved) && !self.diskless;
         if changed && saved {

@@ -5,7 +5,7 @@ use std::time::Duration;
 use base::units::{parse_count, parse_duration};
 use proto::Parameters;
 
-use crate::bugs::Planted;
+use crate::bugs::PlantedBug;
 
 /// Largest cluster: sets of acceptors are one 64-bit word.
 pub const MAX_NODES: usize = 64;
@@ -29,7 +29,7 @@ pub struct Settings {
     /// How long a server works on an operation, and a client looks for a server that can.
     pub patience: Duration,
     /// The bug planted in this cluster, if any.
-    pub bug: Option<Planted>,
+    pub bug: Option<PlantedBug>,
 }
 
 impl Settings {
@@ -58,18 +58,18 @@ impl Settings {
     }
 
     /// Whether this bug is planted.
-    pub fn has(&self, bug: Planted) -> bool {
+    pub fn has(&self, bug: PlantedBug) -> bool {
         self.bug == Some(bug)
     }
 
     /// How many acceptors have to promise, with the planted bug if there is one.
     pub(crate) fn promises(&self) -> usize {
-        if self.has(Planted::QuorumsDisjoint) { self.nodes / 2 } else { self.prepare_quorum }
+        if self.has(PlantedBug::QuorumsDisjoint) { self.nodes / 2 } else { self.prepare_quorum }
     }
 
     /// How many acceptors have to accept, with the planted bug if there is one.
     pub(crate) fn acceptances(&self) -> usize {
-        if self.has(Planted::QuorumsDisjoint) { self.nodes / 2 } else { self.accept_quorum }
+        if self.has(PlantedBug::QuorumsDisjoint) { self.nodes / 2 } else { self.accept_quorum }
     }
 
     fn set(&mut self, name: &str, text: &str) -> Result<(), String> {
@@ -80,7 +80,7 @@ impl Settings {
             "longest_back_off" => self.longest_back_off = parse_duration(text)?,
             "repeat" => self.repeat = parse_duration(text)?,
             "patience" => self.patience = parse_duration(text)?,
-            "bug" => self.bug = Planted::parse(text)?,
+            "bug" => self.bug = PlantedBug::parse(text)?,
             _ => return Err("paxos has no such setting".into()),
         }
         Ok(())
@@ -119,7 +119,7 @@ mod tests {
     fn settings_are_read_and_wrong_ones_are_named() {
         let settings = parse(&[("prepare_quorum", "4"), ("accept_quorum", "2"), ("bug", "read-local")]).unwrap();
         assert_eq!((settings.prepare_quorum, settings.accept_quorum), (4, 2));
-        assert!(settings.has(Planted::ReadLocal));
+        assert!(settings.has(PlantedBug::ReadLocal));
         for (name, text) in
             [("acept_quorum", "3"), ("accept_quorum", "2"), ("accept_quorum", "6"), ("bug", "typo"), ("repeat", "0ms")]
         {

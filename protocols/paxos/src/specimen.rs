@@ -1,12 +1,12 @@
 //! Paxos as a system under test: its name, its settings and what a hunt varies.
 
 use base::{Field, Rng, field};
-use proto::{Bug, Parameters, Specimen, parameters};
+use proto::{Bug, Parameters, ReferenceProtocol, parameters};
 
 use crate::PaxosRegister;
 use crate::settings::Settings;
 
-impl Specimen for PaxosRegister {
+impl ReferenceProtocol for PaxosRegister {
     const NAME: &'static str = "paxos-register";
     const ABOUT: &'static str = "a register for each key, written by single-decree Paxos without a leader; every node is a process of this binary";
     const BUGS: &'static [Bug] = crate::BUGS;

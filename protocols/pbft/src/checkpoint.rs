@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 
 use base::{Bytes, NodeSet};
 use proto::codec::{Reader, put, put_bytes};
-use proto::{Malformed, StateMachine};
+use proto::{DecodeError, StateMachine};
 
-use crate::bugs::Planted;
+use crate::bugs::PlantedBug;
 use crate::marks::Mark;
 use crate::message::{Checkpoint, Message};
 use crate::replica::{Ctx, Event, Replica};
@@ -33,7 +33,7 @@ impl<S: StateMachine> Application<S> {
         bytes.into()
     }
 
-    pub(crate) fn restore(snapshot: &Bytes) -> Result<Self, Malformed> {
+    pub(crate) fn restore(snapshot: &Bytes) -> Result<Self, DecodeError> {
         let mut reader = Reader::new(snapshot);
         let count = reader.number()?;
         let mut replies = BTreeMap::new();
@@ -110,7 +110,7 @@ impl<S: StateMachine> Replica<S> {
             return;
         }
         let Ok(mut application) = Application::restore(&state) else { return };
-        if self.settings.has(Planted::ForgetsReplies) {
+        if self.settings.has(PlantedBug::ForgetsReplies) {
             application.replies.clear();
         }
         ctx.out.mark(Mark::StateTaken);

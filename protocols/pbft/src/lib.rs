@@ -82,9 +82,12 @@
 //! [`PbftKv`] is the key-value store, [`Pbft`] the cluster of any [`proto::Service`]; [`Settings`]
 //! what can be chosen; [`Replica`] and [`Client`] the actors; [`Message`] what they say.
 
+#![forbid(unsafe_code)]
+
 mod bugs;
 mod checkpoint;
 mod client;
+mod compat;
 pub mod keys;
 mod lie;
 mod marks;
@@ -99,8 +102,10 @@ mod status;
 mod text;
 mod view_change;
 
-pub use bugs::{BUGS, Planted};
+pub use bugs::{BUGS, PlantedBug};
 pub use client::Client;
+#[doc(hidden)]
+pub use compat::*;
 pub use marks::MARKS;
 pub use message::{Batch, Checkpoint, Message, NewView, Proof, Proposal, Request, Status, ViewChange, Vote};
 pub use protocol::{Pbft, PbftKv};

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use base::{Bytes, NodeId};
 use proto::codec::{Reader, put, put_bytes};
-use proto::{Access, Malformed};
+use proto::{Access, DecodeError};
 
 use crate::keys::{Digest, Keys, Signature, Signer};
 
@@ -92,12 +92,12 @@ impl Request {
         put_bytes(buffer, &self.signature);
     }
 
-    fn decode(reader: &mut Reader<'_>) -> Result<Request, Malformed> {
+    fn decode(reader: &mut Reader<'_>) -> Result<Request, DecodeError> {
         let (client, number, kind, bytes) = (reader.number()?, reader.number()?, reader.number()?, reader.bytes()?);
         let access = match kind {
             0 => Access::Command(bytes),
             1 => Access::Query(bytes),
-            other => return Err(Malformed(format!("access of kind {other}"))),
+            other => return Err(DecodeError(format!("access of kind {other}"))),
         };
         Ok(Request { client, number, access, signature: signature(reader)? })
     }
@@ -123,7 +123,7 @@ impl Batch {
     }
 
     /// Takes them apart.
-    pub fn requests(&self) -> Result<Vec<Request>, Malformed> {
+    pub fn requests(&self) -> Result<Vec<Request>, DecodeError> {
         let mut reader = Reader::new(&self.0);
         let mut requests = Vec::new();
         while reader.left() > 0 {
@@ -238,7 +238,7 @@ impl Checkpoint {
         put_bytes(buffer, &self.signature);
     }
 
-    fn decode(reader: &mut Reader<'_>) -> Result<Checkpoint, Malformed> {
+    fn decode(reader: &mut Reader<'_>) -> Result<Checkpoint, DecodeError> {
         let (slot, node) = (reader.number()?, NodeId(reader.small("node")?));
         Ok(Checkpoint { slot, node, digest: digest(reader)?, signature: signature(reader)? })
     }
@@ -251,7 +251,7 @@ impl Proposal {
         put_bytes(buffer, &self.signature);
     }
 
-    fn decode(reader: &mut Reader<'_>) -> Result<Proposal, Malformed> {
+    fn decode(reader: &mut Reader<'_>) -> Result<Proposal, DecodeError> {
         let (view, slot) = (reader.number()?, reader.number()?);
         Ok(Proposal { view, slot, digest: digest(reader)?, signature: signature(reader)? })
     }
@@ -264,7 +264,7 @@ impl Vote {
         put_bytes(buffer, &self.signature);
     }
 
-    fn decode(reader: &mut Reader<'_>) -> Result<Vote, Malformed> {
+    fn decode(reader: &mut Reader<'_>) -> Result<Vote, DecodeError> {
         let (view, slot, node) = (reader.number()?, reader.number()?, NodeId(reader.small("node")?));
         Ok(Vote { view, slot, node, digest: digest(reader)?, signature: signature(reader)? })
     }
@@ -278,7 +278,7 @@ impl Proof {
     }
 
     /// Reads it back.
-    pub fn decode(reader: &mut Reader<'_>) -> Result<Proof, Malformed> {
+    pub fn decode(reader: &mut Reader<'_>) -> Result<Proof, DecodeError> {
         Ok(Proof { proposal: Proposal::decode(reader)?, votes: list(reader, Vote::decode)? })
     }
 }
@@ -291,7 +291,7 @@ impl ViewChange {
         put_bytes(buffer, &self.signature);
     }
 
-    fn decode(reader: &mut Reader<'_>) -> Result<ViewChange, Malformed> {
+    fn decode(reader: &mut Reader<'_>) -> Result<ViewChange, DecodeError> {
         let (view, node) = (reader.number()?, NodeId(reader.small("node")?));
         let (stable, prepared) = (list(reader, Checkpoint::decode)?, list(reader, Proof::decode)?);
         Ok(ViewChange { view, node, stable, prepared, signature: signature(reader)? })
@@ -306,22 +306,22 @@ pub(crate) fn put_list<T>(buffer: &mut Vec<u8>, items: &[T], encode: impl Fn(&T,
 
 fn list<T>(
     reader: &mut Reader<'_>,
-    decode: impl Fn(&mut Reader<'_>) -> Result<T, Malformed>,
-) -> Result<Vec<T>, Malformed> {
+    decode: impl Fn(&mut Reader<'_>) -> Result<T, DecodeError>,
+) -> Result<Vec<T>, DecodeError> {
     let count = reader.number()?;
     // No item takes less than a byte: a length that cannot be is refused before room is made for
     // it.
     if count > reader.left() as u64 {
-        return Err(Malformed(format!("list of {count} items in {} bytes", reader.left())));
+        return Err(DecodeError(format!("list of {count} items in {} bytes", reader.left())));
     }
     (0..count).map(|_| decode(reader)).collect()
 }
 
-fn digest(reader: &mut Reader<'_>) -> Result<Digest, Malformed> {
+fn digest(reader: &mut Reader<'_>) -> Result<Digest, DecodeError> {
     Ok(Digest(reader.slice(32)?.try_into().expect("32 bytes")))
 }
 
-fn signature(reader: &mut Reader<'_>) -> Result<Signature, Malformed> {
+fn signature(reader: &mut Reader<'_>) -> Result<Signature, DecodeError> {
     let length = reader.number()?;
     Ok(Signature::new(reader.slice(length)?))
 }
@@ -332,7 +332,7 @@ pub(crate) fn put_state(buffer: &mut Vec<u8>, proof: &[Checkpoint], state: &[u8]
     put_bytes(buffer, state);
 }
 
-pub(crate) fn state(reader: &mut Reader<'_>) -> Result<(Vec<Checkpoint>, Bytes), Malformed> {
+pub(crate) fn state(reader: &mut Reader<'_>) -> Result<(Vec<Checkpoint>, Bytes), DecodeError> {
     Ok((list(reader, Checkpoint::decode)?, reader.bytes()?))
 }
 
@@ -342,7 +342,7 @@ pub(crate) fn put_proposal(buffer: &mut Vec<u8>, proposal: &Proposal, batch: &Ba
     put_bytes(buffer, &batch.0);
 }
 
-pub(crate) fn proposal(reader: &mut Reader<'_>) -> Result<(Proposal, Batch), Malformed> {
+pub(crate) fn proposal(reader: &mut Reader<'_>) -> Result<(Proposal, Batch), DecodeError> {
     Ok((Proposal::decode(reader)?, Batch(reader.bytes()?)))
 }
 
@@ -351,7 +351,7 @@ pub(crate) fn put_proposals(buffer: &mut Vec<u8>, proposals: &[Proposal]) {
     put_list(buffer, proposals, Proposal::encode);
 }
 
-pub(crate) fn proposals(reader: &mut Reader<'_>) -> Result<Vec<Proposal>, Malformed> {
+pub(crate) fn proposals(reader: &mut Reader<'_>) -> Result<Vec<Proposal>, DecodeError> {
     list(reader, Proposal::decode)
 }
 
@@ -393,7 +393,7 @@ impl proto::Message for Message {
         }
     }
 
-    fn decode(bytes: &Bytes) -> Result<Self, Malformed> {
+    fn decode(bytes: &Bytes) -> Result<Self, DecodeError> {
         let mut reader = Reader::new(bytes);
         let message = decode(&mut reader)?;
         reader.finish(message.kind())?;
@@ -441,7 +441,7 @@ impl Message {
     }
 }
 
-fn decode(reader: &mut Reader<'_>) -> Result<Message, Malformed> {
+fn decode(reader: &mut Reader<'_>) -> Result<Message, DecodeError> {
     Ok(match reader.byte()? {
         0 => Message::Request(Request::decode(reader)?),
         1 => Message::Reply { client: reader.number()?, number: reader.number()?, reply: reader.bytes()? },
@@ -472,6 +472,6 @@ fn decode(reader: &mut Reader<'_>) -> Result<Message, Malformed> {
             let (proof, state) = state(reader)?;
             Message::State(proof, state)
         }
-        other => return Err(Malformed(format!("message of kind {other}"))),
+        other => return Err(DecodeError(format!("message of kind {other}"))),
     })
 }

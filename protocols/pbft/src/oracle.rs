@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use base::{NodeId, Time};
-use proto::consensus::{self, Decides, Instance};
+use proto::consensus::{self, ConsensusNode, Instance};
 use proto::{Oracle, StateMachine};
 
 use crate::replica::{Event, Replica};
@@ -17,7 +17,7 @@ pub fn all<S: StateMachine + Sync>(nodes: usize) -> Vec<Box<dyn Oracle<Replica<S
 }
 
 /// A place in the order is an instance.
-impl<S: 'static> Decides for Replica<S> {
+impl<S: 'static> ConsensusNode for Replica<S> {
     fn proposed(&self, _cursor: u64, tell: &mut dyn FnMut(Instance, u64)) -> u64 {
         for event in self.events() {
             if let Event::Proposed(slot, digest) = event {

@@ -3,7 +3,7 @@
 use base::NodeId;
 use proto::{Barrier, StateMachine};
 
-use crate::bugs::Planted;
+use crate::bugs::PlantedBug;
 use crate::marks::Mark;
 use crate::message::{Batch, Message, Proof, Proposal, Vote};
 use crate::replica::{Ctx, Replica};
@@ -172,7 +172,7 @@ impl<S: StateMachine> Replica<S> {
             let vote = self.vote(3, &proof.proposal);
             self.tell(ctx, &Message::Commit(vote.clone()));
             self.own_commits.push_back((ctx.out.barrier(), vote));
-            if self.settings.has(Planted::VotesNotSaved) {
+            if self.settings.has(PlantedBug::VotesNotSaved) {
                 self.count_own(ctx, ctx.out.barrier());
             }
         }

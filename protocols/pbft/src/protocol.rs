@@ -3,8 +3,8 @@
 use std::marker::PhantomData;
 use std::sync::Arc;
 
-use base::{Lies, NodeId, Seed};
-use proto::{Context, Oracle, Protocol, Recovered, Service, Survives, TimerId, kv::Kv};
+use base::{ByzantineModes, NodeId, Seed};
+use proto::{Context, FaultTolerance, Oracle, Protocol, RecoveredState, Service, TimerId, kv::Kv};
 
 use crate::client::Client;
 use crate::keys::Simulated;
@@ -40,7 +40,7 @@ impl<S: Service + Sync> Protocol for Pbft<S> {
     type Server = Replica<S>;
     type Client = Client<S>;
 
-    fn boot(&self, me: NodeId, disk: Recovered, ctx: &mut Context<'_, Message>) -> Replica<S> {
+    fn boot(&self, me: NodeId, disk: RecoveredState, ctx: &mut Context<'_, Message>) -> Replica<S> {
         Replica::boot(me, self.settings.clone(), disk, ctx)
     }
 
@@ -48,9 +48,9 @@ impl<S: Service + Sync> Protocol for Pbft<S> {
         Client::new(self.settings.clone(), ctx)
     }
 
-    fn survives(&self) -> Survives {
+    fn survives(&self) -> FaultTolerance {
         let liars = usize::from(self.settings.liar.is_some());
-        Survives { lost: self.settings.liars() - liars, ..Survives::default() }
+        FaultTolerance { lost: self.settings.liars() - liars, ..FaultTolerance::default() }
     }
 
     fn simulated(mut self) -> Self {
@@ -58,7 +58,7 @@ impl<S: Service + Sync> Protocol for Pbft<S> {
         self
     }
 
-    fn liars(&self) -> Vec<(NodeId, Lies)> {
+    fn liars(&self) -> Vec<(NodeId, ByzantineModes)> {
         self.settings.liar.into_iter().collect()
     }
 

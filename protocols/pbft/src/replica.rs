@@ -7,9 +7,9 @@ use std::time::Duration;
 
 use base::{Bytes, NodeId, Rng, Time, mix};
 use proto::codec::{Reader, put};
-use proto::{Access, Actor, Address, Barrier, Context, Input, Observation, Recovered, StateMachine, TimerId};
+use proto::{Access, Actor, Address, Barrier, Context, Input, Observation, RecoveredState, StateMachine, TimerId};
 
-use crate::bugs::Planted;
+use crate::bugs::PlantedBug;
 use crate::checkpoint::{Application, Stable};
 use crate::keys::{Digest, Signature, Signer};
 use crate::marks::Mark;
@@ -208,7 +208,7 @@ impl<S: StateMachine> Actor for Replica<S> {
 
 impl<S: StateMachine> Replica<S> {
     /// Comes up with what the disk kept.
-    pub fn boot(me: NodeId, settings: Settings, disk: Recovered, ctx: Ctx<'_, '_>) -> Self {
+    pub fn boot(me: NodeId, settings: Settings, disk: RecoveredState, ctx: Ctx<'_, '_>) -> Self {
         let mut replica = Replica {
             me,
             view: 0,
@@ -250,7 +250,7 @@ impl<S: StateMachine> Replica<S> {
 
     /// Takes in what the disk kept: the view, the last stable checkpoint, and what was accepted and
     /// prepared since.
-    fn remember(&mut self, disk: &Recovered) -> Result<(), proto::Malformed> {
+    fn remember(&mut self, disk: &RecoveredState) -> Result<(), proto::DecodeError> {
         if let Some(bytes) = disk.blobs.get(VIEW) {
             let mut reader = Reader::new(bytes);
             (self.view, self.changing, self.next) = (reader.number()?, reader.flag()?, reader.number()?);
@@ -387,7 +387,7 @@ impl<S: StateMachine> Replica<S> {
 
     fn next_committed(&self) -> Option<(Digest, Batch)> {
         let slot = self.slots.get(&(self.executed + 1))?;
-        let prepared = slot.prepared.as_ref().filter(|_| self.settings.has(Planted::ExecutesPrepared));
+        let prepared = slot.prepared.as_ref().filter(|_| self.settings.has(PlantedBug::ExecutesPrepared));
         let digest = slot.committed.as_ref().or(prepared)?.proposal.digest;
         Some((digest, slot.batches.get(&digest)?.clone()))
     }
@@ -425,7 +425,7 @@ impl<S: StateMachine> Replica<S> {
     /// Tells all others, once everything written so far is durable.
     pub(crate) fn tell(&self, ctx: Ctx<'_, '_>, message: &Message) {
         for node in NodeId::all(self.settings.nodes).filter(|node| *node != self.me) {
-            match self.settings.has(Planted::VotesNotSaved) {
+            match self.settings.has(PlantedBug::VotesNotSaved) {
                 true => ctx.out.send_now(Address::Node(node), message.clone()),
                 false => ctx.out.send(Address::Node(node), message.clone()),
             }

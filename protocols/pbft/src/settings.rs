@@ -4,10 +4,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use base::units::{parse_count, parse_duration, parse_size};
-use base::{Lies, NodeId, Seed};
+use base::{ByzantineModes, NodeId, Seed};
 use proto::Parameters;
 
-use crate::bugs::Planted;
+use crate::bugs::PlantedBug;
 use crate::keys::{Ed25519, Keys, Simulated};
 
 /// Largest cluster: sets of servers are one 64-bit word.
@@ -34,9 +34,9 @@ pub struct Settings {
     /// The cryptography.
     pub keys: Arc<dyn Keys>,
     /// A server that lies from its start on, and how: for hunts.
-    pub liar: Option<(NodeId, Lies)>,
+    pub liar: Option<(NodeId, ByzantineModes)>,
     /// The bug planted in this cluster, if any.
-    pub bug: Option<Planted>,
+    pub bug: Option<PlantedBug>,
 }
 
 impl Settings {
@@ -69,7 +69,7 @@ impl Settings {
     }
 
     /// Whether this bug is planted.
-    pub fn has(&self, bug: Planted) -> bool {
+    pub fn has(&self, bug: PlantedBug) -> bool {
         self.bug == Some(bug)
     }
 
@@ -113,9 +113,9 @@ impl Settings {
                 if !(1..=self.nodes).contains(&number) {
                     return Err(format!("`{text}` is no node of this cluster; write `n1`"));
                 }
-                self.liar = Some((NodeId(number as u16 - 1), Lies::ALL));
+                self.liar = Some((NodeId(number as u16 - 1), ByzantineModes::ALL));
             }
-            "bug" => self.bug = Planted::parse(text)?,
+            "bug" => self.bug = PlantedBug::parse(text)?,
             _ => return Err("pbft has no such setting".into()),
         }
         Ok(())

@@ -2,12 +2,12 @@
 
 use base::{Field, Rng, field};
 use history::Function;
-use proto::{Bug, Parameters, Specimen, parameters};
+use proto::{Bug, Parameters, ReferenceProtocol, parameters};
 
 use crate::PbftKv;
 use crate::settings::Settings;
 
-impl Specimen for PbftKv {
+impl ReferenceProtocol for PbftKv {
     const NAME: &'static str = "pbft-kv";
     const ABOUT: &'static str =
         "the same key-value store on PBFT: of four servers one may lie; every node is a process of this binary";

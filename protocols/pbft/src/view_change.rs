@@ -6,7 +6,7 @@ use std::sync::Arc;
 use base::{NodeId, NodeSet, Time};
 use proto::{Address, StateMachine};
 
-use crate::bugs::Planted;
+use crate::bugs::PlantedBug;
 use crate::keys::Digest;
 use crate::marks::Mark;
 use crate::message::{Batch, Message, NewView, Proof, Proposal, ViewChange};
@@ -21,7 +21,7 @@ impl<S: StateMachine> Replica<S> {
         self.attempts += 1;
         self.record_view(ctx, &[]);
         let prepared: Vec<Proof> = self.slots.values().filter_map(|slot| slot.prepared.clone()).collect();
-        let prepared = if self.settings.has(Planted::DropsPrepared) { Vec::new() } else { prepared };
+        let prepared = if self.settings.has(PlantedBug::DropsPrepared) { Vec::new() } else { prepared };
         let (node, stable) = (self.me, self.stable.proof.clone());
         let signature = self.sign(&text::view_change(view, node, &stable, &prepared));
         let change = Arc::new(ViewChange { view, stable, prepared, node, signature });
@@ -137,7 +137,7 @@ impl<S: StateMachine> Replica<S> {
             return;
         }
         let Some(changes) = self.changes.get(&self.view) else { return };
-        let needed = match self.settings.has(Planted::NewViewTooSoon) {
+        let needed = match self.settings.has(PlantedBug::NewViewTooSoon) {
             true => self.settings.liars() + 1,
             false => self.settings.quorum(),
         };
@@ -167,7 +167,7 @@ impl<S: StateMachine> Replica<S> {
         let mut latest: BTreeMap<u64, &Proposal> = BTreeMap::new();
         for proof in changes.iter().flat_map(|change| &change.prepared) {
             let found = latest.entry(proof.proposal.slot).or_insert(&proof.proposal);
-            let is_better = match self.settings.has(Planted::OldestViewWins) {
+            let is_better = match self.settings.has(PlantedBug::OldestViewWins) {
                 true => proof.proposal.view < found.view,
                 false => proof.proposal.view > found.view,
             };
@@ -192,7 +192,7 @@ impl<S: StateMachine> Replica<S> {
     fn is_justified(&self, new: &NewView) -> bool {
         let primary = self.settings.primary(new.view);
         let nodes = new.changes.iter().fold(NodeSet::EMPTY, |nodes, change| nodes.or(NodeSet::only(change.node)));
-        let needed = match self.settings.has(Planted::NewViewTooSoon) {
+        let needed = match self.settings.has(PlantedBug::NewViewTooSoon) {
             true => self.settings.liars() + 1,
             false => self.settings.quorum(),
         };

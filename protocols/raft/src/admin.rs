@@ -1,10 +1,10 @@
 //! What operators ask for: other members (dissertation §4), another leader (§3.10), a snapshot now.
 
 use base::{NodeId, NodeSet, Time};
-use history::Action;
+use history::AdminAction;
 use proto::{Address, StateMachine};
 
-use crate::bugs::Planted;
+use crate::bugs::PlantedBug;
 use crate::log::EntryKind;
 use crate::marks::Mark;
 use crate::message::{Answer, Message};
@@ -41,9 +41,9 @@ pub(crate) struct Transfer {
 const CATCH_UP: u32 = 10;
 
 impl<S: StateMachine> Replica<S> {
-    pub(crate) fn on_admin(&mut self, ctx: Ctx, client: u32, id: u64, action: Action) {
+    pub(crate) fn on_admin(&mut self, ctx: Ctx, client: u32, id: u64, action: AdminAction) {
         let operator = Operator { client, id };
-        if action == Action::Compact {
+        if action == AdminAction::Compact {
             self.take_snapshot(ctx);
             return answer(ctx, client, id, Answer::Done(Default::default()));
         }
@@ -51,9 +51,9 @@ impl<S: StateMachine> Replica<S> {
             return answer(ctx, client, id, Answer::NotLeader(self.leader));
         }
         match action {
-            Action::Members(target) => self.on_change(ctx, operator, target),
-            Action::Transfer(target) => self.on_transfer(ctx, operator, target),
-            Action::Compact => {}
+            AdminAction::Members(target) => self.on_change(ctx, operator, target),
+            AdminAction::Transfer(target) => self.on_transfer(ctx, operator, target),
+            AdminAction::Compact => {}
         }
     }
 }
@@ -69,7 +69,7 @@ impl<S: StateMachine> Replica<S> {
         let until = ctx.now.monotonic + *self.settings.election_timeout.end() * CATCH_UP;
         let settled = self.log.members_since() <= self.commit && !members.is_joint();
         let Role::Leader(leader) = &mut self.role else { return };
-        let ready = self.commit >= leader.term_start || self.settings.has(Planted::ChangesBeforeNoop);
+        let ready = self.commit >= leader.term_start || self.settings.has(PlantedBug::ChangesBeforeNoop);
         if target.is_empty() || !target.without(known).is_empty() || leader.transfer.is_some() {
             return answer(ctx, operator.client, operator.id, Answer::Refused);
         }
@@ -96,7 +96,7 @@ impl<S: StateMachine> Replica<S> {
         let Role::Leader(leader) = &self.role else { return };
         let (members, change) = (self.log.members(), leader.change);
         if self.log.members_since() > self.commit
-            && !(members.is_joint() && self.settings.has(Planted::LeavesJointEarly))
+            && !(members.is_joint() && self.settings.has(PlantedBug::LeavesJointEarly))
         {
             return;
         }
@@ -177,7 +177,7 @@ impl<S: StateMachine> Replica<S> {
         let until = ctx.now.monotonic + *self.settings.election_timeout.start();
         let Role::Leader(leader) = &mut self.role else { return };
         leader.transfer = Some(Transfer { target, operator, until, told: false });
-        self.transferring = self.settings.has(Planted::TransferOutlivesOffice);
+        self.transferring = self.settings.has(PlantedBug::TransferOutlivesOffice);
         ctx.out.label(format!("hands over to {target} at term {}", self.term));
         self.drive_transfer(ctx);
     }

@@ -17,7 +17,7 @@ use std::marker::PhantomData;
 use std::time::Duration;
 
 use base::{Bytes, NodeId, Time};
-use history::{Action, Answer as Outcome, Completion, ErrorKind, Invocation, NIL, Request};
+use history::{AdminAction, Answer as Outcome, Completion, ErrorKind, Invocation, NIL, Request};
 use proto::{Access, Actor, Address, Context, Input, Service, Target, TimerId, Token};
 
 use crate::message::{Answer, Message};
@@ -75,7 +75,7 @@ enum What {
     Request(Request),
     /// Of any other object.
     Invocation(Box<Invocation>),
-    Action(Action),
+    Action(AdminAction),
     /// Of the service, in its own words.
     Access(Access),
 }

@@ -3,7 +3,7 @@
 use base::{NodeId, NodeSet};
 use proto::{Address, StateMachine};
 
-use crate::bugs::Planted;
+use crate::bugs::PlantedBug;
 use crate::log::EntryKind;
 use crate::marks::Mark;
 use crate::message::Message;
@@ -28,7 +28,7 @@ impl<S: StateMachine> Replica<S> {
         if !self.may_stand() {
             return; // it waits to be made a member
         }
-        if self.settings.has(Planted::PreVoteClearsVote) {
+        if self.settings.has(PlantedBug::PreVoteClearsVote) {
             self.vote = None;
         }
         let votes = NodeSet::only(self.me);
@@ -64,7 +64,7 @@ impl<S: StateMachine> Replica<S> {
             }
             return;
         }
-        let late = self.settings.has(Planted::PreVoteCounts) && term == self.term;
+        let late = self.settings.has(PlantedBug::PreVoteCounts) && term == self.term;
         match &mut self.role {
             Role::PreCandidate { votes } if term == self.term + 1 => {
                 votes.insert(from);
@@ -84,7 +84,7 @@ impl<S: StateMachine> Replica<S> {
             ctx.out.mark(Mark::TransferTaken);
         }
         self.term += 1;
-        self.vote = if self.settings.has(Planted::OwnVoteNotRecorded) { None } else { Some(self.me) };
+        self.vote = if self.settings.has(PlantedBug::OwnVoteNotRecorded) { None } else { Some(self.me) };
         self.unsaved = true;
         self.save(ctx);
         ctx.out.label(format!("campaigns at term {}", self.term));
@@ -109,7 +109,7 @@ impl<S: StateMachine> Replica<S> {
             self.postpone_election(ctx);
         }
         let reply = Message::VoteReply { term: self.term, granted };
-        if granted && self.unsaved && self.settings.has(Planted::VoteInTwoWrites) {
+        if granted && self.unsaved && self.settings.has(PlantedBug::VoteInTwoWrites) {
             return self.say_between_two_writes(ctx, from, reply);
         }
         self.say(ctx, from, reply);
@@ -175,7 +175,7 @@ impl<S: StateMachine> Replica<S> {
     }
 
     fn is_up_to_date(&self, (term, index): LogEnd) -> bool {
-        if self.settings.has(Planted::OlderLogElected) {
+        if self.settings.has(PlantedBug::OlderLogElected) {
             return !(term < self.log.last_term() && index < self.log.last_index());
         }
         self.log.is_behind_or_equal(term, index)

@@ -116,9 +116,12 @@
 //! what can be chosen; [`Replica`] and [`Client`] the actors; [`Message`] what they say; [`Log`],
 //! [`Entry`], [`Snapshot`] and [`Members`] what they keep.
 
+#![forbid(unsafe_code)]
+
 mod admin;
 mod bugs;
 mod client;
+mod compat;
 mod election;
 mod log;
 mod marks;
@@ -137,8 +140,10 @@ mod specimen;
 mod tests;
 mod told;
 
-pub use bugs::{BUGS, Planted};
+pub use bugs::{BUGS, PlantedBug};
 pub use client::{Client, Submitted};
+#[doc(hidden)]
+pub use compat::*;
 pub use log::{Entry, EntryKind, Log};
 pub use marks::MARKS;
 pub use members::Members;

@@ -9,7 +9,7 @@ use std::collections::VecDeque;
 use std::hash::{Hash, Hasher};
 
 use base::Bytes;
-use proto::{Malformed, Records};
+use proto::{DecodeError, Records};
 
 use crate::members::Members;
 
@@ -42,13 +42,13 @@ pub struct Entry<'a> {
 
 impl<'a> Entry<'a> {
     /// Reads a record back.
-    pub fn decode(record: &'a Bytes) -> Result<Self, Malformed> {
+    pub fn decode(record: &'a Bytes) -> Result<Self, DecodeError> {
         let known = match record.get(8) {
             Some(0 | 1) => true,
             Some(2) => Members::decode(&record[RECORD_HEADER..]).is_some(),
             _ => false,
         };
-        if known { Ok(Entry::of(record)) } else { Err(Malformed(format!("log record of {} bytes", record.len()))) }
+        if known { Ok(Entry::of(record)) } else { Err(DecodeError(format!("log record of {} bytes", record.len()))) }
     }
 
     /// The entry of a record that was decoded before.

@@ -6,9 +6,9 @@
 use std::fmt;
 
 use base::{Bytes, NodeId, NodeSet};
-use history::Action;
+use history::AdminAction;
 use proto::codec::{Reader, put, put_bytes};
-use proto::{Access, Malformed, Records};
+use proto::{Access, DecodeError, Records};
 
 use crate::log::Entry;
 
@@ -29,7 +29,7 @@ pub enum Message {
         /// Names the attempt, as in a request.
         id: u64,
         /// What is asked.
-        action: Action,
+        action: AdminAction,
     },
     /// The answer to a request.
     Reply {
@@ -204,9 +204,9 @@ impl proto::Message for Message {
             Message::Request { id, here, access } => encode_request(buffer, *id, *here, access),
             Message::Admin { id, action } => {
                 let (what, argument) = match action {
-                    Action::Members(nodes) => (0, nodes.0),
-                    Action::Transfer(node) => (1, u64::from(node.0)),
-                    Action::Compact => (2, 0),
+                    AdminAction::Members(nodes) => (0, nodes.0),
+                    AdminAction::Transfer(node) => (1, u64::from(node.0)),
+                    AdminAction::Compact => (2, 0),
                 };
                 put(buffer, &[*id, what, argument]);
             }
@@ -242,7 +242,7 @@ impl proto::Message for Message {
         }
     }
 
-    fn decode(bytes: &Bytes) -> Result<Self, Malformed> {
+    fn decode(bytes: &Bytes) -> Result<Self, DecodeError> {
         let mut reader = Reader::new(bytes);
         let message = read_message(&mut reader)?;
         reader.finish(message.kind())?;
@@ -399,7 +399,7 @@ fn encode_reply(buffer: &mut Vec<u8>, id: u64, answer: &Answer) {
     }
 }
 
-fn read_message(reader: &mut Reader<'_>) -> Result<Message, Malformed> {
+fn read_message(reader: &mut Reader<'_>) -> Result<Message, DecodeError> {
     Ok(match reader.byte()? {
         1 => read_request(reader)?,
         2 => read_reply(reader)?,
@@ -442,35 +442,35 @@ fn read_message(reader: &mut Reader<'_>) -> Result<Message, Malformed> {
             offset: reader.number()?,
         },
         17 => Message::TimeoutNow { term: reader.number()? },
-        tag => return Err(Malformed(format!("message of tag {tag}"))),
+        tag => return Err(DecodeError(format!("message of tag {tag}"))),
     })
 }
 
-fn read_request(reader: &mut Reader<'_>) -> Result<Message, Malformed> {
+fn read_request(reader: &mut Reader<'_>) -> Result<Message, DecodeError> {
     let id = reader.number()?;
     let flags = reader.number()?;
     if flags > (HERE | QUERY) {
-        return Err(Malformed(format!("request with flags {flags}")));
+        return Err(DecodeError(format!("request with flags {flags}")));
     }
     let bytes = reader.rest();
     let access = if flags & QUERY != 0 { Access::Query(bytes) } else { Access::Command(bytes) };
     Ok(Message::Request { id, here: flags & HERE != 0, access })
 }
 
-fn read_admin(reader: &mut Reader<'_>) -> Result<Message, Malformed> {
+fn read_admin(reader: &mut Reader<'_>) -> Result<Message, DecodeError> {
     let id = reader.number()?;
     let action = match (reader.number()?, reader.number()?) {
-        (0, nodes) => Action::Members(NodeSet(nodes)),
-        (1, node) => {
-            Action::Transfer(NodeId(u16::try_from(node).map_err(|_| Malformed(format!("transfer to node {node}")))?))
-        }
-        (2, 0) => Action::Compact,
-        (what, argument) => return Err(Malformed(format!("action {what} of {argument}"))),
+        (0, nodes) => AdminAction::Members(NodeSet(nodes)),
+        (1, node) => AdminAction::Transfer(NodeId(
+            u16::try_from(node).map_err(|_| DecodeError(format!("transfer to node {node}")))?,
+        )),
+        (2, 0) => AdminAction::Compact,
+        (what, argument) => return Err(DecodeError(format!("action {what} of {argument}"))),
     };
     Ok(Message::Admin { id, action })
 }
 
-fn read_reply(reader: &mut Reader<'_>) -> Result<Message, Malformed> {
+fn read_reply(reader: &mut Reader<'_>) -> Result<Message, DecodeError> {
     let id = reader.number()?;
     let answer = match reader.number()? {
         0 => Answer::Done(reader.rest()),
@@ -480,12 +480,12 @@ fn read_reply(reader: &mut Reader<'_>) -> Result<Message, Malformed> {
         4 => Answer::Unavailable,
         5 => Answer::LeaderChanged,
         6 => Answer::Refused,
-        code => return Err(Malformed(format!("reply of code {code}"))),
+        code => return Err(DecodeError(format!("reply of code {code}"))),
     };
     Ok(Message::Reply { id, answer })
 }
 
-fn read_append(reader: &mut Reader<'_>) -> Result<Message, Malformed> {
+fn read_append(reader: &mut Reader<'_>) -> Result<Message, DecodeError> {
     let mut numbers = [0; 6];
     for number in &mut numbers {
         *number = reader.number()?;
@@ -494,7 +494,7 @@ fn read_append(reader: &mut Reader<'_>) -> Result<Message, Malformed> {
     // An entry takes at least its length and a record header: a larger count is a lie that must not
     // cost memory.
     if count > reader.left() as u64 / (1 + crate::log::RECORD_HEADER as u64) {
-        return Err(Malformed(format!("append of {count} entries in {} bytes", reader.left())));
+        return Err(DecodeError(format!("append of {count} entries in {} bytes", reader.left())));
     }
     let mut entries = Vec::with_capacity(count as usize);
     for _ in 0..count {
@@ -542,9 +542,9 @@ mod tests {
             Message::Snapshot { term, session: 0, index, last_term: 2, size: 99, offset: 9, chunk: command.clone() },
             Message::SnapshotReply { term, session: 3, index, offset: 70_000 },
             Message::TimeoutNow { term },
-            Message::Admin { id: 3, action: Action::Members(NodeSet(u64::MAX)) },
-            Message::Admin { id: 3, action: Action::Transfer(NodeId(4)) },
-            Message::Admin { id: 3, action: Action::Compact },
+            Message::Admin { id: 3, action: AdminAction::Members(NodeSet(u64::MAX)) },
+            Message::Admin { id: 3, action: AdminAction::Transfer(NodeId(4)) },
+            Message::Admin { id: 3, action: AdminAction::Compact },
             Message::Heartbeat { term, commit: 5, context: 6 },
             Message::HeartbeatReply { term, context: 6 },
             Message::ReadIndex { term, context: index },

@@ -13,7 +13,7 @@ mod state;
 use std::hash::Hasher;
 
 use base::{Fingerprint, NodeId, Time};
-use proto::consensus::{self, Decides, Instance};
+use proto::consensus::{self, ConsensusNode, Instance};
 use proto::{Oracle, StateMachine};
 
 use crate::log::Entry;
@@ -161,7 +161,7 @@ impl<S: StateMachine> Oracle<Replica<S>> for Watch<S> {
 }
 
 /// An entry of the log is an instance; a leader proposes what it adds to its log.
-impl<S: StateMachine> Decides for Replica<S> {
+impl<S: StateMachine> ConsensusNode for Replica<S> {
     fn proposed(&self, cursor: u64, tell: &mut dyn FnMut(Instance, u64)) -> u64 {
         let log = self.log();
         if !self.is_leader() {

@@ -3,7 +3,7 @@
 use std::marker::PhantomData;
 
 use base::NodeId;
-use proto::{Context, Oracle, Parameters, Protocol, Recovered, Service, Survives, TimerId, kv::Kv};
+use proto::{Context, FaultTolerance, Oracle, Parameters, Protocol, RecoveredState, Service, TimerId, kv::Kv};
 
 use crate::client::Client;
 use crate::message::Message;
@@ -43,7 +43,7 @@ impl<S: Service> Protocol for Raft<S> {
     type Server = Replica<S>;
     type Client = Client<S>;
 
-    fn boot(&self, me: NodeId, disk: Recovered, ctx: &mut Context<'_, Message>) -> Replica<S> {
+    fn boot(&self, me: NodeId, disk: RecoveredState, ctx: &mut Context<'_, Message>) -> Replica<S> {
         Replica::boot(me, self.settings.clone(), disk, ctx)
     }
 
@@ -51,12 +51,12 @@ impl<S: Service> Protocol for Raft<S> {
         Client::new(self.settings.clone(), ctx)
     }
 
-    fn survives(&self) -> Survives {
+    fn survives(&self) -> FaultTolerance {
         let lost = self.settings.first_voters().count().saturating_sub(1) / 2;
         // Two clocks that are off by d / (2 + d) each, one ahead and one behind, differ by the
         // factor 1 + d.
         let off = self.settings.lease_drift.map(|drift| (1e6 * drift / (2.0 + drift)) as u32);
-        Survives { lost, drift_ppm: off.unwrap_or(u32::MAX), ..Survives::default() }
+        FaultTolerance { lost, drift_ppm: off.unwrap_or(u32::MAX), ..FaultTolerance::default() }
     }
 
     fn timer(&self, timer: TimerId) -> &'static str {

@@ -14,7 +14,7 @@ use std::collections::VecDeque;
 use base::{Bytes, NodeId, NodeSet, Rng, Time};
 use proto::{Address, StateMachine};
 
-use crate::bugs::Planted;
+use crate::bugs::PlantedBug;
 use crate::marks::Mark;
 use crate::message::{Answer, Message};
 use crate::replica::{Ctx, Replica, Role, answer};
@@ -164,7 +164,7 @@ impl<S: StateMachine> Replica<S> {
         match &mut self.role {
             Role::Leader(leader) if leader.rounds.len() >= limit => answer(ctx, client, id, Answer::Overloaded),
             Role::Leader(leader) => leader.rounds.gathered.push(Reader::Client { client, id, question }),
-            _ if self.settings.has(Planted::StaleRead) => {
+            _ if self.settings.has(PlantedBug::StaleRead) => {
                 answer(ctx, client, id, Answer::Done(self.state.query(&question)));
             }
             _ if !here => answer(ctx, client, id, Answer::NotLeader(self.leader)),
@@ -191,7 +191,7 @@ impl<S: StateMachine> Replica<S> {
         if leader.rounds.gathered.is_empty() {
             return;
         }
-        if self.commit < leader.term_start && !self.settings.has(Planted::ReadBeforeNoop) {
+        if self.commit < leader.term_start && !self.settings.has(PlantedBug::ReadBeforeNoop) {
             return ctx.out.mark(Mark::HeldUntilNoop);
         }
         if self.holds_lease(ctx) {
@@ -199,7 +199,7 @@ impl<S: StateMachine> Replica<S> {
             return self.answer_gathered(ctx);
         }
         let Role::Leader(leader) = &mut self.role else { return };
-        if !self.settings.has(Planted::ReadContextReused) {
+        if !self.settings.has(PlantedBug::ReadContextReused) {
             leader.rounds.next(ctx.now.monotonic);
         }
         leader.rounds.start(self.commit, self.me);
@@ -222,10 +222,10 @@ impl<S: StateMachine> Replica<S> {
     fn holds_lease(&self, ctx: Ctx) -> bool {
         let Role::Leader(leader) = &self.role else { return false };
         let Some(lease) = self.settings.lease() else { return false };
-        if leader.lease_void && !self.settings.has(Planted::LeaseOutlivesTransfer) {
+        if leader.lease_void && !self.settings.has(PlantedBug::LeaseOutlivesTransfer) {
             return false;
         }
-        if self.settings.has(Planted::LeaseByTicks) {
+        if self.settings.has(PlantedBug::LeaseByTicks) {
             let heard =
                 |node: NodeId| if node == self.me { leader.ticks } else { leader.progress[node.index()].heard_tick };
             let ticks = lease.as_nanos() / self.settings.heartbeat.as_nanos().max(1);
@@ -252,7 +252,7 @@ impl<S: StateMachine> Replica<S> {
 
     /// Answers the reads of every round that a quorum has confirmed.
     pub(crate) fn confirm_rounds(&mut self, ctx: Ctx) {
-        let (members, unconfirmed) = (self.log.members(), self.settings.has(Planted::ReadUnconfirmed));
+        let (members, unconfirmed) = (self.log.members(), self.settings.has(PlantedBug::ReadUnconfirmed));
         while let Role::Leader(leader) = &mut self.role
             && let Some(round) = leader.rounds.pop_confirmed(|acks| unconfirmed || members.has_quorum(acks))
         {

@@ -9,10 +9,10 @@ use std::hash::{Hash, Hasher};
 use std::time::Duration;
 
 use base::{Bytes, NodeId, NodeSet, Time};
-use proto::{Access, Actor, Address, Barrier, Context, Input, Observation, Recovered, StateMachine, TimerId};
+use proto::{Access, Actor, Address, Barrier, Context, Input, Observation, RecoveredState, StateMachine, TimerId};
 
 use crate::admin::{Change, Transfer, dismiss_operators};
-use crate::bugs::Planted;
+use crate::bugs::PlantedBug;
 use crate::log::{Entry, EntryKind, Log};
 use crate::marks::Mark;
 use crate::members::Members;
@@ -234,7 +234,7 @@ impl<S: StateMachine> Actor for Replica<S> {
 impl<S: StateMachine> Replica<S> {
     /// Starts or restarts with what the disk kept. What was committed is not remembered: the leader
     /// will say.
-    pub fn boot(me: NodeId, settings: Settings, disk: Recovered, ctx: &mut Context<'_, Message>) -> Self {
+    pub fn boot(me: NodeId, settings: Settings, disk: RecoveredState, ctx: &mut Context<'_, Message>) -> Self {
         let mut replica = Replica {
             me,
             settings,
@@ -270,13 +270,13 @@ impl<S: StateMachine> Replica<S> {
         replica
     }
 
-    fn recover(&mut self, ctx: Ctx, mut disk: Recovered) -> Result<(), String> {
+    fn recover(&mut self, ctx: Ctx, mut disk: RecoveredState) -> Result<(), String> {
         disk.log.iter().try_for_each(|record| Entry::decode(record).map(drop)).map_err(|wrong| wrong.to_string())?;
         self.recover_log(ctx, disk.first_index, disk.log.into(), disk.blobs.remove(SNAPSHOT))?;
         if let Some(bytes) = disk.blobs.get(VOTE) {
             (self.term, self.vote) = decode_vote(bytes).ok_or("term and vote on disk are malformed")?;
         }
-        if self.settings.has(Planted::CommitNotSynced) && !disk.blobs.is_empty() {
+        if self.settings.has(PlantedBug::CommitNotSynced) && !disk.blobs.is_empty() {
             let saved = disk.blobs.get(COMMIT).and_then(|bytes| Some(u64::from_le_bytes(*bytes.first_chunk::<8>()?)));
             if saved.unwrap_or(0) < self.commit {
                 return Err(format!("entry {} is applied, and committed is {}", self.commit, saved.unwrap_or(0)));
@@ -344,7 +344,7 @@ impl<S: StateMachine> Replica<S> {
                 self.say(ctx, from, Message::HeartbeatReply { term, context: 0 });
             }
             Message::Vote { .. } => self.say(ctx, from, Message::VoteReply { term, granted: false }),
-            Message::VoteReply { granted, .. } if self.settings.has(Planted::StaleVoteReply) => {
+            Message::VoteReply { granted, .. } if self.settings.has(PlantedBug::StaleVoteReply) => {
                 self.on_vote_reply(ctx, from, granted);
             }
             _ => {}
@@ -445,7 +445,7 @@ impl<S: StateMachine> Replica<S> {
     /// What the disk did not take may be anything: the node must not go on, or it would be counted
     /// for what it does not have.
     fn on_disk_failed(&mut self, ctx: Ctx, error: &str) {
-        if self.settings.has(Planted::IgnoresDiskErrors) {
+        if self.settings.has(PlantedBug::IgnoresDiskErrors) {
             self.disk_ignored = true;
             return self.on_durable(ctx, Barrier(u64::MAX));
         }
@@ -483,7 +483,7 @@ impl<S: StateMachine> Replica<S> {
             leader.waiters.extend(waiters.map(|(index, &Proposal { client, id, .. })| Waiter { index, client, id }));
             // Once it has applied all that earlier leaders committed: what it reads is current,
             // until the entry's turn comes.
-            if self.settings.has(Planted::WriteSkew) && self.applied >= leader.term_start {
+            if self.settings.has(PlantedBug::WriteSkew) && self.applied >= leader.term_start {
                 let indexed = (self.log.last_index() + 1..).zip(&proposals);
                 let read = |(index, it): (u64, &Proposal)| Some((index, self.state.foresee(&it.command)?));
                 leader.foreseen.extend(indexed.filter_map(read));
@@ -590,9 +590,9 @@ impl<S: StateMachine> Replica<S> {
     /// Both in one write.
     fn put_vote(&mut self, ctx: Ctx) {
         self.unsaved = false;
-        let vote = if self.settings.has(Planted::VoteNotSaved) { None } else { self.vote };
+        let vote = if self.settings.has(PlantedBug::VoteNotSaved) { None } else { self.vote };
         ctx.out.put(VOTE, encode_vote(self.term, vote));
-        if self.settings.has(Planted::CommitNotSynced) {
+        if self.settings.has(PlantedBug::CommitNotSynced) {
             ctx.out.put(COMMIT, Bytes::copy_from_slice(&self.commit.to_le_bytes()));
         }
     }

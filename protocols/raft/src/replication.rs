@@ -3,7 +3,7 @@
 use base::{Bytes, NodeId, NodeSet};
 use proto::{Address, Event, Records, StateMachine};
 
-use crate::bugs::Planted;
+use crate::bugs::PlantedBug;
 use crate::log::{Entry, EntryKind, RECORD_HEADER};
 use crate::marks::Mark;
 use crate::message::{Answer, Message};
@@ -34,7 +34,7 @@ impl<S: StateMachine> Replica<S> {
         ctx.out.append_all(records);
         leader.unsynced.push_back((ctx.out.barrier(), self.log.last_index()));
         // A leader counts itself when its disk has the entries, not before (dissertation §10.2.1).
-        let early = [Planted::Forgets, Planted::LostWrite, Planted::LeaderCountsUnsynced];
+        let early = [PlantedBug::Forgets, PlantedBug::LostWrite, PlantedBug::LeaderCountsUnsynced];
         if early.iter().any(|bug| self.settings.has(*bug)) || self.disk_ignored {
             leader.progress[self.me.index()].matched = self.log.last_index();
             self.advance_commit(ctx);
@@ -155,7 +155,7 @@ impl<S: StateMachine> Replica<S> {
     }
 
     pub(crate) fn on_accepted(&mut self, ctx: Ctx, from: NodeId, index: u64, session: u64) {
-        let (last_index, goes_back) = (self.log.last_index(), self.settings.has(Planted::MatchGoesBack));
+        let (last_index, goes_back) = (self.log.last_index(), self.settings.has(PlantedBug::MatchGoesBack));
         let Some(peer) = self.peer(from, session) else { return self.note_old_session(ctx) };
         peer.heard = ctx.now.monotonic;
         // Nobody has more of this term's log than its leader.
@@ -176,7 +176,7 @@ impl<S: StateMachine> Replica<S> {
     /// quorum's place already.
     pub(crate) fn note_progress(&mut self, node: NodeId) {
         let Role::Leader(leader) = &mut self.role else { return };
-        if !self.settings.has(Planted::StaleOrder) {
+        if !self.settings.has(PlantedBug::StaleOrder) {
             return;
         }
         let Leadership { order, progress, .. } = &mut **leader;
@@ -237,9 +237,9 @@ impl<S: StateMachine> Replica<S> {
             return;
         }
         let own = leader.progress[self.me.index()].matched;
-        let index = match self.settings.has(Planted::LostWrite) {
+        let index = match self.settings.has(PlantedBug::LostWrite) {
             true => own,
-            false if self.settings.has(Planted::StaleOrder) => {
+            false if self.settings.has(PlantedBug::StaleOrder) => {
                 leader.progress[leader.order[leader.order.len() / 2].index()].matched
             }
             false => self.log.members().quorum_value(|node| leader.progress[node.index()].matched),
@@ -247,7 +247,7 @@ impl<S: StateMachine> Replica<S> {
         if index <= self.commit {
             return;
         }
-        if self.log.term(index) == Some(self.term) || self.settings.has(Planted::OldTermCommit) {
+        if self.log.term(index) == Some(self.term) || self.settings.has(PlantedBug::OldTermCommit) {
             self.commit_to(ctx, index);
         } else {
             ctx.out.mark(Mark::OldTermNotCounted);
@@ -271,10 +271,10 @@ impl<S: StateMachine> Replica<S> {
         self.save(ctx); // the term, before entries of it
         let vouched = prev_index + entries.len() as u64;
         let gone = self.log.base().saturating_sub(prev_index);
-        if self.settings.has(Planted::AppendsBlindlyAtZero) && prev_index == 0 && gone > 0 {
+        if self.settings.has(PlantedBug::AppendsBlindlyAtZero) && prev_index == 0 && gone > 0 {
             return self.append_blindly(ctx, from, entries, session);
         }
-        let off_by_one = self.settings.has(Planted::BoundaryOffByOne) && prev_index == self.log.base() + 1;
+        let off_by_one = self.settings.has(PlantedBug::BoundaryOffByOne) && prev_index == self.log.base() + 1;
         if gone == 0 && self.log.term(prev_index) != Some(prev_term) && !off_by_one {
             return self.reject(ctx, from, (prev_index, prev_term), session);
         }
@@ -282,7 +282,7 @@ impl<S: StateMachine> Replica<S> {
             ctx.out.mark(Mark::LateAppend);
         }
         self.take_over(ctx, prev_index, entries);
-        if self.settings.has(Planted::TruncatesAlways) && self.log.last_index() > vouched {
+        if self.settings.has(PlantedBug::TruncatesAlways) && self.log.last_index() > vouched {
             self.truncate(ctx, vouched + 1);
         }
         self.learn_commit(ctx, commit, vouched);
@@ -330,9 +330,9 @@ impl<S: StateMachine> Replica<S> {
     /// Acknowledges what this append vouched for, when it is durable. What the log holds beyond may
     /// be another leader's.
     fn accept(&mut self, ctx: Ctx, from: NodeId, vouched: u64, session: u64) {
-        let index = if self.settings.has(Planted::AcksUnchecked) { self.log.last_index() } else { vouched };
+        let index = if self.settings.has(PlantedBug::AcksUnchecked) { self.log.last_index() } else { vouched };
         let message = Message::Accepted { term: self.term, index, session };
-        if self.settings.has(Planted::Forgets) {
+        if self.settings.has(PlantedBug::Forgets) {
             return ctx.out.send_now(Address::Node(from), message);
         }
         self.say(ctx, from, message);
@@ -353,9 +353,9 @@ impl<S: StateMachine> Replica<S> {
     /// The leader has committed up to `commit`, and this log agrees with the leader's up to
     /// `vouched`.
     pub(crate) fn learn_commit(&mut self, ctx: Ctx, commit: u64, vouched: u64) {
-        let vouched = if self.settings.has(Planted::CommitUnchecked) { self.log.last_index() } else { vouched };
+        let vouched = if self.settings.has(PlantedBug::CommitUnchecked) { self.log.last_index() } else { vouched };
         let commit = commit.min(vouched);
-        if self.settings.has(Planted::CommitGoesBack) {
+        if self.settings.has(PlantedBug::CommitGoesBack) {
             self.commit = self.commit.min(commit);
         }
         if commit > self.commit {
@@ -379,7 +379,7 @@ impl<S: StateMachine> Replica<S> {
     fn apply_committed(&mut self, ctx: Ctx) {
         while self.applied < self.commit && self.halted().is_none() {
             let mut count = self.commit - self.applied;
-            if self.settings.has(Planted::IndexBeforeApply) {
+            if self.settings.has(PlantedBug::IndexBeforeApply) {
                 count = 1;
                 self.applied += 1;
                 self.snapshot_if_due(ctx);
@@ -402,7 +402,7 @@ impl<S: StateMachine> Replica<S> {
                 EntryKind::Noop | EntryKind::Members => Bytes::new(),
             };
             // A leader's first entry is the only empty one.
-            if entry.kind() == EntryKind::Noop && self.settings.has(Planted::LostElement) {
+            if entry.kind() == EntryKind::Noop && self.settings.has(PlantedBug::LostElement) {
                 self.state.lose_prefetched();
             }
             if let Role::Leader(leader) = &mut self.role {

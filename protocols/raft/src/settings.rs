@@ -7,7 +7,7 @@ use base::NodeSet;
 use base::units::{parse_count, parse_duration, parse_share, parse_size};
 use proto::Parameters;
 
-use crate::bugs::Planted;
+use crate::bugs::PlantedBug;
 
 /// Largest cluster: sets of voters are one 64-bit word.
 pub const MAX_NODES: usize = 64;
@@ -51,7 +51,7 @@ pub struct Settings {
     /// executed.
     pub patience: Duration,
     /// The bug planted in this cluster, if any.
-    pub bug: Option<Planted>,
+    pub bug: Option<PlantedBug>,
 }
 
 impl Settings {
@@ -96,13 +96,13 @@ impl Settings {
     /// who answered; `None`: not at all. They elect nobody for the shortest election timeout by
     /// their clocks; the leader's may be slower by the drift.
     pub fn lease(&self) -> Option<Duration> {
-        let planted = [Planted::LeaseOutlivesTransfer, Planted::LeaseByTicks].iter().any(|bug| self.has(*bug));
+        let planted = [PlantedBug::LeaseOutlivesTransfer, PlantedBug::LeaseByTicks].iter().any(|bug| self.has(*bug));
         let drift = self.lease_drift.or(planted.then_some(0.1))?;
         Some(self.election_timeout.start().div_f64(1.0 + drift))
     }
 
     /// Whether this bug is planted.
-    pub fn has(&self, bug: Planted) -> bool {
+    pub fn has(&self, bug: PlantedBug) -> bool {
         self.bug == Some(bug)
     }
 
@@ -127,7 +127,7 @@ impl Settings {
             "chunk_bytes" => self.chunk_bytes = parse_size(text)? as usize,
             "lease_drift" => self.lease_drift = Some(parse_share(text)?),
             "patience" => self.patience = parse_duration(text)?,
-            "bug" => self.bug = Planted::parse(text)?,
+            "bug" => self.bug = PlantedBug::parse(text)?,
             _ => {
                 return Err(
                     "is no setting of raft; there are append_bytes, bug, chunk_bytes, election_timeout, heartbeat, in_flight, \
@@ -196,7 +196,7 @@ mod tests {
             parse(&[("election_timeout", "150ms..300ms"), ("bug", "stale-read"), ("in_flight", "8")]).unwrap();
         assert_eq!(settings.election_timeout, Duration::from_millis(150)..=Duration::from_millis(300));
         assert_eq!(settings.in_flight, 8);
-        assert!(settings.has(Planted::StaleRead));
+        assert!(settings.has(PlantedBug::StaleRead));
         assert_eq!(parse(&[("bug", "none")]).unwrap(), Settings::new(3));
 
         for (name, text) in [

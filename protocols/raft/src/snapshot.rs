@@ -14,7 +14,7 @@
 use base::{Bytes, NodeId};
 use proto::{Address, Barrier, Records, StateMachine};
 
-use crate::bugs::Planted;
+use crate::bugs::PlantedBug;
 use crate::log::{Entry, EntryKind, Log};
 use crate::marks::Mark;
 use crate::members::{ENCODED, Members};
@@ -130,7 +130,7 @@ impl<S: StateMachine> Replica<S> {
         if self.applied <= self.snapshot_index() || self.is_installing() {
             return;
         }
-        let (index, state) = match self.settings.has(Planted::FlushesUncommitted) {
+        let (index, state) = match self.settings.has(PlantedBug::FlushesUncommitted) {
             true => self.state_at_end(),
             false => (self.applied, self.state.snapshot()),
         };
@@ -139,7 +139,7 @@ impl<S: StateMachine> Replica<S> {
         let blob = snapshot.blob.clone();
         self.snapshots.latest = Some(snapshot);
         self.save(ctx);
-        if self.settings.has(Planted::CompactsBeforeSnapshot) {
+        if self.settings.has(PlantedBug::CompactsBeforeSnapshot) {
             self.compact(ctx);
         }
         ctx.out.put(SNAPSHOT, blob);
@@ -283,7 +283,7 @@ impl<S: StateMachine> Replica<S> {
             return; // about to install one
         }
         let known = index <= self.commit || self.log.term(index) == Some(last_term);
-        if known && !self.settings.has(Planted::OldSnapshotTruncates) {
+        if known && !self.settings.has(PlantedBug::OldSnapshotTruncates) {
             // The log has all that the snapshot has: what is committed is committed for ever, and
             // an entry that matches vouches for all before it.
             ctx.out.mark(Mark::SnapshotInVain);
@@ -324,7 +324,7 @@ impl<S: StateMachine> Replica<S> {
     fn install(&mut self, ctx: Ctx, arrived: Arrived) {
         let Arrived { from, term, session, snapshot } = arrived;
         let index = snapshot.index;
-        if index <= self.commit && !self.settings.has(Planted::OldSnapshotTruncates) {
+        if index <= self.commit && !self.settings.has(PlantedBug::OldSnapshotTruncates) {
             return; // the log has caught up meanwhile
         }
         let state = match S::restore(&snapshot.state()) {
@@ -332,13 +332,13 @@ impl<S: StateMachine> Replica<S> {
             Err(wrong) => return self.halt(ctx, format!("the snapshot from {from} is {wrong}")),
         };
         self.drop_questions(ctx);
-        if self.settings.has(Planted::SnapshotKeepsConflict) && self.log.last_index() >= index {
+        if self.settings.has(PlantedBug::SnapshotKeepsConflict) && self.log.last_index() >= index {
             self.log.discard(index);
             ctx.out.discard(index);
         } else {
             self.replace_log(ctx, &snapshot);
         }
-        if self.settings.has(Planted::SnapshotSetsTerm) {
+        if self.settings.has(PlantedBug::SnapshotSetsTerm) {
             (self.term, self.unsaved) = (snapshot.term, true);
         }
         ctx.out.mark(Mark::SnapshotInstalled);

@@ -1,13 +1,13 @@
 //! Raft as a system under test: its name, its settings and what a hunt varies.
 
 use base::{Field, NodeId, NodeSet, Rng, field};
-use history::{Action, Function};
-use proto::{Bug, Parameters, Specimen, Target, parameters};
+use history::{AdminAction, Function};
+use proto::{Bug, Parameters, ReferenceProtocol, Target, parameters};
 
 use crate::RaftKv;
 use crate::settings::Settings;
 
-impl Specimen for RaftKv {
+impl ReferenceProtocol for RaftKv {
     const NAME: &'static str = "raft-kv";
     const ABOUT: &'static str = "our own replicated key-value store on Raft; every node is a process of this binary";
     const LEADER: &'static str = "leader";
@@ -50,24 +50,24 @@ impl Specimen for RaftKv {
     /// Other members (of two or more, so that one which is down for a while is not all of a
     /// majority), other leaders, snapshots. Mostly of one kind alone: each keeps the others from
     /// what they could do.
-    fn actions(rng: &mut Rng, nodes: usize, most: usize) -> Vec<(Action, Target)> {
+    fn actions(rng: &mut Rng, nodes: usize, most: usize) -> Vec<(AdminAction, Target)> {
         let node = |rng: &mut Rng| NodeId(rng.below(nodes as u64) as u16);
         let (first, kinds) = [(0, 10), (0, 3), (1, 2), (1, 2), (0, 6), (6, 3)][rng.below(6) as usize];
         let mut action = |_| match first + rng.below(kinds) {
             // All, or one server less: memberships of which two differ by two servers, whose
             // majorities need not meet.
-            0 => (Action::Members(NodeSet::first(nodes)), Target::Leader),
-            1..=2 => (Action::Members(NodeSet::first(nodes).without(NodeSet::only(node(rng)))), Target::Leader),
+            0 => (AdminAction::Members(NodeSet::first(nodes)), Target::Leader),
+            1..=2 => (AdminAction::Members(NodeSet::first(nodes).without(NodeSet::only(node(rng)))), Target::Leader),
             3..=5 => {
                 let size = rng.within(2.min(nodes as u64)..=nodes as u64) as usize;
                 let mut members = NodeSet::EMPTY;
                 while members.count() < size {
                     members.insert(node(rng));
                 }
-                (Action::Members(members), Target::Leader)
+                (AdminAction::Members(members), Target::Leader)
             }
-            6..=8 => (Action::Transfer(node(rng)), Target::Leader),
-            _ => (Action::Compact, Target::Only(node(rng))),
+            6..=8 => (AdminAction::Transfer(node(rng)), Target::Leader),
+            _ => (AdminAction::Compact, Target::Only(node(rng))),
         };
         (0..most).map(&mut action).collect()
     }

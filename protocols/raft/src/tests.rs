@@ -10,15 +10,15 @@ use expect_test::{Expect, expect};
 use history::{Completion, ErrorKind, Request};
 use proto::kv::Kv;
 use proto::{
-    Access, Actor, Address, Barrier, Context, DiskWrite, Input, Now, Out, Output, Recovered, Service, StateMachine,
-    Target, TimerId, Token,
+    Access, Actor, Address, Barrier, Context, DiskWrite, Input, Now, Out, Output, RecoveredState, Service,
+    StateMachine, Target, TimerId, Token,
 };
 
 use crate::log::EntryKind;
 use crate::members::Members;
 use crate::replica::{ELECTION, HEARTBEAT};
 use crate::snapshot::Snapshot;
-use crate::{Answer, Client, Entry, Message, Planted, Replica, Settings};
+use crate::{Answer, Client, Entry, Message, PlantedBug, Replica, Settings};
 
 /// An actor with a clock and a place for its outputs.
 struct Bench<A> {
@@ -100,10 +100,10 @@ fn describe(output: &Output<Message>) -> Option<String> {
 }
 
 fn replica(nodes: usize) -> Bench<Replica<Kv>> {
-    recovered(Settings::new(nodes), Recovered::default())
+    recovered(Settings::new(nodes), RecoveredState::default())
 }
 
-fn recovered(settings: Settings, disk: Recovered) -> Bench<Replica<Kv>> {
+fn recovered(settings: Settings, disk: RecoveredState) -> Bench<Replica<Kv>> {
     Bench::boot(|ctx| Replica::boot(NodeId(0), settings, disk, ctx))
 }
 
@@ -113,7 +113,7 @@ fn leader() -> Bench<Replica<Kv>> {
 }
 
 fn leader_with(settings: Settings) -> Bench<Replica<Kv>> {
-    let mut n1 = recovered(settings, Recovered::default());
+    let mut n1 = recovered(settings, RecoveredState::default());
     elect(&mut n1);
     n1.sync();
     n1.hear(2, Message::Accepted { term: 1, index: 1, session: 0 });
@@ -272,7 +272,7 @@ fn a_vote_outlives_a_crash() {
         _ => None,
     });
     let blobs = blobs.expect("the vote was written");
-    let disk = Recovered { blobs: blobs.into(), ..Recovered::default() };
+    let disk = RecoveredState { blobs: blobs.into(), ..RecoveredState::default() };
     let mut n1 = recovered(Settings::new(3), disk);
     n1.hear(2, Message::Vote { term: 5, last_index: 0, last_term: 0, asked: false });
     n1.look(expect![[r#"
@@ -282,14 +282,14 @@ fn a_vote_outlives_a_crash() {
 
 #[test]
 fn an_entry_of_an_unsaved_term_raises_the_term() {
-    let disk = Recovered { log: vec![record(4)], ..Recovered::default() };
+    let disk = RecoveredState { log: vec![record(4)], ..RecoveredState::default() };
     let n1 = recovered(Settings::new(3), disk);
     assert_eq!((n1.actor.term(), n1.actor.vote()), (4, None));
 }
 
 #[test]
 fn a_malformed_disk_stops_the_node() {
-    let disk = Recovered { log: vec![Bytes::from_static(b"rubbish")], ..Recovered::default() };
+    let disk = RecoveredState { log: vec![Bytes::from_static(b"rubbish")], ..RecoveredState::default() };
     let mut n1 = recovered(Settings::new(3), disk);
     n1.wait(5000, ELECTION);
     n1.look(expect![[r#"
@@ -380,8 +380,8 @@ fn first_context() -> u64 {
 /// The heart of figure 8: an entry of term 2 is on a majority, and still not committed.
 #[test]
 fn an_entry_of_an_earlier_term_is_not_committed_by_counting() {
-    for (bug, commit) in [(None, 0), (Some(Planted::OldTermCommit), 1)] {
-        let disk = Recovered { log: vec![record(2)], ..Recovered::default() };
+    for (bug, commit) in [(None, 0), (Some(PlantedBug::OldTermCommit), 1)] {
+        let disk = RecoveredState { log: vec![record(2)], ..RecoveredState::default() };
         let mut n1 = recovered(Settings { bug, ..Settings::new(3) }, disk);
         n1.sync();
         n1.wait(2000, ELECTION);
@@ -437,7 +437,7 @@ fn a_lost_append_is_noticed_at_the_next_heartbeats_and_sent_again() {
 
 #[test]
 fn no_snapshot_is_taken_while_a_later_one_is_on_its_way_to_the_disk() {
-    let mut n1 = recovered(Settings { snapshot_entries: 3, ..Settings::new(3) }, Recovered::default());
+    let mut n1 = recovered(Settings { snapshot_entries: 3, ..Settings::new(3) }, RecoveredState::default());
     n1.hear(2, append(1, (0, 0), &[1, 1, 1], 0));
     n1.sync();
     let snapshot = Snapshot::new((5, 1), n1.actor.members(), &Kv::default().snapshot());
@@ -486,7 +486,7 @@ fn a_failed_disk_ends_the_node() {
 
 #[test]
 fn a_leader_that_forgets_answers_before_its_disk_has_anything() {
-    let settings = Settings { bug: Some(Planted::Forgets), ..Settings::new(3) };
+    let settings = Settings { bug: Some(PlantedBug::Forgets), ..Settings::new(3) };
     let mut n1 = leader_with(settings);
     n1.give(request(7, Request::write(1, 10)));
     n1.hear(2, Message::Accepted { term: 1, index: 2, session: 0 });

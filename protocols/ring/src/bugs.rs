@@ -1,5 +1,5 @@
 //! Bugs that can be planted by one switch each, to prove that the bench finds them; search for
-//! `Planted::`.
+//! `PlantedBug::`.
 
 proto::bugs! {
     "the ring";

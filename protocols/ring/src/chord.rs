@@ -10,7 +10,7 @@ use std::sync::Arc;
 use base::NodeId;
 use proto::Address;
 
-use crate::bugs::Planted;
+use crate::bugs::PlantedBug;
 use crate::circle::{Circle, reaches};
 use crate::lookup::{Lookup, Purpose};
 use crate::marks::Mark;
@@ -175,7 +175,7 @@ impl Chord {
         if question.newcomer {
             return ctx.out.mark(Mark::NewcomerSilent);
         }
-        if self.settings.has(Planted::KeepsTheDead) {
+        if self.settings.has(PlantedBug::KeepsTheDead) {
             return;
         }
         self.suspected = Some(dead);
@@ -221,7 +221,7 @@ impl Chord {
         ctx.out.send_now(Address::Node(from), Message::Notify);
         let Some(better) = between else { return };
         ctx.out.mark(Mark::BetterSuccessor);
-        if self.settings.has(Planted::AdoptsUnasked) {
+        if self.settings.has(PlantedBug::AdoptsUnasked) {
             self.after.insert(0, better);
             return self.after.truncate(self.settings.successors);
         }
@@ -254,7 +254,7 @@ impl Chord {
     /// ring into another, which a partition has left. The protocol of 2001 has the first only.
     fn search(&mut self, ctx: Ctx<'_, '_>) {
         let others = self.circle.nodes() as u64 - 1;
-        let is_due = self.rounds.is_multiple_of(SEEK) && !self.settings.has(Planted::NeverMerges);
+        let is_due = self.rounds.is_multiple_of(SEEK) && !self.settings.has(PlantedBug::NeverMerges);
         if others == 0 || !(is_due || self.after.is_empty()) {
             return;
         }

@@ -4,7 +4,7 @@ use std::fmt;
 
 use base::{Bytes, NodeId};
 use history::NIL;
-use proto::Malformed;
+use proto::DecodeError;
 use proto::codec::{Reader, put, put_bytes};
 
 /// How many versions of each coordinator went into a version: a version vector (Parker et al.,
@@ -51,13 +51,17 @@ impl Clock {
         self.0.iter().for_each(|(node, count)| put(buffer, &[u64::from(node.0), *count]));
     }
 
-    pub(crate) fn decode(reader: &mut Reader<'_>) -> Result<Clock, Malformed> {
+    pub(crate) fn decode(reader: &mut Reader<'_>) -> Result<Clock, DecodeError> {
         let length = reader.number()?;
         let mut clock = Clock::default();
         for _ in 0..length {
             clock.raise(NodeId(reader.small("node")?), reader.number()?);
         }
-        if clock.0.len() as u64 == length { Ok(clock) } else { Err(Malformed("clock that names a node twice".into())) }
+        if clock.0.len() as u64 == length {
+            Ok(clock)
+        } else {
+            Err(DecodeError("clock that names a node twice".into()))
+        }
     }
 }
 
@@ -137,7 +141,7 @@ impl Versions {
         }
     }
 
-    pub(crate) fn decode(reader: &mut Reader<'_>) -> Result<Versions, Malformed> {
+    pub(crate) fn decode(reader: &mut Reader<'_>) -> Result<Versions, DecodeError> {
         let length = reader.number()?;
         let version = |_| Ok(Version { clock: Clock::decode(reader)?, value: reader.bytes()? });
         (0..length).map(version).collect::<Result<_, _>>().map(Versions)

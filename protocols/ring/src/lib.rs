@@ -80,11 +80,14 @@
 //! actors, [`Chord`] the server's part in the ring, [`Store`] what it keeps; [`Message`] is what
 //! they say. [`BUGS`] can be planted.
 
+#![forbid(unsafe_code)]
+
 mod bugs;
 mod chord;
 mod circle;
 mod client;
 mod clock;
+mod compat;
 mod lookup;
 mod marks;
 mod message;
@@ -97,11 +100,13 @@ mod specimen;
 mod store;
 mod wire;
 
-pub use bugs::{BUGS, Planted};
+pub use bugs::{BUGS, PlantedBug};
 pub use chord::Chord;
 pub use circle::Circle;
 pub use client::Client;
 pub use clock::{Clock, Version, Versions, number};
+#[doc(hidden)]
+pub use compat::*;
 pub use marks::MARKS;
 pub use message::{Answer, Message};
 pub use protocol::RingKv;

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use base::NodeId;
-use proto::{Context, Oracle, Protocol, Recovered, Survives, TimerId};
+use proto::{Context, FaultTolerance, Oracle, Protocol, RecoveredState, TimerId};
 
 use crate::circle::Circle;
 use crate::client::Client;
@@ -36,7 +36,7 @@ impl Protocol for RingKv {
     type Server = Server;
     type Client = Client;
 
-    fn boot(&self, me: NodeId, disk: Recovered, ctx: &mut Context<'_, Message>) -> Server {
+    fn boot(&self, me: NodeId, disk: RecoveredState, ctx: &mut Context<'_, Message>) -> Server {
         Server::boot(me, self.settings.clone(), self.circle.clone(), disk, ctx)
     }
 
@@ -46,9 +46,9 @@ impl Protocol for RingKv {
 
     /// A replica that forgot what it had acknowledged may be the one that a later read asks: no
     /// disk may be emptied.
-    fn survives(&self) -> Survives {
+    fn survives(&self) -> FaultTolerance {
         let Settings { n, r, w, .. } = *self.settings;
-        Survives { lost: n - r.max(w), wiped: 0, ..Survives::default() }
+        FaultTolerance { lost: n - r.max(w), wiped: 0, ..FaultTolerance::default() }
     }
 
     fn timer(&self, timer: TimerId) -> &'static str {

@@ -10,7 +10,7 @@ use base::{Bytes, NodeId, Time};
 use history::{Function, Request};
 use proto::Address;
 
-use crate::bugs::Planted;
+use crate::bugs::PlantedBug;
 use crate::circle::Circle;
 use crate::clock::{Clock, Version, Versions};
 use crate::marks::Mark;
@@ -84,11 +84,11 @@ impl Server {
         let Some(task) = self.tasks.get_mut(&id) else { return };
         task.phase = Phase::Look { seen: BTreeMap::new() };
         let request = task.request;
-        if request.function == Function::Write && self.chord.settings.has(Planted::WallClock) {
+        if request.function == Function::Write && self.chord.settings.has(PlantedBug::WallClock) {
             let clock = Clock::of(NodeId(0), ctx.now.wall.0);
             return self.write(ctx, id, request, clock);
         }
-        if request.function == Function::Write && self.chord.settings.has(Planted::StaleContext) {
+        if request.function == Function::Write && self.chord.settings.has(PlantedBug::StaleContext) {
             let context = self.store.versions(request.key).clock();
             return self.write(ctx, id, request, context);
         }
@@ -99,7 +99,7 @@ impl Server {
     fn ask_replicas(&mut self, ctx: Ctx<'_, '_>, id: u64, more: bool) {
         let Some(task) = self.tasks.get(&id) else { return };
         let (key, settings) = (task.request.key, &self.chord.settings);
-        let sloppy = settings.sloppy || settings.has(Planted::HintsCount);
+        let sloppy = settings.sloppy || settings.has(PlantedBug::HintsCount);
         let order = self.chord.circle.from(Circle::place_of_key(key), 2 * settings.n);
         let (homes, others) = order.split_at(settings.n.min(order.len()));
         let has_answered = |node: &NodeId| match &task.phase {
@@ -148,7 +148,7 @@ impl Server {
     fn read(&mut self, ctx: Ctx<'_, '_>, id: u64, versions: Versions, holders: BTreeSet<NodeId>) {
         let value = versions.latest().map_or_else(Bytes::new, |version| version.value.clone());
         let settings = &self.chord.settings;
-        let repair = if settings.has(Planted::ReadsOnlyRead) { Repair::Never } else { settings.repair };
+        let repair = if settings.has(PlantedBug::ReadsOnlyRead) { Repair::Never } else { settings.repair };
         let needed = if repair == Repair::First { settings.holders() } else { 0 };
         if repair == Repair::Never || (holders.len() >= needed && holders.len() >= settings.r) {
             self.answer(ctx, id, Answer::Holds(value));
@@ -164,8 +164,8 @@ impl Server {
     /// A new version, which has seen all that `context` has.
     fn write(&mut self, ctx: Ctx<'_, '_>, id: u64, request: Request, context: Clock) {
         let (me, mut clock) = (self.chord.me, context);
-        if !self.chord.settings.has(Planted::WallClock) {
-            let known = if self.chord.settings.has(Planted::CounterRestarts) { 0 } else { clock.get(me) };
+        if !self.chord.settings.has(PlantedBug::WallClock) {
+            let known = if self.chord.settings.has(PlantedBug::CounterRestarts) { 0 } else { clock.get(me) };
             self.count = self.count.max(known) + 1;
             clock.raise(me, self.count);
         }

@@ -6,9 +6,9 @@ use std::sync::Arc;
 
 use base::{Fingerprint, NodeId};
 use proto::codec::{Reader, put};
-use proto::{Actor, Address, Barrier, Context, Input, Malformed, Observation, Recovered, TimerId};
+use proto::{Actor, Address, Barrier, Context, DecodeError, Input, Observation, RecoveredState, TimerId};
 
-use crate::bugs::Planted;
+use crate::bugs::PlantedBug;
 use crate::chord::Chord;
 use crate::circle::Circle;
 use crate::clock::Versions;
@@ -130,7 +130,7 @@ impl Server {
         me: NodeId,
         settings: Arc<Settings>,
         circle: Arc<Circle>,
-        disk: Recovered,
+        disk: RecoveredState,
         ctx: &mut Context<'_, Message>,
     ) -> Self {
         let is_first = disk.is_empty() && !disk.replaced;
@@ -157,7 +157,7 @@ impl Server {
             cursor: 0,
             halted: false,
         };
-        if server.chord.settings.has(Planted::CounterRestarts) {
+        if server.chord.settings.has(PlantedBug::CounterRestarts) {
             server.count = 0;
         }
         if let Some(malformed) = wrong {
@@ -209,7 +209,7 @@ impl Server {
             Message::Seen { id, versions } => self.on_seen(ctx, from, id, versions),
             Message::Keep { id, key, versions, home } => {
                 self.store.keep(ctx, key, &versions, home, false);
-                match self.chord.settings.has(Planted::KeptBeforeDisk) {
+                match self.chord.settings.has(PlantedBug::KeptBeforeDisk) {
                     true => self.say_now(ctx, from, Message::Kept { id }),
                     false => self.say(ctx, from, Message::Kept { id }),
                 }
@@ -298,7 +298,7 @@ impl Server {
         if !self.keeps(key) {
             return;
         }
-        let blindly = self.chord.settings.has(Planted::HandoffOverwrites) && !versions.is_empty();
+        let blindly = self.chord.settings.has(PlantedBug::HandoffOverwrites) && !versions.is_empty();
         if self.store.keep(ctx, key, versions, None, blindly) {
             ctx.out.mark(Mark::HintTaken);
         }
@@ -342,6 +342,6 @@ impl Server {
     }
 }
 
-fn life_of(disk: &Recovered) -> Result<u64, Malformed> {
+fn life_of(disk: &RecoveredState) -> Result<u64, DecodeError> {
     disk.blobs.get(LIFE).map_or(Ok(0), |bytes| Reader::new(bytes).number())
 }

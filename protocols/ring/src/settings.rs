@@ -5,7 +5,7 @@ use std::time::Duration;
 use base::units::{parse_count, parse_duration};
 use proto::Parameters;
 
-use crate::bugs::Planted;
+use crate::bugs::PlantedBug;
 
 /// Largest cluster: nodes have numbers of 16 bits.
 pub const MAX_NODES: usize = 1 << 15;
@@ -51,7 +51,7 @@ pub struct Settings {
     /// How often replicas compare what they have, and hand over what they keep for others.
     pub compare: Duration,
     /// The bug planted in this cluster, if any.
-    pub bug: Option<Planted>,
+    pub bug: Option<PlantedBug>,
 }
 
 impl Settings {
@@ -91,7 +91,7 @@ impl Settings {
     }
 
     /// Whether this bug is planted.
-    pub fn has(&self, bug: Planted) -> bool {
+    pub fn has(&self, bug: PlantedBug) -> bool {
         self.bug == Some(bug)
     }
 
@@ -121,7 +121,7 @@ impl Settings {
             "slow" => self.slow = parse_duration(text)?,
             "patience" => self.patience = parse_duration(text)?,
             "compare" => self.compare = parse_duration(text)?,
-            "bug" => self.bug = Planted::parse(text)?,
+            "bug" => self.bug = PlantedBug::parse(text)?,
             _ => return Err("the ring has no such setting".into()),
         }
         Ok(())
@@ -168,7 +168,7 @@ mod tests {
     fn settings_are_read_and_wrong_ones_are_named() {
         let settings = parse(&[("r", "1"), ("w", "3"), ("sloppy", "true"), ("bug", "wall-clock")]).unwrap();
         assert_eq!((settings.n, settings.r, settings.w, settings.sloppy), (3, 1, 3, true));
-        assert!(settings.has(Planted::WallClock));
+        assert!(settings.has(PlantedBug::WallClock));
         assert_eq!(parse(&[("n", "5")]).map(|settings| (settings.r, settings.w)), Ok((3, 3)), "majorities");
         assert_eq!(Settings::parse(&Parameters::new(), 1).map(|one| (one.n, one.r, one.w)), Ok((1, 1, 1)));
         for (name, text) in

@@ -2,12 +2,12 @@
 
 use base::{Field, Rng, field};
 use history::Function;
-use proto::{Bug, Parameters, Specimen, parameters};
+use proto::{Bug, Parameters, ReferenceProtocol, parameters};
 
 use crate::protocol::RingKv;
 use crate::settings::Settings;
 
-impl Specimen for RingKv {
+impl ReferenceProtocol for RingKv {
     const NAME: &'static str = "ring-kv";
     const ABOUT: &'static str = "a store after Dynamo on a ring after Chord: N replicas a key, of which R are read and W written; every node is a process of this binary";
     const BUGS: &'static [Bug] = crate::BUGS;

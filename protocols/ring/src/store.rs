@@ -5,7 +5,7 @@ use std::collections::btree_map::Entry;
 
 use base::{Bytes, NodeId};
 use proto::codec::{Reader, put};
-use proto::{Barrier, Malformed, Recovered};
+use proto::{Barrier, DecodeError, RecoveredState};
 
 use crate::clock::Versions;
 use crate::marks::Mark;
@@ -41,7 +41,7 @@ impl Store {
     ///
     /// # Errors
     /// If it holds what no server wrote.
-    pub fn recover(disk: &Recovered) -> Result<Store, Malformed> {
+    pub fn recover(disk: &RecoveredState) -> Result<Store, DecodeError> {
         let records = disk.log.len() as u64;
         let mut store = Store { next_index: disk.first_index + records, records, ..Store::default() };
         // The last record of a key counts, so the last come first.
@@ -56,7 +56,7 @@ impl Store {
         Ok(store)
     }
 
-    fn take_up(&mut self, reader: &mut Reader<'_>) -> Result<(), Malformed> {
+    fn take_up(&mut self, reader: &mut Reader<'_>) -> Result<(), DecodeError> {
         let (key, cell) = decode(reader)?;
         if let Entry::Vacant(place) = self.cells.entry(key) {
             place.insert(cell);
@@ -142,7 +142,7 @@ fn encode(key: u32, cell: &Cell, buffer: &mut Vec<u8>) {
     cell.versions.encode(buffer);
 }
 
-fn decode(reader: &mut Reader<'_>) -> Result<(u32, Cell), Malformed> {
+fn decode(reader: &mut Reader<'_>) -> Result<(u32, Cell), DecodeError> {
     let (key, count) = (reader.small("key")?, reader.number()?);
     let owed = (0..count).map(|_| reader.small("node").map(NodeId)).collect::<Result<_, _>>()?;
     Ok((key, Cell { owed, versions: Versions::decode(reader)? }))

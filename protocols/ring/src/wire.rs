@@ -2,7 +2,7 @@
 
 use base::{Bytes, NodeId};
 use history::{Function, Request};
-use proto::Malformed;
+use proto::DecodeError;
 use proto::codec::{Reader, put};
 
 use crate::clock::{Clock, Versions};
@@ -49,7 +49,7 @@ impl proto::Message for Message {
         }
     }
 
-    fn decode(bytes: &Bytes) -> Result<Self, Malformed> {
+    fn decode(bytes: &Bytes) -> Result<Self, DecodeError> {
         let mut reader = Reader::new(bytes);
         let message = decode(&mut reader)?;
         reader.finish(message.kind())?;
@@ -94,16 +94,16 @@ fn optional(node: Option<NodeId>) -> u64 {
     node.map_or(0, |node| u64::from(node.0) + 1)
 }
 
-fn read_optional(reader: &mut Reader<'_>) -> Result<Option<NodeId>, Malformed> {
+fn read_optional(reader: &mut Reader<'_>) -> Result<Option<NodeId>, DecodeError> {
     let number = reader.number()?;
     let node = |node| NodeId(node).into();
     match number.checked_sub(1) {
         None => Ok(None),
-        Some(index) => u16::try_from(index).map(node).map_err(|_| Malformed(format!("node {index} is too large"))),
+        Some(index) => u16::try_from(index).map(node).map_err(|_| DecodeError(format!("node {index} is too large"))),
     }
 }
 
-fn read_node(reader: &mut Reader<'_>) -> Result<NodeId, Malformed> {
+fn read_node(reader: &mut Reader<'_>) -> Result<NodeId, DecodeError> {
     reader.small("node").map(NodeId)
 }
 
@@ -117,16 +117,17 @@ fn encode_request(buffer: &mut Vec<u8>, id: u64, request: &Request, here: bool) 
     }
 }
 
-fn decode_request(reader: &mut Reader<'_>) -> Result<Message, Malformed> {
+fn decode_request(reader: &mut Reader<'_>) -> Result<Message, DecodeError> {
     let (id, here) = (reader.number()?, reader.flag()?);
     let function: usize = reader.small("function")?;
-    let function = *Function::ALL.get(function).ok_or_else(|| Malformed(format!("request of function {function}")))?;
+    let function =
+        *Function::ALL.get(function).ok_or_else(|| DecodeError(format!("request of function {function}")))?;
     let key = reader.small("key")?;
     let (argument, expected) = (reader.number()?, reader.number()?);
     let size: u32 = reader.small("size")?;
     let padding = if function.is_mutation() { (size as usize).saturating_sub(8) } else { 0 };
     if reader.rest().len() != padding {
-        return Err(Malformed(format!("request of {size} bytes, padded otherwise")));
+        return Err(DecodeError(format!("request of {size} bytes, padded otherwise")));
     }
     Ok(Message::Request { id, request: Request { function, key, argument, expected, size }, here })
 }
@@ -148,7 +149,7 @@ fn encode_reply(buffer: &mut Vec<u8>, id: u64, answer: &Answer) {
     }
 }
 
-fn decode_reply(reader: &mut Reader<'_>) -> Result<Message, Malformed> {
+fn decode_reply(reader: &mut Reader<'_>) -> Result<Message, DecodeError> {
     let id = reader.number()?;
     let answer = match reader.number()? {
         0 => Answer::Done,
@@ -157,12 +158,12 @@ fn decode_reply(reader: &mut Reader<'_>) -> Result<Message, Malformed> {
         3 => Answer::Unknown,
         4 => Answer::Strange,
         5 => Answer::Elsewhere(read_node(reader)?),
-        code => return Err(Malformed(format!("reply of code {code}"))),
+        code => return Err(DecodeError(format!("reply of code {code}"))),
     };
     Ok(Message::Reply { id, answer })
 }
 
-fn decode(reader: &mut Reader<'_>) -> Result<Message, Malformed> {
+fn decode(reader: &mut Reader<'_>) -> Result<Message, DecodeError> {
     Ok(match reader.byte()? {
         1 => decode_request(reader)?,
         2 => decode_reply(reader)?,
@@ -199,7 +200,7 @@ fn decode(reader: &mut Reader<'_>) -> Result<Message, Malformed> {
         }
         13 => Message::Hand { key: reader.small("key")?, versions: Versions::decode(reader)? },
         14 => Message::Took { key: reader.small("key")?, clock: Clock::decode(reader)? },
-        tag => return Err(Malformed(format!("message of tag {tag}"))),
+        tag => return Err(DecodeError(format!("message of tag {tag}"))),
     })
 }
 

@@ -75,7 +75,7 @@ fn a_bad_file_is_told_where_it_is_bad_and_what_was_expected() {
     opens(
         "hello\n",
         &expect![[
-            r#"`FILE` is not a history: it opens neither like JSON Lines (`{"process": ...`) nor like EDN (`{:type ...`)"#
+            r#"`FILE` is not a history: it starts neither like JSON Lines (`{"process": ...`) nor like EDN (`{:type ...`)"#
         ]],
     );
     opens(

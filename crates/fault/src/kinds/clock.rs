@@ -1,9 +1,9 @@
-//! A clock that is wrong: set by hand, stepped by a time server, or running too fast.
+//! The `clock` fault: a node's clock jumps or drifts, as when it is set by hand or stepped by NTP.
 
 use crate::action::FaultAction;
-use crate::fault::{Action, Context};
+use crate::fault::{FaultContext, FaultEffect};
 use crate::machine::MachineRule;
-use crate::registry::{Kind, Need};
+use crate::registry::{FaultKind, Requirement};
 use base::Rng;
 use plan::reference::field;
 use plan::{Share, Table};
@@ -12,20 +12,20 @@ use std::sync::Arc;
 use std::time::Duration;
 
 /// The clocks of the targets are wrong; right again when the fault ends.
-pub static CLOCK: Kind = Kind {
+pub static CLOCK: FaultKind = FaultKind {
     name: "clock",
     about: "the node's wall clock steps ahead or back, or its clocks run fast or slow, until the fault ends",
     effect: "time-outs fire early or late, leases end before or after their holders think, timestamps go back; when \
              the fault ends, the wall clock steps back to true time",
     reveals: "leases and locks that trust a clock, last-writer-wins that loses the later write, tokens that expire \
               early",
-    evidence: "the clock of the node was read and was wrong by as much",
-    needs: &[Need::Clock],
+    evidence: "the node's clock was read and was off by that amount",
+    needs: &[Requirement::Clock],
     options: &[
         field(
             "ahead",
             "duration",
-            "`2s` if nothing else is said; up to 10 s in a random schedule",
+            "`2s` if no other option is set; up to 10 s in a random schedule",
             "how far the wall clock steps ahead",
         ),
         field("behind", "duration", "`0s`", "how far it steps back instead"),
@@ -37,13 +37,13 @@ pub static CLOCK: Kind = Kind {
         Clock::read(table, if said { Duration::ZERO } else { Duration::from_secs(2) }, 0.0)
     },
     draw: |table, rng| {
-        let (ahead, fast) = drawn(rng);
+        let (ahead, fast) = random_options(rng);
         Clock::read(table, ahead, fast)
     },
 };
 
 /// A step or a rate, now and then both.
-fn drawn(rng: &mut Rng) -> (Duration, f64) {
+fn random_options(rng: &mut Rng) -> (Duration, f64) {
     let ahead = Duration::from_millis(rng.within(1..=10_000));
     let fast = rng.within(1..=50) as f64 / 1e3;
     match rng.below(3) {
@@ -53,7 +53,7 @@ fn drawn(rng: &mut Rng) -> (Duration, f64) {
     }
 }
 
-/// Makes clocks wrong.
+/// Offsets the targets' clocks or makes them drift.
 #[derive(Clone, Copy, Debug)]
 pub struct Clock {
     /// How far the wall clock steps ahead, ns; back if negative.
@@ -63,7 +63,7 @@ pub struct Clock {
 }
 
 impl Clock {
-    fn read(table: &Table<'_>, ahead: Duration, fast: f64) -> Option<Arc<dyn Action>> {
+    fn read(table: &Table<'_>, ahead: Duration, fast: f64) -> Option<Arc<dyn FaultEffect>> {
         let (ahead, behind) = (table.or("ahead", ahead), table.or("behind", Duration::ZERO));
         let (Share(fast), Share(slow)) = (table.or("fast", Share(fast)), table.or("slow", Share(0.0)));
         if slow > 0.9 {
@@ -83,8 +83,8 @@ impl Clock {
     }
 }
 
-impl Action for Clock {
-    fn actions(&self, context: &mut Context<'_>) -> Vec<FaultAction> {
+impl FaultEffect for Clock {
+    fn actions(&self, context: &mut FaultContext<'_>) -> Vec<FaultAction> {
         let Clock { ahead_ns, drift_ppm } = *self;
         context.machine_actions(MachineRule { ahead_ns, drift_ppm, ..MachineRule::CLEAR })
     }

@@ -1,9 +1,9 @@
-//! A slow link: the far data centre, the full buffer.
+//! The `delay` fault: messages arrive late, as from a distant data centre or through a full buffer.
 
 use crate::action::FaultAction;
-use crate::fault::{Action, Context};
+use crate::fault::{FaultContext, FaultEffect};
 use crate::link::LinkRule;
-use crate::registry::{Kind, Need};
+use crate::registry::{FaultKind, Requirement};
 use base::units::show_duration;
 use plan::reference::field;
 use std::fmt;
@@ -11,15 +11,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 /// Messages to and from the targets arrive later.
-pub static DELAY: Kind = Kind {
+pub static DELAY: FaultKind = FaultKind {
     name: "delay",
     about: "messages to and from the node arrive later, in the order in which they were sent",
     effect: "round trips grow by twice the delay; timeouts that were chosen for a fast network expire",
     reveals: "elections without a failure, pipelines that stall, leases and time-outs shorter than a round trip",
-    evidence: "messages were held back on a link that was slowed",
-    needs: &[Need::LinkRules],
+    evidence: "messages were delayed on an affected link",
+    needs: &[Requirement::LinkRules],
     options: &[
-        field("delay", "duration", "`50ms`; 10 to 200 ms in a random schedule", "how long each message is held back"),
+        field("delay", "duration", "`50ms`; 10 to 200 ms in a random schedule", "how long each message is delayed"),
         field(
             "jitter",
             "duration",
@@ -39,7 +39,7 @@ pub static DELAY: Kind = Kind {
     },
 };
 
-/// Holds back every message to and from the targets.
+/// Delays every message to and from the targets.
 #[derive(Clone, Copy, Debug)]
 pub struct Delay {
     /// How long.
@@ -48,8 +48,8 @@ pub struct Delay {
     pub jitter: Duration,
 }
 
-impl Action for Delay {
-    fn actions(&self, context: &mut Context<'_>) -> Vec<FaultAction> {
+impl FaultEffect for Delay {
+    fn actions(&self, context: &mut FaultContext<'_>) -> Vec<FaultAction> {
         context.link_actions(LinkRule { delay: self.delay, jitter: self.jitter, ..LinkRule::CLEAR })
     }
 }

@@ -1,33 +1,34 @@
-//! A disk that breaks: bad sectors, a controller that hangs up, a volume that the network has lost.
+//! The failing-disk fault: file I/O returns errors, as with bad sectors, a hung controller or a
+//! lost network volume.
 
 use crate::action::FaultAction;
-use crate::fault::{Action, Context};
+use crate::fault::{FaultContext, FaultEffect};
 use crate::machine::MachineRule;
-use crate::registry::{Kind, Need};
+use crate::registry::{FaultKind, Requirement};
 use std::fmt;
 use std::sync::Arc;
 
 /// Reads, writes and syncs of the targets' files fail until the fault ends.
-pub static FAILING_DISK: Kind = Kind {
+pub static FAILING_DISK: FaultKind = FaultKind {
     name: "failing-disk",
     about: "the node's disk fails: programs that read, write or sync files get an I/O error until the fault ends",
     effect: "reads, writes and syncs of files in the node's folder fail with `EIO`; a server that exits because of it is restarted when the disk works again",
-    reveals: "errors of the disk that are ignored, a failed `fsync` that is tried again as if nothing had been lost, acknowledgements of what was never written, leaders that stay leader but can do nothing",
+    reveals: "ignored disk errors, a failed `fsync` that is retried as if nothing had been lost, acknowledgements of what was never written, leaders that stay leader but can do nothing",
     evidence: "how many calls failed",
-    needs: &[Need::Disk],
+    needs: &[Requirement::Disk],
     options: &[],
     read: |_| Some(Arc::new(FailingDisk)),
     draw: |_, _| Some(Arc::new(FailingDisk)),
 };
 
-/// Breaks disks.
+/// Makes I/O on the targets' disks fail.
 #[derive(Clone, Copy, Debug)]
 pub struct FailingDisk;
 
-impl Action for FailingDisk {
+impl FaultEffect for FailingDisk {
     /// A full disk is the nearest that a rule can say. Worlds in which disks can fail ask
-    /// [`fails_disks`](Action::fails_disks) first.
-    fn actions(&self, context: &mut Context<'_>) -> Vec<FaultAction> {
+    /// [`fails_disks`](FaultEffect::fails_disks) first.
+    fn actions(&self, context: &mut FaultContext<'_>) -> Vec<FaultAction> {
         context.machine_actions(MachineRule { full: true, ..MachineRule::CLEAR })
     }
 

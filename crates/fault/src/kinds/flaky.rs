@@ -1,9 +1,10 @@
-//! A bad cable or switch port: what it does not lose, it carries late.
+//! The `flaky` fault: a link drops some messages and delays the rest, like a bad cable or switch
+//! port.
 
 use crate::action::FaultAction;
-use crate::fault::{Action, Context};
+use crate::fault::{FaultContext, FaultEffect};
 use crate::link::LinkRule;
-use crate::registry::{Kind, Need};
+use crate::registry::{FaultKind, Requirement};
 use base::units::show_duration;
 use plan::Share;
 use plan::reference::field;
@@ -12,15 +13,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 /// Some messages to and from the targets do not arrive, and the others arrive late.
-pub static FLAKY: Kind = Kind {
+pub static FLAKY: FaultKind = FaultKind {
     name: "flaky",
     about: "a bad cable or switch port: some messages to and from the node are lost, and the others arrive late",
-    effect: "the node is neither up nor down: some heartbeats and votes get through, after their time, and a message \
-             that is sent again may be lost again",
-    reveals: "elections that never settle, retries that are carried out twice, a late answer taken for that of a newer \
-              request",
-    evidence: "messages were dropped or held back on a link of the node; the report counts both",
-    needs: &[Need::LinkRules],
+    effect: "the node is neither up nor down: some heartbeats and votes get through, but late, and a retransmitted message may be lost again",
+    reveals: "elections that never settle, retries that are applied twice, a late response mistaken for that of a newer request",
+    evidence: "messages were dropped or delayed on a link of the node; the report counts both",
+    needs: &[Requirement::LinkRules],
     options: &[
         field(
             "loss",
@@ -32,7 +31,7 @@ pub static FLAKY: Kind = Kind {
             "delay",
             "duration",
             "`50ms`; 10 to 200 ms in a random schedule",
-            "how long each message that arrives is held back",
+            "how long each delivered message is delayed",
         ),
         field(
             "jitter",
@@ -56,7 +55,7 @@ pub static FLAKY: Kind = Kind {
     },
 };
 
-/// Loses some messages to and from the targets, and holds back the others.
+/// Drops some messages to and from the targets, and delays the others.
 #[derive(Clone, Copy, Debug)]
 pub struct Flaky {
     /// The probability that a message is lost, from 0 to 1.
@@ -67,8 +66,8 @@ pub struct Flaky {
     pub jitter: Duration,
 }
 
-impl Action for Flaky {
-    fn actions(&self, context: &mut Context<'_>) -> Vec<FaultAction> {
+impl FaultEffect for Flaky {
+    fn actions(&self, context: &mut FaultContext<'_>) -> Vec<FaultAction> {
         context.link_actions(LinkRule { loss: self.loss, delay: self.delay, jitter: self.jitter, ..LinkRule::CLEAR })
     }
 }

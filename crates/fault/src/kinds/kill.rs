@@ -1,13 +1,13 @@
-//! The crash of a process: the oldest fault, and the one that every system claims to survive.
+//! The `kill` fault: a node's processes crash, and are restarted when the fault ends.
 
 use crate::action::FaultAction;
-use crate::fault::{Action, Context};
-use crate::registry::{Kind, Need};
+use crate::fault::{FaultContext, FaultEffect};
+use crate::registry::{FaultKind, Requirement};
 use std::fmt;
 use std::sync::Arc;
 
 /// `kill -9`, and a restart when the fault ends.
-pub static KILL: Kind = Kind {
+pub static KILL: FaultKind = FaultKind {
     name: "kill",
     about: "the node's processes are killed with SIGKILL; the node is started again when the fault ends",
     effect: "memory and unsent messages are gone, the page cache is not: what was written but not synced survives, \
@@ -15,7 +15,7 @@ pub static KILL: Kind = Kind {
     reveals: "acknowledged writes that were only in memory, a vote or term that was forgotten, recovery that \
               replays too much or too little",
     evidence: "the process was seen dead, and alive under another id afterwards",
-    needs: &[Need::ProcessControl],
+    needs: &[Requirement::ProcessControl],
     options: &[],
     read: |_| Some(Arc::new(Kill)),
     draw: |_, _| Some(Arc::new(Kill)),
@@ -25,8 +25,8 @@ pub static KILL: Kind = Kind {
 #[derive(Clone, Copy, Debug)]
 pub struct Kill;
 
-impl Action for Kill {
-    fn actions(&self, context: &mut Context<'_>) -> Vec<FaultAction> {
+impl FaultEffect for Kill {
+    fn actions(&self, context: &mut FaultContext<'_>) -> Vec<FaultAction> {
         context.targets.iter().map(|node| FaultAction::Kill(*node)).collect()
     }
 }

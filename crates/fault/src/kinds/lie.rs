@@ -1,83 +1,83 @@
-//! A server that lies: taken over, broken in its memory, or running other code than the rest.
+//! The `lie` fault: a node becomes Byzantine, as if it were compromised, had corrupt memory or ran
+//! different code.
 
 use std::fmt;
 use std::sync::Arc;
 
-use base::{Lie as Way, Lies, Rng};
+use base::{ByzantineMode as Way, ByzantineModes, Rng};
 use plan::Table;
 use plan::reference::field;
 
 use crate::action::FaultAction;
-use crate::fault::{Action, Context};
-use crate::registry::{Kind, Need};
+use crate::fault::{FaultContext, FaultEffect};
+use crate::registry::{FaultKind, Requirement};
 
 /// What the targets say is changed on its way out.
-pub static LIE: Kind = Kind {
+pub static LIE: FaultKind = FaultKind {
     name: "lie",
-    about: "the node lies to the others and to clients until the fault ends: one of our own protocols, in the simulated world or as nodes",
-    effect: "about every second message of the node is held back, changed, repeated or damaged; it goes on as an honest one would, and is honest again when \
+    about: "the node is Byzantine towards other nodes and clients until the fault ends; for the reference protocols, simulated or as real processes",
+    effect: "about every second message of the node is withheld, changed, replayed or corrupted; the node's own state stays correct, and is honest again when \
              it restarts",
     reveals: "protocols that trust every message: most do, and promise nothing when a server lies (`pbft-kv` does)",
-    evidence: "how many lies were told, and on how many of them somebody acted",
-    needs: &[Need::ProcessControl],
+    evidence: "how many messages were tampered with, and how many of those a recipient acted on",
+    needs: &[Requirement::ProcessControl],
     options: &[field(
         "how",
         "list of `equivocate`, `forge`, `replay`, `withhold`, `corrupt`, `answer`",
         "all of them",
-        "in which ways: telling half of the others something else; saying what it cannot know, or speaking for another; saying again what was true once; \
-         saying nothing to some; damaged messages; wrong answers to clients",
+        "how it misbehaves: sending half of its peers a different message; forging messages or senders; replaying old messages; withholding messages from some peers; corrupting messages; sending wrong responses to clients",
     )],
-    read: |table| Lying::read(table, Lies::ALL),
+    read: |table| Byzantine::read(table, ByzantineModes::ALL),
     draw: |table, rng| {
-        let drawn = drawn(rng);
-        Lying::read(table, drawn)
+        let drawn = random_modes(rng);
+        Byzantine::read(table, drawn)
     },
 };
 
 /// One way, or all.
-fn drawn(rng: &mut Rng) -> Lies {
-    if rng.chance(0.5) { Lies::ALL } else { Lies::NONE.with(*rng.pick(&Way::ALL)) }
+fn random_modes(rng: &mut Rng) -> ByzantineModes {
+    if rng.chance(0.5) { ByzantineModes::ALL } else { ByzantineModes::NONE.with(*rng.pick(&Way::ALL)) }
 }
 
-/// Makes liars.
+/// Makes the targets Byzantine.
 #[derive(Clone, Copy, Debug)]
-pub struct Lying {
+pub struct Byzantine {
     /// In which ways they lie.
-    pub how: Lies,
+    pub how: ByzantineModes,
 }
 
-impl Lying {
-    fn read(table: &Table<'_>, unless_said: Lies) -> Option<Arc<dyn Action>> {
+impl Byzantine {
+    fn read(table: &Table<'_>, unless_said: ByzantineModes) -> Option<Arc<dyn FaultEffect>> {
         let ways: Vec<(&str, Way)> = Way::ALL.iter().map(|way| (way.name(), *way)).collect();
         let said = table.choices("how", &ways);
         if said.is_none() && table.keys().contains(&"how") {
             return None;
         }
-        let how = said.map_or(unless_said, |ways| ways.into_iter().fold(Lies::NONE, Lies::with));
+        let how = said.map_or(unless_said, |ways| ways.into_iter().fold(ByzantineModes::NONE, ByzantineModes::with));
         if how.is_empty() {
             table.error("how", format!("`{}.how` names no way to lie", table.path()), "leave it out for all of them");
             return None;
         }
-        Some(Arc::new(Lying { how }))
+        Some(Arc::new(Byzantine { how }))
     }
 }
 
-impl Action for Lying {
+impl FaultEffect for Byzantine {
     /// Nothing that a testbed does to a process: worlds in which nodes can lie ask
-    /// [`lies`](Action::lies). That the node goes on names which nodes it affects.
-    fn actions(&self, context: &mut Context<'_>) -> Vec<FaultAction> {
+    /// [`lies`](FaultEffect::lies). That the node goes on names which nodes it affects.
+    fn actions(&self, context: &mut FaultContext<'_>) -> Vec<FaultAction> {
         context.targets.iter().map(|node| FaultAction::Resume(*node)).collect()
     }
 
-    fn lies(&self) -> Lies {
+    fn lies(&self) -> ByzantineModes {
         self.how
     }
 }
 
-impl fmt::Display for Lying {
+impl fmt::Display for Byzantine {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.how {
-            Lies::ALL => f.write_str("lie"),
+            ByzantineModes::ALL => f.write_str("lie"),
             how => write!(f, "lie ({how})"),
         }
     }

@@ -1,22 +1,22 @@
-//! A link that loses some of what it carries.
+//! The `loss` fault: links drop a fraction of their messages at random.
 
 use crate::action::FaultAction;
-use crate::fault::{Action, Context};
+use crate::fault::{FaultContext, FaultEffect};
 use crate::link::LinkRule;
-use crate::registry::{Kind, Need};
+use crate::registry::{FaultKind, Requirement};
 use plan::Share;
 use plan::reference::field;
 use std::fmt;
 use std::sync::Arc;
 
 /// Some messages to and from the targets do not arrive.
-pub static LOSS: Kind = Kind {
+pub static LOSS: FaultKind = FaultKind {
     name: "loss",
     about: "a share of the messages to and from the node does not arrive, each decided on its own",
     effect: "whole messages are lost, as with datagrams; under TCP a packet filter's loss shows as delay instead",
-    reveals: "protocols that count on every message: a lost reply that is never asked for again, a missing retry",
+    reveals: "protocols that count on every message: a lost reply that is never requested again, a missing retry",
     evidence: "messages were dropped on a link with loss",
-    needs: &[Need::LinkRules],
+    needs: &[Requirement::LinkRules],
     options: &[field(
         "loss",
         "share",
@@ -41,8 +41,8 @@ pub struct Loss {
     pub share: f64,
 }
 
-impl Action for Loss {
-    fn actions(&self, context: &mut Context<'_>) -> Vec<FaultAction> {
+impl FaultEffect for Loss {
+    fn actions(&self, context: &mut FaultContext<'_>) -> Vec<FaultAction> {
         context.link_actions(LinkRule { loss: self.share, ..LinkRule::CLEAR })
     }
 }

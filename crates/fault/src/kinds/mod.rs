@@ -1,4 +1,4 @@
-//! One file per kind of fault.
+//! The kinds of faults, one file each.
 
 pub(crate) mod clock;
 pub(crate) mod delay;

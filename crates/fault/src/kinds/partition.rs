@@ -1,10 +1,10 @@
-//! Links that carry nothing. Which links, is the shape; clients reach every node throughout, which
-//! is what shows a split brain.
+//! The `partition` fault: links between nodes drop all messages. The shape selects which links.
+//! Clients can still reach every node, which is what exposes a split brain.
 
 use crate::action::FaultAction;
-use crate::fault::{Action, Context};
+use crate::fault::{FaultContext, FaultEffect};
 use crate::link::LinkRule;
-use crate::registry::{Kind, Need};
+use crate::registry::{FaultKind, Requirement};
 use crate::selector::some;
 use base::{NodeId, Rng};
 use plan::Table;
@@ -13,14 +13,14 @@ use std::fmt;
 use std::sync::Arc;
 
 /// Messages between some nodes do not arrive.
-pub static PARTITION: Kind = Kind {
+pub static PARTITION: FaultKind = FaultKind {
     name: "partition",
     about: "messages between some nodes do not arrive, in both directions or in one",
     effect: "nodes on one side consider those on the other dead; no connection is refused or reset until the fault ends",
     reveals: "two leaders at once, reads from a side that was left behind, writes acknowledged without a majority, \
               a system that does not come back after healing",
     evidence: "messages were dropped on a link that was cut",
-    needs: &[Need::LinkRules],
+    needs: &[Requirement::LinkRules],
     options: &[
         field(
             "shape",
@@ -49,14 +49,14 @@ pub static PARTITION: Kind = Kind {
 #[derive(Clone, Copy, Debug)]
 pub struct Partition {
     /// Which links.
-    pub shape: Shape,
+    pub shape: PartitionShape,
     /// See [`LinkRule::reset_on_heal`].
     pub reset_on_heal: bool,
 }
 
 /// Which links a partition cuts, with five nodes and `n1` as the target.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Shape {
+pub enum PartitionShape {
     /// The targets are cut off from the rest and reach each other: `n1 | n2 n3 n4 n5`.
     Isolate,
     /// A minority with the targets in it against the majority: `n1 n4 | n2 n3 n5`.
@@ -72,32 +72,32 @@ pub enum Shape {
     Bridge,
 }
 
-const SHAPES: [(&str, Shape); 6] = [
-    ("isolate", Shape::Isolate),
-    ("halves", Shape::Halves),
-    ("one-way-in", Shape::OneWayIn),
-    ("one-way-out", Shape::OneWayOut),
-    ("ring", Shape::Ring),
-    ("bridge", Shape::Bridge),
+const SHAPES: [(&str, PartitionShape); 6] = [
+    ("isolate", PartitionShape::Isolate),
+    ("halves", PartitionShape::Halves),
+    ("one-way-in", PartitionShape::OneWayIn),
+    ("one-way-out", PartitionShape::OneWayOut),
+    ("ring", PartitionShape::Ring),
+    ("bridge", PartitionShape::Bridge),
 ];
 
 fn reset(table: &Table<'_>) -> bool {
     table.or("reset_on_heal", false)
 }
 
-impl Action for Partition {
-    fn actions(&self, context: &mut Context<'_>) -> Vec<FaultAction> {
+impl FaultEffect for Partition {
+    fn actions(&self, context: &mut FaultContext<'_>) -> Vec<FaultAction> {
         let (targets, cluster) = (context.targets, context.cluster);
         let links = match self.shape {
-            Shape::Isolate => both_ways(targets, &cluster.others(targets)),
-            Shape::Halves => {
+            PartitionShape::Isolate => both_ways(targets, &cluster.others(targets)),
+            PartitionShape::Halves => {
                 let minority = with_company(context);
                 both_ways(&minority, &cluster.others(&minority))
             }
-            Shape::OneWayIn => links(&cluster.others(targets), targets),
-            Shape::OneWayOut => links(targets, &cluster.others(targets)),
-            Shape::Ring => ring(&cluster.nodes, context.rng),
-            Shape::Bridge => bridge(&cluster.others(targets), context.rng),
+            PartitionShape::OneWayIn => links(&cluster.others(targets), targets),
+            PartitionShape::OneWayOut => links(targets, &cluster.others(targets)),
+            PartitionShape::Ring => ring(&cluster.nodes, context.rng),
+            PartitionShape::Bridge => bridge(&cluster.others(targets), context.rng),
         };
         let rule = LinkRule { reset_on_heal: self.reset_on_heal, ..LinkRule::CUT };
         links.into_iter().map(|(from, to)| FaultAction::Link { from, to, rule }).collect()
@@ -117,7 +117,7 @@ fn both_ways(one: &[NodeId], other: &[NodeId]) -> Vec<Link> {
 }
 
 /// The targets and as many random others as still leave a majority on the other side.
-fn with_company(context: &mut Context<'_>) -> Vec<NodeId> {
+fn with_company(context: &mut FaultContext<'_>) -> Vec<NodeId> {
     let more = context.cluster.minority().saturating_sub(context.targets.len());
     let mut side = context.targets.to_vec();
     side.extend(some(&context.cluster.others(context.targets), more, context.rng));
@@ -145,7 +145,7 @@ impl fmt::Display for Partition {
     }
 }
 
-impl fmt::Display for Shape {
+impl fmt::Display for PartitionShape {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(SHAPES.iter().find(|(_, shape)| shape == self).map_or("partition", |(name, _)| name))
     }

@@ -1,14 +1,14 @@
-//! The long garbage collection, the live migration, the overloaded host: a process that stands
-//! still and does not know.
+//! The `pause` fault: a process is stopped without noticing it, as in a long garbage collection, a
+//! live migration or on an overloaded host.
 
 use crate::action::FaultAction;
-use crate::fault::{Action, Context};
-use crate::registry::{Kind, Need};
+use crate::fault::{FaultContext, FaultEffect};
+use crate::registry::{FaultKind, Requirement};
 use std::fmt;
 use std::sync::Arc;
 
 /// SIGSTOP, and SIGCONT when the fault ends.
-pub static PAUSE: Kind = Kind {
+pub static PAUSE: FaultKind = FaultKind {
     name: "pause",
     about: "the node's processes are paused (SIGSTOP) and continue when the fault ends (SIGCONT)",
     effect: "nothing is lost: sockets stay open, peers see silence instead of a reset, and the node wakes up with \
@@ -16,7 +16,7 @@ pub static PAUSE: Kind = Kind {
     reveals: "stale reads by a leader that was replaced while it slept, leases that trust a clock, lost updates by a \
               lock holder whose lock expired",
     evidence: "the process was seen in state stopped",
-    needs: &[Need::ProcessControl],
+    needs: &[Requirement::ProcessControl],
     options: &[],
     read: |_| Some(Arc::new(Pause)),
     draw: |_, _| Some(Arc::new(Pause)),
@@ -26,8 +26,8 @@ pub static PAUSE: Kind = Kind {
 #[derive(Clone, Copy, Debug)]
 pub struct Pause;
 
-impl Action for Pause {
-    fn actions(&self, context: &mut Context<'_>) -> Vec<FaultAction> {
+impl FaultEffect for Pause {
+    fn actions(&self, context: &mut FaultContext<'_>) -> Vec<FaultAction> {
         context.targets.iter().map(|node| FaultAction::Pause(*node)).collect()
     }
 }

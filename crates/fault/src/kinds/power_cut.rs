@@ -1,31 +1,31 @@
-//! The crash of a machine: the plug, the blown fuse, the hypervisor that dies with all its guests.
+//! The power-cut fault: a machine crashes, and loses the writes that its disk had not made durable.
 
 use crate::action::FaultAction;
-use crate::fault::{Action, Context};
-use crate::registry::{Kind, Need};
+use crate::fault::{FaultContext, FaultEffect};
+use crate::registry::{FaultKind, Requirement};
 use std::fmt;
 use std::sync::Arc;
 
 /// `kill -9`, and what the disk had not made durable is gone; a restart when the fault ends.
-pub static POWER_CUT: Kind = Kind {
+pub static POWER_CUT: FaultKind = FaultKind {
     name: "power-cut",
     about: "the node's machine loses power; it is started again, on what its disk had made durable, when the fault ends",
     effect: "as a kill, and what was written but not synced is gone too: all of it, all but the first writes, or any part of it",
     reveals: "acknowledged writes that no `fsync` had covered, files replaced without a sync of the new one or of their folder, \
               recovery that trusts a log whose end is missing",
     evidence: "the process was seen dead, and how many writes and bytes were undone; if none were, it was a kill and no more",
-    needs: &[Need::ProcessControl, Need::Disk],
+    needs: &[Requirement::ProcessControl, Requirement::Disk],
     options: &[],
     read: |_| Some(Arc::new(PowerCut)),
     draw: |_, _| Some(Arc::new(PowerCut)),
 };
 
-/// No power for any target.
+/// Cuts the power of every target.
 #[derive(Clone, Copy, Debug)]
 pub struct PowerCut;
 
-impl Action for PowerCut {
-    fn actions(&self, context: &mut Context<'_>) -> Vec<FaultAction> {
+impl FaultEffect for PowerCut {
+    fn actions(&self, context: &mut FaultContext<'_>) -> Vec<FaultAction> {
         context.targets.iter().map(|node| FaultAction::Kill(*node)).collect()
     }
 

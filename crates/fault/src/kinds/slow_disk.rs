@@ -1,22 +1,21 @@
-//! A disk that takes its time: a RAID that rebuilds, a neighbour who writes, a cloud volume out of
-//! credits.
+//! The slow-disk fault: syncs take longer, as during a RAID rebuild or on a throttled cloud volume.
 
 use crate::action::FaultAction;
-use crate::fault::{Action, Context};
+use crate::fault::{FaultContext, FaultEffect};
 use crate::machine::MachineRule;
-use crate::registry::{Kind, Need};
+use crate::registry::{FaultKind, Requirement};
 use plan::reference::field;
 use std::fmt;
 use std::sync::Arc;
 
 /// Syncs of the targets' disks take longer.
-pub static SLOW_DISK: Kind = Kind {
+pub static SLOW_DISK: FaultKind = FaultKind {
     name: "slow-disk",
     about: "syncs of the node's disk take many times as long",
     effect: "nothing is lost; a node that waits for its disk answers late, and one that does not wait acknowledges what a crash would lose",
     reveals: "acknowledgements before the data is durable, leaders that stay leader but serve nobody, queues without a limit",
     evidence: "the disk of the node was seen in that state",
-    needs: &[Need::Disk],
+    needs: &[Requirement::Disk],
     options: &[field(
         "times",
         "number",
@@ -37,8 +36,8 @@ pub struct SlowDisk {
     pub times: u32,
 }
 
-impl Action for SlowDisk {
-    fn actions(&self, context: &mut Context<'_>) -> Vec<FaultAction> {
+impl FaultEffect for SlowDisk {
+    fn actions(&self, context: &mut FaultContext<'_>) -> Vec<FaultAction> {
         context.machine_actions(MachineRule { slower: self.times.max(1), ..MachineRule::CLEAR })
     }
 }

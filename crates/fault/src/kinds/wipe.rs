@@ -1,20 +1,20 @@
-//! A machine that comes back empty: the replaced instance, the ephemeral volume, the reinstalled
-//! host.
+//! The `wipe` fault: a node restarts with an empty disk, like a replaced instance or an ephemeral
+//! volume.
 
 use crate::action::FaultAction;
-use crate::fault::{Action, Context};
-use crate::registry::{Kind, Need};
+use crate::fault::{FaultContext, FaultEffect};
+use crate::registry::{FaultKind, Requirement};
 use std::fmt;
 use std::sync::Arc;
 
 /// Kills the targets and empties their disks; they start with nothing when the fault ends.
-pub static WIPE: Kind = Kind {
+pub static WIPE: FaultKind = FaultKind {
     name: "wipe",
     about: "the node dies and its disk is emptied; it is started again, with nothing, when the fault ends",
     effect: "all that the node had promised is forgotten: votes, log entries, acknowledged data",
     reveals: "data that only one node had, votes given twice, nodes that join without asking",
     evidence: "the process is gone; the new one found an empty disk",
-    needs: &[Need::ProcessControl, Need::Disk],
+    needs: &[Requirement::ProcessControl, Requirement::Disk],
     options: &[],
     read: |_| Some(Arc::new(Wipe)),
     draw: |_, _| Some(Arc::new(Wipe)),
@@ -24,8 +24,8 @@ pub static WIPE: Kind = Kind {
 #[derive(Clone, Copy, Debug)]
 pub struct Wipe;
 
-impl Action for Wipe {
-    fn actions(&self, context: &mut Context<'_>) -> Vec<FaultAction> {
+impl FaultEffect for Wipe {
+    fn actions(&self, context: &mut FaultContext<'_>) -> Vec<FaultAction> {
         context.targets.iter().map(|node| FaultAction::Wipe(*node)).collect()
     }
 }

@@ -1,16 +1,15 @@
-//! What it costs to read histories from files: megabytes of text per CPU-second, by kind and
-//! notation.
+//! Benchmarks the history importers: megabytes of text per CPU-second, by workload and notation.
 //!
 //!     cargo run --release -p assize-history --example import_cost [OPERATIONS [KIND]]
 //!     cargo run --release -p assize-history --example import_cost write KIND edn|jsonl|own OPERATIONS > FILE
 //!     cargo run --release -p assize-history --example import_cost read FILE           (to events)
 //!     cargo run --release -p assize-history --example import_cost columns KIND FILE   (and on)
 //!
-//! Times are of the CPU (user), so that other programs on the machine disturb little.
+//! It measures user CPU time, so other programs on the machine have little influence.
 
 use history::event::Events;
 use history::import::{self, Format};
-use text::Kind;
+use text::WorkloadKind;
 
 mod text;
 
@@ -39,18 +38,20 @@ fn main() {
         }
         _ => {
             let operations = arguments.first().map_or(1_000_000, |n| n.parse().expect("a number of operations"));
-            for (name, kind) in Kind::ALL.iter().filter(|(name, _)| arguments.get(1).is_none_or(|only| only == name)) {
+            for (name, kind) in
+                WorkloadKind::ALL.iter().filter(|(name, _)| arguments.get(1).is_none_or(|only| only == name))
+            {
                 measure(name, *kind, operations);
             }
         }
     }
 }
 
-fn kind_of(name: &str) -> Kind {
-    Kind::ALL.iter().find(|(known, _)| *known == name).expect("a kind").1
+fn kind_of(name: &str) -> WorkloadKind {
+    WorkloadKind::ALL.iter().find(|(known, _)| *known == name).expect("a kind").1
 }
 
-fn text_of(kind: Kind, operations: u64, notation: &str) -> String {
+fn text_of(kind: WorkloadKind, operations: u64, notation: &str) -> String {
     match notation {
         "edn" => text::jepsen(kind, operations, false),
         "jsonl" => text::jepsen(kind, operations, true),
@@ -62,30 +63,30 @@ fn text_of(kind: Kind, operations: u64, notation: &str) -> String {
     }
 }
 
-fn measure(name: &str, kind: Kind, operations: u64) {
+fn measure(name: &str, kind: WorkloadKind, operations: u64) {
     for (notation, format) in [("edn", Format::JepsenEdn), ("jsonl", Format::JepsenJson)] {
         let text = text_of(kind, operations, notation);
         let (reading, events) = best(|| import::read(text.as_bytes(), format).expect("it is well formed"));
         let (columns, ()) = best(|| to_columns(kind, &events));
-        tell(&format!("{name} {notation}"), text.len(), operations, reading, columns);
+        report(&format!("{name} {notation}"), text.len(), operations, reading, columns);
     }
-    if kind == Kind::Register {
+    if kind == WorkloadKind::Register {
         let text = text_of(kind, operations, "own");
         let (reading, _) = best(|| history::jsonl::parse(&text).expect("it is well formed"));
-        tell("register, our JSON Lines", text.len(), operations, reading, 0.0);
+        report("register, our JSON Lines", text.len(), operations, reading, 0.0);
     }
 }
 
-fn to_columns(kind: Kind, events: &Events) {
+fn to_columns(kind: WorkloadKind, events: &Events) {
     match kind {
-        Kind::Register => drop(history::register::from_events(events).expect("registers")),
-        Kind::ListAppend => drop(history::txn::from_events(events, true).expect("transactions")),
-        Kind::RwRegister => drop(history::txn::from_events(events, false).expect("transactions")),
-        Kind::Queue | Kind::Set => drop(history::object::from_events(events).expect("objects")),
+        WorkloadKind::Register => drop(history::register::from_events(events).expect("registers")),
+        WorkloadKind::ListAppend => drop(history::txn::from_events(events, true).expect("transactions")),
+        WorkloadKind::RwRegister => drop(history::txn::from_events(events, false).expect("transactions")),
+        WorkloadKind::Queue | WorkloadKind::Set => drop(history::object::from_events(events).expect("objects")),
     }
 }
 
-fn tell(what: &str, bytes: usize, operations: u64, reading: f64, columns: f64) {
+fn report(what: &str, bytes: usize, operations: u64, reading: f64, columns: f64) {
     let megabytes = bytes as f64 / 1e6;
     let per = |seconds: f64| seconds * 1e9 / operations as f64;
     println!(

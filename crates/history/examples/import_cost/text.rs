@@ -1,13 +1,13 @@
-//! Histories as texts, for measuring importers.
+//! Generates synthetic history files for the import benchmark.
 
 use std::collections::VecDeque;
 use std::fmt::Write;
 
 use base::{Rng, Seed};
 
-/// What a history in a text is of.
+/// The workload of a generated history.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Kind {
+pub enum WorkloadKind {
     /// Reads and writes of one register.
     Register,
     /// Transactions of four micro-operations on a hundred lists, each given up after 32 appends.
@@ -20,14 +20,14 @@ pub enum Kind {
     Set,
 }
 
-impl Kind {
+impl WorkloadKind {
     /// Every kind, with its name.
-    pub const ALL: [(&str, Kind); 5] = [
-        ("register", Kind::Register),
-        ("list-append", Kind::ListAppend),
-        ("rw-register", Kind::RwRegister),
-        ("queue", Kind::Queue),
-        ("set", Kind::Set),
+    pub const ALL: [(&str, WorkloadKind); 5] = [
+        ("register", WorkloadKind::Register),
+        ("list-append", WorkloadKind::ListAppend),
+        ("rw-register", WorkloadKind::RwRegister),
+        ("queue", WorkloadKind::Queue),
+        ("set", WorkloadKind::Set),
     ];
 }
 
@@ -35,10 +35,10 @@ const PROCESSES: u64 = 20;
 
 /// A valid history of so many operations as Jepsen writes it, an event per line, in EDN or (`json`)
 /// JSON. Twenty processes; an operation takes effect when it completes.
-pub fn jepsen(kind: Kind, operations: u64, json: bool) -> String {
+pub fn jepsen(kind: WorkloadKind, operations: u64, json: bool) -> String {
     let mut writer = Writer { rng: Rng::new(Seed(1).derive("text")), json, out: String::new(), events: 0, clock: 0 };
     let mut object = Object { kind, operations, ..Object::default_of(kind) };
-    let mut open: Vec<Option<Asked>> = (0..PROCESSES).map(|_| None).collect();
+    let mut open: Vec<Option<PendingInvocation>> = (0..PROCESSES).map(|_| None).collect();
     let (mut begun, mut ended) = (0, 0);
     while ended < operations {
         let process = writer.rng.below(PROCESSES);
@@ -87,8 +87,8 @@ impl Writer {
     }
 }
 
-/// An invocation under way.
-struct Asked {
+/// An invocation that has not completed yet.
+struct PendingInvocation {
     function: &'static str,
     shown: String,
     value: u64,
@@ -98,7 +98,7 @@ struct Asked {
 
 /// What the operations are on, and its state.
 struct Object {
-    kind: Kind,
+    kind: WorkloadKind,
     operations: u64,
     register: Option<u64>,
     queue: VecDeque<u64>,
@@ -109,8 +109,8 @@ struct Object {
 }
 
 impl Object {
-    fn default_of(kind: Kind) -> Object {
-        let keys = if kind == Kind::RwRegister { 1000 } else { 100 };
+    fn default_of(kind: WorkloadKind) -> Object {
+        let keys = if kind == WorkloadKind::RwRegister { 1000 } else { 100 };
         Object {
             kind,
             operations: 0,
@@ -123,21 +123,21 @@ impl Object {
         }
     }
 
-    fn ask(&mut self, number: u64, rng: &mut Rng, json: bool) -> Asked {
+    fn ask(&mut self, number: u64, rng: &mut Rng, json: bool) -> PendingInvocation {
         let nil = if json { "null" } else { "nil" };
         let even = rng.chance(0.5);
-        let plain = |function, shown: String| Asked { function, shown, value: number, micro: Vec::new() };
+        let plain = |function, shown: String| PendingInvocation { function, shown, value: number, micro: Vec::new() };
         match self.kind {
-            Kind::Register if even => plain("write", number.to_string()),
-            Kind::Register => plain("read", nil.to_string()),
-            Kind::Queue if even => plain("enqueue", number.to_string()),
-            Kind::Queue => plain("dequeue", nil.to_string()),
-            Kind::Set if number.is_multiple_of((self.operations / 20).max(2)) => plain("read", nil.to_string()),
-            Kind::Set => plain("add", number.to_string()),
-            Kind::ListAppend | Kind::RwRegister => {
+            WorkloadKind::Register if even => plain("write", number.to_string()),
+            WorkloadKind::Register => plain("read", nil.to_string()),
+            WorkloadKind::Queue if even => plain("enqueue", number.to_string()),
+            WorkloadKind::Queue => plain("dequeue", nil.to_string()),
+            WorkloadKind::Set if number.is_multiple_of((self.operations / 20).max(2)) => plain("read", nil.to_string()),
+            WorkloadKind::Set => plain("add", number.to_string()),
+            WorkloadKind::ListAppend | WorkloadKind::RwRegister => {
                 let micro: Vec<(u64, bool)> = (0..4).map(|_| (self.key(rng), rng.chance(0.5))).collect();
                 let micro = self.counted(micro);
-                let mut asked = Asked { function: "txn", shown: String::new(), value: number, micro };
+                let mut asked = PendingInvocation { function: "txn", shown: String::new(), value: number, micro };
                 asked.shown = self.show(&asked, json, |_, _| nil.to_string());
                 asked
             }
@@ -160,7 +160,7 @@ impl Object {
             if write {
                 written.push(*key);
                 *count += 1;
-                if *count == 32 && self.kind == Kind::ListAppend {
+                if *count == 32 && self.kind == WorkloadKind::ListAppend {
                     (*key, *count) = (self.next_key, 0);
                     self.next_key += 1;
                 }
@@ -169,8 +169,8 @@ impl Object {
         out
     }
 
-    fn show(&self, asked: &Asked, json: bool, mut read: impl FnMut(usize, u64) -> String) -> String {
-        let write = if self.kind == Kind::ListAppend { "append" } else { "w" };
+    fn show(&self, asked: &PendingInvocation, json: bool, mut read: impl FnMut(usize, u64) -> String) -> String {
+        let write = if self.kind == WorkloadKind::ListAppend { "append" } else { "w" };
         let (quote, colon, separator) = if json { ("\"", "", ",") } else { ("", ":", " ") };
         let mut shown = String::from("[");
         for (i, (key, writes)) in asked.micro.iter().enumerate() {
@@ -181,7 +181,7 @@ impl Object {
         shown + "]"
     }
 
-    fn complete(&mut self, asked: &Asked, json: bool) -> String {
+    fn complete(&mut self, asked: &PendingInvocation, json: bool) -> String {
         let or_nil =
             |value: Option<u64>| value.map_or(if json { "null" } else { "nil" }.to_string(), |v| v.to_string());
         match asked.function {
@@ -189,7 +189,7 @@ impl Object {
                 self.register = Some(asked.value);
                 asked.shown.clone()
             }
-            "read" if self.kind == Kind::Register => or_nil(self.register),
+            "read" if self.kind == WorkloadKind::Register => or_nil(self.register),
             "read" if json => list(&self.set, ",", "[", "]"),
             "read" => list(&self.set, " ", "#{", "}"),
             "add" => {
@@ -205,19 +205,19 @@ impl Object {
         }
     }
 
-    fn transact(&mut self, asked: &Asked, json: bool) -> String {
+    fn transact(&mut self, asked: &PendingInvocation, json: bool) -> String {
         let mut reads = Vec::new();
         for (key, write) in &asked.micro {
             let versions = self.lists.entry(*key).or_default();
             if *write {
-                if self.kind == Kind::RwRegister {
+                if self.kind == WorkloadKind::RwRegister {
                     versions.clear();
                 }
                 versions.push(asked.value);
             }
             let last = || versions.last().map_or(if json { "null" } else { "nil" }.to_string(), u64::to_string);
             reads.push(match self.kind {
-                Kind::ListAppend => list(versions, if json { "," } else { " " }, "[", "]"),
+                WorkloadKind::ListAppend => list(versions, if json { "," } else { " " }, "[", "]"),
                 _ => last(),
             });
         }

@@ -1,9 +1,9 @@
-//! Events as text again: Jepsen's EDN, or the same in JSON Lines. Reading it gives the same events.
+//! Exports events as Jepsen's EDN or as JSON Lines. Importing the output gives the same events.
 //!
-//! - Keywords and symbols are keywords in EDN and strings in JSON; of a history that came from
-//!   JSON, the function of a micro-operation (`["append" 3 1]`) is a keyword again.
-//! - A history without real time says so in each event (`:real-time false`), since Jepsen's format
-//!   knows no such thing.
+//! - Keywords and symbols become keywords in EDN and strings in JSON. In a history imported from
+//!   JSON, the function of a micro-operation (`["append" 3 1]`) becomes a keyword again.
+//! - Jepsen's format cannot express a history without real time, so each event of such a history
+//!   gets `:real-time false`.
 
 use std::borrow::Cow;
 use std::fmt::{self, Write as _};
@@ -23,7 +23,7 @@ pub enum Notation {
 
 /// Writes every event on a line of its own. Memory is for one line at a time.
 pub fn export(events: &Events, notation: Notation, out: &mut dyn io::Write) -> io::Result<()> {
-    let mut line = Line { text: String::new(), json: notation == Notation::JsonLines };
+    let mut line = LineWriter { text: String::new(), json: notation == Notation::JsonLines };
     for (index, event) in events.iter().enumerate() {
         line.text.clear();
         // Writing into a text cannot fail.
@@ -33,12 +33,12 @@ pub fn export(events: &Events, notation: Notation, out: &mut dyn io::Write) -> i
     Ok(())
 }
 
-struct Line {
+struct LineWriter {
     text: String,
     json: bool,
 }
 
-impl Line {
+impl LineWriter {
     fn event(&mut self, index: usize, event: &Event<'_>, events: &Events) -> fmt::Result {
         self.text.push('{');
         self.field("index")?;
@@ -124,7 +124,7 @@ impl Line {
                 self.text.push(if self.json { ',' } else { ' ' });
             }
             match item.word() {
-                Some(word) if i == 0 && MICRO.contains(&word) => self.name(word)?,
+                Some(word) if i == 0 && MICRO_OP_FUNCTIONS.contains(&word) => self.name(word)?,
                 _ => self.value(item)?,
             }
         }
@@ -155,7 +155,7 @@ impl Line {
 }
 
 /// The functions of micro-operations.
-const MICRO: [&str; 8] = ["append", "r", "w", "read", "write", "send", "poll", "cas"];
+const MICRO_OP_FUNCTIONS: [&str; 8] = ["append", "r", "w", "read", "write", "send", "poll", "cas"];
 
 /// Whether it is a decimal fraction as JSON has it: no `+`, no leading zero, no exponent.
 fn is_number(name: &str) -> bool {

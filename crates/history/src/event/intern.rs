@@ -1,3 +1,6 @@
+//! Maps arbitrary values (keys, elements, written values) to dense numbers, so that checkers can
+//! index arrays with them.
+
 use std::collections::HashMap;
 use std::hash::BuildHasherDefault;
 
@@ -5,8 +8,8 @@ use base::Fingerprint;
 
 use super::value::Value;
 
-/// Words below this are looked up by themselves: small integers and the first names.
-const SMALL: u64 = 1 << 19;
+/// Tokens below this, which are small integers and the first names, index an array directly.
+const DIRECT_LOOKUP_LIMIT: u64 = 1 << 19;
 
 /// Gives dense numbers to values, in order of appearance: keys, elements, written values. All
 /// values must be of one [`Events`](super::Events).
@@ -26,7 +29,7 @@ impl<'a> Interner<'a> {
     pub fn id(&mut self, value: Value<'a>) -> u32 {
         let next = self.values.len() as u32;
         let id = match value.scalar() {
-            Some(word) if word < SMALL => {
+            Some(word) if word < DIRECT_LOOKUP_LIMIT => {
                 let place = word as usize;
                 if place >= self.small.len() {
                     self.small.resize((place + 1).next_power_of_two(), 0);
@@ -48,7 +51,7 @@ impl<'a> Interner<'a> {
     /// The number of the value, if it was seen.
     pub fn find(&self, value: Value<'a>) -> Option<u32> {
         match value.scalar() {
-            Some(word) if word < SMALL => self.small.get(word as usize)?.checked_sub(1),
+            Some(word) if word < DIRECT_LOOKUP_LIMIT => self.small.get(word as usize)?.checked_sub(1),
             Some(word) => self.scalars.get(&word).copied(),
             None => self.others.get(&value.words()).copied(),
         }

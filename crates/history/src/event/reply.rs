@@ -1,7 +1,9 @@
-//! Whether a completion fits its invocation. That of a transaction has as many micro-operations,
-//! each of the same function on the same key, and writes of the same value. That of an update names
-//! no other value. Otherwise somebody mixed up two operations, and no verdict on them would mean
-//! anything.
+//! Checks that a completion matches its invocation.
+//!
+//! A transaction must complete with the same number of micro-operations, each with the same
+//! function and key, and each write with the same value. An update must not complete with a
+//! different value. A mismatch means that the test mixed up two operations, so no verdict would be
+//! meaningful.
 
 use super::{Event, Functions, Value};
 
@@ -13,7 +15,7 @@ const ACKNOWLEDGEMENTS: [&str; 5] = ["", "ok", "true", "done", "success"];
 
 /// What the second part of a micro-operation and its value are.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Micro {
+enum MicroOpShape {
     /// The value is what was asked: `[:append key value]`.
     Write,
     /// The value is what came back: `[:r key value]`.
@@ -24,21 +26,21 @@ enum Micro {
     Poll,
 }
 
-fn micro(name: &str) -> Option<Micro> {
+fn micro(name: &str) -> Option<MicroOpShape> {
     match name {
-        "append" | "w" | "write" | "cas" | "inc" | "add" => Some(Micro::Write),
-        "r" | "read" => Some(Micro::Read),
-        "send" => Some(Micro::Send),
-        "poll" => Some(Micro::Poll),
+        "append" | "w" | "write" | "cas" | "inc" | "add" => Some(MicroOpShape::Write),
+        "r" | "read" => Some(MicroOpShape::Read),
+        "send" => Some(MicroOpShape::Send),
+        "poll" => Some(MicroOpShape::Poll),
         _ => None,
     }
 }
 
-/// The functions of micro-operations that were met.
+/// Validates completions, and caches the micro-operation functions seen so far.
 #[derive(Debug, Default)]
-pub(super) struct Replies(Functions<Micro>);
+pub(super) struct ReplyValidator(Functions<MicroOpShape>);
 
-impl Replies {
+impl ReplyValidator {
     /// What is wrong with an `ok` completion.
     #[inline]
     pub(super) fn mistake(&mut self, invocation: Event<'_>, completion: Event<'_>) -> Option<String> {
@@ -73,13 +75,13 @@ impl Replies {
             let (key, value) = (parts.next(), parts.next());
             let fits = answered.is_sequence()
                 && got.next().is_some_and(|it| it.same(name))
-                && (kind == Micro::Poll || same(got.next(), key))
+                && (kind == MicroOpShape::Poll || same(got.next(), key))
                 && match kind {
-                    Micro::Write => same(got.next(), value),
-                    Micro::Send => got
+                    MicroOpShape::Write => same(got.next(), value),
+                    MicroOpShape::Send => got
                         .next()
                         .is_some_and(|got| same(Some(got), value) || same(got.tuple().map(|[_, sent]| sent), value)),
-                    Micro::Read | Micro::Poll => true,
+                    MicroOpShape::Read | MicroOpShape::Poll => true,
                 };
             if !fits {
                 return Some(format!("expected the answer to `{}`, not `{}`", micro.spelled(), answered.spelled()));

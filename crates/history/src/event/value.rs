@@ -1,3 +1,6 @@
+//! Compact storage for the values of events. All values of a history are eight-byte tokens in one
+//! arena, and names and strings are interned.
+
 use std::borrow::Cow;
 use std::collections::HashMap;
 use std::fmt;
@@ -11,13 +14,13 @@ use crate::labels;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Symbol(pub u32);
 
-/// A place in the arena.
+/// A position in the arena.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Mark(u32);
+pub(crate) struct ArenaPos(u32);
 
-impl Mark {
+impl ArenaPos {
     /// Where nil stands in every arena.
-    pub(crate) const NIL: Mark = Mark(0);
+    pub(crate) const NIL: ArenaPos = ArenaPos(0);
 }
 
 /// A value in one word: the tag in the low three bits. Sequences and maps hold how many tokens
@@ -89,23 +92,23 @@ impl Default for Arena {
 impl Arena {
     /// The place of the next token; `None` when there is no more room (2^32 tokens).
     #[inline]
-    pub(crate) fn mark(&self) -> Option<Mark> {
-        u32::try_from(self.tokens.len()).ok().map(Mark)
+    pub(crate) fn mark(&self) -> Option<ArenaPos> {
+        u32::try_from(self.tokens.len()).ok().map(ArenaPos)
     }
 
     /// Forgets everything from `mark` on.
-    pub(crate) fn forget(&mut self, mark: Mark) {
+    pub(crate) fn forget(&mut self, mark: ArenaPos) {
         self.tokens.truncate((mark.0 as usize).max(1));
     }
 
     /// The value at this place once more.
-    pub(crate) fn copy(&mut self, mark: Mark) {
+    pub(crate) fn copy(&mut self, mark: ArenaPos) {
         let from = mark.0 as usize;
         self.tokens.extend_from_within(from..from + self.tokens[from].length());
     }
 
     /// The scalar at this place becomes nil.
-    pub(crate) fn become_nil(&mut self, mark: Mark) {
+    pub(crate) fn become_nil(&mut self, mark: ArenaPos) {
         self.tokens[mark.0 as usize] = Token::new(NIL, 0);
     }
 
@@ -183,7 +186,7 @@ impl Arena {
 
     /// A short keyword, symbol or string.
     #[inline]
-    pub(crate) fn short(&mut self, short: Short, is_text: bool) {
+    pub(crate) fn short(&mut self, short: ShortText, is_text: bool) {
         let symbol = self.short_symbol(short);
         self.tokens.push(Token::new(if is_text { TEXT } else { NAME }, u64::from(symbol.0)));
     }
@@ -191,7 +194,7 @@ impl Arena {
     /// The number of this text, the same for equal texts.
     #[inline]
     pub(crate) fn symbol(&mut self, text: &str) -> Symbol {
-        match Short::of(text) {
+        match ShortText::of(text) {
             Some(short) => self.short_symbol(short),
             None => self.long_symbol(text),
         }
@@ -199,7 +202,7 @@ impl Arena {
 
     /// The same of a short text.
     #[inline]
-    pub(crate) fn short_symbol(&mut self, short: Short) -> Symbol {
+    pub(crate) fn short_symbol(&mut self, short: ShortText) -> Symbol {
         let place = (short.0.wrapping_mul(0x9E37_79B9_7F4A_7C15) >> (64 - RECENT_BITS)) as usize;
         if self.recent[place].0 == short.0 {
             return self.recent[place].1;
@@ -208,7 +211,7 @@ impl Arena {
     }
 
     #[cold]
-    fn look_up(&mut self, short: Short, place: usize) -> Symbol {
+    fn look_up(&mut self, short: ShortText, place: usize) -> Symbol {
         let symbol = self.long_symbol(&short.text());
         self.recent[place] = (short.0, symbol);
         symbol
@@ -251,7 +254,7 @@ impl Arena {
     }
 
     #[inline]
-    pub(crate) fn value(&self, mark: Mark) -> Value<'_> {
+    pub(crate) fn value(&self, mark: ArenaPos) -> Value<'_> {
         let tokens = &self.tokens[mark.0 as usize..];
         Value { arena: self, tokens: &tokens[..tokens[0].length()] }
     }
@@ -259,14 +262,14 @@ impl Arena {
 
 const RECENT_BITS: u32 = 6;
 
-/// A text of one to seven bytes in a word, its length above them.
+/// A text of one to seven bytes, packed into a word with its length in the top byte.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Short(u64);
+pub(crate) struct ShortText(u64);
 
-impl Short {
+impl ShortText {
     /// This text, unless it is empty or longer.
     #[inline]
-    pub(crate) const fn of(text: &str) -> Option<Short> {
+    pub(crate) const fn of(text: &str) -> Option<ShortText> {
         let bytes = text.as_bytes();
         if bytes.is_empty() || bytes.len() > 7 {
             return None;
@@ -276,13 +279,13 @@ impl Short {
             at -= 1;
             word = word << 8 | bytes[at] as u64;
         }
-        Some(Short::first(word, bytes.len() as u32))
+        Some(ShortText::first(word, bytes.len() as u32))
     }
 
     /// The first bytes of these eight, one to seven of them.
     #[inline]
-    pub(crate) const fn first(word: u64, length: u32) -> Short {
-        Short(word & ((1 << (length * 8)) - 1) | (length as u64) << 56)
+    pub(crate) const fn first(word: u64, length: u32) -> ShortText {
+        ShortText(word & ((1 << (length * 8)) - 1) | (length as u64) << 56)
     }
 
     /// The text.

@@ -1,25 +1,27 @@
-//! Jepsen's `history.txt` and the logs of its runs: a line per event,
-//! `process TAB :type TAB :f TAB value [TAB error]`. What was pasted from a terminal has blanks for
-//! tabs. An error may go on for several lines. A line that names the columns may come first; then they
-//! may be in any order, with `index`, `time` and `key` among them.
+//! Parses Jepsen's `history.txt` and its run logs, which have one event per line: `process TAB
+//! :type TAB :f TAB value [TAB error]`.
 //!
-//! In a log these stand behind the name of the logger, `jepsen.util`; other lines are skipped. In
-//! the logs of etcd 2.0 that Porcupine ships (`jepsen.util - `), a failed `:cas` found another
-//! value, and `:timed-out` stands in the place of the value and means unknown, of a read too.
+//! Text pasted from a terminal may have spaces instead of tabs, and an error may span several
+//! lines. If a header line names the columns, they may be in any order and include `index`, `time`
+//! and `key`.
+//!
+//! In a log, events follow the logger name `jepsen.util`, and other lines are skipped. In the etcd
+//! 2.0 logs that Porcupine ships (`jepsen.util - `), a failed `:cas` observed a different value,
+//! and `:timed-out` in place of the value means an unknown outcome, also for a read.
 
 use std::borrow::Cow;
 
-use crate::event::{Events, Kind, Mark, Row, Wrong};
-use crate::import::Problems;
+use crate::event::{ArenaPos, EventError, EventKind, Events, Row};
+use crate::import::SkippedErrors;
 use crate::import::header::{Header, is_rule};
 use crate::import::jepsen::NEMESIS;
 use crate::import::notation::{Notation, Scanner};
-use crate::import::window::{Stop, Window};
+use crate::import::window::{ReadError, Window};
 
 pub(super) const LOGGER: &str = "jepsen.util";
 
 /// Reads `history.txt`.
-pub(super) fn read_table(window: Window<'_>, problems: &mut Problems) -> Result<Events, Stop> {
+pub(super) fn read_table(window: Window<'_>, problems: &mut SkippedErrors) -> Result<Events, ReadError> {
     let start = window.bytes().utf8_chunks().next().map_or("", |chunk| chunk.valid());
     let (header_at, header) = Header::find(start).unzip();
     let mut events = Events::default();
@@ -38,7 +40,7 @@ pub(super) fn read_table(window: Window<'_>, problems: &mut Problems) -> Result<
             return Ok(());
         }
         add(&mut events, line, at, Source::Table)?;
-        may_go_on = events.rows.last().is_some_and(|row| row.error != Mark::NIL);
+        may_go_on = events.rows.last().is_some_and(|row| row.error != ArenaPos::NIL);
         Ok(())
     })?;
     events.sort_by_indices(&indices);
@@ -46,13 +48,13 @@ pub(super) fn read_table(window: Window<'_>, problems: &mut Problems) -> Result<
 }
 
 /// Adds a row whose columns are not the usual ones, and returns its index if it has one.
-fn add_by_header(events: &mut Events, header: &Header, line: &str, at: usize) -> Result<Option<u64>, Wrong> {
+fn add_by_header(events: &mut Events, header: &Header, line: &str, at: usize) -> Result<Option<u64>, EventError> {
     let line = &*unquoted(line);
     let cell = |name| header.cell(line, name);
     let value = Some(cell("value")).filter(|value| !value.is_empty()).unwrap_or("nil");
     let usual = [cell("process"), cell("type"), cell("f"), value, cell("error")].join("\t");
     let place = events.rows.len();
-    add(events, &usual, at, Source::Table).map_err(|wrong| Wrong { at, ..wrong })?;
+    add(events, &usual, at, Source::Table).map_err(|wrong| EventError { at, ..wrong })?;
     if events.rows.len() == place {
         return Ok(None);
     }
@@ -63,7 +65,7 @@ fn add_by_header(events: &mut Events, header: &Header, line: &str, at: usize) ->
 }
 
 /// Reads a log.
-pub(super) fn read_log(window: Window<'_>, problems: &mut Problems) -> Result<Events, Stop> {
+pub(super) fn read_log(window: Window<'_>, problems: &mut SkippedErrors) -> Result<Events, ReadError> {
     let mut events = Events::default();
     window.lines(problems, &mut |at, line| match logged(line) {
         Some((behind, source)) => add(&mut events, &line[behind..], at + behind, source),
@@ -120,26 +122,27 @@ fn unquoted(line: &str) -> Cow<'_, str> {
 }
 
 /// What the first word says.
-fn kind(text: &str) -> Option<Kind> {
+fn kind(text: &str) -> Option<EventKind> {
     let word = text.split(char::is_whitespace).next()?;
-    Kind::find(word.strip_prefix(':').unwrap_or(word))
+    EventKind::find(word.strip_prefix(':').unwrap_or(word))
 }
 
-fn add(events: &mut Events, line: &str, at: usize, source: Source) -> Result<(), Wrong> {
+fn add(events: &mut Events, line: &str, at: usize, source: Source) -> Result<(), EventError> {
     let line = &*unquoted(line);
-    let mark = events.arena.mark().unwrap_or(Mark::NIL);
+    let mark = events.arena.mark().unwrap_or(ArenaPos::NIL);
     event(events, line, at, source).inspect_err(|_| events.arena.forget(mark))
 }
 
 /// One line, which begins at the byte `at`.
-fn event(events: &mut Events, line: &str, at: usize, source: Source) -> Result<(), Wrong> {
+fn event(events: &mut Events, line: &str, at: usize, source: Source) -> Result<(), EventError> {
     let (process, mut rest) = behind_process(line);
     let (kind_at, kind_word) = word(&mut rest, line, at, "`:invoke`, `:ok`, `:fail` or `:info`")?;
     let process = process.strip_prefix(':').unwrap_or(process).trim_matches('"');
     if process == NEMESIS {
         return Ok(());
     }
-    let kind = kind(kind_word).ok_or_else(|| Wrong::new(kind_at, "expected `:invoke`, `:ok`, `:fail` or `:info`"))?;
+    let kind =
+        kind(kind_word).ok_or_else(|| EventError::new(kind_at, "expected `:invoke`, `:ok`, `:fail` or `:info`"))?;
     let (_, function) = word(&mut rest, line, at, "a function")?;
     let function = function.strip_prefix(':').unwrap_or(function);
     let value_at = at + line.len() - rest.len();
@@ -147,14 +150,14 @@ fn event(events: &mut Events, line: &str, at: usize, source: Source) -> Result<(
     let mut row = Row::new(at, kind, events.arena.symbol(function)).of(process);
     row.value_behind = (value_at - at) as u32;
     if source == Source::OldLog && rest.trim() == ":timed-out" {
-        row.kind = Kind::Info;
+        row.kind = EventKind::Info;
         row.error = error(events, rest, value_at)?;
     } else {
         let mut scanner = Scanner::new(rest, Notation::Edn);
         row.value = put(events, &mut scanner, value_at)?;
         row.error = error(events, &rest[scanner.at..], value_at + scanner.at)?;
     }
-    if source == Source::OldLog && row.kind == Kind::Fail && function == "cas" && row.error == Mark::NIL {
+    if source == Source::OldLog && row.kind == EventKind::Fail && function == "cas" && row.error == ArenaPos::NIL {
         row.error = error(events, "precondition-failed", value_at)?;
     }
     events.rows.push(row);
@@ -162,20 +165,20 @@ fn event(events: &mut Events, line: &str, at: usize, source: Source) -> Result<(
 }
 
 /// The next word of the line and the byte where it begins.
-fn word<'a>(rest: &mut &'a str, line: &str, at: usize, what: &str) -> Result<(usize, &'a str), Wrong> {
+fn word<'a>(rest: &mut &'a str, line: &str, at: usize, what: &str) -> Result<(usize, &'a str), EventError> {
     *rest = rest.trim_start();
     let place = at + line.len() - rest.len();
     let end = rest.find(char::is_whitespace).unwrap_or(rest.len());
     let (word, behind) = rest.split_at(end);
     *rest = behind.trim_start();
-    if word.is_empty() { Err(Wrong::new(place, format!("expected a tab and {what}"))) } else { Ok((place, word)) }
+    if word.is_empty() { Err(EventError::new(place, format!("expected a tab and {what}"))) } else { Ok((place, word)) }
 }
 
 /// The next value behind the words, nil if there is none; `at` is where the scanner's text begins.
-fn put(events: &mut Events, scanner: &mut Scanner<'_>, at: usize) -> Result<Mark, Wrong> {
-    let wrong = |wrong: Box<Wrong>| Wrong { at: at + wrong.at, ..*wrong };
+fn put(events: &mut Events, scanner: &mut Scanner<'_>, at: usize) -> Result<ArenaPos, EventError> {
+    let wrong = |wrong: Box<EventError>| EventError { at: at + wrong.at, ..*wrong };
     if scanner.peek().map_err(wrong)?.is_none() {
-        return Ok(Mark::NIL);
+        return Ok(ArenaPos::NIL);
     }
     let mark = events.arena.mark().ok_or_else(|| full(at))?;
     scanner.value(&mut events.arena).map_err(wrong)?;
@@ -183,7 +186,7 @@ fn put(events: &mut Events, scanner: &mut Scanner<'_>, at: usize) -> Result<Mark
 }
 
 /// Why it is not `ok`: a value, or words that people wrote.
-fn error(events: &mut Events, text: &str, at: usize) -> Result<Mark, Wrong> {
+fn error(events: &mut Events, text: &str, at: usize) -> Result<ArenaPos, EventError> {
     let text = text.trim();
     let mut scanner = Scanner::new(text, Notation::Edn);
     let begin = events.arena.mark().ok_or_else(|| full(at))?;
@@ -198,6 +201,6 @@ fn error(events: &mut Events, text: &str, at: usize) -> Result<Mark, Wrong> {
     Ok(begin)
 }
 
-fn full(at: usize) -> Wrong {
-    Wrong::new(at, "the history has more than 2^32 values")
+fn full(at: usize) -> EventError {
+    EventError::new(at, "the history has more than 2^32 values")
 }

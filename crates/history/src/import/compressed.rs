@@ -1,5 +1,5 @@
-//! Zstandard and gzip, recognised by their first bytes, and the mark that some editors put before
-//! UTF-8 text.
+//! Detects Zstandard and gzip by their first bytes and decompresses them. Also strips a UTF-8 byte
+//! order mark.
 
 use std::io::{self, BufRead, BufReader, Cursor, Read};
 

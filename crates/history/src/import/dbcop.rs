@@ -1,4 +1,4 @@
-//! dbcop's histories: a list of sessions of transactions of reads and writes.
+//! Parses dbcop's histories, which are lists of sessions of read-write transactions.
 //!
 //! - Version 0.1 writes bincode, or JSON with events `{"write": true, "variable": 1, "value": 2,
 //!   "success": true}`.
@@ -9,14 +9,14 @@
 //!
 //! 0 is the initial value, unless it was written.
 
-use super::Problems;
+use super::SkippedErrors;
 use super::notation::{Notation, Scanner};
-use super::sessions::{Atom, Builder, Operation};
-use super::window::{Stop, Window};
-use crate::event::{Events, Value, Wrong};
+use super::sessions::{Atom, Operation, SessionBuilder};
+use super::window::{ReadError, Window};
+use crate::event::{EventError, Events, Value};
 
 /// Reads bincode: little-endian words of 64 bits, strings and lists with their length before them.
-pub(super) fn read_bincode(bytes: &[u8]) -> Result<Events, Wrong> {
+pub(super) fn read_bincode(bytes: &[u8]) -> Result<Events, EventError> {
     let mut reader = Bincode { bytes, at: 0 };
     for what in ["an id", "the nodes", "the variables", "the transactions", "the events"] {
         reader.word(what)?;
@@ -25,7 +25,7 @@ pub(super) fn read_bincode(bytes: &[u8]) -> Result<Events, Wrong> {
         let length = reader.length(what, 1)?;
         reader.at += length;
     }
-    let mut builder = Builder::new();
+    let mut builder = SessionBuilder::new();
     for session in 0..reader.length("the number of sessions", 8)? {
         for _ in 0..reader.length("the number of transactions", 9)? {
             let begin = reader.at;
@@ -42,7 +42,7 @@ pub(super) fn read_bincode(bytes: &[u8]) -> Result<Events, Wrong> {
         }
     }
     if reader.at != bytes.len() {
-        return Err(Wrong::new(reader.at, "expected the end of the history"));
+        return Err(EventError::new(reader.at, "expected the end of the history"));
     }
     Ok(builder.finish_with_zeros())
 }
@@ -53,24 +53,24 @@ struct Bincode<'a> {
 }
 
 impl Bincode<'_> {
-    fn word(&mut self, what: &str) -> Result<u64, Wrong> {
+    fn word(&mut self, what: &str) -> Result<u64, EventError> {
         let bytes = self.bytes.get(self.at..self.at + 8);
-        let bytes = bytes.ok_or_else(|| Wrong::new(self.at, format!("expected {what} in 8 bytes")))?;
+        let bytes = bytes.ok_or_else(|| EventError::new(self.at, format!("expected {what} in 8 bytes")))?;
         self.at += 8;
         Ok(u64::from_le_bytes(bytes.try_into().expect("eight bytes")))
     }
 
     /// A number of things of at least `size` bytes each; no more than there is room for.
-    fn length(&mut self, what: &str, size: usize) -> Result<usize, Wrong> {
+    fn length(&mut self, what: &str, size: usize) -> Result<usize, EventError> {
         let at = self.at;
         let number = self.word(what)?;
         let most = (self.bytes.len() - self.at) / size;
         let fits = usize::try_from(number).ok().filter(|number| *number <= most);
-        fits.ok_or_else(|| Wrong::new(at, format!("expected {what}, at most {most}, not {number}")))
+        fits.ok_or_else(|| EventError::new(at, format!("expected {what}, at most {most}, not {number}")))
     }
 
-    fn flag(&mut self, what: &str) -> Result<bool, Wrong> {
-        let wrong = || Wrong::new(self.at, format!("expected {what}: 0 or 1"));
+    fn flag(&mut self, what: &str) -> Result<bool, EventError> {
+        let wrong = || EventError::new(self.at, format!("expected {what}: 0 or 1"));
         let flag = *self.bytes.get(self.at).filter(|byte| **byte < 2).ok_or_else(wrong)?;
         self.at += 1;
         Ok(flag == 1)
@@ -78,9 +78,10 @@ impl Bincode<'_> {
 }
 
 /// Reads JSON or text, whichever it is.
-pub(super) fn read(window: Window<'_>, problems: &mut Problems) -> Result<Events, Stop> {
+pub(super) fn read(window: Window<'_>, problems: &mut SkippedErrors) -> Result<Events, ReadError> {
     let bytes = window.all()?;
-    let text = std::str::from_utf8(&bytes).map_err(|error| Wrong::new(error.valid_up_to(), "expected UTF-8 text"))?;
+    let text =
+        std::str::from_utf8(&bytes).map_err(|error| EventError::new(error.valid_up_to(), "expected UTF-8 text"))?;
     if is_text(text) { read_text(text, problems) } else { Ok(read_json(text)?) }
 }
 
@@ -98,10 +99,10 @@ fn is_variable_character(character: char) -> bool {
     character.is_alphanumeric() || character == '_'
 }
 
-fn read_text(text: &str, problems: &mut Problems) -> Result<Events, Stop> {
-    let mut builder = Builder::new();
+fn read_text(text: &str, problems: &mut SkippedErrors) -> Result<Events, ReadError> {
+    let mut builder = SessionBuilder::new();
     let mut session = 0;
-    Window::open(text.as_bytes(), super::PORTION)?.lines(problems, &mut |at, line| {
+    Window::open(text.as_bytes(), super::CHUNK_BYTES)?.lines(problems, &mut |at, line| {
         if line.bytes().all(|byte| byte == b'-') {
             session += 1;
             return Ok(());
@@ -109,7 +110,8 @@ fn read_text(text: &str, problems: &mut Problems) -> Result<Events, Stop> {
         let mut rest = line;
         while !rest.is_empty() && !rest.starts_with("//") {
             let begin = at + line.len() - rest.len();
-            let wrong = || Wrong::new(begin, "expected a transaction like `[x:=1 y==2 z==?]`, `---` or `// comment`");
+            let wrong =
+                || EventError::new(begin, "expected a transaction like `[x:=1 y==2 z==?]`, `---` or `// comment`");
             let (inside, after) = rest.strip_prefix('[').and_then(|rest| rest.split_once(']')).ok_or_else(wrong)?;
             let operations = inside.split_whitespace().map(|event| text_operation(event, &mut builder));
             builder.operations = operations.collect::<Option<_>>().ok_or_else(wrong)?;
@@ -121,7 +123,7 @@ fn read_text(text: &str, problems: &mut Problems) -> Result<Events, Stop> {
     Ok(builder.finish_with_zeros())
 }
 
-fn text_operation(event: &str, builder: &mut Builder) -> Option<Operation> {
+fn text_operation(event: &str, builder: &mut SessionBuilder) -> Option<Operation> {
     let (variable, rest) = event.split_at(event.find(|character| !is_variable_character(character))?);
     let (write, value) = match rest.split_at_checked(2).filter(|_| !variable.is_empty())? {
         ("==", "?") => (false, Atom::Nil),
@@ -132,28 +134,28 @@ fn text_operation(event: &str, builder: &mut Builder) -> Option<Operation> {
     Some(Operation { write, key: builder.name(variable), value })
 }
 
-fn read_json(text: &str) -> Result<Events, Wrong> {
+fn read_json(text: &str) -> Result<Events, EventError> {
     let mut whole = Events::default();
     let mark = whole.arena.mark().expect("it is empty");
     let mut scanner = Scanner::new(text, Notation::Json);
     scanner.value(&mut whole.arena)?;
     if scanner.peek()?.is_some() {
-        return Err(Wrong::new(scanner.at, "expected the end of the history"));
+        return Err(EventError::new(scanner.at, "expected the end of the history"));
     }
     let history = whole.arena.value(mark);
     // As an array, the whole is `[params, info, start, end, data]`, where `info` is a string.
     let has_header = history.is_map() || history.items().nth(1).is_some_and(|info| info.word().is_some());
     let sessions = if has_header { field(history, "data", 4) } else { Some(history) };
     let sessions = sessions.filter(|sessions| sessions.is_sequence());
-    let sessions = sessions.ok_or_else(|| Wrong::new(0, "expected `data`: a list of sessions"))?;
-    let mut builder = Builder::new();
+    let sessions = sessions.ok_or_else(|| EventError::new(0, "expected `data`: a list of sessions"))?;
+    let mut builder = SessionBuilder::new();
     for (number, session) in (0..).zip(sessions.items()) {
         if !session.is_sequence() {
-            return Err(Wrong::new(0, format!("expected a list of transactions as session {}", number + 1)));
+            return Err(EventError::new(0, format!("expected a list of transactions as session {}", number + 1)));
         }
         for (place, transaction) in (1..).zip(session.items()) {
             let committed = json_transaction(transaction, &mut builder).map_err(|expected| {
-                Wrong::new(0, format!("expected {expected} in transaction {place} of session {}", number + 1))
+                EventError::new(0, format!("expected {expected} in transaction {place} of session {}", number + 1))
             })?;
             builder.end(0, number, committed)?;
         }
@@ -162,7 +164,7 @@ fn read_json(text: &str) -> Result<Events, Wrong> {
 }
 
 /// Gives the operations to the builder, and returns whether they were committed.
-fn json_transaction(transaction: Value<'_>, builder: &mut Builder) -> Result<bool, &'static str> {
+fn json_transaction(transaction: Value<'_>, builder: &mut SessionBuilder) -> Result<bool, &'static str> {
     let events = field(transaction, "events", 0).filter(|events| events.is_sequence()).ok_or("a list `events`")?;
     for event in events.items() {
         if event.get("success").and_then(boolean) != Some(false) {
@@ -175,7 +177,7 @@ fn json_transaction(transaction: Value<'_>, builder: &mut Builder) -> Result<boo
     committed.and_then(boolean).ok_or("`committed`: true or false")
 }
 
-fn json_operation(event: Value<'_>, builder: &mut Builder) -> Option<Operation> {
+fn json_operation(event: Value<'_>, builder: &mut SessionBuilder) -> Option<Operation> {
     let is_write = |tag: Value<'_>| match tag.word()? {
         "w" | "Write" => Some(true),
         "r" | "Read" => Some(false),
@@ -201,7 +203,7 @@ fn json_operation(event: Value<'_>, builder: &mut Builder) -> Option<Operation> 
     Some(Operation { write, key, value })
 }
 
-fn json_number(value: Value<'_>, builder: &mut Builder) -> Option<Atom> {
+fn json_number(value: Value<'_>, builder: &mut SessionBuilder) -> Option<Atom> {
     value.integer().map(Atom::Integer).or_else(|| builder.number(value.word()?))
 }
 

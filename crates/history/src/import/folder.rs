@@ -1,10 +1,13 @@
+//! Finds the history file in the folder of a Jepsen run, and explains why binary formats cannot be
+//! read.
+
 use std::path::{Path, PathBuf};
 
 use crate::error::OpenError;
 
-/// What a Jepsen run leaves in its folder, the best first: events as data, then as a table, then
-/// among the messages of a log. The last is what dbcop leaves.
-const HISTORIES: [&str; 8] = [
+/// The history files of a Jepsen run, in order of preference: data, table, log. The last one is
+/// dbcop's.
+const HISTORY_FILES: [&str; 8] = [
     "history.edn",
     "history.jsonl",
     "history.json",
@@ -22,7 +25,7 @@ pub fn find(path: &Path) -> Result<PathBuf, OpenError> {
         return Ok(path.to_owned());
     }
     let has_content = |file: &PathBuf| file.metadata().is_ok_and(|file| file.is_file() && file.len() > 0);
-    if let Some(file) = HISTORIES.iter().map(|name| path.join(name)).find(has_content) {
+    if let Some(file) = HISTORY_FILES.iter().map(|name| path.join(name)).find(has_content) {
         return Ok(file);
     }
     let unrecognised = |message: String| Err(OpenError::Unrecognised { path: path.to_owned(), message });
@@ -33,21 +36,22 @@ pub fn find(path: &Path) -> Result<PathBuf, OpenError> {
         ));
     }
     if path.join("test.jepsen").is_file() {
-        return unrecognised(format!("of this run only `test.jepsen` is left. {WAY_OUT}"));
+        return unrecognised(format!("of this run only `test.jepsen` is left. {BINARY_FORMAT_HINT}"));
     }
     if ["T0.log", "T1.log"].iter().any(|log| path.join(log).is_file()) {
         return unrecognised(
-            "it holds Cobra's logs, which assize does not read; `awdit convert` makes Plume's text of them".into(),
+            "it holds Cobra's logs, which assize does not read; `awdit convert` turns them into Plume's text format"
+                .into(),
         );
     }
     Ok(path.to_owned())
 }
 
-/// What to do with Jepsen's binary file.
-const WAY_OUT: &str = "assize does not read Jepsen's binary files: take `history.edn` of the same folder, or write it again with \
+/// The hint for Jepsen's binary format.
+const BINARY_FORMAT_HINT: &str = "assize does not read Jepsen's binary files: take `history.edn` of the same folder, or write it again with \
     `lein run analyze`";
 
 /// Refuses `test.jepsen`, which begins with this word.
 pub(super) fn refuse_binary(bytes: &[u8]) -> Result<(), String> {
-    if bytes.starts_with(b"JEPSEN") { Err(format!("it is a `test.jepsen`. {WAY_OUT}")) } else { Ok(()) }
+    if bytes.starts_with(b"JEPSEN") { Err(format!("it is a `test.jepsen`. {BINARY_FORMAT_HINT}")) } else { Ok(()) }
 }

@@ -1,8 +1,10 @@
+//! The supported history formats, and how a file's format is detected from its content.
+
 use super::header::Header;
 use super::{columns, dbcop, folder};
 use crate::segment;
 
-/// How a history is written.
+/// The file format of a history.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Format {
     /// A segment of our own records.
@@ -103,7 +105,10 @@ impl Format {
                 return Err("it is UTF-16 text: save it as UTF-8, or try `iconv -f UTF-16 -t UTF-8`".to_string());
             }
             Err(error) => {
-                return Err(format!("byte {} is no UTF-8 text, nor is the file a segment", error.valid_up_to()));
+                return Err(format!(
+                    "byte {} is not UTF-8 text, and the file is not a record segment",
+                    error.valid_up_to()
+                ));
             }
         };
         if looks_like_bincode(bytes) {
@@ -112,7 +117,7 @@ impl Format {
         let mut lines = text.lines().map(str::trim_start).filter(|line| !line.is_empty() && !line.starts_with(';'));
         let Some(first) = lines.next() else { return Err("it is empty".to_string()) };
         of_line(first, text).ok_or_else(|| {
-            "it opens neither like JSON Lines (`{\"process\": ...`) nor like EDN (`{:type ...`)".to_string()
+            "it starts neither like JSON Lines (`{\"process\": ...`) nor like EDN (`{:type ...`)".to_string()
         })
     }
 }

@@ -1,10 +1,10 @@
-//! The line that names the columns of a table of events.
+//! Finds and parses the header line of a table of events.
 
-/// A longer title above the header is not looked past.
+/// How many title lines may precede the header.
 const MAX_TITLE_LINES: usize = 10;
 
 /// The columns of Jepsen's `history.txt`, in its order.
-const USUAL: [&str; 5] = ["process", "type", "f", "value", "error"];
+const DEFAULT_COLUMNS: [&str; 5] = ["process", "type", "f", "value", "error"];
 
 /// The names of the columns, in lower case, and what separates them.
 #[derive(PartialEq, Eq)]
@@ -40,13 +40,15 @@ impl Header {
             Some(separator) => line.trim().split(separator).map(name).collect(),
             None => line.split_whitespace().map(name).collect(),
         };
-        let is_header = !line.contains('{') && USUAL[..3].iter().all(|usual| names.iter().any(|name| name == usual));
+        let is_header =
+            !line.contains('{') && DEFAULT_COLUMNS[..3].iter().all(|usual| names.iter().any(|name| name == usual));
         is_header.then_some(Header { names, separator })
     }
 
     /// Whether the rows look as they do without a header.
     pub(super) fn is_usual(&self) -> bool {
-        self.names.len() <= USUAL.len() && self.names.iter().zip(USUAL).all(|(name, usual)| name == usual)
+        self.names.len() <= DEFAULT_COLUMNS.len()
+            && self.names.iter().zip(DEFAULT_COLUMNS).all(|(name, usual)| name == usual)
     }
 
     /// The cell of a row in the column of this name; empty if there is none.

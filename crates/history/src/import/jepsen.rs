@@ -1,27 +1,32 @@
-//! Jepsen's histories: a map per event, `{:index 4, :time 1200, :type :invoke, :process 3, :f
-//! :write, :value 5}`, in EDN or JSON.
+//! Parses Jepsen's histories in EDN or JSON. Each event is a map: `{:index 4, :time 1200, :type
+//! :invoke, :process 3, :f :write, :value 5}`.
 //!
-//! A map per line, or one vector, list or array of maps; comments, discards and tagged records;
-//! keys and values that are keywords, symbols or strings. Events of `:nemesis` are skipped; every
-//! other name is a process. `:process` and `:f` may be missing. Porcupine's key-value logs are the
-//! same with a `:key` in each map.
+//! The file holds one map per line, or one vector, list or array of maps. Comments, discards and
+//! tagged records are accepted, and keys and values may be keywords, symbols or strings. Events of
+//! `:nemesis` are skipped; any other name is a process. `:process` and `:f` may be missing.
+//! Porcupine's key-value logs have the same form, with a `:key` in each map.
 //!
-//! The order is that of the file, or of `:index` where every event has one.
+//! Events are ordered as in the file, or by `:index` if every event has one.
 
-use crate::event::{Events, Kind, Mark, Row, Symbol, Wrong};
-use crate::import::Problems;
-use crate::import::keys::Keys;
+use crate::event::{ArenaPos, EventError, EventKind, Events, Row, Symbol};
+use crate::import::SkippedErrors;
+use crate::import::keys::KeyCache;
 use crate::import::notation::{Ignore, Notation, Scalar, Scanner};
-use crate::import::window::{Stop, View, Window};
+use crate::import::window::{ReadError, Window, WindowView};
 use crate::operation::Phase;
 
 /// Reads all events. Stops at the first mistake, unless `problems` lets it pass.
-pub(super) fn read(mut window: Window<'_>, notation: Notation, problems: &mut Problems) -> Result<Events, Stop> {
-    let mut reader = Reader::new();
+pub(super) fn read(
+    mut window: Window<'_>,
+    notation: Notation,
+    problems: &mut SkippedErrors,
+) -> Result<Events, ReadError> {
+    let mut reader = JepsenReader::new();
     loop {
         let view = window.view(|wrong| problems.pass(wrong))?;
         let last = view.last;
-        let used = Part { scanner: Scanner::new(view.text, notation), view, reader: &mut reader }.read(problems)?;
+        let used =
+            ChunkParser { scanner: Scanner::new(view.text, notation), view, reader: &mut reader }.read(problems)?;
         if last {
             return Ok(reader.finish());
         }
@@ -29,40 +34,40 @@ pub(super) fn read(mut window: Window<'_>, notation: Notation, problems: &mut Pr
     }
 }
 
-/// What was read so far.
-struct Reader {
+/// The parser's state between chunks of the file.
+struct JepsenReader {
     events: Events,
     /// The `:index` of each row, as long as every row had one.
     indices: Vec<u64>,
     /// The bracket that holds all events, if there is one.
     within: Option<u8>,
     transaction: Symbol,
-    keys: Keys,
-    /// The names of [`OURS`].
+    keys: KeyCache,
+    /// The names of [`EXTRA_FIELDS`].
     ours: [Symbol; 4],
 }
 
-/// A window of the text, and the reader it is for.
-struct Part<'a, 'r> {
+/// Parses one chunk of the text into a [`JepsenReader`].
+struct ChunkParser<'a, 'r> {
     scanner: Scanner<'a>,
-    view: View<'a>,
-    reader: &'r mut Reader,
+    view: WindowView<'a>,
+    reader: &'r mut JepsenReader,
 }
 
 /// The fields of a map that make an event.
 #[derive(Clone, Copy)]
 struct Fields {
-    kind: Option<Kind>,
+    kind: Option<EventKind>,
     /// Where `:type` stands, if it does.
     kind_at: Option<usize>,
     function: Option<Symbol>,
     process: Process,
     time: Option<u64>,
     index: Option<u64>,
-    value: Mark,
+    value: ArenaPos,
     value_at: usize,
-    key: Mark,
-    error: Mark,
+    key: ArenaPos,
+    error: ArenaPos,
     /// What only we write.
     extra: [Option<Extra>; 4],
 }
@@ -70,7 +75,7 @@ struct Fields {
 impl Fields {
     /// None yet, of the event that begins at this byte.
     fn new(begin: usize) -> Fields {
-        let nil = Mark::NIL;
+        let nil = ArenaPos::NIL;
         Fields {
             kind: None,
             kind_at: None,
@@ -87,7 +92,7 @@ impl Fields {
     }
 }
 
-/// Who an event is of.
+/// The process of an event.
 #[derive(Clone, Copy)]
 enum Process {
     /// The event does not say.
@@ -106,16 +111,16 @@ enum Extra {
     Word(Symbol),
 }
 
-/// Who inflicts the faults in Jepsen's tests, and is no client.
+/// The process that injects faults in Jepsen's tests. It is not a client.
 pub(super) const NEMESIS: &str = "nemesis";
 
 /// The fields that [`crate::edn::export`] adds to an invocation.
-const OURS: [&str; 4] = ["due", "node", "phase", "size"];
+const EXTRA_FIELDS: [&str; 4] = ["due", "node", "phase", "size"];
 
 /// Jepsen says `:final? true` of the reads that others call `:phase :final`.
 const PHASE: usize = 2;
 
-/// All fields that mean something; [`OURS`] are the last.
+/// All fields that mean something; [`EXTRA_FIELDS`] are the last.
 const FIELDS: [&str; 14] = [
     "index",
     "time",
@@ -132,11 +137,11 @@ const FIELDS: [&str; 14] = [
     "phase",
     "size",
 ];
-const FIRST_OF_OURS: usize = FIELDS.len() - OURS.len();
+const FIRST_EXTRA_FIELD: usize = FIELDS.len() - EXTRA_FIELDS.len();
 
-impl Part<'_, '_> {
+impl ChunkParser<'_, '_> {
     /// Reads the events that are whole; how many bytes of the window are used up.
-    fn read(mut self, problems: &mut Problems) -> Result<usize, Wrong> {
+    fn read(mut self, problems: &mut SkippedErrors) -> Result<usize, EventError> {
         loop {
             let begin = self.scanner.at;
             let mark = self.mark()?;
@@ -149,7 +154,7 @@ impl Part<'_, '_> {
                     return Ok(begin);
                 }
                 Err(wrong) => {
-                    problems.pass(Wrong { at: self.view.base + wrong.at, ..wrong })?;
+                    problems.pass(EventError { at: self.view.base + wrong.at, ..wrong })?;
                     self.reader.events.arena.forget(mark);
                     self.scanner.recover(begin);
                 }
@@ -164,8 +169,8 @@ impl Part<'_, '_> {
     }
 
     /// Reads one event, or a bracket around events; `false` at the end.
-    fn next(&mut self) -> Result<bool, Wrong> {
-        let wrong = |part: &Self, message: &str| Wrong::new(part.scanner.at, message);
+    fn next(&mut self) -> Result<bool, EventError> {
+        let wrong = |part: &Self, message: &str| EventError::new(part.scanner.at, message);
         match (self.scanner.peek()?, self.reader.within) {
             (None, Some(close)) if self.view.last => {
                 self.reader.within = None;
@@ -189,7 +194,7 @@ impl Part<'_, '_> {
         self.reader.within = Some(close);
     }
 
-    fn event(&mut self) -> Result<(), Wrong> {
+    fn event(&mut self) -> Result<(), EventError> {
         let begin = self.scanner.at;
         let mark = self.mark()?;
         let mut fields = Fields::new(begin);
@@ -204,14 +209,14 @@ impl Part<'_, '_> {
         Ok(())
     }
 
-    fn mark(&self) -> Result<Mark, Wrong> {
-        let full = || Wrong::new(self.scanner.at, "the history has more than 2^32 values");
+    fn mark(&self) -> Result<ArenaPos, EventError> {
+        let full = || EventError::new(self.scanner.at, "the history has more than 2^32 values");
         let room = self.reader.events.rows.len() < u32::MAX as usize;
         self.reader.events.arena.mark().filter(|_| room).ok_or_else(full)
     }
 
     #[inline(always)]
-    fn read_fields(&mut self, fields: &mut Fields, begin: usize) -> Result<(), Wrong> {
+    fn read_fields(&mut self, fields: &mut Fields, begin: usize) -> Result<(), EventError> {
         self.scanner.at += 1;
         let mut field = self.reader.keys.begin();
         while let Some(next) = self.reader.keys.next(&mut self.scanner, field, begin)? {
@@ -236,21 +241,21 @@ impl Part<'_, '_> {
                         fields.extra[PHASE] = Some(Extra::Word(last));
                     }
                 }
-                _ if field < FIELDS.len() => fields.extra[field - FIRST_OF_OURS] = self.extra()?,
+                _ if field < FIELDS.len() => fields.extra[field - FIRST_EXTRA_FIELD] = self.extra()?,
                 _ => self.scanner.value(&mut Ignore)?,
             }
         }
         Ok(())
     }
 
-    fn keep(&mut self) -> Result<Mark, Wrong> {
+    fn keep(&mut self) -> Result<ArenaPos, EventError> {
         let mark = self.mark()?;
         self.scanner.value(&mut self.reader.events.arena)?;
         Ok(mark)
     }
 
     #[inline(always)]
-    fn natural(&mut self) -> Result<Option<u64>, Wrong> {
+    fn natural(&mut self) -> Result<Option<u64>, EventError> {
         if let Some(number) = self.scanner.natural() {
             return Ok(u64::try_from(number).ok());
         }
@@ -261,7 +266,7 @@ impl Part<'_, '_> {
     }
 
     #[inline(always)]
-    fn process(&mut self) -> Result<Process, Wrong> {
+    fn process(&mut self) -> Result<Process, EventError> {
         let at = self.scanner.at;
         if let Some(process) = self.scanner.natural() {
             return Ok(Process::Number(process));
@@ -271,20 +276,20 @@ impl Part<'_, '_> {
             Some(Scalar::Nil) => Process::Unnamed,
             Some(Scalar::Word(name)) if name.trim_start_matches(':') == NEMESIS => Process::Other,
             Some(Scalar::Word(name)) => Process::Named(self.reader.events.processes.name(&name)),
-            None => return Err(Wrong::new(at, "expected a process: a number or a name")),
+            None => return Err(EventError::new(at, "expected a process: a number or a name")),
         })
     }
 
     #[inline(always)]
-    fn kind(&mut self) -> Result<Option<Kind>, Wrong> {
+    fn kind(&mut self) -> Result<Option<EventKind>, EventError> {
         if let Some(name) = self.scanner.short_here() {
-            return Ok(Kind::find_short(name));
+            return Ok(EventKind::find_short(name));
         }
-        Ok(self.scanner.word()?.and_then(|name| Kind::find(&name)))
+        Ok(self.scanner.word()?.and_then(|name| EventKind::find(&name)))
     }
 
     #[inline(always)]
-    fn name(&mut self) -> Result<Option<Symbol>, Wrong> {
+    fn name(&mut self) -> Result<Option<Symbol>, EventError> {
         let arena = &mut self.reader.events.arena;
         if let Some(name) = self.scanner.short_here() {
             return Ok(Some(arena.short_symbol(name)));
@@ -292,7 +297,7 @@ impl Part<'_, '_> {
         Ok(self.scanner.word()?.map(|name| arena.symbol(&name)))
     }
 
-    fn extra(&mut self) -> Result<Option<Extra>, Wrong> {
+    fn extra(&mut self) -> Result<Option<Extra>, EventError> {
         let arena = &mut self.reader.events.arena;
         Ok(self.scanner.scalar()?.map(|scalar| match scalar {
             Scalar::Nil => Extra::Nil,
@@ -302,15 +307,15 @@ impl Part<'_, '_> {
     }
 
     /// The row of these fields; `None` for an event of no client.
-    fn row(&mut self, begin: usize, fields: &Fields) -> Result<Option<Row>, Wrong> {
+    fn row(&mut self, begin: usize, fields: &Fields) -> Result<Option<Row>, EventError> {
         let process = match fields.process {
             Process::Unnamed => None,
             Process::Other => return Ok(None),
             Process::Named(process) => Some(process),
             Process::Number(process) => Some(self.reader.events.processes.number(process)),
         };
-        let Some(kind_at) = fields.kind_at else { return Err(Wrong::new(begin, "expected `:type` in the event")) };
-        let wrong = || Wrong::new(kind_at, "expected `:invoke`, `:ok`, `:fail` or `:info`");
+        let Some(kind_at) = fields.kind_at else { return Err(EventError::new(begin, "expected `:type` in the event")) };
+        let wrong = || EventError::new(kind_at, "expected `:invoke`, `:ok`, `:fail` or `:info`");
         let kind = fields.kind.ok_or_else(wrong)?;
         let function = fields.function.unwrap_or(self.reader.transaction);
         let mut row = Row::new(self.view.base + begin, kind, function);
@@ -343,16 +348,16 @@ impl Part<'_, '_> {
     }
 }
 
-impl Reader {
-    fn new() -> Reader {
+impl JepsenReader {
+    fn new() -> JepsenReader {
         let mut events = Events::default();
         let transaction = events.arena.symbol("txn");
-        let ours = OURS.map(|name| events.arena.symbol(name));
-        Reader { events, indices: Vec::new(), within: None, transaction, keys: Keys::new(&FIELDS), ours }
+        let ours = EXTRA_FIELDS.map(|name| events.arena.symbol(name));
+        JepsenReader { events, indices: Vec::new(), within: None, transaction, keys: KeyCache::new(&FIELDS), ours }
     }
 
     fn finish(self) -> Events {
-        let Reader { mut events, indices, .. } = self;
+        let JepsenReader { mut events, indices, .. } = self;
         events.sort_by_indices(&indices);
         events
     }

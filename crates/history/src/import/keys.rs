@@ -1,21 +1,21 @@
-//! The keys of maps that are all alike.
+//! A fast path for parsing many maps that have the same keys.
 //!
-//! One program wrote the events of a history, so what stands between two values, `, :time ` or
-//! `,"time":`, is the same in nearly all of them. [`Keys`] remembers it with the key that it meant.
-//! Where it stands again, 16 bytes are compared, and nothing is scanned or looked up.
+//! One program wrote all events of a history, so the text between two values (`, :time ` or
+//! `,"time":`) is nearly always the same. [`KeyCache`] remembers that text and the key in it. When
+//! the text recurs, one 16-byte comparison replaces scanning and lookup.
 
 use super::notation::{Scan, Scanner};
 
-/// Of the keys of a map: their names, and what stood between them.
-pub(crate) struct Keys {
+/// The known key names, and the text that last preceded each value.
+pub(crate) struct KeyCache {
     names: &'static [&'static str],
     /// What stood behind the value of each key last, up to the next value. Behind those of the
     /// names: of all other keys, and of the begin of a map.
-    gaps: [Gap; MOST + 2],
+    gaps: [Gap; MAX_KEYS + 2],
 }
 
-/// The most names.
-const MOST: usize = 14;
+/// The maximum number of key names.
+const MAX_KEYS: usize = 14;
 
 /// Up to 16 bytes, in two words, and the key whose value begins behind them.
 #[derive(Clone, Copy)]
@@ -26,7 +26,7 @@ struct Gap {
     key: usize,
 }
 
-/// What no text is like.
+/// A gap that matches no text.
 const UNKNOWN: Gap = Gap { text: [1, 1], mask: [0, 0], length: 0, key: 0 };
 
 impl Gap {
@@ -36,11 +36,11 @@ impl Gap {
     }
 }
 
-impl Keys {
+impl KeyCache {
     /// No text was seen yet.
-    pub(crate) fn new(names: &'static [&'static str]) -> Keys {
-        assert!(names.len() <= MOST);
-        Keys { names, gaps: [UNKNOWN; MOST + 2] }
+    pub(crate) fn new(names: &'static [&'static str]) -> KeyCache {
+        assert!(names.len() <= MAX_KEYS);
+        KeyCache { names, gaps: [UNKNOWN; MAX_KEYS + 2] }
     }
 
     /// The key "before" the first one.

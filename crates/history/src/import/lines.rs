@@ -1,24 +1,24 @@
-//! Our own JSON Lines as events: an operation of any object or transaction per line, as
-//! [`jsonl`](crate::jsonl) describes them. An array of such objects, and objects over several
-//! lines, are read too.
+//! Imports assize's own JSON Lines format as events. Each line is one operation on any object, or
+//! one transaction, with the fields described in [`jsonl`](crate::jsonl). An array of such objects,
+//! and objects that span several lines, are accepted too.
 
-use crate::event::{Events, Kind, Mark, Row, Wrong};
-use crate::import::Problems;
-use crate::import::keys::Keys;
+use crate::event::{ArenaPos, EventError, EventKind, Events, Row};
+use crate::import::SkippedErrors;
+use crate::import::keys::KeyCache;
 use crate::import::notation::{Ignore, Notation, Scalar, Scanner};
-use crate::import::window::{Stop, Window};
+use crate::import::window::{ReadError, Window};
 use crate::jsonl::FIELDS;
 use crate::operation::Outcome;
 use crate::order::{self, Interval};
 
 /// Reads all operations.
-pub(super) fn read(window: Window<'_>, problems: &mut Problems) -> Result<Events, Stop> {
+pub(super) fn read(window: Window<'_>, problems: &mut SkippedErrors) -> Result<Events, ReadError> {
     let bytes = window.all()?;
     let text = match std::str::from_utf8(&bytes) {
         Ok(text) => text,
-        Err(error) => return Err(Wrong::new(error.valid_up_to(), "expected UTF-8 text").into()),
+        Err(error) => return Err(EventError::new(error.valid_up_to(), "expected UTF-8 text").into()),
     };
-    let mut reader = Reader::new(text);
+    let mut reader = LinesReader::new(text);
     while let Some(begin) = reader.begin()? {
         let mark = reader.mark()?;
         if let Err(wrong) = reader.operation(begin) {
@@ -32,13 +32,13 @@ pub(super) fn read(window: Window<'_>, problems: &mut Problems) -> Result<Events
 
 /// Whether the line holds an operation, of whatever object.
 pub(crate) fn is_operation(line: &str) -> bool {
-    let mut reader = Reader::new(line);
+    let mut reader = LinesReader::new(line);
     matches!(reader.begin(), Ok(Some(begin)) if reader.operation(begin).is_ok())
 }
 
-struct Reader<'a> {
+struct LinesReader<'a> {
     scanner: Scanner<'a>,
-    keys: Keys,
+    keys: KeyCache,
     events: Events,
     /// Invocation and completion of each operation.
     rows: Vec<[Row; 2]>,
@@ -50,28 +50,29 @@ struct Fields {
     begin: usize,
     process: Option<u32>,
     function: Option<String>,
-    key: Mark,
-    value: Mark,
-    expected: Mark,
+    key: ArenaPos,
+    value: ArenaPos,
+    expected: ArenaPos,
     sent: Option<u64>,
     done: Option<u64>,
     outcome: Option<Outcome>,
-    error: Mark,
+    error: ArenaPos,
     /// `due`, `node`, `phase` and `size`.
-    extra: Vec<(usize, Mark)>,
+    extra: Vec<(usize, ArenaPos)>,
     value_at: usize,
     done_at: usize,
     outcome_at: usize,
 }
 
-/// The functions whose value is only what came back: nothing was asked with them.
-const ANSWERS: [&str; 9] = ["read", "dequeue", "pop", "drain", "get", "generate", "acquire", "inspect", "watch"];
+/// The functions that take no argument, so that their `value` is the result.
+const RESULT_ONLY_FUNCTIONS: [&str; 9] =
+    ["read", "dequeue", "pop", "drain", "get", "generate", "acquire", "inspect", "watch"];
 
-impl<'a> Reader<'a> {
-    fn new(text: &'a str) -> Reader<'a> {
-        Reader {
+impl<'a> LinesReader<'a> {
+    fn new(text: &'a str) -> LinesReader<'a> {
+        LinesReader {
             scanner: Scanner::new(text, Notation::Json),
-            keys: Keys::new(&FIELDS),
+            keys: KeyCache::new(&FIELDS),
             events: Events { keys_stand_beside: true, ..Events::default() },
             rows: Vec::new(),
             intervals: Vec::new(),
@@ -79,33 +80,33 @@ impl<'a> Reader<'a> {
     }
 
     /// The byte where the next operation begins; brackets around them all are passed over.
-    fn begin(&mut self) -> Result<Option<usize>, Wrong> {
+    fn begin(&mut self) -> Result<Option<usize>, EventError> {
         while let Some(b'[' | b']') = self.scanner.peek()? {
             self.scanner.at += 1;
         }
         Ok(self.scanner.peek()?.map(|_| self.scanner.at))
     }
 
-    fn mark(&self) -> Result<Mark, Wrong> {
-        let full = || Wrong::new(self.scanner.at, "the history has more than 2^32 values");
+    fn mark(&self) -> Result<ArenaPos, EventError> {
+        let full = || EventError::new(self.scanner.at, "the history has more than 2^32 values");
         let room = self.rows.len() < u32::MAX as usize / 2;
         self.events.arena.mark().filter(|_| room).ok_or_else(full)
     }
 
-    fn keep(&mut self) -> Result<Mark, Wrong> {
+    fn keep(&mut self) -> Result<ArenaPos, EventError> {
         let mark = self.mark()?;
         self.scanner.value(&mut self.events.arena)?;
         Ok(mark)
     }
 
-    fn operation(&mut self, begin: usize) -> Result<(), Wrong> {
+    fn operation(&mut self, begin: usize) -> Result<(), EventError> {
         if self.scanner.peek()? != Some(b'{') {
-            return Err(Wrong::new(begin, "expected an operation: `{\"process\": ...}`"));
+            return Err(EventError::new(begin, "expected an operation: `{\"process\": ...}`"));
         }
         let fields = self.fields(begin)?;
         let interval = fields.interval(self.scanner.at.saturating_sub(1))?;
-        if self.intervals.first().is_some_and(|first| (first.sent == UNTIMED) != (interval.sent == UNTIMED)) {
-            return Err(Wrong::new(begin, "expected `sent` in all operations or in none"));
+        if self.intervals.first().is_some_and(|first| (first.sent == NO_TIME) != (interval.sent == NO_TIME)) {
+            return Err(EventError::new(begin, "expected `sent` in all operations or in none"));
         }
         let rows = self.rows_of(&fields, interval.process)?;
         self.rows.push(rows);
@@ -113,9 +114,9 @@ impl<'a> Reader<'a> {
         Ok(())
     }
 
-    fn fields(&mut self, begin: usize) -> Result<Fields, Wrong> {
+    fn fields(&mut self, begin: usize) -> Result<Fields, EventError> {
         self.scanner.at += 1;
-        let nil = Mark::NIL;
+        let nil = ArenaPos::NIL;
         let mut fields = Fields {
             begin,
             process: None,
@@ -153,17 +154,17 @@ impl<'a> Reader<'a> {
         Ok(fields)
     }
 
-    fn process(&mut self) -> Result<Option<u32>, Wrong> {
+    fn process(&mut self) -> Result<Option<u32>, EventError> {
         let at = self.scanner.at;
         match self.scanner.scalar()? {
             Some(Scalar::Nil) => Ok(None),
             Some(Scalar::Integer(number)) => Ok(Some(self.events.processes.number(number))),
             Some(Scalar::Word(name)) => Ok(Some(self.events.processes.name(&name))),
-            None => Err(Wrong::new(at, "expected a process: a number or a name")),
+            None => Err(EventError::new(at, "expected a process: a number or a name")),
         }
     }
 
-    fn time(&mut self, field: usize) -> Result<Option<u64>, Wrong> {
+    fn time(&mut self, field: usize) -> Result<Option<u64>, EventError> {
         let at = self.scanner.at;
         let time = match self.scanner.scalar()? {
             Some(Scalar::Nil) => return Ok(None),
@@ -171,32 +172,32 @@ impl<'a> Reader<'a> {
             Some(Scalar::Word(word)) => word.parse().ok(),
             None => None,
         };
-        time.map(Some).ok_or_else(|| Wrong::new(at, format!("expected a natural number in `{}`", FIELDS[field])))
+        time.map(Some).ok_or_else(|| EventError::new(at, format!("expected a natural number in `{}`", FIELDS[field])))
     }
 
-    fn outcome(&mut self) -> Result<Option<Outcome>, Wrong> {
+    fn outcome(&mut self) -> Result<Option<Outcome>, EventError> {
         let at = self.scanner.at;
         let Some(name) = self.scanner.word()? else { return Ok(None) };
         let outcome = Outcome::ALL.iter().copied().find(|outcome| outcome.name() == name);
-        let wrong = || Wrong::new(at, format!("expected one of `ok`, `fail`, `info`, not `{name}`"));
+        let wrong = || EventError::new(at, format!("expected one of `ok`, `fail`, `info`, not `{name}`"));
         outcome.map(Some).ok_or_else(wrong)
     }
 
     /// The invocation and the completion.
-    fn rows_of(&mut self, fields: &Fields, process: u32) -> Result<[Row; 2], Wrong> {
+    fn rows_of(&mut self, fields: &Fields, process: u32) -> Result<[Row; 2], EventError> {
         let name = fields.function.as_deref().unwrap_or("");
         let value = if name == "cas" { self.both_values(fields)? } else { fields.value };
         let function = self.events.arena.symbol(name);
-        let mut invoke = Row::new(fields.begin, Kind::Invoke, function).of(process);
+        let mut invoke = Row::new(fields.begin, EventKind::Invoke, function).of(process);
         invoke.key = fields.key;
         invoke.value_behind = u32::try_from(fields.value_at - fields.begin).unwrap_or(0);
         let kind = match fields.outcome {
-            Some(Outcome::Ok) => Kind::Ok,
-            Some(Outcome::Fail) => Kind::Fail,
-            _ => Kind::Info,
+            Some(Outcome::Ok) => EventKind::Ok,
+            Some(Outcome::Fail) => EventKind::Fail,
+            _ => EventKind::Info,
         };
         let complete = Row { kind, value, error: fields.error, ..invoke };
-        if !ANSWERS.contains(&name) {
+        if !RESULT_ONLY_FUNCTIONS.contains(&name) {
             invoke.value = value;
         }
         if !fields.extra.is_empty() {
@@ -206,8 +207,8 @@ impl<'a> Reader<'a> {
     }
 
     /// `[old new]`, of `expected` and `value`.
-    fn both_values(&mut self, fields: &Fields) -> Result<Mark, Wrong> {
-        if fields.expected == Mark::NIL && self.events.arena.value(fields.value).tuple::<2>().is_some() {
+    fn both_values(&mut self, fields: &Fields) -> Result<ArenaPos, EventError> {
+        if fields.expected == ArenaPos::NIL && self.events.arena.value(fields.value).tuple::<2>().is_some() {
             return Ok(fields.value);
         }
         let mark = self.mark()?;
@@ -218,7 +219,7 @@ impl<'a> Reader<'a> {
         Ok(mark)
     }
 
-    fn extra(&mut self, fields: &[(usize, Mark)]) -> Result<Mark, Wrong> {
+    fn extra(&mut self, fields: &[(usize, ArenaPos)]) -> Result<ArenaPos, EventError> {
         let mark = self.mark()?;
         let open = self.events.arena.open();
         for (field, value) in fields {
@@ -230,9 +231,9 @@ impl<'a> Reader<'a> {
     }
 
     /// All events, in order of time; without times, in order of the lines.
-    fn finish(self) -> Result<Events, Wrong> {
-        let Reader { mut events, rows, intervals, .. } = self;
-        if intervals.first().is_some_and(|first| first.sent == UNTIMED) {
+    fn finish(self) -> Result<Events, EventError> {
+        let LinesReader { mut events, rows, intervals, .. } = self;
+        if intervals.first().is_some_and(|first| first.sent == NO_TIME) {
             events.real_time = false;
             events.rows = rows.into_iter().flatten().collect();
             return Ok(events);
@@ -247,28 +248,28 @@ impl<'a> Reader<'a> {
 }
 
 /// Stands for the time of an operation that has none.
-const UNTIMED: u64 = u64::MAX;
+const NO_TIME: u64 = u64::MAX;
 
 impl Fields {
     /// Who, and when; `end`: the last byte of the operation.
-    fn interval(&self, end: usize) -> Result<Interval, Wrong> {
-        let missing = |name: &str| Wrong::new(end, format!("expected `{name}` in the operation"));
+    fn interval(&self, end: usize) -> Result<Interval, EventError> {
+        let missing = |name: &str| EventError::new(end, format!("expected `{name}` in the operation"));
         let process = self.process.ok_or_else(|| missing("process"))?;
         self.function.as_ref().ok_or_else(|| missing("f"))?;
         let outcome = self.outcome.ok_or_else(|| missing("outcome"))?;
         let Some(sent) = self.sent else {
-            return Ok(Interval { process, sent: UNTIMED, done: None });
+            return Ok(Interval { process, sent: NO_TIME, done: None });
         };
         match self.done {
             _ if outcome == Outcome::Info => Ok(Interval { process, sent, done: None }),
             Some(done) if done >= sent => Ok(Interval { process, sent, done: Some(done) }),
             Some(done) => {
                 let message = format!("expected a time in `done` that is not before `sent`, {sent}, not {done}");
-                Err(Wrong::new(self.done_at, message))
+                Err(EventError::new(self.done_at, message))
             }
             None => {
                 let message = format!("expected a number in `done`: the operation is `{outcome}`");
-                Err(Wrong::new(self.outcome_at, message))
+                Err(EventError::new(self.outcome_at, message))
             }
         }
     }

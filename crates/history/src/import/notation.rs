@@ -1,24 +1,24 @@
-//! One scanner for EDN (the extensible data notation of Clojure) and JSON, as far as histories need
-//! them.
+//! One scanner for the subsets of EDN (Clojure's extensible data notation) and JSON that histories
+//! use.
 //!
-//! Values go as flat tokens into a [`Sink`]; nothing is allocated for a value, unless a string has
-//! escapes. In JSON a colon is white space, `null` is nil, and the key of an object that is written
-//! like an integer is one. In EDN a tag (`#jepsen.history.Op`), metadata (`^{:a 1}`) and the value
-//! behind `#_` are white space.
+//! Values are passed to a [`Sink`] as flat tokens. Nothing is allocated, except for strings with
+//! escapes. In JSON, a colon counts as white space, `null` is nil, and an object key that looks
+//! like an integer is one. In EDN, tags (`#jepsen.history.Op`), metadata (`^{:a 1}`) and the value
+//! after `#_` count as white space.
 
 use std::borrow::Cow;
 
 use super::swar::{before_end, before_quote, find_either, number};
-use crate::event::{Arena, Short, Wrong};
+use crate::event::{Arena, EventError, ShortText};
 
-/// What takes the tokens.
+/// Receives the scanner's tokens.
 pub(crate) trait Sink {
     fn nil(&mut self);
     fn integer(&mut self, number: i64);
     fn word(&mut self, word: &str);
     fn string(&mut self, text: &str);
     /// A short word or string.
-    fn short(&mut self, short: Short, is_text: bool);
+    fn short(&mut self, short: ShortText, is_text: bool);
     fn open(&mut self) -> usize;
     fn close(&mut self, open: usize, map: bool);
     /// What was opened there and is about to be closed is a set.
@@ -46,7 +46,7 @@ impl Sink for Arena {
         self.string(text);
     }
     #[inline(always)]
-    fn short(&mut self, short: Short, is_text: bool) {
+    fn short(&mut self, short: ShortText, is_text: bool) {
         self.short(short, is_text);
     }
     #[inline(always)]
@@ -59,7 +59,7 @@ impl Sink for Arena {
     }
 }
 
-/// Takes nothing: for values that nobody asks for.
+/// A sink that discards its tokens.
 pub(crate) struct Ignore;
 
 impl Sink for Ignore {
@@ -67,14 +67,14 @@ impl Sink for Ignore {
     fn integer(&mut self, _: i64) {}
     fn word(&mut self, _: &str) {}
     fn string(&mut self, _: &str) {}
-    fn short(&mut self, _: Short, _: bool) {}
+    fn short(&mut self, _: ShortText, _: bool) {}
     fn open(&mut self) -> usize {
         0
     }
     fn close(&mut self, _: usize, _: bool) {}
 }
 
-/// Which of the two.
+/// The syntax being scanned.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Notation {
     Edn,
@@ -90,16 +90,16 @@ pub(crate) enum Scalar<'a> {
 }
 
 /// What a scan gives; the error is boxed, so that what is not one fits into registers.
-pub(crate) type Scan<T> = Result<T, Box<Wrong>>;
+pub(crate) type Scan<T> = Result<T, Box<EventError>>;
 
-impl From<Box<Wrong>> for Wrong {
-    fn from(wrong: Box<Wrong>) -> Wrong {
+impl From<Box<EventError>> for EventError {
+    fn from(wrong: Box<EventError>) -> EventError {
         *wrong
     }
 }
 
-/// Deeper nesting than any history has; more would exhaust the stack.
-const DEEPEST: usize = 64;
+/// No real history nests deeper, and a limit protects the stack.
+const MAX_DEPTH: usize = 64;
 
 pub(crate) struct Scanner<'a> {
     text: &'a str,
@@ -110,10 +110,10 @@ pub(crate) struct Scanner<'a> {
     notation: Notation,
     classes: &'static [u8; 256],
     /// The brackets that are open around what is read.
-    open: Vec<Open>,
+    open: Vec<OpenBracket>,
 }
 
-struct Open {
+struct OpenBracket {
     /// Where it stands.
     at: usize,
     /// Its place in the sink.
@@ -295,15 +295,15 @@ impl<'a> Scanner<'a> {
     /// Goes into the sequence, set or map that begins with `byte`.
     #[inline]
     fn enter(&mut self, byte: u8, sink: &mut impl Sink) -> Scan<()> {
-        if self.open.len() == DEEPEST {
-            return Err(self.wrong(&format!("expected at most {DEEPEST} brackets within one another")));
+        if self.open.len() == MAX_DEPTH {
+            return Err(self.wrong(&format!("expected at most {MAX_DEPTH} nested brackets")));
         }
         let close = match byte {
             b'[' => b']',
             b'(' => b')',
             _ => b'}',
         };
-        self.open.push(Open { at: self.at, token: sink.open(), close });
+        self.open.push(OpenBracket { at: self.at, token: sink.open(), close });
         self.at += if byte == b'#' { 2 } else { 1 };
         Ok(())
     }
@@ -360,13 +360,13 @@ impl<'a> Scanner<'a> {
 
     /// The keyword or string of one to seven bytes that stands here.
     #[inline(always)]
-    pub(crate) fn short_here(&mut self) -> Option<Short> {
+    pub(crate) fn short_here(&mut self) -> Option<ShortText> {
         self.short(*self.text.as_bytes().get(self.at)?)
     }
 
     /// The same; it begins with `byte`.
     #[inline(always)]
-    fn short(&mut self, byte: u8) -> Option<Short> {
+    fn short(&mut self, byte: u8) -> Option<ShortText> {
         let bytes = self.text.as_bytes();
         let word = bytes.get(self.at + 1..self.at + 9)?;
         let word = u64::from_le_bytes(word.try_into().expect("eight bytes"));
@@ -385,7 +385,7 @@ impl<'a> Scanner<'a> {
             return None;
         }
         self.at = behind + usize::from(is_text);
-        Some(Short::first(word, length))
+        Some(ShortText::first(word, length))
     }
 
     /// The next 16 bytes in two words, the first one lowest; zeros behind the end of the text.
@@ -514,7 +514,7 @@ impl<'a> Scanner<'a> {
             let quote = bytes.get(at..).and_then(|rest| find_either(rest, b'"', b'\\'));
             let Some(quote) = quote else {
                 self.starved = true;
-                return Err(Box::new(Wrong::new(open, "expected `\"` at the end of the string")));
+                return Err(Box::new(EventError::new(open, "expected `\"` at the end of the string")));
             };
             at += quote;
             if bytes[at] == b'"' {
@@ -545,12 +545,12 @@ impl<'a> Scanner<'a> {
 
     /// The innermost bracket has none that closes it.
     #[cold]
-    fn unclosed(&self) -> Box<Wrong> {
+    fn unclosed(&self) -> Box<EventError> {
         self.open.last().map_or_else(|| self.wrong("expected a value"), |open| self.unclosed_from(open.at, open.close))
     }
 
     #[cold]
-    fn unclosed_from(&self, begin: usize, close: u8) -> Box<Wrong> {
+    fn unclosed_from(&self, begin: usize, close: u8) -> Box<EventError> {
         let open = self.text.as_bytes().get(begin).map_or('{', |byte| *byte as char);
         let lines = self.text[begin..self.at].matches('\n').count();
         let place = if lines > 0 { format!(", {lines} lines before,") } else { String::new() };
@@ -558,8 +558,8 @@ impl<'a> Scanner<'a> {
     }
 
     #[cold]
-    fn wrong(&self, message: &str) -> Box<Wrong> {
-        Box::new(Wrong::new(self.at, message))
+    fn wrong(&self, message: &str) -> Box<EventError> {
+        Box::new(EventError::new(self.at, message))
     }
 }
 

@@ -1,19 +1,19 @@
-//! Formats that list transactions by session, without real time: each transaction becomes an
-//! invocation and a completion with the value `[[:r key value] [:w key value] ...]`.
+//! Parses formats that list transactions by session and have no real time. Each transaction becomes
+//! an invocation and a completion with the value `[[:r key value] [:w key value] ...]`.
 //!
 //! - Plume: a line `r(key,value,session,txn)` or `w(...)` per operation; a transaction is all lines
 //!   with its id, `-1` an aborted one.
 //! - AWDIT's tests: lines `r key value`, `w key value`; any number of `-` ends a transaction, and of
 //!   `=` a session, also within a line. Words after the value are a comment. No initial values.
 //!
-//! In Plume's, 0 is the initial value, unless it was written.
+//! In Plume's format, 0 is the initial value unless it was written.
 
 use std::collections::{HashMap, HashSet};
 use std::hash::BuildHasherDefault;
 
-use super::window::{Stop, Window};
-use crate::event::{Arena, Events, Kind, Mark, Row, Symbol, Wrong};
-use crate::import::Problems;
+use super::window::{ReadError, Window};
+use crate::event::{Arena, ArenaPos, EventError, EventKind, Events, Row, Symbol};
+use crate::import::SkippedErrors;
 use base::Fingerprint;
 
 /// One read or write.
@@ -47,22 +47,22 @@ impl Atom {
 }
 
 /// Collects transactions.
-pub(super) struct Builder {
+pub(super) struct SessionBuilder {
     events: Events,
     transaction: Symbol,
     /// Those of the transaction under way.
     pub operations: Vec<Operation>,
     /// Where reads found 0, and under which key.
-    zeros_read: Vec<(Mark, Atom)>,
+    zeros_read: Vec<(ArenaPos, Atom)>,
     /// Keys to which 0 was written.
     zeros_written: HashSet<Atom, BuildHasherDefault<Fingerprint>>,
 }
 
-impl Builder {
-    pub(super) fn new() -> Builder {
+impl SessionBuilder {
+    pub(super) fn new() -> SessionBuilder {
         let mut events = Events { real_time: false, ..Events::default() };
         let transaction = events.arena.symbol("txn");
-        Builder {
+        SessionBuilder {
             events,
             transaction,
             operations: Vec::new(),
@@ -103,12 +103,12 @@ impl Builder {
     }
 
     /// Ends the transaction, which began at the byte `at`; one without operations is left out.
-    pub(super) fn end(&mut self, at: usize, session: u32, committed: bool) -> Result<(), Wrong> {
+    pub(super) fn end(&mut self, at: usize, session: u32, committed: bool) -> Result<(), EventError> {
         if self.operations.is_empty() {
             return Ok(());
         }
         let arena = &mut self.events.arena;
-        let mark = arena.mark().ok_or_else(|| Wrong::new(at, "the history has more than 2^32 values"))?;
+        let mark = arena.mark().ok_or_else(|| EventError::new(at, "the history has more than 2^32 values"))?;
         let all = arena.open();
         for operation in self.operations.drain(..) {
             let one = arena.open();
@@ -123,8 +123,8 @@ impl Builder {
             arena.close(one, false);
         }
         arena.close(all, false);
-        let completion = if committed { Kind::Ok } else { Kind::Fail };
-        for kind in [Kind::Invoke, completion] {
+        let completion = if committed { EventKind::Ok } else { EventKind::Fail };
+        for kind in [EventKind::Invoke, completion] {
             let mut row = Row::new(at, kind, self.transaction).of(session);
             row.value = mark;
             self.events.rows.push(row);
@@ -134,12 +134,12 @@ impl Builder {
 }
 
 /// Reads Plume's text.
-pub(super) fn read_plume(window: Window<'_>, problems: &mut Problems) -> Result<Events, Stop> {
-    let mut builder = Builder::new();
+pub(super) fn read_plume(window: Window<'_>, problems: &mut SkippedErrors) -> Result<Events, ReadError> {
+    let mut builder = SessionBuilder::new();
     let mut transactions: Vec<PlumeTransaction> = Vec::new();
     let mut places: HashMap<(Atom, i64), usize, BuildHasherDefault<Fingerprint>> = HashMap::default();
     window.lines(problems, &mut |at, line| {
-        let wrong = || Wrong::new(at, "expected `r(key,value,session,txn)` or `w(...)`");
+        let wrong = || EventError::new(at, "expected `r(key,value,session,txn)` or `w(...)`");
         let (operation, session, id) = plume_line(line, &mut builder).ok_or_else(wrong)?;
         // The last transaction is nearly always the one that goes on.
         let last = transactions.len().wrapping_sub(1);
@@ -173,7 +173,7 @@ struct PlumeTransaction {
 }
 
 /// The operation, its session and the id of its transaction.
-fn plume_line(line: &str, builder: &mut Builder) -> Option<(Operation, Atom, i64)> {
+fn plume_line(line: &str, builder: &mut SessionBuilder) -> Option<(Operation, Atom, i64)> {
     let (function, rest) = line.split_once('(')?;
     let write = is_write(function.trim())?;
     let mut fields = rest.strip_suffix(')')?.split(',').map(str::trim);
@@ -184,8 +184,8 @@ fn plume_line(line: &str, builder: &mut Builder) -> Option<(Operation, Atom, i64
 }
 
 /// Reads AWDIT's test format.
-pub(super) fn read_awdit(window: Window<'_>, problems: &mut Problems) -> Result<Events, Stop> {
-    let mut builder = Builder::new();
+pub(super) fn read_awdit(window: Window<'_>, problems: &mut SkippedErrors) -> Result<Events, ReadError> {
+    let mut builder = SessionBuilder::new();
     let mut session = 0;
     let mut begin = 0;
     window.lines(problems, &mut |at, line| {
@@ -198,7 +198,7 @@ pub(super) fn read_awdit(window: Window<'_>, problems: &mut Problems) -> Result<
                 rest = rest.trim_start_matches(rule).trim_start();
                 continue;
             }
-            let wrong = || Wrong::new(here, "expected `r key value`, `w key value`, `-----` or `=====`");
+            let wrong = || EventError::new(here, "expected `r key value`, `w key value`, `-----` or `=====`");
             let operation = awdit_operation(&mut rest, &mut builder).ok_or_else(wrong)?;
             if builder.operations.is_empty() {
                 begin = here;
@@ -212,7 +212,7 @@ pub(super) fn read_awdit(window: Window<'_>, problems: &mut Problems) -> Result<
 }
 
 /// Takes an operation from the start of the text, and the comment up to the next `-` or `=`.
-fn awdit_operation(rest: &mut &str, builder: &mut Builder) -> Option<Operation> {
+fn awdit_operation(rest: &mut &str, builder: &mut SessionBuilder) -> Option<Operation> {
     let mut word = || {
         let text = rest.trim_start();
         // The first character may be a minus sign.

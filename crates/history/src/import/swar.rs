@@ -1,4 +1,4 @@
-//! Eight bytes at a time: where a byte is, and what number digits make.
+//! Byte search and integer parsing that process eight bytes at a time (SIMD within a register).
 
 const ONES: u64 = 0x0101_0101_0101_0101;
 const HIGH: u64 = 0x8080_8080_8080_8080;

@@ -1,40 +1,40 @@
-//! The text of a file, a window at a time: a history of many gigabytes takes memory for its events,
+//! Reads a file in chunks, so that a history of many gigabytes needs memory only for its events and
 //! not for its text.
 
 use std::io::{self, Read};
 
-use super::Problems;
-use crate::event::Wrong;
+use super::SkippedErrors;
+use crate::event::EventError;
 
-/// How much is read at a time: as much as stays in the cache of a core.
-pub(crate) const PORTION: usize = 256 << 10;
+/// How much is read at a time. A chunk fits into the cache of one core.
+pub(crate) const CHUNK_BYTES: usize = 256 << 10;
 
 /// Why reading ended early.
 #[derive(Debug)]
-pub(crate) enum Stop {
+pub(crate) enum ReadError {
     /// The file cannot be read, or not be decompressed.
     Io(io::Error),
     /// The text is not what it should be.
-    Wrong(Wrong),
+    Wrong(EventError),
 }
 
-impl From<Wrong> for Stop {
-    fn from(wrong: Wrong) -> Stop {
-        Stop::Wrong(wrong)
+impl From<EventError> for ReadError {
+    fn from(wrong: EventError) -> ReadError {
+        ReadError::Wrong(wrong)
     }
 }
 
-impl From<io::Error> for Stop {
-    fn from(error: io::Error) -> Stop {
-        Stop::Io(error)
+impl From<io::Error> for ReadError {
+    fn from(error: io::Error) -> ReadError {
+        ReadError::Io(error)
     }
 }
 
-impl From<Stop> for Wrong {
-    fn from(stop: Stop) -> Wrong {
+impl From<ReadError> for EventError {
+    fn from(stop: ReadError) -> EventError {
         match stop {
-            Stop::Wrong(wrong) => wrong,
-            Stop::Io(error) => Wrong::new(0, error.to_string()),
+            ReadError::Wrong(wrong) => wrong,
+            ReadError::Io(error) => EventError::new(0, error.to_string()),
         }
     }
 }
@@ -54,7 +54,7 @@ pub(crate) struct Window<'r> {
 
 /// What a reader sees: the text of the window, where it begins, and whether the text ends with it.
 #[derive(Clone, Copy)]
-pub(crate) struct View<'a> {
+pub(crate) struct WindowView<'a> {
     pub text: &'a str,
     pub base: usize,
     pub last: bool,
@@ -82,20 +82,23 @@ impl<'r> Window<'r> {
 
     /// The text of the window. Bytes that are no UTF-8 are handed to `pass`; if that lets them
     /// pass, they become `?`.
-    pub(crate) fn view(&mut self, mut pass: impl FnMut(Wrong) -> Result<(), Wrong>) -> Result<View<'_>, Wrong> {
+    pub(crate) fn view(
+        &mut self,
+        mut pass: impl FnMut(EventError) -> Result<(), EventError>,
+    ) -> Result<WindowView<'_>, EventError> {
         let mut valid = 0;
         while let Err(error) = std::str::from_utf8(&self.bytes[valid..]) {
             valid += error.valid_up_to();
             // A character that the window cuts is for the next one.
             let Some(length) = error.error_len().or(self.last.then(|| self.bytes.len() - valid)) else { break };
-            pass(Wrong::new(self.base + valid, "expected UTF-8 text"))?;
+            pass(EventError::new(self.base + valid, "expected UTF-8 text"))?;
             self.bytes[valid..valid + length].fill(b'?');
         }
         let text = match std::str::from_utf8(&self.bytes) {
             Ok(text) => text,
             Err(_) => std::str::from_utf8(&self.bytes[..valid]).unwrap_or(""),
         };
-        Ok(View { text, base: self.base, last: self.last })
+        Ok(WindowView { text, base: self.base, last: self.last })
     }
 
     /// Leaves `used` bytes behind and reads more; twice as much if hardly any was used, for a form
@@ -110,11 +113,11 @@ impl<'r> Window<'r> {
     /// mistake goes to `problems`.
     pub(crate) fn lines(
         mut self,
-        problems: &mut Problems,
-        each: &mut dyn FnMut(usize, &str) -> Result<(), Wrong>,
-    ) -> Result<(), Stop> {
+        problems: &mut SkippedErrors,
+        each: &mut dyn FnMut(usize, &str) -> Result<(), EventError>,
+    ) -> Result<(), ReadError> {
         loop {
-            let View { text, base, last } = self.view(|wrong| problems.pass(wrong))?;
+            let WindowView { text, base, last } = self.view(|wrong| problems.pass(wrong))?;
             // Some programs end lines with a carriage return alone.
             let feed = if text.contains('\n') || !text.contains('\r') { '\n' } else { '\r' };
             let whole = if last { text.len() } else { text.rfind(feed).map_or(0, |end| end + 1) };

@@ -1,31 +1,35 @@
-//! Objects from events: what the functions of an imported history mean.
+//! Converts imported events to operations on objects, by interpreting their function names and
+//! values.
 //!
-//! - `broadcast` is an addition to a set; `inspect` answers `[leader term]`.
-//! - `increment` and `decrement` are additions of 1 and -1; `subscribe` is an assignment; other
-//!   functions are called like their [`Action`].
-//! - A list of `[:r k v]` and `[:w k v]` (or `:read` and `:write`) is a transaction, one of
-//!   `[:send k v]`, `[:send k [offset v]]` and `[:poll {k [[offset v] ...]}]` uses logs, whatever
-//!   the function is called.
-//! - A `write` beside locks is one with a fencing token: `[token value]`.
-//! - Values that are no integers (words, tuples) become numbers of their own, counted from the
-//!   least.
-//! - Values `[key value]` throughout, as of `jepsen.independent`, are of several objects, as are
-//!   keys beside the values.
+//! - `broadcast` adds to a set. `inspect` returns `[leader term]`.
+//! - `increment` and `decrement` add 1 and -1, and `subscribe` is an assignment. Other functions
+//!   have the name of their [`ObjectAction`].
+//! - A list of `[:r k v]` and `[:w k v]` (or `:read` and `:write`) is a transaction. A list of
+//!   `[:send k v]`, `[:send k [offset v]]` and `[:poll {k [[offset v] ...]}]` operates on logs. The
+//!   function name is ignored for both.
+//! - In a history with locks, a `write` carries a fencing token: `[token value]`.
+//! - Values that are not integers (names, tuples) are numbered upwards from the smallest integer.
+//! - If all values are `[key value]`, as with `jepsen.independent`, or events have a key field, the
+//!   history covers several objects.
 
 use std::collections::BTreeMap;
 
-use super::{Action, Call, NEVER, NOTHING, Objects};
-use crate::event::{Events, Functions, Interner, Kind, Paired, Value, Wrong};
+use super::{Call, NEVER, NOTHING, ObjectAction, Objects};
+use crate::event::{EventError, EventKind, EventPair, Events, Functions, Interner, Value};
 use crate::labels::Labels;
 use crate::operation::{Outcome, Phase};
 
 /// The operations of these events on objects.
-pub fn from_events(events: &Events) -> Result<Objects, Wrong> {
+pub fn from_events(events: &Events) -> Result<Objects, EventError> {
     let operations = events.operations()?;
     let times = crate::register::times(events);
-    let guarded = events.functions().any(|function| function == Action::Acquire.name());
-    let mut reader =
-        Reader { keyed: is_keyed(events), guarded, logs: logs_named_by_digits(events), ..Reader::default() };
+    let guarded = events.functions().any(|function| function == ObjectAction::Acquire.name());
+    let mut reader = ObjectReader {
+        keyed: is_keyed(events),
+        guarded,
+        logs: logs_named_by_digits(events),
+        ..ObjectReader::default()
+    };
     let (mut history, mut list) = (Objects::default(), Vec::new());
     history.calls.reserve(operations.len());
     for pair in operations.iter() {
@@ -34,13 +38,13 @@ pub fn from_events(events: &Events) -> Result<Objects, Wrong> {
         call.invoked = times[pair.invoked as usize];
         // What happened, nobody knows when, had happened at the end.
         call.completed = times.get(pair.completed as usize).copied().unwrap_or(NEVER - 1);
-        if matches!(call.action, Action::Read | Action::Log) && is_final(&pair) {
+        if matches!(call.action, ObjectAction::Read | ObjectAction::Log) && is_final(&pair) {
             history.settled = Some(history.settled.unwrap_or(NEVER).min(call.invoked));
         }
         history.push(call, &list);
     }
     // What is put into a string and appended to it is the text itself, without quotes.
-    let is_string = |call: &Call| matches!(call.action, Action::Get | Action::Put | Action::Append);
+    let is_string = |call: &Call| matches!(call.action, ObjectAction::Get | ObjectAction::Put | ObjectAction::Append);
     let strings = history.calls.iter().any(is_string);
     history.names = if strings { reader.others.names() } else { reader.others.spelled() };
     history.keys = reader.keys.names();
@@ -66,7 +70,7 @@ fn logs_named_by_digits(events: &Events) -> BTreeMap<i64, Value<'_>> {
 }
 
 /// Whether the source says that this was asked when all was quiet.
-fn is_final(pair: &Paired<'_>) -> bool {
+fn is_final(pair: &EventPair<'_>) -> bool {
     let extra = pair.invoke.extra();
     !extra.is_nil() && extra.get("phase").and_then(|phase| phase.word()) == Some(Phase::Final.name())
 }
@@ -81,7 +85,7 @@ pub fn is_keyed(events: &Events) -> bool {
     let mut tuples = 0;
     for event in events.iter() {
         if event.value().is_nil() {
-            if event.kind() == Kind::Invoke {
+            if event.kind() == EventKind::Invoke {
                 return false;
             }
             continue;
@@ -89,8 +93,8 @@ pub fn is_keyed(events: &Events) -> bool {
         match event.value().tuple() {
             Some([key, inner]) if !key.is_sequence() => match event.meaning(&mut functions, action) {
                 // These are tuples themselves.
-                Some(Action::Assign) => return false,
-                Some(Action::Inspect) if !inner.is_sequence() => return false,
+                Some(ObjectAction::Assign) => return false,
+                Some(ObjectAction::Inspect) if !inner.is_sequence() => return false,
                 _ => tuples += 1,
             },
             _ => return false,
@@ -99,34 +103,34 @@ pub fn is_keyed(events: &Events) -> bool {
     tuples > 0
 }
 
-fn action(function: &str) -> Option<Action> {
+fn action(function: &str) -> Option<ObjectAction> {
     match function {
-        "increment" | "inc" | "decrement" | "dec" | "broadcast" => Some(Action::Add),
-        "subscribe" => Some(Action::Assign),
-        "send" | "poll" => Some(Action::Log),
-        "write" => Some(Action::Transact),
-        name => Action::find(name),
+        "increment" | "inc" | "decrement" | "dec" | "broadcast" => Some(ObjectAction::Add),
+        "subscribe" => Some(ObjectAction::Assign),
+        "send" | "poll" => Some(ObjectAction::Log),
+        "write" => Some(ObjectAction::Transact),
+        name => ObjectAction::find(name),
     }
 }
 
 #[derive(Default)]
-struct Reader<'a> {
+struct ObjectReader<'a> {
     keyed: bool,
     /// Whether there are locks, which guard what is written.
     guarded: bool,
     /// See [`logs_named_by_digits`].
     logs: BTreeMap<i64, Value<'a>>,
-    functions: Functions<Action>,
+    functions: Functions<ObjectAction>,
     keys: Interner<'a>,
     others: Interner<'a>,
 }
 
-impl<'a> Reader<'a> {
-    fn call(&mut self, pair: &Paired<'a>, list: &mut Vec<i64>) -> Result<Call, Wrong> {
+impl<'a> ObjectReader<'a> {
+    fn call(&mut self, pair: &EventPair<'a>, list: &mut Vec<i64>) -> Result<Call, EventError> {
         let at = pair.invoke.at();
-        let action = (pair.invoke)
-            .meaning(&mut self.functions, action)
-            .ok_or_else(|| Wrong::new(at, format!("expected an operation on an object, not `:{}`", pair.function())))?;
+        let action = (pair.invoke).meaning(&mut self.functions, action).ok_or_else(|| {
+            EventError::new(at, format!("expected an operation on an object, not `:{}`", pair.function()))
+        })?;
         let mut call = Call::new(pair.process, action, 0, 0);
         call.outcome = pair.outcome;
         let (key, asked) = self.split(pair.invoke.value());
@@ -136,7 +140,7 @@ impl<'a> Reader<'a> {
             && !key.is_nil()
             && !key.same(other)
         {
-            return Err(Wrong::new(completion.value_at(), "expected the key that was invoked"));
+            return Err(EventError::new(completion.value_at(), "expected the key that was invoked"));
         }
         if let Some(key) = key {
             call.key = self.keys.id(key);
@@ -146,48 +150,61 @@ impl<'a> Reader<'a> {
         }
         let known = pair.outcome == Outcome::Ok;
         match action {
-            Action::Add if pair.function().starts_with("dec") => call.argument = asked.integer().map_or(-1, |n| -n),
-            Action::Add if pair.function().starts_with("inc") => call.argument = asked.integer().unwrap_or(1),
-            Action::Add | Action::Remove | Action::Enqueue | Action::Push | Action::Put | Action::Append => {
+            ObjectAction::Add if pair.function().starts_with("dec") => {
+                call.argument = asked.integer().map_or(-1, |n| -n)
+            }
+            ObjectAction::Add if pair.function().starts_with("inc") => call.argument = asked.integer().unwrap_or(1),
+            ObjectAction::Add
+            | ObjectAction::Remove
+            | ObjectAction::Enqueue
+            | ObjectAction::Push
+            | ObjectAction::Put
+            | ObjectAction::Append => {
                 // The client may choose the value after the invocation was recorded.
                 call.argument = self.number(if asked.is_nil() && got.integer().is_some() { got } else { asked });
             }
-            Action::Contains => {
+            ObjectAction::Contains => {
                 call.argument = self.number(asked.tuple().map_or(asked, |[element, _]| element));
                 let answer = got.tuple().map_or(got, |[_, answer]| answer);
                 call.result = answer.integer().unwrap_or(i64::from(answer.to_string() == "true"));
             }
-            Action::Transfer => self.transfer(asked, list),
-            Action::Assign => {
+            ObjectAction::Transfer => self.transfer(asked, list),
+            ObjectAction::Assign => {
                 list.extend(asked.items().map(|item| self.number(item)));
                 if known && got.is_map() {
                     call.result = list.len() as i64;
                     self.offsets(got, list);
                 }
             }
-            Action::Commit => self.offsets(asked, list),
-            Action::Transact if self.guarded => {
-                call.action = Action::Write;
+            ObjectAction::Commit => self.offsets(asked, list),
+            ObjectAction::Transact if self.guarded => {
+                call.action = ObjectAction::Write;
                 (call.result, call.argument) = match asked.tuple() {
                     Some([token, value]) => (self.number(token), self.number(value)),
                     None => (NOTHING, self.number(asked)),
                 };
             }
             // A write of one value, which a watcher may see.
-            Action::Transact => call.argument = self.number(asked),
+            ObjectAction::Transact => call.argument = self.number(asked),
             _ if !known => {}
-            Action::Dequeue | Action::Pop | Action::Generate | Action::Get => call.result = self.number(got),
-            Action::Acquire => call.result = got.integer().unwrap_or(NOTHING),
-            Action::Inspect => {
+            ObjectAction::Dequeue | ObjectAction::Pop | ObjectAction::Generate | ObjectAction::Get => {
+                call.result = self.number(got)
+            }
+            ObjectAction::Acquire => call.result = got.integer().unwrap_or(NOTHING),
+            ObjectAction::Inspect => {
                 if let Some([leader, term]) = got.tuple() {
                     (call.argument, call.result) = (self.number(leader), self.number(term));
                 }
             }
-            Action::Read | Action::Drain | Action::Watch if got.is_sequence() || got.is_map() => {
+            ObjectAction::Read | ObjectAction::Drain | ObjectAction::Watch if got.is_sequence() || got.is_map() => {
                 list.extend(got.items().map(|item| self.number(item)));
             }
-            Action::Read => call.result = self.number(got),
-            Action::Drain | Action::Release | Action::Log | Action::Watch | Action::Write => {}
+            ObjectAction::Read => call.result = self.number(got),
+            ObjectAction::Drain
+            | ObjectAction::Release
+            | ObjectAction::Log
+            | ObjectAction::Watch
+            | ObjectAction::Write => {}
         }
         Ok(call)
     }
@@ -226,11 +243,11 @@ impl<'a> Reader<'a> {
     }
 
     /// Reads a list of micro-operations; `None`: it is none.
-    fn micro_operations(&mut self, value: Value<'a>, list: &mut Vec<i64>) -> Option<Action> {
+    fn micro_operations(&mut self, value: Value<'a>, list: &mut Vec<i64>) -> Option<ObjectAction> {
         let kind = value.items().next().filter(|_| value.is_sequence())?.items().next()?.word()?;
         let action = match kind {
-            "r" | "w" | "read" | "write" => Action::Transact,
-            "send" | "poll" => Action::Log,
+            "r" | "w" | "read" | "write" => ObjectAction::Transact,
+            "send" | "poll" => ObjectAction::Log,
             _ => return None,
         };
         for operation in value.items() {

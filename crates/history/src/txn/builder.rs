@@ -1,10 +1,12 @@
+//! Builds [`Transactions`] one micro-operation at a time, and numbers their keys and versions.
+
 use std::collections::HashMap;
 use std::fmt;
 use std::hash::BuildHasherDefault;
 
 use base::{Fingerprint, Time};
 
-use super::{INITIAL, Kind, Micro, NEVER, Transactions, UNREAD};
+use super::{INITIAL, MicroOp, MicroOpKind, NEVER, Transactions, UNREAD};
 use crate::operation::Outcome;
 
 /// Makes [`Transactions`]: `begin`, the micro-operations, `end`, and so on; `finish` puts them in
@@ -14,7 +16,7 @@ pub struct Builder {
     made: Transactions,
     orders: Vec<(u64, u64)>,
     known_keys: HashMap<String, u32>,
-    small: Small,
+    small: SmallVersions,
     known_versions: HashMap<(u32, i64), u32, BuildHasherDefault<Fingerprint>>,
     known_texts: HashMap<(u32, String), u32>,
 }
@@ -75,13 +77,13 @@ impl Builder {
     pub fn version(&mut self, key: u32, value: i64) -> u32 {
         let made = &mut self.made;
         match self.small.find(made, key, value) {
-            Place::Known(version) => version,
-            Place::New => {
+            VersionLookup::Known(version) => version,
+            VersionLookup::New => {
                 let version = new_version(made, key, value);
                 self.small.add(version, value);
                 version
             }
-            Place::Elsewhere => {
+            VersionLookup::Elsewhere => {
                 *self.known_versions.entry((key, value)).or_insert_with(|| new_version(made, key, value))
             }
         }
@@ -112,24 +114,24 @@ impl Builder {
 
     /// It appends a version to its key.
     pub fn append(&mut self, version: u32) {
-        self.push(Kind::Append, self.made.version_key[version as usize], version, 0);
+        self.push(MicroOpKind::Append, self.made.version_key[version as usize], version, 0);
     }
 
     /// It writes a version to its key.
     pub fn write(&mut self, version: u32) {
-        self.push(Kind::Write, self.made.version_key[version as usize], version, 0);
+        self.push(MicroOpKind::Write, self.made.version_key[version as usize], version, 0);
     }
 
     /// It reads a register: nothing there yet if `None`.
     pub fn read(&mut self, key: u32, version: Option<u32>) {
-        self.push(Kind::Read, key, version.unwrap_or(INITIAL), 0);
+        self.push(MicroOpKind::Read, key, version.unwrap_or(INITIAL), 0);
     }
 
     /// It reads a list.
     pub fn read_list(&mut self, key: u32, elements: &[u32]) {
         let at = self.made.elements.len() as u32;
         self.made.elements.extend_from_slice(elements);
-        self.push(Kind::ReadList, key, at, elements.len() as u32);
+        self.push(MicroOpKind::ReadList, key, at, elements.len() as u32);
     }
 
     /// It reads a list that begins with the `common` elements at the place `from`; the place where
@@ -138,17 +140,17 @@ impl Builder {
         let (at, from) = (self.made.elements.len() as u32, from as usize);
         self.made.elements.extend_from_within(from..from + common);
         self.made.elements.extend_from_slice(behind);
-        self.push(Kind::ReadList, key, at, (common + behind.len()) as u32);
+        self.push(MicroOpKind::ReadList, key, at, (common + behind.len()) as u32);
         at
     }
 
     /// It reads a list or a register, with a result that is not known.
-    pub fn unread(&mut self, kind: Kind, key: u32) {
+    pub fn unread(&mut self, kind: MicroOpKind, key: u32) {
         self.push(kind, key, UNREAD, 0);
     }
 
-    fn push(&mut self, kind: Kind, key: u32, value: u32, length: u32) {
-        self.made.ops.push(Micro { kind, key, value, length });
+    fn push(&mut self, kind: MicroOpKind, key: u32, value: u32, length: u32) {
+        self.made.ops.push(MicroOp { kind, key, value, length });
     }
 
     /// The transaction ends; with an unknown outcome it never does.
@@ -180,43 +182,43 @@ impl Builder {
 }
 
 const NONE: u32 = u32::MAX;
-/// Most keys that have a value in common and are found by it.
-const CHAIN: usize = 8;
+/// How many keys that share a value can be found through that value.
+const MAX_CHAIN_LEN: usize = 8;
 
-/// Versions of small values, by value: those that are met together stand together, where a hash
-/// would scatter them.
+/// Versions with small values, indexed by value. This keeps versions that occur together adjacent,
+/// where a hash table would scatter them.
 #[derive(Default)]
-struct Small {
+struct SmallVersions {
     /// Of each value, the version that was made last.
     last: Vec<u32>,
     /// Of each version, the one of the same value that was made before it.
     before: Vec<u32>,
 }
 
-enum Place {
+enum VersionLookup {
     Known(u32),
     New,
     /// The value is not small, or too many keys have it.
     Elsewhere,
 }
 
-impl Small {
+impl SmallVersions {
     #[inline]
-    fn find(&self, made: &Transactions, key: u32, value: i64) -> Place {
+    fn find(&self, made: &Transactions, key: u32, value: i64) -> VersionLookup {
         let Some(&last) = usize::try_from(value).ok().and_then(|value| self.last.get(value)) else {
-            return Place::Elsewhere;
+            return VersionLookup::Elsewhere;
         };
         let mut version = last;
-        for _ in 0..CHAIN {
+        for _ in 0..MAX_CHAIN_LEN {
             if version == NONE {
-                return Place::New;
+                return VersionLookup::New;
             }
             if made.version_key[version as usize] == key {
-                return Place::Known(version);
+                return VersionLookup::Known(version);
             }
             version = self.before[version as usize];
         }
-        Place::Elsewhere
+        VersionLookup::Elsewhere
     }
 
     fn add(&mut self, version: u32, value: i64) {

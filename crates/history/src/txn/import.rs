@@ -1,16 +1,19 @@
+//! Converts imported events with Elle-style micro-operations (list-append or read-write registers)
+//! to transactions.
+
 use base::Time;
 
-use super::{Builder, Kind, Transactions};
-use crate::event::{Event, Events, Functions, Interner, Paired, Value, Wrong};
+use super::{Builder, MicroOpKind, Transactions};
+use crate::event::{Event, EventError, EventPair, Events, Functions, Interner, Value};
 use crate::labels::Labels;
 use crate::operation::Outcome;
 
 /// The transactions of these events: each value is a sequence of `[function key value]`, with
 /// `append` and `r` of lists, or `w` and `r` of registers. A read of a list that returned nil found
 /// it empty. `lists`: whether reads are of lists. If an event names no process, none is known.
-pub fn from_events(events: &Events, lists: bool) -> Result<Transactions, Wrong> {
+pub fn from_events(events: &Events, lists: bool) -> Result<Transactions, EventError> {
     let operations = events.operations()?;
-    let mut import = Import {
+    let mut import = TxnImporter {
         builder: Builder::with_room(events.real_time, operations.len()),
         functions: Functions::default(),
         keys: Interner::default(),
@@ -28,7 +31,7 @@ pub fn from_events(events: &Events, lists: bool) -> Result<Transactions, Wrong> 
         }
         import.transaction(&pair, &mut more)?;
     }
-    let mut transactions = import.builder.finish().map_err(|large| Wrong::new(0, large.to_string()))?;
+    let mut transactions = import.builder.finish().map_err(|large| EventError::new(0, large.to_string()))?;
     transactions.keys = import.keys.names();
     transactions.labels = Labels { sessions, ..events.labels() };
     if anonymous {
@@ -38,23 +41,23 @@ pub fn from_events(events: &Events, lists: bool) -> Result<Transactions, Wrong> 
 }
 
 /// What a micro-operation of this name does; a read is of a register.
-fn kind(name: &str) -> Option<Kind> {
+fn kind(name: &str) -> Option<MicroOpKind> {
     match name {
-        "append" => Some(Kind::Append),
-        "w" | "write" => Some(Kind::Write),
-        "r" | "read" => Some(Kind::Read),
+        "append" => Some(MicroOpKind::Append),
+        "w" | "write" => Some(MicroOpKind::Write),
+        "r" | "read" => Some(MicroOpKind::Read),
         _ => None,
     }
 }
 
-struct Import<'a> {
+struct TxnImporter<'a> {
     builder: Builder,
-    functions: Functions<Kind>,
+    functions: Functions<MicroOpKind>,
     keys: Interner<'a>,
     lists: bool,
     /// The longest list read of each key: lists grow, so that nearly all of another one is known
     /// from it, without looking up a version.
-    longest: Vec<Option<Longest<'a>>>,
+    longest: Vec<Option<LongestRead<'a>>>,
     /// The number that was met last with each key, and its version: what is read was often just
     /// written.
     latest: Vec<Option<(i64, u32)>>,
@@ -62,21 +65,21 @@ struct Import<'a> {
 
 /// A list that was read.
 #[derive(Clone, Copy)]
-struct Longest<'a> {
+struct LongestRead<'a> {
     value: Value<'a>,
     length: usize,
     /// Where its elements begin.
     at: u32,
 }
 
-impl<'a> Import<'a> {
-    fn transaction(&mut self, pair: &Paired<'a>, more: &mut Vec<u32>) -> Result<(), Wrong> {
+impl<'a> TxnImporter<'a> {
+    fn transaction(&mut self, pair: &EventPair<'a>, more: &mut Vec<u32>) -> Result<(), EventError> {
         let time = |event: &Event<'_>| event.time().unwrap_or(0);
         self.builder.begin(pair.session, u64::from(pair.invoked), Time(time(&pair.invoke)));
         let event = pair.complete.as_ref().filter(|_| pair.outcome == Outcome::Ok).unwrap_or(&pair.invoke);
         for micro in pair.value().items() {
             let Some([function, key, value]) = micro.tuple() else {
-                return Err(Wrong::new(
+                return Err(EventError::new(
                     event.at(),
                     format!("expected `[function key value]`, not {}", micro.describe()),
                 ));
@@ -94,28 +97,28 @@ impl<'a> Import<'a> {
         (function, key, value): (Value<'a>, Value<'a>, Value<'a>),
         outcome: Outcome,
         more: &mut Vec<u32>,
-    ) -> Result<(), Wrong> {
+    ) -> Result<(), EventError> {
         let key = self.key(key);
         let kind = function.symbol().and_then(|symbol| self.functions.of(symbol, || kind(function.word()?)));
         match kind {
-            Some(Kind::Append) => {
+            Some(MicroOpKind::Append) => {
                 let version = self.version(key, value);
                 self.builder.append(version);
             }
-            Some(Kind::Write) if self.lists => {
-                let message = "expected `append` or `r`: lists and registers are not judged together";
-                return Err(Wrong::new(event.at(), message));
+            Some(MicroOpKind::Write) if self.lists => {
+                let message = "expected `append` or `r`: lists and registers cannot be checked together";
+                return Err(EventError::new(event.at(), message));
             }
-            Some(Kind::Write) => {
+            Some(MicroOpKind::Write) => {
                 let version = self.version(key, value);
                 self.builder.write(version);
             }
             Some(_) if outcome != Outcome::Ok => {
-                self.builder.unread(if self.lists { Kind::ReadList } else { Kind::Read }, key);
+                self.builder.unread(if self.lists { MicroOpKind::ReadList } else { MicroOpKind::Read }, key);
             }
             Some(_) if self.lists => {
                 if !value.is_nil() && !value.is_sequence() {
-                    return Err(Wrong::new(
+                    return Err(EventError::new(
                         event.at(),
                         format!("expected a list that was read, not {}", value.describe()),
                     ));
@@ -128,7 +131,7 @@ impl<'a> Import<'a> {
             }
             None => {
                 let found = function.describe();
-                return Err(Wrong::new(event.at(), format!("expected `append`, `r` or `w`, not {found}")));
+                return Err(EventError::new(event.at(), format!("expected `append`, `r` or `w`, not {found}")));
             }
         }
         Ok(())
@@ -142,7 +145,7 @@ impl<'a> Import<'a> {
         let at = self.builder.read_list_like(key, longest.map_or(0, |longest| longest.at), common, more);
         let length = common + more.len();
         if longest.is_none_or(|longest| longest.length < length) {
-            self.longest[key as usize] = Some(Longest { value, length, at });
+            self.longest[key as usize] = Some(LongestRead { value, length, at });
         }
     }
 

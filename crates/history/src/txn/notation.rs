@@ -1,6 +1,9 @@
+//! Parses the compact notation for transactions that tests and docs use, such as `x+1`, `x=[1]` and
+//! `x:=1`.
+
 use base::Time;
 
-use super::{Builder, Kind, Transactions};
+use super::{Builder, MicroOpKind, Transactions};
 use crate::operation::Outcome;
 
 /// Reads transactions drawn as on a whiteboard: a line per process, time runs to the right, a
@@ -57,13 +60,13 @@ fn micro(builder: &mut Builder, word: &str) {
     let (key, value) = word.split_once('=').unwrap_or_else(|| panic!("`{word}` is none of x+1, x=[1], x:=1 and x=1"));
     let key = builder.key(key);
     match value.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')) {
-        Some("?") => builder.unread(Kind::ReadList, key),
+        Some("?") => builder.unread(MicroOpKind::ReadList, key),
         Some(list) => {
             let numbers = list.split(',').filter(|word| !word.is_empty()).map(number);
             let elements: Vec<u32> = numbers.map(|value| builder.version(key, value)).collect();
             builder.read_list(key, &elements);
         }
-        None if value == "?" => builder.unread(Kind::Read, key),
+        None if value == "?" => builder.unread(MicroOpKind::Read, key),
         None if value == "nil" => builder.read(key, None),
         None => {
             let version = builder.version(key, number(value));

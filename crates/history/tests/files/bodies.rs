@@ -1,11 +1,12 @@
-//! What does not fit a record: transactions and lists, written beside it and read back as events.
+//! Tests that transactions and lists, which do not fit into a record, are written to the side file
+//! and read back as events.
 
 use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
 use base::{NodeId, ProcessId, Rng, Seed, Time};
-use history::event::Kind;
+use history::event::EventKind;
 use history::{
     Answer, Claim, ClockDomain, Completion, Datum, ErrorKind, Function, Invocation, Phase, Recorder, recorded,
 };
@@ -74,7 +75,7 @@ fn an_operation_that_ends_as_the_next_of_its_process_begins_comes_first() {
     assert_eq!(operations.len(), 4);
     let of_nobody_else = events.iter().position(|event| event.process() == Some(1)).expect("it is there");
     assert!(of_nobody_else < 2, "it touches the first operation, so it is concurrent with it");
-    assert_eq!(events.iter().filter(|event| event.kind() == Kind::Ok).count(), 4);
+    assert_eq!(events.iter().filter(|event| event.kind() == EventKind::Ok).count(), 4);
 }
 
 /// The transaction of this number: its length differs, and a read of it must find what its number
@@ -123,7 +124,7 @@ fn a_kill_at_any_moment_leaves_every_recorded_transaction_whole() {
 
         let events = recorded::events(dir.path()).expect("every record and body can be read");
         for (place, event) in events.iter().enumerate() {
-            let expected = transaction(place as i64 / 2, event.kind() == Kind::Ok);
+            let expected = transaction(place as i64 / 2, event.kind() == EventKind::Ok);
             assert_eq!(event.value().to_string(), recorded_as(&expected), "event {place}");
         }
         whole += events.len();

@@ -1,5 +1,5 @@
-//! The histories in `corpus/histories`: every format is among them, and each can be read, exported
-//! and read again.
+//! Tests that `corpus/histories` covers every format, and that each history there can be imported,
+//! exported and imported again.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};

@@ -1,4 +1,4 @@
-//! Files as other tools, and people, write them.
+//! Tests the import of unusual files that other tools and people write.
 
 use history::event::Events;
 use history::import::{self, Format};

@@ -1,5 +1,5 @@
-//! Importers on damaged files: an error with a place or a history, never a panic; and the same
-//! events from every notation.
+//! Tests that every notation gives the same events, and that a damaged file gives a history or an
+//! error with a position, never a panic.
 
 use base::{Rng, Seed};
 use history::event::{Events, Notation};

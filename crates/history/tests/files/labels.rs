@@ -1,4 +1,4 @@
-//! What a file calls its processes and values is what people are shown.
+//! Tests that reports use the process and value names of the imported file.
 
 use base::ProcessId;
 use history::event::{Events, Notation};

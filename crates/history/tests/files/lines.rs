@@ -1,4 +1,4 @@
-//! Our own JSON Lines hold operations of any object.
+//! Tests that assize's JSON Lines format can hold operations on any object.
 
 use history::event::Events;
 use history::import::{self, Format, ImportOptions};

@@ -1,4 +1,4 @@
-//! Histories as people save them: formats, imports, and what is told of a file that is wrong.
+//! Integration tests of history files: formats, imports, the recorder and error messages.
 
 mod bodies;
 mod corpus;

@@ -1,5 +1,5 @@
-//! The recorder on trial: what it keeps, what survives a kill, and whether its intervals tell the
-//! truth.
+//! Tests the recorder: records read back unchanged, survive a kill, and have intervals that contain
+//! the operation's effect.
 
 use std::path::Path;
 use std::process::{Command, Stdio};

@@ -1,10 +1,10 @@
-//! Every spelling that a tool's own parser accepts gives the same operations, and a completion that
-//! contradicts its invocation is refused.
+//! Tests that all spellings that a tool's own parser accepts give the same operations, and that a
+//! completion that contradicts its invocation is rejected.
 
-use history::event::{Events, Wrong};
+use history::event::{EventError, Events};
 use history::import::{self, Format};
 
-fn read(text: &str) -> Result<Events, Wrong> {
+fn read(text: &str) -> Result<Events, EventError> {
     let format = Format::recognise(text.as_bytes()).unwrap_or_else(|message| panic!("{message}: {text}"));
     import::read(text.as_bytes(), format)
 }

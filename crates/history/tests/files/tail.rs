@@ -1,11 +1,12 @@
-//! Records read while they are written: every event, once, in an order that real time allows.
+//! Tests that a tail yields every event once, in an order consistent with real time, while the
+//! records are being written.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Instant;
 
 use base::{NodeId, ProcessId, Time};
-use history::{Claim, ClockDomain, Completion, ErrorKind, History, Phase, Recorder, Request, Slot, Told};
+use history::{Claim, ClockDomain, Completion, ErrorKind, History, Phase, Recorder, Request, Slot, TailEvent};
 
 fn claim(process: u32, value: u64, sent: u64) -> Claim {
     let (process, node, due) = (ProcessId(process), NodeId(0), Time(sent));
@@ -20,9 +21,9 @@ fn events_are_told_in_the_order_of_time() {
     let mut poll = || {
         let mut events = Vec::new();
         assert!(tail.poll(&mut |told| events.push(told)).unwrap());
-        let show = |told: &Told| match told {
-            Told::Invoked { slot, request, at, .. } => format!("{} +{} in {slot}", at.0, request.argument),
-            Told::Ended { slot, completion, at } => format!("{} -{} in {slot}", at.0, completion.outcome),
+        let show = |told: &TailEvent| match told {
+            TailEvent::Invoked { slot, request, at, .. } => format!("{} +{} in {slot}", at.0, request.argument),
+            TailEvent::Ended { slot, completion, at } => format!("{} -{} in {slot}", at.0, completion.outcome),
         };
         events.iter().map(show).collect::<Vec<_>>()
     };
@@ -62,7 +63,7 @@ fn a_tail_follows_a_writer_at_full_speed() {
     let mut tail = recorder.tail();
     let (epoch, over) = (Instant::now(), AtomicBool::new(false));
     let now = || 1 + epoch.elapsed().as_nanos() as u64;
-    let mut told: Vec<Told> = Vec::new();
+    let mut told: Vec<TailEvent> = Vec::new();
     std::thread::scope(|scope| {
         scope.spawn(|| {
             while !over.load(Ordering::Relaxed) {
@@ -87,12 +88,12 @@ fn a_tail_follows_a_writer_at_full_speed() {
     let (mut last, mut late, mut seen) = (Time(0), 0, Vec::new());
     for event in told {
         match event {
-            Told::Invoked { slot, request, at, .. } => {
+            TailEvent::Invoked { slot, request, at, .. } => {
                 assert!(at >= last, "invocations are in order");
                 last = at;
                 assert_eq!(open.insert(slot, (request, at)), None, "a slot is given once");
             }
-            Told::Ended { slot, completion, at } => {
+            TailEvent::Ended { slot, completion, at } => {
                 late += u64::from(at < last);
                 let (request, sent) = open.remove(&slot).expect("it was invoked");
                 seen.push((request.argument, sent, at, completion));

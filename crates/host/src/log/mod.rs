@@ -30,7 +30,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use base::Bytes;
-use proto::{DiskWrite, Recovered};
+use proto::{DiskWrite, RecoveredState};
 
 pub use format::Batch;
 use format::{BATCH_HEADER, Record, SEGMENT_HEADER, SegmentHeader};
@@ -82,7 +82,7 @@ impl Default for LogOptions {
 #[derive(Clone, Debug, Default)]
 pub struct Opened {
     /// What the disk kept, for the boot.
-    pub recovered: Recovered,
+    pub recovered: RecoveredState,
     /// Bytes of a batch that a crash tore and that were cut; 0 if the tail was clean.
     pub torn_bytes: u64,
 }

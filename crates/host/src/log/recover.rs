@@ -10,7 +10,7 @@ use std::fs::{self, File};
 use std::path::Path;
 
 use base::Bytes;
-use proto::Recovered;
+use proto::RecoveredState;
 
 use super::format::{BATCH_HEADER, BatchHeader, Record, Records, SEGMENT_HEADER, SegmentHeader};
 use super::{LogError, segment};
@@ -69,9 +69,9 @@ impl Replay {
     }
 
     /// What a boot is told.
-    pub fn recovered(&mut self) -> Recovered {
+    pub fn recovered(&mut self) -> RecoveredState {
         let (first_index, log) = (self.first, std::mem::take(&mut self.log).into());
-        Recovered { first_index, log, blobs: self.blobs.clone(), ..Recovered::default() }
+        RecoveredState { first_index, log, blobs: self.blobs.clone(), ..RecoveredState::default() }
     }
 
     fn segment(&mut self, dir: &Path, number: u64, last: bool) -> Result<(), LogError> {

@@ -6,7 +6,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use base::{Bytes, Rng, Seed};
-use proto::{DiskWrite, Recovered};
+use proto::{DiskWrite, RecoveredState};
 
 use super::*;
 
@@ -46,9 +46,9 @@ impl Model {
         }
     }
 
-    fn recovered(&self) -> Recovered {
+    fn recovered(&self) -> RecoveredState {
         let (log, blobs) = (self.log.clone(), self.blobs.clone());
-        Recovered { first_index: self.first, log, blobs, ..Recovered::default() }
+        RecoveredState { first_index: self.first, log, blobs, ..RecoveredState::default() }
     }
 }
 
@@ -165,7 +165,7 @@ fn open_bytes(bytes: &[u8]) -> Result<Opened, LogError> {
     Ok(first)
 }
 
-fn place_of(states: &[Model], recovered: &Recovered) -> Option<usize> {
+fn place_of(states: &[Model], recovered: &RecoveredState) -> Option<usize> {
     states.iter().rposition(|model| model.recovered() == *recovered)
 }
 

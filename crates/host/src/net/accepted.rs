@@ -3,8 +3,8 @@
 use std::io;
 
 use base::NodeId;
-use proto::wire::{Frame, Hello, Kind};
-use proto::{Address, Input, Malformed};
+use proto::wire::{Frame, FrameKind, Hello};
+use proto::{Address, DecodeError, Input};
 use rustix::event::epoll::{self, EventFlags};
 use rustix::fd::OwnedFd;
 use rustix::io::Errno;
@@ -34,20 +34,20 @@ impl Accepted {
     /// What a frame means, given who sent it.
     fn arrival(who: &mut Option<Address>, number: u32, home: Home, frame: Frame) -> Step {
         match (frame, *who) {
-            (Frame::Usual(Kind::Hello, payload), None) => {
+            (Frame::Usual(FrameKind::Hello, payload), None) => {
                 *who = Some(home.admits(number, &payload)?);
                 Ok(None)
             }
-            (Frame::Usual(Kind::Message, message), Some(from)) => {
+            (Frame::Usual(FrameKind::Message, message), Some(from)) => {
                 Ok(Some(Arrival::Input(Input::Message { from, message })))
             }
-            (Frame::Usual(Kind::Probe, _), Some(from @ Address::Client(_))) => Ok(Some(Arrival::Probe(from))),
+            (Frame::Usual(FrameKind::Probe, _), Some(from @ Address::Client(_))) => Ok(Some(Arrival::Probe(from))),
             (Frame::Lie(lies), Some(Address::Client(_))) => Ok(Some(Arrival::Input(Input::Lie(lies)))),
             (Frame::Lied(message), Some(from @ Address::Node(_))) => {
                 Ok(Some(Arrival::Input(Input::Lied { from, message })))
             }
-            (Frame::Usual(kind, _), who) => Err(Malformed(format!("unexpected {kind:?} frame from {who:?}"))),
-            (_, who) => Err(Malformed(format!("unexpected frame from {who:?}"))),
+            (Frame::Usual(kind, _), who) => Err(DecodeError(format!("unexpected {kind:?} frame from {who:?}"))),
+            (_, who) => Err(DecodeError(format!("unexpected frame from {who:?}"))),
         }
     }
 }
@@ -62,22 +62,22 @@ struct Home {
 impl Home {
     /// Who says this hello. A node of another cluster, whose peer had this port before, is turned
     /// away.
-    fn admits(self, number: u32, hello: &[u8]) -> Result<Address, Malformed> {
+    fn admits(self, number: u32, hello: &[u8]) -> Result<Address, DecodeError> {
         let (who, cluster) = hello.split_at_checked(3).unwrap_or((hello, &[]));
         match Hello::decode(who)? {
             Hello::Client => Ok(Address::Client(number)),
             Hello::Node(node) if node.index() >= self.nodes => {
-                Err(Malformed(format!("hello of {node}, which the cluster has not")))
+                Err(DecodeError(format!("hello of {node}, which the cluster has not")))
             }
             Hello::Node(_) if cluster != self.cluster.to_le_bytes() => {
-                Err(Malformed("hello of a node of another cluster".into()))
+                Err(DecodeError("hello of a node of another cluster".into()))
             }
             Hello::Node(node) => Ok(Address::Node(node)),
         }
     }
 }
 
-type Step = Result<Option<Arrival>, Malformed>;
+type Step = Result<Option<Arrival>, DecodeError>;
 
 impl Net {
     pub(super) fn accept(&mut self) -> io::Result<()> {

@@ -3,7 +3,7 @@
 use std::io;
 
 use base::Bytes;
-use proto::wire::{self, Frame, HEADER, Kind};
+use proto::wire::{self, Frame, FrameKind, HEADER};
 use rustix::fd::AsFd;
 use rustix::io::Errno;
 use rustix::net::SendFlags;
@@ -20,7 +20,7 @@ pub(crate) struct Outbox {
 
 impl Outbox {
     /// Adds a frame.
-    pub fn push(&mut self, kind: Kind, payload: &[u8]) {
+    pub fn push(&mut self, kind: FrameKind, payload: &[u8]) {
         wire::put_frame(&mut self.bytes, kind, payload);
     }
 
@@ -124,8 +124,8 @@ impl Inbox {
     pub fn take(
         &mut self,
         arrived: &[u8],
-        mut frame: impl FnMut(Frame) -> Result<(), proto::Malformed>,
-    ) -> Result<(), proto::Malformed> {
+        mut frame: impl FnMut(Frame) -> Result<(), proto::DecodeError>,
+    ) -> Result<(), proto::DecodeError> {
         if self.partial.is_empty() {
             let taken = split(arrived, &mut frame)?;
             self.partial.extend_from_slice(&arrived[taken..]);
@@ -144,8 +144,8 @@ impl Inbox {
 /// Hands over the whole frames at the front of `bytes` and returns their size together.
 fn split(
     bytes: &[u8],
-    frame: &mut impl FnMut(Frame) -> Result<(), proto::Malformed>,
-) -> Result<usize, proto::Malformed> {
+    frame: &mut impl FnMut(Frame) -> Result<(), proto::DecodeError>,
+) -> Result<usize, proto::DecodeError> {
     let mut taken = 0;
     while let Some(size) = wire::frame_size(&bytes[taken..])? {
         // One copy: a message owns its bytes, so an actor that keeps one keeps no buffer alive.
@@ -163,7 +163,7 @@ mod tests {
 
     fn payload(frame: Frame) -> Bytes {
         match frame {
-            Frame::Usual(Kind::Message, payload) => payload,
+            Frame::Usual(FrameKind::Message, payload) => payload,
             other => panic!("{other:?}"),
         }
     }
@@ -181,7 +181,7 @@ mod tests {
     #[test]
     fn frames_arrive_whole_however_they_are_cut() {
         let mut bytes = Vec::new();
-        (0..5u8).for_each(|i| wire::put_frame(&mut bytes, Kind::Message, &vec![i; 1 + usize::from(i) * 3]));
+        (0..5u8).for_each(|i| wire::put_frame(&mut bytes, FrameKind::Message, &vec![i; 1 + usize::from(i) * 3]));
         for step in 1..bytes.len() {
             let mut inbox = Inbox::default();
             let mut seen = Vec::new();
@@ -203,12 +203,12 @@ mod tests {
         theirs.set_nonblocking(true).unwrap();
         let mut outbox = Outbox::default();
         let big = vec![7; 1 << 20];
-        outbox.push(Kind::Message, &big);
+        outbox.push(FrameKind::Message, &big);
         assert!(!outbox.flush(&ours).unwrap(), "the first frame must be partly written");
         let mut dropped = 0;
         for i in 0..100u8 {
             dropped += outbox.make_room(100_000, 4 << 20);
-            outbox.push(Kind::Message, &[i; 100_000]);
+            outbox.push(FrameKind::Message, &[i; 100_000]);
             assert!(outbox.waiting() <= 4 << 20);
         }
         let mut arrived = Vec::new();
@@ -226,7 +226,7 @@ mod tests {
     #[test]
     fn clearing_counts_the_frames_that_did_not_leave() {
         let mut outbox = Outbox::default();
-        (0..3).for_each(|_| outbox.push(Kind::Message, b"x"));
+        (0..3).for_each(|_| outbox.push(FrameKind::Message, b"x"));
         assert_eq!(outbox.clear(), 3);
         assert_eq!(outbox.waiting(), 0);
     }

@@ -14,7 +14,7 @@ use std::net::TcpListener;
 use std::time::Duration;
 
 use base::{Bytes, NodeId, Rng, Time};
-use proto::wire::{Kind, MAX_FRAME};
+use proto::wire::{FrameKind, MAX_FRAME};
 use proto::{Address, Input};
 use rustix::event::Timespec;
 use rustix::event::epoll::{self, CreateFlags, EventData, EventFlags};
@@ -187,7 +187,7 @@ impl Net {
 
     /// Queues a message. One to a client that is gone is dropped.
     pub fn send(&mut self, to: Address, message: &[u8]) {
-        self.queue(to, message.len(), |outbox| outbox.push(Kind::Message, message));
+        self.queue(to, message.len(), |outbox| outbox.push(FrameKind::Message, message));
     }
 
     /// Queues the message of a liar, or what is none.
@@ -197,7 +197,7 @@ impl Net {
 
     /// Queues an observation.
     pub fn answer_probe(&mut self, to: Address, json: &[u8]) {
-        self.queue(to, json.len(), |outbox| outbox.push(Kind::Observation, json));
+        self.queue(to, json.len(), |outbox| outbox.push(FrameKind::Observation, json));
     }
 
     /// Writes what was queued, as far as the sockets take it.

@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use base::{NodeId, Rng, Time};
-use proto::wire::{self, Hello, Kind};
+use proto::wire::{self, FrameKind, Hello};
 use rustix::event::epoll::{self, EventFlags};
 use rustix::fd::OwnedFd;
 use rustix::io::Errno;
@@ -175,7 +175,7 @@ impl Peer {
             return Err(io::ErrorKind::ConnectionRefused.into());
         }
         let mut frame = Vec::with_capacity(16);
-        wire::put_frame(&mut frame, Kind::Hello, &self.hello);
+        wire::put_frame(&mut frame, FrameKind::Hello, &self.hello);
         // A fresh socket has room for a few bytes.
         if rustix::net::send(socket, &frame, SendFlags::NOSIGNAL)? != frame.len() {
             return Err(io::ErrorKind::WriteZero.into());

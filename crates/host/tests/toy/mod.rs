@@ -15,8 +15,8 @@ use std::time::Duration;
 
 use base::{Bytes, NodeId};
 use host::{HostError, Options, Stop, Stopper};
-use proto::wire::{self, Hello, Kind};
-use proto::{Actor, Address, Barrier, Context, Input, Observation, Recovered, TimerId};
+use proto::wire::{self, FrameKind, Hello};
+use proto::{Actor, Address, Barrier, Context, Input, Observation, RecoveredState, TimerId};
 
 const RESEND: TimerId = TimerId(0);
 
@@ -35,7 +35,7 @@ pub struct Toy {
 }
 
 impl Toy {
-    pub fn boot(nodes: usize, me: NodeId, disk: Recovered, ctx: &mut Context<'_, Bytes>) -> Self {
+    pub fn boot(nodes: usize, me: NodeId, disk: RecoveredState, ctx: &mut Context<'_, Bytes>) -> Self {
         let kept = disk.log.len() as u64;
         ctx.out.label(format!("has {kept} values"));
         ctx.out.set_timer(RESEND, Duration::from_millis(20));
@@ -229,18 +229,18 @@ impl Caller {
         stream.set_nodelay(true).unwrap();
         stream.set_read_timeout(Some(Duration::from_secs(10))).unwrap();
         let mut caller = Caller { stream, bytes: Vec::new() };
-        caller.frame(Kind::Hello, &Hello::Client.encode());
+        caller.frame(FrameKind::Hello, &Hello::Client.encode());
         caller
     }
 
-    pub fn frame(&mut self, kind: Kind, payload: &[u8]) {
+    pub fn frame(&mut self, kind: FrameKind, payload: &[u8]) {
         let mut frame = Vec::new();
         wire::put_frame(&mut frame, kind, payload);
         self.stream.write_all(&frame).unwrap();
     }
 
     pub fn say(&mut self, message: &[u8]) {
-        self.frame(Kind::Message, message);
+        self.frame(FrameKind::Message, message);
     }
 
     pub fn hear(&mut self) -> Vec<u8> {

@@ -1,23 +1,25 @@
-//! What must hold of servers that replicate a log under leaders, of whatever library they are made.
+//! Oracles for any library that replicates a log under a leader, including third-party ones.
 //!
-//! A library of somebody else's is held to the contract of consensus, to the properties of its
-//! leaders and to the rules of Raft by saying what it knows of itself: [`Replicates`], two
-//! functions. What it does not know stays `None`, and what that would show is not looked at.
+//! A library implements the two methods of [`LogReplica`] to report its state. It is then checked
+//! against the properties of consensus, of leader election and, optionally, of Raft. A field that
+//! the library cannot report stays `None`, and the invariants that need it are skipped.
 
+#[doc(hidden)]
+pub use crate::compat::consensus_replicas::*;
 use std::hash::{Hash, Hasher};
 use std::time::Duration;
 
 use base::{Fingerprint, NodeId, NodeSet, Time};
 
-use super::clauses::{self, Clauses, Look, Memory};
-use super::{Decides, Instance};
+use super::invariants::{self, ClusterRecord, Invariants, ServerStep};
+use super::{ConsensusNode, Instance};
 use crate::protocol::Oracle;
 
-/// A server of a replicated log that has leaders: Raft and its relatives.
+/// A server of a leader-based replicated log: Raft and its relatives.
 ///
 /// With it come [`oracles`], for every such library, and [`raft_oracles`], for those that follow
 /// Raft.
-pub trait Replicates {
+pub trait LogReplica {
     /// What it would say of itself now.
     fn status(&self) -> ReplicaStatus;
 
@@ -30,7 +32,7 @@ pub trait Replicates {
     }
 }
 
-/// What a server says of itself after a step.
+/// The state that a server reports after a step.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct ReplicaStatus {
     /// The term (ballot, view, epoch) that it is in.
@@ -58,7 +60,7 @@ pub struct ReplicaStatus {
     pub voters: Option<ReplicaVoters>,
 }
 
-/// The servers of which a majority decides; in a joint step, of each half.
+/// The voting servers. A joint configuration needs a majority of each half.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct ReplicaVoters {
     /// Those who decide, or will.
@@ -101,7 +103,7 @@ pub struct LogEntry {
 }
 
 /// An entry of the log is an instance; a leader proposes what it adds to its log.
-impl<S: Replicates> Decides for S {
+impl<S: LogReplica> ConsensusNode for S {
     fn proposed(&self, cursor: u64, tell: &mut dyn FnMut(Instance, u64)) -> u64 {
         let ReplicaStatus { term, leads, log: (first, last), .. } = self.status();
         // What a leader finds in its log when it is elected was proposed by others.
@@ -132,36 +134,36 @@ fn fingerprint(entry: LogEntry) -> u64 {
 /// The contract of consensus, and what every library with leaders promises beside it: election
 /// safety, leader completeness, equal states and equal voters after equal entries, nothing that
 /// goes back, and that whoever is a voter catches up when all is well again.
-pub fn oracles<S: Replicates + 'static>(nodes: usize) -> Vec<Box<dyn Oracle<S>>> {
-    with_contract(nodes, &[clauses::CONTRACT])
+pub fn oracles<S: LogReplica + 'static>(nodes: usize) -> Vec<Box<dyn Oracle<S>>> {
+    with_contract(nodes, &[invariants::LEADER_BASED])
 }
 
 /// The same, and the rules by which Raft keeps these promises (Ongaro & Ousterhout 2014, figures 2
 /// and 3). Whoever breaks a rule does no harm until further things go wrong in one certain order;
 /// so the rules themselves are watched.
-pub fn raft_oracles<S: Replicates + 'static>(nodes: usize) -> Vec<Box<dyn Oracle<S>>> {
-    with_contract(nodes, &[clauses::CONTRACT, clauses::RAFT])
+pub fn raft_oracles<S: LogReplica + 'static>(nodes: usize) -> Vec<Box<dyn Oracle<S>>> {
+    with_contract(nodes, &[invariants::LEADER_BASED, invariants::RAFT])
 }
 
-fn with_contract<S: Replicates + 'static>(nodes: usize, clauses: &'static [Clauses]) -> Vec<Box<dyn Oracle<S>>> {
+fn with_contract<S: LogReplica + 'static>(nodes: usize, clauses: &'static [Invariants]) -> Vec<Box<dyn Oracle<S>>> {
     let mut all = super::oracles(nodes);
-    all.push(Box::new(Replicas { clauses, memory: Memory::new(nodes), broken: "" }));
+    all.push(Box::new(ReplicaOracle { clauses, memory: ClusterRecord::new(nodes), broken: "" }));
     all
 }
 
-/// Holds servers to some clauses, with one memory for all of them.
+/// Checks a list of invariants, which share one record of the cluster.
 #[derive(Clone)]
-struct Replicas {
-    clauses: &'static [Clauses],
-    memory: Memory,
+struct ReplicaOracle {
+    clauses: &'static [Invariants],
+    memory: ClusterRecord,
     /// The clause that was broken last.
     broken: &'static str,
 }
 
-/// How long a server may take to catch up when all is well.
-const REST: Duration = Duration::from_secs(3);
+/// How long a server may take to catch up when there are no faults.
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(3);
 
-impl<S: Replicates + 'static> Oracle<S> for Replicas {
+impl<S: LogReplica + 'static> Oracle<S> for ReplicaOracle {
     fn name(&self) -> &'static str {
         self.broken
     }
@@ -173,7 +175,7 @@ impl<S: Replicates + 'static> Oracle<S> for Replicas {
             return Ok(());
         }
         let new_from = self.memory.mirror(node, &now, server);
-        let look = Look { node, before, now, new_from, server };
+        let look = ServerStep { node, before, now, new_from, server };
         let mut first = Ok(());
         for (name, clause) in self.clauses.iter().copied().flatten() {
             // All of them, to keep up with the server, also when one has spoken already.
@@ -191,7 +193,7 @@ impl<S: Replicates + 'static> Oracle<S> for Replicas {
     }
 
     fn rests_after(&self) -> Option<Duration> {
-        Some(REST)
+        Some(CATCH_UP_TIMEOUT)
     }
 
     fn at_rest(&mut self, _at: Time, node: NodeId, server: &S) -> Result<(), String> {
@@ -211,16 +213,16 @@ impl<S: Replicates + 'static> Oracle<S> for Replicas {
 mod tests {
     use super::*;
 
-    /// A server that says what it is told to say. An entry is its term; an entry of an odd term
-    /// changes the voters.
+    /// A server that reports what the test tells it to. An entry is represented by its term, and an
+    /// odd term means that it changes the voters.
     #[derive(Clone, Default)]
-    struct Parrot {
+    struct ScriptedReplica {
         status: ReplicaStatus,
         log: Vec<u64>,
         matched: u64,
     }
 
-    impl Replicates for Parrot {
+    impl LogReplica for ScriptedReplica {
         fn status(&self) -> ReplicaStatus {
             ReplicaStatus { log: (1, self.log.len() as u64), ..self.status }
         }
@@ -239,21 +241,21 @@ mod tests {
     const N2: NodeId = NodeId(1);
 
     /// A leader of a term, whose log has entries of these terms.
-    fn leader(term: u64, log: &[u64]) -> Parrot {
+    fn leader(term: u64, log: &[u64]) -> ScriptedReplica {
         let voters = Some(ReplicaVoters { incoming: NodeSet::first(3), outgoing: NodeSet::EMPTY });
         let status = ReplicaStatus { term, leads: true, voters, ..ReplicaStatus::default() };
-        Parrot { status, log: log.to_vec(), matched: 0 }
+        ScriptedReplica { status, log: log.to_vec(), matched: 0 }
     }
 
-    fn with(parrot: &Parrot, change: impl FnOnce(&mut ReplicaStatus)) -> Parrot {
+    fn with(parrot: &ScriptedReplica, change: impl FnOnce(&mut ReplicaStatus)) -> ScriptedReplica {
         let mut parrot = parrot.clone();
         change(&mut parrot.status);
         parrot
     }
 
     /// What is said of these steps, and by which clause.
-    fn judged(steps: &[(NodeId, &Parrot)]) -> Vec<String> {
-        let mut oracles = raft_oracles::<Parrot>(3);
+    fn judged(steps: &[(NodeId, &ScriptedReplica)]) -> Vec<String> {
+        let mut oracles = raft_oracles::<ScriptedReplica>(3);
         let mut said = Vec::new();
         for (node, server) in steps {
             for oracle in &mut oracles {
@@ -267,7 +269,8 @@ mod tests {
     #[test]
     fn a_leader_that_commits_what_a_quorum_has_is_right() {
         let first = leader(2, &[2, 2]);
-        let follower = Parrot { status: ReplicaStatus { term: 2, ..ReplicaStatus::default() }, ..first.clone() };
+        let follower =
+            ScriptedReplica { status: ReplicaStatus { term: 2, ..ReplicaStatus::default() }, ..first.clone() };
         let commits = with(&first, |status| status.commit = 2);
         assert_eq!(judged(&[(N1, &first), (N2, &follower), (N1, &commits)]), [""; 0]);
     }
@@ -284,7 +287,7 @@ mod tests {
         assert_eq!(said, [quorum]);
         let said = judged(&[
             (N1, &first),
-            (N2, &Parrot { log: vec![2], ..Parrot::default() }),
+            (N2, &ScriptedReplica { log: vec![2], ..ScriptedReplica::default() }),
             (N1, &commits),
             (N2, &leader(4, &[4])),
         ]);
@@ -294,25 +297,27 @@ mod tests {
         );
 
         let older = leader(4, &[2, 4]);
-        let follower = Parrot { log: vec![2], ..Parrot::default() };
+        let follower = ScriptedReplica { log: vec![2], ..ScriptedReplica::default() };
         let said = judged(&[(N2, &follower), (N1, &older), (N1, &with(&older, |status| status.commit = 1))]);
         assert_eq!(said[1..], ["commits-own-term: n1 leads in term 4 and commits entry 1, which is of term 2"]);
 
         let said = judged(&[(N1, &leader(3, &[3, 3]))]);
         assert_eq!(said, ["one-change-at-a-time: n1 leads with 2 uncommitted changes of voters in its log"]);
 
-        let said =
-            judged(&[(N1, &Parrot { matched: 5, ..first.clone() }), (N1, &Parrot { matched: 4, ..first.clone() })]);
+        let said = judged(&[
+            (N1, &ScriptedReplica { matched: 5, ..first.clone() }),
+            (N1, &ScriptedReplica { matched: 4, ..first.clone() }),
+        ]);
         assert_eq!(said, ["match-monotone: n1 knew n1 to have entry 5, and now only 4"]);
     }
 
     #[test]
     fn who_is_left_behind_when_all_is_well_is_told() {
-        let mut oracle = raft_oracles::<Parrot>(3).pop().expect("the clauses");
+        let mut oracle = raft_oracles::<ScriptedReplica>(3).pop().expect("the clauses");
         let first = with(&leader(2, &[]), |status| status.commit = 7);
         let _ = oracle.after_step(Time::ZERO, N1, &first);
         assert_eq!(oracle.at_rest(Time::ZERO, N1, &first), Ok(()));
-        let said = oracle.at_rest(Time::ZERO, N2, &Parrot::default());
+        let said = oracle.at_rest(Time::ZERO, N2, &ScriptedReplica::default());
         assert_eq!(said, Err("n2 does not catch up: it has entries up to 0 of 7".into()));
     }
 }

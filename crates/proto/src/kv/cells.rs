@@ -1,4 +1,4 @@
-//! Ordered cells, each a value under a key: what every object of the store is made of.
+//! The ordered map in which the key-value store keeps all objects other than registers.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -7,10 +7,10 @@ use std::hash::Hash;
 use base::Fingerprint;
 use history::Datum;
 
-use crate::actor::Malformed;
+use crate::actor::DecodeError;
 
-/// The cells. A key is a list that begins with the object's name, so that an object's cells stand
-/// together.
+/// An ordered map. Each key is a list that starts with the object's name, so an object's cells are
+/// adjacent.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Cells {
     cells: BTreeMap<Datum, Datum>,
@@ -18,32 +18,32 @@ pub(super) struct Cells {
     digest: u64,
 }
 
-/// The cells as somebody may use them: a question changes nothing, whatever it asks.
-pub(super) enum Use<'a> {
+/// Read-only or mutable access to the cells. A query can never change them.
+pub(super) enum CellAccess<'a> {
     Question(&'a Cells),
     Command(&'a mut Cells),
 }
 
-impl std::ops::Deref for Use<'_> {
+impl std::ops::Deref for CellAccess<'_> {
     type Target = Cells;
 
     fn deref(&self) -> &Cells {
         match self {
-            Use::Question(cells) => cells,
-            Use::Command(cells) => cells,
+            CellAccess::Question(cells) => cells,
+            CellAccess::Command(cells) => cells,
         }
     }
 }
 
-impl Use<'_> {
+impl CellAccess<'_> {
     pub(super) fn set(&mut self, key: Datum, value: Datum) {
-        if let Use::Command(cells) = self {
+        if let CellAccess::Command(cells) = self {
             cells.set(key, value);
         }
     }
 
     pub(super) fn remove(&mut self, key: &Datum) -> Option<Datum> {
-        if let Use::Command(cells) = self { cells.remove(key) } else { None }
+        if let CellAccess::Command(cells) = self { cells.remove(key) } else { None }
     }
 }
 
@@ -93,13 +93,13 @@ impl Cells {
     }
 
     /// What [`snapshot`](Self::snapshot) wrote.
-    pub(super) fn restore(bytes: &[u8]) -> Result<Cells, Malformed> {
-        let text = std::str::from_utf8(bytes).map_err(|_| Malformed("a snapshot's cells are no text".into()))?;
+    pub(super) fn restore(bytes: &[u8]) -> Result<Cells, DecodeError> {
+        let text = std::str::from_utf8(bytes).map_err(|_| DecodeError("a snapshot's cells are not text".into()))?;
         let mut cells = Cells::default();
         for line in text.lines() {
             match Datum::parse(line).as_ref().map(Datum::items) {
                 Ok([key, value]) => cells.set(key.clone(), value.clone()),
-                _ => return Err(Malformed(format!("a snapshot has no cell in `{line}`"))),
+                _ => return Err(DecodeError(format!("a snapshot has no cell in `{line}`"))),
             }
         }
         Ok(cells)

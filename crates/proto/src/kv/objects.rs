@@ -1,12 +1,13 @@
-//! The objects that the store serves beside registers, each a few lines over its cells.
+//! The objects that the key-value store serves besides registers: transactions, sets, counters,
+//! queues, locks, logs and accounts.
 //!
-//! A new object is a function and a line in [`OBJECTS`].
+//! To add an object, write one function and list it in [`OBJECTS`].
 
 use history::{Datum, Function};
 
-use super::cells::{Cells, Use};
+use super::cells::{CellAccess, Cells};
 
-/// What is asked of an object.
+/// An operation on an object.
 pub(super) struct Call<'a> {
     /// The object's name and the part of it that is asked: how the keys of its cells begin.
     pub(super) place: [Datum; 2],
@@ -14,11 +15,10 @@ pub(super) struct Call<'a> {
     pub(super) value: &'a Datum,
 }
 
-/// The call has no place here: the state is not such, or the object has no such function. Nothing
-/// has changed.
-pub(super) struct Refused;
+/// The call's precondition failed, or the object has no such function. Nothing was changed.
+pub(super) struct Rejection;
 
-type Serve = fn(&mut Use<'_>, &Call<'_>) -> Result<Datum, Refused>;
+type Serve = fn(&mut CellAccess<'_>, &Call<'_>) -> Result<Datum, Rejection>;
 
 /// Every object, by its name in workloads.
 const OBJECTS: &[(&str, Serve)] = &[
@@ -34,8 +34,8 @@ const OBJECTS: &[(&str, Serve)] = &[
 ];
 
 /// Does what is asked of the object of this name.
-pub(super) fn serve(cells: &mut Use<'_>, object: &str, call: &Call<'_>) -> Result<Datum, Refused> {
-    let (_, serve) = OBJECTS.iter().find(|(name, _)| *name == object).ok_or(Refused)?;
+pub(super) fn serve(cells: &mut CellAccess<'_>, object: &str, call: &Call<'_>) -> Result<Datum, Rejection> {
+    let (_, serve) = OBJECTS.iter().find(|(name, _)| *name == object).ok_or(Rejection)?;
     serve(cells, call)
 }
 
@@ -54,14 +54,14 @@ impl Call<'_> {
 
 /// Reads and writes of cells, all at once: `["append", key, element]`, `["w", key, value]`,
 /// `["r", key, null]`. The answer repeats them with what was read.
-fn transaction(cells: &mut Use<'_>, call: &Call<'_>) -> Result<Datum, Refused> {
+fn transaction(cells: &mut CellAccess<'_>, call: &Call<'_>) -> Result<Datum, Rejection> {
     let steps: Vec<_> = call.value.items().iter().map(|step| step.items()).collect();
     if !steps.iter().all(|step| matches!(step, [kind, _, _] if matches!(kind.text(), Some("append" | "w" | "r")))) {
-        return Err(Refused);
+        return Err(Rejection);
     }
     let mut answers = Vec::with_capacity(steps.len());
     for step in steps {
-        let [kind, key, value] = step else { return Err(Refused) };
+        let [kind, key, value] = step else { return Err(Rejection) };
         let cell = call.part(key.clone());
         let found = cells.get(&cell).cloned().unwrap_or_default();
         let answer = match kind.text() {
@@ -100,7 +100,7 @@ pub(super) fn touched(
     (object.text() == Some("txn")).then_some(touched)
 }
 
-fn set(cells: &mut Use<'_>, call: &Call<'_>) -> Result<Datum, Refused> {
+fn set(cells: &mut CellAccess<'_>, call: &Call<'_>) -> Result<Datum, Rejection> {
     match call.function {
         Function::Add => cells.set(call.part(call.value.clone()), Datum::Nil),
         Function::Remove => drop(cells.remove(&call.part(call.value.clone()))),
@@ -109,27 +109,27 @@ fn set(cells: &mut Use<'_>, call: &Call<'_>) -> Result<Datum, Refused> {
             return Ok(Datum::Integer(i64::from(is_there)));
         }
         Function::Read => return Ok(Datum::list(cells.scan(&call.whole()).map(|(element, _)| element.clone()))),
-        _ => return Err(Refused),
+        _ => return Err(Rejection),
     }
     Ok(Datum::Nil)
 }
 
-fn counter(cells: &mut Use<'_>, call: &Call<'_>) -> Result<Datum, Refused> {
+fn counter(cells: &mut CellAccess<'_>, call: &Call<'_>) -> Result<Datum, Rejection> {
     let sum = cells.number(&call.whole());
     match (call.function, call.value.integer()) {
         (Function::Add, Some(more)) => cells.set(call.whole(), sum.wrapping_add(more).into()),
         (Function::Read, _) => return Ok(sum.into()),
-        _ => return Err(Refused),
+        _ => return Err(Rejection),
     }
     Ok(Datum::Nil)
 }
 
 /// The elements stand under growing numbers, from the one that the object's own cell names.
-fn queue(cells: &mut Use<'_>, call: &Call<'_>) -> Result<Datum, Refused> {
+fn queue(cells: &mut CellAccess<'_>, call: &Call<'_>) -> Result<Datum, Rejection> {
     let ends = cells.get(&call.whole()).cloned().unwrap_or_else(|| [0i64.into(), 0i64.into()].into());
     let [first, next] = [0, 1].map(|end| ends.items().get(end).and_then(Datum::integer).unwrap_or(0));
     let move_to =
-        |cells: &mut Use<'_>, first: i64, next: i64| cells.set(call.whole(), [first.into(), next.into()].into());
+        |cells: &mut CellAccess<'_>, first: i64, next: i64| cells.set(call.whole(), [first.into(), next.into()].into());
     match call.function {
         Function::Enqueue => {
             cells.set(call.part(next), call.value.clone());
@@ -145,23 +145,23 @@ fn queue(cells: &mut Use<'_>, call: &Call<'_>) -> Result<Datum, Refused> {
             move_to(cells, next, next);
             Ok(Datum::list((first..next).filter_map(|place| cells.remove(&call.part(place)))))
         }
-        _ => Err(Refused),
+        _ => Err(Rejection),
     }
 }
 
 /// How many elements of a queue a leader with a planted bug fetches at a time.
-const FETCHED: i64 = 16;
+const PREFETCH_COUNT: i64 = 16;
 
 /// Every queue goes on behind the elements that had been fetched with the last one that was
 /// dequeued.
-pub(super) fn lose_prefetched(cells: &mut Use<'_>) {
+pub(super) fn lose_prefetched(cells: &mut CellAccess<'_>) {
     // A queue's own cell holds where it begins and ends; its elements are numbers.
     let all = [Datum::from("queue")].into();
     let queues = cells.scan(&all).filter(|(_, ends)| ends.items().len() == 2);
     let queues: Vec<(Datum, Datum)> = queues.map(|(key, ends)| (key.clone(), ends.clone())).collect();
     for (key, ends) in queues {
         let [first, next] = [0, 1].map(|end| ends.items()[end].integer().unwrap_or(0));
-        let after = (first + (FETCHED - first % FETCHED) % FETCHED).min(next);
+        let after = (first + (PREFETCH_COUNT - first % PREFETCH_COUNT) % PREFETCH_COUNT).min(next);
         let place = ["queue".into(), key];
         (first..after).for_each(|at| _ = cells.remove(&[place[0].clone(), place[1].clone(), at.into()].into()));
         cells.set(place.into(), [after.into(), next.into()].into());
@@ -169,7 +169,7 @@ pub(super) fn lose_prefetched(cells: &mut Use<'_>) {
 }
 
 /// The cell holds whose the lock is, or nothing, and the last fencing token.
-fn lock(cells: &mut Use<'_>, call: &Call<'_>) -> Result<Datum, Refused> {
+fn lock(cells: &mut CellAccess<'_>, call: &Call<'_>) -> Result<Datum, Rejection> {
     let state = cells.get(&call.whole()).cloned().unwrap_or_default();
     let holder = state.items().first().cloned().unwrap_or_default();
     let token = state.items().get(1).and_then(Datum::integer).unwrap_or(0);
@@ -182,12 +182,12 @@ fn lock(cells: &mut Use<'_>, call: &Call<'_>) -> Result<Datum, Refused> {
             cells.set(call.whole(), [Datum::Nil, token.into()].into());
             Ok(Datum::Nil)
         }
-        _ => Err(Refused),
+        _ => Err(Rejection),
     }
 }
 
 /// A file beside its lock: only the holder of the last token writes.
-fn guarded_file(cells: &mut Use<'_>, call: &Call<'_>) -> Result<Datum, Refused> {
+fn guarded_file(cells: &mut CellAccess<'_>, call: &Call<'_>) -> Result<Datum, Rejection> {
     let content = call.part("content");
     match (call.function, call.value.items()) {
         (Function::Read, _) => Ok(cells.get(&content).cloned().unwrap_or_default()),
@@ -195,7 +195,7 @@ fn guarded_file(cells: &mut Use<'_>, call: &Call<'_>) -> Result<Datum, Refused> 
             let state = cells.get(&call.whole()).cloned().unwrap_or_default();
             match state.items() {
                 [holder, last] if !holder.is_nil() && last == token => cells.set(content, value.clone()),
-                _ => return Err(Refused),
+                _ => return Err(Rejection),
             }
             Ok(Datum::Nil)
         }
@@ -206,8 +206,8 @@ fn guarded_file(cells: &mut Use<'_>, call: &Call<'_>) -> Result<Datum, Refused> 
 /// Append-only logs: `["send", log, value]` answers `["send", log, [offset, value]]`;
 /// `["poll", {log: offset}]` answers `["poll", {log: [[offset, value], ...]}]` with what stands
 /// from there on. `commit` keeps how far a consumer has come, `read` tells it.
-fn log(cells: &mut Use<'_>, call: &Call<'_>) -> Result<Datum, Refused> {
-    const MOST: usize = 16;
+fn log(cells: &mut CellAccess<'_>, call: &Call<'_>) -> Result<Datum, Rejection> {
+    const MAX_POLL_ITEMS: usize = 16;
     let entries =
         |log: &Datum| -> Datum { [call.place[0].clone(), call.place[1].clone(), "log".into(), log.clone()].into() };
     let committed =
@@ -221,7 +221,7 @@ fn log(cells: &mut Use<'_>, call: &Call<'_>) -> Result<Datum, Refused> {
             return Ok(Datum::Nil);
         }
         Function::Send | Function::Poll | Function::Txn => {}
-        _ => return Err(Refused),
+        _ => return Err(Rejection),
     }
     let mut answers = Vec::new();
     for step in call.value.items() {
@@ -236,35 +236,35 @@ fn log(cells: &mut Use<'_>, call: &Call<'_>) -> Result<Datum, Refused> {
             [kind, from] if kind.text() == Some("poll") => {
                 let logs = from.pairs().iter().map(|(log, offset)| {
                     let first = offset.integer().unwrap_or(0);
-                    let found = (first..cells.number(&entries(log))).take(MOST);
+                    let found = (first..cells.number(&entries(log))).take(MAX_POLL_ITEMS);
                     let found = found.filter_map(|at| Some([at.into(), cells.get(&entry(log, at))?.clone()].into()));
                     (log.clone(), Datum::list(found))
                 });
                 [kind.clone(), Datum::Map(logs.collect())].into()
             }
-            _ => return Err(Refused),
+            _ => return Err(Rejection),
         });
     }
     Ok(Datum::list(answers))
 }
 
-/// What every account holds at first.
-const OPENING: i64 = 10;
+/// The initial balance of every account.
+const INITIAL_BALANCE: i64 = 10;
 
 /// `transfer` moves money unless the account would be overdrawn; `read` of a list of accounts tells
 /// what each holds.
-fn bank(cells: &mut Use<'_>, call: &Call<'_>) -> Result<Datum, Refused> {
-    let balance = |cells: &Use<'_>, account: &Datum| {
-        cells.get(&call.part(account.clone())).and_then(Datum::integer).unwrap_or(OPENING)
+fn bank(cells: &mut CellAccess<'_>, call: &Call<'_>) -> Result<Datum, Rejection> {
+    let balance = |cells: &CellAccess<'_>, account: &Datum| {
+        cells.get(&call.part(account.clone())).and_then(Datum::integer).unwrap_or(INITIAL_BALANCE)
     };
     if call.function == Function::Read {
         let accounts = call.value.items().iter();
         return Ok(Datum::map(accounts.map(|account| (account.clone(), balance(cells, account).into()))));
     }
-    let part = |name| call.value.get(name).ok_or(Refused);
-    let (from, to, amount) = (part("from")?, part("to")?, part("amount")?.integer().ok_or(Refused)?);
+    let part = |name| call.value.get(name).ok_or(Rejection);
+    let (from, to, amount) = (part("from")?, part("to")?, part("amount")?.integer().ok_or(Rejection)?);
     if call.function != Function::Transfer || amount < 0 || balance(cells, from) < amount {
-        return Err(Refused);
+        return Err(Rejection);
     }
     for (account, change) in [(from, -amount), (to, amount)] {
         let new = balance(cells, account) + change;
@@ -273,9 +273,9 @@ fn bank(cells: &mut Use<'_>, call: &Call<'_>) -> Result<Datum, Refused> {
     Ok(Datum::Nil)
 }
 
-fn ids(cells: &mut Use<'_>, call: &Call<'_>) -> Result<Datum, Refused> {
+fn ids(cells: &mut CellAccess<'_>, call: &Call<'_>) -> Result<Datum, Rejection> {
     if call.function != Function::Generate {
-        return Err(Refused);
+        return Err(Rejection);
     }
     let next = cells.number(&call.whole()) + 1;
     cells.set(call.whole(), next.into());

@@ -8,7 +8,7 @@ use std::hash::{Hash, Hasher};
 
 use base::{Fingerprint, Rng, Seed, Time};
 use history::Completion;
-use proto::{Actor, Address, Barrier, Context, DiskWrite, Input, Message, Now, Out, Output, Recovered, TimerId};
+use proto::{Actor, Address, Barrier, Context, DiskWrite, Input, Message, Now, Out, Output, RecoveredState, TimerId};
 
 /// The surroundings of a participant.
 #[derive(Clone)]
@@ -25,7 +25,7 @@ pub(super) struct Body<M> {
     durable: Barrier,
     /// Answers that wait for a barrier, in order of barriers.
     waiting: VecDeque<Output<M>>,
-    kept: Recovered,
+    kept: RecoveredState,
     pub unsynced: VecDeque<DiskWrite>,
     /// It stopped by itself, for good.
     pub halted: bool,
@@ -55,7 +55,7 @@ impl<M: Message> Body<M> {
             out: Out::new(),
             durable: Barrier::NONE,
             waiting: VecDeque::new(),
-            kept: Recovered::default(),
+            kept: RecoveredState::default(),
             unsynced: VecDeque::new(),
             halted: false,
         }
@@ -65,7 +65,7 @@ impl<M: Message> Body<M> {
     pub(super) fn boot<A>(
         &mut self,
         effects: &mut Effects<M>,
-        boot: impl FnOnce(Recovered, &mut Context<'_, M>) -> A,
+        boot: impl FnOnce(RecoveredState, &mut Context<'_, M>) -> A,
     ) -> A {
         self.life += 1;
         let (mut rng, disk) = (self.rng(), self.kept.clone());
@@ -152,7 +152,7 @@ impl<M: Message> Body<M> {
     }
 
     fn persist(&mut self, writes: usize) {
-        let Recovered { first_index, log, blobs, .. } = &mut self.kept;
+        let RecoveredState { first_index, log, blobs, .. } = &mut self.kept;
         for write in self.unsynced.drain(..writes) {
             match write {
                 DiskWrite::Append(record) => log.push(record),
@@ -188,7 +188,7 @@ impl<M: Message> Body<M> {
             }
         }
         if crashes {
-            let Recovered { first_index, log, blobs, .. } = &self.kept;
+            let RecoveredState { first_index, log, blobs, .. } = &self.kept;
             (first_index, log, blobs).hash(&mut state);
         }
         self.unsynced.iter().filter(|_| crashes).for_each(|write| write.hash(&mut state));

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use base::{NodeId, Rng, Seed, Time};
-use history::{Action, Request};
+use history::{AdminAction, Request};
 use proto::{Parameters, Target};
 use serde::{Deserialize, Serialize};
 
@@ -203,7 +203,7 @@ impl Case {
     }
 
     /// What each of so many operators asks for while the storm lasts: things of the same kinds.
-    pub(super) fn actions(&self, specimen: &dyn Specimen, operators: usize) -> Vec<Vec<(Action, Target)>> {
+    pub(super) fn actions(&self, specimen: &dyn Specimen, operators: usize) -> Vec<Vec<(AdminAction, Target)>> {
         let mut rng = Seed(self.seed).derive("operator").rng();
         let actions = specimen.actions(&mut rng, self.nodes, operators * ACTIONS);
         actions.chunks(ACTIONS).map(<[_]>::to_vec).collect()

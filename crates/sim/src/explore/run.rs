@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use base::{NodeId, Rng, Seed};
-use history::{Action, Operation, Outcome, Phase, Request};
+use history::{AdminAction, Operation, Outcome, Phase, Request};
 use proto::{Parameters, Target};
 
 use crate::act::Act;
@@ -34,7 +34,7 @@ pub trait Specimen {
 
     /// At most so many things that an operator of such a cluster may ask for, one after another;
     /// none if the protocol has no such things.
-    fn actions(&self, _rng: &mut Rng, _nodes: usize, _most: usize) -> Vec<(Action, Target)> {
+    fn actions(&self, _rng: &mut Rng, _nodes: usize, _most: usize) -> Vec<(AdminAction, Target)> {
         Vec::new()
     }
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 use base::{Bytes, NodeId, Seed, Time};
 use expect_test::{Expect, expect};
 use fault::LinkRule;
-use proto::{Actor, Address, Barrier, Context, Input, Protocol, Recovered, TimerId};
+use proto::{Actor, Address, Barrier, Context, Input, Protocol, RecoveredState, TimerId};
 
 use super::ms;
 use crate::*;
@@ -55,7 +55,7 @@ impl Protocol for Probe {
     type Server = Server;
     type Client = Client;
 
-    fn boot(&self, me: NodeId, _disk: Recovered, ctx: &mut Context<'_, Bytes>) -> Server {
+    fn boot(&self, me: NodeId, _disk: RecoveredState, ctx: &mut Context<'_, Bytes>) -> Server {
         (self.0)(me, ctx, None);
         Server { me, script: self.0, log: Vec::new() }
     }

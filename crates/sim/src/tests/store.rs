@@ -7,7 +7,7 @@ use std::time::Duration;
 use base::{Bytes, NodeId, Time};
 use history::{Completion, ErrorKind, Function, NIL, Request};
 use proto::{
-    Actor, Address, Context, Input, Malformed, Message, Observation, Oracle, Protocol, Recovered, TimerId, Token,
+    Actor, Address, Context, DecodeError, Input, Message, Observation, Oracle, Protocol, RecoveredState, TimerId, Token,
 };
 
 /// The settings of a store.
@@ -35,8 +35,8 @@ impl Message for Mail {
         buffer.extend_from_slice(&value.to_le_bytes());
     }
 
-    fn decode(bytes: &Bytes) -> Result<Self, Malformed> {
-        let wrong = || Malformed(format!("{} bytes", bytes.len()));
+    fn decode(bytes: &Bytes) -> Result<Self, DecodeError> {
+        let wrong = || DecodeError(format!("{} bytes", bytes.len()));
         let word = |at: usize| Some(u32::from_le_bytes(bytes.get(at..at + 4)?.try_into().ok()?));
         let (token, key) = (word(1).ok_or_else(wrong)?, word(5).ok_or_else(wrong)?);
         let value = u64::from_le_bytes(bytes.get(9..17).and_then(|b| b.try_into().ok()).ok_or_else(wrong)?);
@@ -160,7 +160,7 @@ impl Protocol for Store {
     type Server = Server;
     type Client = Client;
 
-    fn boot(&self, me: NodeId, disk: Recovered, _ctx: &mut Context<'_, Mail>) -> Server {
+    fn boot(&self, me: NodeId, disk: RecoveredState, _ctx: &mut Context<'_, Mail>) -> Server {
         let mut values = BTreeMap::new();
         for record in &disk.log {
             let key = u32::from_le_bytes(record[..4].try_into().expect("a record has 12 bytes"));

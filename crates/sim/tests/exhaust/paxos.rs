@@ -11,7 +11,7 @@ use std::hash::{Hash, Hasher};
 
 use base::{Bytes, NodeId};
 use history::{Completion, NIL, Request};
-use proto::{Actor, Address, Context, Input, Malformed, Protocol, Recovered, Target, Token};
+use proto::{Actor, Address, Context, DecodeError, Input, Protocol, RecoveredState, Target, Token};
 use sim::exhaust::{Cluster, Invocations, Scope};
 
 /// Round and server.
@@ -37,7 +37,7 @@ impl proto::Message for Message {
         unreachable!("the search moves messages as they are")
     }
 
-    fn decode(_: &Bytes) -> Result<Self, Malformed> {
+    fn decode(_: &Bytes) -> Result<Self, DecodeError> {
         unreachable!("the search moves messages as they are")
     }
 
@@ -203,7 +203,7 @@ impl Protocol for Paxos {
     type Server = Server;
     type Client = Client;
 
-    fn boot(&self, me: NodeId, _: Recovered, _: &mut Context<'_, Message>) -> Server {
+    fn boot(&self, me: NodeId, _: RecoveredState, _: &mut Context<'_, Message>) -> Server {
         Server {
             me,
             servers: self.servers,

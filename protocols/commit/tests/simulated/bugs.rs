@@ -3,11 +3,11 @@
 
 use crate::common::{all_caught, ask_transactions, judge, judge_transactions, load, lossy, ms, settings, world};
 use check::Verdict;
-use commit::{Planted, Settings};
+use commit::{PlantedBug, Settings};
 use sim::{Failure, FaultMix, Network, Options, Trial};
 
 /// What caught the bug with this seed: the name of an oracle or a model.
-fn catch(bug: Planted, seed: u64) -> Option<String> {
+fn catch(bug: PlantedBug, seed: u64) -> Option<String> {
     let settings = Settings { repeat: ms(20), silence: ms(60), ..settings(4) }.with_bug(Some(bug));
     let nodes = settings.nodes;
     let faults = FaultMix { crash_after_write: 0.01, ..FaultMix::rough() };
@@ -31,5 +31,5 @@ fn catch(bug: Planted, seed: u64) -> Option<String> {
 
 #[test]
 fn every_planted_bug_is_caught_by_what_the_registry_says() {
-    all_caught(Planted::ALL.iter().copied(), Planted::about, |_| 300, catch);
+    all_caught(PlantedBug::ALL.iter().copied(), PlantedBug::about, |_| 300, catch);
 }

@@ -3,11 +3,11 @@
 //! `crates/run/tests/hunt.rs`.
 
 use crate::common::{all_caught, ask, lossy, ms, world};
-use gossip::{Planted, Settings};
+use gossip::{PlantedBug, Settings};
 use sim::{Failure, FaultMix, Network, Options, Trial};
 
 /// What caught the bug with this seed.
-fn catch(bug: Planted, seed: u64) -> Option<String> {
+fn catch(bug: PlantedBug, seed: u64) -> Option<String> {
     let settings =
         Settings { bug: Some(bug), period: ms(50), timeout: ms(20), suspicion: 1, interest: 0.1, ..Settings::new(4) };
     let network = Network { tail: (0.05, ms(100)), loss: 0.1, ..Network::lossy() };
@@ -25,6 +25,6 @@ fn catch(bug: Planted, seed: u64) -> Option<String> {
 
 #[test]
 fn every_planted_bug_is_caught_by_what_the_registry_says() {
-    let seen = Planted::ALL.iter().copied().filter(|bug| *bug != Planted::AnswersFromMemory);
-    all_caught(seen, Planted::about, |_| 100, catch);
+    let seen = PlantedBug::ALL.iter().copied().filter(|bug| *bug != PlantedBug::AnswersFromMemory);
+    all_caught(seen, PlantedBug::about, |_| 100, catch);
 }

@@ -6,7 +6,7 @@ use proto::Access;
 
 use super::holder::{Deed, Doing, Held, Holder};
 use super::{Client, Ctx, Errand, path_of};
-use crate::bugs::Planted;
+use crate::bugs::PlantedBug;
 use crate::command::{Command, Condition, Question, Reply, number};
 use crate::marks::Mark;
 
@@ -41,7 +41,7 @@ impl Client {
         let Some(holder) = self.holders.get_mut(name).filter(|holder| !holder.stands_still()) else {
             return Step::Rest;
         };
-        let is_sure = now < holder.sure_until || settings.has(Planted::DeafHolder) && holder.is_open;
+        let is_sure = now < holder.sure_until || settings.has(PlantedBug::DeafHolder) && holder.is_open;
         let Some(Doing { key, since, deed, errand: None, .. }) = &mut holder.doing else { return Step::Rest };
         let (key, session) = (*key, holder.session);
         let command = |command: Command| Step::Send(Access::Command(command.encode()));
@@ -55,7 +55,7 @@ impl Client {
         };
         match deed {
             Deed::Acquire(_) if !holder.is_open => {
-                let planted = settings.bug.map_or(0, Planted::bit);
+                let planted = settings.bug.map_or(0, PlantedBug::bit);
                 command(Command::Open { session, listener, lease: settings.lease, planted })
             }
             Deed::Acquire(mode) => {
@@ -70,7 +70,7 @@ impl Client {
             }
             Deed::Got(token, known) => {
                 let (token, known) = (*token, *known);
-                if !is_sure && !settings.has(Planted::LeaseUnchecked) {
+                if !is_sure && !settings.has(PlantedBug::LeaseUnchecked) {
                     return Step::Rest;
                 }
                 if !is_sure {
@@ -91,7 +91,7 @@ impl Client {
                 if !std::mem::replace(is_checked, true) && falls_still() {
                     return Step::Rest;
                 }
-                let fences = settings.fencing && !settings.has(Planted::UnfencedWrite);
+                let fences = settings.fencing && !settings.has(PlantedBug::UnfencedWrite);
                 let condition = if fences { Condition::Sequencer(*token) } else { Condition::None };
                 let content = Bytes::copy_from_slice(&value.to_le_bytes());
                 command(Command::Write { path: path_of(key), content, condition, ephemeral: None })
@@ -227,7 +227,7 @@ impl Client {
         if now >= *sure_until {
             ctx.out.mark(Mark::Jeopardy.number());
         }
-        if now >= *sure_until + grace && !self.settings.has(Planted::DeafHolder) {
+        if now >= *sure_until + grace && !self.settings.has(PlantedBug::DeafHolder) {
             return self.lose(ctx, name);
         }
         self.advance(ctx, name);

@@ -3,13 +3,13 @@
 use std::time::Duration;
 
 use base::{Bytes, Time};
-use proto::Malformed;
+use proto::DecodeError;
 use proto::codec::{Reader, put, put_bytes};
 
 use super::{Lock, LockService, Node, Session};
 use crate::command::{Mode, nanos, text};
 
-type Read<T> = Result<T, Malformed>;
+type Read<T> = Result<T, DecodeError>;
 
 pub(super) fn write(service: &LockService) -> Bytes {
     let LockService { time, instances, generations, nodes, locks, sessions, events: _ } = service;

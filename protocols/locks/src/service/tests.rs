@@ -6,7 +6,7 @@ use base::{Bytes, Time};
 use proto::StateMachine;
 
 use super::{LockService, STEP};
-use crate::bugs::Planted;
+use crate::bugs::PlantedBug;
 use crate::command::{Command, Condition, Mode, Question, Reply};
 
 const LEASE: Duration = Duration::from_secs(2);
@@ -151,7 +151,7 @@ fn a_snapshot_restores_the_same_state_and_a_cut_one_is_refused() {
 
 #[test]
 fn a_dead_waiter_gets_the_lock_only_with_its_bug() {
-    for (planted, holder) in [(0, 3), (Planted::DeadWaiter.bit(), 2)] {
+    for (planted, holder) in [(0, 3), (PlantedBug::DeadWaiter.bit(), 2)] {
         let mut service = LockService::default();
         (1..=3).for_each(|session| {
             service.execute(Command::Open { session, listener: 0, lease: LEASE, planted });

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use crate::common::{all_caught, judge, load, lossy, ms, world};
 use check::Verdict;
-use paxos::{Planted, Settings};
+use paxos::{PlantedBug, Settings};
 use sim::{Failure, FaultMix, Network, Options, Trial};
 
 /// Where a bug is hunted: the cluster, what strikes, and on which network and disks.
@@ -19,7 +19,7 @@ struct Hunt {
 }
 
 /// What suits most bugs: rough faults, rivals for a single key, and crashes near writes.
-fn hunt(bug: Planted) -> Hunt {
+fn hunt(bug: PlantedBug) -> Hunt {
     let rough = Hunt {
         settings: Settings { bug: Some(bug), ..Settings::new(3) },
         faults: FaultMix { crash_after_write: 0.01, ..FaultMix::rough() },
@@ -30,19 +30,19 @@ fn hunt(bug: Planted) -> Hunt {
     };
     match bug {
         // A crash between the promise to one proposer and the accept of another, which comes late.
-        Planted::PromiseNotSaved => Hunt {
+        PlantedBug::PromiseNotSaved => Hunt {
             faults: FaultMix { crash: (ms(60), (ms(1), ms(5))), ..FaultMix::none() },
             network: Network { tail: (0.3, ms(60)), ..rough.network },
             ..rough
         },
         // A crash between an answer and the write that it should have waited for.
-        Planted::AcceptNotSaved | Planted::BallotReused => Hunt {
+        PlantedBug::AcceptNotSaved | PlantedBug::BallotReused => Hunt {
             faults: FaultMix { crash: (ms(300), (ms(1), ms(10))), crash_after_write: 0.1, ..FaultMix::none() },
             sync: (ms(5), ms(40)),
             ..rough
         },
         // The disk is gone between a promise or an acceptance and what builds on it.
-        Planted::WipedVotes => Hunt {
+        PlantedBug::WipedVotes => Hunt {
             faults: FaultMix {
                 wipe: (ms(200), (ms(1), ms(20))),
                 partition: (ms(300), (ms(20), ms(200))),
@@ -52,7 +52,7 @@ fn hunt(bug: Planted) -> Hunt {
             ..rough
         },
         // The disk refuses a write, and later the memory is gone too.
-        Planted::DiskErrorIgnored => Hunt {
+        PlantedBug::DiskErrorIgnored => Hunt {
             faults: FaultMix {
                 fail_disk: (ms(150), (ms(1), ms(10))),
                 crash: (ms(200), (ms(1), ms(10))),
@@ -62,20 +62,20 @@ fn hunt(bug: Planted) -> Hunt {
             ..rough
         },
         // Several ballots with values of their own, each at a minority.
-        Planted::FirstAcceptedWins | Planted::OneBallot => Hunt {
+        PlantedBug::FirstAcceptedWins | PlantedBug::OneBallot => Hunt {
             settings: Settings { nodes: 5, prepare_quorum: 3, accept_quorum: 3, ..rough.settings },
             network: Network { loss: 0.1, ..rough.network },
             ..rough
         },
         // Answers that arrive twice while the other side of a partition goes on.
-        Planted::AcksCountedTwice => Hunt {
+        PlantedBug::AcksCountedTwice => Hunt {
             settings: Settings { nodes: 5, prepare_quorum: 3, accept_quorum: 3, ..rough.settings },
             faults: FaultMix { partition: (ms(200), (ms(20), ms(200))), ..FaultMix::none() },
             network: Network { duplicate: 0.3, ..rough.network },
             ..rough
         },
         // Acceptances that come when their proposer is at the next instance, and cannot be heard.
-        Planted::AcksOfAnyInstance => Hunt {
+        PlantedBug::AcksOfAnyInstance => Hunt {
             settings: Settings { nodes: 5, prepare_quorum: 3, accept_quorum: 3, repeat: ms(5), ..rough.settings },
             faults: FaultMix::none(),
             network: Network { tail: (0.3, ms(60)), duplicate: 0.3, ..rough.network },
@@ -87,7 +87,7 @@ fn hunt(bug: Planted) -> Hunt {
 }
 
 /// What caught the bug with this seed: the name of an oracle or a model.
-fn catch(bug: Planted, seed: u64) -> Option<String> {
+fn catch(bug: PlantedBug, seed: u64) -> Option<String> {
     let Hunt { settings, faults, network, sync, keys, clients } = hunt(bug);
     let mut options = Options { network, ..lossy(seed) };
     options.disk.sync = sync;
@@ -102,5 +102,5 @@ fn catch(bug: Planted, seed: u64) -> Option<String> {
 
 #[test]
 fn every_planted_bug_is_caught_by_what_the_registry_says() {
-    all_caught(Planted::ALL.iter().copied(), Planted::about, |_| 500, catch);
+    all_caught(PlantedBug::ALL.iter().copied(), PlantedBug::about, |_| 500, catch);
 }

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use base::NodeId;
 use history::Request;
-use paxos::{PaxosRegister, Planted, Settings};
+use paxos::{PaxosRegister, PlantedBug, Settings};
 use proto::Target;
 use sim::exhaust::{Cluster, Disk, Limits, Report, Scope, ladder, search};
 
@@ -21,7 +21,7 @@ fn read(node: u16) -> (Request, Target) {
     (Request::read(0), only(node))
 }
 
-fn run(bug: Option<Planted>, scope: Scope, states: u64) -> Report {
+fn run(bug: Option<PlantedBug>, scope: Scope, states: u64) -> Report {
     let settings = Settings { bug, ..Settings::new(scope.servers) };
     let cluster = Cluster::new(PaxosRegister::new(settings), scope).expect("its actors can be copied and hashed");
     assert!(cluster.unchecked().is_empty(), "every oracle is asked");
@@ -51,16 +51,16 @@ fn small_clusters_keep_their_promises_in_every_state() {
 fn small_scopes_find_these_bugs() {
     let scopes: BTreeMap<&str, Scope> = ladder().into_iter().collect();
     for (bug, scope, property, steps) in [
-        (Planted::AcceptsBelowPromise, "rivals", "agreement", 12),
-        (Planted::AcceptDoesNotPromise, "rivals", "accepted-within-promise", 5),
-        (Planted::PromiseHidesAccepted, "rivals", "agreement", 12),
-        (Planted::OwnValueFirst, "rivals", "agreement", 12),
-        (Planted::OneBallot, "rivals", "agreement", 12),
-        (Planted::BallotTies, "rivals", "agreement", 12),
-        (Planted::QuorumsDisjoint, "rivals", "agreement", 4),
-        (Planted::ReadSkipsInFlight, "readers", "linearizable", 12),
-        (Planted::ReadLocal, "readers", "linearizable", 10),
-        (Planted::AcceptNotSaved, "crash", "linearizable", 17),
+        (PlantedBug::AcceptsBelowPromise, "rivals", "agreement", 12),
+        (PlantedBug::AcceptDoesNotPromise, "rivals", "accepted-within-promise", 5),
+        (PlantedBug::PromiseHidesAccepted, "rivals", "agreement", 12),
+        (PlantedBug::OwnValueFirst, "rivals", "agreement", 12),
+        (PlantedBug::OneBallot, "rivals", "agreement", 12),
+        (PlantedBug::BallotTies, "rivals", "agreement", 12),
+        (PlantedBug::QuorumsDisjoint, "rivals", "agreement", 4),
+        (PlantedBug::ReadSkipsInFlight, "readers", "linearizable", 12),
+        (PlantedBug::ReadLocal, "readers", "linearizable", 10),
+        (PlantedBug::AcceptNotSaved, "crash", "linearizable", 17),
     ] {
         let report = run(Some(bug), scopes[scope].clone(), 300_000);
         let found = report.counterexample.unwrap_or_else(|| panic!("{bug:?} is not found"));
@@ -72,7 +72,7 @@ fn small_scopes_find_these_bugs() {
 #[test]
 fn a_counterexample_is_told_step_by_step() {
     let scope = Scope::new(3, vec![vec![write(1, 0)], vec![write(2, 1)]]);
-    let report = run(Some(Planted::QuorumsDisjoint), scope, 10_000);
+    let report = run(Some(PlantedBug::QuorumsDisjoint), scope, 10_000);
     let found = report.counterexample.expect("it is found");
     // In which order the two clients ask does not matter, and may change with the protocol.
     let lines: BTreeSet<&str> = found.lines.iter().map(String::as_str).collect();

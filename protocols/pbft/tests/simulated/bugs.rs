@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use crate::common::{all_caught, judge, load, lossy, ms, settings, world};
 use check::Verdict;
-use pbft::{Planted, Settings};
+use pbft::{PlantedBug, Settings};
 use sim::{Failure, FaultMix, Network, Options, Trial};
 
 /// Where a bug is hunted: the cluster, what strikes, and on which network and disks.
@@ -17,7 +17,7 @@ struct Hunt {
 }
 
 /// What suits most bugs: rough faults, impatient servers, and messages that come late.
-fn hunt(bug: Planted) -> Hunt {
+fn hunt(bug: PlantedBug) -> Hunt {
     let rough = Hunt {
         settings: Settings { bug: Some(bug), view_timeout: ms(40), ..settings(4) },
         faults: FaultMix { crash_after_write: 0.01, ..FaultMix::rough() },
@@ -26,17 +26,17 @@ fn hunt(bug: Planted) -> Hunt {
     };
     match bug {
         // A crash between a vote and the write that it should have waited for.
-        Planted::VotesNotSaved => Hunt {
+        PlantedBug::VotesNotSaved => Hunt {
             faults: FaultMix { crash: (ms(100), (ms(1), ms(10))), crash_after_write: 0.1, ..FaultMix::none() },
             sync: (ms(5), ms(40)),
             ..rough
         },
         // States are taken over all the time, by servers that were away.
-        Planted::ForgetsReplies => {
+        PlantedBug::ForgetsReplies => {
             Hunt { settings: Settings { checkpoint_every: 2, repeat: ms(20), ..rough.settings }, ..rough }
         }
         // Of four, any two share a server with a quorum. Of six, two need not.
-        Planted::NewViewTooSoon => Hunt {
+        PlantedBug::NewViewTooSoon => Hunt {
             settings: Settings { nodes: 6, ..rough.settings },
             faults: FaultMix { partition: (ms(200), (ms(50), ms(400))), ..FaultMix::none() },
             ..rough
@@ -46,7 +46,7 @@ fn hunt(bug: Planted) -> Hunt {
 }
 
 /// What caught the bug with this seed: the name of an oracle or a model.
-fn catch(bug: Planted, seed: u64) -> Option<String> {
+fn catch(bug: PlantedBug, seed: u64) -> Option<String> {
     let Hunt { settings, faults, network, sync } = hunt(bug);
     let mut options = Options { network, ..lossy(seed) };
     options.disk.sync = sync;
@@ -61,5 +61,5 @@ fn catch(bug: Planted, seed: u64) -> Option<String> {
 
 #[test]
 fn every_planted_bug_is_caught_by_what_the_registry_says() {
-    all_caught(Planted::ALL.iter().copied(), Planted::about, |_| 500, catch);
+    all_caught(PlantedBug::ALL.iter().copied(), PlantedBug::about, |_| 500, catch);
 }

@@ -2,13 +2,13 @@
 //! is broken, and work goes on.
 
 use crate::common::{judge, load, lossy, ms, settings, world};
-use base::{Lie, Lies, NodeId};
+use base::{ByzantineMode, ByzantineModes, NodeId};
 use check::Verdict;
 use proto::Target;
 use sim::{FaultMix, Trial};
 
 /// How often somebody acted on a lie.
-fn run(seed: u64, lies: Lies) -> u64 {
+fn run(seed: u64, lies: ByzantineModes) -> u64 {
     let mut world = world(settings(4), lossy(seed));
     // Whoever asks one server alone is told what that one says.
     let load = load(seed, 4, 3);
@@ -30,13 +30,13 @@ fn run(seed: u64, lies: Lies) -> u64 {
 #[test]
 fn one_liar_among_four_breaks_nothing() {
     let times: u64 = std::env::var("SEEDS").ok().and_then(|text| text.parse().ok()).unwrap_or(1);
-    let alone = Lie::ALL.map(|lie| Lies::NONE.with(lie));
-    for lies in alone.into_iter().chain([Lies::ALL]) {
+    let alone = ByzantineMode::ALL.map(|lie| ByzantineModes::NONE.with(lie));
+    for lies in alone.into_iter().chain([ByzantineModes::ALL]) {
         let believed: u64 = (0..4 * times).map(|seed| run(seed, lies)).sum();
         println!("{lies}: {believed} acted on");
         assert_eq!(
             believed == 0,
-            lies == Lies::NONE.with(Lie::Withhold),
+            lies == ByzantineModes::NONE.with(ByzantineMode::Withhold),
             "{lies}: what is not said cannot be acted on"
         );
     }

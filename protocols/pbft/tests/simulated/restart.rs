@@ -7,7 +7,7 @@ use base::{NodeId, Rng, Seed, Time};
 use pbft::keys::{Keys, Signer, Simulated};
 use pbft::{Message, Replica, Request, Settings};
 use proto::kv::Kv;
-use proto::{Access, Actor, Address, Context, DiskWrite, Input, Now, Out, Output, Recovered, TimerId};
+use proto::{Access, Actor, Address, Context, DiskWrite, Input, Now, Out, Output, RecoveredState, TimerId};
 
 use crate::common::ms;
 
@@ -30,13 +30,13 @@ impl Servers {
     fn new() -> Self {
         let mut all = Servers { servers: Vec::new(), rng: Rng::new(Seed(1)), now: Now::default() };
         for node in NodeId::all(SERVERS) {
-            let server = all.boot(node, Recovered::default());
+            let server = all.boot(node, RecoveredState::default());
             all.servers.push(server);
         }
         all
     }
 
-    fn boot(&mut self, node: NodeId, disk: Recovered) -> Replica<Kv> {
+    fn boot(&mut self, node: NodeId, disk: RecoveredState) -> Replica<Kv> {
         let mut out = Out::new();
         Replica::boot(node, settings(), disk, &mut Context { now: self.now, rng: &mut self.rng, out: &mut out })
     }
@@ -107,7 +107,7 @@ fn a_place_that_a_view_has_taken_over_stays_taken_after_a_restart() {
 
     let told = Input::Message { from: Address::Node(LIAR), message: Message::NewView(Arc::clone(&begun)) };
     let written = all.step(NodeId(0), told);
-    let mut disk = Recovered::default();
+    let mut disk = RecoveredState::default();
     let first = written.into_iter().find_map(|output| match output {
         Output::Write { write: DiskWrite::Put { name, bytes }, .. } => Some((name.into_owned(), bytes)),
         _ => None,

@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::hash::{Hash, Hasher};
 
-use base::{Fingerprint, NodeId, NodeSet, Table, Time};
+use base::{Fingerprint, NodeId, NodeSet, StableMap, Time};
 use proto::{Oracle, StateMachine};
 
 use crate::log::Log;
@@ -92,7 +92,7 @@ struct Chains {
     /// By index, what came first: a term and its hash. A term of 0 is none. Most indices never have
     /// another.
     first: Vec<(u64, u64)>,
-    others: Table<(u64, u64), u64>,
+    others: StableMap<(u64, u64), u64>,
 }
 
 impl Chains {
@@ -185,7 +185,10 @@ impl Logs {
             let Some(entry) = log.entry(index) else { break };
             chain = base::mix(chain, digest(&entry));
             if self.chains.get_or_insert((index, entry.term), chain) != chain {
-                return Err(format!("{node} has another log than others up to entry {index} of term {}", entry.term));
+                return Err(format!(
+                    "{node} has a different log from the others up to entry {index} of term {}",
+                    entry.term
+                ));
             }
             *end = End { at: (index, entry.term), chain };
         }

@@ -1,6 +1,6 @@
 //! Terms, votes and offices.
 
-use base::{NodeId, Table, Time};
+use base::{NodeId, StableMap, Time};
 use proto::{Oracle, StateMachine};
 
 use crate::oracle::{COMMIT, OFFICE, PROGRESS, STATE, Watcher};
@@ -38,7 +38,7 @@ impl<S: StateMachine> Oracle<Replica<S>> for ComesBack {
 /// At most one leader in a term.
 #[derive(Clone, Debug, Default, Hash)]
 struct ElectionSafety {
-    leaders: Table<u64, NodeId>,
+    leaders: StableMap<u64, NodeId>,
 }
 
 impl<S: StateMachine> Oracle<Replica<S>> for ElectionSafety {

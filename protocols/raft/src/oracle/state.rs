@@ -50,7 +50,7 @@ impl<S: StateMachine> Oracle<Replica<S>> for States {
             return Ok(());
         }
         self.broken = "state-machine-safety";
-        Err(format!("{node} is in another state than others after entry {}", server.applied()))
+        Err(format!("{node} has a different state from the others after entry {}", server.applied()))
     }
 
     fn after_crash(&mut self, _at: Time, node: NodeId) {

@@ -7,10 +7,10 @@ use crate::common::{actions, all_caught, judge, load, lossy, ms, settings, world
 use base::{NodeId, NodeSet};
 use check::Verdict;
 use fault::LinkRule;
-use history::{Action, Request};
+use history::{AdminAction, Request};
 use proto::kv::Kv;
-use proto::{Address, Context, Protocol, Recovered, Target};
-use raft::{Client, Message, Planted, RaftKv, Replica, Settings};
+use proto::{Address, Context, Protocol, RecoveredState, Target};
+use raft::{Client, Message, PlantedBug, RaftKv, Replica, Settings};
 use sim::{Clock, Disk, Failure, FaultMix, Network, Options, Trial, Unsynced, Violation, World};
 
 /// Where a bug is hunted: the cluster, what strikes, and on which network, disks and clocks.
@@ -31,7 +31,7 @@ struct Hunt {
 }
 
 /// What suits most bugs: rough faults, and crashes near writes.
-fn hunt(bug: Planted) -> Hunt {
+fn hunt(bug: PlantedBug) -> Hunt {
     let rough = Hunt {
         settings: settings(3, Some(bug)),
         faults: FaultMix { crash_after_write: 0.01, ..FaultMix::rough() },
@@ -47,7 +47,7 @@ fn hunt(bug: Planted) -> Hunt {
     match bug {
         // Two candidates at once, and a crash of the voter between them: neither is likely unless
         // it is made so.
-        Planted::VoteInTwoWrites | Planted::VoteNotSaved => Hunt {
+        PlantedBug::VoteInTwoWrites | PlantedBug::VoteNotSaved => Hunt {
             settings: Settings { election_timeout: ms(100)..=ms(120), ..rough.settings },
             faults: FaultMix { crash: (ms(500), (ms(1), ms(5))), crash_after_write: 0.2, ..FaultMix::none() },
             network: Network { tail: (0.2, ms(100)), ..rough.network },
@@ -56,13 +56,13 @@ fn hunt(bug: Planted) -> Hunt {
             ..rough
         },
         // Split votes, and answers that come late.
-        Planted::PreVoteCounts => Hunt {
+        PlantedBug::PreVoteCounts => Hunt {
             settings: Settings { election_timeout: ms(100)..=ms(104), ..rough.settings },
             faults: FaultMix { crash: (ms(300), (ms(1), ms(10))), crash_after_write: 0.2, ..FaultMix::rough() },
             network: Network { tail: (0.1, ms(400)), ..rough.network },
             ..rough
         },
-        Planted::StaleVoteReply => Hunt {
+        PlantedBug::StaleVoteReply => Hunt {
             settings: Settings { election_timeout: ms(100)..=ms(104), nodes: 5, ..rough.settings },
             faults: FaultMix { crash: (ms(200), (ms(50), ms(300))), ..FaultMix::none() },
             network: Network { tail: (0.3, ms(500)), ..rough.network },
@@ -71,7 +71,7 @@ fn hunt(bug: Planted) -> Hunt {
         },
         // Figure 8 of the paper: leaders that last for a few messages, and one entry under way at a
         // time.
-        Planted::OldTermCommit => Hunt {
+        PlantedBug::OldTermCommit => Hunt {
             settings: Settings { append_bytes: 1, nodes: 5, ..rough.settings },
             faults: FaultMix {
                 crash: (ms(200), (ms(20), ms(200))),
@@ -83,7 +83,7 @@ fn hunt(bug: Planted) -> Hunt {
             ..rough
         },
         // An entry a message, so that some arrive and some do not.
-        Planted::CommitUnchecked | Planted::AcksUnchecked => Hunt {
+        PlantedBug::CommitUnchecked | PlantedBug::AcksUnchecked => Hunt {
             settings: Settings { append_bytes: 1, nodes: 5, ..rough.settings },
             faults: FaultMix {
                 crash: (ms(700), (ms(50), ms(500))),
@@ -93,7 +93,7 @@ fn hunt(bug: Planted) -> Hunt {
             ..rough
         },
         // A deposed leader that does not know it, and acknowledgements that come late.
-        Planted::ReadUnconfirmed | Planted::ReadContextReused => Hunt {
+        PlantedBug::ReadUnconfirmed | PlantedBug::ReadContextReused => Hunt {
             settings: Settings { heartbeat: ms(20), election_timeout: ms(200)..=ms(400), ..rough.settings },
             faults: FaultMix::none(),
             network: Network { tail: (0.1, ms(1500)), ..rough.network },
@@ -104,45 +104,45 @@ fn hunt(bug: Planted) -> Hunt {
             ..rough
         },
         // The leader and some followers reach different entries, one at a time.
-        Planted::StaleOrder => Hunt {
+        PlantedBug::StaleOrder => Hunt {
             settings: Settings { append_bytes: 1, nodes: 5, ..rough.settings },
             network: Network { latency: (ms(1), ms(30)), tail: (0.1, ms(300)), ..rough.network },
             sync: (ms(1), ms(40)),
             ..rough
         },
         // Snapshots all the time, and messages of before that come late or twice.
-        Planted::BoundaryOffByOne
-        | Planted::AppendsBlindlyAtZero
-        | Planted::OldSnapshotTruncates
-        | Planted::SnapshotSetsTerm
-        | Planted::IndexBeforeApply
-        | Planted::FlushesUncommitted
-        | Planted::CommitNotSynced => Hunt {
+        PlantedBug::BoundaryOffByOne
+        | PlantedBug::AppendsBlindlyAtZero
+        | PlantedBug::OldSnapshotTruncates
+        | PlantedBug::SnapshotSetsTerm
+        | PlantedBug::IndexBeforeApply
+        | PlantedBug::FlushesUncommitted
+        | PlantedBug::CommitNotSynced => Hunt {
             settings: snapshots,
             network: Network { tail: (0.3, ms(300)), duplicate: 0.3, ..rough.network },
             ..rough
         },
         // A leader that is cut off goes on for a few entries, while others commit fewer, and put
         // them in a snapshot.
-        Planted::SnapshotKeepsConflict => Hunt {
+        PlantedBug::SnapshotKeepsConflict => Hunt {
             settings: snapshots,
             faults: FaultMix { partition: (ms(200), (ms(100), ms(500))), ..FaultMix::none() },
             clients: 15,
             think: ms(30),
             ..rough
         },
-        Planted::CompactsBeforeSnapshot => {
+        PlantedBug::CompactsBeforeSnapshot => {
             Hunt { settings: snapshots, faults: FaultMix { crash_after_write: 0.2, ..FaultMix::none() }, ..rough }
         }
-        Planted::LeavesJointEarly => {
+        PlantedBug::LeavesJointEarly => {
             Hunt { settings: Settings { nodes: 5, ..rough.settings }, operator: Some(ms(200)), ..rough }
         }
         // An even number of members, of which two leaders take one out each: see `change_twice`.
-        Planted::ChangesBeforeNoop => {
+        PlantedBug::ChangesBeforeNoop => {
             Hunt { settings: Settings { nodes: 4, ..rough.settings }, faults: FaultMix::none(), ..rough }
         }
         // Everybody but the old leader hears of the new one at once: see `hand_over_unheard`.
-        Planted::LeaseOutlivesTransfer => Hunt {
+        PlantedBug::LeaseOutlivesTransfer => Hunt {
             settings: Settings { lease_drift: Some(0.1), ..rough.settings },
             faults: FaultMix::none(),
             network: Network { latency: (ms(0), ms(2)), ..Network::reliable() },
@@ -152,7 +152,7 @@ fn hunt(bug: Planted) -> Hunt {
         },
         // A leader that sleeps while others elect another, and is cut off from them when it wakes
         // up.
-        Planted::LeaseByTicks => Hunt {
+        PlantedBug::LeaseByTicks => Hunt {
             settings: Settings { lease_drift: Some(0.1), ..rough.settings },
             faults: FaultMix {
                 pause: (ms(150), (ms(150), ms(400))),
@@ -162,14 +162,14 @@ fn hunt(bug: Planted) -> Hunt {
             clients: 30,
             ..rough
         },
-        Planted::TransferOutlivesOffice => Hunt { operator: Some(ms(100)), progress: true, ..rough },
+        PlantedBug::TransferOutlivesOffice => Hunt { operator: Some(ms(100)), progress: true, ..rough },
         // What is told, and lost in the next crash.
-        Planted::LeaderCountsUnsynced => Hunt {
+        PlantedBug::LeaderCountsUnsynced => Hunt {
             faults: FaultMix { crash: (ms(300), (ms(1), ms(100))), crash_after_write: 0.1, ..FaultMix::none() },
             sync: (ms(5), ms(40)),
             ..rough
         },
-        Planted::IgnoresDiskErrors => Hunt {
+        PlantedBug::IgnoresDiskErrors => Hunt {
             faults: FaultMix {
                 crash: (ms(300), (ms(1), ms(100))),
                 fail_disk: (ms(200), (ms(1), ms(10))),
@@ -182,12 +182,12 @@ fn hunt(bug: Planted) -> Hunt {
 }
 
 /// What caught the bug with this seed: the name of an oracle or a model.
-fn catch(bug: Planted, seed: u64) -> Option<String> {
+fn catch(bug: PlantedBug, seed: u64) -> Option<String> {
     catch_with(bug, Some(bug), seed)
 }
 
 /// The same where it would be hunted, with another bug planted, or none.
-fn catch_with(bug: Planted, planted: Option<Planted>, seed: u64) -> Option<String> {
+fn catch_with(bug: PlantedBug, planted: Option<PlantedBug>, seed: u64) -> Option<String> {
     let Hunt { settings, faults, network, sync, cut_off, clients, think, operator, progress } = hunt(bug);
     let mut options = Options { network, ..lossy(seed) };
     options.disk.sync = sync;
@@ -204,10 +204,10 @@ fn catch_with(bug: Planted, planted: Option<Planted>, seed: u64) -> Option<Strin
     if let Some(pause) = operator {
         world.operate((pause, pause * 3), actions(seed, nodes, 5_000));
     }
-    if bug == Planted::LeaseOutlivesTransfer {
+    if bug == PlantedBug::LeaseOutlivesTransfer {
         let _ = (1..=10).try_for_each(|late| hand_over_unheard(&mut world, ms(late)));
     }
-    if bug == Planted::ChangesBeforeNoop {
+    if bug == PlantedBug::ChangesBeforeNoop {
         let _ = (0..10).try_for_each(|_| change_twice(&mut world));
     }
     let storm = ms(if cut_off { 1_500 } else { 10_000 });
@@ -235,7 +235,7 @@ fn hand_over_unheard(world: &mut World, late: Duration) -> Result<(), Violation>
     world.run_for(ms(500))?;
     let Some(old) = world.leader() else { return Ok(()) };
     let others: Vec<NodeId> = NodeId::all(world.servers()).filter(|node| *node != old).collect();
-    world.administer(operator, Action::Transfer(others[0]), Target::Node(old));
+    world.administer(operator, AdminAction::Transfer(others[0]), Target::Node(old));
     world.run_for(late)?;
     others.iter().for_each(|from| world.set_link(Address::Node(*from), Address::Node(old), LinkRule::CUT));
     world.run_for(ms(300))?;
@@ -257,13 +257,13 @@ fn change_twice(world: &mut World) -> Result<(), Violation> {
         world.drop_kind(Address::Node(*from), Address::Node(others[0]), "append");
     }
     world.partition(&[vec![old], others.clone()]);
-    world.administer(one, Action::Members(all.without(NodeSet::only(others[2]))), Target::Node(old));
+    world.administer(one, AdminAction::Members(all.without(NodeSet::only(others[2]))), Target::Node(old));
     world.run_until(ms(1_000), |world| world.leader().is_some_and(|leader| leader != old))?;
     let Some(new) = world.leader().filter(|leader| *leader != old && *leader != others[0]) else {
         world.heal();
         return Ok(());
     };
-    world.administer(two, Action::Members(all.without(NodeSet::only(old))), Target::Node(new));
+    world.administer(two, AdminAction::Members(all.without(NodeSet::only(old))), Target::Node(new));
     let rest = others.iter().copied().filter(|node| *node != others[0]).collect();
     world.heal();
     world.partition(&[vec![old, others[0]], rest]);
@@ -274,15 +274,15 @@ fn change_twice(world: &mut World) -> Result<(), Violation> {
 
 #[test]
 fn every_planted_bug_is_caught_by_what_the_registry_says() {
-    let of_registers = Planted::ALL.iter().copied().filter(|bug| !OF_OTHER_OBJECTS.contains(bug));
+    let of_registers = PlantedBug::ALL.iter().copied().filter(|bug| !OF_OTHER_OBJECTS.contains(bug));
     // Figure 8 takes five events in one order, and a stale vote a tie: rare even where they are
     // hunted.
-    let seeds = |bug| if bug == Planted::OldTermCommit { 3_000 } else { 500 };
-    all_caught(of_registers, Planted::about, seeds, catch);
+    let seeds = |bug| if bug == PlantedBug::OldTermCommit { 3_000 } else { 500 };
+    all_caught(of_registers, PlantedBug::about, seeds, catch);
 }
 
 /// What clients must ask more than registers to see: `crates/run/tests/hunt.rs` catches these.
-const OF_OTHER_OBJECTS: &[Planted] = &[Planted::WriteSkew, Planted::LostElement];
+const OF_OTHER_OBJECTS: &[PlantedBug] = &[PlantedBug::WriteSkew, PlantedBug::LostElement];
 
 #[test]
 fn bugs_of_other_objects_show_in_no_history_of_registers() {
@@ -295,7 +295,7 @@ fn bugs_of_other_objects_show_in_no_history_of_registers() {
 
 #[test]
 fn the_same_conditions_raise_no_alarm_without_a_bug() {
-    for (&bug, seed) in Planted::ALL.iter().zip(0..) {
+    for (&bug, seed) in PlantedBug::ALL.iter().zip(0..) {
         assert_eq!(catch_with(bug, None, seed), None, "where {} is hunted, seed {seed}", bug.about().name);
     }
 }
@@ -303,14 +303,14 @@ fn the_same_conditions_raise_no_alarm_without_a_bug() {
 /// From outside, without oracles, as on a real cluster: what clients saw is enough.
 #[test]
 fn the_checker_alone_catches_the_bugs_of_the_red_plans() {
-    for bug in [Planted::StaleRead, Planted::LostWrite, Planted::Forgets] {
+    for bug in [PlantedBug::StaleRead, PlantedBug::LostWrite, PlantedBug::Forgets] {
         let invalid = (0..20).filter(|&seed| is_invalid(Some(bug), seed)).count();
         assert!(invalid >= 19, "{}: {invalid} of 20", bug.about().name);
     }
     assert_eq!((0..20).filter(|&seed| is_invalid(None, seed)).count(), 0, "the same without a bug");
 }
 
-fn is_invalid(bug: Option<Planted>, seed: u64) -> bool {
+fn is_invalid(bug: Option<PlantedBug>, seed: u64) -> bool {
     // A network that is faster than the disks, as on loopback: what is not synced is acknowledged
     // meanwhile.
     let network = Network { latency: (ms(0), ms(2)), ..Network::reliable() };
@@ -341,7 +341,7 @@ impl Protocol for Blind {
     type Server = Replica<Kv>;
     type Client = Client<Kv>;
 
-    fn boot(&self, me: NodeId, disk: Recovered, ctx: &mut Context<'_, Message>) -> Replica<Kv> {
+    fn boot(&self, me: NodeId, disk: RecoveredState, ctx: &mut Context<'_, Message>) -> Replica<Kv> {
         self.0.boot(me, disk, ctx)
     }
 

@@ -5,15 +5,15 @@
 mod worlds;
 
 use base::{NodeId, NodeSet, Rng, Seed};
-use history::{Action, History, Request};
+use history::{AdminAction, History, Request};
 use proto::Target;
-use raft::{Planted, RaftKv, Settings};
+use raft::{PlantedBug, RaftKv, Settings};
 use sim::{Network, Options, World};
 
 pub use worlds::{all_caught, ms};
 
 /// The timeouts of the workload *raft-faults*: a few times the network's latency.
-pub fn settings(nodes: usize, bug: Option<Planted>) -> Settings {
+pub fn settings(nodes: usize, bug: Option<PlantedBug>) -> Settings {
     Settings { heartbeat: ms(30), election_timeout: ms(100)..=ms(200), bug, ..Settings::new(nodes) }
 }
 
@@ -57,7 +57,7 @@ pub fn load(seed: u64, nodes: usize) -> impl Fn(u64) -> Option<(Request, Target)
 
 /// What an operator asks for, again and again: members out of `nodes` (never fewer than two),
 /// leaders, snapshots.
-pub fn actions(seed: u64, nodes: usize, count: u64) -> Vec<(Action, Target)> {
+pub fn actions(seed: u64, nodes: usize, count: u64) -> Vec<(AdminAction, Target)> {
     let action = |index| {
         let mut rng = Rng::new(Seed(seed ^ 0x0b5e55ed).nth(index));
         let node = NodeId(rng.below(nodes as u64) as u16);
@@ -68,10 +68,10 @@ pub fn actions(seed: u64, nodes: usize, count: u64) -> Vec<(Action, Target)> {
                 while members.count() < size {
                     members.insert(NodeId(rng.below(nodes as u64) as u16));
                 }
-                (Action::Members(members), Target::Leader)
+                (AdminAction::Members(members), Target::Leader)
             }
-            6..=8 => (Action::Transfer(node), Target::Leader),
-            _ => (Action::Compact, Target::Only(node)),
+            6..=8 => (AdminAction::Transfer(node), Target::Leader),
+            _ => (AdminAction::Compact, Target::Only(node)),
         }
     };
     (0..count).map(action).collect()

@@ -4,10 +4,12 @@ use crate::common::settings;
 use base::{Bytes, NodeId, Rng, Seed, Time};
 use history::{Completion, NIL, Request};
 use proto::client::{ActorClient, Client, Effect, Effects};
-use proto::{Actor, Address, Context, Input, Now, Out, Output, Protocol, Recovered, Target, TimerId, Token, Wired};
+use proto::{
+    Actor, Address, Context, EncodedActor, Input, Now, Out, Output, Protocol, RecoveredState, Target, TimerId, Token,
+};
 use raft::{RaftKv, Replica};
 
-type Server = Wired<Replica<proto::kv::Kv>>;
+type Server = EncodedActor<Replica<proto::kv::Kv>>;
 
 /// Gives one input to a server whose disk is always done, and returns what it says to clients.
 fn give(server: &mut Server, rng: &mut Rng, out: &mut Out<Bytes>, input: Input<Bytes>) -> Vec<Bytes> {
@@ -33,13 +35,13 @@ fn give(server: &mut Server, rng: &mut Rng, out: &mut Out<Bytes>, input: Input<B
 fn an_operation_travels_as_frames_and_comes_back_as_a_completion() {
     let raft = RaftKv::new(settings(1, None));
     let (mut rng, mut out) = (Rng::new(Seed(1)), Out::new());
-    let boot = |ctx: &mut Context<'_, _>| raft.boot(NodeId(0), Recovered::default(), ctx);
+    let boot = |ctx: &mut Context<'_, _>| raft.boot(NodeId(0), RecoveredState::default(), ctx);
     let mut ctx = Context { now: Now::default(), rng: &mut rng, out: &mut out };
-    let mut server = Wired::boot(&mut ctx, boot);
+    let mut server = EncodedActor::boot(&mut ctx, boot);
     give(&mut server, &mut rng, &mut out, Input::Timer(TimerId(0)));
     assert_eq!(server.observe().role, "leader");
 
-    let mut client = ActorClient::new(1, 8, Rng::new(Seed(2)), |ctx| Wired::boot(ctx, |ctx| raft.client(ctx)));
+    let mut client = ActorClient::new(1, 8, Rng::new(Seed(2)), |ctx| EncodedActor::boot(ctx, |ctx| raft.client(ctx)));
     let mut ask = |request: Request| {
         let mut effects = Effects::default();
         client.invoke(Time(1), Token(7), &request, Target::Leader, &mut effects);
@@ -51,7 +53,7 @@ fn an_operation_travels_as_frames_and_comes_back_as_a_completion() {
             answers.extend(give(&mut server, &mut rng, &mut out, Input::Message { from, message }));
         }
         let mut bytes = Vec::new();
-        answers.iter().for_each(|answer| proto::wire::put_frame(&mut bytes, proto::wire::Kind::Message, answer));
+        answers.iter().for_each(|answer| proto::wire::put_frame(&mut bytes, proto::wire::FrameKind::Message, answer));
         effects.clear();
         assert_eq!(client.receive(Time(2), NodeId(0), &bytes, &mut effects), bytes.len());
         effects.effects
@@ -65,7 +67,7 @@ fn frames(bytes: &Bytes) -> Vec<Bytes> {
     let (mut at, mut messages) = (0, Vec::new());
     while let Ok(Some(size)) = proto::wire::frame_size(&bytes[at..]) {
         let (kind, payload) = proto::wire::open_frame(&bytes.slice(at..at + size)).expect("a frame");
-        if kind == proto::wire::Kind::Message {
+        if kind == proto::wire::FrameKind::Message {
             messages.push(payload);
         }
         at += size;

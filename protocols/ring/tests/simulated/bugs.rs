@@ -3,11 +3,11 @@
 
 use crate::common::{all_caught, asks, judge, lossy, ms, world};
 use check::Verdict;
-use ring_kv::{Planted, Settings};
+use ring_kv::{PlantedBug, Settings};
 use sim::{Failure, FaultMix, Network, Options, Trial};
 
 /// What caught the bug with this seed: the name of an oracle or a model.
-fn catch(bug: Planted, seed: u64) -> Option<String> {
+fn catch(bug: PlantedBug, seed: u64) -> Option<String> {
     let nodes = 3 + seed as usize % 3;
     let settings = Settings { bug: Some(bug), ..Settings::new(nodes) };
     let faults = FaultMix {
@@ -35,5 +35,5 @@ fn catch(bug: Planted, seed: u64) -> Option<String> {
 
 #[test]
 fn every_planted_bug_is_caught_by_what_the_registry_says() {
-    all_caught(Planted::ALL.iter().copied(), Planted::about, |_| 300, catch);
+    all_caught(PlantedBug::ALL.iter().copied(), PlantedBug::about, |_| 300, catch);
 }

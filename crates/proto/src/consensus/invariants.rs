@@ -1,20 +1,20 @@
-//! The clauses that servers of a replicated log are held to, a function each, and what they
-//! remember.
+//! The invariants of a replicated log, one function each, and the state that they keep between
+//! steps.
 
 use std::collections::VecDeque;
 
-use base::{NodeId, NodeSet, Table};
+use base::{NodeId, NodeSet, StableMap};
 
-use super::replicas::{ReplicaStatus, ReplicaVoters, Replicates};
+use super::replicas::{LogReplica, ReplicaStatus, ReplicaVoters};
 
-/// Looks at a server after a step. An error is a violation, in one sentence.
-pub(super) type Clause = fn(&mut Memory, &Look<'_>) -> Result<(), String>;
+/// Checks a server after a step. An error describes the violation in one sentence.
+pub(super) type Invariant = fn(&mut ClusterRecord, &ServerStep<'_>) -> Result<(), String>;
 
-/// Some of them, with their names.
-pub(super) type Clauses = &'static [(&'static str, Clause)];
+/// A list of named invariants.
+pub(super) type Invariants = &'static [(&'static str, Invariant)];
 
-/// What every library with leaders promises.
-pub(super) const CONTRACT: Clauses = &[
+/// The invariants of every leader-based library.
+pub(super) const LEADER_BASED: Invariants = &[
     ("election-safety", election_safety),
     ("leader-completeness", leader_completeness),
     ("state-machine-safety", state_machine_safety),
@@ -22,8 +22,8 @@ pub(super) const CONTRACT: Clauses = &[
     ("monotone", monotone),
 ];
 
-/// What those promise that follow Raft.
-pub(super) const RAFT: Clauses = &[
+/// The additional invariants of Raft.
+pub(super) const RAFT: Invariants = &[
     ("one-vote-a-term", one_vote_a_term),
     ("log-matching", log_matching),
     ("commits-own-term", commits_own_term),
@@ -33,18 +33,18 @@ pub(super) const RAFT: Clauses = &[
     ("match-monotone", match_monotone),
 ];
 
-/// A server after a step.
-pub(super) struct Look<'a> {
+/// A server's status before and after a step.
+pub(super) struct ServerStep<'a> {
     pub node: NodeId,
     /// After the step before, in this life.
     pub before: Option<ReplicaStatus>,
     pub now: ReplicaStatus,
     /// The first index of its log that is new.
     pub new_from: u64,
-    pub server: &'a dyn Replicates,
+    pub server: &'a dyn LogReplica,
 }
 
-impl Look<'_> {
+impl ServerStep<'_> {
     /// Whether it has just come into office.
     fn is_elected(&self) -> bool {
         self.now.leads && !self.led_before()
@@ -66,17 +66,17 @@ impl Look<'_> {
     }
 }
 
-/// What is known of all servers.
+/// What the oracle has seen of all servers.
 #[derive(Clone, Debug, Default, Hash)]
-pub(super) struct Memory {
-    nodes: Vec<Known>,
+pub(super) struct ClusterRecord {
+    nodes: Vec<ServerRecord>,
     /// By term, who led.
-    leaders: Table<u64, NodeId>,
+    leaders: StableMap<u64, NodeId>,
     /// By index and term of an entry: what it holds, and the term of the entry before it.
-    entries: Table<(u64, u64), (u64, Option<u64>)>,
+    entries: StableMap<(u64, u64), (u64, Option<u64>)>,
     /// By the index that was applied last: digests of states, and voters.
-    states: Table<u64, u64>,
-    voters: Table<u64, ReplicaVoters>,
+    states: StableMap<u64, u64>,
+    voters: StableMap<u64, ReplicaVoters>,
     /// The highest index that anybody has committed.
     commit: u64,
     /// The last committed entry (index, term) and the term of the server that was first seen to
@@ -84,9 +84,9 @@ pub(super) struct Memory {
     committed: Option<(u64, u64, u64)>,
 }
 
-/// What is known of a server.
+/// What the oracle has seen of one server.
 #[derive(Clone, Debug, Default, Hash)]
-struct Known {
+struct ServerRecord {
     is_alive: bool,
     status: ReplicaStatus,
     /// Entries up to this one are in its snapshot.
@@ -97,7 +97,7 @@ struct Known {
     matched: Vec<Option<u64>>,
 }
 
-impl Known {
+impl ServerRecord {
     /// Whether an entry is in its log or its snapshot.
     fn has(&self, index: u64, term: u64) -> bool {
         index.checked_sub(self.base + 1).is_none_or(|place| self.terms.get(place as usize) == Some(&term))
@@ -109,10 +109,10 @@ impl Known {
     }
 }
 
-impl Memory {
+impl ClusterRecord {
     pub(super) fn new(nodes: usize) -> Self {
-        let known = Known { matched: vec![None; nodes], ..Known::default() };
-        Memory { nodes: vec![known; nodes], ..Memory::default() }
+        let known = ServerRecord { matched: vec![None; nodes], ..ServerRecord::default() };
+        ClusterRecord { nodes: vec![known; nodes], ..ClusterRecord::default() }
     }
 
     pub(super) fn before(&self, node: NodeId) -> Option<ReplicaStatus> {
@@ -121,7 +121,7 @@ impl Memory {
     }
 
     /// Brings the terms of a server's log up to date, and returns the first index that is new.
-    pub(super) fn mirror(&mut self, node: NodeId, now: &ReplicaStatus, server: &dyn Replicates) -> u64 {
+    pub(super) fn mirror(&mut self, node: NodeId, now: &ReplicaStatus, server: &dyn LogReplica) -> u64 {
         let known = &mut self.nodes[node.index()];
         let ((first, last), base) = (now.log, now.log.0.saturating_sub(1));
         match base.checked_sub(known.base) {
@@ -143,7 +143,7 @@ impl Memory {
     }
 
     /// Takes note of what the clauses have seen.
-    pub(super) fn learn(&mut self, look: &Look<'_>) {
+    pub(super) fn learn(&mut self, look: &ServerStep<'_>) {
         let commit = look.now.commit;
         if commit > self.commit {
             self.commit = commit;
@@ -156,14 +156,14 @@ impl Memory {
     /// entries that nobody else has and its disk may have lost: the only voter of a cluster is
     /// elected before its disk knows.
     pub(super) fn forget_life(&mut self, node: NodeId) {
-        let Known { base, status, .. } = self.nodes[node.index()];
+        let ServerRecord { base, status, .. } = self.nodes[node.index()];
         self.nodes[node.index()].is_alive = false;
         if status.leads && status.may_forget_term && self.leaders.get(&status.term) == Some(&node) {
             self.leaders.remove(&status.term);
         }
         for index in status.durable.unwrap_or(u64::MAX).max(base).saturating_add(1)..=status.log.1 {
             let Some(&term) = self.nodes[node.index()].terms.get((index - base - 1) as usize) else { return };
-            let has = |other: &Known| other.has(index, term);
+            let has = |other: &ServerRecord| other.has(index, term);
             if !NodeId::all(self.nodes.len()).any(|other| other != node && has(&self.nodes[other.index()])) {
                 self.entries.remove(&(index, term));
             }
@@ -183,7 +183,7 @@ impl Memory {
 }
 
 /// At most one server leads in a term.
-fn election_safety(memory: &mut Memory, look: &Look<'_>) -> Result<(), String> {
+fn election_safety(memory: &mut ClusterRecord, look: &ServerStep<'_>) -> Result<(), String> {
     if !look.is_elected() {
         return Ok(());
     }
@@ -196,28 +196,28 @@ fn election_safety(memory: &mut Memory, look: &Look<'_>) -> Result<(), String> {
 
 /// Who is elected has every entry that was committed in an earlier term. By log matching, having
 /// the last is having them all.
-fn leader_completeness(memory: &mut Memory, look: &Look<'_>) -> Result<(), String> {
+fn leader_completeness(memory: &mut ClusterRecord, look: &ServerStep<'_>) -> Result<(), String> {
     let Some((index, term, by)) = memory.committed.filter(|_| look.is_elected()) else { return Ok(()) };
     let has = index < look.now.log.0 || look.term_of(index) == Some(term);
     if has || by >= look.now.term {
         return Ok(());
     }
-    let Look { node, now, .. } = look;
+    let ServerStep { node, now, .. } = look;
     Err(format!("{node} was elected in term {} without entry {index} of term {term}, committed in term {by}", now.term))
 }
 
 /// Who has applied the same entries is in the same state, whether these came one by one or in a
 /// snapshot.
-fn state_machine_safety(memory: &mut Memory, look: &Look<'_>) -> Result<(), String> {
+fn state_machine_safety(memory: &mut ClusterRecord, look: &ServerStep<'_>) -> Result<(), String> {
     let (Some(index), Some(digest)) = (look.now.applied, look.now.state) else { return Ok(()) };
     match *memory.states.get_or_insert(index, digest) {
         known if known == digest => Ok(()),
-        _ => Err(format!("{} is in another state than others after entry {index}", look.node)),
+        _ => Err(format!("{} has a different state from the others after entry {index}", look.node)),
     }
 }
 
 /// And so is who decides.
-fn same_voters(memory: &mut Memory, look: &Look<'_>) -> Result<(), String> {
+fn same_voters(memory: &mut ClusterRecord, look: &ServerStep<'_>) -> Result<(), String> {
     let (Some(index), Some(voters)) = (look.now.applied, look.now.voters) else { return Ok(()) };
     match *memory.voters.get_or_insert(index, voters) {
         known if known == voters => Ok(()),
@@ -229,7 +229,7 @@ fn same_voters(memory: &mut Memory, look: &Look<'_>) -> Result<(), String> {
 
 /// Within a life term, commit index and applied index do not go back; and what is applied is
 /// committed.
-fn monotone(_: &mut Memory, look: &Look<'_>) -> Result<(), String> {
+fn monotone(_: &mut ClusterRecord, look: &ServerStep<'_>) -> Result<(), String> {
     let (node, now, before) = (look.node, look.now, look.before.unwrap_or_default());
     let applied = [before, now].map(|status| status.applied.unwrap_or(0));
     let all = [("term", before.term, now.term), ("commit index", before.commit, now.commit)];
@@ -239,13 +239,13 @@ fn monotone(_: &mut Memory, look: &Look<'_>) -> Result<(), String> {
         }
     }
     if applied[1] > now.commit {
-        return Err(format!("{node} has applied entry {}, and committed is {}", applied[1], now.commit));
+        return Err(format!("{node} has applied entry {}, but the commit index is {}", applied[1], now.commit));
     }
     Ok(())
 }
 
 /// A server does not change its vote within a term.
-fn one_vote_a_term(_: &mut Memory, look: &Look<'_>) -> Result<(), String> {
+fn one_vote_a_term(_: &mut ClusterRecord, look: &ServerStep<'_>) -> Result<(), String> {
     let (node, term) = (look.node, look.now.term);
     let Some(first) = look.before.filter(|before| before.term == term).and_then(|before| before.vote) else {
         return Ok(());
@@ -259,7 +259,7 @@ fn one_vote_a_term(_: &mut Memory, look: &Look<'_>) -> Result<(), String> {
 
 /// Logs that have an entry of the same index and term are the same up to there: each such entry
 /// holds the same and follows the same.
-fn log_matching(memory: &mut Memory, look: &Look<'_>) -> Result<(), String> {
+fn log_matching(memory: &mut ClusterRecord, look: &ServerStep<'_>) -> Result<(), String> {
     for index in look.new_from..=look.now.log.1 {
         let Some(entry) = look.server.entry(index) else { continue };
         let before = look.term_of(index - 1);
@@ -267,7 +267,10 @@ fn log_matching(memory: &mut Memory, look: &Look<'_>) -> Result<(), String> {
         let follows_another = before.is_some() && term_before.is_some() && before != *term_before;
         if *value != entry.value || follows_another {
             let node = look.node;
-            return Err(format!("{node} has another log than others up to entry {index} of term {}", entry.term));
+            return Err(format!(
+                "{node} has a different log from the others up to entry {index} of term {}",
+                entry.term
+            ));
         }
         *term_before = term_before.or(before);
     }
@@ -276,7 +279,7 @@ fn log_matching(memory: &mut Memory, look: &Look<'_>) -> Result<(), String> {
 
 /// A leader commits by counting replicas only entries of its own term, and with them all before
 /// (paper §5.4.2).
-fn commits_own_term(_: &mut Memory, look: &Look<'_>) -> Result<(), String> {
+fn commits_own_term(_: &mut ClusterRecord, look: &ServerStep<'_>) -> Result<(), String> {
     let (node, now) = (look.node, look.now);
     if !look.led_before() || !now.leads || look.before.is_none_or(|before| before.commit >= now.commit) {
         return Ok(());
@@ -290,7 +293,7 @@ fn commits_own_term(_: &mut Memory, look: &Look<'_>) -> Result<(), String> {
 }
 
 /// When an entry is first committed, a quorum would keep it through a crash.
-fn committed_on_quorum(memory: &mut Memory, look: &Look<'_>) -> Result<(), String> {
+fn committed_on_quorum(memory: &mut ClusterRecord, look: &ServerStep<'_>) -> Result<(), String> {
     let (node, index) = (look.node, look.now.commit);
     let (Some(voters), Some(term)) = (look.now.voters, look.term_of(index)) else { return Ok(()) };
     if index <= memory.commit {
@@ -309,7 +312,7 @@ fn committed_on_quorum(memory: &mut Memory, look: &Look<'_>) -> Result<(), Strin
 
 /// A leader has at most one change of voters in its log that is not committed. Which are, another
 /// may know sooner.
-fn one_change_at_a_time(memory: &mut Memory, look: &Look<'_>) -> Result<(), String> {
+fn one_change_at_a_time(memory: &mut ClusterRecord, look: &ServerStep<'_>) -> Result<(), String> {
     if !look.now.leads {
         return Ok(());
     }
@@ -321,7 +324,7 @@ fn one_change_at_a_time(memory: &mut Memory, look: &Look<'_>) -> Result<(), Stri
 
 /// Who asks for votes has applied every change of voters that it knows to be committed: else it
 /// counts the votes of others than decide.
-fn knows_its_voters(_: &mut Memory, look: &Look<'_>) -> Result<(), String> {
+fn knows_its_voters(_: &mut ClusterRecord, look: &ServerStep<'_>) -> Result<(), String> {
     let Some(applied) = look.now.applied.filter(|_| look.now.campaigns) else { return Ok(()) };
     if look.before.is_some_and(|before| before.campaigns && before.term == look.now.term) {
         return Ok(());
@@ -333,7 +336,7 @@ fn knows_its_voters(_: &mut Memory, look: &Look<'_>) -> Result<(), String> {
 }
 
 /// What a leader knows another to have does not shrink while it leads and the voters stay the same.
-fn match_monotone(memory: &mut Memory, look: &Look<'_>) -> Result<(), String> {
+fn match_monotone(memory: &mut ClusterRecord, look: &ServerStep<'_>) -> Result<(), String> {
     if !look.now.leads {
         return Ok(());
     }

@@ -1,16 +1,19 @@
+//! The metadata that makes a protocol usable as a system in plans, in seed searches and in the
+//! generated docs.
+
 use base::{Field, Rng};
-use history::{Action, Function};
+use history::{AdminAction, Function};
 
 use crate::actor::Target;
 use crate::bugs::Bug;
 use crate::protocol::{Parameters, Protocol};
 
-/// A protocol that can be served: what people should know of it, how its settings are read, and
-/// what a hunt may vary.
+/// A protocol that assize can run as a system: its documentation, how to parse its settings, and
+/// what a seed search may vary.
 ///
 /// With this and one line in the registry (`crates/system`), it runs in the simulated world and as
 /// real nodes; plans, hunts, `assize list` and the docs know it.
-pub trait Specimen: Protocol<Message: Sync, Server: Send + Sync, Client: Sync> + Sized {
+pub trait ReferenceProtocol: Protocol<Message: Sync, Server: Send + Sync, Client: Sync> + Sized {
     /// Its name: the system's `kind` in plans, and `assize node NAME`.
     const NAME: &'static str;
     /// What it is, in one sentence.
@@ -21,7 +24,7 @@ pub trait Specimen: Protocol<Message: Sync, Server: Send + Sync, Client: Sync> +
     const BUGS: &'static [Bug] = &[];
     /// The names of rare paths that its actors speak of.
     const MARKS: &'static [&'static str] = &[];
-    /// The settings that [`parse`](Specimen::parse) reads.
+    /// The settings that [`parse`](ReferenceProtocol::parse) reads.
     const PARAMETERS: &'static [Field] = &[];
     /// What its clients can ask.
     const FUNCTIONS: &'static [Function] = Function::OF_REGISTERS;
@@ -45,7 +48,7 @@ pub trait Specimen: Protocol<Message: Sync, Server: Send + Sync, Client: Sync> +
     }
 
     /// What an operator may ask for in one run of a hunt, `most` at most.
-    fn actions(_rng: &mut Rng, _nodes: usize, _most: usize) -> Vec<(Action, Target)> {
+    fn actions(_rng: &mut Rng, _nodes: usize, _most: usize) -> Vec<(AdminAction, Target)> {
         Vec::new()
     }
 }

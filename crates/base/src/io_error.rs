@@ -1,5 +1,5 @@
-//! What the operating system refuses, as people can use it: which file, and what to do.
-//! `No space left on device (os error 28)` alone says neither.
+//! Adds the path and a hint to I/O errors. `No space left on device (os error 28)` alone says
+//! neither which file failed nor what to do.
 
 use std::fmt::Write as _;
 use std::io::{self, ErrorKind};
@@ -9,7 +9,7 @@ use std::path::Path;
 pub fn explain(error: &io::Error) -> String {
     let mut text = error.to_string();
     // One that was explained before is no longer the system's own.
-    if let Some(way_out) = error.raw_os_error().and_then(|number| way_out(number, error.kind())) {
+    if let Some(way_out) = error.raw_os_error().and_then(|number| hint(number, error.kind())) {
         let _ = write!(text, "; {way_out}");
     }
     text
@@ -31,14 +31,16 @@ pub fn has_folder(file: &Path) -> Result<(), String> {
     }
 }
 
-fn way_out(number: i32, kind: ErrorKind) -> Option<&'static str> {
+fn hint(number: i32, kind: ErrorKind) -> Option<&'static str> {
     /// EMFILE, which has no kind of its own.
     const TOO_MANY_FILES: i32 = 24;
     Some(match kind {
         _ if number == TOO_MANY_FILES => "raise `ulimit -n`",
         ErrorKind::StorageFull | ErrorKind::QuotaExceeded => "make room on that disk, or choose a folder on another",
-        ErrorKind::PermissionDenied => "change its rights or those of its folder (`ls -ld`), or choose another place",
-        ErrorKind::ReadOnlyFilesystem => "choose a place that can be written",
+        ErrorKind::PermissionDenied => {
+            "change its permissions or those of its folder (`ls -ld`), or choose another place"
+        }
+        ErrorKind::ReadOnlyFilesystem => "choose a writable location",
         ErrorKind::IsADirectory => "this is a folder: name a file",
         ErrorKind::NotADirectory => "part of this path is a file: name a folder",
         ErrorKind::FileTooLarge => "raise `ulimit -f`",

@@ -1,37 +1,38 @@
+//! Turns any honest server into a Byzantine node by tampering with its outgoing messages.
+
 use std::collections::VecDeque;
 
-use base::{Bytes, Fingerprint, Lie, Lies, NodeId, Rng, Seed, mix};
+use base::{Bytes, ByzantineMode, ByzantineModes, Fingerprint, NodeId, Rng, Seed, mix};
 
 use crate::actor::{Actor, Address, Message};
 use crate::out::{Out, Output};
 
-/// Makes a liar of an honest server: it changes what the server says on its way out. The server
-/// itself goes on as it should, so that a lie costs its author nothing, and oracles may look at all
-/// servers alike.
+/// Makes an honest server Byzantine by rewriting its outgoing messages. The server's own state
+/// stays correct, so oracles can treat all servers alike.
 ///
-/// About every second message stays as it is: who only lies is soon believed by nobody.
+/// About every second message stays as it is: a node that always lies is soon ignored.
 #[derive(Clone, Debug)]
-pub struct Liar<M> {
-    lies: Lies,
+pub struct ByzantineNode<M> {
+    lies: ByzantineModes,
     rng: Rng,
-    /// What it said lately, to be said again.
+    /// Recently sent messages, for replay.
     past: VecDeque<M>,
     told: u64,
 }
 
-/// So much of the past is remembered.
-const PAST: usize = 256;
-/// So many times a message is garbled until what comes out is one.
-const ATTEMPTS: usize = 16;
+/// How many sent messages are kept for replay.
+const REPLAY_BUFFER_LEN: usize = 256;
+/// How often a message is corrupted in search of a result that still decodes.
+const MAX_CORRUPTION_ATTEMPTS: usize = 16;
 
-impl<M: Message> Liar<M> {
+impl<M: Message> ByzantineNode<M> {
     /// Lies in these ways, as the seed has it.
-    pub fn new(lies: Lies, seed: Seed) -> Self {
-        Liar { lies, rng: seed.rng(), past: VecDeque::new(), told: 0 }
+    pub fn new(lies: ByzantineModes, seed: Seed) -> Self {
+        ByzantineNode { lies, rng: seed.rng(), past: VecDeque::new(), told: 0 }
     }
 
     /// In which ways it lies.
-    pub fn lies(&self) -> Lies {
+    pub fn lies(&self) -> ByzantineModes {
         self.lies
     }
 
@@ -42,7 +43,7 @@ impl<M: Message> Liar<M> {
 
     /// Changes what `server` is about to say.
     pub fn twist<A: Actor<Message = M>>(&mut self, server: &A, out: &mut Out<M>) {
-        // Whoever is told the same honestly is told the same lie.
+        // Recipients of the same honest message get the same forged one.
         let seed = self.rng.next_u64();
         out.replace(|output, outputs| match output {
             Output::Send { to, message, after } => {
@@ -52,13 +53,13 @@ impl<M: Message> Liar<M> {
                 let Some(said) = said else { return outputs.push(Output::Send { to, message, after }) };
                 self.told += 1;
                 match said {
-                    Said::Nothing => {}
-                    Said::Lie(message) => outputs.push(Output::Lie { to, message, after }),
-                    Said::Again(old) => {
+                    Tampering::Nothing => {}
+                    Tampering::Lie(message) => outputs.push(Output::Lie { to, message, after }),
+                    Tampering::Again(old) => {
                         outputs.push(Output::Send { to, message, after });
                         outputs.push(Output::Lie { to, message: old, after });
                     }
-                    Said::Noise(bytes) => outputs.push(Output::Noise { to, bytes, after }),
+                    Tampering::Noise(bytes) => outputs.push(Output::Noise { to, bytes, after }),
                 }
             }
             other => outputs.push(other),
@@ -66,51 +67,51 @@ impl<M: Message> Liar<M> {
     }
 
     /// A way to lie to this one.
-    fn choose(&mut self, to: Address) -> Option<Lie> {
-        let fits = |lie: &Lie| match to {
-            Address::Node(_) => *lie != Lie::Answer,
-            Address::Client(_) => *lie == Lie::Answer,
+    fn choose(&mut self, to: Address) -> Option<ByzantineMode> {
+        let fits = |lie: &ByzantineMode| match to {
+            Address::Node(_) => *lie != ByzantineMode::Answer,
+            Address::Client(_) => *lie == ByzantineMode::Answer,
         };
-        let ways: Vec<Lie> = self.lies.iter().filter(fits).collect();
+        let ways: Vec<ByzantineMode> = self.lies.iter().filter(fits).collect();
         (!ways.is_empty()).then(|| *self.rng.pick(&ways))
     }
 
     fn tell<A: Actor<Message = M>>(
         &mut self,
-        lie: Lie,
+        lie: ByzantineMode,
         server: &A,
         to: Address,
         honest: &M,
         seed: u64,
-    ) -> Option<Said<M>> {
+    ) -> Option<Tampering<M>> {
         let mut same = Seed(mix(seed, Fingerprint::of(honest))).rng();
-        let own = |rng: &mut Rng| server.lie(honest, rng).or_else(|| garble(honest, rng)).map(Said::Lie);
+        let own = |rng: &mut Rng| server.lie(honest, rng).or_else(|| garble(honest, rng)).map(Tampering::Lie);
         match lie {
-            Lie::Equivocate => is_other_half(to).then(|| own(&mut same)).flatten(),
-            Lie::Forge => garble(honest, &mut self.rng).map(Said::Lie),
-            Lie::Replay => {
+            ByzantineMode::Equivocate => is_other_half(to).then(|| own(&mut same)).flatten(),
+            ByzantineMode::Forge => garble(honest, &mut self.rng).map(Tampering::Lie),
+            ByzantineMode::Replay => {
                 let place = self.rng.below(self.past.len().max(1) as u64) as usize;
-                self.past.get(place).cloned().map(Said::Again)
+                self.past.get(place).cloned().map(Tampering::Again)
             }
-            Lie::Withhold => is_other_half(to).then_some(Said::Nothing),
-            Lie::Corrupt => Some(damage(honest, &mut self.rng)),
+            ByzantineMode::Withhold => is_other_half(to).then_some(Tampering::Nothing),
+            ByzantineMode::Corrupt => Some(damage(honest, &mut self.rng)),
             _ => own(&mut same),
         }
     }
 
     fn remember(&mut self, message: &M) {
-        if !self.lies.has(Lie::Replay) {
+        if !self.lies.has(ByzantineMode::Replay) {
             return;
         }
-        if self.past.len() == PAST {
+        if self.past.len() == REPLAY_BUFFER_LEN {
             self.past.pop_front();
         }
         self.past.push_back(message.clone());
     }
 }
 
-/// What a liar says in place of a message.
-enum Said<M> {
+/// What a Byzantine node sends instead of a message.
+enum Tampering<M> {
     Nothing,
     Lie(M),
     /// The message, and after it an old one.
@@ -127,20 +128,20 @@ fn is_other_half(to: Address) -> bool {
 fn garble<M: Message>(honest: &M, rng: &mut Rng) -> Option<M> {
     let mut bytes = Vec::new();
     honest.encode(&mut bytes);
-    (0..ATTEMPTS).find_map(|_| {
+    (0..MAX_CORRUPTION_ATTEMPTS).find_map(|_| {
         let other = M::decode(&change(&bytes, rng)?).ok()?;
         (other.kind() == honest.kind() && Fingerprint::of(&other) != Fingerprint::of(honest)).then_some(other)
     })
 }
 
 /// The message with some of its bits changed on the way, whatever comes out.
-fn damage<M: Message>(honest: &M, rng: &mut Rng) -> Said<M> {
+fn damage<M: Message>(honest: &M, rng: &mut Rng) -> Tampering<M> {
     let mut bytes = Vec::new();
     honest.encode(&mut bytes);
-    let Some(damaged) = change(&bytes, rng) else { return Said::Nothing };
+    let Some(damaged) = change(&bytes, rng) else { return Tampering::Nothing };
     match M::decode(&damaged) {
-        Ok(message) => Said::Lie(message),
-        Err(_) => Said::Noise(damaged),
+        Ok(message) => Tampering::Lie(message),
+        Err(_) => Tampering::Noise(damaged),
     }
 }
 
@@ -159,23 +160,23 @@ mod tests {
     use super::*;
     use crate::actor::{Context, Input};
 
-    struct Honest;
+    struct HonestServer;
 
-    impl Actor for Honest {
+    impl Actor for HonestServer {
         type Message = Bytes;
 
         fn step(&mut self, _ctx: &mut Context<'_, Bytes>, _input: Input<Bytes>) {}
     }
 
     /// What becomes of a hundred broadcasts to four servers and a client.
-    fn told(lies: Lies) -> Vec<Output<Bytes>> {
-        let mut liar = Liar::new(lies, Seed(1));
+    fn told(lies: ByzantineModes) -> Vec<Output<Bytes>> {
+        let mut liar = ByzantineNode::new(lies, Seed(1));
         let mut all = Vec::new();
         for turn in 0..100u8 {
             let mut out = Out::new();
             NodeId::all(4).for_each(|node| out.send(Address::Node(node), Bytes::from(vec![turn; 8])));
             out.send(Address::Client(0), Bytes::from(vec![turn; 8]));
-            liar.twist(&Honest, &mut out);
+            liar.twist(&HonestServer, &mut out);
             all.extend(out.drain());
         }
         assert_eq!(liar.told() == 0, lies.is_empty());
@@ -189,13 +190,13 @@ mod tests {
     #[test]
     fn a_liar_lies_as_it_is_told_to() {
         let is_client = |to| matches!(to, Address::Client(_));
-        assert!(told(Lies::NONE).iter().all(|output| matches!(output, Output::Send { .. })));
-        let split = told(Lies::NONE.with(Lie::Equivocate));
+        assert!(told(ByzantineModes::NONE).iter().all(|output| matches!(output, Output::Send { .. })));
+        let split = told(ByzantineModes::NONE.with(ByzantineMode::Equivocate));
         assert!(lies_to(&split, is_other_half) > 50 && lies_to(&split, |to| !is_other_half(to)) == 0);
-        assert!(told(Lies::NONE.with(Lie::Withhold)).len() < 450);
-        assert!(told(Lies::NONE.with(Lie::Replay)).len() > 550);
-        let answers = told(Lies::NONE.with(Lie::Answer));
+        assert!(told(ByzantineModes::NONE.with(ByzantineMode::Withhold)).len() < 450);
+        assert!(told(ByzantineModes::NONE.with(ByzantineMode::Replay)).len() > 550);
+        let answers = told(ByzantineModes::NONE.with(ByzantineMode::Answer));
         assert!(lies_to(&answers, is_client) > 30 && lies_to(&answers, |to| !is_client(to)) == 0);
-        assert_eq!(told(Lies::ALL), told(Lies::ALL), "the same seed, the same lies");
+        assert_eq!(told(ByzantineModes::ALL), told(ByzantineModes::ALL), "the same seed, the same lies");
     }
 }

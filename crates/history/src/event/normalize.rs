@@ -1,8 +1,9 @@
-//! What tests leave out when they record: invocations, and the ends of a drain.
+//! Fills in what some tests omit from their histories: missing invocations, and the boundaries of a
+//! queue drain.
 
 use std::collections::BTreeMap;
 
-use super::{Events, Kind, Mark, NOBODY, Row, Symbol};
+use super::{ArenaPos, EventKind, Events, NO_PROCESS, Row, Symbol};
 
 impl Events {
     /// Completes the events of tests that do not record every invocation.
@@ -12,11 +13,14 @@ impl Events {
     /// - Tests of message brokers record a drain as the dequeues that it is made of:
     ///   `:invoke :drain`, `:ok :dequeue` and so on, until `:ok :drain`. Each of them gets its
     ///   invocation.
-    pub(crate) fn settle(&mut self) {
-        if !self.rows.is_empty() && self.rows.iter().all(|row| row.kind != Kind::Invoke) {
+    pub(crate) fn normalize(&mut self) {
+        if !self.rows.is_empty() && self.rows.iter().all(|row| row.kind != EventKind::Invoke) {
             self.real_time = false;
-            self.rows =
-                self.rows.iter().flat_map(|row| [Row { kind: Kind::Invoke, error: Mark::NIL, ..*row }, *row]).collect();
+            self.rows = self
+                .rows
+                .iter()
+                .flat_map(|row| [Row { kind: EventKind::Invoke, error: ArenaPos::NIL, ..*row }, *row])
+                .collect();
         }
         if self.functions().any(|name| name == "drain") && self.functions().any(|name| name == "dequeue") {
             let (drain, dequeue) = (self.arena.symbol("drain"), self.arena.symbol("dequeue"));
@@ -25,19 +29,19 @@ impl Events {
     }
 
     fn settle_drains(&mut self, drain: Symbol, dequeue: Symbol) {
-        let mut clients: BTreeMap<u32, Client> = BTreeMap::new();
+        let mut clients: BTreeMap<u32, ProcessProgress> = BTreeMap::new();
         // Invocations to add, and behind which row; and rows to leave out.
         let (mut added, mut left_out) = (Vec::new(), Vec::new());
         for at in 0..self.rows.len() {
             let row = self.rows[at];
-            if row.process == NOBODY {
+            if row.process == NO_PROCESS {
                 continue;
             }
             let before = clients.get(&row.process).copied().unwrap_or_default();
             let opened = before.open.map(|open| self.rows[open].function);
-            let mut client = Client { last: at, open: None, drains: before.drains };
+            let mut client = ProcessProgress { last: at, open: None, drains: before.drains };
             match (row.kind, before.open) {
-                (Kind::Invoke, open) => {
+                (EventKind::Invoke, open) => {
                     client.open = Some(at);
                     // The dequeues of a drain may be invoked within it; the drain itself then goes
                     // on behind them.
@@ -54,12 +58,12 @@ impl Events {
                     let time = self.rows[before.last].time;
                     added.push((
                         before.last,
-                        Row { kind: Kind::Invoke, value: Mark::NIL, error: Mark::NIL, time, ..row },
+                        Row { kind: EventKind::Invoke, value: ArenaPos::NIL, error: ArenaPos::NIL, time, ..row },
                     ));
                 }
                 _ => {}
             }
-            client.drains &= row.kind == Kind::Invoke || row.function != drain;
+            client.drains &= row.kind == EventKind::Invoke || row.function != drain;
             clients.insert(row.process, client);
         }
         if !added.is_empty() || !left_out.is_empty() {
@@ -84,9 +88,9 @@ impl Events {
     }
 }
 
-/// What a process did so far.
+/// What a process has done so far.
 #[derive(Clone, Copy, Default)]
-struct Client {
+struct ProcessProgress {
     /// Its last row.
     last: usize,
     /// The invocation that is under way.

@@ -1,9 +1,11 @@
+//! A set of up to 64 nodes in one machine word, for quorums and memberships.
+
 use std::fmt;
 use std::str::FromStr;
 
 use crate::NodeId;
 
-/// A set of the first 64 nodes, as the bits of a word.
+/// A bit set of nodes with indices below 64.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct NodeSet(pub u64);
 

@@ -1,32 +1,34 @@
+//! Wraps an actor so that it sends and receives encoded bytes instead of typed messages.
+
 use base::{Bytes, Seed};
 
 use crate::actor::{Actor, Address, Context, Input, Message, Observation};
-use crate::liar::Liar;
+use crate::byzantine::ByzantineNode;
 use crate::out::Out;
 
-/// An actor whose messages are bytes: what the real runtime hosts, so that it is compiled once for
+/// An actor whose messages are bytes. The real runtime hosts this type, so it is compiled once for
 /// all protocols.
 ///
 /// A message that cannot be decoded is dropped and counted: the sender is at fault, not this node.
-pub struct Wired<A: Actor> {
+pub struct EncodedActor<A: Actor> {
     actor: A,
     out: Out<A::Message>,
     malformed: u64,
     /// It lies.
-    liar: Option<Liar<A::Message>>,
+    liar: Option<ByzantineNode<A::Message>>,
     /// How many lies it told before, how many it heard, and on how many of these it acted.
     told: u64,
     heard: u64,
     believed: u64,
 }
 
-impl<A: Actor> Wired<A> {
+impl<A: Actor> EncodedActor<A> {
     /// Boots an actor with `boot`, translating what it says on the way up.
     pub fn boot(ctx: &mut Context<'_, Bytes>, boot: impl FnOnce(&mut Context<'_, A::Message>) -> A) -> Self {
         let mut out = Out::new();
         let actor = boot(&mut Context { now: ctx.now, rng: ctx.rng, out: &mut out });
         out.drain_into(ctx.out, encode);
-        Wired { actor, out, malformed: 0, liar: None, told: 0, heard: 0, believed: 0 }
+        EncodedActor { actor, out, malformed: 0, liar: None, told: 0, heard: 0, believed: 0 }
     }
 
     /// A liar has sent this. It counts if it changes what the actor does or is.
@@ -54,7 +56,7 @@ impl<A: Actor> Wired<A> {
     }
 }
 
-impl<A: Actor> Actor for Wired<A> {
+impl<A: Actor> Actor for EncodedActor<A> {
     type Message = Bytes;
 
     fn step(&mut self, ctx: &mut Context<'_, Bytes>, input: Input<Bytes>) {
@@ -79,7 +81,7 @@ impl<A: Actor> Actor for Wired<A> {
             Input::Lie(lies) => {
                 self.told += self.liar.take().map_or(0, |liar| liar.told());
                 let seed = Seed(ctx.rng.next_u64());
-                self.liar = (!lies.is_empty()).then(|| Liar::new(lies, seed));
+                self.liar = (!lies.is_empty()).then(|| ByzantineNode::new(lies, seed));
                 return;
             }
         };
@@ -90,7 +92,7 @@ impl<A: Actor> Actor for Wired<A> {
     fn observe(&self) -> Observation {
         let mut seen = self.actor.observe();
         seen.gauges.push(("malformed", self.malformed));
-        let told = self.told + self.liar.as_ref().map_or(0, Liar::told);
+        let told = self.told + self.liar.as_ref().map_or(0, ByzantineNode::told);
         let of_lies = [("lies_told", told), ("lies_heard", self.heard), ("lies_believed", self.believed)];
         seen.gauges.extend(of_lies.into_iter().filter(|(_, count)| *count > 0));
         seen

@@ -1,21 +1,23 @@
+//! A hash map whose hash function is the same in every run, for state that is simulated and
+//! fingerprinted.
+
 use std::collections::HashMap;
 use std::hash::{BuildHasherDefault, Hash, Hasher};
 
 use super::Fingerprint;
 
-/// A map that is asked for keys and never for their order: what is in it is found by a hash that is
-/// the same in every run.
+/// A hash map for lookups, with a hash function that is the same in every run.
 ///
 /// It hashes as the set of its entries, whatever the order in which they came. Keys that count up
 /// (slots of a log) lie side by side in memory, as in a list; keys that an adversary chooses are
 /// not meant for it.
 #[derive(Clone, Debug)]
-pub struct Table<K, V>(HashMap<K, V, BuildHasherDefault<Near>>);
+pub struct StableMap<K, V>(HashMap<K, V, BuildHasherDefault<LocalityHasher>>);
 
-/// Hashes keys that differ by one in a word to places that differ by little. A place is the low
-/// bits; the topmost seven tell neighbours apart.
+/// Hashes consecutive keys to nearby buckets. The low bits select the bucket, and the top seven
+/// bits tell neighbours apart.
 #[derive(Clone, Copy, Debug)]
-pub struct Near {
+pub struct LocalityHasher {
     sum: u64,
     /// What the next word is multiplied by: 1, then large odd numbers.
     factor: u64,
@@ -23,13 +25,13 @@ pub struct Near {
 
 const FACTOR: u64 = 0x9E37_79B9_7F4A_7C15;
 
-impl Default for Near {
+impl Default for LocalityHasher {
     fn default() -> Self {
-        Near { sum: 0, factor: 1 }
+        LocalityHasher { sum: 0, factor: 1 }
     }
 }
 
-impl Hasher for Near {
+impl Hasher for LocalityHasher {
     #[inline]
     fn finish(&self) -> u64 {
         self.sum & (u64::MAX >> 7) | self.sum.wrapping_mul(FACTOR) & !(u64::MAX >> 7)
@@ -46,10 +48,10 @@ impl Hasher for Near {
     }
 }
 
-impl<K: Hash + Eq, V> Table<K, V> {
+impl<K: Hash + Eq, V> StableMap<K, V> {
     /// An empty table, which allocates nothing.
     pub fn new() -> Self {
-        Table(HashMap::default())
+        StableMap(HashMap::default())
     }
 
     /// Whether nothing is in it.
@@ -101,7 +103,7 @@ impl<K: Hash + Eq, V> Table<K, V> {
     }
 }
 
-impl<K: Hash, V: Hash> Table<K, V> {
+impl<K: Hash, V: Hash> StableMap<K, V> {
     /// How many entries there are, and the sum of their fingerprints: what a table hashes as. Those
     /// of disjoint tables add up.
     pub fn sum(&self) -> (usize, u64) {
@@ -110,13 +112,13 @@ impl<K: Hash, V: Hash> Table<K, V> {
     }
 }
 
-impl<K: Hash + Eq, V> Default for Table<K, V> {
+impl<K: Hash + Eq, V> Default for StableMap<K, V> {
     fn default() -> Self {
-        Table::new()
+        StableMap::new()
     }
 }
 
-impl<K: Hash, V: Hash> Hash for Table<K, V> {
+impl<K: Hash, V: Hash> Hash for StableMap<K, V> {
     fn hash<H: Hasher>(&self, state: &mut H) {
         self.sum().hash(state);
     }
@@ -129,7 +131,7 @@ mod tests {
     #[test]
     fn a_table_hashes_as_the_set_of_its_entries() {
         let of = |keys: &[u64]| {
-            let mut table = Table::new();
+            let mut table = StableMap::new();
             keys.iter().for_each(|key| assert_eq!(table.get_or_insert(*key, key + 1), &(key + 1)));
             table
         };
@@ -140,6 +142,6 @@ mod tests {
         let mut table = of(&numbers);
         assert_eq!((table.insert(7, 0), table.get(&7), table.contains(&1000)), (Some(8), Some(&0), false));
         table.clear();
-        assert_eq!(Fingerprint::of(&table), Fingerprint::of(&Table::<u64, u64>::new()));
+        assert_eq!(Fingerprint::of(&table), Fingerprint::of(&StableMap::<u64, u64>::new()));
     }
 }

@@ -1,4 +1,4 @@
-//! Where events stand in their file, for people who want to look there.
+//! Finds the line numbers of events in their file, so that a report can point to them.
 
 use std::fs::File;
 use std::io::Read;

@@ -1,0 +1,118 @@
+//! The ways in which a Byzantine node misbehaves, as named by the `how` option of the `lie` fault.
+
+use std::fmt;
+
+/// One way in which a Byzantine node misbehaves.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[non_exhaustive]
+pub enum ByzantineMode {
+    /// It tells half of the others something else than the rest.
+    Equivocate,
+    /// It says what it cannot know, or speaks for another.
+    Forge,
+    /// It says again what was true once.
+    Replay,
+    /// It says nothing to some.
+    Withhold,
+    /// Its messages are damaged.
+    Corrupt,
+    /// It gives clients wrong answers.
+    Answer,
+}
+
+impl ByzantineMode {
+    /// Every way, in the order of lists.
+    pub const ALL: [ByzantineMode; 6] = [
+        ByzantineMode::Equivocate,
+        ByzantineMode::Forge,
+        ByzantineMode::Replay,
+        ByzantineMode::Withhold,
+        ByzantineMode::Corrupt,
+        ByzantineMode::Answer,
+    ];
+
+    /// The name in plans and reports.
+    pub fn name(self) -> &'static str {
+        match self {
+            ByzantineMode::Equivocate => "equivocate",
+            ByzantineMode::Forge => "forge",
+            ByzantineMode::Replay => "replay",
+            ByzantineMode::Withhold => "withhold",
+            ByzantineMode::Corrupt => "corrupt",
+            ByzantineMode::Answer => "answer",
+        }
+    }
+}
+
+/// A set of [`ByzantineMode`]s. The empty set describes an honest node.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+pub struct ByzantineModes(u8);
+
+impl ByzantineModes {
+    /// None.
+    pub const NONE: ByzantineModes = ByzantineModes(0);
+    /// Every way.
+    pub const ALL: ByzantineModes = ByzantineModes((1 << ByzantineMode::ALL.len()) - 1);
+
+    /// One way more.
+    #[must_use]
+    pub fn with(self, lie: ByzantineMode) -> ByzantineModes {
+        ByzantineModes(self.0 | 1 << lie as u8)
+    }
+
+    /// Those of either.
+    #[must_use]
+    pub fn or(self, other: ByzantineModes) -> ByzantineModes {
+        ByzantineModes(self.0 | other.0)
+    }
+
+    /// Whether this way is among them.
+    pub fn has(self, lie: ByzantineMode) -> bool {
+        self.0 & 1 << lie as u8 != 0
+    }
+
+    /// Whether there are none.
+    pub fn is_empty(self) -> bool {
+        self.0 == 0
+    }
+
+    /// They, in order.
+    pub fn iter(self) -> impl Iterator<Item = ByzantineMode> {
+        ByzantineMode::ALL.into_iter().filter(move |lie| self.has(*lie))
+    }
+
+    /// As a byte, for the wire.
+    pub fn bits(self) -> u8 {
+        self.0
+    }
+
+    /// Back from it; ways that are not known are left out.
+    pub fn from_bits(bits: u8) -> ByzantineModes {
+        ByzantineModes(bits & Self::ALL.0)
+    }
+}
+
+impl fmt::Display for ByzantineModes {
+    /// `equivocate, forge`.
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let names: Vec<&str> = self.iter().map(ByzantineMode::name).collect();
+        f.write_str(&names.join(", "))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_set_of_lies_keeps_what_was_put_in() {
+        let few = ByzantineModes::NONE.with(ByzantineMode::Replay).with(ByzantineMode::Equivocate);
+        assert_eq!(few.to_string(), "equivocate, replay");
+        assert_eq!(ByzantineModes::from_bits(few.bits()), few);
+        assert_eq!(
+            ByzantineMode::ALL.into_iter().fold(ByzantineModes::NONE, ByzantineModes::with),
+            ByzantineModes::ALL
+        );
+        assert!(ByzantineModes::from_bits(0x80).is_empty() && !few.has(ByzantineMode::Answer));
+    }
+}
