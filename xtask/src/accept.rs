@@ -1,9 +1,9 @@
-//! `cargo xtask accept [NAME...] [--runs N]` (a part of a step: `load/capacity`): the long runs
-//! that prove the promises of the README; too long for CI.
+//! `cargo xtask accept [NAME...] [--times N]`: the acceptance runs that test the promises of the
+//! README and are too long for CI. `load/capacity` names one part of a step.
 //!
-//! Each step prints a line per run as it comes, and one line that says whether the promise holds.
-//! Everything is run with the release binary, in folders below `target/accept`. Latencies, and with
-//! them `trusted`, need a machine that does nothing else.
+//! Each step prints a line per run, and then whether its promise holds. Everything is run with the
+//! release binary, in folders below `target/accept`. Latencies, and with them `trusted`, need an
+//! otherwise idle machine.
 
 use std::fmt;
 use std::path::PathBuf;
@@ -12,7 +12,7 @@ use std::time::Instant;
 
 use serde_json::Value;
 
-use crate::{install, root, step};
+use crate::{error_at, install, output, read_json, root, step};
 
 mod api;
 mod choice;
@@ -20,16 +20,16 @@ mod commit;
 mod fixes;
 mod kill;
 mod load;
-mod specimens;
+mod protocols;
 mod virtual_time;
 
-/// A promise, and how it is tried.
+/// A promise, and the function that tests it.
 struct Step {
     name: &'static str,
     promise: &'static str,
     /// How many runs of each kind, if nobody says otherwise.
     runs: u64,
-    run: fn(&mut Trial) -> Result<(), String>,
+    run: fn(&mut Acceptance) -> Result<(), String>,
 }
 
 const STEPS: &[Step] = &[
@@ -38,6 +38,12 @@ const STEPS: &[Step] = &[
         promise: "the public API of every library crate has all that the release had",
         runs: 1,
         run: api::run,
+    },
+    Step {
+        name: "outside",
+        promise: "the fuzz target, the benches and the Rust examples outside the workspace compile",
+        runs: 1,
+        run: outside,
     },
     Step {
         name: "green",
@@ -95,10 +101,10 @@ const STEPS: &[Step] = &[
         run: fixes::run,
     },
     Step {
-        name: "specimens",
-        promise: "no specimen raises an alarm in 100 000 simulated runs, and each planted bug is found within 5 CPU-seconds, at the median",
+        name: "protocols",
+        promise: "no reference protocol raises an alarm in 100 000 simulated runs, and each planted bug is found within 5 CPU-seconds, at the median",
         runs: 100_000,
-        run: specimens::run,
+        run: protocols::run,
     },
     Step {
         name: "commit",
@@ -130,21 +136,21 @@ const TWENTY: u64 = 20;
 pub fn run(arguments: &[String]) -> Result<(), String> {
     let (names, runs) = parse(arguments)?;
     let chosen = STEPS.iter().filter(|step| names.is_empty() || names.iter().any(|name| step_of(name) == step.name));
-    if names.iter().any(|name| !["api", "fixes"].contains(&step_of(name))) || names.is_empty() {
+    if names.iter().any(|name| !["api", "outside", "fixes"].contains(&step_of(name))) || names.is_empty() {
         step("cargo", &["build", "--release", "--quiet", "--package", "assize"], &[])?;
     }
     let mut lines = Vec::new();
     for step in chosen {
         let parts = names.iter().filter(|name| step_of(name) == step.name).filter_map(|name| name.split_once('/'));
         let parts = parts.map(|(_, part)| part.to_string()).collect();
-        let mut trial = Trial { name: step.name, parts, runs: runs.unwrap_or(step.runs), misses: Vec::new() };
+        let mut acceptance = Acceptance { name: step.name, parts, runs: runs.unwrap_or(step.runs), misses: Vec::new() };
         eprintln!("\n== accept {}: {}", step.name, step.promise);
         let began = Instant::now();
-        if let Err(error) = (step.run)(&mut trial) {
-            trial.miss(error);
+        if let Err(error) = (step.run)(&mut acceptance) {
+            acceptance.miss(error);
         }
-        lines.push((trial.to_string(), trial.misses.is_empty()));
-        eprintln!("{trial} ({:.0} s)", began.elapsed().as_secs_f64());
+        lines.push((acceptance.to_string(), acceptance.misses.is_empty()));
+        eprintln!("{acceptance} ({:.0} s)", began.elapsed().as_secs_f64());
     }
     eprintln!();
     lines.iter().for_each(|(line, _)| eprintln!("{line}"));
@@ -163,9 +169,9 @@ fn parse(arguments: &[String]) -> Result<(Vec<&str>, Option<u64>), String> {
     let (mut names, mut runs) = (Vec::new(), None);
     let mut rest = arguments.iter();
     while let Some(argument) = rest.next() {
-        if argument == "--runs" {
+        if argument == "--times" || argument == "--runs" {
             let number = rest.next().and_then(|text| text.parse().ok()).filter(|runs| *runs > 0);
-            runs = Some(number.ok_or("`--runs` needs a number of at least 1")?);
+            runs = Some(number.ok_or("`--times` needs a number of at least 1")?);
         } else if known.contains(&step_of(argument)) {
             names.push(argument.as_str());
         } else {
@@ -175,8 +181,8 @@ fn parse(arguments: &[String]) -> Result<(Vec<&str>, Option<u64>), String> {
     Ok((names, runs))
 }
 
-/// One step under way: what has missed so far.
-struct Trial {
+/// The settings of a running step, and its failures so far.
+struct Acceptance {
     name: &'static str,
     /// Which parts of the step are wanted; all, if none is named.
     parts: Vec<String>,
@@ -184,7 +190,7 @@ struct Trial {
     misses: Vec<String>,
 }
 
-impl Trial {
+impl Acceptance {
     fn miss(&mut self, what: impl Into<String>) {
         self.misses.push(what.into());
     }
@@ -195,8 +201,8 @@ impl Trial {
         }
     }
 
-    /// Of twenty runs one may miss; of fewer, none.
-    fn spare(&self) -> u64 {
+    /// One of twenty runs may miss; of fewer, none.
+    fn allowed_misses(&self) -> u64 {
         self.runs / TWENTY
     }
 
@@ -204,12 +210,12 @@ impl Trial {
     fn folder(&self, name: &str) -> Result<PathBuf, String> {
         let folder = root().join("target/accept").join(self.name).join(name);
         let _ = std::fs::remove_dir_all(&folder);
-        std::fs::create_dir_all(&folder).map_err(|error| format!("`{}`: {error}", folder.display()))?;
+        std::fs::create_dir_all(&folder).map_err(|error| error_at(&folder, &error))?;
         Ok(folder)
     }
 }
 
-impl fmt::Display for Trial {
+impl fmt::Display for Acceptance {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if self.misses.is_empty() {
             write!(f, "accept {}: holds", self.name)
@@ -220,21 +226,21 @@ impl fmt::Display for Trial {
 }
 
 /// The release binary.
-fn assize() -> Command {
+pub fn assize() -> Command {
     let mut command = Command::new(root().join("target/release/assize"));
     command.current_dir(root()).stdin(Stdio::null());
     command
 }
 
-/// A run that came to its verdict.
-struct Ran {
+/// A run that ended with a verdict.
+struct FinishedRun {
     seconds: f64,
     results: Value,
 }
 
-impl Ran {
+impl FinishedRun {
     /// Runs a built-in plan into `runs`.
-    fn of(plan: &str, seed: u64, set: &[&str], runs: &PathBuf) -> Result<Ran, String> {
+    fn from_plan(plan: &str, seed: u64, set: &[&str], runs: &PathBuf) -> Result<FinishedRun, String> {
         let began = Instant::now();
         let mut command = assize();
         command.args(["run", plan, "--quiet", "--seed", &seed.to_string(), "--runs"]).arg(runs);
@@ -242,13 +248,10 @@ impl Ran {
         let output = command.output().map_err(|error| format!("assize does not start: {error}"))?;
         let seconds = began.elapsed().as_secs_f64();
         if output.status.code().is_none_or(|code| code > 2) {
-            let told = String::from_utf8_lossy(&output.stderr);
-            return Err(format!("{plan} seed {seed} ended with {}: {}", output.status, told.trim()));
+            let message = String::from_utf8_lossy(&output.stderr);
+            return Err(format!("{plan} seed {seed} ended with {}: {}", output.status, message.trim()));
         }
-        let file = runs.join("latest/results.json");
-        let text = std::fs::read(&file).map_err(|error| format!("`{}`: {error}", file.display()))?;
-        let results = serde_json::from_slice(&text).map_err(|error| format!("`{}`: {error}", file.display()))?;
-        Ok(Ran { seconds, results })
+        Ok(FinishedRun { seconds, results: read_json(&runs.join("latest/results.json"))? })
     }
 
     fn verdict(&self) -> &str {
@@ -268,34 +271,54 @@ impl Ran {
     }
 }
 
-fn green(trial: &mut Trial) -> Result<(), String> {
-    let runs = trial.folder("runs")?;
+/// Builds every package that is a workspace of its own.
+fn outside(acceptance: &mut Acceptance) -> Result<(), String> {
+    let manifests = output("git", &["grep", "-l", r"^\[workspace\]", "--", "*/Cargo.toml"], &root())?;
+    // One target folder, so that they share our crates. Nothing is run, so nothing is optimised.
+    let environment = [
+        ("CARGO_TARGET_DIR", "target/outside"),
+        ("CARGO_PROFILE_DEV_OPT_LEVEL", "0"),
+        ("CARGO_PROFILE_DEV_DEBUG", "0"),
+    ];
+    for manifest in manifests.lines() {
+        let arguments = ["build", "--quiet", "--locked", "--all-targets", "--manifest-path", manifest];
+        if let Err(error) = step("cargo", &arguments, &environment) {
+            acceptance.miss(error);
+        }
+    }
+    Ok(())
+}
+
+fn green(acceptance: &mut Acceptance) -> Result<(), String> {
+    let runs = acceptance.folder("runs")?;
     let mut trusted = 0;
     eprintln!(
         "{:>4} {:8} {:7} {:>9} {:>10} {:>9} {:>9} {:>7}",
         "seed", "verdict", "trusted", "elections", "operations", "p50 us", "p99 us", "s"
     );
-    for seed in 1..=trial.runs {
-        let ran = Ran::of("raft-kv", seed, &[], &runs)?;
-        let (elections, operations) = (ran.count("/elections"), ran.operations());
-        let is_trusted = ran.results["trusted"] == true;
+    for seed in 1..=acceptance.runs {
+        let finished = FinishedRun::from_plan("raft-kv", seed, &[], &runs)?;
+        let (elections, operations) = (finished.count("/elections"), finished.operations());
+        let is_trusted = finished.results["trusted"] == true;
         trusted += u64::from(is_trusted);
         let latency =
-            |name: &str| ran.results["latency_us"][name].as_f64().map_or("never".into(), |us| format!("{us:.0}"));
+            |name: &str| finished.results["latency_us"][name].as_f64().map_or("never".into(), |us| format!("{us:.0}"));
         eprintln!(
             "{seed:>4} {:8} {is_trusted:<7} {elections:>9} {operations:>10} {:>9} {:>9} {:>7.1}  {}",
-            ran.verdict(),
+            finished.verdict(),
             latency("p50"),
             latency("p99"),
-            ran.seconds,
-            ran.reason()
+            finished.seconds,
+            finished.reason()
         );
-        trial.expect(ran.verdict() == "valid", || format!("seed {seed} is {}: {}", ran.verdict(), ran.reason()));
-        trial.expect(elections >= 3, || format!("seed {seed} has {elections} elections"));
-        trial.expect(operations >= 10_000, || format!("seed {seed} has {operations} operations"));
+        acceptance.expect(finished.verdict() == "valid", || {
+            format!("seed {seed} is {}: {}", finished.verdict(), finished.reason())
+        });
+        acceptance.expect(elections >= 3, || format!("seed {seed} has {elections} elections"));
+        acceptance.expect(operations >= 10_000, || format!("seed {seed} has {operations} operations"));
     }
-    let (runs, spare) = (trial.runs, trial.spare());
-    trial.expect(trusted + spare >= runs, || format!("{trusted} of {runs} are trusted"));
+    let (runs, allowed_misses) = (acceptance.runs, acceptance.allowed_misses());
+    acceptance.expect(trusted + allowed_misses >= runs, || format!("{trusted} of {runs} are trusted"));
     Ok(())
 }
 
@@ -309,84 +332,90 @@ const RED: &[(&str, bool, &[&str])] = &[
     ("etcd-serializable", false, &["etcd", "ip", "nft"]),
 ];
 
-fn red(trial: &mut Trial) -> Result<(), String> {
+fn red(acceptance: &mut Acceptance) -> Result<(), String> {
     let missing = install::missing();
     eprintln!("{:24} {:>10} {:>10} {:>10}", "plan", "caught", "slowest s", "without");
     for (plan, ours, needs) in RED {
         if let Some((program, package)) = missing.iter().find(|(program, _)| needs.contains(program)) {
-            trial.miss(format!("{plan} was not tried: `{program}` is missing (package {package})"));
+            acceptance.miss(format!("{plan} was not tried: `{program}` is missing (package {package})"));
             continue;
         }
-        let (caught, slowest) = caught(plan, trial)?;
-        let without = if *ours { format!("{} of {}", valid_without_bug(plan, trial)?, trial.runs) } else { "-".into() };
-        eprintln!("{plan:24} {:>10} {slowest:>10.1} {without:>10}", format!("{caught} of {}", trial.runs));
-        let (runs, spare) = (trial.runs, trial.spare());
-        trial.expect(caught + spare >= runs, || format!("{plan} is caught in {caught} of {runs} runs"));
+        let (caught, slowest) = caught(plan, acceptance)?;
+        let without =
+            if *ours { format!("{} of {}", valid_without_bug(plan, acceptance)?, acceptance.runs) } else { "-".into() };
+        eprintln!("{plan:24} {:>10} {slowest:>10.1} {without:>10}", format!("{caught} of {}", acceptance.runs));
+        let (runs, allowed_misses) = (acceptance.runs, acceptance.allowed_misses());
+        acceptance.expect(caught + allowed_misses >= runs, || format!("{plan} is caught in {caught} of {runs} runs"));
     }
     Ok(())
 }
 
 /// How many runs are `invalid` within 30 s, and the longest of those.
-fn caught(plan: &str, trial: &mut Trial) -> Result<(u64, f64), String> {
-    let runs = trial.folder(plan)?;
+fn caught(plan: &str, acceptance: &mut Acceptance) -> Result<(u64, f64), String> {
+    let runs = acceptance.folder(plan)?;
     let (mut caught, mut slowest) = (0, 0.0f64);
-    for seed in 1..=trial.runs {
-        let ran = Ran::of(plan, seed, &[], &runs)?;
-        if ran.verdict() == "invalid" && ran.seconds <= 30.0 {
+    for seed in 1..=acceptance.runs {
+        let finished = FinishedRun::from_plan(plan, seed, &[], &runs)?;
+        if finished.verdict() == "invalid" && finished.seconds <= 30.0 {
             caught += 1;
-            slowest = slowest.max(ran.seconds);
+            slowest = slowest.max(finished.seconds);
         } else {
-            eprintln!("  {plan} seed {seed}: {} after {:.1} s {}", ran.verdict(), ran.seconds, ran.reason());
+            eprintln!(
+                "  {plan} seed {seed}: {} after {:.1} s {}",
+                finished.verdict(),
+                finished.seconds,
+                finished.reason()
+            );
         }
     }
     Ok((caught, slowest))
 }
 
 /// How many runs are `valid` when the bug is left out.
-fn valid_without_bug(plan: &str, trial: &mut Trial) -> Result<u64, String> {
-    let runs = trial.folder(&format!("{plan}-without"))?;
+fn valid_without_bug(plan: &str, acceptance: &mut Acceptance) -> Result<u64, String> {
+    let runs = acceptance.folder(&format!("{plan}-without"))?;
     let mut valid = 0;
-    for seed in 1..=trial.runs {
-        let ran = Ran::of(plan, seed, &["system.bug=none"], &runs)?;
-        valid += u64::from(ran.verdict() == "valid");
-        trial.expect(ran.verdict() == "valid", || {
-            format!("{plan} without its bug is {} with seed {seed}: {}", ran.verdict(), ran.reason())
+    for seed in 1..=acceptance.runs {
+        let finished = FinishedRun::from_plan(plan, seed, &["system.bug=none"], &runs)?;
+        valid += u64::from(finished.verdict() == "valid");
+        acceptance.expect(finished.verdict() == "valid", || {
+            format!("{plan} without its bug is {} with seed {seed}: {}", finished.verdict(), finished.reason())
         });
     }
     Ok(valid)
 }
 
 /// The ignored tests of the crates: the long forms of tests that CI runs shortened.
-fn truth(trial: &mut Trial) -> Result<(), String> {
+fn truth(acceptance: &mut Acceptance) -> Result<(), String> {
     for package in ["assize-history", "assize-check", "assize-load"] {
         let arguments = ["test", "--release", "--quiet", "--package", package, "--tests", "--", "--ignored"];
         if let Err(error) = step("cargo", &arguments, &[]) {
-            trial.miss(error);
+            acceptance.miss(error);
         }
     }
     Ok(())
 }
 
-fn bench(trial: &mut Trial) -> Result<(), String> {
-    let runs = trial.folder("runs")?;
-    let pairs = trial.runs.min(6).to_string();
+fn bench(acceptance: &mut Acceptance) -> Result<(), String> {
+    let runs = acceptance.folder("runs")?;
+    let pairs = acceptance.runs.min(6).to_string();
     let mut command = assize();
     command.args(["compare", "bench/etcd", "bench/raft-kv", "--json", "--times", &pairs, "--runs"]).arg(runs);
     let output =
         command.stderr(Stdio::inherit()).output().map_err(|error| format!("assize does not start: {error}"))?;
     let found: Value = serde_json::from_slice(&output.stdout)
-        .map_err(|_| format!("`assize compare` ended with {} and told nothing", output.status))?;
+        .map_err(|_| format!("`assize compare` ended with {} and printed no JSON", output.status))?;
     for figure in found["figures"].as_array().into_iter().flatten() {
         eprintln!("{:28} {}", figure["name"].as_str().unwrap_or_default(), figure["found"]);
     }
     let rate = found["figures"].as_array().into_iter().flatten().find(|figure| figure["name"] == "ok rate");
     let ratio = rate.and_then(|rate| rate["found"]["ratio"].as_f64()).ok_or("the comparison names no rate")?;
-    trial.expect(output.status.success(), || format!("`assize compare` ended with {}", output.status));
-    trial.expect(ratio > 1.0, || format!("our rate is {ratio:.2} times etcd's"));
+    acceptance.expect(output.status.success(), || format!("`assize compare` ended with {}", output.status));
+    acceptance.expect(ratio > 1.0, || format!("our rate is {ratio:.2} times etcd's"));
     Ok(())
 }
 
-fn speed(trial: &mut Trial) -> Result<(), String> {
+fn speed(acceptance: &mut Acceptance) -> Result<(), String> {
     let case = "register, 20 processes";
     step(
         "cargo",
@@ -394,37 +423,32 @@ fn speed(trial: &mut Trial) -> Result<(), String> {
         &[],
     )?;
     let folder = root().join("target/criterion/linearizable").join(case).join("new");
-    let read = |name: &str| -> Result<Value, String> {
-        let file = folder.join(name);
-        let text = std::fs::read(&file).map_err(|error| format!("`{}`: {error}", file.display()))?;
-        serde_json::from_slice(&text).map_err(|error| format!("`{}`: {error}", file.display()))
-    };
-    let (estimates, benchmark) = (read("estimates.json")?, read("benchmark.json")?);
+    let (estimates, benchmark) =
+        (read_json(&folder.join("estimates.json"))?, read_json(&folder.join("benchmark.json"))?);
     let nanos = estimates["median"]["point_estimate"].as_f64().ok_or("criterion names no median")?;
     let operations = benchmark["throughput"]["Elements"].as_f64().ok_or("criterion names no number of operations")?;
     let milliseconds = nanos / operations;
     eprintln!("{operations:.0} operations in {:.1} ms; a million in {milliseconds:.1} ms", nanos / 1e6);
-    trial.expect(milliseconds <= 50.0, || format!("a million operations take {milliseconds:.1} ms"));
+    acceptance.expect(milliseconds <= 50.0, || format!("a million operations take {milliseconds:.1} ms"));
     Ok(())
 }
 
-/// Also what keeps the bench compiling: it is outside the workspace.
-fn propose(trial: &mut Trial) -> Result<(), String> {
+fn propose(acceptance: &mut Acceptance) -> Result<(), String> {
     let arguments = ["run", "--release", "--quiet", "--manifest-path", "benches/propose/Cargo.toml", "--", "--check"];
     if let Err(error) = step("cargo", &arguments, &[]) {
-        trial.miss(error);
+        acceptance.miss(error);
     }
     Ok(())
 }
 
-fn build(trial: &mut Trial) -> Result<(), String> {
-    let folder = trial.folder("target")?.display().to_string();
+fn build(acceptance: &mut Acceptance) -> Result<(), String> {
+    let folder = acceptance.folder("target")?.display().to_string();
     let before = children_cpu_seconds()?;
     step("cargo", &["build", "--release", "--quiet", "--package", "assize", "--target-dir", &folder], &[])?;
     let seconds = children_cpu_seconds()? - before;
     let _ = std::fs::remove_dir_all(folder);
     eprintln!("{seconds:.0} CPU-seconds");
-    trial.expect(seconds <= 150.0, || format!("the build took {seconds:.0} CPU-seconds"));
+    acceptance.expect(seconds <= 150.0, || format!("the build took {seconds:.0} CPU-seconds"));
     Ok(())
 }
 

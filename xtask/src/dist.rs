@@ -1,18 +1,16 @@
-//! `cargo xtask dist`: what is installed without Rust, in `target/dist`: an archive to unpack
-//! anywhere, a Debian package, and their checksums.
+//! `cargo xtask dist`: builds an archive, a Debian package and their checksums in `target/dist`,
+//! for machines without Rust.
 //!
-//! The binary is linked against the C library of the machine that builds it and runs with that
-//! version or a newer one. Both are made with the tools that Debian has for it; the time in them is
-//! that of the last commit, so that the same sources give the same files.
+//! The binary needs the C library of the machine that builds it, or a newer one. Files carry the
+//! time of the last commit, so the same sources give the same packages.
 
 mod deb;
 mod man;
 
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 
-use crate::{root, step};
+use crate::{error_at, output, root, step, text, write};
 
 /// What the README and the docs link to, and what their commands need beside the binary.
 const TREES: &[&str] = &["docs", "plans", "examples"];
@@ -50,8 +48,8 @@ pub fn run() -> Result<(), String> {
     make_folder(&folder)?;
     let binary = folder.join("assize");
     step("strip", &["-o", &text(&binary), "target/release/assize"], &[])?;
-    let version = printed(&text(&binary), &["--version"])?.trim().replace("assize ", "");
-    let time = printed("git", &["log", "-1", "--format=%ct"])?.trim().to_string();
+    let version = output(&text(&binary), &["--version"], &root())?.trim().replace("assize ", "");
+    let time = output("git", &["log", "-1", "--format=%ct"], &root())?.trim().to_string();
     let release = Release { glibc: glibc(&binary)?, folder, binary, version, time };
     let files = [release.archive()?, deb::build(&release)?];
     release.sum(&files)?;
@@ -85,38 +83,36 @@ impl Release {
         let owner = ["--owner=0", "--group=0", "--numeric-owner", "--sort=name", &time];
         let arguments = [&owner[..], &["-I", "gzip -9n", "-C", &folder, "-cf", &text(&self.folder.join(&file)), &name]];
         step("tar", &arguments.concat(), &[])?;
-        fs::remove_dir_all(&tree).map_err(|error| failed(&tree, error))?;
+        fs::remove_dir_all(&tree).map_err(|error| error_at(&tree, &error))?;
         Ok(file)
     }
 
     /// The completions of bash, zsh and fish, each into its file.
     fn completions(&self, files: [&Path; 3]) -> Result<(), String> {
         for (shell, file) in ["bash", "zsh", "fish"].into_iter().zip(files) {
-            write(file, &printed(&text(&self.binary), &["completions", shell])?)?;
+            write(file, &output(&text(&self.binary), &["completions", shell], &root())?)?;
         }
         Ok(())
     }
 
     fn install(&self, from: &Path, to: &Path) -> Result<(), String> {
         make_folder(to.parent().unwrap_or(Path::new("")))?;
-        fs::copy(from, to).map(drop).map_err(|error| failed(from, error))
+        fs::copy(from, to).map(drop).map_err(|error| error_at(from, &error))
     }
 
     /// `sha256sum -c SHA256SUMS` compares them.
     fn sum(&self, files: &[String]) -> Result<(), String> {
-        let mut command = Command::new("sha256sum");
-        let output = command.args(files).current_dir(&self.folder).output();
-        let output = output.map_err(|error| format!("`sha256sum` does not start: {error}"))?;
-        write(&self.folder.join("SHA256SUMS"), &String::from_utf8_lossy(&output.stdout))
+        let files: Vec<&str> = files.iter().map(String::as_str).collect();
+        write(&self.folder.join("SHA256SUMS"), &output("sha256sum", &files, &self.folder)?)
     }
 }
 
 /// Copies what git knows of a folder: neither what a run left there nor what a build did.
 fn copy_tree(folder: &str, to: &Path) -> Result<(), String> {
-    for file in printed("git", &["ls-files", folder])?.lines() {
+    for file in output("git", &["ls-files", folder], &root())?.lines() {
         let target = to.join(Path::new(file).strip_prefix(folder).unwrap_or(Path::new(file)));
         make_folder(target.parent().unwrap_or(to))?;
-        fs::copy(root().join(file), &target).map_err(|error| failed(&target, error))?;
+        fs::copy(root().join(file), &target).map_err(|error| error_at(&target, &error))?;
     }
     Ok(())
 }
@@ -125,7 +121,7 @@ fn copy_tree(folder: &str, to: &Path) -> Result<(), String> {
 /// its table of strings.
 fn glibc(binary: &Path) -> Result<String, String> {
     const MARK: &[u8] = b"GLIBC_2.";
-    let bytes = fs::read(binary).map_err(|error| failed(binary, error))?;
+    let bytes = fs::read(binary).map_err(|error| error_at(binary, &error))?;
     let minor = |at: usize| {
         let digits = bytes[at + MARK.len()..].iter().take_while(|byte| byte.is_ascii_digit());
         digits.fold(0, |number, digit| number * 10 + u32::from(digit - b'0'))
@@ -134,29 +130,6 @@ fn glibc(binary: &Path) -> Result<String, String> {
     found.map(minor).max().map(|minor| format!("2.{minor}")).ok_or_else(|| "the binary names no glibc".to_string())
 }
 
-/// What a program prints; it runs in the workspace.
-fn printed(program: &str, arguments: &[&str]) -> Result<String, String> {
-    let output = Command::new(program).args(arguments).current_dir(root()).output();
-    let output = output.map_err(|error| format!("`{program}` does not start: {error}"))?;
-    match output.status.success() {
-        true => String::from_utf8(output.stdout).map_err(|error| format!("`{program}`: {error}")),
-        false => Err(format!("`{program} {}` ended with {}", arguments.join(" "), output.status)),
-    }
-}
-
-fn write(file: &Path, content: &str) -> Result<(), String> {
-    make_folder(file.parent().unwrap_or(Path::new("")))?;
-    fs::write(file, content).map_err(|error| failed(file, error))
-}
-
 fn make_folder(folder: &Path) -> Result<(), String> {
-    fs::create_dir_all(folder).map_err(|error| failed(folder, error))
-}
-
-fn failed(path: &Path, error: std::io::Error) -> String {
-    format!("{}: {error}", path.display())
-}
-
-fn text(path: &Path) -> String {
-    path.to_string_lossy().into_owned()
+    fs::create_dir_all(folder).map_err(|error| error_at(folder, &error))
 }

@@ -1,4 +1,4 @@
-//! What the tests need beyond Rust, as Debian packages.
+//! Installs the Debian packages that the tests need.
 
 use std::path::Path;
 use std::process::Command;

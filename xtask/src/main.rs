@@ -1,6 +1,6 @@
-//! Project chores: `cargo xtask test [--install]`, `cargo xtask hunt`,
-//! `cargo xtask accept [NAME...]`, `cargo xtask fuzz [SECONDS]`, `cargo xtask docs [--check]`,
-//! `cargo xtask pgo [WHAT]`, `cargo xtask dist`.
+//! `cargo xtask`: runs the tests, the acceptance runs and the other chores of the project.
+
+#![forbid(unsafe_code)]
 
 mod accept;
 mod dist;
@@ -10,18 +10,21 @@ mod pgo;
 mod python;
 mod test;
 
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode};
+
+use serde_json::Value;
 
 const USAGE: &str = "\
 usage: cargo xtask COMMAND
 
-  test [--install]     format, lints, all tests; --install first installs what they need (Debian, as root)
-  hunt                 hunts in every correct specimen, within one time budget: before a change of a protocol is delivered
-  accept [NAME...] [--runs N]
-                       the long acceptance runs that CI has no time for (api, green, red, kill, truth, bench, speed, propose, build,
-                       virtual, fixes, load, specimens, commit, choice); without a name, all of them; --runs N instead of twenty (virtual: a
-                       hundred, fixes: one)
+  test [--install]     format, lints, rustdoc, all tests; --install first installs what they need (Debian, as root)
+  search               a seed search in every reference protocol, 90 seconds in all: after a change of a protocol
+  accept [NAME...] [--times N]
+                       the long acceptance runs that CI has no time for (api, outside, green, red, kill, truth, bench, speed, propose,
+                       build, virtual, fixes, protocols, commit, load, choice); without a name, all of them; --times N runs of each kind
+                       instead of twenty (virtual: a hundred, fixes: one)
   fuzz [SECONDS]       coverage-guided fuzzing of the importers, 60 seconds without a number
   pgo [WHAT]           builds what is named for speed, guided by the profile of a training run: assize, or one of the benchmarks
                        messages and propose, which are then run; needs `rustup component add llvm-tools`
@@ -34,7 +37,7 @@ fn main() -> ExitCode {
     let rest = arguments.get(1..).unwrap_or_default();
     let done = match arguments.first().map(String::as_str) {
         Some("test") => test::run(rest.iter().any(|argument| argument == "--install")),
-        Some("hunt") => test::hunt(),
+        Some("search" | "hunt") => test::search(),
         Some("accept") => accept::run(rest),
         Some("fuzz") => fuzz::run(rest.first().map_or("60", String::as_str)),
         Some("pgo") => pgo::run(rest.first().map_or("assize", String::as_str)),
@@ -73,7 +76,64 @@ fn step(program: &str, arguments: &[&str], environment: &[(&str, &str)]) -> Resu
     if status.success() { Ok(()) } else { Err(format!("`{line}` ended with {status}")) }
 }
 
-/// The reference pages, each written by the binary itself from its registries.
+/// Runs a command in `folder` and returns its standard output.
+fn output(program: &str, arguments: &[&str], folder: &Path) -> Result<String, String> {
+    let ended = Command::new(program).args(arguments).current_dir(folder).output();
+    let ended = ended.map_err(|error| format!("`{program}` does not start: {error}"))?;
+    if !ended.status.success() {
+        return Err(format!("`{program} {}`: {}", arguments.join(" "), String::from_utf8_lossy(&ended.stderr).trim()));
+    }
+    Ok(String::from_utf8_lossy(&ended.stdout).into_owned())
+}
+
+/// Runs a command that prints JSON. Its exit code is ignored, because that is also its verdict.
+fn json_output(command: &mut Command) -> Result<Value, String> {
+    let program = command.get_program().display().to_string();
+    let output = command.output().map_err(|error| format!("`{program}` does not start: {error}"))?;
+    serde_json::from_slice(&output.stdout).map_err(|_| {
+        format!(
+            "`{program}` ended with {} and printed no JSON: {}",
+            output.status,
+            String::from_utf8_lossy(&output.stderr).trim()
+        )
+    })
+}
+
+/// The names of all targets of one kind in the workspace, such as `lib` or `test`.
+fn target_names(kind: &str) -> Result<BTreeSet<String>, String> {
+    let metadata =
+        json_output(Command::new("cargo").args(["metadata", "--format-version=1", "--no-deps"]).current_dir(root()))?;
+    let packages = metadata["packages"].as_array().into_iter().flatten();
+    let targets = packages.flat_map(|package| package["targets"].as_array().into_iter().flatten());
+    Ok(targets
+        .filter(|target| target["kind"][0] == kind)
+        .filter_map(|target| Some(target["name"].as_str()?.into()))
+        .collect())
+}
+
+fn read(file: &Path) -> Result<String, String> {
+    std::fs::read_to_string(file).map_err(|error| error_at(file, &error))
+}
+
+fn read_json(file: &Path) -> Result<Value, String> {
+    serde_json::from_str(&read(file)?).map_err(|error| error_at(file, &error))
+}
+
+/// Writes a file, and creates its folder if needed.
+fn write(file: &Path, text: &str) -> Result<(), String> {
+    let folder = std::fs::create_dir_all(file.parent().unwrap_or(Path::new("")));
+    folder.and_then(|()| std::fs::write(file, text)).map_err(|error| error_at(file, &error))
+}
+
+fn error_at(path: &Path, error: &dyn std::fmt::Display) -> String {
+    format!("`{}`: {error}", path.display())
+}
+
+fn text(path: &Path) -> String {
+    path.to_string_lossy().into_owned()
+}
+
+/// Writes or checks the reference pages, which the binary generates from its registries.
 fn docs(check: bool) -> Result<(), String> {
     let mode = if check { "--check" } else { "--write" };
     step("cargo", &["run", "--quiet", "--package", "assize", "--", "reference", mode, "docs/reference"], &[])

@@ -1,16 +1,15 @@
-//! `cargo xtask pgo [WHAT]`: a build for speed, guided by the profile of a training run.
+//! `cargo xtask pgo [WHAT]`: makes a build with profile-guided optimisation.
 //!
-//! The program is built twice: first with counters, then, when it has done its typical work and
-//! told how often it took each branch, for what it does most. `cargo build --release` knows none of
-//! that. Each build takes minutes.
+//! The program is built with counters, runs a training workload, and is built again with the
+//! profile. Each build takes minutes.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use crate::{HOST, root, step};
+use crate::{HOST, root, step, text};
 
-/// Something that can be built so.
-struct Subject {
+/// A program that can be built with a profile.
+struct PgoTarget {
     name: &'static str,
     /// What tells cargo what to build.
     build: &'static [&'static str],
@@ -21,8 +20,8 @@ struct Subject {
     training: &'static [&'static [&'static str]],
 }
 
-const SUBJECTS: &[Subject] = &[
-    Subject {
+const TARGETS: &[PgoTarget] = &[
+    PgoTarget {
         name: "assize",
         build: &["--package", "assize"],
         program: "assize",
@@ -38,14 +37,14 @@ const SUBJECTS: &[Subject] = &[
     benchmark("propose", &["--manifest-path", "benches/propose/Cargo.toml"], "assize-bench-propose"),
 ];
 
-const fn benchmark(name: &'static str, build: &'static [&'static str], program: &'static str) -> Subject {
-    Subject { name, build, program, training: &[] }
+const fn benchmark(name: &'static str, build: &'static [&'static str], program: &'static str) -> PgoTarget {
+    PgoTarget { name, build, program, training: &[] }
 }
 
 /// Builds what is named, and runs it if it is a benchmark.
 pub fn run(name: &str) -> Result<(), String> {
-    let names = || SUBJECTS.iter().map(|subject| subject.name).collect::<Vec<_>>().join(", ");
-    let subject = SUBJECTS.iter().find(|subject| subject.name == name);
+    let names = || TARGETS.iter().map(|subject| subject.name).collect::<Vec<_>>().join(", ");
+    let subject = TARGETS.iter().find(|subject| subject.name == name);
     let subject = subject.ok_or_else(|| format!("there is no `{name}` to build so: {}", names()))?;
     let merge = profile_merger()?;
     let folder = root().join("target/pgo");
@@ -72,7 +71,7 @@ pub fn run(name: &str) -> Result<(), String> {
 /// Builds the program with these flags of the compiler. Returns where it is. Without link-time
 /// optimisation, which undoes much of what the profile is good for: a fifth of the speed of the
 /// simulator.
-fn build(subject: &Subject, folder: &Path, flags: &str) -> Result<String, String> {
+fn build(subject: &PgoTarget, folder: &Path, flags: &str) -> Result<String, String> {
     let target = text(folder);
     let arguments = [&["build", "--release", "--target", HOST, "--target-dir", &target], subject.build].concat();
     step("cargo", &arguments, &[("RUSTFLAGS", flags), ("CARGO_PROFILE_RELEASE_LTO", "off")])?;
@@ -86,8 +85,4 @@ fn profile_merger() -> Result<String, String> {
     let path = sysroot.join("lib/rustlib").join(HOST).join("bin/llvm-profdata");
     let missing = || format!("no `{}`: `rustup component add llvm-tools` brings it", path.display());
     if path.exists() { Ok(text(&path)) } else { Err(missing()) }
-}
-
-fn text(path: &Path) -> String {
-    path.to_string_lossy().into_owned()
 }

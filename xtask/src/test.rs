@@ -1,10 +1,10 @@
-//! `cargo xtask test`: what CI runs.
+//! `cargo xtask test`, which is what CI runs, and `cargo xtask search`, a longer seed search in the
+//! reference protocols.
 
-use std::collections::BTreeSet;
-use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
-use crate::{install, python, root, step};
+use crate::accept::assize;
+use crate::{install, json_output, output, python, root, step, target_names, text};
 
 /// Formats, lints and tests everything. With `with_install` nothing may be skipped; without it,
 /// what is skipped is named.
@@ -18,6 +18,7 @@ pub fn run(with_install: bool) -> Result<(), String> {
     step("cargo", &["fmt", "--all", "--", "--check"], &[])?;
     python::lint(with_install)?;
     step("cargo", &["clippy", "--workspace", "--all-targets", "--quiet", "--", "-D", "warnings"], &[])?;
+    step("cargo", &["doc", "--workspace", "--no-deps", "--quiet"], &[("RUSTDOCFLAGS", "-D warnings")])?;
     let skipped = root().join("target/skipped-tests");
     let _ = std::fs::remove_file(&skipped);
     let file = skipped.display().to_string();
@@ -40,7 +41,7 @@ const SYSTEMS: &str = "cli";
 /// whole workspace: of another choice cargo would build the crates again, with other features.
 fn tests(environment: &[(&str, &str)]) -> Result<(), String> {
     step("cargo", &of_workspace(&["--no-run"]), environment)?;
-    let names = test_names()?;
+    let names = target_names("test")?;
     let others = names.iter().filter(|name| *name != SYSTEMS).flat_map(|name| ["--test", name]);
     let others: Vec<&str> = ["--lib", "--bins"].into_iter().chain(others).collect();
     std::thread::scope(|scope| {
@@ -56,76 +57,53 @@ fn of_workspace<'a>(chosen: &[&'a str]) -> Vec<&'a str> {
     [&["test", "--workspace", "--quiet", "--no-fail-fast"], chosen].concat()
 }
 
-/// The names of all integration tests.
-fn test_names() -> Result<BTreeSet<String>, String> {
-    let mut command = Command::new("cargo");
-    let output = command.args(["metadata", "--format-version=1", "--no-deps"]).current_dir(root()).output();
-    let output = output.map_err(|error| format!("cargo does not start: {error}"))?;
-    let metadata: serde_json::Value = serde_json::from_slice(&output.stdout).map_err(|error| error.to_string())?;
-    let packages = metadata["packages"].as_array().into_iter().flatten();
-    let targets = packages.flat_map(|package| package["targets"].as_array().into_iter().flatten());
-    let tests = targets.filter(|target| target["kind"][0] == "test");
-    Ok(tests.filter_map(|target| target["name"].as_str()).map(str::to_string).collect())
-}
-
-/// How many runs of each correct specimen must raise no alarm, if there is time.
+/// How many runs of each correct protocol must raise no alarm, if there is time.
 const RUNS: u64 = 10_000;
-/// All hunts together take no longer than this, however many specimens there are.
-const HUNTS: Duration = Duration::from_secs(90);
-/// A specimen that got fewer runs than this was hardly looked at.
-const FEW: u64 = 2_000;
+/// The time for all searches together, however many protocols there are.
+const TIME_BUDGET: Duration = Duration::from_secs(90);
+/// Fewer runs of a protocol than this say little.
+const MIN_RUNS: u64 = 2_000;
 
-/// Hunts in every correct specimen of the registry, with the release binary: in the profile of
-/// tests it would take several times as long. An alarm fails it, and leaves its story in `runs/`.
+/// Searches seeds of every reference protocol. An alarm fails the search, and leaves its
+/// counterexample in `runs/`.
 ///
-/// Not a part of the tests, whose random runs of each protocol are fewer: the release binary alone
-/// takes minutes to build.
-pub fn hunt() -> Result<(), String> {
+/// This is no part of the tests, because it needs the release binary, which takes minutes to build.
+/// In the profile of tests it would take several times as long.
+pub fn search() -> Result<(), String> {
     step("cargo", &["build", "--release", "--quiet", "-p", "assize"], &[])?;
-    let specimens = specimens()?;
+    let protocols = protocols()?;
     let began = Instant::now();
-    for (place, specimen) in specimens.iter().enumerate() {
+    for (place, protocol) in protocols.iter().enumerate() {
         // What one leaves of its share goes to those that follow.
-        let share = HUNTS.saturating_sub(began.elapsed()) / (specimens.len() - place) as u32;
-        hunt_in(specimen, share)?;
+        let share = TIME_BUDGET.saturating_sub(began.elapsed()) / (protocols.len() - place) as u32;
+        search_in(protocol, share)?;
     }
     Ok(())
 }
 
-/// The names in `assize list specimens`: two spaces in front, and what it is behind.
-fn specimens() -> Result<Vec<String>, String> {
-    let listed = assize(&["list", "specimens"])?;
+/// The names in `assize list specimens`, each of which is indented by two spaces.
+fn protocols() -> Result<Vec<String>, String> {
+    let listed = output(&text(&root().join("target/release/assize")), &["list", "specimens"], &root())?;
     let name = |line: &str| Some(line.strip_prefix("  ")?.split(' ').next()?.to_string());
     let names: Vec<String> = listed.lines().filter_map(name).filter(|name| !name.is_empty()).collect();
-    if names.is_empty() { Err(format!("`assize list specimens` names none: {listed}")) } else { Ok(names) }
+    if names.is_empty() { Err(format!("`assize list` names no protocols: {listed}")) } else { Ok(names) }
 }
 
-/// Says how many runs there were, and if they were too few to mean much.
-fn hunt_in(specimen: &str, share: Duration) -> Result<(), String> {
+/// Prints how many runs there were, and whether they were too few to mean much.
+fn search_in(protocol: &str, share: Duration) -> Result<(), String> {
     let (runs, time) = (RUNS.to_string(), format!("{}ms", share.as_millis().max(1)));
-    eprintln!("\n== assize sim {specimen} --runs {runs} --for {time} --whole");
-    let told = assize(&["sim", specimen, "--runs", &runs, "--for", &time, "--whole", "--json"])?;
-    let told: serde_json::Value =
-        serde_json::from_str(&told).map_err(|error| format!("{specimen}: {error}: {told}"))?;
-    if told["verdict"] != "valid" {
-        return Err(format!("{specimen} is {}: {}; its story is in `runs/`", told["verdict"], told["found"]));
+    eprintln!("\n== assize sim {protocol} --runs {runs} --for {time} --whole");
+    let result = json_output(assize().args(["sim", protocol, "--runs", &runs, "--for", &time, "--whole", "--json"]))?;
+    if result["verdict"] != "valid" {
+        return Err(format!(
+            "{protocol} is {}: {}; its counterexample is in `runs/`",
+            result["verdict"], result["found"]
+        ));
     }
-    let done = told["runs"].as_u64().unwrap_or(0);
-    eprintln!("{specimen}: {done} runs without an alarm");
-    if done < FEW {
-        eprintln!("{specimen}: TOO FEW RUNS, {done} of {RUNS} in {time}: this says little; give HUNTS more time");
+    let done = result["runs"].as_u64().unwrap_or(0);
+    eprintln!("{protocol}: {done} runs without an alarm");
+    if done < MIN_RUNS {
+        eprintln!("{protocol}: TOO FEW RUNS, {done} of {RUNS} in {time}: this says little; raise TIME_BUDGET");
     }
     Ok(())
-}
-
-/// What the release binary prints. An exit code that says `invalid` or `unknown` is no failure of
-/// it.
-fn assize(arguments: &[&str]) -> Result<String, String> {
-    let mut command = Command::new(root().join("target/release/assize"));
-    let output = command.args(arguments).current_dir(root()).stderr(Stdio::inherit()).output();
-    let output = output.map_err(|error| format!("assize does not start: {error}"))?;
-    match output.status.code() {
-        Some(0..=2) => Ok(String::from_utf8_lossy(&output.stdout).into_owned()),
-        _ => Err(format!("`assize {}` ended with {}", arguments.join(" "), output.status)),
-    }
 }

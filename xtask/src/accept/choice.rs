@@ -1,9 +1,9 @@
-//! The table that people look for when they choose: which faults each store survives, and how long
-//! each is felt.
+//! Measures the tables of `docs/guides/choosing.md`: which faults each store survives, and how long
+//! it takes to recover.
 
 use serde_json::Value;
 
-use super::{Ran, Trial};
+use super::{Acceptance, FinishedRun};
 
 const STORES: &[&str] = &["etcd", "raft-kv", "paxos-register", "pbft-kv"];
 
@@ -11,7 +11,7 @@ const STORES: &[&str] = &["etcd", "raft-kv", "paxos-register", "pbft-kv"];
 const FAULTS: &[(&str, &str)] = &[
     ("none", ""),
     ("leader killed", "kind='kill', target='leader'"),
-    ("leader stands still", "kind='pause', target='leader'"),
+    ("leader paused", "kind='pause', target='leader'"),
     ("leader cut off", "kind='partition', shape='isolate', target='leader'"),
     ("leader hears nobody", "kind='partition', shape='one-way-in', target='leader'"),
     ("messages 20 ms late", "kind='delay', delay='20ms', target='all'"),
@@ -19,14 +19,14 @@ const FAULTS: &[(&str, &str)] = &[
     ("leader lies", "kind='lie', target='leader'"),
 ];
 
-pub fn run(trial: &mut Trial) -> Result<(), String> {
+pub fn run(acceptance: &mut Acceptance) -> Result<(), String> {
     eprintln!(
         "{:24} {:16} {:8} {:>9} {:>9} {:>9} {:>9} {:>9} {:>9}",
-        "fault", "store", "verdict", "felt s", "p50 us", "p99 us", "ok %", "CPU us", "messages"
+        "fault", "store", "verdict", "recovery", "p50 us", "p99 us", "ok %", "CPU us", "messages"
     );
     for (name, fault) in FAULTS {
         for store in STORES {
-            let runs = trial.folder(&format!("{store}-{}", name.replace(' ', "-")))?;
+            let runs = acceptance.folder(&format!("{store}-{}", name.replace(' ', "-")))?;
             let faults = match fault.is_empty() {
                 true => "faults.at=[]".into(),
                 false => format!("faults.at=[{{ at='3s', lasts='3s', {fault} }}]"),
@@ -34,34 +34,34 @@ pub fn run(trial: &mut Trial) -> Result<(), String> {
             let kind = format!("system.kind={store}");
             // In namespaces the kernel cannot delay packets; relays can.
             let testbed = if fault.contains("delay") { "testbed=loopback" } else { "testbed=auto" };
-            let ran = Ran::of("choice", 1, &[&kind, &faults, testbed, "phases.load=10s"], &runs)?;
-            eprintln!("{}", line(name, store, &ran));
-            // What nobody promised, and what cannot be done to a store, is told and no miss.
+            let finished = FinishedRun::from_plan("choice", 1, &[&kind, &faults, testbed, "phases.load=10s"], &runs)?;
+            eprintln!("{}", line(name, store, &finished));
+            // What nobody promised, and what cannot be done to a store, is printed and is no miss.
             let promised = *name != "leader lies" || *store == "pbft-kv";
-            trial.expect(!promised || ran.verdict() != "invalid", || {
-                format!("{store}, {name}: {}: {}", ran.verdict(), ran.reason())
+            acceptance.expect(!promised || finished.verdict() != "invalid", || {
+                format!("{store}, {name}: {}: {}", finished.verdict(), finished.reason())
             });
         }
     }
     Ok(())
 }
 
-fn line(name: &str, store: &str, ran: &Ran) -> String {
-    let results = &ran.results;
+fn line(name: &str, store: &str, finished: &FinishedRun) -> String {
+    let results = &finished.results;
     let figure = |pointer: &str| results.pointer(pointer).and_then(Value::as_f64);
     let shown = |value: Option<f64>, digits: usize| value.map_or("-".into(), |value| format!("{value:.digits$}"));
     let is_left_out = results["left_out"].as_array().is_some_and(|faults| !faults.is_empty());
-    let verdict = if is_left_out { "not done" } else { ran.verdict() };
-    let ok = 100.0 * ran.count("/operations/ok") as f64 / ran.operations().max(1) as f64;
-    let felt = results["faults"].as_array().and_then(|faults| faults.first()).map(|fault| &fault["recovery"]);
-    let felt = felt.and_then(|recovery| recovery["seconds"].as_f64());
+    let verdict = if is_left_out { "not done" } else { finished.verdict() };
+    let ok = 100.0 * finished.count("/operations/ok") as f64 / finished.operations().max(1) as f64;
+    let recovery = results["faults"].as_array().and_then(|faults| faults.first()).map(|fault| &fault["recovery"]);
+    let recovery = recovery.and_then(|recovery| recovery["seconds"].as_f64());
     format!(
         "{name:24} {store:16} {verdict:8} {:>9} {:>9} {:>9} {ok:>9.1} {:>9} {:>9}  {}",
-        shown(felt, 2),
+        shown(recovery, 2),
         shown(figure("/latency_us/p50"), 0),
         shown(figure("/latency_us/p99"), 0),
         shown(figure("/resources/cpu_us_per_ok"), 0),
         shown(figure("/resources/messages_per_ok"), 1),
-        ran.reason()
+        finished.reason()
     )
 }

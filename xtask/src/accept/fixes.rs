@@ -1,24 +1,25 @@
-//! The hunt on trial with a library of others: published fixes are taken out of raft-rs, one at a
-//! time, and what they fixed must be found.
+//! Tests the seed search on raft-rs: published fixes are reverted one at a time, and the search
+//! must find the bugs that they fixed.
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use serde_json::Value;
 
-use super::{Trial, root};
+use super::Acceptance;
+use crate::{json_output, read, root, write};
 
 /// The fixes, with where they were published: how to read it is said at its top.
 const FIXES: &str = include_str!("fixes.txt");
 
-/// Processor time that a hunt may take.
+/// Processor time that a search may take.
 const SECONDS: &str = "60";
 
-/// A hunt runs one seed after another: so far apart, no two of them do the same.
-const APART: u64 = 1_000_000;
+/// A search tries consecutive seeds, so its first seeds must be far apart.
+const SEED_DISTANCE: u64 = 1_000_000;
 
-/// Of ten fixes, so many must be missed when they are gone.
-const FOUND: usize = 8;
+/// Of ten fixes, at least this many must be found.
+const MIN_FOUND: usize = 8;
 
 /// A published fix, and how to take it out.
 struct Fix<'a> {
@@ -28,45 +29,45 @@ struct Fix<'a> {
     edits: Vec<(&'a str, &'a str, &'a str)>,
 }
 
-/// Hunts in raft-rs as it is, then without each fix, or without those that are named
+/// Searches in raft-rs as it is, then without each fix, or without those that are named
 /// (`accept fixes/early-read`).
-pub fn run(trial: &mut Trial) -> Result<(), String> {
+pub fn run(acceptance: &mut Acceptance) -> Result<(), String> {
     let fixes = parse(FIXES)?;
-    let parts = std::mem::take(&mut trial.parts);
+    let parts = std::mem::take(&mut acceptance.parts);
     if let Some(unknown) = parts.iter().find(|part| !fixes.iter().any(|fix| fix.name == **part)) {
         let known: Vec<&str> = fixes.iter().map(|fix| fix.name).collect();
         return Err(format!("there is no fix `{unknown}`; known: {}", known.join(", ")));
     }
-    let scratch = Scratch::new(trial)?;
+    let scratch = Scratch::new(acceptance)?;
     if parts.is_empty() {
         let program = scratch.build(None)?;
-        for seed in 1..=trial.runs {
-            let found = hunt(&program, seed)?;
-            tell("(as it is)", seed, &found);
-            trial.expect(found["found"].is_null(), || format!("raft-rs as it is fails: {}", found["found"]));
+        for seed in 1..=acceptance.runs {
+            let found = search(&program, seed)?;
+            print_result("(as it is)", seed, &found);
+            acceptance.expect(found["found"].is_null(), || format!("raft-rs as it is fails: {}", found["found"]));
         }
     }
     let chosen: Vec<&Fix<'_>> =
         fixes.iter().filter(|fix| parts.is_empty() || parts.contains(&fix.name.into())).collect();
-    let mut found = vec![0; trial.runs as usize];
+    let mut found = vec![0; acceptance.runs as usize];
     for fix in &chosen {
         eprintln!("\n{}: {}", fix.name, fix.about);
         let program = scratch.build(Some(fix))?;
         for (seed, found) in (1..).zip(&mut found) {
-            let outcome = hunt(&program, seed)?;
-            tell(fix.name, seed, &outcome);
+            let outcome = search(&program, seed)?;
+            print_result(fix.name, seed, &outcome);
             *found += usize::from(!outcome["found"].is_null());
         }
     }
-    let enough = chosen.len().min(FOUND);
+    let enough = chosen.len().min(MIN_FOUND);
     for (seed, found) in (1..).zip(found) {
         let all = chosen.len();
-        trial.expect(found >= enough, || format!("{found} of {all} are found by seed {seed}, and not {enough}"));
+        acceptance.expect(found >= enough, || format!("{found} of {all} are found by seed {seed}, and not {enough}"));
     }
     Ok(())
 }
 
-fn tell(name: &str, seed: u64, outcome: &Value) {
+fn print_result(name: &str, seed: u64, outcome: &Value) {
     let found = &outcome["found"];
     let sentence = match found["by"].as_str() {
         Some(by) => format!("{by}: {}", found["sentence"].as_str().unwrap_or_default()),
@@ -75,15 +76,11 @@ fn tell(name: &str, seed: u64, outcome: &Value) {
     eprintln!("{name:18} seed {seed} {:>6.1} CPU-s  {sentence}", outcome["cpu_seconds"].as_f64().unwrap_or(0.0));
 }
 
-/// Hunts, and reads what the example says of it.
-fn hunt(program: &Path, seed: u64) -> Result<Value, String> {
+/// Runs one search and returns its result.
+fn search(program: &Path, seed: u64) -> Result<Value, String> {
     let mut command = Command::new(program);
-    command.args(["--json", "--seconds", SECONDS, "--seed", &(seed * APART).to_string()]).stdin(Stdio::null());
-    let output = command.output().map_err(|error| format!("`{}` does not start: {error}", program.display()))?;
-    serde_json::from_slice(&output.stdout).map_err(|_| {
-        let told = String::from_utf8_lossy(&output.stderr);
-        format!("the hunt ended with {} and told nothing: {}", output.status, told.trim())
-    })
+    command.args(["--json", "--seconds", SECONDS, "--seed", &(seed * SEED_DISTANCE).to_string()]).stdin(Stdio::null());
+    json_output(&mut command)
 }
 
 /// Copies of raft-rs and of the example that uses it: what is changed in them changes nothing else.
@@ -93,9 +90,9 @@ struct Scratch {
 }
 
 impl Scratch {
-    fn new(trial: &Trial) -> Result<Scratch, String> {
+    fn new(acceptance: &Acceptance) -> Result<Scratch, String> {
         let example = root().join("examples/raft-rs");
-        let folder = trial.folder("example")?;
+        let folder = acceptance.folder("example")?;
         copy(&example.join("src"), &folder.join("src"))?;
         let manifest = read(&example.join("Cargo.toml"))?.replace("../..", &root().display().to_string());
         let patch = "\n[patch.crates-io]\nraft = { path = \"../raft\" }\n";
@@ -104,7 +101,7 @@ impl Scratch {
         Ok(Scratch { library: library(&example)?, folder })
     }
 
-    /// The hunting program, with the library as it is or without a fix.
+    /// The search program, with the library as it is or without a fix.
     fn build(&self, without: Option<&Fix<'_>>) -> Result<PathBuf, String> {
         let library = self.folder.with_file_name("raft");
         let _ = std::fs::remove_dir_all(&library);
@@ -135,9 +132,7 @@ impl Scratch {
 fn library(example: &Path) -> Result<PathBuf, String> {
     let mut command = Command::new("cargo");
     command.args(["metadata", "--format-version", "1", "--locked"]).current_dir(example);
-    let output = command.output().map_err(|error| format!("cargo does not start: {error}"))?;
-    let metadata: Value = serde_json::from_slice(&output.stdout)
-        .map_err(|_| format!("cargo does not know the example: {}", String::from_utf8_lossy(&output.stderr)))?;
+    let metadata = json_output(&mut command)?;
     let packages = metadata["packages"].as_array().into_iter().flatten();
     let manifest = packages.filter(|package| package["name"] == "raft").find_map(|raft| raft["manifest_path"].as_str());
     let folder = manifest.and_then(|manifest| Path::new(manifest).parent());
@@ -156,14 +151,6 @@ fn copy(from: &Path, to: &Path) -> Result<(), String> {
         }
     }
     Ok(())
-}
-
-fn read(file: &Path) -> Result<String, String> {
-    std::fs::read_to_string(file).map_err(|error| format!("`{}`: {error}", file.display()))
-}
-
-fn write(file: &Path, text: &str) -> Result<(), String> {
-    std::fs::write(file, text).map_err(|error| format!("`{}`: {error}", file.display()))
 }
 
 /// Reads the fixes.

@@ -1,21 +1,21 @@
-//! Performance: what the load engine costs, and whether capacity, trends and changes are found
-//! where they are known.
+//! `accept load`: measures what the load engine costs, and tests that known capacities, trends and
+//! regressions are found.
 
 use std::time::Instant;
 
-use super::Trial;
+use super::Acceptance;
 
 mod balance;
 mod capacity;
 mod changes;
 mod engine;
 mod products;
-mod scenes;
+mod scenarios;
 mod server;
 mod trends;
 
 /// A part, and what it does.
-type Part = (&'static str, fn(&mut Trial) -> Result<(), String>);
+type Part = (&'static str, fn(&mut Acceptance) -> Result<(), String>);
 
 const PARTS: &[Part] = &[
     ("balance", balance::run),
@@ -23,13 +23,13 @@ const PARTS: &[Part] = &[
     ("changes", changes::run),
     ("engine", engine::run),
     ("products", products::run),
-    ("scenes", scenes::run),
+    ("scenarios", scenarios::run),
     ("trends", trends::run),
 ];
 
 /// Runs the parts in turn, or those that are named (`accept load/capacity`).
-pub fn run(trial: &mut Trial) -> Result<(), String> {
-    let parts = std::mem::take(&mut trial.parts);
+pub fn run(acceptance: &mut Acceptance) -> Result<(), String> {
+    let parts = std::mem::take(&mut acceptance.parts);
     if let Some(unknown) = parts.iter().find(|part| !PARTS.iter().any(|(name, _)| name == part)) {
         return Err(format!(
             "there is no part `{unknown}`; known: {}",
@@ -39,8 +39,8 @@ pub fn run(trial: &mut Trial) -> Result<(), String> {
     for (name, part) in PARTS.iter().filter(|(name, _)| parts.is_empty() || parts.iter().any(|part| part == name)) {
         eprintln!("\n{name}");
         let began = Instant::now();
-        if let Err(error) = part(trial) {
-            trial.miss(format!("{name}: {error}"));
+        if let Err(error) = part(acceptance) {
+            acceptance.miss(format!("{name}: {error}"));
         }
         eprintln!("{name} took {:.0} s", began.elapsed().as_secs_f64());
     }

@@ -1,4 +1,5 @@
-//! Programs in virtual time: every run with one seed is the same, and none hangs.
+//! Tests programs in virtual time: all runs with the same seed have the same digest, and none
+//! hangs.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -8,7 +9,7 @@ use std::sync::{Mutex, PoisonError};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use super::{Trial, assize};
+use super::{Acceptance, assize};
 
 /// What is run, and whether it is a cluster.
 const PROGRAMS: &[(&str, bool)] = &[
@@ -30,34 +31,34 @@ const SHORTER: [&str; 2] = [
 
 /// Runs each program again and again with one seed, as many at once as there are cores; or those
 /// that are named (`accept virtual/etcd`).
-pub fn run(trial: &mut Trial) -> Result<(), String> {
+pub fn run(acceptance: &mut Acceptance) -> Result<(), String> {
     eprintln!("{:28} {:>6} {:>8} {:>6} {:>9}", "plan", "runs", "digests", "hangs", "slowest s");
-    let parts = std::mem::take(&mut trial.parts);
+    let parts = std::mem::take(&mut acceptance.parts);
     for (plan, is_cluster) in PROGRAMS {
         if !(parts.is_empty() || parts.iter().any(|part| plan.contains(part.as_str()))) {
             continue;
         }
         let name = Path::new(plan).with_extension("");
-        let folder = trial.folder(&name.display().to_string().replace('/', "-"))?;
-        let found = again_and_again(plan, if *is_cluster { &SHORTER } else { &[] }, &folder, trial.runs)?;
-        let Found { digests, hangs, slowest } = &found;
-        eprintln!("{plan:28} {:>6} {:>8} {hangs:>6} {slowest:>9.1}", trial.runs, digests.len());
-        trial.expect(digests.len() == 1, || format!("{plan} gives {} different runs", digests.len()));
-        trial.expect(*hangs == 0, || format!("{plan} hangs {hangs} times"));
+        let folder = acceptance.folder(&name.display().to_string().replace('/', "-"))?;
+        let found = repeat(plan, if *is_cluster { &SHORTER } else { &[] }, &folder, acceptance.runs)?;
+        let Repetitions { digests, hangs, slowest } = &found;
+        eprintln!("{plan:28} {:>6} {:>8} {hangs:>6} {slowest:>9.1}", acceptance.runs, digests.len());
+        acceptance.expect(digests.len() == 1, || format!("{plan} gives {} different runs", digests.len()));
+        acceptance.expect(*hangs == 0, || format!("{plan} hangs {hangs} times"));
     }
     Ok(())
 }
 
-/// What came of the runs of one plan.
+/// The results of the runs of one plan.
 #[derive(Default)]
-struct Found {
+struct Repetitions {
     digests: BTreeMap<String, u64>,
     hangs: u64,
     slowest: f64,
 }
 
-fn again_and_again(plan: &str, set: &[&str], folder: &Path, runs: u64) -> Result<Found, String> {
-    let (next, found) = (AtomicU64::new(0), Mutex::new(Found::default()));
+fn repeat(plan: &str, set: &[&str], folder: &Path, runs: u64) -> Result<Repetitions, String> {
+    let (next, found) = (AtomicU64::new(0), Mutex::new(Repetitions::default()));
     let lane = |lane: usize| -> Result<(), String> {
         // Each lane has a folder: `latest` is the newest run of one.
         let own = folder.join(lane.to_string());

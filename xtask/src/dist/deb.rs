@@ -1,10 +1,10 @@
-//! The Debian package: every file where Debian has its like, so that `dpkg -r` leaves nothing.
+//! Builds the Debian package, with every file at Debian's usual place.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
-use super::{Release, TEXTS, TREES, copy_tree, failed, man, text, write};
+use super::{Release, TEXTS, TREES, copy_tree, error_at, man, text, write};
 use crate::{root, step};
 
 /// Builds the package; returns its file's name.
@@ -22,7 +22,7 @@ pub fn build(release: &Release) -> Result<String, String> {
     let (from, to) = (text(&tree), text(&release.folder.join(&file)));
     let time = [("SOURCE_DATE_EPOCH", release.time.as_str())];
     step("dpkg-deb", &["--root-owner-group", "--build", &from, &to], &time)?;
-    fs::remove_dir_all(&tree).map_err(|error| failed(&tree, error))?;
+    fs::remove_dir_all(&tree).map_err(|error| error_at(&tree, &error))?;
     Ok(file)
 }
 
@@ -49,7 +49,7 @@ fn fill(release: &Release, tree: &Path) -> Result<(), String> {
 /// In the machine-readable form of Debian. The Apache License is on every Debian system.
 fn copyright() -> Result<String, String> {
     let mit = root().join("LICENSE-MIT");
-    let mit = fs::read_to_string(&mit).map_err(|error| failed(&mit, error))?;
+    let mit = fs::read_to_string(&mit).map_err(|error| error_at(&mit, &error))?;
     let owner = mit.lines().find_map(|line| line.strip_prefix("Copyright ")).unwrap_or("The assize authors");
     let indented = |line: &str| if line.trim().is_empty() { " .\n".to_string() } else { format!(" {line}\n") };
     Ok(format!(
@@ -74,7 +74,7 @@ fn control(release: &Release, architecture: &str, kilobytes: u64) -> String {
 
 /// In kilobytes, as `Installed-Size` counts.
 fn size(path: &Path) -> Result<u64, String> {
-    let found = fs::symlink_metadata(path).map_err(|error| failed(path, error))?;
+    let found = fs::symlink_metadata(path).map_err(|error| error_at(path, &error))?;
     let inside =
         if found.is_dir() { entries(path)?.iter().map(|entry| size(entry)).sum::<Result<u64, _>>()? } else { 0 };
     Ok(inside + found.len().div_ceil(1024).max(1))
@@ -83,15 +83,15 @@ fn size(path: &Path) -> Result<u64, String> {
 /// Everybody may read everything and nobody but root may change it, whatever the mask of who builds
 /// it.
 fn readable(path: &Path) -> Result<(), String> {
-    let found = fs::symlink_metadata(path).map_err(|error| failed(path, error))?;
+    let found = fs::symlink_metadata(path).map_err(|error| error_at(path, &error))?;
     let executable = found.is_dir() || found.permissions().mode() & 0o100 != 0;
     let mode = fs::Permissions::from_mode(if executable { 0o755 } else { 0o644 });
-    fs::set_permissions(path, mode).map_err(|error| failed(path, error))?;
+    fs::set_permissions(path, mode).map_err(|error| error_at(path, &error))?;
     let inside = if found.is_dir() { entries(path)? } else { Vec::new() };
     inside.iter().try_for_each(|entry| readable(entry))
 }
 
 fn entries(folder: &Path) -> Result<Vec<std::path::PathBuf>, String> {
-    let listed = fs::read_dir(folder).map_err(|error| failed(folder, error))?;
+    let listed = fs::read_dir(folder).map_err(|error| error_at(folder, &error))?;
     Ok(listed.flatten().map(|entry| entry.path()).collect())
 }

@@ -1,14 +1,10 @@
-//! The manual page: the reference page of the command line, in the notation of `man`.
+//! Converts the reference page of the command line into the manual page.
 
-use std::fs;
-
-use super::failed;
-use crate::root;
+use crate::{read, root};
 
 /// `assize(1)`.
 pub fn page(version: &str) -> Result<String, String> {
-    let file = root().join("docs/reference/command-line.md");
-    let text = fs::read_to_string(&file).map_err(|error| failed(&file, error))?;
+    let text = read(&root().join("docs/reference/command-line.md"))?;
     let head = format!(
         ".TH ASSIZE 1 \"\" \"assize {version}\" \"User Commands\"\n.SH NAME\nassize \\- test bench for distributed systems\n"
     );

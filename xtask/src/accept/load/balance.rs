@@ -1,15 +1,14 @@
-//! Each rule of load balancing on real servers: by the load engine, by `assize proxy`, and by
-//! haproxy.
+//! Measures the p99 of each load-balancing rule on real servers, balanced by the load engine, by
+//! `assize proxy` and by haproxy.
 
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::thread::sleep;
 use std::time::Duration;
 
-use serde_json::Value;
-
-use super::super::{Trial, assize};
+use super::super::{Acceptance, assize};
 use super::server;
+use crate::{json_output, write};
 
 /// Four servers that take 4 ms for each request, one after the other: 800 a second keep them busy
 /// for 80 % of the time.
@@ -26,10 +25,10 @@ const RULES: [(&str, &str); 4] = [
 const OURS: &str = "127.0.0.1:18081";
 const THEIRS: &str = "127.0.0.1:18082";
 /// Times of a few thousand requests vary by so much from run to run.
-const MOST_OF_HAPROXY: f64 = 1.5;
+const MAX_RATIO_TO_HAPROXY: f64 = 1.5;
 
-pub fn run(trial: &mut Trial) -> Result<(), String> {
-    let folder = trial.folder("balance")?;
+pub fn run(acceptance: &mut Acceptance) -> Result<(), String> {
+    let folder = acceptance.folder("balance")?;
     let servers: Vec<String> = (0..SERVERS)
         .map(|_| server::start(SERVICE).map(|address| address.to_string()))
         .collect::<Result<_, _>>()
@@ -43,18 +42,20 @@ pub fn run(trial: &mut Trial) -> Result<(), String> {
         let proxy = {
             let mut command = assize();
             command.args(["proxy", OURS]).args(&servers).args(["--balance", rule]).stdout(Stdio::null());
-            let _proxy = Served::start(command, OURS)?;
+            let _proxy = Listener::start(command, OURS)?;
             p99(&[&format!("http://{OURS}/a")])?
         };
         let haproxy = {
-            let _haproxy = Served::start(haproxy(&folder, &servers, theirs)?, THEIRS)?;
+            let _haproxy = Listener::start(haproxy(&folder, &servers, theirs)?, THEIRS)?;
             p99(&[&format!("http://{THEIRS}/a")])?
         };
         eprintln!("{rule:14} {engine:>12.1} {proxy:>12.1} {haproxy:>12.1}");
-        trial.expect(proxy <= haproxy * MOST_OF_HAPROXY, || format!("{rule}: {proxy:.1} ms, haproxy {haproxy:.1} ms"));
+        acceptance.expect(proxy <= haproxy * MAX_RATIO_TO_HAPROXY, || {
+            format!("{rule}: {proxy:.1} ms, haproxy {haproxy:.1} ms")
+        });
         engines.push(engine);
     }
-    trial.expect(engines[0] > 2.0 * engines[3], || "the shortest queue is hardly better than chance".into());
+    acceptance.expect(engines[0] > 2.0 * engines[3], || "the shortest queue is hardly better than chance".into());
     Ok(())
 }
 
@@ -73,10 +74,7 @@ fn p99(what: &[&str]) -> Result<f64, String> {
         "10s",
         "--json",
     ]);
-    let output = command.output().map_err(|error| error.to_string())?;
-    let found: Value = serde_json::from_slice(&output.stdout).map_err(|_| {
-        format!("`assize load` ended with {}: {}", output.status, String::from_utf8_lossy(&output.stderr))
-    })?;
+    let found = json_output(&mut command)?;
     match (found["latency_us"]["p99"].as_f64(), found["error_share"].as_f64()) {
         (Some(p99), Some(0.0)) => Ok(p99 / 1e3),
         _ => Err(format!("not all requests were answered: {}", found["errors"])),
@@ -91,19 +89,19 @@ fn haproxy(folder: &Path, servers: &[String], rule: &str) -> Result<Command, Str
          listen all\n  bind {THEIRS}\n  balance {rule}\n{}",
         lines.collect::<String>()
     );
-    std::fs::write(&file, text).map_err(|error| format!("`{}`: {error}", file.display()))?;
+    write(&file, &text)?;
     let mut command = Command::new("haproxy");
     command.arg("-db").arg("-f").arg(&file).stdout(Stdio::null()).stderr(Stdio::null());
     Ok(command)
 }
 
 /// A program that listens; ended when dropped.
-struct Served(Child);
+struct Listener(Child);
 
-impl Served {
-    fn start(mut command: Command, address: &str) -> Result<Served, String> {
+impl Listener {
+    fn start(mut command: Command, address: &str) -> Result<Listener, String> {
         let name = command.get_program().display().to_string();
-        let served = Served(command.spawn().map_err(|error| format!("`{name}` does not start: {error}"))?);
+        let served = Listener(command.spawn().map_err(|error| format!("`{name}` does not start: {error}"))?);
         for _ in 0..100 {
             if std::net::TcpStream::connect(address).is_ok() {
                 return Ok(served);
@@ -114,7 +112,7 @@ impl Served {
     }
 }
 
-impl Drop for Served {
+impl Drop for Listener {
     fn drop(&mut self) {
         let _ = self.0.kill();
         let _ = self.0.wait();

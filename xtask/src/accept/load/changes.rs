@@ -1,39 +1,40 @@
-//! Two builds of a small server, compared again and again: identical ones differ no more often than
-//! chance allows, and one that takes 20 % longer is found.
+//! Tests `assize compare` on two builds of a small server: identical builds must differ no more
+//! often than chance allows, and a slow-down of 20 % must be found.
 
 use std::process::Stdio;
 use std::time::Instant;
 
 use serde_json::Value;
 
-use super::super::{Trial, assize};
+use super::super::{Acceptance, assize};
+use crate::json_output;
 
 const OLD: &str = "examples/slower/old";
 const NEW: &str = "examples/slower/new";
 /// What a comparison must fail on, and may not fail on without reason.
 const GATES: &[&str] = &["p50 > +10%", "rate < -10%", "p99 > +10%", "cpu > +10%"];
-/// With so many the interval survives a round or two in which the machine was busy.
+/// With this many rounds the interval survives a round or two in which the machine was busy.
 const ROUNDS: &str = "10";
 /// What a change may take to be found.
 const LIMIT_SECONDS: f64 = 120.0;
 
-pub fn run(trial: &mut Trial) -> Result<(), String> {
+pub fn run(acceptance: &mut Acceptance) -> Result<(), String> {
     eprintln!("{:24} {:>11} {:>12} {:>8} {:>12}", "builds", "comparisons", "differences", "alarms", "slowest s");
-    let same = Tally::take(trial, "identical", OLD)?;
-    let slower = Tally::take(trial, "20 % slower", NEW)?;
-    let (runs, spare) = (trial.runs, trial.spare());
-    trial.expect(same.alarms <= spare, || format!("{} alarms without reason", same.alarms));
-    trial.expect(same.differences * 10 <= same.figures, || {
+    let same = Tally::take(acceptance, "identical", OLD)?;
+    let slower = Tally::take(acceptance, "20 % slower", NEW)?;
+    let (runs, spare) = (acceptance.runs, acceptance.allowed_misses());
+    acceptance.expect(same.alarms <= spare, || format!("{} alarms without reason", same.alarms));
+    acceptance.expect(same.differences * 10 <= same.figures, || {
         format!("{} of {} figures of identical builds are called different", same.differences, same.figures)
     });
-    trial.expect(slower.alarms + spare >= runs, || {
+    acceptance.expect(slower.alarms + spare >= runs, || {
         format!("a slow-down of 20 % is found in {} of {runs} comparisons", slower.alarms)
     });
-    trial.expect(slower.slowest <= LIMIT_SECONDS, || format!("a comparison took {:.0} s", slower.slowest));
+    acceptance.expect(slower.slowest <= LIMIT_SECONDS, || format!("a comparison took {:.0} s", slower.slowest));
     Ok(())
 }
 
-/// What came of comparisons of the old build with another.
+/// The results of comparing the old build with another.
 #[derive(Default)]
 struct Tally {
     /// Figures that were compared.
@@ -46,10 +47,10 @@ struct Tally {
 }
 
 impl Tally {
-    fn take(trial: &Trial, name: &str, other: &str) -> Result<Tally, String> {
-        let runs = trial.folder(&format!("changes-{}", other.replace('/', "-")))?;
+    fn take(acceptance: &Acceptance, name: &str, other: &str) -> Result<Tally, String> {
+        let runs = acceptance.folder(&format!("changes-{}", other.replace('/', "-")))?;
         let mut tally = Tally::default();
-        for nth in 1..=trial.runs {
+        for nth in 1..=acceptance.runs {
             let mut command = assize();
             command
                 .args(["compare", "examples/slower/plan.toml", "--json", "--over"])
@@ -65,14 +66,12 @@ impl Tally {
             command.args(["--times", ROUNDS]);
             command.args(GATES.iter().flat_map(|gate| ["--fail-if", gate])).arg("--runs").arg(&runs);
             let began = Instant::now();
-            let output = command.stderr(Stdio::inherit()).output().map_err(|error| error.to_string())?;
-            let table: Value =
-                serde_json::from_slice(&output.stdout).map_err(|_| format!("it ended with {}", output.status))?;
+            let table = json_output(command.stderr(Stdio::inherit()))?;
             tally.add(&table, began.elapsed().as_secs_f64());
         }
         let Tally { figures, differences, alarms, slowest } = tally;
         let differences_of = format!("{differences} of {figures}");
-        eprintln!("{name:24} {:>11} {differences_of:>12} {alarms:>8} {slowest:>12.0}", trial.runs);
+        eprintln!("{name:24} {:>11} {differences_of:>12} {alarms:>8} {slowest:>12.0}", acceptance.runs);
         Ok(tally)
     }
 

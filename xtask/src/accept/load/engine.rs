@@ -1,7 +1,8 @@
-//! What a request costs the load engine, beside `wrk`, and whether a stall shows.
+//! Measures the load engine's processor time per request beside that of `wrk`, and tests that a
+//! stalled server shows in the percentiles.
 //!
-//! The server is nginx on one processor, whoever asks is on another one. Processor time is that of
-//! the whole process, its start included.
+//! nginx runs on one core and the load generator on another. Processor time is that of the whole
+//! process, its start included.
 
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
@@ -10,47 +11,50 @@ use std::time::{Duration, Instant};
 
 use serde_json::Value;
 
-use super::super::{Trial, assize, children_cpu_seconds};
+use super::super::{Acceptance, assize, children_cpu_seconds};
+use crate::{json_output, write};
 
 const ADDRESS: &str = "127.0.0.1:18099";
 /// Processor time of a request in an open loop, at these rates. A program that only waits, sends
 /// and reads needs 17 to 20 us at the lowest: it sleeps before each request, and its caches are
 /// cold when it wakes.
 const RATES: [u32; 3] = [5_000, 20_000, 80_000];
-const MOST_MICROS: f64 = 25.0;
+const MAX_MICROS: f64 = 25.0;
 /// As many connections as the closed loop has.
 const PROCESSES: [&str; 2] = ["--processes", "64"];
 /// Of a request in a closed loop, beside `wrk`.
-const MOST_OF_WRK: f64 = 1.15;
+const MAX_RATIO_TO_WRK: f64 = 1.15;
 /// Of a request when two threads share the rate, beside one.
-const MOST_OF_ONE_THREAD: f64 = 1.15;
+const MAX_RATIO_TO_ONE_THREAD: f64 = 1.15;
 /// How often each is measured, in turn: of more runs the machine's noise has the same share.
 const PAIRS: u64 = 6;
 /// How long each is measured, in seconds.
 const SECONDS: &str = "3";
 
-pub fn run(trial: &mut Trial) -> Result<(), String> {
+pub fn run(acceptance: &mut Acceptance) -> Result<(), String> {
     if let Some(missing) = ["nginx", "wrk", "taskset"].iter().find(|program| !starts(program)) {
         return Err(format!("`{missing}` is missing: apt-get install nginx-light wrk util-linux"));
     }
-    let server = Nginx::start(&trial.folder("engine")?)?;
-    let pairs = trial.runs.min(PAIRS);
+    let server = Nginx::start(&acceptance.folder("engine")?)?;
+    let pairs = acceptance.runs.min(PAIRS);
     eprintln!("{:22} {:>9} {:>9} {:>9}", "us of CPU a request", "least", "median", "most");
     for rate in RATES {
         let rate = format!("{rate}/s");
-        let costs = measure(pairs, &mut [&mut || asked(&[&["--rate", &rate], &PROCESSES[..]].concat())])?;
+        let costs = measure(pairs, &mut [&mut || assize_load(&[&["--rate", &rate], &PROCESSES[..]].concat())])?;
         let cost = show(&format!("open loop, {rate}"), &costs[0]);
-        trial.expect(cost <= MOST_MICROS, || format!("a request costs {cost:.1} us at {rate}"));
+        acceptance.expect(cost <= MAX_MICROS, || format!("a request costs {cost:.1} us at {rate}"));
     }
-    let costs = measure(pairs, &mut [&mut wrk, &mut || asked(&PROCESSES)])?;
+    let costs = measure(pairs, &mut [&mut wrk, &mut || assize_load(&PROCESSES)])?;
     let ratio = show("closed loop", &costs[1]) / show("closed loop, wrk", &costs[0]);
-    trial.expect(ratio <= MOST_OF_WRK, || format!("a closed loop costs {ratio:.2} times wrk's processor time"));
+    acceptance
+        .expect(ratio <= MAX_RATIO_TO_WRK, || format!("a closed loop costs {ratio:.2} times wrk's processor time"));
     let rate = ["--rate", "20k/s", "--threads"];
     let (one, two) = ([&rate[..], &["1"]].concat(), [&rate[..], &["2"]].concat());
-    let costs = measure(pairs, &mut [&mut || asked(&one), &mut || asked(&two)])?;
+    let costs = measure(pairs, &mut [&mut || assize_load(&one), &mut || assize_load(&two)])?;
     let ratio = show("20 000/s, two threads", &costs[1]) / show("20 000/s, one thread", &costs[0]);
-    trial.expect(ratio <= MOST_OF_ONE_THREAD, || format!("a request of two threads costs {ratio:.2} times one's"));
-    stall(trial, &server)
+    acceptance
+        .expect(ratio <= MAX_RATIO_TO_ONE_THREAD, || format!("a request of two threads costs {ratio:.2} times one's"));
+    stall(acceptance, &server)
 }
 
 /// What so many turns of each cost, from the least to the most.
@@ -74,8 +78,8 @@ fn show(name: &str, costs: &[f64]) -> f64 {
     median
 }
 
-/// Answers to `assize load`.
-fn asked(options: &[&str]) -> Result<f64, String> {
+/// Runs `assize load`; returns the number of responses.
+fn assize_load(options: &[&str]) -> Result<f64, String> {
     let length = format!("{SECONDS}s");
     let found = load(&[options, &["--for", &length]].concat())?;
     found["answered"].as_f64().filter(|answered| *answered > 0.0).ok_or("nothing was answered".into())
@@ -85,12 +89,10 @@ fn load(options: &[&str]) -> Result<Value, String> {
     let mut command = Command::new("taskset");
     command.args(["-c", "1"]).arg(assize().get_program());
     command.args(["load", &format!("http://{ADDRESS}/"), "--warmup", "0s", "--json"]).args(options);
-    let output = command.output().map_err(|error| error.to_string())?;
-    serde_json::from_slice(&output.stdout)
-        .map_err(|_| format!("`assize load` ended with {}: {}", output.status, String::from_utf8_lossy(&output.stderr)))
+    json_output(&mut command)
 }
 
-/// Answers to `wrk`.
+/// Runs `wrk`; returns the number of responses.
 fn wrk() -> Result<f64, String> {
     let mut command = Command::new("taskset");
     command.args(["-c", "1", "wrk", "-t1", "-c64", "-d", SECONDS, &format!("http://{ADDRESS}/")]);
@@ -100,10 +102,10 @@ fn wrk() -> Result<f64, String> {
     line.and_then(|line| line.split_whitespace().next()?.parse().ok()).ok_or(format!("wrk said: {text}"))
 }
 
-/// 5000 a second for ten seconds, and a server that stands still for some 200 ms. Whoever asks
+/// 5000 a second for ten seconds, and a server that stands still for some 200 ms. A request sent
 /// meanwhile waits for the rest of that time, so one request in a hundred waits longer than the
 /// stall less 100 ms, and one in a thousand longer than the stall less 10 ms.
-fn stall(trial: &mut Trial, server: &Nginx) -> Result<(), String> {
+fn stall(acceptance: &mut Acceptance, server: &Nginx) -> Result<(), String> {
     let (found, stalled) = std::thread::scope(|scope| {
         let load = scope.spawn(|| load(&["--rate", "5k/s", "--for", "10s"]));
         sleep(Duration::from_secs(5));
@@ -118,7 +120,7 @@ fn stall(trial: &mut Trial, server: &Nginx) -> Result<(), String> {
     let (p50, p99, p999) = (ms("p50"), ms("p99"), ms("p99.9"));
     eprintln!("a stall of {stalled:.0} ms: p50 {p50:.3} ms, p99 {p99:.0} ms, p99.9 {p999:.0} ms");
     let holds = p50 < 0.15 && is_near(p99, stalled - 100.0) && is_near(p999, stalled - 10.0);
-    trial.expect(holds, || format!("a stall of {stalled:.0} ms shows wrongly"));
+    acceptance.expect(holds, || format!("a stall of {stalled:.0} ms shows wrongly"));
     Ok(())
 }
 
@@ -146,7 +148,7 @@ impl Nginx {
             }}",
             folder.display()
         );
-        std::fs::write(&file, text).map_err(|error| format!("`{}`: {error}", file.display()))?;
+        write(&file, &text)?;
         let mut command = Command::new("taskset");
         command.args(["-c", "0", "nginx", "-p"]).arg(folder).arg("-c").arg(&file);
         let server = Nginx(command.spawn().map_err(|error| format!("nginx does not start: {error}"))?);

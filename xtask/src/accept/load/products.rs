@@ -1,15 +1,16 @@
-//! One table for those who choose: what etcd, our Raft and our Paxos can take, and what an
-//! operation costs them.
+//! Measures the capacity of etcd, our Raft and our Paxos, and their latency and processor time per
+//! operation below it.
 
 use std::process::Stdio;
 
 use serde_json::Value;
 
-use super::super::{Ran, Trial, assize};
+use super::super::{Acceptance, FinishedRun, assize};
+use crate::json_output;
 
 /// Name and system.
 const PRODUCTS: &[(&str, &str)] = &[("etcd", "etcd"), ("our Raft", "raft-kv"), ("our Paxos", "paxos-register")];
-/// The same for all: three nodes, half reads and half writes of 256 bytes, all of them judged.
+/// The same for all: three nodes, half reads and half writes of 256 bytes, all of them checked.
 const COMMON: &[&str] = &[
     "testbed=loopback",
     "load={ profile = 'poisson', rate = '500/s' }",
@@ -20,29 +21,27 @@ const COMMON: &[&str] = &[
 /// The share of its capacity at which latency and cost are measured.
 const SHARE: f64 = 0.7;
 
-pub fn run(trial: &mut Trial) -> Result<(), String> {
+pub fn run(acceptance: &mut Acceptance) -> Result<(), String> {
     eprintln!(
         "{:10} {:>9} {:>9} {:>10} {:>9} {:>9} {:>9} {:>8}",
         "", "passed/s", "failed/s", "at 70 %", "p50 us", "p99 us", "CPU us", "verdict"
     );
     for (name, system) in PRODUCTS {
-        let runs = trial.folder(&format!("products-{system}"))?;
+        let runs = acceptance.folder(&format!("products-{system}"))?;
         let kind = format!("system={{ kind = '{system}', nodes = 3 }}");
         let set: Vec<&str> = [kind.as_str()].into_iter().chain(COMMON.iter().copied()).collect();
         let mut command = assize();
         command.args(["capacity", "bench/raft-kv", "--each", "5s", "--json", "--runs"]).arg(&runs);
         command.args(set.iter().flat_map(|set| ["--set", set]));
-        let output = command.stderr(Stdio::inherit()).output().map_err(|error| error.to_string())?;
-        let found: Value =
-            serde_json::from_slice(&output.stdout).map_err(|_| format!("it ended with {}", output.status))?;
+        let found = json_output(command.stderr(Stdio::inherit()))?;
         let Some(passed) = found["passed"].as_f64() else {
-            trial.miss(format!("{name}: no rate passed: {}", found["failed_by"]));
+            acceptance.miss(format!("{name}: no rate passed: {}", found["failed_by"]));
             continue;
         };
         let rate = format!("load={{ profile = 'poisson', rate = '{:.0}/s' }}", passed * SHARE);
         let set: Vec<&str> = set.into_iter().chain([rate.as_str()]).collect();
-        let ran = Ran::of("bench/raft-kv", 1, &set, &runs)?;
-        let figure = |pointer: &str| ran.results.pointer(pointer).and_then(Value::as_f64).unwrap_or(f64::NAN);
+        let finished = FinishedRun::from_plan("bench/raft-kv", 1, &set, &runs)?;
+        let figure = |pointer: &str| finished.results.pointer(pointer).and_then(Value::as_f64).unwrap_or(f64::NAN);
         eprintln!(
             "{name:10} {passed:>9.0} {:>9.0} {:>10.0} {:>9.0} {:>9.0} {:>9.1} {:>8}",
             found["failed"].as_f64().unwrap_or(f64::NAN),
@@ -50,9 +49,11 @@ pub fn run(trial: &mut Trial) -> Result<(), String> {
             figure("/latency_us/p50"),
             figure("/latency_us/p99"),
             figure("/resources/cpu_us_per_ok"),
-            ran.verdict()
+            finished.verdict()
         );
-        trial.expect(ran.verdict() == "valid", || format!("{name} is {}: {}", ran.verdict(), ran.reason()));
+        acceptance.expect(finished.verdict() == "valid", || {
+            format!("{name} is {}: {}", finished.verdict(), finished.reason())
+        });
     }
     Ok(())
 }

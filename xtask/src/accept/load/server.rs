@@ -1,5 +1,5 @@
-//! A store over HTTP that serves one request at a time and takes exactly so long for each: its
-//! limit is known.
+//! An HTTP key-value store with a known capacity: it serves one request at a time, with a fixed
+//! service time.
 
 use std::collections::HashMap;
 use std::io::{self, BufRead, BufReader, Read, Write};

@@ -1,0 +1,76 @@
+//! Tests that scenarios find the bugs of the example shop and bank, and measures what a step costs
+//! the load engine.
+
+use std::time::Duration;
+
+use serde_json::Value;
+
+use super::super::{Acceptance, FinishedRun};
+use super::server;
+
+pub fn run(acceptance: &mut Acceptance) -> Result<(), String> {
+    let runs = acceptance.folder("scenarios")?;
+    for name in ["shop", "bank"] {
+        let (mut valid, mut found) = (0, 0);
+        for seed in 1..=acceptance.runs {
+            let right = FinishedRun::from_plan(&format!("examples/{name}/right.toml"), seed, &[], &runs)?;
+            let wrong = FinishedRun::from_plan(&format!("examples/{name}/wrong.toml"), seed, &[], &runs)?;
+            valid += u64::from(right.verdict() == "valid");
+            found += u64::from(wrong.verdict() == "invalid");
+            acceptance.expect(right.verdict() != "invalid", || format!("{name} seed {seed}: {}", right.reason()));
+        }
+        let (all, spare) = (acceptance.runs, acceptance.allowed_misses());
+        eprintln!("{name}: {valid} of {all} valid; of the wrong one {found} are invalid");
+        acceptance
+            .expect(valid + spare >= all && found + spare >= all, || format!("{name}: {valid} valid, {found} found"));
+    }
+    cost(acceptance)
+}
+
+/// The processor time of the load engine for a step, beside that for a read of a register: the same
+/// request, of the same server.
+fn cost(acceptance: &mut Acceptance) -> Result<(), String> {
+    let address = server::start(Duration::ZERO).map_err(|error| format!("the server does not start: {error}"))?;
+    let folder = acceptance.folder("steps")?;
+    for (name, workload) in [("register", REGISTER), ("scenario", SCENARIO)] {
+        let plan = folder.join(format!("{name}.toml"));
+        let text = format!("{}{workload}", PLAN.replace("ADDRESS", &address.to_string()));
+        std::fs::write(&plan, text).map_err(|error| error.to_string())?;
+        let finished = FinishedRun::from_plan(&plan.display().to_string(), 1, &[], &folder)?;
+        let cpu =
+            finished.results.pointer("/resources/generator_cpu_seconds").and_then(Value::as_f64).unwrap_or(f64::NAN);
+        let ok = finished.count("/operations/ok");
+        eprintln!("{name}: {ok} in 3 s, {:.1} us of the engine's CPU time each", cpu * 1e6 / ok as f64);
+        acceptance.expect(ok > 10_000, || format!("{name}: only {ok} operations"));
+    }
+    Ok(())
+}
+
+const PLAN: &str = r#"
+name = "steps"
+[system]
+endpoints = ["ADDRESS"]
+[load]
+profile = "closed"
+processes = 16
+[phases]
+warmup = "200ms"
+settle = "0s"
+load = "3s"
+"#;
+
+const REGISTER: &str = r#"
+[client]
+get = { request = "GET /{key}", missing = [404] }
+[workload]
+mix = { read = "100%" }
+"#;
+
+const SCENARIO: &str = r#"
+[workload]
+kind = "scenario"
+[[workload.scenario]]
+[[workload.scenario.step]]
+request = "GET /{user}"
+check = { status = 404 }
+"#;
