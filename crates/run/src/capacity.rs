@@ -5,7 +5,7 @@ use measure::Objective;
 use measure::capacity::{RateAttempt, RateOutcome};
 use report::{LatencyUs, Micros, Results, Standing, Verdict};
 
-use crate::evidence::load::TOO_FEW_CLIENTS;
+use runner::TOO_FEW_CLIENTS;
 
 /// What a run at this rate says. `objectives` are those of its plan.
 pub fn attempt(rate: f64, objectives: &[Objective], results: &Results) -> RateAttempt {

@@ -7,12 +7,13 @@ use std::path::Path;
 use report::Results;
 pub use report::compare::{Comparison, Figure, Found, Side};
 
-use crate::error::RunError;
-use crate::plan::{Plan, Source};
+#[doc(hidden)]
+pub use crate::compat::compare_aliases::*;
+use crate::{PlanSource, RunError};
 
 /// Runs of a plan that were made at another time, by `assize run --times` or an earlier comparison.
 #[derive(Clone, Debug, Default)]
-pub struct KeptRuns {
+pub struct BaselineRuns {
     /// In order of time.
     pub runs: Vec<Results>,
     /// What a reader should know of them.
@@ -35,14 +36,14 @@ const FREE: [&str; 9] = [
     "system.endpoints",
 ];
 
-impl KeptRuns {
+impl BaselineRuns {
     /// Reads the runs of this plan: of one run folder, or of all that lie in a folder.
     ///
     /// # Errors
     /// If there are none, or they are of several builds.
-    pub fn open(folder: &Path, plan: &Plan) -> Result<KeptRuns, RunError> {
+    pub fn read(folder: &Path, effective_plan: &str) -> Result<BaselineRuns, RunError> {
         let all = results_in(folder)?;
-        let here = settings(&plan.effective);
+        let here = settings(effective_plan);
         let (mut runs, mut builds, mut other) = (Vec::new(), BTreeSet::new(), Vec::new());
         for results in all {
             let there = settings(&renewed(&results.plan));
@@ -68,13 +69,13 @@ impl KeptRuns {
             )));
         }
         runs.sort_by(|a, b| a.started.cmp(&b.started));
-        let (mut notes, elsewhere) = machine_notes(&runs, &crate::machine::describe());
+        let (mut notes, elsewhere) = machine_notes(&runs, &runner::machine::describe());
         match other.len() {
             0 => {}
             1 => notes.push(format!("1 run in `{shown}` is of another plan and left out")),
             count => notes.push(format!("{count} runs in `{shown}` are of other plans and left out")),
         }
-        Ok(KeptRuns { runs, notes, elsewhere })
+        Ok(BaselineRuns { runs, notes, elsewhere })
     }
 }
 
@@ -96,8 +97,8 @@ fn results_in(folder: &Path) -> Result<Vec<Results>, RunError> {
 
 /// A plan as this version of assize writes it, with the defaults that have come since.
 fn renewed(plan: &str) -> String {
-    let source = Source { name: "plan.toml", text: plan, ..Source::default() };
-    crate::plan::read(&source).map_or_else(|_| plan.to_string(), |plan| plan.effective)
+    let source = PlanSource { name: "plan.toml", text: plan, ..PlanSource::default() };
+    crate::read_plan(&source).map_or_else(|_| plan.to_string(), |plan| plan.effective)
 }
 
 /// The settings of an effective plan, which has one a line: `phases.load` is `10s`.
@@ -149,12 +150,12 @@ mod tests {
 
     const PLAN: &str = "[system]\nkind = \"raft-kv\"\n[workload]\nkind = \"register\"\n[load]\nrate = \"100/s\"\n";
 
-    fn plan(set: &[(&str, &str)]) -> Plan {
+    fn plan(set: &[(&str, &str)]) -> crate::RunPlan {
         let set: Vec<_> = set.iter().map(|(key, value)| (key.to_string(), value.to_string())).collect();
-        crate::plan::read(&Source { name: "p.toml", text: PLAN, set: &set, seed: Some(3) }).expect("reads")
+        crate::read_plan(&PlanSource { name: "p.toml", text: PLAN, set: &set, seed: Some(3) }).expect("reads")
     }
 
-    fn keep(folder: &Path, name: &str, plan: &Plan, processor: &str) {
+    fn keep(folder: &Path, name: &str, plan: &crate::RunPlan, processor: &str) {
         let machine = vec![Fact::new("processor", processor)];
         let results = Results { plan: plan.effective.clone(), started: name.into(), machine, ..Results::default() };
         std::fs::create_dir(folder.join(name)).expect("a folder");
@@ -165,7 +166,8 @@ mod tests {
     fn runs_of_this_plan_are_found_among_others() {
         let folder = tempfile::tempdir().expect("a folder");
         let path = folder.path();
-        let opened = |plan: &Plan| KeptRuns::open(path, plan).map_err(|error| error.to_string());
+        let opened =
+            |plan: &crate::RunPlan| BaselineRuns::read(path, &plan.effective).map_err(|error| error.to_string());
         assert!(opened(&plan(&[])).is_err_and(|error| error.contains("no finished run")));
         keep(path, "1", &plan(&[("phases.load", "5s")]), "Z80");
         keep(path, "2", &plan(&[("seed", "9")]), "Z80");
@@ -178,6 +180,6 @@ mod tests {
             "{:?}",
             kept.notes
         );
-        assert_eq!(KeptRuns::open(&path.join("2"), &plan(&[])).expect("a run folder").runs.len(), 1);
+        assert_eq!(BaselineRuns::read(&path.join("2"), &plan(&[]).effective).expect("a run folder").runs.len(), 1);
     }
 }

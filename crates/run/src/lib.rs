@@ -1,73 +1,35 @@
-//! The conductor: one flow from plan to verdict. It owns the run folder and emits the typed event
-//! stream.
+//! Runs plans with the systems, drivers and backends that are built in.
 //!
-//! - [`plan`]: a whole plan, each section read by its stage; [`plans`]: those built into the
-//!   binary.
-//! - [`conduct`]: deploy, load, break, heal, settle, read, stop; then [`judge`].
-//! - [`judge()`](judge::judge): from a run folder to results, the same now and later.
-//! - [`simulated`]: the same flow in virtual time, with our own protocols as actors.
-//! - [`traced`]: the same flow in virtual time, with unmodified programs.
-//! - [`compare`]: plans side by side.
+//! - [`read_plan`] and [`execute`]: one run, from a plan file to its results.
+//! - [`search`]: many runs in virtual time, and the smallest that fails.
+//! - [`compare`]: the runs that an earlier build left behind, as a baseline.
 //! - [`capacity`]: whether a system could take the rate of a run.
-//! - [`trail`]: where two runs in virtual time first differ.
-//! - [`hunt`]: cases of the simulated world on all cores.
-//! - [`Event`]: what every view reads while a run goes on.
-//! - [`Folder`]: the run folder; [`record`]: what a run writes about itself.
+//!
+//! The crate `runner` does the work, and takes any registry.
 
-mod adapt;
 pub mod capacity;
-mod circumstances;
 pub mod compare;
-mod conduct;
-mod courier;
-mod course;
-mod deploy;
-mod end_record;
-mod error;
-mod event;
-mod evidence;
-mod final_reads;
-mod folder;
-pub mod hunt;
-mod journal;
-pub mod judge;
-mod machine;
-mod messages;
-mod meter;
-mod monitor;
-mod online;
-mod operator;
-pub mod plan;
-pub mod plans;
-pub mod proxy;
-mod reach;
-mod real;
-pub mod record;
-mod recovery;
-mod sampler;
-mod secrets;
-mod seed;
-pub mod simulated;
-mod steps;
-mod stop;
-mod tails;
-mod terms;
-pub mod threads;
-mod timeline;
-mod timetable;
-mod tls;
-pub mod traced;
-mod traces;
-pub mod trail;
-pub mod url;
-mod world;
+mod compat;
+pub mod search;
 
-pub use conduct::{Order, conduct};
-pub use error::RunError;
-pub use event::{Event, Tick};
-pub use folder::Folder;
-pub use journal::tick_of;
-pub use recovery::RecoverySettings;
-pub use stop::Stop;
-pub use terms::Terms;
-pub use traces::step_names;
+#[doc(hidden)]
+pub use compat::*;
+pub use registry::REGISTRY;
+pub use runner::{Event, Folder, PlanSource, RunPlan, RunRequest, Stop, Tick, record, tick_of};
+pub use sut::RunError;
+
+/// Reads a plan and the files that it names.
+///
+/// # Errors
+/// Everything that is wrong with it.
+pub fn read_plan(source: &PlanSource<'_>) -> Result<RunPlan, ::plan::Diagnostics> {
+    REGISTRY.read_plan(source)
+}
+
+/// Runs a plan and analyzes it. Everything that was started is stopped when this returns.
+///
+/// # Errors
+/// If the run could not be carried out; a bad verdict is not an error.
+pub fn execute(request: RunRequest<'_>, emit: &mut dyn FnMut(&Event)) -> Result<report::Results, RunError> {
+    runner::execute(&REGISTRY, request, emit)
+}

@@ -61,3 +61,6 @@ pub use story::{LONGEST, story};
 pub use trace::{Line, Transcript};
 pub use trigger::{Blow, Moment, Trigger};
 pub use world::World;
+
+/// Builds the world of one configured cluster; `None` if it cannot be simulated.
+pub type WorldFactory = Box<dyn Fn(Options) -> Option<World> + Send + Sync>;

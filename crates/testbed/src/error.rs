@@ -91,6 +91,12 @@ impl fmt::Display for Error {
     }
 }
 
+impl From<Error> for sut::RunError {
+    fn from(error: Error) -> Self {
+        sut::RunError::Unavailable(error.to_string())
+    }
+}
+
 impl std::error::Error for Error {
     fn source(&self) -> Option<&(dyn std::error::Error + 'static)> {
         match self {

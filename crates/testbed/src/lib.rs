@@ -14,7 +14,6 @@
 
 mod error;
 mod evidence;
-mod layout;
 mod loopback;
 mod namespaces;
 mod nft;
@@ -31,14 +30,14 @@ mod testbed;
 mod user;
 
 pub use error::{Error, install};
-pub use evidence::{Evidence, Exit, LinkCounters, NodeNumber};
+pub use evidence::{Evidence, Exit, NodeNumber};
 pub use fault::LinkRule;
-pub use layout::{Layout, NodeAddress, PortSpec};
 pub use loopback::{Loopback, LoopbackOptions};
 pub use namespaces::Namespaces;
 pub use nodes::Footprint;
 pub use registry::{Guard, Registry, RunTag, Swept};
 pub use relay::{Framing, Relay, Route};
 pub use scan::{Finding, FindingKind, count_lines, scan_log, scan_text, tells_of_full_disk};
-pub use testbed::{Capability, ClientNamespace, Lack, LinkChange, NodeSpec, Testbed};
+pub use sut::{Layout, LinkCounters, NodeAddress, NodeSpec, PortSpec};
+pub use testbed::{Capability, ClientNamespace, Lack, LinkChange, Testbed};
 pub use user::{User, is_root};

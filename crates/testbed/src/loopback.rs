@@ -4,8 +4,7 @@ use std::net::{IpAddr, Ipv4Addr};
 use base::{NodeId, Seed};
 
 use crate::error::{Error, Result};
-use crate::evidence::{Evidence, LinkCounters};
-use crate::layout::{Layout, NodeAddress, PortSpec};
+use crate::evidence::Evidence;
 use crate::namespaces::Namespaces;
 use crate::nodes::Nodes;
 use crate::ports;
@@ -13,6 +12,8 @@ use crate::registry::{Guard, RunTag};
 use crate::relay::{Framing, Relay, Route};
 use crate::testbed::{Capability, LinkChange, Testbed};
 use fault::LinkRule;
+use sut::LinkCounters;
+use sut::{Layout, NodeAddress, PortSpec};
 
 /// Nodes as operating-system processes on 127.0.0.1, each link through a relay. Needs no privilege.
 pub struct Loopback {
@@ -101,7 +102,7 @@ impl Testbed for Loopback {
             ip: IpAddr::V4(Ipv4Addr::LOCALHOST),
             ports: ports.iter().map(|port| port.name.clone()).zip(chosen.by_ref()).collect(),
         };
-        let mut layout = Layout { nodes: NodeId::all(nodes).map(address).collect(), relays: BTreeMap::new() };
+        let mut layout = Layout::new(NodeId::all(nodes).map(address).collect());
         if let Some(framing) = self.options.relay {
             let relay = start_relay(&mut layout, ports, framing, self.options.seed)?;
             self.links = Some(Links { relay, rules: BTreeMap::new() });
@@ -171,7 +172,7 @@ fn start_relay(layout: &mut Layout, ports: &[PortSpec], framing: Framing, seed: 
         }
     }
     let relay = Relay::start(&routes, framing, seed)?;
-    layout.relays = keys.into_iter().zip(relay.addresses().iter().copied()).collect();
+    layout.set_relays(keys.into_iter().zip(relay.addresses().iter().copied()).collect());
     Ok(relay)
 }
 

@@ -12,13 +12,14 @@ use fault::LinkRule;
 use rustix::thread::UnshareFlags;
 
 use crate::error::{Error, Result};
-use crate::evidence::{Evidence, LinkCounters};
-use crate::layout::{Layout, NodeAddress, PortSpec};
+use crate::evidence::Evidence;
 use crate::nft::{self, Inbound};
 use crate::nodes::Nodes;
 use crate::program::{IP, NFT, missing};
 use crate::registry::{self, Guard, NAMESPACES, RunTag};
 use crate::testbed::{Capability, ClientNamespace, LinkChange, Testbed};
+use sut::LinkCounters;
+use sut::{Layout, NodeAddress, PortSpec};
 
 /// Clients live at the far end of the nodes' network.
 const CLIENT: Ipv4Addr = Ipv4Addr::new(10, 77, 0, 100);
@@ -276,7 +277,7 @@ impl Testbed for Namespaces {
         let lossy = LinkRule { loss: 0.5, ..LinkRule::CLEAR };
         self.no_loss = self.try_filter(lossy).err();
         self.client = ClientNamespace { fd: Some(client) };
-        Ok(Layout { nodes: self.places.iter().map(|place| place.describe(ports)).collect(), relays: BTreeMap::new() })
+        Ok(Layout::new(self.places.iter().map(|place| place.describe(ports)).collect()))
     }
 
     fn set_links(&mut self, changes: &[LinkChange]) -> Result<Vec<Evidence>> {

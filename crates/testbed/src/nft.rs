@@ -6,7 +6,7 @@ use std::net::Ipv4Addr;
 use base::NodeId;
 use fault::LinkRule;
 
-use crate::evidence::LinkCounters;
+use sut::LinkCounters;
 
 /// The one table of the bench inside a node's namespace.
 pub(crate) const TABLE: &str = "inet assize";

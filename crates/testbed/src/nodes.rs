@@ -18,8 +18,8 @@ use crate::process::{self, Process};
 use crate::program;
 use crate::registry::{NODE_VARIABLE, RUN_VARIABLE, RunTag};
 use crate::supervisor::Supervisor;
-use crate::testbed::NodeSpec;
 use crate::user::User;
+use sut::NodeSpec;
 
 mod footprint;
 

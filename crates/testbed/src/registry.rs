@@ -88,6 +88,21 @@ impl Registry {
         Ok(Guard { tag: RunTag { shared } })
     }
 
+    /// The same, under a longer name if a living run has this one: two runs of one plan and seed
+    /// can start in the same second, with their folders in different places.
+    pub fn register_unique(&self, run: &str, run_dir: &Path) -> Result<Guard> {
+        // The name of a folder may be longer than a run's, and have dots.
+        let run: String = run.replace('.', "_").chars().take(60).collect();
+        let (mut name, mut copy) = (run.clone(), 1);
+        loop {
+            match self.register(&name, run_dir) {
+                Err(_) if self.living()?.iter().any(|(other, ..)| *other == name) => copy += 1,
+                registered => return registered,
+            }
+            name = format!("{run}-{copy}");
+        }
+    }
+
     /// Undoes what dead owners left behind; touches nothing of living ones. Returns what it did,
     /// run by run.
     pub fn sweep(&self) -> Result<Vec<Swept>> {

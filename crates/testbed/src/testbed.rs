@@ -1,15 +1,14 @@
 use std::os::fd::OwnedFd;
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
 use base::NodeId;
 
 use crate::error::{Context, Result};
-use crate::evidence::{Evidence, Exit, LinkCounters};
-use crate::layout::{Layout, PortSpec};
+use crate::evidence::{Evidence, Exit};
 use crate::nodes::{Footprint, Nodes};
 use fault::{FaultAction, LinkRule};
+use sut::{Layout, LinkCounters, NodeSpec, PortSpec};
 
 /// Where the nodes of one run live. Dropping it stops every node and undoes every change.
 ///
@@ -146,21 +145,6 @@ pub struct LinkChange {
     pub to: NodeId,
     /// What becomes of it.
     pub rule: LinkRule,
-}
-
-/// How to start a node.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct NodeSpec {
-    /// A path, or a name that is looked up in `PATH`.
-    pub program: PathBuf,
-    /// Its arguments.
-    pub args: Vec<String>,
-    /// Set on top of the bench's own environment.
-    pub env: Vec<(String, String)>,
-    /// Where it runs; must exist.
-    pub dir: PathBuf,
-    /// Receives standard output and error, appended across restarts.
-    pub log: PathBuf,
 }
 
 /// A kind of fault, and whether this testbed can do it here.

@@ -32,9 +32,9 @@ use rustix::event::{EventfdFlags, eventfd};
 use rustix::fd::OwnedFd;
 
 use crate::error::{Context, Error, Result};
-use crate::evidence::LinkCounters;
 use event_loop::EventLoop;
 use fault::LinkRule;
+use sut::LinkCounters;
 
 /// What the relay may cut between.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

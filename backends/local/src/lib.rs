@@ -1,0 +1,87 @@
+//! The backend that runs nodes as processes of this machine, by the wall clock.
+//!
+//! The crate `testbed` provides the processes, links and namespaces. Here `deploy` brings a system
+//! up on them, `run` coordinates the threads of a run, and `cluster` and `stages` implement the
+//! runner's traits. [`logs`] and [`claim`] also serve other backends on this machine.
+
+#![forbid(unsafe_code)]
+
+use plan::Table;
+use runner::{Backend, BackendKind, Journal, RunPlan, Stop};
+use sut::RunError;
+use testbed::{Guard, Registry};
+
+mod admin;
+mod cluster;
+mod deploy;
+pub mod logs;
+mod run;
+mod sampler;
+mod stages;
+mod support;
+mod usage;
+
+/// The registry entry of `testbed = "loopback"`.
+pub const LOOPBACK: BackendKind =
+    BackendKind::new("loopback", "real processes on 127.0.0.1; links of our own systems can be broken", |plan, _| {
+        read(Network::Loopback, plan)
+    });
+
+/// The registry entry of `testbed = "namespaces"`.
+pub const NAMESPACES: BackendKind = BackendKind::new(
+    "namespaces",
+    "real processes in network namespaces; any links can be broken; needs root",
+    |plan, _| read(Network::Namespaces, plan),
+);
+
+/// The registry entry of `testbed = "auto"`.
+pub const AUTO: BackendKind =
+    BackendKind::new("auto", "namespaces if they can be had, else loopback", |plan, _| read(Network::Auto, plan));
+
+fn read(network: Network, plan: &Table<'_>) -> Box<dyn Backend> {
+    Box::new(LocalBackend::new(network, plan.or("relays", true)))
+}
+
+/// How the nodes are connected.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Network {
+    /// On 127.0.0.1, through relays if the system's frames are known.
+    Loopback,
+    /// In a network namespace each; needs root.
+    Namespaces,
+    /// In namespaces if they can be created, else on loopback.
+    Auto,
+}
+
+/// Processes on this machine.
+pub struct LocalBackend {
+    network: Network,
+    relays: bool,
+}
+
+impl LocalBackend {
+    /// `relays`: links on loopback run through relays, which can break them.
+    pub fn new(network: Network, relays: bool) -> LocalBackend {
+        LocalBackend { network, relays }
+    }
+}
+
+impl Backend for LocalBackend {
+    fn run(&self, plan: &mut RunPlan, stop: &Stop, journal: &mut Journal<'_>) -> Result<(), RunError> {
+        run::run(self, plan, &claim(journal)?, stop, journal)
+    }
+}
+
+/// Undoes what killed runs have left on this machine, and registers this run. Its changes are undone
+/// when the guard is dropped, or by the next run after a `kill -9`.
+///
+/// # Errors
+/// If the registry of runs cannot be read or written.
+pub fn claim(journal: &mut Journal<'_>) -> Result<Guard, RunError> {
+    let registry = Registry::open()?;
+    for swept in registry.sweep()? {
+        journal.note(format!("cleaned up after an earlier run: {swept}"))?;
+    }
+    Ok(registry.register_unique(&journal.folder().id(), journal.folder().path())?)
+}

@@ -1,0 +1,37 @@
+//! Finds in the log of a node why it did not start, or that it panicked.
+
+use std::path::Path;
+
+use base::NodeId;
+use runner::folder::log_tail;
+use runner::record::NodeProblem;
+use sut::RunError;
+
+/// Why a node does not come up, with the end of its log.
+pub fn not_up(node: NodeId, what: &str, log: &Path) -> RunError {
+    let starved = testbed::tells_of_full_disk(log);
+    let why = if starved { " because the disk was full: make room, or choose another with `--runs`" } else { "" };
+    let tail: String = log_tail(log, 0, 8).iter().map(|line| format!("\n  | {line}")).collect();
+    let tail = if tail.is_empty() { " (its log is empty)".into() } else { format!("; the end of its log:{tail}") };
+    RunError::Unavailable(format!("{node} {what}{why}{tail}"))
+}
+
+/// What is wrong with a node when a run is over: it ended although no fault ended it (`exit` says
+/// how), or its log tells of a panic, in a line that no fault excuses.
+pub fn problem(node: NodeId, log: &Path, exit: Option<String>, excused: impl Fn(u64) -> bool) -> Option<NodeProblem> {
+    let mut findings = testbed::scan_log(log).unwrap_or_default();
+    findings.retain(|found| !excused(found.line));
+    let told = |found: &testbed::Finding| format!("{}:{}: {}", runner::folder::short_path(log), found.line, found.text);
+    let evidence: Vec<String> = findings.iter().map(told).collect();
+    let node = node.to_string();
+    if let Some(exit) = exit {
+        let starved = testbed::tells_of_full_disk(log);
+        let why = if starved { ", when the disk was full" } else { "" };
+        let text = format!("ended by itself with {exit}{why}");
+        return Some(NodeProblem { node, text, evidence, survived: false, starved });
+    }
+    let survived = findings.iter().all(|found| found.kind == testbed::FindingKind::Exception);
+    let what = if survived { "an exception" } else { "a panic" };
+    let text = format!("has {what} in its log");
+    (!evidence.is_empty()).then_some(NodeProblem { node, text, evidence, survived, starved: false })
+}

@@ -1,0 +1,49 @@
+//! Which faults can be injected into processes on this machine.
+
+use base::NodeId;
+use fault::{ClusterView, FaultAction, Injection, Requirement};
+use runner::{RunPlan, Unsupported};
+use testbed::Capability;
+
+/// Why a testbed with these capabilities cannot inject a fault. `bypassed`: the nodes could use
+/// relays, and the plan has turned them off.
+pub(crate) fn unsupported(
+    capabilities: &[Capability],
+    bypassed: bool,
+    injection: &Injection,
+    plan: &RunPlan,
+) -> Option<Unsupported> {
+    let kind = injection.fault.kind;
+    if let Some(need) = kind.needs.iter().find(|need| matches!(need, Requirement::Clock | Requirement::Disk)) {
+        let reason = format!("it needs {need}, which processes on this machine do not leave to us");
+        let hint = match plan.system.deployment.state_machines() {
+            Some(_) if !injection.fault.action.fails_disks() => {
+                "run it in the simulated world: `--set testbed=simulated`"
+            }
+            _ => "run it in virtual time: `--set testbed=virtual`",
+        };
+        return Some(Unsupported::new(&reason, hint));
+    }
+    let changes = injection.actions(&ClusterView::new(plan.system.nodes(), Some(NodeId(0))));
+    let is_needed = |can: &&Capability| can.fault == kind.name || changes.iter().any(|change| takes(change, can.fault));
+    let lack = capabilities.iter().filter(is_needed).find_map(|can| can.lack.as_ref())?;
+    Some(match bypassed && kind.needs.contains(&Requirement::LinkRules) {
+        true => Unsupported::new(
+            "`relays = false` lets nodes dial each other directly",
+            "take `relays = false` out of the plan",
+        ),
+        false => Unsupported::new(&lack.why, &lack.way_out),
+    })
+}
+
+/// Whether a testbed must be capable of `fault` to make this change, whatever the kind that asks
+/// for it is called.
+fn takes(change: &FaultAction, fault: &str) -> bool {
+    let FaultAction::Link { rule, .. } = change else { return false };
+    match fault {
+        "partition" => rule.cut,
+        "loss" => rule.loss > 0.0,
+        "delay" => !rule.delay.is_zero() || !rule.jitter.is_zero(),
+        _ => false,
+    }
+}

@@ -1,0 +1,319 @@
+//! A run of real programs in virtual time: the same plan, clients, faults and judgement as a real
+//! run, with unmodified servers whose clock, network and disk are ours. One seed gives the same
+//! history, byte for byte.
+//!
+//! Conductor, clients and tracer take turns on one thread. The load engine gets its connections and
+//! its clock from the `connections`; whenever it waits, time passes for the servers,
+//! and what is due beside the load happens at its exact moment.
+
+#![forbid(unsafe_code)]
+
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::rc::Rc;
+use std::time::Duration;
+
+use base::units::show_duration;
+use base::{NodeId, Time};
+use history::{ClockDomain, Recorder};
+use load::{Control, Engine};
+use plan::reference::{Section, field};
+use plan::{DurationRange, Table};
+use runner::{Backend, BackendKind, FaultScheduler, Journal, PhaseRunner, RunPlan, Stop};
+use sut::{Launch, Layout, NodeAddress, PortSpec, RunError, Site, StdioProtocol, System, Transport};
+use tracer::Program;
+
+use self::cluster::VirtualCluster;
+use self::connections::{ConnectionOwner, SharedState};
+use self::event_loop::VirtualRun;
+use self::host::ProgramHost;
+use self::stages::VirtualStages;
+use self::stdio::StdioLinks;
+use self::transport::{Dialer, LoadWires, MakeProgram};
+
+pub mod checkpoints;
+mod cluster;
+mod connections;
+mod console;
+mod determinism;
+pub mod digest;
+mod event_loop;
+mod host;
+mod pipes;
+mod probes;
+mod stages;
+mod stdio;
+mod transport;
+
+/// The name of this testbed.
+pub const NAME: &str = "virtual";
+
+/// Where nodes that read and write lines run by this machine's clock.
+const BY_THE_CLOCK: &str = "loopback";
+
+/// The registry entry of `testbed = "virtual"`.
+pub const BACKEND: BackendKind = {
+    let about = "any programs, unmodified, in virtual time; every run repeats";
+    let mut kind = BackendKind::new(NAME, about, |plan, chosen| {
+        let section = if chosen { Some(plan.section(NAME)) } else { plan.table(NAME) };
+        Box::new(section.map(|table| VirtualBackend::from_plan(&table)).unwrap_or_default())
+    });
+    (kind.sections, kind.virtual_time) = (&[SECTION], true);
+    (kind.transports, kind.default_for) = (&[Transport::Sockets, Transport::Stdio], Some(Transport::Stdio));
+    kind
+};
+
+/// The registry entry of `testbed = "loopback"` for nodes without sockets: the same event loop, with
+/// ordinary processes and the wall clock.
+pub const WALL_CLOCK: BackendKind = {
+    let mut kind =
+        BackendKind::new(BY_THE_CLOCK, "processes with pipes, by the wall clock", |_, _| Box::new(WallClockBackend));
+    kind.transports = &[Transport::Stdio];
+    kind
+};
+
+const SECTION: Section = Section {
+    when: None,
+    path: NAME,
+    about: "How the world of real programs in virtual time behaves where no fault says otherwise (`testbed = \"virtual\"`).",
+    fields: &[
+        field("latency", "range of durations", "`\"50us..500us\"`", "how long bytes take from one node to another"),
+        field("sync", "range of durations", "`\"200us..2ms\"`", "how long a disk takes to make writes durable"),
+        field(
+            "threads",
+            "`in-turn` or `drawn`",
+            "`\"in-turn\"`",
+            "whether threads take turns, or the seed chooses after every call which thread continues, which finds races",
+        ),
+    ],
+};
+
+/// The backend of [`WALL_CLOCK`].
+pub struct WallClockBackend;
+
+impl Backend for WallClockBackend {
+    fn run(&self, plan: &mut RunPlan, stop: &Stop, journal: &mut Journal<'_>) -> Result<(), RunError> {
+        run(&VirtualBackend::default(), true, plan, stop, journal)
+    }
+}
+
+impl Backend for VirtualBackend {
+    fn run(&self, plan: &mut RunPlan, stop: &Stop, journal: &mut Journal<'_>) -> Result<(), RunError> {
+        run(self, false, plan, stop, journal)
+    }
+}
+
+/// How the world behaves where no fault says otherwise: the section `[virtual]`.
+#[derive(Clone, Debug, PartialEq)]
+pub struct VirtualBackend {
+    /// How long bytes take from one node to another.
+    pub latency: DurationRange,
+    /// How long a disk takes to make writes durable.
+    pub sync: DurationRange,
+    /// Whether the seed says which thread goes on after any call, or they take turns.
+    pub shuffle: bool,
+}
+
+impl Default for VirtualBackend {
+    /// A data centre, as in the simulated world.
+    fn default() -> Self {
+        let us = |min, max| DurationRange { min: Duration::from_micros(min), max: Duration::from_micros(max) };
+        VirtualBackend { latency: us(50, 500), sync: us(200, 2_000), shuffle: false }
+    }
+}
+
+impl VirtualBackend {
+    /// Reads the section. What is wrong is reported to the table.
+    pub fn from_plan(table: &Table<'_>) -> VirtualBackend {
+        let VirtualBackend { latency, sync, .. } = VirtualBackend::default();
+        VirtualBackend {
+            latency: table.or("latency", latency),
+            sync: table.or("sync", sync),
+            shuffle: table.choice_or("threads", &[("in-turn", false), ("drawn", true)], "in-turn"),
+        }
+    }
+
+    /// What a reader of the report should know.
+    fn note(&self, protocol: Option<&dyn StdioProtocol>, by_the_clock: bool) -> String {
+        if let Some(protocol) = protocol {
+            let clock =
+                if by_the_clock { "by this machine's clock" } else { "virtual time, in which computing takes none" };
+            return format!("{clock}: a message takes {} between nodes on average", show_duration(protocol.latency()));
+        }
+        let told = |range: DurationRange| format!("{} to {}", show_duration(range.min), show_duration(range.max));
+        format!(
+            "virtual time: latencies and rates are those that were asked for (`[virtual]`: {} between nodes, {} a sync), not this machine's; \
+             computing takes no time",
+            told(self.latency),
+            told(self.sync)
+        )
+    }
+}
+
+/// Tries whether programs can run in virtual time on this machine. The process that asks is good
+/// for nothing else afterwards.
+///
+/// # Errors
+/// What is missing, and the way out.
+pub fn try_here(folder: &Path) -> Result<(), String> {
+    tracer::try_world(folder).map_err(|error| tracer::way_out(&error))
+}
+
+/// Runtimes that look around every few microseconds would cost most of the time.
+const SHORTEST_SLEEP: Duration = Duration::from_millis(1);
+
+/// Carries a plan out, from the start of its servers to the final reads.
+///
+/// # Errors
+/// What this machine does not allow; if the servers do not come up; if the user wants to stop.
+fn run(
+    settings: &VirtualBackend,
+    by_the_clock: bool,
+    plan: &mut RunPlan,
+    stop: &Stop,
+    journal: &mut Journal<'_>,
+) -> Result<(), RunError> {
+    let refuse =
+        |what: &str, way_out: &str| Err(RunError::Unavailable(format!("testbed `{NAME}` cannot do {what}; {way_out}")));
+    let guard = local_backend::claim(journal)?;
+    let Launch::Processes { ports, .. } = plan.system.info().launch.clone() else {
+        return refuse("a system that runs already", "let the run start it (`kind = \"command\"`)");
+    };
+    if plan.check.stop {
+        return refuse("`check.stop`: it checks when the load is over, which is soon", "take it out");
+    }
+    if plan.faults.iter().any(|injection| !injection.fault.action.lies().is_empty()) {
+        return refuse("`lie`", "choose `simulated` or `loopback`");
+    }
+    const OF_MACHINES: &[&str] = &["clock", "full-disk", "slow-disk", "failing-disk", "power-cut"];
+    if let Some(fault) = plan.faults.iter().find(|it| by_the_clock && OF_MACHINES.contains(&it.fault.kind.name)) {
+        return Err(RunError::Unavailable(format!(
+            "`{}` needs virtual time; take `testbed = \"{BY_THE_CLOCK}\"` out",
+            fault.fault.kind.name
+        )));
+    }
+    let missing = plan.system.missing();
+    if !missing.is_empty() {
+        return Err(RunError::Unavailable(missing.join("\n")));
+    }
+    journal.set_now(Time::ZERO);
+    journal.started(
+        plan,
+        if by_the_clock { BY_THE_CLOCK } else { NAME },
+        &[settings.note(plan.system.driver.stdio_protocol(), by_the_clock)],
+    )?;
+    let folder = journal.folder().path().canonicalize()?;
+    let mut world = match by_the_clock {
+        true => ProgramHost::by_the_clock(plan.system.nodes(), guard.tag().run()),
+        false => ProgramHost::Virtual(Box::new(world(settings, plan, &folder)?)),
+    };
+    let site = Site {
+        layout: layout(plan.system.nodes(), &ports),
+        folder: if by_the_clock { folder.clone() } else { tracer::HOME.into() },
+        prefix: String::new(),
+        seed: plan.seed,
+    };
+    if plan.system.driver.tls(&plan.system.servers(&site)).is_some() {
+        return refuse("TLS, whose keys are drawn anew each time", "let the nodes speak plain HTTP there");
+    }
+    let clock = ClockDomain { name: NAME.into(), ..ClockDomain::default() };
+    let recorder = Recorder::create(&journal.folder().file("history"), 0, &clock)?;
+    let asked = stop.clone();
+    world.stop_when(move || asked.is_set());
+    let stdio = plan
+        .system
+        .driver
+        .stdio_protocol()
+        .map(|protocol| StdioLinks::new(protocol.router(plan.client.timeout, plan.seed)));
+    let shared = Rc::new(RefCell::new(SharedState::new(world, stdio)));
+    let played = play(plan, stop, journal, &site, &shared, recorder);
+    // How far it came is worth knowing however it ended.
+    let kept = determinism::write_down(&shared.borrow().world, plan.system.nodes(), journal);
+    played.and(kept)?;
+    if by_the_clock { Ok(()) } else { digest::write(journal.folder()) }
+}
+
+fn world(surroundings: &VirtualBackend, plan: &RunPlan, folder: &Path) -> Result<tracer::World, RunError> {
+    let world = tracer::World::new(tracer::Options {
+        seed: plan.seed.derive(NAME),
+        nodes: plan.system.nodes(),
+        folder: folder.to_path_buf(),
+        latency: (surroundings.latency.min, surroundings.latency.max),
+        sync: (surroundings.sync.min, surroundings.sync.max),
+        shuffle: surroundings.shuffle,
+        shortest_sleep: SHORTEST_SLEEP,
+        power_cuts: plan.faults.iter().any(|injection| injection.fault.action.cuts_power()),
+    });
+    let mut world = world.map_err(|error| RunError::Unavailable(tracer::way_out(&error)))?;
+    if plan.system.transport() == Transport::Stdio {
+        world.start_as_children();
+    }
+    Ok(world)
+}
+
+/// From the start of the servers to the final reads.
+fn play(
+    plan: &mut RunPlan,
+    stop: &Stop,
+    journal: &mut Journal<'_>,
+    site: &Site,
+    shared: &Rc<RefCell<SharedState>>,
+    recorder: Recorder,
+) -> Result<(), RunError> {
+    let folder = journal.folder().path().canonicalize()?;
+    let scheduler = FaultScheduler::new(&plan.faults, &plan.admin);
+    let options = plan.engine_options(site);
+    let (mut phases, system) = PhaseRunner::new(plan);
+    let nodes = VirtualCluster::new(system, site, &folder, Rc::clone(shared));
+    let run_state = RefCell::new(VirtualRun::new(nodes, scheduler, journal, stop)?);
+    run_state.borrow_mut().start_all()?;
+    let line = Dialer {
+        shared: Rc::clone(shared),
+        party: ConnectionOwner::Load,
+        endpoints: system.deployment.endpoints(site),
+    };
+    let programs = client_programs(system, site, &folder);
+    let wires = LoadWires { run_state: &run_state, line, programs, started: BTreeMap::new(), answered: false };
+    let engine = Engine::over(wires, options, recorder)?;
+    let mut asker =
+        VirtualStages { engine, control: Control::new(), run_state: &run_state, answered: 0, settling: false };
+    let played = phases.play(&mut asker);
+    let answered = asker.answered;
+    let ended = asker.finish();
+    let run_state = run_state.into_inner();
+    if let (Some(stdio), true) = (&shared.borrow().stdio, played.is_ok()) {
+        stdio.router.statistics(answered).into_iter().try_for_each(|text| run_state.journal.note(text))?;
+    }
+    run_state.finish();
+    played.and(ended)
+}
+
+/// The programs that clients speak to, if they speak to no sockets. They run on a node of their
+/// own.
+fn client_programs<'s>(system: &'s System, site: &'s Site, folder: &'s Path) -> Option<MakeProgram<'s>> {
+    let servers = system.servers(site);
+    let command = move |group, node| system.driver.client_command(group, node, &servers);
+    command(0, NodeId(0))?;
+    Some(Box::new(move |group, node| Program {
+        program: "/bin/sh".into(),
+        args: vec!["-c".into(), command(group, node).unwrap_or_default()],
+        env: runner::secrets::variables_of(command(group, node).as_slice()),
+        dir: std::env::current_dir().unwrap_or_else(|_| "/".into()),
+        log: folder.join("clients").join(format!("p{group}-{node}.log")),
+    }))
+}
+
+/// Every node has an address of its own, and the ports that its system is known by.
+fn layout(nodes: usize, ports: &[PortSpec]) -> Layout {
+    let port = |(place, spec): (usize, &PortSpec)| (spec.name.clone(), spec.usual.unwrap_or(8000 + place as u16));
+    let mut layout = Layout::default();
+    layout.nodes = NodeId::all(nodes)
+        .map(|node| NodeAddress {
+            node,
+            ip: (*tracer::address(node.index(), 0).ip()).into(),
+            ports: ports.iter().enumerate().map(port).collect(),
+        })
+        .collect();
+    layout
+}

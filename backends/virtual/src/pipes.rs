@@ -1,0 +1,199 @@
+//! Nodes that read and write lines, by this machine's clock: ordinary processes with pipes. It
+//! speaks as the traced world does, as far as such nodes need it.
+
+use std::collections::VecDeque;
+use std::io::{self, ErrorKind, Read, Write};
+use std::os::unix::process::{CommandExt, ExitStatusExt};
+use std::process::{Child, Command, Stdio};
+use std::time::{Duration, Instant};
+
+use base::{NodeId, Time};
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
+use rustix::process::{Pid, Signal, kill_process_group};
+use tracer::{Event, Exit, Line, Program, Running};
+
+/// How often it is seen whether a program has ended, or the user wants to stop.
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
+
+/// How much is read from one program at a time: it may write without end.
+const MAX_READ_BYTES: usize = 1 << 20;
+
+/// A program with its pipes.
+struct PipedProcess {
+    child: Child,
+    /// What its standard input has not taken yet.
+    unsent: Vec<u8>,
+    heard: VecDeque<u8>,
+    exit: Option<Exit>,
+    /// It will write nothing more.
+    silent: bool,
+}
+
+/// All programs. Each has the same number as its line.
+pub(crate) struct Pipes {
+    began: Instant,
+    /// By this name whatever is left behind is found and ended.
+    run: String,
+    programs: Vec<PipedProcess>,
+    events: VecDeque<Event>,
+    stop: Box<dyn Fn() -> bool>,
+}
+
+impl Pipes {
+    pub(crate) fn new(run: &str) -> Pipes {
+        let (programs, events) = (Vec::new(), VecDeque::new());
+        Pipes { began: Instant::now(), run: run.into(), programs, events, stop: Box::new(|| false) }
+    }
+
+    pub(crate) fn now(&self) -> Time {
+        Time(self.began.elapsed().as_nanos() as u64)
+    }
+
+    pub(crate) fn stop_when(&mut self, stop: impl Fn() -> bool + 'static) {
+        self.stop = Box::new(stop);
+    }
+
+    pub(crate) fn start_spoken_to(&mut self, node: usize, program: &Program) -> io::Result<(Running, Line)> {
+        let log = std::fs::OpenOptions::new().create(true).append(true).open(&program.log)?;
+        let mut command = Command::new(&program.program);
+        command.args(&program.args).envs(program.env.iter().cloned()).current_dir(&program.dir);
+        command.env("ASSIZE_RUN", &self.run).env("ASSIZE_NODE", NodeId(node as u16).to_string());
+        command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(log).process_group(0);
+        let child = command.spawn()?;
+        if let (Some(input), Some(output)) = (&child.stdin, &child.stdout) {
+            rustix::io::ioctl_fionbio(input, true)?;
+            rustix::io::ioctl_fionbio(output, true)?;
+        }
+        let number = self.programs.len() as u32;
+        self.programs.push(PipedProcess {
+            child,
+            unsent: Vec::new(),
+            heard: VecDeque::new(),
+            exit: None,
+            silent: false,
+        });
+        Ok((Running(number), Line(number)))
+    }
+
+    /// Lets time pass until then, or until there is something to read.
+    pub(crate) fn run_until(&mut self, until: Time) -> io::Result<()> {
+        while self.events.is_empty() && self.now() < until && !(self.stop)() {
+            let wait = until.since(self.now()).min(POLL_INTERVAL);
+            let limit = Timespec { tv_sec: 0, tv_nsec: i64::from(wait.subsec_nanos()) };
+            let mut waiting = Vec::new();
+            for program in &self.programs {
+                if let Some(output) = program.child.stdout.as_ref().filter(|_| !program.silent) {
+                    waiting.push(PollFd::new(output, PollFlags::IN));
+                }
+                if let Some(input) = program.child.stdin.as_ref().filter(|_| !program.unsent.is_empty()) {
+                    waiting.push(PollFd::new(input, PollFlags::OUT));
+                }
+            }
+            match poll(&mut waiting, Some(&limit)) {
+                Ok(_) | Err(rustix::io::Errno::INTR) => {}
+                Err(error) => return Err(error.into()),
+            }
+            drop(waiting);
+            self.look();
+        }
+        Ok(())
+    }
+
+    fn look(&mut self) {
+        for (number, program) in (0..).zip(&mut self.programs) {
+            program.send();
+            if program.listen() {
+                self.events.push_back(Event::Heard(Line(number)));
+            }
+            if program.exit.is_none()
+                && let Ok(Some(status)) = program.child.try_wait()
+            {
+                program.exit = Some(status.code().map_or(Exit::Signal(status.signal().unwrap_or(0)), Exit::Code));
+                self.events.push_back(Event::Ended(Running(number)));
+            }
+        }
+    }
+
+    pub(crate) fn take_event(&mut self) -> Option<Event> {
+        self.events.pop_front()
+    }
+
+    pub(crate) fn say(&mut self, line: Line, bytes: &[u8]) -> bool {
+        let program = &mut self.programs[line.0 as usize];
+        program.unsent.extend_from_slice(bytes);
+        program.send();
+        program.exit.is_none()
+    }
+
+    pub(crate) fn hear(&mut self, line: Line, buffer: &mut [u8]) -> Option<usize> {
+        let heard = &mut self.programs[line.0 as usize].heard;
+        let length = heard.len().min(buffer.len());
+        buffer.iter_mut().zip(heard.drain(..length)).for_each(|(to, from)| *to = from);
+        (length > 0).then_some(length)
+    }
+
+    pub(crate) fn exit(&self, running: Running) -> Option<Exit> {
+        self.programs[running.0 as usize].exit
+    }
+
+    /// Ends a program and what it has started. Returns how many there were: it alone counts.
+    pub(crate) fn kill(&mut self, running: Running) -> usize {
+        let program = &mut self.programs[running.0 as usize];
+        if program.exit.is_some() {
+            return 0;
+        }
+        program.signal(Signal::KILL);
+        program.exit = Some(Exit::Signal(9));
+        (program.silent, program.unsent) = (true, Vec::new());
+        let _ = program.child.wait();
+        1
+    }
+
+    pub(crate) fn pause(&mut self, running: Running, paused: bool) {
+        self.programs[running.0 as usize].signal(if paused { Signal::STOP } else { Signal::CONT });
+    }
+}
+
+impl PipedProcess {
+    fn signal(&self, signal: Signal) {
+        if let Some(group) = Pid::from_raw(self.child.id() as i32).filter(|_| self.exit.is_none()) {
+            let _ = kill_process_group(group, signal);
+        }
+    }
+
+    fn send(&mut self) {
+        while let Some(input) = self.child.stdin.as_mut().filter(|_| !self.unsent.is_empty()) {
+            match input.write(&self.unsent) {
+                Ok(length) => drop(self.unsent.drain(..length)),
+                Err(error) if error.kind() == ErrorKind::Interrupted => {}
+                Err(error) if error.kind() == ErrorKind::WouldBlock => return,
+                // It reads no more.
+                Err(_) => self.unsent.clear(),
+            }
+        }
+    }
+
+    /// Takes what it has written. Whether there was something.
+    fn listen(&mut self) -> bool {
+        let before = self.heard.len();
+        let mut block = [0; 16 << 10];
+        while let Some(output) =
+            self.child.stdout.as_mut().filter(|_| !self.silent && self.heard.len() < before + MAX_READ_BYTES)
+        {
+            match output.read(&mut block) {
+                Ok(0) => self.silent = true,
+                Ok(length) => self.heard.extend(&block[..length]),
+                Err(error) if error.kind() == ErrorKind::Interrupted => {}
+                Err(error) if error.kind() == ErrorKind::WouldBlock => break,
+                Err(_) => self.silent = true,
+            }
+        }
+        self.heard.len() > before
+    }
+}
+
+impl Drop for Pipes {
+    fn drop(&mut self) {
+        (0..self.programs.len() as u32).for_each(|number| _ = self.kill(Running(number)));
+    }
+}

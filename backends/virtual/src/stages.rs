@@ -1,0 +1,108 @@
+//! The load of a traced run: the engine of real runs, over connections and a clock of the traced
+//! world.
+
+use std::cell::RefCell;
+use std::time::Duration;
+
+use base::Time;
+use base::trouble::explain;
+use history::{Answer, Phase, Recorder};
+use load::{Control, Engine, Stage};
+
+use crate::event_loop::VirtualRun;
+use crate::transport::LoadWires;
+use runner::EndRecord;
+use runner::POLL_INTERVAL;
+use runner::{Cluster as _, Stages};
+use sut::RunError;
+
+/// The load engine in its scene.
+pub(crate) struct VirtualStages<'s, 'a, 'j> {
+    pub(crate) engine: Engine<LoadWires<'s, 'a, 'j>>,
+    pub(crate) control: Control,
+    pub(crate) run_state: &'s RefCell<VirtualRun<'a, 'j>>,
+    /// Operations of the load that were answered.
+    pub(crate) answered: u64,
+    /// Whether the phase is the one between the load and the final reads.
+    pub(crate) settling: bool,
+}
+
+impl VirtualStages<'_, '_, '_> {
+    /// Ends the records.
+    pub(crate) fn finish(self) -> Result<(), RunError> {
+        let finished = self.engine.finish().map_or(Ok(0), Recorder::finish);
+        finished.map(drop).map_err(|error| RunError::Unavailable(format!("records were lost: {error}")))
+    }
+}
+
+impl Stages for VirtualStages<'_, '_, '_> {
+    fn enter(&mut self, phase: &'static str) -> Result<(), RunError> {
+        self.settling = phase == "settle";
+        let run_state = &mut *self.run_state.borrow_mut();
+        run_state.journal.set_now(run_state.nodes.now());
+        run_state.journal.phase(phase)
+    }
+
+    fn begin_load(&mut self) -> Result<(), RunError> {
+        let run_state = &mut *self.run_state.borrow_mut();
+        let now = run_state.nodes.now();
+        run_state.scheduler.begin(now);
+        run_state.journal.set_now(now);
+        run_state.journal.load_began(now)
+    }
+
+    fn run(&mut self, stage: Stage<'_>) -> Result<Vec<Option<Answer>>, RunError> {
+        let phase = stage.phase;
+        let mut told = Ok(());
+        let on_tick = |tick: &load::Tick| {
+            if phase != Phase::Final && told.is_ok() {
+                told = self.run_state.borrow_mut().journal.tick(tick, None);
+            }
+        };
+        let report = self.engine.run(stage, &self.control, on_tick);
+        told?;
+        let run_state = &mut *self.run_state.borrow_mut();
+        let report = match (report, run_state.trouble.take()) {
+            (_, Some(trouble)) => return Err(trouble),
+            (Err(error), _) => {
+                return Err(RunError::Unavailable(format!("the load engine failed: {}", explain(&error))));
+            }
+            (Ok(report), None) => report,
+        };
+        if phase == Phase::Load {
+            run_state.journal.metrics.gauges = run_state.nodes.gauges();
+            run_state.journal.load_ended(&report);
+            self.answered = report.counts.answered;
+        }
+        Ok(self.engine.take_answers())
+    }
+
+    fn now(&self) -> Time {
+        self.engine.now()
+    }
+
+    fn next_index(&self) -> u64 {
+        self.engine.next_index()
+    }
+
+    fn stop_recording(&mut self) {
+        self.engine.stop_recording();
+    }
+
+    fn wait_healed(&mut self) -> Result<(), RunError> {
+        while !self.run_state.borrow().scheduler.is_over() {
+            self.idle(POLL_INTERVAL)?;
+        }
+        Ok(())
+    }
+
+    fn idle(&mut self, span: Duration) -> Result<(), RunError> {
+        let run_state = &mut *self.run_state.borrow_mut();
+        let end = run_state.nodes.now() + span;
+        if self.settling { run_state.settle(end) } else { run_state.pass(end, false) }
+    }
+
+    fn ended(&mut self, record: EndRecord) -> Result<(), RunError> {
+        self.run_state.borrow_mut().journal.ended(record)
+    }
+}

@@ -1,0 +1,652 @@
+//! From a run folder to results: everything after the load is a function of the folder, so the same
+//! judgement can be had again.
+
+use std::cell::OnceCell;
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+use base::{NodeNames, Time};
+use check::{Loss, LostWrite, Model, Options};
+use history::event::Events;
+use history::{ErrorKind, History, OpenError, Phase};
+use measure::{Disturbance, Figures, Footprint, Loop, Measurement, Span, Trust};
+use report::{Command, Fact, Results, Severity, Verdict};
+
+use self::steps::Steps;
+use crate::end_record::{self, EndRecord};
+use crate::evidence::{self, Evidence};
+use crate::folder::{Folder, short_path};
+use crate::history_check::HistoryChecker;
+use crate::plan::RunPlan;
+use crate::record::{AdminRecord, FaultRecord, LeaderRecord, Metrics, RunRecord, Usage};
+use crate::registry::Registry;
+use sut::RunError;
+use sut::{MessageRecord, MessageTrace, SentOperation};
+
+mod context;
+mod steps;
+
+/// Judges a run folder and writes `results.json`, `report.html` and `junit.xml` into it.
+///
+/// # Errors
+/// If the history cannot be read or a file cannot be written.
+pub fn write_reports(registry: &Registry, folder: &Folder) -> Result<Results, RunError> {
+    let results = results(registry, folder)?;
+    folder.write("results.json", report::json(&results).as_bytes())?;
+    folder.write("report.html", report::html(&results).as_bytes())?;
+    folder.write("junit.xml", report::junit(&results).as_bytes())?;
+    Ok(results)
+}
+
+/// Judges a run folder and writes nothing.
+///
+/// # Errors
+/// If the history or the plan cannot be read.
+pub fn results(registry: &Registry, folder: &Folder) -> Result<Results, RunError> {
+    StoredRun::open(registry, folder)?.results()
+}
+
+/// What was measured of a run, without its verdict.
+///
+/// # Errors
+/// If the history or the plan cannot be read.
+pub fn measurement(registry: &Registry, folder: &Folder) -> Result<Measurement, RunError> {
+    Ok(StoredRun::open(registry, folder)?.measure())
+}
+
+/// Why a run cannot be `valid`, whatever its history satisfies: the system did not recover, the
+/// final reads failed, a step never succeeded. `None` if nothing is missing, or `path` is no run
+/// folder.
+pub fn missing_evidence(registry: &Registry, path: &Path) -> Option<String> {
+    let case = StoredRun::open(registry, &Folder::open(path).ok()?).ok()?;
+    let failed = case.evidence().checks.into_iter().filter(|check| check.verdict != Verdict::Valid);
+    failed.map(|check| check.reason).reduce(|all, reason| format!("{all}; {reason}"))
+}
+
+/// The result of checking one model.
+struct CheckedModel {
+    /// As the plan spells it.
+    model: String,
+    report: check::Report,
+    seconds: f64,
+}
+
+/// Everything that is known of a run.
+struct StoredRun {
+    folder: Folder,
+    record: RunRecord,
+    /// It ran in virtual time.
+    repeats_exactly: bool,
+    plan_text: String,
+    plan: RunPlan,
+    terms: HistoryChecker,
+    /// The steps of scenarios, if the plan has any.
+    steps: Vec<workload::StepName>,
+    history: History,
+    faults: Vec<FaultRecord>,
+    admin: Vec<AdminRecord>,
+    /// Missing if the run was killed.
+    metrics: Option<Metrics>,
+    end: Option<EndRecord>,
+    /// What nodes took of their machine; none of a run in virtual time, or of an older assize.
+    footprints: Vec<Footprint>,
+    /// The history as events, once somebody needs it.
+    events: OnceCell<Events>,
+    /// Nodes are called as they call themselves.
+    _names: NodeNames,
+}
+
+impl StoredRun {
+    fn open(registry: &Registry, folder: &Folder) -> Result<StoredRun, RunError> {
+        let damaged = || RunError::History(format!("`{}` is damaged", folder.file("run.json").display()));
+        let record: RunRecord = folder.read_json("run.json").ok_or_else(damaged)?;
+        let plan = folder.file("plan.toml");
+        let plan_text = std::fs::read_to_string(&plan).map_err(|error| base::trouble::at(&plan, error))?;
+        let plan = registry.read_stored_plan(&plan_text)?;
+        let terms = HistoryChecker::of_plan(&plan);
+        let steps = plan.generator.steps();
+        let names = plan.system.use_node_names();
+        let history = History::open(folder.path()).map_err(history_error)?;
+        let faults = folder.read_lines("faults.jsonl");
+        let admin = folder.read_lines("admin.jsonl");
+        let metrics = folder.read_json("metrics.json");
+        let end = folder.read_json(end_record::FILE);
+        let footprints = folder.read_lines("footprints.jsonl");
+        let folder = folder.clone();
+        Ok(StoredRun {
+            folder,
+            repeats_exactly: registry.backends.iter().any(|kind| kind.name == record.testbed && kind.virtual_time),
+            record,
+            plan_text,
+            plan,
+            terms,
+            steps,
+            history,
+            faults,
+            admin,
+            metrics,
+            end,
+            footprints,
+            events: OnceCell::new(),
+            _names: names,
+        })
+    }
+
+    fn results(&self) -> Result<Results, RunError> {
+        let mut results = self.facts();
+        results.faults = self.faults.iter().map(StoredRun::fault).collect();
+        let checked = self.check_models()?;
+        // The counterexamples are those of the first model that is violated.
+        let violated = checked.iter().find(|checked| checked.report.verdict == check::Verdict::Invalid);
+        let check = &violated.unwrap_or(&checked[0]).report;
+        let measured = self.measure();
+        let trust = self.trust();
+        let lateness = self.metrics.as_ref().map(|metrics| metrics.lateness.clone()).unwrap_or_default();
+        results.measured(&measured, &lateness, &trust);
+        let steps = Steps::measure(&self.history, self.span(), &self.steps);
+        steps.add_to(&mut results);
+        if self.has_reasons(&results) {
+            let events = self.events()?;
+            results.notes.extend(steps::reasons(events));
+        }
+        results.stress = report::Stress::new(&measured, &self.plan.objectives);
+        results.nodes_over_time = report::growth::courses(&self.footprints);
+        results.resources =
+            self.metrics.as_ref().and_then(|metrics| metrics.usage.as_ref()).map(|usage| resources(usage, &measured));
+        results.checks = checked.iter().map(|checked| model_check(&checked.report, checked.seconds)).collect();
+        results.checks.push(self.nodes_check());
+        results.checks.extend(self.oracles_check());
+        let evidence = self.evidence();
+        results.checks.extend(evidence.checks);
+        results.notes.extend(evidence.notes);
+        results.anomalies = check.anomalies.iter().map(|found| anomaly(check, found)).collect();
+        for (anomaly, around) in results.anomalies.iter_mut().zip(self.circumstances(check)?) {
+            anomaly.story.extend(around);
+        }
+        let trace = self.message_trace(&self.asked(check)?);
+        results.messages = trace.messages.into_iter().map(message).collect();
+        results.anomalies.first_mut().into_iter().for_each(|first| first.story.extend(trace.explanation.clone()));
+        let lost = self.lost_writes();
+        results.timeline = self.timeline(check, lost.as_deref().unwrap_or_default());
+        let models: Vec<_> = checked.iter().map(|it| (it.model.clone(), decided(&it.report.verdict))).collect();
+        let losses = self.losses();
+        let lost_writes = lost.as_ref().map(|lost| lost.len() as u64);
+        let lost_writes = lost_writes.or(losses.as_ref().map(|losses| losses.iter().map(|loss| loss.writes).sum()));
+        let figures = Figures { measured: &measured, trust: &trust, lost_writes, models: &models };
+        results.objectives =
+            self.plan.objectives.iter().map(|objective| self.judge(objective, &figures).into()).collect();
+        results.objectives.extend(steps.judge(&figures, &self.history).into_iter().map(report::Objective::from));
+        let of_registers = lost.iter().flatten().map(|lost| self.lost_write(lost));
+        let proofs = of_registers.chain(losses.into_iter().flatten().map(|loss| loss.description));
+        let lost_writes = lost_writes.filter(|count| *count > 0);
+        results.problems =
+            self.problems(&results, lost_writes.map(|count| (count, proofs.take(5).collect())), evidence.problems);
+        if !self.record.complete {
+            results.reasons.push("the run did not come to its end".into());
+        }
+        let explained = check.verdict == check::Verdict::Invalid || self.terms.hides_values(&self.history);
+        if self.record.stopped_ns.is_some() && !explained {
+            let reason =
+                "a violation ended the run that the check of the whole history does not find (a bug in assize)";
+            results.reasons.push(reason.into());
+        }
+        let undone = self.admin.iter().filter(|done| done.outcome != "ok");
+        results.reasons.extend(undone.map(|done| format!("the operator asked for {}", done.told())));
+        results.conclude();
+        let is_bounded = self.plan.objectives.iter().any(|it| matches!(it, measure::Objective::LostWrites(_)));
+        if let Some(count) = lost_writes.filter(|_| check.verdict == check::Verdict::Valid && !is_bounded) {
+            results.reasons.push(format!(
+                "{}, which the checked model allows; to fail on that, set `objectives.lost_writes = 0`",
+                lost_title(count)
+            ));
+        }
+        Ok(results)
+    }
+
+    /// A run that was killed, or ended at its first violation, is no pass anyway.
+    fn evidence(&self) -> Evidence {
+        let Some(metrics) = self.metrics.as_ref().filter(|_| self.record.complete && self.record.stopped_ns.is_none())
+        else {
+            return Evidence::default();
+        };
+        Evidence::collect(&evidence::Run {
+            plan: &self.plan,
+            history: &self.history,
+            events: &|| self.events().ok(),
+            span: self.span(),
+            faults: &self.faults,
+            metrics,
+            end: self.end.as_ref(),
+        })
+    }
+
+    fn events(&self) -> Result<&Events, RunError> {
+        if self.events.get().is_none() {
+            let events = history::recorded::events(self.folder.path()).map_err(history_error)?;
+            let _ = self.events.set(events);
+        }
+        self.events.get().ok_or_else(|| RunError::History("it has no events".into()))
+    }
+
+    /// Whether clients have said in words why operations were not answered as the plan expects.
+    fn has_reasons(&self, results: &Results) -> bool {
+        let unexpected = |error: &ErrorKind| matches!(error, ErrorKind::Other | ErrorKind::Malformed);
+        match self.steps.is_empty() {
+            true => self.terms.described && self.history.operations.error.iter().any(unexpected),
+            false => results.operations.asked() > results.operations.answered,
+        }
+    }
+
+    /// What there is to say of each counterexample beside its operations: which nodes were asked, if
+    /// the story does not tell, and which faults struck.
+    fn circumstances(&self, check: &check::Report) -> Result<Vec<Vec<String>>, RunError> {
+        if check.anomalies.is_empty() {
+            return Ok(Vec::new());
+        }
+        if self.is_of_registers() {
+            let of_one =
+                |it: &history::Operation| [it.sent.0, if it.done == Time::MAX { it.sent.0 } else { it.done.0 }];
+            let moments = |found: &check::Anomaly| found.operations.iter().flat_map(of_one).collect::<Vec<u64>>();
+            let told = |found| context::told(&self.faults, moments(found)).into_iter().collect();
+            return Ok(check.anomalies.iter().map(told).collect());
+        }
+        let events = self.events()?;
+        let operations = events.operations().map_err(|wrong| RunError::History(wrong.message))?;
+        let of_one = |found: &check::Anomaly| {
+            let places = || found.indices.iter().map(|place| *place as usize).filter(|place| *place < operations.len());
+            let asked = || places().map(|place| operations.get(place).invoke);
+            let moments: Vec<u64> = asked().filter_map(|invoke| invoke.time()).collect();
+            context::nodes(asked()).into_iter().chain(context::told(&self.faults, moments)).collect()
+        };
+        Ok(check.anomalies.iter().map(of_one).collect())
+    }
+
+    /// The messages around these operations, if the run has kept its messages.
+    fn message_trace(&self, operations: &[SentOperation]) -> MessageTrace {
+        let Some(protocol) = self.plan.system.driver.stdio_protocol() else { return MessageTrace::default() };
+        let mut log: Vec<MessageRecord> = self.folder.read_lines(MessageRecord::FILE);
+        log.sort_by_key(|message| message.sent_ns);
+        protocol.trace(&log, operations, self.load_start())
+    }
+
+    /// The operations of the first counterexample, if messages were kept.
+    fn asked(&self, check: &check::Report) -> Result<Vec<SentOperation>, RunError> {
+        let Some(found) = check.anomalies.first().filter(|_| self.folder.file(MessageRecord::FILE).exists()) else {
+            return Ok(Vec::new());
+        };
+        let of_register = |it: &history::Operation| (it.sent, it.node.to_string());
+        if !found.operations.is_empty() {
+            return Ok(found.operations.iter().map(of_register).collect());
+        }
+        let events = self.events()?;
+        let operations = events.operations().map_err(|wrong| RunError::History(wrong.message))?;
+        let of_object = |(_, it): (usize, history::event::Paired<'_>)| {
+            let node = it.invoke.extra().get("node").and_then(|node| node.word().map(str::to_string));
+            Some((Time(it.invoke.time()?), node?))
+        };
+        let witness = operations.iter().enumerate().filter(|(place, _)| found.indices.contains(&(*place as u32)));
+        Ok(witness.filter_map(of_object).collect())
+    }
+
+    /// What happened around the first counterexample.
+    fn timeline(&self, check: &check::Report, lost: &[LostWrite]) -> Vec<report::Moment> {
+        let of_lost =
+            |lost: &LostWrite| [lost.write, lost.read].map(|at| self.history.operations.get(at as usize)).to_vec();
+        let operations = match check.anomalies.iter().find(|found| !found.operations.is_empty()) {
+            Some(found) => found.operations.clone(),
+            None => lost.first().map(of_lost).unwrap_or_default(),
+        };
+        let leaders = self.metrics.as_ref().map_or(&[][..], |metrics| &metrics.leaders);
+        crate::timeline::around(&self.folder, &operations, &self.faults, leaders)
+    }
+
+    /// Checks the history against each model of the plan, which has at least one.
+    fn check_models(&self) -> Result<Vec<CheckedModel>, RunError> {
+        let models = self.plan.objectives.iter().filter_map(|objective| match objective {
+            measure::Objective::Model(model) => Some(model),
+            _ => None,
+        });
+        models.map(|model| self.check(model)).collect()
+    }
+
+    fn check(&self, model: &str) -> Result<CheckedModel, RunError> {
+        let threads = std::thread::available_parallelism().map_or(1, usize::from);
+        let options = Options { threads, recheck: true, ..Options::default() };
+        let start = Instant::now();
+        let report = if self.is_of_registers() {
+            self.terms.check(&self.history, Model::find(model).unwrap_or(&check::LINEARIZABLE), &options)
+        } else {
+            self.check_object(model, options)?
+        };
+        Ok(CheckedModel { model: model.into(), report, seconds: start.elapsed().as_secs_f64() })
+    }
+
+    fn is_of_registers(&self) -> bool {
+        self.terms.workload.is_none()
+    }
+
+    fn check_object(&self, model: &str, options: Options) -> Result<check::Report, RunError> {
+        let events = self.events()?;
+        let options = Options { own_run: true, ..options };
+        let question = check::Question { model: Some(model.into()), options, ..check::Question::default() };
+        self.terms.check_events(events, &question).map_err(|refusal| match refusal {
+            check::Refusal::Malformed(wrong) => RunError::History(wrong.message),
+            check::Refusal::Unsupported(message) => RunError::History(message),
+        })
+    }
+
+    /// Figures that a full disk has spoilt condemn nobody. Writes that were acknowledged and are
+    /// lost do.
+    fn judge(&self, objective: &measure::Objective, figures: &Figures) -> measure::Judgement {
+        let span = self.span();
+        let all = self.history.iter().chain(self.history.never_sent.iter());
+        let measured = all.filter(|operation| operation.phase != Phase::Final && span.contains(operation.due));
+        let judgement = evidence::load::without_refusals(objective, objective.judge(figures), figures, measured);
+        let of_promises = matches!(objective, measure::Objective::Model(_) | measure::Objective::LostWrites(_));
+        let starved = self.metrics.iter().flat_map(|metrics| &metrics.problems).any(|problem| problem.starved);
+        if of_promises || !starved || judgement.standing != measure::Standing::Missed {
+            return judgement;
+        }
+        let reason = "the disk of a node was full".to_string();
+        measure::Judgement { standing: measure::Standing::Unknown, reason, ..judgement }
+    }
+
+    /// Nodes must not end by themselves, nor panic.
+    fn nodes_check(&self) -> report::Check {
+        let fatal = |metrics: &Metrics| metrics.problems.iter().filter(|p| !p.survived).cloned().collect::<Vec<_>>();
+        let problems = self.metrics.as_ref().map(fatal);
+        let verdict = match &problems {
+            None => Verdict::Unknown,
+            Some(problems) if problems.is_empty() => Verdict::Valid,
+            // This machine's want of room is not the system's fault, nor does it excuse it.
+            Some(problems) if problems.iter().all(|problem| problem.starved) => Verdict::Unknown,
+            Some(_) => Verdict::Invalid,
+        };
+        let told = problems.map(|all| all.iter().map(|p| format!("{} {}", p.node, p.text)).collect::<Vec<_>>());
+        let way_on = match verdict {
+            Verdict::Unknown => "; make room on that disk, or choose another with `--runs`",
+            _ => "",
+        };
+        let reason = told.map_or("the run did not end".into(), |told| told.join("; ") + way_on);
+        report::Check { model: "nodes stay up".into(), verdict, reason, ..report::Check::default() }
+    }
+
+    /// Of a simulated run: no invariant of the protocol was broken at any step.
+    fn oracles_check(&self) -> Option<report::Check> {
+        let reason = self.metrics.as_ref()?.oracles.clone()?;
+        let verdict = if reason.is_empty() { Verdict::Valid } else { Verdict::Invalid };
+        Some(report::Check { model: "invariants of the protocol".into(), verdict, reason, ..report::Check::default() })
+    }
+
+    /// The load phase; a run that was killed before it has an empty one.
+    fn span(&self) -> Span {
+        let start = self.load_start();
+        let length = if self.record.load_start_ns.is_some() { self.record.load_length_ns } else { 0 };
+        Span { start, end: start + Duration::from_nanos(length) }
+    }
+
+    fn load_start(&self) -> Time {
+        Time(self.record.load_start_ns.unwrap_or(0))
+    }
+
+    fn measure(&self) -> Measurement {
+        let disturbance =
+            |fault: &FaultRecord| Disturbance { id: fault.id, start: Time(fault.start_ns), end: Time(fault.end_ns) };
+        let faults: Vec<Disturbance> = self.faults.iter().map(disturbance).collect();
+        let mode = if self.record.closed_loop { Loop::Closed } else { Loop::Open };
+        let mut measured = Measurement::of(&self.history, self.span(), &faults, mode);
+        measured.growths.extend(measure::growth::of_nodes(&self.footprints, self.span()));
+        measured
+    }
+
+    fn trust(&self) -> Trust {
+        match &self.metrics {
+            // Or it sent nothing, which meets no objective on latency or rate.
+            Some(Metrics { untrusted: Some(reason), .. }) => Trust::Late(reason.clone()),
+            Some(_) => Trust::Trusted,
+            None => Trust::Untrusted("the run did not end, so the generator's lateness is not known".into()),
+        }
+    }
+
+    /// `None` if no final read was answered, or the run was stopped before: then nobody can say.
+    fn lost_writes(&self) -> Option<Vec<LostWrite>> {
+        let (asked, answered) = self.metrics.as_ref()?.final_reads;
+        if self.record.stopped_ns.is_some() || self.terms.hides_values(&self.history) {
+            return None;
+        }
+        let lost = || match &self.terms.initial {
+            Some(initial) => check::lost_writes(&self.history.beginning_with(initial)),
+            None => check::lost_writes(&self.history),
+        };
+        let lost = (self.is_of_registers() && (asked == 0 || answered > 0)).then(lost)?;
+        (!lost.is_empty() || self.read_everything()).then_some(lost)
+    }
+
+    /// The same for all other objects.
+    fn losses(&self) -> Option<Vec<Loss>> {
+        let (workload, events) = (self.terms.workload?, self.events().ok()?);
+        let losses = check::losses(events, workload.name).filter(|_| !self.terms.hides_elements(events))?;
+        (!losses.is_empty() || self.read_everything()).then_some(losses)
+    }
+
+    /// Whether some node answered each final read. Only then does finding no loss mean that there
+    /// is none.
+    fn read_everything(&self) -> bool {
+        self.end.as_ref().is_none_or(|end| end.final_reads.unanswered == 0)
+    }
+
+    fn facts(&self) -> Results {
+        let record = &self.record;
+        let fact = |(name, value): &(String, String)| Fact::new(name, value);
+        let folder = short_path(self.folder.path());
+        let metrics = self.metrics.clone().unwrap_or_default();
+        let repeats = match (self.repeats_exactly, &metrics.may_differ) {
+            (true, None) => "repeat it exactly".to_string(),
+            (true, Some(why)) => format!("repeat it (may differ: {why})"),
+            (false, _) => "repeat the schedule (not the interleaving)".to_string(),
+        };
+        let repeat = vec![
+            Command::new(&repeats, format!("assize run {folder}/plan.toml")),
+            Command::new("judge it again", format!("assize check {folder}")),
+            Command::new("look at the history", format!("assize export {folder} --format edn")),
+        ];
+        let mut notes = record.notes.clone();
+        notes.extend(self.admin.iter().map(|done| format!("the operator asked for {}", done.told())));
+        let (asked, answered) = metrics.final_reads;
+        if answered < asked && self.end.is_none() {
+            notes.push(format!("{} of {asked} final reads got no answer", asked - answered));
+        }
+        Results {
+            seed: record.seed,
+            run: record.run.clone(),
+            name: record.plan.clone(),
+            folder,
+            system: record.system.clone(),
+            testbed: record.testbed.clone(),
+            nodes: base::NodeId::all(record.nodes).map(|node| node.to_string()).collect(),
+            started: crate::folder::rfc3339(record.started_unix),
+            seconds: record.seconds,
+            elections: self.elections(&metrics),
+            left_out: record.left_out.clone(),
+            leaders: metrics.leaders.iter().map(StoredRun::leader).collect(),
+            notes,
+            repeat,
+            versions: record.versions.iter().map(fact).collect(),
+            machine: record.machine.iter().map(fact).collect(),
+            plan: self.plan_text.clone(),
+            ..Results::default()
+        }
+    }
+
+    /// Changes of leader in the load phase. The first leader that was seen is none.
+    fn elections(&self, metrics: &Metrics) -> u64 {
+        let later = metrics.leaders.iter().skip(1);
+        later.filter(|leader| leader.at_ns >= self.load_start().nanos()).count() as u64
+    }
+
+    fn leader(leader: &LeaderRecord) -> report::Leader {
+        report::Leader { at: Time(leader.at_ns).seconds(), node: leader.node.clone(), term: leader.epoch }
+    }
+
+    fn fault(fault: &FaultRecord) -> report::Fault {
+        report::Fault {
+            id: fault.id,
+            kind: fault.kind.clone(),
+            target: fault.target.clone(),
+            nodes: fault.nodes.clone(),
+            start: Time(fault.start_ns).seconds(),
+            end: Time(fault.end_ns).seconds(),
+            evidence: fault.evidence.clone(),
+            proven: fault.proven,
+            ..report::Fault::default()
+        }
+    }
+
+    /// `lost`: how many acknowledged writes are lost, and proofs of that.
+    fn problems(
+        &self,
+        results: &Results,
+        lost: Option<(u64, Vec<String>)>,
+        of_evidence: Vec<report::Problem>,
+    ) -> Vec<report::Problem> {
+        let repeat = results.repeat.first().map(|command| command.command.clone()).unwrap_or_default();
+        let problem = |severity, title: String, evidence| report::Problem {
+            id: slug(&title),
+            severity,
+            title,
+            evidence,
+            repeat: repeat.clone(),
+        };
+        let mut problems: Vec<report::Problem> = Vec::new();
+        problems.extend(lost.map(|(count, proofs)| problem(Severity::Critical, lost_title(count), proofs)));
+        for (place, anomaly) in results.anomalies.iter().enumerate() {
+            let mut found = problem(Severity::Critical, anomaly.title.clone(), anomaly.story.clone());
+            // The same may have happened more than once.
+            let before = results.anomalies[..place].iter().filter(|before| before.title == anomaly.title).count();
+            if before > 0 {
+                found.id = format!("{}-{}", found.id, before + 1);
+            }
+            problems.push(found);
+        }
+        problems.extend(of_evidence.into_iter().map(|found| problem(found.severity, found.title, found.evidence)));
+        for node in self.metrics.iter().flat_map(|metrics| &metrics.problems) {
+            let severity = if node.survived { Severity::Minor } else { Severity::Critical };
+            problems.push(problem(severity, format!("{} {}", node.node, node.text), node.evidence.clone()));
+        }
+        for fault in &results.faults {
+            let lasting = |recovery: &report::Recovery| recovery.state == report::RecoveryState::NotRecovered;
+            // A run that was ended before its time says nothing of recovery.
+            if self.record.stopped_ns.is_none() && fault.recovery.as_ref().is_some_and(lasting) {
+                let title =
+                    format!("no recovery from fault {}: {} of {}", fault.id, fault.kind, fault.nodes.join(", "));
+                let told = format!("watched from {:.1} s to the end of the load", fault.start);
+                problems.push(problem(Severity::Major, title, vec![told]));
+            }
+        }
+        problems
+    }
+
+    fn lost_write(&self, lost: &LostWrite) -> String {
+        let columns = &self.history.operations;
+        let (write, read) = (columns.get(lost.write as usize), columns.get(lost.read as usize));
+        let found = match read.completion.result {
+            history::NIL => "nothing".to_string(),
+            value => value.to_string(),
+        };
+        format!(
+            "key {}: {} wrote {} and was told ok at {}, but the final read on {} found {found}",
+            self.history.key_name(lost.key),
+            write.process,
+            write.request.argument,
+            write.done,
+            read.node
+        )
+    }
+}
+
+fn message((message, text): (MessageRecord, String)) -> report::Message {
+    let MessageRecord { sent_ns, came_ns, from, to, lost, .. } = message;
+    let seconds = |nanos| Time(nanos).seconds();
+    report::Message { sent: seconds(sent_ns), came: came_ns.map(seconds), from, to, text, lost }
+}
+
+fn lost_title(count: u64) -> String {
+    if count == 1 { "1 acknowledged write is lost".into() } else { format!("{count} acknowledged writes are lost") }
+}
+
+/// What the load phase cost, for each operation that it brought about.
+fn resources(usage: &Usage, measured: &Measurement) -> report::Resources {
+    let nodes = usage.nodes.iter().map(|(node, usage)| report::NodeResources {
+        node: node.clone(),
+        cpu_seconds: usage.cpu_ns.map(|nanos| nanos as f64 / 1e9),
+        syncs: usage.syncs,
+    });
+    let writes = measured.functions.iter().filter(|(function, _)| function.is_mutation());
+    let written = writes.map(|(_, figures)| figures.outcomes.ok).sum();
+    let (generator, bench) = (usage.generator_cpu_ns as f64 / 1e9, usage.bench_cpu_ns as f64 / 1e9);
+    let ok = measured.outcomes.ok;
+    let messages_per_ok = usage.messages.filter(|_| ok > 0).map(|messages| messages as f64 / ok as f64);
+    let resources = report::Resources::new(nodes.collect(), generator, bench, ok, written);
+    report::Resources { messages_per_ok, ..resources }
+}
+
+fn model_check(check: &check::Report, seconds: f64) -> report::Check {
+    let reason = match &check.verdict {
+        check::Verdict::Unknown { reason } => reason.clone(),
+        check::Verdict::Invalid => match check.anomalies.first() {
+            Some(first) if check.broken > 1 => {
+                // Registers are broken by the key, transactions and other objects in several ways.
+                let of_registers = check.isolation.is_none() && !matches!(first.kind, check::AnomalyKind::Object(_));
+                let what = if of_registers { " keys" } else { "" };
+                format!("{}, and {}{what} more", first.title, check.broken - 1)
+            }
+            Some(first) => first.title.clone(),
+            None => String::new(),
+        },
+        check::Verdict::Valid => String::new(),
+    };
+    let verdict = match &check.verdict {
+        check::Verdict::Valid => Verdict::Valid,
+        check::Verdict::Unknown { .. } => Verdict::Unknown,
+        check::Verdict::Invalid => Verdict::Invalid,
+    };
+    report::Check { model: check.model.to_string(), verdict, reason, operations: check.operations as u64, seconds }
+}
+
+fn anomaly(check: &check::Report, found: &check::Anomaly) -> report::Anomaly {
+    report::Anomaly {
+        model: check.model.to_string(),
+        title: found.title.clone(),
+        story: found.story.clone(),
+        svg: found.svg(),
+    }
+}
+
+fn decided(verdict: &check::Verdict) -> Option<bool> {
+    match verdict {
+        check::Verdict::Valid => Some(true),
+        check::Verdict::Invalid => Some(false),
+        check::Verdict::Unknown { .. } => None,
+    }
+}
+
+fn history_error(error: OpenError) -> RunError {
+    if error.is_missing() { RunError::NotFound(error.to_string()) } else { RunError::History(error.to_string()) }
+}
+
+/// Words joined by hyphens: stable ids from titles.
+fn slug(title: &str) -> String {
+    let words = title.split(|c: char| !c.is_ascii_alphanumeric()).filter(|word| !word.is_empty());
+    words.map(str::to_ascii_lowercase).collect::<Vec<_>>().join("-")
+}
+
+/// The steps of a run's scenarios by their keys, like `buy: pay`; none if it has no scenarios.
+pub fn step_names(registry: &Registry, folder: &Path) -> Vec<String> {
+    let plan =
+        std::fs::read_to_string(folder.join("plan.toml")).ok().and_then(|text| registry.read_stored_plan(&text).ok());
+    let name = |name: workload::StepName| match name.scenario.is_empty() {
+        true => name.step,
+        false => format!("{}: {}", name.scenario, name.step),
+    };
+    plan.map_or(Vec::new(), |plan| plan.generator.steps().into_iter().map(name).collect())
+}

@@ -1,0 +1,85 @@
+//! The rule for `valid`: a run passes only with positive evidence, for every workload and testbed.
+//!
+//! A checker says that the history holds no contradiction. That is also true of a system that was
+//! dead, or that was never asked. These checks stand beside the checker's:
+//!
+//! - [`recovery`]: the system accepts writes and answers reads at the end;
+//! - [`final_reads`]: acknowledged writes were looked for;
+//! - [`answers`]: every answer had the shape that its operation expects;
+//! - [`steps`]: every step of every scenario succeeded.
+//!
+//! [`load`] qualifies the figures: latency objectives, and what limited the load. That each fault
+//! took effect is part of its record, and `Results::conclude` turns all of this into the verdict.
+
+use base::Time;
+use history::event::Events;
+use history::{History, Operation, Phase};
+use measure::Span;
+use report::{Check, Problem, Verdict};
+
+use crate::end_record::EndRecord;
+use crate::plan::RunPlan;
+use crate::record::{FaultRecord, Metrics};
+
+pub mod answers;
+mod final_reads;
+pub mod load;
+mod recovery;
+mod steps;
+
+/// The parts of a finished run that evidence is drawn from.
+pub struct Run<'a> {
+    pub plan: &'a RunPlan,
+    pub history: &'a History,
+    /// The same operations with their values and error texts. Reads the history again.
+    pub events: &'a dyn Fn() -> Option<&'a Events>,
+    /// The load phase.
+    pub span: Span,
+    pub faults: &'a [FaultRecord],
+    pub metrics: &'a Metrics,
+    pub end: Option<&'a EndRecord>,
+}
+
+/// What a run has shown, or failed to show.
+#[derive(Default)]
+pub struct Evidence {
+    pub checks: Vec<Check>,
+    pub problems: Vec<Problem>,
+    pub notes: Vec<String>,
+}
+
+impl Evidence {
+    /// Applies every rule.
+    pub fn collect(run: &Run<'_>) -> Evidence {
+        let mut evidence = Evidence::default();
+        for rule in [recovery::check, final_reads::check, steps::check, load::check] {
+            rule(run, &mut evidence);
+        }
+        evidence
+    }
+
+    fn pass(&mut self, name: &str) {
+        self.fail(name, Verdict::Valid, String::new());
+    }
+
+    fn fail(&mut self, name: &str, verdict: Verdict, reason: String) {
+        self.checks.push(Check { model: name.into(), verdict, reason, ..Check::default() });
+    }
+}
+
+impl Run<'_> {
+    /// The operations of the load phase that were sent.
+    fn load(&self) -> impl Iterator<Item = Operation> {
+        self.history.iter().filter(|operation| operation.phase == Phase::Load)
+    }
+
+    fn first_fault(&self) -> Time {
+        self.faults.iter().map(|fault| Time(fault.start_ns)).min().unwrap_or(Time::MAX)
+    }
+
+    /// The end of these nodes' logs, as lines of a problem.
+    fn log_lines(&self, wanted: impl Fn(&str) -> bool) -> Vec<String> {
+        let logs = self.end.iter().flat_map(|end| &end.logs).filter(|(node, _)| wanted(node));
+        logs.flat_map(|(node, lines)| lines.iter().map(move |line| format!("{node} | {line}"))).collect()
+    }
+}

@@ -1,0 +1,93 @@
+//! Acknowledged writes were looked for: every final read was answered to its end, by every node
+//! that serves clients.
+
+use std::collections::BTreeSet;
+
+use base::NodeId;
+use history::{Action, Outcome, Phase};
+use report::checks::FINAL_READS;
+use report::{Problem, Severity, Verdict};
+
+use super::{Evidence, Run};
+use crate::end_record::{FinalReadsRecord, NodeFailure};
+use crate::final_reads::is_refusal;
+
+pub(super) fn check(run: &Run<'_>, evidence: &mut Evidence) {
+    // Older run folders have only the two counts.
+    let (sent, complete) = run.metrics.final_reads;
+    let unanswered = if complete == 0 { sent } else { 0 };
+    let counted = FinalReadsRecord { sent, complete, reads: sent, unanswered, ..FinalReadsRecord::default() };
+    let record = run.end.map_or(&counted, |end| &end.final_reads);
+    if record.reads == 0 {
+        return;
+    }
+    let mut reasons = Vec::new();
+    if record.unanswered > 0 {
+        let FinalReadsRecord { unanswered, reads, error, .. } = record;
+        let error = if error.is_empty() { String::new() } else { format!(" ({error})") };
+        reasons.push(format!(
+            "{unanswered} of {reads} final reads did not succeed, so acknowledged writes may be lost{error}"
+        ));
+    }
+    for failure in &record.nodes {
+        let node = NodeId(failure.node).to_string();
+        let text =
+            format!("{node} did not answer {} of {} final reads ({})", failure.reads, record.reads, failure.error);
+        if let Some(excuse) = excuse(run, failure) {
+            evidence.notes.push(format!("{text}; other nodes did, and {excuse}"));
+            continue;
+        }
+        let hint =
+            "If it needs longer, raise `recovery.timeout`. If it need not serve reads, set `recovery.nodes = \"any\"`.";
+        let lines = [vec![hint.to_string()], run.log_lines(|name| name == node)].concat();
+        let title = format!("{node} does not serve reads at the end");
+        evidence.problems.push(Problem { title, severity: Severity::Major, evidence: lines, ..Problem::default() });
+        reasons.push(text);
+    }
+    match reasons.is_empty() {
+        true => evidence.pass(FINAL_READS),
+        false => evidence.fail(FINAL_READS, Verdict::Unknown, reasons.join("; ")),
+    }
+}
+
+/// Why a node need not answer the reads that other nodes have answered.
+fn excuse(run: &Run<'_>, failure: &NodeFailure) -> Option<&'static str> {
+    let node = NodeId(failure.node);
+    let is_member = run.metrics.gauges.get(&node.to_string()).and_then(|gauges| gauges.get("member")) != Some(&0);
+    // A node that was removed may never hear of it.
+    let last_members = run.plan.admin.iter().rev().find_map(|planned| match planned.action {
+        Action::Members(members) => Some(members),
+        _ => None,
+    });
+    let is_member = is_member && last_members.is_none_or(|members| members.contains(node));
+    let was_wiped = run.faults.iter().any(|fault| fault.kind == "wipe" && fault.nodes.contains(&node.to_string()));
+    if !run.plan.recovery.every_node {
+        Some("`recovery.nodes` is `any`")
+    } else if !is_member {
+        Some("it is not a member of the cluster")
+    } else if was_wiped {
+        Some("a node that lost its disk may need an operator to rejoin")
+    } else if !run.plan.system.driver.is_user_defined() {
+        None
+    } else if !run.load().any(|operation| operation.node == node) {
+        Some("the plan's clients never use it")
+    } else {
+        (failure.refused && has_standby(run)).then_some("this system had nodes that refuse reads from the start")
+    }
+}
+
+/// Whether some node refused all reads before the first fault. Then only some nodes serve reads by
+/// design, and a failover changes which.
+fn has_standby(run: &Run<'_>) -> bool {
+    let first_fault = run.first_fault();
+    let (mut refused, mut served) = (BTreeSet::new(), BTreeSet::new());
+    let early = run.history.iter().filter(|operation| operation.phase != Phase::Final && operation.sent < first_fault);
+    for read in early.filter(|operation| !operation.request.function.is_mutation()) {
+        if read.completion.outcome == Outcome::Ok {
+            served.insert(read.node);
+        } else if is_refusal(read.completion.error) {
+            refused.insert(read.node);
+        }
+    }
+    !refused.is_subset(&served)
+}

@@ -1,0 +1,110 @@
+//! The system works at the end: a probe of each kind succeeded after the final reads. Where no
+//! probe may be sent, the load itself must not end in failures.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use base::Time;
+use history::{Function, Operation, Outcome, Phase};
+use report::checks::RECOVERY;
+use report::{Problem, Severity, Verdict};
+
+use super::{Evidence, Run};
+use crate::end_record::{EndRecord, ProbeRecord};
+
+/// Fewer failures in a row than this, or than this share of the load phase, may be chance.
+const MIN_FAILURES: u64 = 5;
+const MIN_SHARE: f64 = 0.1;
+
+pub(super) fn check(run: &Run<'_>, evidence: &mut Evidence) {
+    match run.end {
+        _ if !run.plan.recovery.required => {}
+        Some(end) if !end.probes.is_empty() => probes(run, end, evidence),
+        _ => end_of_load(run, evidence),
+    }
+}
+
+fn probes(run: &Run<'_>, end: &EndRecord, evidence: &mut Evidence) {
+    let failed: Vec<(&ProbeRecord, Option<Time>)> =
+        end.probes.iter().filter(|probe| !probe.succeeded).map(|probe| (probe, last_success(run, probe))).collect();
+    if failed.is_empty() {
+        return evidence.pass(RECOVERY);
+    }
+    let describe = |(probe, since): &(&ProbeRecord, Option<Time>)| match since {
+        Some(since) => format!("no {} has succeeded since {:.1} s ({})", probe.access, since.seconds(), probe.error),
+        None => format!("no {} ever succeeded ({})", probe.access, probe.error),
+    };
+    let failures = failed.iter().map(describe).collect::<Vec<_>>().join("; ");
+    // What never worked or cannot be read may be a mistake in the plan, and a full disk is this
+    // machine's fault.
+    let may_be_the_plan = failed.iter().all(|(probe, since)| since.is_none() || probe.malformed);
+    if may_be_the_plan || run.metrics.problems.iter().any(|problem| problem.starved) {
+        return evidence.fail(RECOVERY, Verdict::Unknown, failures);
+    }
+    let healed = run.faults.iter().map(|fault| Time(fault.end_ns)).max();
+    let healed = healed.map(|at| format!("the last fault was healed at {:.1} s; ", at.seconds())).unwrap_or_default();
+    let mut lines = vec![format!(
+        "{healed}the last attempt failed at {:.1} s. If the system needs longer, raise `recovery.timeout`.",
+        Time(end.ended_ns).seconds()
+    )];
+    lines.extend(run.log_lines(|_| true));
+    let title = "did not recover";
+    evidence.fail(RECOVERY, Verdict::Invalid, format!("{title}: {failures}"));
+    evidence.problems.push(Problem {
+        title: title.into(),
+        severity: Severity::Critical,
+        evidence: lines,
+        ..Problem::default()
+    });
+}
+
+/// When an operation like the probe last succeeded.
+fn last_success(run: &Run<'_>, probe: &ProbeRecord) -> Option<Time> {
+    let function = Function::find(&probe.function)?;
+    if function == Function::Txn && probe.access == "write" {
+        let writes = |step: history::event::Value<'_>| step.items().next().and_then(|name| name.word()) != Some("r");
+        let committed = (run.events)()?.iter().filter(|event| event.kind() == history::event::Kind::Ok);
+        return committed
+            .filter(|event| event.value().items().any(writes))
+            .filter_map(|event| event.time())
+            .max()
+            .map(Time);
+    }
+    let alike = run.history.iter().filter(|operation| operation.request.function == function);
+    alike.filter(|operation| operation.completion.outcome == Outcome::Ok).map(|operation| operation.done).max()
+}
+
+/// Operations of one kind that have all failed since the last one was answered.
+struct Streak {
+    since: Time,
+    /// Those that were sent when faults could no longer explain it.
+    failures: u64,
+    last: Operation,
+}
+
+fn end_of_load(run: &Run<'_>, evidence: &mut Evidence) {
+    let healed = run.faults.iter().map(|fault| Time(fault.end_ns) + run.plan.phases.settle).max().unwrap_or(Time::ZERO);
+    let steps = run.plan.generator.steps();
+    let mut streaks: BTreeMap<(Function, u32), Streak> = BTreeMap::new();
+    for operation in run.history.iter().filter(|operation| operation.phase != Phase::Final) {
+        let kind = (operation.request.function, if steps.is_empty() { 0 } else { operation.request.key });
+        if operation.completion.is_answer() {
+            streaks.insert(kind, Streak { since: operation.done, failures: 0, last: operation });
+        } else if let Some(streak) = streaks.get_mut(&kind).filter(|_| operation.sent >= healed) {
+            (streak.failures, streak.last) = (streak.failures + 1, operation);
+        }
+    }
+    let min_length: Duration = run.span.length().mul_f64(MIN_SHARE);
+    let is_lasting =
+        |streak: &Streak| streak.failures >= MIN_FAILURES && streak.last.sent.since(streak.since) >= min_length;
+    let lasting = streaks.into_iter().filter(|(_, streak)| is_lasting(streak));
+    if let Some(((function, key), Streak { since, failures, last })) = lasting.min_by_key(|(_, streak)| streak.since) {
+        let name = steps.get(key as usize).map_or(function.name(), |name| &name.step);
+        let reason = format!(
+            "did not recover while the load ran: `{name}` has not succeeded since {:.1} s, and failed the last {failures} times ({})",
+            since.seconds(),
+            last.completion.error
+        );
+        evidence.fail(RECOVERY, Verdict::Unknown, reason);
+    }
+}

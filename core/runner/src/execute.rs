@@ -1,0 +1,82 @@
+//! One run from plan to verdict: creates the run folder, lets a backend run the plan, and analyzes
+//! what it has recorded.
+
+use std::path::Path;
+
+use report::Results;
+use sut::RunError;
+
+use crate::backend::Backend;
+use crate::event::Event;
+use crate::folder::Folder;
+use crate::journal::Journal;
+use crate::plan::RunPlan;
+use crate::registry::Registry;
+use crate::secrets::Redact;
+use crate::stop::Stop;
+
+/// A plan to run, and where to put the run.
+#[non_exhaustive]
+pub struct RunRequest<'a> {
+    /// The plan.
+    pub plan: RunPlan,
+    /// The folder in which the run folder is created.
+    pub runs: &'a Path,
+    /// Set when the user wants to stop.
+    pub stop: &'a Stop,
+    /// The command line that is recorded with the run; by default that of this process.
+    pub command: Vec<String>,
+    /// Replaces the backend that the plan names.
+    pub backend: Option<Box<dyn Backend>>,
+}
+
+impl<'a> RunRequest<'a> {
+    /// A run on the backend that the plan names.
+    pub fn new(plan: RunPlan, runs: &'a Path, stop: &'a Stop) -> RunRequest<'a> {
+        RunRequest { plan, runs, stop, command: std::env::args().collect(), backend: None }
+    }
+}
+
+/// Runs a plan and analyzes it. Everything that was started is stopped when this returns.
+///
+/// # Errors
+/// If the run could not be carried out; a bad verdict is not an error.
+pub fn execute(
+    registry: &Registry,
+    request: RunRequest<'_>,
+    emit: &mut dyn FnMut(&Event),
+) -> Result<Results, RunError> {
+    let RunRequest { mut plan, runs, stop, command, backend } = request;
+    let backend = backend.map_or_else(|| registry.backend_for(&plan), Ok)?;
+    let _names = plan.system.use_node_names();
+    let folder = Folder::create(runs, &plan.name, plan.seed.0)?;
+    folder.write("plan.toml", plan.effective.as_bytes())?;
+    let mut journal = Journal::open(&plan, folder, command, emit)?;
+    let done = backend.run(&mut plan, stop, &mut journal);
+    let folder = journal.folder().clone();
+    let saved = journal.save(done.is_ok());
+    folder.close();
+    // What ended the run is told before what then went wrong in writing it down.
+    let judged = done.and(saved).and_then(|()| {
+        journal.phase("check")?;
+        crate::analysis::write_reports(registry, &folder)
+    });
+    let results = judged.map_err(|error| with_salvage(error.redacted(), &folder))?;
+    if results.verdict == report::Verdict::Valid {
+        journal.folder().remove_data();
+    }
+    let verdict = results.verdict.name().into();
+    journal.tell(Event::Finished { verdict, exit_code: results.exit_code, folder: results.folder.clone() })?;
+    Ok(results)
+}
+
+/// Adds to an error how to check the operations that were recorded before it.
+fn with_salvage(error: RunError, folder: &Folder) -> RunError {
+    if !matches!(error, RunError::Unavailable(_) | RunError::Io(_)) {
+        return error;
+    }
+    match folder.salvage() {
+        Some(salvage) => RunError::Unavailable(format!("{error}\n{salvage}")),
+        None => error,
+    }
+}

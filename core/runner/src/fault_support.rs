@@ -1,0 +1,60 @@
+//! Takes the faults that a backend cannot inject out of a plan, before anything is started.
+//!
+//! The run then counts as one without them. A fault that can be injected and has no effect is
+//! another matter: it leaves the run `unknown`.
+
+use fault::Injection;
+use report::LeftOut;
+use sut::RunError;
+
+use crate::plan::RunPlan;
+
+/// Why a fault cannot be injected.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Unsupported {
+    reason: String,
+    hint: String,
+}
+
+impl Unsupported {
+    /// The reason, and what the user can do about it.
+    pub fn new(reason: &str, hint: &str) -> Unsupported {
+        Unsupported { reason: reason.to_string(), hint: hint.to_string() }
+    }
+}
+
+/// Removes the faults that the system or the backend (`unsupported`) cannot inject.
+///
+/// # Errors
+/// If there are any and the plan is strict.
+pub fn leave_out(
+    plan: &mut RunPlan,
+    unsupported: &dyn Fn(&Injection, &RunPlan) -> Option<Unsupported>,
+) -> Result<Vec<LeftOut>, RunError> {
+    let mut left_out = Vec::new();
+    for injection in std::mem::take(&mut plan.faults) {
+        match unsupported_by_system(&injection, plan).or_else(|| unsupported(&injection, plan)) {
+            Some(Unsupported { reason, hint }) => left_out.push(LeftOut {
+                id: injection.id,
+                kind: injection.fault.kind.name.to_string(),
+                target: injection.fault.target.to_string(),
+                why: reason,
+                way_out: hint,
+            }),
+            None => plan.faults.push(injection),
+        }
+    }
+    if plan.strict && !left_out.is_empty() {
+        let why = report::left_out::refused(&left_out).join("\n");
+        return Err(RunError::Unavailable(format!(
+            "{why}\nnothing was started; without `--strict` the plan runs without"
+        )));
+    }
+    Ok(left_out)
+}
+
+fn unsupported_by_system(injection: &Injection, plan: &RunPlan) -> Option<Unsupported> {
+    let hint = "take the fault out, or choose one of them (`assize list systems`)";
+    let is_unsupported = !injection.fault.action.lies().is_empty() && !plan.system.info().supports_byzantine;
+    is_unsupported.then(|| Unsupported::new("only our own protocols can be made to lie", hint))
+}

@@ -1,0 +1,224 @@
+//! The final reads: the workload says what to read, the system from which nodes. Failed reads are
+//! retried until none has succeeded for a while.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use base::NodeId;
+use history::{Answer, ErrorKind, Function, Invocation, Outcome};
+use proto::Target;
+use sut::System;
+use workload::Generator;
+
+use crate::end_record::{FinalReadsRecord, NodeFailure};
+
+/// The pause before something that failed is sent again.
+pub const RETRY_PAUSE: Duration = Duration::from_millis(500);
+
+/// Reads that have yet to succeed.
+pub struct FinalReads {
+    pending: Vec<Read>,
+    /// For each read of the workload, whether some node has answered it.
+    answered: Vec<bool>,
+    /// How many reads there were at first, and how many are complete, counting each node.
+    sent: u64,
+    complete: u64,
+    /// Limits the pieces of one read, so that a log that invents records cannot keep the run going.
+    max_pieces: u64,
+}
+
+/// One read from one node.
+struct Read {
+    /// Its position among the workload's reads.
+    id: usize,
+    invocation: Invocation,
+    target: Target,
+    pieces: u64,
+    /// What went wrong with the last attempt.
+    failure: Option<Failure>,
+}
+
+#[derive(Clone)]
+enum Failure {
+    Error(Answer),
+    /// It was answered, but acknowledged writes were not there yet.
+    Incomplete,
+}
+
+impl FinalReads {
+    /// The reads that end a run of so many operations.
+    pub fn after_load(generator: &dyn Generator, system: &System, operations: u64) -> FinalReads {
+        FinalReads::new(generator.last(), |read| system.driver.final_targets(read, system.nodes()), operations)
+    }
+
+    /// The reads that a workload needs before anything changes.
+    pub fn before_load(generator: &dyn Generator) -> FinalReads {
+        FinalReads::new(generator.first(), |_| vec![Target::Leader], 0)
+    }
+
+    fn new(reads: Vec<Invocation>, targets: impl Fn(&Invocation) -> Vec<Target>, max_pieces: u64) -> FinalReads {
+        let on_nodes = |(id, invocation): (usize, &Invocation)| {
+            let read = |target| Read { id, invocation: invocation.clone(), target, pieces: 0, failure: None };
+            targets(invocation).into_iter().map(read).collect::<Vec<Read>>()
+        };
+        let pending: Vec<Read> = reads.iter().enumerate().flat_map(on_nodes).collect();
+        FinalReads { answered: vec![false; reads.len()], sent: pending.len() as u64, complete: 0, pending, max_pieces }
+    }
+
+    /// What to send next. Empty once more attempts would add nothing.
+    pub fn batch(&self, every_node: bool) -> Vec<(Invocation, Target)> {
+        let is_needed =
+            |read: &Read| (!self.answered[read.id] || every_node && !read.was_redirected()) && read.may_repeat();
+        if !self.pending.iter().any(is_needed) {
+            return Vec::new();
+        }
+        self.sendable().map(|read| (read.invocation.clone(), read.target)).collect()
+    }
+
+    /// While other reads make progress, those that have failed wait: a silent node would slow each
+    /// batch down to the client's timeout.
+    fn sendable(&self) -> impl Iterator<Item = &Read> {
+        let has_fresh = self.pending.iter().any(|read| read.failure.is_none());
+        self.pending.iter().filter(move |read| read.is_sendable(has_fresh))
+    }
+
+    /// Takes in the answers to the last [`batch`](FinalReads::batch), and returns whether any read
+    /// made progress.
+    pub fn record(&mut self, answers: Vec<Option<Answer>>, generator: &dyn Generator) -> bool {
+        let has_fresh = self.pending.iter().any(|read| read.failure.is_none());
+        let (mut answers, mut progress) = (answers.into_iter(), false);
+        let (mut waiting, mut failed) = (Vec::new(), Vec::new());
+        for mut read in std::mem::take(&mut self.pending) {
+            let Some(answer) = read.is_sendable(has_fresh).then(|| answers.next().flatten()).flatten() else {
+                waiting.push(read);
+                continue;
+            };
+            if !answer.is_ok() {
+                failed.push(Read { failure: Some(Failure::Error(answer)), ..read });
+                continue;
+            }
+            match generator.follow_up(&read.invocation, &answer) {
+                Some(next) if next == read.invocation || read.pieces > self.max_pieces => {
+                    failed.push(Read { failure: Some(Failure::Incomplete), ..read });
+                    continue;
+                }
+                Some(next) => {
+                    (read.invocation, read.pieces, read.failure) = (next, read.pieces + 1, None);
+                    waiting.push(read);
+                }
+                None => (self.answered[read.id], self.complete) = (true, self.complete + 1),
+            }
+            progress = true;
+        }
+        // What failed last goes last, so that every read gets its turn.
+        self.pending = waiting.into_iter().chain(failed).collect();
+        progress
+    }
+
+    /// Whether the next batch repeats failed reads.
+    pub fn is_retry(&self) -> bool {
+        self.pending.iter().all(|read| read.failure.is_some())
+    }
+
+    /// What came of the reads.
+    pub fn summary(&self) -> FinalReadsRecord {
+        let mut nodes: BTreeMap<NodeId, NodeFailure> = BTreeMap::new();
+        for read in self.pending.iter().filter(|read| self.answered[read.id] && !read.was_redirected()) {
+            let Target::Only(node) = read.target else { continue };
+            let failure =
+                nodes.entry(node).or_insert(NodeFailure { node: node.0, refused: true, ..NodeFailure::default() });
+            failure.reads += 1;
+            if read.failure.is_some() || failure.error.is_empty() {
+                failure.error = read.error();
+            }
+            failure.refused &=
+                matches!(&read.failure, Some(Failure::Error(answer)) if is_refusal(answer.completion.error));
+        }
+        let unanswered = self.pending.iter().filter(|read| !self.answered[read.id]);
+        let error = unanswered.min_by_key(|read| read.failure.is_none() || read.was_redirected()).map(Read::error);
+        FinalReadsRecord {
+            sent: self.sent,
+            complete: self.complete,
+            reads: self.answered.len() as u64,
+            unanswered: self.answered.iter().filter(|answered| !**answered).count() as u64,
+            error: error.unwrap_or_default(),
+            nodes: nodes.into_values().collect(),
+        }
+    }
+}
+
+impl Read {
+    fn is_sendable(&self, has_fresh: bool) -> bool {
+        self.may_repeat() && (self.failure.is_none() || !has_fresh)
+    }
+
+    /// A step of a scenario that may have changed something is not sent twice.
+    fn may_repeat(&self) -> bool {
+        let may_have_happened =
+            matches!(&self.failure, Some(Failure::Error(answer)) if answer.completion.outcome == Outcome::Info);
+        !(may_have_happened && self.invocation.request.function == Function::Submit)
+    }
+
+    /// Whether the node said that reads are the leader's job.
+    fn was_redirected(&self) -> bool {
+        matches!(&self.failure, Some(Failure::Error(answer)) if answer.completion.error == ErrorKind::NoLeader)
+    }
+
+    fn error(&self) -> String {
+        match &self.failure {
+            Some(Failure::Error(answer)) => describe_error(answer),
+            Some(Failure::Incomplete) => {
+                format!("`{}` returns nothing more, although more was acknowledged", self.invocation.value())
+            }
+            None => "not sent, because earlier reads took all the time".into(),
+        }
+    }
+}
+
+/// Whether a node that gives this error is running and reachable.
+pub fn is_refusal(error: ErrorKind) -> bool {
+    matches!(error, ErrorKind::NoLeader | ErrorKind::Unavailable | ErrorKind::Other)
+}
+
+/// The client's own words for an error, or else its kind.
+pub fn describe_error(answer: &Answer) -> String {
+    const MAX_CHARACTERS: usize = 300;
+    let text = plan::secret::redact(answer.body.text().unwrap_or(answer.completion.error.name()));
+    text.chars().take(MAX_CHARACTERS).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use base::Seed;
+    use history::{Completion, Request};
+    use workload::register::{Options, Register};
+
+    use super::*;
+
+    /// One key on two nodes, after these answers to the first batch.
+    fn after(answers: [Completion; 2]) -> FinalReads {
+        let mut reads =
+            FinalReads::new(vec![Request::read(0).into()], |_| NodeId::all(2).map(Target::Only).collect(), 0);
+        reads.record(answers.map(|answer| Some(answer.into())).to_vec(), &Register::new(Seed(1), &Options::default()));
+        reads
+    }
+
+    #[test]
+    fn a_silent_node_is_retried_and_named() {
+        let reads = after([Completion::ok(1), Completion::info(ErrorKind::Timeout)]);
+        assert_eq!(reads.batch(true), [(Request::read(0).into(), Target::Only(NodeId(1)))]);
+        assert_eq!(reads.batch(false), []);
+        let summary = reads.summary();
+        assert_eq!(summary.unanswered, 0);
+        assert_eq!(summary.nodes, [NodeFailure { node: 1, reads: 1, error: "timeout".into(), refused: false }]);
+    }
+
+    #[test]
+    fn a_follower_may_point_to_the_leader_only_if_some_node_answers() {
+        let redirect = Completion::fail(ErrorKind::NoLeader);
+        let reads = after([Completion::ok(1), redirect]);
+        assert_eq!((reads.batch(true).len(), reads.summary().nodes.len()), (0, 0));
+        let reads = after([redirect, redirect]);
+        assert_eq!((reads.batch(true).len(), reads.summary().unanswered), (2, 1));
+    }
+}

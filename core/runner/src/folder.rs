@@ -1,0 +1,245 @@
+//! The run folder: everything about one execution of a plan.
+//!
+//! `plan.toml` as executed, `run.json` (what was run, on what), `history/` (the records),
+//! `faults.jsonl`, `events.jsonl`, `metrics.json`, `footprints.jsonl` (memory, open files, disk of
+//! each node, a line a second), `nodes/n1/` (log and data of a node), `results.json`,
+//! `report.html`, `junit.xml`. `runs/latest` points to the last.
+
+use std::fs;
+use std::io::{self, Read as _, Seek as _, SeekFrom, Write};
+use std::path::{Path, PathBuf};
+use std::time::SystemTime;
+
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+/// A run folder.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Folder {
+    path: PathBuf,
+}
+
+impl Folder {
+    /// Makes a new folder under `runs` and points `latest` to it.
+    ///
+    /// # Errors
+    /// If the folder cannot be made; the error names it.
+    pub fn create(runs: &Path, plan: &str, seed: u64) -> io::Result<Folder> {
+        fs::create_dir_all(runs).map_err(|error| named(error, runs))?;
+        let base = format!("{}-{}-{}", stamp(SystemTime::now()), file_name(plan), seed);
+        let mut path = runs.join(&base);
+        let mut copy = 1;
+        while let Err(error) = fs::create_dir(&path) {
+            if error.kind() != io::ErrorKind::AlreadyExists {
+                return Err(named(error, &path));
+            }
+            copy += 1;
+            path = runs.join(format!("{base}-{copy}"));
+        }
+        let folder = Folder { path: fs::canonicalize(&path).map_err(|error| named(error, &path))? };
+        folder.write("owner", std::process::id().to_string().as_bytes())?;
+        point_latest(runs, &folder)?;
+        Ok(folder)
+    }
+
+    /// An existing run folder.
+    ///
+    /// # Errors
+    /// If there is none at `path`.
+    pub fn open(path: &Path) -> io::Result<Folder> {
+        let path = fs::canonicalize(path).map_err(|error| named(error, path))?;
+        if path.join("run.json").exists() {
+            return Ok(Folder { path });
+        }
+        let text = format!("`{}` is not a run folder: it has no run.json", path.display());
+        Err(io::Error::new(io::ErrorKind::NotFound, text))
+    }
+
+    /// Where it is.
+    pub fn path(&self) -> &Path {
+        &self.path
+    }
+
+    /// The run's id: the folder's name.
+    pub fn id(&self) -> String {
+        self.path.file_name().map(|name| name.to_string_lossy().into_owned()).unwrap_or_default()
+    }
+
+    /// The path of a file in it.
+    pub fn file(&self, name: &str) -> PathBuf {
+        self.path.join(name)
+    }
+
+    /// Writes a file, replacing it in one step: a kill leaves the old or the new one.
+    pub fn write(&self, name: &str, bytes: &[u8]) -> io::Result<()> {
+        let file = self.file(name);
+        let new = self.path.join(format!(".{name}.new"));
+        let written = fs::write(&new, bytes).and_then(|()| fs::rename(&new, &file));
+        written.map_err(|error| {
+            // Half a file would only take room where there is none.
+            let _ = fs::remove_file(&new);
+            named(error, &file)
+        })
+    }
+
+    /// Writes a value as indented JSON.
+    pub fn write_json(&self, name: &str, value: &impl Serialize) -> io::Result<()> {
+        let mut text = serde_json::to_string_pretty(value).map_err(io::Error::other)?;
+        text.push('\n');
+        self.write(name, text.as_bytes())
+    }
+
+    /// Reads a value back; `None` if the file is missing or damaged (a killed run).
+    pub fn read_json<T: DeserializeOwned>(&self, name: &str) -> Option<T> {
+        serde_json::from_slice(&fs::read(self.file(name)).ok()?).ok()
+    }
+
+    /// Opens a file to add lines to.
+    pub fn append(&self, name: &str) -> io::Result<Lines> {
+        let file = self.file(name);
+        match fs::OpenOptions::new().create(true).append(true).open(&file) {
+            Ok(out) => Ok(Lines { file, out }),
+            Err(error) => Err(named(error, &file)),
+        }
+    }
+
+    /// The values of a file of JSON lines; damaged lines (a killed run's last) are left out.
+    pub fn read_lines<T: DeserializeOwned>(&self, name: &str) -> Vec<T> {
+        let text = fs::read_to_string(self.file(name)).unwrap_or_default();
+        text.lines().filter_map(|line| serde_json::from_str(line).ok()).collect()
+    }
+
+    /// Removes the nodes' data (not their logs).
+    pub fn remove_data(&self) {
+        let Ok(nodes) = fs::read_dir(self.file("nodes")) else { return };
+        for node in nodes.flatten() {
+            let _ = fs::remove_dir_all(node.path().join("data"));
+        }
+    }
+
+    /// How to go on when a run failed after operations were recorded: they are whole, and can be
+    /// judged.
+    pub fn salvage(&self) -> Option<String> {
+        let recorded = history::History::open(&self.path).ok().filter(|history| !history.is_empty())?;
+        let (count, path) = (recorded.len(), short_path(&self.path));
+        Some(format!(
+            "the {count} operations recorded until then are whole, in {path}; judge them with: assize check {path}"
+        ))
+    }
+
+    /// Says that the run is over: `owner` names its process only while it runs.
+    pub fn close(&self) {
+        let _ = fs::remove_file(self.file("owner"));
+    }
+}
+
+/// A file of JSON lines, written as they come, so that a kill loses none.
+#[derive(Debug)]
+pub struct Lines {
+    file: PathBuf,
+    out: fs::File,
+}
+
+impl Lines {
+    /// Adds a line.
+    pub fn push(&mut self, value: &impl Serialize) -> io::Result<()> {
+        self.push_all(std::slice::from_ref(value)).map(drop)
+    }
+
+    /// Adds a line for each value. Returns how many bytes they are.
+    pub fn push_all(&mut self, values: &[impl Serialize]) -> io::Result<usize> {
+        let mut lines = Vec::new();
+        for value in values {
+            serde_json::to_writer(&mut lines, value).map_err(io::Error::other)?;
+            lines.push(b'\n');
+        }
+        self.out.write_all(&lines).map_err(|error| named(error, &self.file))?;
+        Ok(lines.len())
+    }
+}
+
+/// The path as people type it: relative to where they are, if it is below.
+pub fn short_path(path: &Path) -> String {
+    let here = std::env::current_dir().ok().and_then(|here| here.canonicalize().ok());
+    let short = here.and_then(|here| path.strip_prefix(here).ok().map(Path::to_path_buf));
+    short.unwrap_or_else(|| path.to_path_buf()).display().to_string()
+}
+
+/// The last lines of a log, of those after byte `start`. A log may be huge, or no UTF-8.
+pub fn log_tail(log: &Path, start: u64, count: usize) -> Vec<String> {
+    const MAX_BYTES: u64 = 16 << 10;
+    const MAX_LINE_CHARACTERS: usize = 400;
+    let read = || {
+        let (mut file, mut bytes) = (fs::File::open(log)?, Vec::new());
+        let length = file.metadata()?.len();
+        file.seek(SeekFrom::Start(length.saturating_sub(MAX_BYTES).max(start)))?;
+        file.take(MAX_BYTES).read_to_end(&mut bytes).map(|_| bytes)
+    };
+    let bytes = read().unwrap_or_default();
+    let text = plan::secret::redact(&String::from_utf8_lossy(&bytes));
+    let lines: Vec<&str> = text.lines().filter(|line| !line.trim().is_empty()).collect();
+    lines[lines.len().saturating_sub(count)..]
+        .iter()
+        .map(|line| line.chars().take(MAX_LINE_CHARACTERS).collect())
+        .collect()
+}
+
+fn named(error: io::Error, path: &Path) -> io::Error {
+    base::trouble::at(Path::new(&short_path(path)), error)
+}
+
+fn file_name(plan: &str) -> String {
+    let allowed = |c: char| if c.is_ascii_alphanumeric() || c == '-' || c == '.' { c } else { '_' };
+    plan.chars().map(allowed).take(40).collect()
+}
+
+fn point_latest(runs: &Path, folder: &Folder) -> io::Result<()> {
+    let new = runs.join(format!(".latest-{}", std::process::id()));
+    let _ = fs::remove_file(&new);
+    let latest = runs.join("latest");
+    std::os::unix::fs::symlink(folder.id(), &new)
+        .and_then(|()| fs::rename(&new, &latest))
+        .map_err(|error| named(error, &latest))
+}
+
+/// UTC as `20261121-104600`.
+fn stamp(now: SystemTime) -> String {
+    let seconds = now.duration_since(SystemTime::UNIX_EPOCH).map(|span| span.as_secs()).unwrap_or_default();
+    rfc3339(seconds).replace(['-', ':', 'Z'], "").replace('T', "-")
+}
+
+/// Seconds of the Unix epoch as `2026-11-21T10:46:00Z`.
+pub fn rfc3339(seconds: u64) -> String {
+    let stamp = i64::try_from(seconds).ok().and_then(|seconds| jiff::Timestamp::from_second(seconds).ok());
+    stamp.unwrap_or(jiff::Timestamp::MAX).to_string()
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use super::*;
+
+    #[test]
+    fn a_stamp_is_the_civil_date() {
+        let at = |seconds| stamp(SystemTime::UNIX_EPOCH + Duration::from_secs(seconds));
+        assert_eq!(at(0), "19700101-000000");
+        assert_eq!(at(951_782_399), "20000228-235959");
+        assert_eq!(at(951_782_400), "20000229-000000");
+        assert_eq!(at(1_795_257_960), "20261121-104600");
+    }
+
+    #[test]
+    fn a_new_folder_is_the_latest_and_removes_no_other() {
+        let runs = tempfile::tempdir().expect("a folder");
+        let mut made = Vec::new();
+        for seed in 0..40 {
+            let folder = Folder::create(runs.path(), "p/x", seed).expect("made");
+            folder.write("run.json", b"{}").expect("written");
+            folder.close();
+            made.push(folder);
+        }
+        assert!(made.iter().all(|folder| folder.path().exists()));
+        assert_eq!(Folder::open(&runs.path().join("latest")).expect("latest"), made[39]);
+    }
+}

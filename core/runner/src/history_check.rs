@@ -1,0 +1,253 @@
+//! What a plan says of its run that the verdict on the history needs.
+
+use std::collections::BTreeSet;
+use std::path::Path;
+
+use check::{Model, Options, Question, Refusal, Report, Verdict};
+use history::event::{Events, Kind, Value};
+use history::{Columns, Function, History, NIL, Outcome};
+
+use crate::evidence::answers;
+use crate::plan::RunPlan;
+use crate::registry::Registry;
+
+/// Where to look when values are not read as they were written.
+const POLL_INTERVAL: &str = "; look at `client.get` in the plan: `json` says where in the answer the value stands, `request` must name \
+                    the key that `client.put` writes, and `missing` has the status of a key that holds nothing";
+
+/// What the verdict on a run's history needs beside the history.
+#[derive(Clone, Default)]
+#[non_exhaustive]
+pub struct HistoryChecker {
+    /// What every register holds at first; nothing if `None`.
+    pub initial: Option<String>,
+    /// Whether the plan itself describes how values are read (`client.get`), so that a mistake in
+    /// it can hide them.
+    pub described: bool,
+    /// Which workload asked, as `assize check` names it; `None` of registers.
+    pub workload: Option<&'static check::Workload>,
+    /// The model that the plan names.
+    pub model: Option<String>,
+}
+
+impl HistoryChecker {
+    /// Those of a plan.
+    pub fn of_plan(plan: &RunPlan) -> HistoryChecker {
+        HistoryChecker::new(plan.workload, &plan.objectives, plan.initial, plan.system.driver.is_user_defined())
+    }
+
+    /// The same from the parts of a plan that matter.
+    pub fn new(
+        workload: &workload::Workload,
+        objectives: &[measure::Objective],
+        initial: Option<u64>,
+        described: bool,
+    ) -> HistoryChecker {
+        let model = Some(crate::plan::model(objectives).to_string());
+        let workload = check::Workload::find(workload.judged_as()).filter(|_| !workload.is_of_registers());
+        HistoryChecker { initial: initial.map(|value| value.to_string()), described, workload, model }
+    }
+
+    /// Judges the history of a run that asked another object than registers: as a history of it
+    /// from elsewhere would be judged.
+    ///
+    /// # Errors
+    /// What of the history or the question means nothing to the workload.
+    pub fn check_events(&self, events: &Events, question: &Question) -> Result<Report, Refusal> {
+        let unknown = || Refusal::Unsupported("nobody says which workload this is of".to_string());
+        let workload = self.workload.ok_or_else(unknown)?;
+        let question = Question { model: question.model.clone().or(self.model.clone()), ..question.clone() };
+        if let Some(reason) = answers::of_transactions(events, workload.name) {
+            let model = workload.models.iter().find(|model| question.model.as_deref() == Some(model));
+            return Ok(Report::new(model.unwrap_or(&workload.models[0]), Verdict::unknown(reason), 0));
+        }
+        let mut report = workload.judge(events, &question)?;
+        if let Some(reason) = nothing_taken(events).filter(|_| self.described && report.verdict == Verdict::Invalid) {
+            // What was taken out is not what the system holds.
+            return Ok(Report::new(report.model, Verdict::unknown(reason), report.operations));
+        }
+        if let Some(reason) = answers::of_objects(events).or_else(|| never_ok(events)) {
+            report.verdict = report.verdict.merge(Verdict::unknown(reason));
+        }
+        Ok(report)
+    }
+
+    /// Those of a run folder; nothing is known of a folder without a plan.
+    pub fn of_folder(registry: &Registry, folder: &Path) -> HistoryChecker {
+        let text = std::fs::read_to_string(folder.join("plan.toml")).unwrap_or_default();
+        registry.read_stored_plan(&text).map(|plan| HistoryChecker::of_plan(&plan)).unwrap_or_default()
+    }
+
+    /// Judges the history of the run.
+    pub fn check(&self, history: &History, model: &Model, options: &Options) -> Report {
+        let initial = options.initial.clone().or_else(|| self.initial.clone());
+        let report = check::check(history, model, &Options { own_run: true, initial, ..options.clone() });
+        let report = report.unless_unobserved(|| check::workload::observed::registers(&history.operations));
+        let Some(unread) = self.unread(&history.operations) else {
+            let Some(reason) = self.misread(&history.operations) else { return report };
+            return Report { verdict: report.verdict.merge(Verdict::unknown(reason)), order: None, ..report };
+        };
+        let reason =
+            answers::of_registers(&history.operations).map_or(unread.clone(), |misread| format!("{misread}; {unread}"));
+        match report.verdict {
+            // What was read is not what the system holds.
+            Verdict::Invalid if self.described => {
+                Report::new(report.model, Verdict::unknown(reason), report.operations)
+            }
+            Verdict::Invalid => report,
+            verdict => Report { verdict: verdict.merge(Verdict::unknown(reason)), order: None, ..report },
+        }
+    }
+
+    /// Whether the reads of the run say nothing of the system, because the plan reads them wrongly.
+    pub fn hides_values(&self, history: &History) -> bool {
+        self.described && self.unread(&history.operations).is_some()
+    }
+
+    /// The same for queues and sets.
+    pub(crate) fn hides_elements(&self, events: &Events) -> bool {
+        self.described && nothing_taken(events).is_some()
+    }
+
+    /// Why the reads say nothing of the system, if no value was ever read.
+    fn unread(&self, columns: &Columns) -> Option<String> {
+        // A compare-and-set that succeeds has seen a value too, but not by `client.get`.
+        let reads = self.described && columns.function.contains(&Function::Read);
+        let written = unread(columns, reads)?;
+        let values = if written == 1 { "value" } else { "values" };
+        Some(format!(
+            "none of the {written} {values} written was ever read{}",
+            if self.described { POLL_INTERVAL } else { "" }
+        ))
+    }
+
+    /// Why some answers say nothing of the system, if any was malformed.
+    fn misread(&self, columns: &Columns) -> Option<String> {
+        Some(answers::of_registers(columns)? + if self.described { POLL_INTERVAL } else { "" })
+    }
+}
+
+/// Functions that were asked and never `ok`, if there are any, and why: of these a run of one's own
+/// proves nothing.
+fn never_ok(events: &Events) -> Option<String> {
+    let ok = events.iter().filter(|event| event.kind() == Kind::Ok).map(|event| event.function());
+    let ok: BTreeSet<&str> = ok.collect();
+    let dead: Vec<&str> = events.functions().filter(|function| !ok.contains(function)).collect();
+    let told = reasons(events).find(|(function, _, _)| dead.contains(function));
+    let because = told.map(|(_, _, reason)| format!(": {reason}")).unwrap_or_default();
+    (!dead.is_empty()).then(|| format!("no {} was ever ok{because}", dead.join(" and no ")))
+}
+
+/// That nothing ever came out of queues or sets into which something was put, if that is so.
+fn nothing_taken(events: &Events) -> Option<String> {
+    let ok = || events.iter().filter(|event| event.kind() == Kind::Ok);
+    let taken = |(put, take): &(&str, &str)| {
+        let held = ok().filter(|event| event.function() == *put).count();
+        let is_nothing = |value: Value<'_>| value.is_nil() || (value.is_sequence() && value.items().next().is_none());
+        let mut takes = ok().filter(|event| [*take, "drain"].contains(&event.function())).peekable();
+        let nothing = takes.peek().is_some() && takes.all(|event| is_nothing(event.value()));
+        (held > 0 && nothing).then(|| {
+            format!(
+                "none of the {held} values of `client.{put}` ever came out; look at `client.{take}` in the plan: `request` must \
+                 name the same place, and `missing` has only the status of an empty one"
+            )
+        })
+    };
+    [("enqueue", "dequeue"), ("add", "read")].iter().find_map(taken)
+}
+
+/// What clients have said in words of operations that did not end `ok`: function, kind of error,
+/// and the reason.
+fn reasons(events: &Events) -> impl Iterator<Item = (&str, &str, &str)> {
+    events.iter().filter_map(|event| {
+        let (error, reason) = event.error().word()?.split_once(": ")?;
+        Some((event.function(), error, reason))
+    })
+}
+
+/// How many writes were acknowledged, if values were asked for (by `reads` alone, if that is said)
+/// and none that anybody wrote was ever seen.
+fn unread(columns: &Columns, reads: bool) -> Option<usize> {
+    let all = || 0..columns.len();
+    let ok = |at: &usize| columns.outcome[*at] == Outcome::Ok;
+    let seen = all().filter(ok).filter_map(|at| match columns.function[at] {
+        Function::Read => Some(columns.result[at]),
+        Function::Cas if !reads => Some(columns.expected[at]),
+        _ => None,
+    });
+    let mut seen = seen.filter(|value| *value != NIL).peekable();
+    let first = seen.peek().copied();
+    let wrote = |at: usize, value: u64| columns.function[at].is_mutation() && columns.argument[at] == value;
+    // Nearly always the first value that was read is one that was written.
+    if first.is_some_and(|value| all().any(|at| wrote(at, value))) {
+        return None;
+    }
+    let written: BTreeSet<u64> = match first {
+        Some(_) => all().filter(|at| columns.function[*at].is_mutation()).map(|at| columns.argument[at]).collect(),
+        None => BTreeSet::new(),
+    };
+    if seen.any(|value| written.contains(&value)) {
+        return None;
+    }
+    let acknowledged = all().filter(|at| ok(at) && columns.function[*at].is_mutation()).count();
+    (acknowledged > 0).then_some(acknowledged)
+}
+
+#[cfg(test)]
+mod tests {
+    use base::{NodeId, ProcessId, Time};
+    use history::import::{self, Format};
+    use history::{Completion, ErrorKind, Operation, Phase, Request};
+
+    use super::*;
+
+    /// What is said of these operations, one after another, of a system that the plan describes.
+    fn judged(operations: &[(Request, Completion)]) -> Verdict {
+        let operation = |(at, (request, completion)): (u64, &(Request, Completion))| {
+            let (sent, done) = (Time(10 * at), Time(10 * at + 5));
+            let (process, node, phase) = (ProcessId(0), NodeId(0), Phase::Load);
+            Operation { process, node, request: *request, due: sent, sent, done, completion: *completion, phase }
+        };
+        let history = History::from_operations((1..).zip(operations).map(operation));
+        let terms = HistoryChecker { described: true, ..HistoryChecker::default() };
+        terms.check(&history, &check::LINEARIZABLE, &Options::default()).verdict
+    }
+
+    #[track_caller]
+    fn is_unknown(verdict: &Verdict, part: &str) {
+        assert!(matches!(verdict, Verdict::Unknown { reason } if reason.contains(part)), "{verdict:?}");
+    }
+
+    #[test]
+    fn a_plan_that_reads_nothing_is_no_lost_data() {
+        let (write, cas) = (Request::write(0, 1), Request::cas(0, 1, 2));
+        let ok = Completion::ok(NIL);
+        is_unknown(&judged(&[(write, ok), (cas, ok), (Request::read(0), ok)]), "`client.get`");
+        assert_eq!(judged(&[(write, ok), (cas, ok), (Request::read(0), Completion::ok(2))]), Verdict::Valid);
+        assert_eq!(judged(&[(write, ok), (cas, ok)]), Verdict::Valid, "nobody asked for a value");
+    }
+
+    #[test]
+    fn an_answer_that_is_no_value_leaves_the_verdict_open() {
+        let misread = (Request::read(0), Completion::fail(ErrorKind::Malformed));
+        let read = (Request::read(0), Completion::ok(1));
+        is_unknown(&judged(&[(Request::write(0, 1), Completion::ok(NIL)), read, misread]), "one read was answered");
+    }
+
+    #[test]
+    fn a_queue_out_of_which_nothing_ever_came_may_be_another() {
+        let judged = |taken: &str| {
+            let text = format!(
+                "{{\"process\":0,\"f\":\"enqueue\",\"value\":1,\"outcome\":\"ok\",\"sent\":1,\"done\":2}}\n\
+                 {{\"process\":0,\"f\":\"dequeue\",\"value\":{taken},\"outcome\":\"ok\",\"sent\":3,\"done\":4}}\n\
+                 {{\"process\":0,\"f\":\"drain\",\"value\":[],\"outcome\":\"ok\",\"sent\":5,\"done\":6}}\n"
+            );
+            let events = import::read(text.as_bytes(), Format::JsonLines).expect("a history");
+            let workload = check::Workload::find("total-queue");
+            let terms = HistoryChecker { described: true, workload, ..HistoryChecker::default() };
+            terms.check_events(&events, &Question::default()).expect("it is judged").verdict
+        };
+        is_unknown(&judged("null"), "look at `client.dequeue`");
+        assert_eq!(judged("1"), Verdict::Valid);
+    }
+}

@@ -1,0 +1,57 @@
+//! Runs a plan on any backend, and turns the run folder into a verdict. It knows no concrete
+//! system, driver or backend: they come from a [`Registry`].
+//!
+//! - [`Registry::read_plan`] gives a [`RunPlan`]; [`execute`] runs it and emits [`Event`]s.
+//! - [`Backend`]: where the nodes run. A backend lets the [`PhaseRunner`] drive its [`Stages`] and
+//!   the [`FaultScheduler`] its [`Cluster`], and writes to the [`Journal`].
+//! - [`Folder`]: the run folder; [`record`]: what a run writes about itself.
+//! - [`analysis`]: from a run folder to results, the same now and later.
+//! - [`seeds`]: one job for many seeds, in parallel.
+//! - [`leader`], [`online`], [`tls`], [`secrets`], [`threads`], [`machine`]: parts for backends.
+
+#![forbid(unsafe_code)]
+
+pub mod analysis;
+mod backend;
+mod end_record;
+mod event;
+mod evidence;
+mod execute;
+mod fault_support;
+mod faults;
+mod final_reads;
+pub mod folder;
+mod history_check;
+mod journal;
+pub mod leader;
+pub mod machine;
+pub mod online;
+mod phases;
+mod plan;
+mod reader;
+pub mod record;
+mod registry;
+pub mod secrets;
+pub mod seeds;
+mod stop;
+pub mod threads;
+mod timeline;
+pub mod tls;
+
+pub use self::plan::{AdminStep, OnlineCheck, PhaseSettings, RecoverySettings, RunPlan};
+pub use backend::{Backend, Cluster, FaultEvidence, Stages, Traffic, describe_lies};
+pub use end_record::EndRecord;
+pub use event::{Event, Tick};
+pub use evidence::load::TOO_FEW_CLIENTS;
+pub use execute::{RunRequest, execute};
+pub use fault_support::{Unsupported, leave_out};
+pub use faults::{FaultScheduler, POLL_INTERVAL};
+pub use folder::Folder;
+pub use history_check::HistoryChecker;
+pub use journal::{Journal, tick_of};
+pub use leader::LeaderTracker;
+pub use phases::PhaseRunner;
+pub use reader::PlanSource;
+pub use registry::{BackendKind, Registry};
+pub use stop::Stop;
+pub use timeline::OutputLine;

@@ -1,0 +1,198 @@
+//! The phases of a run, the same on every testbed: warm-up, load with faults, heal, settle, final
+//! reads, recovery probes.
+
+use std::time::Duration;
+
+use base::{NodeId, Time};
+use history::{Answer, ErrorKind, Invocation, Phase};
+use load::{Limit, Stage, TargetPolicy, Work};
+use proto::Target;
+use sut::System;
+use workload::{Access, Generator, PROBE_SPACING, Profile};
+
+use crate::backend::Stages;
+use crate::end_record::{EndRecord, ProbeRecord};
+use crate::final_reads::{FinalReads, RETRY_PAUSE, describe_error};
+use crate::plan::{PhaseSettings, RecoverySettings, RunPlan};
+use sut::RunError;
+
+/// How long answers are awaited when the load phase ends.
+const LOAD_DRAIN: Duration = Duration::from_secs(1);
+/// For how long one batch of reads or probes is sent.
+const BATCH_LIMIT: Duration = Duration::from_secs(5);
+
+/// What a run sends, and for how long.
+pub struct PhaseRunner<'a> {
+    phases: PhaseSettings,
+    recovery: RecoverySettings,
+    client: load::Settings,
+    profile: &'a Profile,
+    generator: &'a mut dyn Generator,
+    system: &'a System,
+    /// Whether something has been retried after the load.
+    waited: bool,
+}
+
+impl<'a> PhaseRunner<'a> {
+    /// The phases of a plan, and its system for the caller to use meanwhile.
+    pub fn new(plan: &'a mut RunPlan) -> (PhaseRunner<'a>, &'a System) {
+        let (system, generator) = (&plan.system, &mut *plan.generator);
+        (
+            PhaseRunner {
+                phases: plan.phases,
+                recovery: plan.recovery,
+                client: plan.client,
+                profile: &plan.profile,
+                generator,
+                system,
+                waited: false,
+            },
+            system,
+        )
+    }
+
+    /// Goes through all phases. The nodes are up.
+    ///
+    /// # Errors
+    /// Those of the testbed.
+    pub fn play(&mut self, stages: &mut dyn Stages) -> Result<(), RunError> {
+        let mut first = FinalReads::before_load(&*self.generator);
+        if !first.batch(true).is_empty() {
+            stages.enter("first reads")?;
+            self.read_all(&mut first, Phase::Warmup, stages)?;
+        }
+        if !self.phases.warmup.is_zero() {
+            stages.enter("warm-up")?;
+            self.load(Phase::Warmup, self.phases.warmup, self.client.timeout, stages)?;
+        }
+        stages.begin_load()?;
+        self.load(Phase::Load, self.phases.load, LOAD_DRAIN, stages)?;
+        stages.wait_healed()?;
+        // A run at rate 0 only watches the nodes.
+        if self.phases.final_reads && !stages.is_stopped() && stages.next_index() > 0 {
+            stages.enter("settle")?;
+            stages.idle(self.phases.settle)?;
+            stages.enter("final reads")?;
+            let record = self.end(stages)?;
+            stages.ended(record)?;
+        }
+        Ok(())
+    }
+
+    fn load(
+        &mut self,
+        phase: Phase,
+        length: Duration,
+        drain: Duration,
+        stages: &mut dyn Stages,
+    ) -> Result<(), RunError> {
+        let work = Work::Load { profile: self.profile, generator: &mut *self.generator, limit: Limit::Time(length) };
+        stages.run(Stage { phase, work, drain }).map(drop)
+    }
+
+    /// The final reads, then the probes.
+    fn end(&mut self, stages: &mut dyn Stages) -> Result<EndRecord, RunError> {
+        let mut reads = FinalReads::after_load(&*self.generator, self.system, stages.next_index());
+        self.read_all(&mut reads, Phase::Final, stages)?;
+        let mut record = EndRecord { final_reads: reads.summary(), ..EndRecord::default() };
+        if self.recovery.required {
+            stages.stop_recording();
+            // A system that answered no final read has had its time already.
+            let is_down = record.final_reads.sent > 0 && record.final_reads.complete == 0;
+            let deadline = stages.now() + if is_down { Duration::ZERO } else { self.recovery.timeout };
+            let mut index = stages.next_index();
+            for access in [Access::Write, Access::Read] {
+                record.probes.extend(self.probe(access, &mut index, deadline, stages)?);
+            }
+        }
+        record.ended_ns = stages.now().nanos();
+        Ok(record)
+    }
+
+    /// Sends reads until all have succeeded, or none has for `recovery.timeout`.
+    fn read_all(&mut self, reads: &mut FinalReads, phase: Phase, stages: &mut dyn Stages) -> Result<(), RunError> {
+        let mut deadline = stages.now() + self.recovery.timeout;
+        loop {
+            let batch = reads.batch(self.recovery.every_node);
+            if batch.is_empty() || stages.is_stopped() {
+                return Ok(());
+            }
+            if reads.is_retry() {
+                self.pause(phase, stages)?;
+            }
+            if reads.record(self.send(&batch, phase, stages)?, &*self.generator) {
+                deadline = stages.now() + self.recovery.timeout;
+            } else if stages.now() >= deadline {
+                return Ok(());
+            }
+        }
+    }
+
+    /// Sends operations of one kind until one succeeds or the deadline has passed. `None` if the
+    /// workload has no such operation.
+    fn probe(
+        &mut self,
+        access: Access,
+        index: &mut u64,
+        deadline: Time,
+        stages: &mut dyn Stages,
+    ) -> Result<Option<ProbeRecord>, RunError> {
+        let mut record = ProbeRecord { access: access.name().into(), ..ProbeRecord::default() };
+        loop {
+            let mut batch = Vec::new();
+            for target in self.targets() {
+                // A process that took no part in the load holds no lock.
+                let process = (self.client.processes + batch.len()) as u32 + record.attempts as u32;
+                batch.extend(self.generator.probe(access, *index, process).map(|probe| (probe, target)));
+                *index += PROBE_SPACING;
+            }
+            let Some((first, _)) = batch.first() else { return Ok((record.attempts > 0).then_some(record)) };
+            record.function = first.request.function.name().into();
+            for answer in self.send(&batch, Phase::Final, stages)?.into_iter().flatten() {
+                record.attempts += 1;
+                record.succeeded |= answer.is_ok();
+                if !answer.is_ok() {
+                    record.error = describe_error(&answer);
+                    record.malformed = answer.completion.error == ErrorKind::Malformed;
+                }
+            }
+            if record.succeeded || stages.now() >= deadline || stages.is_stopped() {
+                return Ok(Some(record));
+            }
+            self.pause(Phase::Final, stages)?;
+        }
+    }
+
+    /// Waits before a retry. The first one after the load tells the user why the run goes on.
+    fn pause(&mut self, phase: Phase, stages: &mut dyn Stages) -> Result<(), RunError> {
+        if phase == Phase::Final && !std::mem::replace(&mut self.waited, true) {
+            stages.enter("waiting for recovery")?;
+        }
+        stages.idle(RETRY_PAUSE)
+    }
+
+    /// The nodes to which the plan's clients send. It is enough that one of them serves a probe.
+    fn targets(&self) -> Vec<Target> {
+        let processes = match self.profile {
+            Profile::Closed { processes, .. } => *processes,
+            Profile::Open(_) => self.client.processes,
+        };
+        let (nodes, direct) = (self.system.nodes(), if self.client.redirects { Target::Node } else { Target::Only });
+        match self.client.target {
+            _ if self.client.balance.is_some() => NodeId::all(nodes).map(direct).collect(),
+            TargetPolicy::Leader => vec![Target::Leader; nodes.min(processes)],
+            TargetPolicy::Fixed => NodeId::all(nodes.min(processes)).map(direct).collect(),
+            TargetPolicy::Any | TargetPolicy::Rotating => NodeId::all(nodes).map(direct).collect(),
+        }
+    }
+
+    fn send(
+        &self,
+        batch: &[(Invocation, Target)],
+        phase: Phase,
+        stages: &mut dyn Stages,
+    ) -> Result<Vec<Option<Answer>>, RunError> {
+        let work = Work::Invocations { invocations: batch, within: BATCH_LIMIT };
+        stages.run(Stage { phase, work, drain: self.client.timeout })
+    }
+}

@@ -1,0 +1,58 @@
+//! The `[recovery]` section of a plan: how long a system gets to work again after the load.
+
+use std::time::Duration;
+
+use plan::Table;
+use plan::reference::{Section, field};
+
+/// How the end of a run is tested.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct RecoverySettings {
+    /// Whether the system must accept a write and answer a read at the end.
+    pub required: bool,
+    /// How long final reads and probes are retried while none succeeds.
+    pub timeout: Duration,
+    /// Whether each node must answer the final reads, or one is enough.
+    pub every_node: bool,
+}
+
+impl RecoverySettings {
+    /// Reads the section, whose defaults stay out of the effective plan.
+    pub fn from_plan(root: &Table<'_>, timeout: Duration) -> RecoverySettings {
+        let table = root.section(SECTION.path);
+        RecoverySettings {
+            required: table.get("required").unwrap_or(true),
+            timeout: table.get("timeout").unwrap_or(timeout),
+            every_node: table.choice("nodes", &[("all", true), ("any", false)]).unwrap_or(true),
+        }
+    }
+}
+
+/// For the reference pages.
+pub(crate) const SECTION: Section = Section {
+    when: None,
+    path: "recovery",
+    about: "What the system must do once all faults are healed: answer the final reads, then accept one more write and answer one more read \
+        of the workload ([what a pass needs](reports.md#what-a-pass-needs)).",
+    fields: &[
+        field(
+            "required",
+            "true or false",
+            "`true`",
+            "`false` sends no probes, and lets a system pass that ends unable to write",
+        ),
+        field(
+            "timeout",
+            "duration",
+            "`system.start_limit`; `\"5s\"` for endpoints",
+            "how long final reads and probes are retried while none succeeds",
+        ),
+        field(
+            "nodes",
+            "`all` or `any`",
+            "`\"all\"`",
+            "whether every node must answer the final reads, or one is enough",
+        ),
+    ],
+};

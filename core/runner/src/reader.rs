@@ -1,0 +1,380 @@
+//! Reads a plan file into a [`RunPlan`]. Each part of assize reads its own section, and all errors
+//! are reported at once.
+
+use std::hash::{BuildHasher, Hasher, RandomState};
+use std::time::Duration;
+
+use base::Seed;
+use fault::Injection;
+use history::Function;
+use load::TargetPolicy;
+use measure::{Figure, Objective};
+use plan::reference::Section;
+use plan::{Diagnostics, Document, Growth, Rate, Share, Table};
+use sut::{System, SystemKind, Transport, WorkloadNeeds};
+use workload::{Generator, Profile, Workload};
+
+use crate::plan::{AdminStep, OnlineCheck, PhaseSettings, RecoverySettings, RunPlan, followed, model};
+use crate::registry::{BackendKind, Registry};
+use crate::secrets::Redact;
+
+mod files;
+mod reference;
+mod workload_override;
+
+/// Ends the load before its time. The schedule stays that of the whole load, without what would
+/// begin later.
+fn end_early(phases: &mut PhaseSettings, table: &Table<'_>, faults: &mut Vec<Injection>, admin: &mut Vec<AdminStep>) {
+    if let Some(until) = table.get::<Duration>("until") {
+        phases.load = phases.load.min(until);
+        faults.retain(|injection| injection.at < until);
+        admin.retain(|planned| planned.at < until);
+    }
+}
+
+/// Where a plan comes from, and what the command line changes in it.
+#[derive(Clone, Debug, Default)]
+pub struct PlanSource<'a> {
+    /// The file's name, for messages.
+    pub name: &'a str,
+    /// Its text.
+    pub text: &'a str,
+    /// Overrides: dotted path and value.
+    pub set: &'a [(String, String)],
+    /// The seed, if it is given on the command line.
+    pub seed: Option<u64>,
+}
+
+impl Registry {
+    /// Reads a plan and the files that it names.
+    ///
+    /// # Errors
+    /// Everything that is wrong with it.
+    pub fn read_plan(&self, source: &PlanSource<'_>) -> Result<RunPlan, Diagnostics> {
+        let attach = |document: &mut Document, name: &str| {
+            crate::secrets::read_environment(document);
+            files::attach(document, name)
+        };
+        let plan = self.read_with(source, &attach).map_err(Redact::redacted)?;
+        if plan::variables(&plan.effective).next().is_some() {
+            // The run is checked by its stored plan, in which variables have no values.
+            self.read_stored_plan(&plan.effective)?;
+        }
+        Ok(plan)
+    }
+
+    /// Reads the plan of a finished run, without the files that it names: they may be gone, and the
+    /// operations are in the history.
+    ///
+    /// # Errors
+    /// Everything that is wrong with it.
+    pub fn read_stored_plan(&self, text: &str) -> Result<RunPlan, Diagnostics> {
+        let text = &files::without_trace(text)?;
+        self.read_with(&PlanSource { name: "plan.toml", text, ..PlanSource::default() }, &|_, _| Ok(Vec::new()))
+    }
+
+    /// The reference of every section below the top level, in the order of the flow.
+    pub fn sections(&self) -> Vec<Section> {
+        let mut sections: Vec<Section> = self.systems.iter().flat_map(|kind| (kind.sections)()).collect();
+        sections.extend(self.drivers.iter().flat_map(|kind| (kind.sections)()));
+        sections.push(load::CLIENT);
+        sections.extend(workload::sections());
+        sections.extend(workload::LOAD.iter().copied());
+        sections.extend(fault::reference());
+        sections.extend(self.backends.iter().flat_map(|kind| kind.sections));
+        sections.extend(reference::SECTIONS);
+        sections
+    }
+
+    fn read_with(&self, source: &PlanSource<'_>, attach: Attach<'_>) -> Result<RunPlan, Diagnostics> {
+        let mut document = Document::parse_with(source.name, source.text, &self.load_plan)?;
+        let kind = source.set.iter().rev().find(|(key, _)| key.trim() == "workload.kind");
+        let left_out = kind.map_or(Vec::new(), |(_, kind)| workload_override::to_workload(&mut document, kind));
+        for (key, value) in source.set {
+            document.set(key, value)?;
+        }
+        if let Some(seed) = source.seed {
+            document.set("seed", &seed.to_string())?;
+        }
+        let files = attach(&mut document, source.name)?;
+        let plan = self.read_sections(&document);
+        crate::secrets::register(&mut document);
+        document.finish()?;
+        let warnings = document.warnings().redacted();
+        for (setting, file) in files {
+            document.set(&setting, &file)?;
+        }
+        let plan = plan.unwrap_or_else(|| panic!("a reader gave up on `{}` without saying why", source.name));
+        let warnings = warnings.list.iter().map(|warning| format!("{}; {}", warning.message, warning.help));
+        Ok(RunPlan {
+            effective: document.effective(),
+            warnings: left_out.into_iter().chain(warnings).collect(),
+            ..plan
+        })
+    }
+
+    /// Reads `testbed`, and the settings of all backends: they may stay in a plan that runs
+    /// elsewhere.
+    fn read_backend(&self, root: &Table<'_>) -> &'static BackendKind {
+        let kind = root.section("system").get::<String>("kind");
+        let system = self.systems.iter().find(|system| kind.as_deref() == Some(system.name));
+        let transport = system.map_or(Transport::Sockets, |system| system.transport);
+        let suitable: Vec<_> = self.backends.iter().filter(|backend| backend.transports.contains(&transport)).collect();
+        let default = suitable.iter().find(|backend| backend.default_for == Some(transport)).or(suitable.first());
+        let names: Vec<(&str, &BackendKind)> = self.listed_backends().map(|backend| (backend.name, backend)).collect();
+        let named = root.choice_or("testbed", &names, default.map_or(names[0].0, |backend| backend.name));
+        let chosen = self.find_backend(named.name, transport).unwrap_or_else(|| {
+            let names: Vec<String> = suitable.iter().map(|backend| format!("`{}`", backend.name)).collect();
+            let message = format!("`{}` cannot run on testbed `{}`", kind.unwrap_or_default(), named.name);
+            root.error("testbed", message, format!("take it out, or write {}", names.join(" or ")));
+            named
+        });
+        self.backends.iter().for_each(|backend| drop((backend.read)(root, std::ptr::eq(backend, chosen))));
+        chosen
+    }
+
+    /// Reads all sections before it gives up on one. Errors are left in the document.
+    pub fn read_sections(&self, document: &Document) -> Option<RunPlan> {
+        let root = document.root();
+        document.depends("faults", &["system", "phases"]);
+        document.depends("admin", &["system", "phases"]);
+        document.depends("workload", &["client", "system"]);
+        let name = root.or("name", "unnamed".to_string());
+        // A seed that is drawn becomes part of the effective plan, so that the run can be repeated.
+        let seed = Seed(root.or("seed", fresh_seed()));
+        let backend = self.read_backend(&root);
+        let system =
+            SystemKind::read(self.systems, self.drivers, &root.section("system"), Some(&root.section("client")));
+        // Faults name nodes.
+        let _names = system.as_ref().map(System::use_node_names);
+        let mut phases = PhaseSettings::from_plan(&root.section("phases"), system.as_ref());
+        let generator = Workload::from_plan(&root.section("workload"), seed.derive("workload"));
+        let initial = initial(&root.section("workload"), system.as_ref());
+        let profile = match generator.as_ref().and_then(|(_, generator)| generator.arrivals()) {
+            Some(arrivals) => files::profile(&root, arrivals, phases.warmup),
+            None => Profile::from_plan(&root.section("load"), seed.derive("load")),
+        };
+        let mut client = client(&root.section("client"), profile.as_ref(), system.as_ref());
+        if let (Some((_, generator)), Some(client)) = (&generator, &mut client) {
+            check_users(&root, &**generator, client, profile.as_ref());
+            crate::threads::check(&root.section("client"), client, &**generator, backend.virtual_time);
+        }
+        // An unknown system may have any number of nodes, so its faults get no errors for that.
+        let nodes = system.as_ref().map_or(MANY_NODES, System::nodes);
+        let mut faults =
+            fault::Schedule::from_plan(&root.section("faults"), seed.derive("faults"), phases.load, nodes).injections;
+        let mut admin = AdminStep::from_plan(&root.section("admin"), phases.load, nodes);
+        end_early(&mut phases, &root.section("phases"), &mut faults, &mut admin);
+        let start_timeout = system.as_ref().map(|system| system.info().start_timeout);
+        let recovery = RecoverySettings::from_plan(&root, start_timeout.unwrap_or_default());
+        let mut check = OnlineCheck::from_plan(&root.section("check"));
+        let objectives = objectives(&root.section("objectives"), generator.as_ref());
+        let (system, (workload, generator)) = (system?, generator?);
+        check_functions(&root, &system, workload, &*generator);
+        if workload.is_of_registers() {
+            phases.final_reads &= can_read(&root, &system, &*generator);
+        }
+        if check.online && followed(workload, &objectives).is_none() {
+            check = check.of_whole_histories(&root.section("check"), workload.name, model(&objectives));
+        }
+        let client = client?;
+        let again = || Some(Workload::from_plan(&root.section("workload"), seed.derive("workload"))?.1);
+        Some(RunPlan {
+            name,
+            seed,
+            testbed: backend.name,
+            virtual_time: backend.virtual_time,
+            system,
+            generator: crate::threads::generator(generator, client.threads, again),
+            client,
+            initial,
+            workload,
+            profile: profile?,
+            faults,
+            admin,
+            phases,
+            recovery,
+            check,
+            objectives,
+            effective: String::new(),
+            warnings: Vec::new(),
+            strict: false,
+        })
+    }
+}
+
+/// Reads the files that a plan names. Returns the settings that name them, with their full paths.
+type Attach<'a> = &'a dyn Fn(&mut Document, &str) -> Result<Vec<(String, String)>, Diagnostics>;
+
+/// More than any plan has.
+const MANY_NODES: usize = 255;
+
+/// A fresh seed, short enough to be typed again.
+fn fresh_seed() -> u64 {
+    RandomState::new().build_hasher().finish() % 1_000_000_000
+}
+
+/// A system whose client cannot do what the workload asks would fail every such operation.
+fn check_functions(root: &Table<'_>, system: &System, workload: &Workload, generator: &dyn Generator) {
+    let asked: Vec<Function> = workload.functions.iter().copied().filter(|it| generator.asks(*it)).collect();
+    let section = root.section("workload");
+    if system.driver.is_user_defined() {
+        let needs = WorkloadNeeds::new(workload.object, &asked, section.get::<u64>("keys") == Some(1));
+        return system.driver.check_client(&root.section("client"), &needs);
+    }
+    if let Some((only, served)) = system.driver.only_workload().filter(|(only, _)| *only != workload.name) {
+        let message = format!("nodes that serve `{served}` are not asked for `{}`", workload.name);
+        return section.error("kind", message, format!("write `workload.kind = \"{only}\"`"));
+    }
+    let can = system.driver.functions();
+    let missing: Vec<String> = asked.iter().filter(|it| !can.contains(it)).map(|it| format!("`{it}`")).collect();
+    if !missing.is_empty() {
+        let message =
+            format!("the workload asks for {}, which `{}` does not serve", missing.join(" and "), system.info().name);
+        let help = match workload.name {
+            workload::scenario::OBJECT => {
+                "users need a web application: `system.kind = \"command\"`, or `system.endpoints`"
+            }
+            _ => "choose another workload, or another system: `raft-kv` serves all of them",
+        };
+        section.error("kind", message, help);
+    }
+}
+
+/// Each user has values of its own, so there must be enough.
+fn check_users(root: &Table<'_>, generator: &dyn Generator, client: &load::Settings, profile: Option<&Profile>) {
+    let users = match profile {
+        Some(Profile::Closed { processes, .. }) => *processes,
+        _ => client.processes,
+    };
+    if let Some((rows, name)) = generator.most_users().filter(|(rows, _)| *rows < users) {
+        let data = root.section("workload").section("data").section(&name);
+        let message = format!("`{name}` has rows for {rows} users, and there may be {users} at once");
+        let setting = if profile.is_some_and(is_closed) { "load.processes" } else { "client.processes" };
+        data.error(
+            "file",
+            message,
+            format!("set `{setting} = {rows}`, or `share = true` if users may have the same row"),
+        );
+    }
+}
+
+fn is_closed(profile: &Profile) -> bool {
+    matches!(profile, Profile::Closed { .. })
+}
+
+/// A plan may only write, through a client that cannot read: then nothing is read at the end
+/// either.
+fn can_read(root: &Table<'_>, system: &System, generator: &dyn Generator) -> bool {
+    let can = system.driver.functions().contains(&Function::Read);
+    let client = root.section("client");
+    // One that the workload needs is told as a mistake.
+    if !can && !generator.asks(Function::Read) && !["get", "read"].iter().any(|name| client.keys().contains(name)) {
+        let help = "describe `[client.get]`, so that every key is read at the end";
+        client.warning("get", "nothing is read, so nothing can be found wrong", help);
+    }
+    can
+}
+
+impl PhaseSettings {
+    fn from_plan(table: &Table<'_>, system: Option<&System>) -> PhaseSettings {
+        let settle = system.map_or(Duration::from_secs(1), |system| system.info().settle);
+        PhaseSettings {
+            warmup: table.or("warmup", Duration::from_secs(2)),
+            load: table.or("load", Duration::from_secs(30)),
+            settle: table.or("settle", settle),
+            final_reads: table.or("final_reads", true),
+        }
+    }
+}
+
+impl OnlineCheck {
+    /// What can only be judged as a whole is checked when the load is over.
+    fn of_whole_histories(self, table: &Table<'_>, workload: &str, model: &str) -> OnlineCheck {
+        if self.stop {
+            let message =
+                format!("`{model}` of `{workload}` is checked when the load is over, so no violation ends the run");
+            table.warning("stop", message, "take it out, or set `check.stop = \"never\"`");
+        }
+        OnlineCheck { online: false, stop: false }
+    }
+
+    fn from_plan(table: &Table<'_>) -> OnlineCheck {
+        let online = table.or("online", true);
+        let stop = table.choice_or("stop", &[("never", false), ("first-violation", true)], "never");
+        if stop && !online {
+            let help = "set `check.online = true`, or `check.stop = \"never\"`";
+            table.error("stop", "nothing is checked while the load runs, so no violation can end the run", help);
+        }
+        OnlineCheck { online, stop }
+    }
+}
+
+/// What registers hold at first. Only systems that the plan describes may hold something: in all
+/// others keys are new in every run.
+fn initial(table: &Table<'_>, system: Option<&System>) -> Option<u64> {
+    let initial = table.get("initial")?;
+    match system {
+        Some(system) if !system.driver.is_user_defined() => {
+            let message = format!("the keys of `{}` hold nothing at first", system.info().name);
+            table.error("initial", message, "take it out");
+            None
+        }
+        _ => Some(initial),
+    }
+}
+
+/// Reads `[client]`. A closed loop sets the number of processes itself.
+fn client(table: &Table<'_>, profile: Option<&Profile>, system: Option<&System>) -> Option<load::Settings> {
+    let usual = system.and_then(|system| system.driver.default_target());
+    // Whoever asks first for a setting says what the plan in the run folder has.
+    let target = usual
+        .filter(|_| !table.keys().contains(&"target"))
+        .map(|usual| table.choice_or("target", TargetPolicy::NAMES, usual));
+    let mut settings = load::Settings::from_plan(table)?;
+    settings.target = target.unwrap_or(settings.target);
+    if let Some(Profile::Closed { processes, .. }) = profile {
+        settings.processes = settings.processes.max(*processes);
+    }
+    Some(settings)
+}
+
+/// The models that a workload can be held against, the default first.
+fn models(workload: &Workload, generator: &dyn Generator) -> Vec<&'static str> {
+    let known = check::Workload::find(workload.judged_as()).map_or(&[][..], |workload| workload.models);
+    let first = generator.model().or(known.first().copied());
+    first.into_iter().chain(known.iter().copied().filter(|name| Some(*name) != first)).collect()
+}
+
+fn objectives(table: &Table<'_>, asked: Option<&(&'static Workload, Box<dyn Generator>)>) -> Vec<Objective> {
+    let mut all = Vec::new();
+    let names = asked.map_or_else(
+        || check::WORKLOADS.iter().flat_map(|workload| workload.models.iter().copied()).collect(),
+        |(workload, generator)| models(workload, &**generator),
+    );
+    let model: String = table.or("model", names.first().copied().unwrap_or(check::LINEARIZABLE.name).to_string());
+    let others = table.get::<Vec<String>>("other_models").into_iter().flatten().map(|other| ("other_models", other));
+    for (key, model) in std::iter::once(("model", model)).chain(others) {
+        if !names.contains(&model.as_str()) {
+            let help = match plan::nearest(&model, names.iter().copied()) {
+                Some(near) => format!("did you mean `{near}`?"),
+                None => format!("known: {}", names.join(", ")),
+            };
+            table.error(key, format!("there is no model `{model}`"), help);
+        }
+        all.push(Objective::Model(model));
+    }
+    all.extend(table.get("lost_writes").map(Objective::LostWrites));
+    for (key, quantile) in [("p50", 0.5), ("p99", 0.99), ("p999", 0.999)] {
+        all.extend(table.get(key).map(|limit| Objective::Latency(quantile, limit)));
+    }
+    all.extend(table.get::<Rate>("rate").map(|rate| Objective::Rate(rate.0)));
+    all.extend(table.get::<Share>("error_share").map(|share| Objective::ErrorShare(share.0)));
+    all.extend(table.get("recovery").map(Objective::Recovery));
+    let growth = |figure| move |limit: Growth| Objective::Growth(figure, limit.0);
+    all.extend(table.get("memory_growth").map(growth(Figure::Memory)));
+    all.extend(table.get("disk_growth").map(growth(Figure::Disk)));
+    all.extend(table.get::<Rate>("files_growth").map(|limit| Objective::Growth(Figure::Files, limit.0)));
+    all.extend(table.get::<Share>("slowdown").map(|share| Objective::Slowdown(share.0)));
+    all
+}

@@ -1,0 +1,116 @@
+//! Plans that name files: a trace, and the times that it says; the data of scenarios.
+
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use plan::{Diagnostics, Document, Table};
+use workload::{Arrivals, Profile, scenario, trace};
+
+/// After the last operation of a trace, its answer belongs to the load phase too.
+const LAST_ANSWER: f64 = 0.1;
+
+/// Reads the files that the plan names: a trace, or the data of scenarios. Returns their settings
+/// and paths as TOML, for a plan that is kept elsewhere.
+pub fn attach(document: &mut Document, plan: &str) -> Result<Vec<(String, String)>, Diagnostics> {
+    let trace = attach_trace(document, plan)?.map(|file| ("workload.file".to_string(), file));
+    Ok(trace.into_iter().chain(attach_data(document, plan)).collect())
+}
+
+/// Reads the trace that the plan names, if it does, and makes the load phase as long unless the
+/// plan says how long it is. Returns the file's path.
+fn attach_trace(document: &mut Document, plan: &str) -> Result<Option<String>, Diagnostics> {
+    let root = document.root();
+    let Some(section) = root.table("workload").filter(is_trace) else { return Ok(None) };
+    let Some(name) = section.get::<String>("file") else { return Ok(None) };
+    let speed = section.get::<f64>("speed").unwrap_or(1.0);
+    let phases = root.table("phases").map_or(Vec::new(), |phases| phases.keys());
+    let [has_warmup, has_load] = ["warmup", "load"].map(|key| phases.contains(&key));
+    let (text, file) = read_file(plan, &name, &section);
+    let length = text.as_ref().ok().and_then(|text| trace::length(text, speed));
+    document.attach("workload.file", text);
+    if !has_warmup {
+        document.set("phases.warmup", "0s")?;
+    }
+    if let Some(length) = length.filter(|length| !has_load && length.is_finite()) {
+        document.set("phases.load", &format!("{}ms", ((length + LAST_ANSWER) * 1e3).ceil()))?;
+    }
+    Ok(Some(file))
+}
+
+/// Reads the data that the plan names for its users.
+fn attach_data(document: &mut Document, plan: &str) -> Vec<(String, String)> {
+    let files: Vec<_> = {
+        let root = document.root();
+        let section = root.table("workload").filter(|section| is_of_kind(section, scenario::OBJECT));
+        let Some(data) = section.and_then(|section| section.table("data")) else { return Vec::new() };
+        let read = |table: Table<'_>| {
+            Some((format!("{}.file", table.path()), read_file(plan, &table.get::<String>("file")?, &table)))
+        };
+        data.keys().into_iter().filter_map(|name| data.table(name)).filter_map(read).collect()
+    };
+    let attached = files.into_iter().map(|(setting, (text, file))| {
+        document.attach(&setting, text);
+        (setting, file)
+    });
+    attached.collect()
+}
+
+/// What the file holds, or why it cannot be read; and its path as TOML, which keeps a variable that
+/// `file` has in this section.
+fn read_file(plan: &str, name: &str, section: &Table<'_>) -> (Result<String, String>, String) {
+    let file = find(plan, name);
+    let text =
+        std::fs::read(&file).and_then(base::text::decode).map_err(|error| base::trouble::at(&file, error).to_string());
+    let file = std::fs::canonicalize(&file).unwrap_or(file);
+    let written = section.unexpanded().get::<String>("file").filter(|written| written != name);
+    (text, toml_string(&written.unwrap_or_else(|| file.display().to_string())))
+}
+
+fn is_trace(section: &Table<'_>) -> bool {
+    is_of_kind(section, trace::TRACE.name)
+}
+
+fn is_of_kind(section: &Table<'_>, name: &str) -> bool {
+    section.get::<String>("kind").is_some_and(|kind| kind == name)
+}
+
+/// Beside the plan, or else where assize was started.
+fn find(plan: &str, name: &str) -> PathBuf {
+    let beside = Path::new(plan).parent().unwrap_or(Path::new("")).join(name);
+    if beside.exists() { beside } else { PathBuf::from(name) }
+}
+
+fn toml_string(text: &str) -> String {
+    format!("\"{}\"", text.replace('\\', "\\\\").replace('"', "\\\""))
+}
+
+/// The times of the trace, which nothing else in the plan may contradict.
+pub fn profile(root: &Table<'_>, arrivals: Arrivals, warmup: Duration) -> Option<Profile> {
+    if root.table("load").is_some_and(|load| !load.keys().is_empty()) {
+        let load = root.section("load");
+        load.error(
+            "",
+            "a trace is asked at its own times",
+            "take `[load]` out; `workload.speed = 2` asks twice as fast",
+        );
+        load.give_up();
+        return None;
+    }
+    if !warmup.is_zero() {
+        let help = "take it out: the load phase begins with the first operation of the trace";
+        root.section("phases").error("warmup", "a trace has no warm-up", help);
+        return None;
+    }
+    Some(Profile::Open(arrivals))
+}
+
+/// A stored plan in which a trace is replaced by a register workload, which needs no file.
+pub fn without_trace(text: &str) -> Result<String, Diagnostics> {
+    let mut document = Document::parse("plan.toml", text)?;
+    if !document.root().table("workload").is_some_and(|section| is_trace(&section)) {
+        return Ok(text.to_string());
+    }
+    ["workload.kind", "workload.file", "workload.speed"].iter().for_each(|path| document.remove(path));
+    document.set("load.rate", "1/s")?;
+    Ok(document.effective())
+}

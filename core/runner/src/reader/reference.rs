@@ -1,0 +1,82 @@
+//! The reference of the plan sections that the runner reads, from which the manual is generated.
+
+use plan::reference::{Section, field};
+
+pub(super) const SECTIONS: &[Section] = &[
+    Section {
+        when: None,
+        path: "admin.at[]",
+        about: "What an operator asks for while the load runs, beside the faults: one table `[[admin.at]]` for each action. An action that does not end `ok` makes the verdict `unknown`.",
+        fields: &[
+            field("at", "duration", "required", "when, from the start of the load phase"),
+            field(
+                "do",
+                "`members n1 n2 n3`, `transfer n2` or `compact`",
+                "required",
+                "what: other members, another leader, a snapshot now",
+            ),
+        ],
+    },
+    Section {
+        when: None,
+        path: "phases",
+        about: "How long each phase of the run is.",
+        fields: &[
+            field("warmup", "duration", "`\"2s\"`", "load before measuring, without faults"),
+            field("load", "duration", "`\"30s\"`", "load with faults: what is measured"),
+            field(
+                "until",
+                "duration",
+                "none",
+                "ends the load before its time; faults that would begin later are left out",
+            ),
+            field("settle", "duration", "the system's own", "quiet time after the heal, before the final reads"),
+            field(
+                "final_reads",
+                "true or false",
+                "`true`",
+                "whether everything is read again at the end, on every node; `false` also sends no recovery probes",
+            ),
+        ],
+    },
+    crate::plan::recovery::SECTION,
+    Section {
+        when: None,
+        path: "check",
+        about: "How the run is checked while the load runs. The verdict is that of the whole history, which is checked afterwards.",
+        fields: &[
+            field("online", "true or false", "`true`", "whether violations are looked for while the load runs"),
+            field(
+                "stop",
+                "`never` or `first-violation`",
+                "`\"never\"`",
+                "whether the first violation ends the run: faults are healed, nothing more is asked, and there are no final reads",
+            ),
+        ],
+    },
+    Section {
+        when: None,
+        path: "objectives",
+        about: "What the run must reach. A missed objective ends it with exit code 1.",
+        fields: &[
+            field("model", "a consistency model", "`\"linearizable\"`", "what the history must satisfy"),
+            field("other_models", "list of models", "none", "further models that it must satisfy"),
+            field("lost_writes", "number", "none", "at most this many acknowledged writes are lost"),
+            field("p50", "duration", "none", "at most this median latency"),
+            field("p99", "duration", "none", "at most this 99th percentile"),
+            field("p999", "duration", "none", "at most this 99.9th percentile"),
+            field("rate", "rate", "none", "at least this many `ok` per second"),
+            field("error_share", "share", "none", "at most this share of operations without an answer"),
+            field("recovery", "duration", "none", "from every fault the system recovers within this time"),
+            field(
+                "memory_growth",
+                "growth",
+                "none",
+                "no node's memory grows by more than this: `5MB/min`, or `0` for no leak",
+            ),
+            field("files_growth", "rate", "none", "no node's open files grow by more than this: `2/min`, or `0/min`"),
+            field("disk_growth", "growth", "none", "no node's data on disk grows by more than this: `1GB/h`"),
+            field("slowdown", "share", "none", "the median latency grows by at most this over the run"),
+        ],
+    },
+];

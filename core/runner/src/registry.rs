@@ -1,0 +1,91 @@
+//! The [`Registry`]: the systems, drivers and backends that plans can name. The runner knows them
+//! only from here.
+
+use plan::reference::Section;
+use plan::{Document, Table};
+use sut::{DriverKind, RunError, SystemKind, Transport};
+
+use crate::backend::Backend;
+use crate::plan::RunPlan;
+
+/// Finds the plan that another extends: (name of the extending plan, `extends`) to (name, text).
+type LoadPlan = fn(&str, &str) -> Result<(String, String), String>;
+
+/// Everything that plans can name.
+#[derive(Clone, Copy)]
+#[non_exhaustive]
+pub struct Registry {
+    /// The values of `system.kind`.
+    pub systems: &'static [SystemKind],
+    /// The values of `client.kind`, the default first.
+    pub drivers: &'static [DriverKind],
+    /// The values of `testbed`. A name may occur once for each transport.
+    pub backends: &'static [BackendKind],
+    pub(crate) load_plan: LoadPlan,
+}
+
+impl Registry {
+    /// A registry with at least one backend.
+    pub const fn new(
+        systems: &'static [SystemKind],
+        drivers: &'static [DriverKind],
+        backends: &'static [BackendKind],
+        load_plan: LoadPlan,
+    ) -> Registry {
+        assert!(!backends.is_empty());
+        Registry { systems, drivers, backends, load_plan }
+    }
+
+    /// The first backend of each name.
+    pub fn listed_backends(&self) -> impl Iterator<Item = &'static BackendKind> {
+        let all = self.backends;
+        let is_first = move |(place, kind): &(usize, &BackendKind)| all[..*place].iter().all(|it| it.name != kind.name);
+        all.iter().enumerate().filter(is_first).map(|(_, kind)| kind)
+    }
+
+    /// The backend of this name that supports the transport.
+    pub fn find_backend(&self, name: &str, transport: Transport) -> Option<&'static BackendKind> {
+        self.backends.iter().find(|kind| kind.name == name && kind.transports.contains(&transport))
+    }
+
+    /// The backend that a plan names, with the settings of its effective text.
+    ///
+    /// # Errors
+    /// If there is none, which means that the plan was changed after it was read.
+    pub fn backend_for(&self, plan: &RunPlan) -> Result<Box<dyn Backend>, RunError> {
+        let kind = self.find_backend(plan.testbed, plan.system.transport());
+        let kind = kind.ok_or_else(|| RunError::NotFound(format!("no testbed `{}` runs this system", plan.testbed)))?;
+        Ok((kind.read)(&Document::parse("plan.toml", &plan.effective)?.root(), true))
+    }
+}
+
+/// Reads a backend's settings from the whole plan. The flag says whether the plan runs on it: only
+/// then do its defaults belong into the effective plan.
+type ReadBackend = fn(&Table<'_>, bool) -> Box<dyn Backend>;
+
+/// The registry entry of a backend.
+#[non_exhaustive]
+pub struct BackendKind {
+    /// Its name as `testbed` in plans.
+    pub name: &'static str,
+    /// What it is, in one sentence.
+    pub about: &'static str,
+    /// The reference of its settings.
+    pub sections: &'static [Section],
+    /// Whether it runs in virtual time, so that a seed repeats exactly.
+    pub virtual_time: bool,
+    /// The kinds of nodes that it can run.
+    pub transports: &'static [Transport],
+    /// Systems with this transport run on it unless their plan says otherwise. Without such an
+    /// entry, the first suitable backend is the default.
+    pub default_for: Option<Transport>,
+    pub(crate) read: ReadBackend,
+}
+
+impl BackendKind {
+    /// A backend in real time for nodes with sockets, without documented settings.
+    pub const fn new(name: &'static str, about: &'static str, read: ReadBackend) -> BackendKind {
+        let transports = &[Transport::Sockets];
+        BackendKind { name, about, sections: &[], virtual_time: false, transports, default_for: None, read }
+    }
+}

@@ -1,0 +1,111 @@
+//! Where a plan may use `{env.NAME}`, and the redaction of free text on its way out of a run.
+//!
+//! Requests are redacted by the workload, and answers by its client. This is for the rest: notes,
+//! errors, and the lines of nodes' logs that a run quotes.
+
+use plan::secret::redact;
+use plan::{Diagnostics, Document};
+use serde_json::Value;
+
+use crate::end_record::EndRecord;
+use crate::record::{Metrics, RunRecord};
+use sut::MessageRecord;
+use sut::RunError;
+
+/// Reads the variables of a plan. They are not for settings that decide how a run is checked: that
+/// must work again later, without them.
+pub(crate) fn read_environment(document: &mut Document) {
+    let mut paths = vec!["system", "client", "workload.file", "workload.data"];
+    // A data file of this name has the placeholders `{env.COLUMN}` for itself.
+    if !document.has("workload.data.env") {
+        paths.extend(["workload.scenario", "workload.audit"]);
+    }
+    document.read_environment(&paths, &|name| std::env::var(name).ok());
+}
+
+/// Takes the credentials out of a plan whose sections are all read, and registers its secrets.
+pub(crate) fn register(document: &mut Document) {
+    document.hide_credentials();
+    plan::secret::register(document.take_secrets());
+}
+
+/// The variables that a command line of the plan needs: `{env.NAME}` is `${NAME?}` in it. Programs in
+/// virtual time do not inherit our environment.
+pub fn variables_of(args: &[String]) -> Vec<(String, String)> {
+    let names = args.iter().flat_map(|arg| arg.split("${").skip(1)).filter_map(|rest| Some(rest.split_once("?}")?.0));
+    names.filter_map(|name| Some((name.to_string(), std::env::var(name).ok()?))).collect()
+}
+
+/// Something with free text in it.
+pub trait Redact {
+    /// The same without any registered secret.
+    fn redacted(self) -> Self;
+}
+
+fn redact_all<'t>(texts: impl IntoIterator<Item = &'t mut String>) {
+    texts.into_iter().for_each(|text| *text = redact(text));
+}
+
+impl Redact for Diagnostics {
+    fn redacted(mut self) -> Self {
+        redact_all(self.list.iter_mut().flat_map(|it| [&mut it.message, &mut it.help, &mut it.place.excerpt]));
+        self
+    }
+}
+
+impl Redact for RunError {
+    fn redacted(self) -> Self {
+        match self {
+            RunError::Plan(diagnostics) => RunError::Plan(diagnostics.redacted()),
+            RunError::NotFound(text) => RunError::NotFound(redact(&text)),
+            RunError::Unavailable(text) => RunError::Unavailable(redact(&text)),
+            RunError::History(text) => RunError::History(redact(&text)),
+            RunError::Io(error) => match redact(&error.to_string()) {
+                text if text == error.to_string() => RunError::Io(error),
+                text => RunError::Io(std::io::Error::new(error.kind(), text)),
+            },
+            RunError::Interrupted { .. } => self,
+        }
+    }
+}
+
+impl Redact for RunRecord {
+    fn redacted(mut self) -> Self {
+        redact_all(self.command.iter_mut().chain(&mut self.notes));
+        redact_all(self.versions.iter_mut().flat_map(|(name, version)| [name, version]));
+        self
+    }
+}
+
+impl Redact for Metrics {
+    fn redacted(mut self) -> Self {
+        redact_all(self.problems.iter_mut().flat_map(|problem| problem.evidence.iter_mut().chain([&mut problem.text])));
+        redact_all(&mut self.may_differ);
+        self
+    }
+}
+
+impl Redact for EndRecord {
+    fn redacted(mut self) -> Self {
+        let reads = &mut self.final_reads;
+        redact_all(reads.nodes.iter_mut().map(|node| &mut node.error).chain([&mut reads.error]));
+        redact_all(self.probes.iter_mut().map(|probe| &mut probe.error));
+        self
+    }
+}
+
+impl Redact for MessageRecord {
+    fn redacted(mut self) -> Self {
+        redact_json(&mut self.body);
+        self
+    }
+}
+
+fn redact_json(value: &mut Value) {
+    match value {
+        Value::String(text) => *text = redact(text),
+        Value::Array(items) => items.iter_mut().for_each(redact_json),
+        Value::Object(fields) => fields.values_mut().for_each(redact_json),
+        _ => {}
+    }
+}

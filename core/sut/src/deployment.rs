@@ -1,0 +1,220 @@
+//! The [`Deployment`] interface: the programs of a system, and how to start and observe them.
+
+use std::any::Any;
+use std::net::SocketAddr;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use base::{Lies, NodeId, Seed};
+
+use crate::layout::{Layout, PortSpec};
+use crate::probe::{LeaderProbe, NodeStatus, Probe, ReadinessProbe};
+
+/// The name of the port that clients connect to.
+pub const CLIENT_PORT: &str = "client";
+
+/// The programs of a system: how they start, when they are ready, and who leads.
+pub trait Deployment: Send + Sync {
+    /// The facts that hold for every run.
+    fn info(&self) -> &DeploymentInfo;
+
+    /// The command that starts or restarts a node.
+    fn start_command(&self, node: NodeId, site: &Site) -> NodeSpec;
+
+    /// How to see that a node serves.
+    fn readiness_probe(&self, node: NodeId, site: &Site) -> Option<ReadinessProbe>;
+
+    /// A program and its arguments that stop a node gracefully, before the backend's signals.
+    fn stop_command(&self, _node: NodeId, _site: &Site) -> Option<(PathBuf, Vec<String>)> {
+        None
+    }
+
+    /// How to see whether a node leads; `None` if the system cannot say.
+    fn leader_probe(&self, _node: NodeId, _site: &Site) -> Option<LeaderProbe> {
+        None
+    }
+
+    /// The request that makes a node Byzantine in these ways, or honest again.
+    fn byzantine_request(&self, _node: NodeId, _site: &Site, _lies: Lies) -> Option<Probe<()>> {
+        None
+    }
+
+    /// The addresses that clients connect to, by node.
+    fn endpoints(&self, site: &Site) -> Vec<SocketAddr> {
+        NodeId::all(self.info().nodes).map(|node| site.address(node, CLIENT_PORT)).collect()
+    }
+
+    /// The `host:port` by which requests and certificates name each node.
+    fn hosts(&self, site: &Site) -> Vec<String> {
+        self.endpoints(site).iter().map(SocketAddr::to_string).collect()
+    }
+
+    /// The programs and accounts that it needs and that are not installed.
+    fn missing(&self) -> Vec<MissingDependency> {
+        Vec::new()
+    }
+
+    /// Names and versions of the programs under test.
+    fn versions(&self) -> Vec<(String, String)> {
+        Vec::new()
+    }
+
+    /// The system as state machines, for a backend that runs no programs. The deployment and that
+    /// backend agree on the type.
+    fn state_machines(&self) -> Option<&dyn Any> {
+        None
+    }
+
+    /// Sends the readiness probe from the calling thread, by the wall clock.
+    ///
+    /// # Errors
+    /// Why the node is not ready.
+    fn poll_ready(&self, node: NodeId, site: &Site) -> Result<(), String> {
+        self.readiness_probe(node, site).ok_or(ReadinessProbe::NONE)?.run()
+    }
+
+    /// Sends the leader probe likewise; `None` if the node does not answer.
+    fn poll_status(&self, node: NodeId, site: &Site) -> Option<NodeStatus> {
+        self.leader_probe(node, site)?.run()
+    }
+
+    /// Reads how often a node has synced its log since it started; `None` if it does not say.
+    fn poll_syncs(&self, _node: NodeId, _site: &Site) -> Option<u64> {
+        None
+    }
+}
+
+/// What holds of a deployment wherever it runs.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct DeploymentInfo {
+    /// Its name in plans and reports.
+    pub name: String,
+    /// How many servers it has.
+    pub nodes: usize,
+    /// Whether the backend starts them.
+    pub launch: Launch,
+    /// The account that nodes run as when root runs assize.
+    pub user: Option<String>,
+    /// How long a start may take.
+    pub start_timeout: Duration,
+    /// How long it needs after a heal until every node serves.
+    pub settle: Duration,
+    /// Whether it has a leader probe. If not, faults do not wait for a leader.
+    pub reports_leader: bool,
+    /// Whether its nodes can be made Byzantine.
+    pub supports_byzantine: bool,
+    /// The names of the nodes in plans, folders and reports; empty for `n1`, `n2`, ...
+    pub node_names: Vec<String>,
+}
+
+impl DeploymentInfo {
+    /// A system without a leader that starts within 20 s and settles within 1 s.
+    pub fn new(name: &str, nodes: usize, launch: Launch) -> DeploymentInfo {
+        DeploymentInfo {
+            name: name.to_string(),
+            nodes,
+            launch,
+            user: None,
+            start_timeout: Duration::from_secs(20),
+            settle: Duration::from_secs(1),
+            reports_leader: false,
+            supports_byzantine: false,
+            node_names: Vec::new(),
+        }
+    }
+}
+
+/// Whether a run starts the nodes.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Launch {
+    /// The backend starts them as processes.
+    Processes {
+        /// The ports each node listens on; clients use the one named [`CLIENT_PORT`].
+        ports: Vec<PortSpec>,
+        /// The nodes send `proto::wire` frames to each other, so links can run through relays.
+        relayed: bool,
+    },
+    /// They run already at these addresses, and no fault can reach their processes or links.
+    Attached(Vec<SocketAddr>),
+}
+
+/// How to start a node.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct NodeSpec {
+    /// A path, or a name that is looked up in `PATH`.
+    pub program: PathBuf,
+    /// Its arguments.
+    pub args: Vec<String>,
+    /// Set on top of the bench's own environment.
+    pub env: Vec<(String, String)>,
+    /// Where it runs; must exist.
+    pub dir: PathBuf,
+    /// Receives standard output and error, appended across restarts.
+    pub log: PathBuf,
+}
+
+impl NodeSpec {
+    /// A program that runs in the current folder and logs into the node's folder.
+    pub fn new(program: PathBuf, args: Vec<String>, node_folder: &Path) -> NodeSpec {
+        let dir = std::env::current_dir().unwrap_or_else(|_| node_folder.to_path_buf());
+        NodeSpec { program, args, env: Vec::new(), dir, log: node_folder.join("log") }
+    }
+}
+
+/// The addresses and folders that a backend has given to one run.
+#[derive(Clone, Debug)]
+pub struct Site {
+    /// Addresses of nodes and links.
+    pub layout: Layout,
+    /// The run folder as the nodes see it; each has `nodes/n1/` in it.
+    pub folder: PathBuf,
+    /// Goes before every key, so that runs against one cluster do not see each other.
+    pub prefix: String,
+    /// The run's seed.
+    pub seed: Seed,
+}
+
+impl Site {
+    /// Where a node listens, by the name of the port.
+    ///
+    /// # Panics
+    /// If the layout was made without this port: a bug in the system's description.
+    pub fn address(&self, node: NodeId, port: &str) -> SocketAddr {
+        self.layout.address(node, port).unwrap_or_else(|| panic!("{node} has no port `{port}`"))
+    }
+
+    /// The folder of a node's data and log.
+    pub fn node_folder(&self, node: NodeId) -> PathBuf {
+        self.folder.join("nodes").join(node.to_string())
+    }
+}
+
+/// A program, account or permission that a system needs and this machine lacks.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct MissingDependency {
+    /// What is missing: "program `etcd`".
+    pub what: String,
+    /// A hint: "install it with `apt-get install etcd-server`".
+    pub way_out: String,
+}
+
+impl MissingDependency {
+    /// The program that `system.bin` names, unless it exists.
+    pub fn for_bin(bin: &str) -> Option<MissingDependency> {
+        find_program(bin).is_none().then(|| MissingDependency {
+            what: format!("the program `{bin}` of `system.bin`"),
+            way_out: "build it, or name another; a path counts from the folder where assize is started".into(),
+        })
+    }
+}
+
+/// Where a program is, if it is on the path (or where Debian puts daemons).
+pub fn find_program(name: &str) -> Option<PathBuf> {
+    if name.contains('/') {
+        return Some(PathBuf::from(name)).filter(|path| path.exists());
+    }
+    let path = std::env::var_os("PATH").unwrap_or_default();
+    let folders = std::env::split_paths(&path).chain([Path::new("/usr/sbin").into(), Path::new("/sbin").into()]);
+    folders.map(|folder| folder.join(name)).find(|file| file.is_file())
+}

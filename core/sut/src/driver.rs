@@ -1,0 +1,124 @@
+//! The [`Driver`] interface: how operations are sent to a system.
+
+use std::net::SocketAddr;
+use std::path::PathBuf;
+use std::process::Command;
+
+use base::NodeId;
+use history::{Function, Invocation};
+use plan::Table;
+use proto::Target;
+use proto::client::Client;
+
+use crate::deployment::Site;
+use crate::router::StdioProtocol;
+
+/// Turns operations into requests, and responses into outcomes.
+pub trait Driver: Send + Sync {
+    /// A sans-IO client for the logical processes of one connection group.
+    fn client(&self, group: u32, servers: &Servers<'_>) -> Box<dyn Client>;
+
+    /// The functions that its clients can invoke.
+    fn functions(&self) -> Vec<Function> {
+        Function::OF_REGISTERS.to_vec()
+    }
+
+    /// The only workload that it serves, if that is so, and its own name for that workload.
+    fn only_workload(&self) -> Option<(&'static str, &'static str)> {
+        None
+    }
+
+    /// For a [user-defined](Driver::is_user_defined) driver: reports to `[client]` what it lacks for
+    /// a workload. The runner checks other drivers by their [`functions`](Driver::functions).
+    fn check_client(&self, _client: &Table<'_>, _needs: &WorkloadNeeds<'_>) {}
+
+    /// Whether the plan defines the requests. A value that is never read may then be a mistake in
+    /// the plan, and keys may have initial values.
+    fn is_user_defined(&self) -> bool {
+        false
+    }
+
+    /// The default of `client.target`, if it is not the leader.
+    fn default_target(&self) -> Option<&'static str> {
+        None
+    }
+
+    /// Where a final read goes. A read goes to every node, so that a node cannot hide a loss. A
+    /// mutation (the last `drain` of a queue) goes once, to the leader.
+    fn final_targets(&self, invocation: &Invocation, nodes: usize) -> Vec<Target> {
+        if invocation.request.function.is_mutation() {
+            return vec![Target::Leader];
+        }
+        NodeId::all(nodes).map(Target::Only).collect()
+    }
+
+    /// Whether clients use TLS.
+    fn uses_tls(&self) -> bool {
+        false
+    }
+
+    /// How clients verify the servers, if they use TLS.
+    fn tls(&self, _servers: &Servers<'_>) -> Option<TlsSettings> {
+        None
+    }
+
+    /// If clients write to a program instead of a socket: the shell command of the program that
+    /// talks to this node for this process.
+    fn client_command(&self, _process: u32, _node: NodeId, _servers: &Servers<'_>) -> Option<String> {
+        None
+    }
+
+    /// The same for implementations of the released `system::System`, which build the process.
+    #[doc(hidden)]
+    fn client_programs(&self, _site: &Site) -> Option<MakeProgram> {
+        None
+    }
+
+    /// The protocol of nodes that have no sockets and use standard input and output.
+    fn stdio_protocol(&self) -> Option<&dyn StdioProtocol> {
+        None
+    }
+}
+
+/// Builds the client program that talks to a node for a process.
+pub type MakeProgram = Box<dyn Fn(u32, NodeId) -> Command + Send>;
+
+/// The nodes of one run, as clients reach them.
+#[non_exhaustive]
+pub struct Servers<'a> {
+    /// The run's folders, key prefix and seed.
+    pub site: &'a Site,
+    /// The address of each node.
+    pub endpoints: Vec<SocketAddr>,
+    /// The `host:port` by which requests name each node.
+    pub hosts: Vec<String>,
+}
+
+/// What a workload needs of a driver.
+#[non_exhaustive]
+pub struct WorkloadNeeds<'a> {
+    /// The kind of object that it uses.
+    pub object: &'a str,
+    /// The functions that it invokes.
+    pub functions: &'a [Function],
+    /// Whether it uses a single key.
+    pub one_key: bool,
+}
+
+impl<'a> WorkloadNeeds<'a> {
+    /// The needs of one workload.
+    pub fn new(object: &'a str, functions: &'a [Function], one_key: bool) -> Self {
+        WorkloadNeeds { object, functions, one_key }
+    }
+}
+
+/// How clients verify the certificates of the nodes.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct TlsSettings {
+    /// The name that the certificate of each node must have.
+    pub names: Vec<String>,
+    /// A PEM file with the trusted certificates; by default those of this machine.
+    pub ca: Option<PathBuf>,
+    /// Accept any certificate.
+    pub insecure: bool,
+}

@@ -1,0 +1,33 @@
+//! The system under test, as the runner and the backends see it.
+//!
+//! A [`System`] has two halves, which do not know each other:
+//!
+//! - its [`Deployment`]: which programs make it up, how they start, when they are ready, who leads;
+//! - its [`Driver`]: how operations are sent to it.
+//!
+//! Both return descriptions (command lines, [`Probe`]s, sans-IO clients) that a backend executes
+//! with its own processes, sockets and clock. Nodes without sockets also bring a [`MessageRouter`].
+//! [`SystemKind`] and [`DriverKind`] are the entries of the registry.
+
+#![forbid(unsafe_code)]
+
+mod deployment;
+mod driver;
+mod error;
+mod layout;
+mod links;
+mod probe;
+mod router;
+pub mod shell;
+mod system;
+
+pub use deployment::{
+    CLIENT_PORT, Deployment, DeploymentInfo, Launch, MissingDependency, NodeSpec, Site, find_program,
+};
+pub use driver::{Driver, MakeProgram, Servers, TlsSettings, WorkloadNeeds};
+pub use error::RunError;
+pub use layout::{Layout, NodeAddress, PortSpec};
+pub use links::LinkCounters;
+pub use probe::{LEADER_COMMAND_TIMEOUT, LeaderProbe, NodeStatus, Probe, ReadinessProbe};
+pub use router::{LogSettings, MessageRecord, MessageRouter, MessageTrace, SentOperation, StdioProtocol};
+pub use system::{DriverKind, System, SystemKind, Transport};

@@ -1,0 +1,188 @@
+//! Probes: requests beside the load that find out whether a node is ready, and which node leads.
+
+use std::io::{ErrorKind, Read, Write};
+use std::net::{SocketAddr, TcpStream};
+use std::os::unix::process::CommandExt as _;
+use std::process::{Command, Output, Stdio};
+use std::time::{Duration, Instant};
+
+use rustix::process::{Pid, Signal, kill_process_group};
+
+/// One request to a node on a connection of its own, and the parser of its response. It does no
+/// I/O, so any backend can send it.
+pub struct Probe<T> {
+    /// The node's address.
+    pub address: SocketAddr,
+    /// The bytes to send; none if an open port is enough.
+    pub request: Vec<u8>,
+    /// The timeout of the whole exchange, connecting included.
+    pub limit: Duration,
+    read: ParseResponse<T>,
+}
+
+type ParseResponse<T> = Box<dyn Fn(&[u8], bool) -> Option<Result<T, String>> + Send>;
+
+impl Probe<()> {
+    /// Whether the node accepts connections.
+    pub fn open_port(address: SocketAddr, limit: Duration) -> Probe<()> {
+        Probe::new(address, Vec::new(), limit, |_, _| Some(Ok(())))
+    }
+}
+
+impl<T> Probe<T> {
+    /// A probe in any protocol. `read` is given all bytes so far, and whether the other side has
+    /// ended the connection; it returns `None` if it needs more.
+    pub fn new(
+        address: SocketAddr,
+        request: Vec<u8>,
+        limit: Duration,
+        read: impl Fn(&[u8], bool) -> Option<Result<T, String>> + Send + 'static,
+    ) -> Probe<T> {
+        Probe { address, request, limit, read: Box::new(read) }
+    }
+
+    /// The same probe, with a further step that parses or checks its result.
+    pub fn and_then<U>(self, parse: impl Fn(T) -> Result<U, String> + Send + 'static) -> Probe<U>
+    where
+        T: 'static,
+    {
+        let Probe { address, request, limit, read } = self;
+        Probe::new(address, request, limit, move |bytes, ended| Some(read(bytes, ended)?.and_then(&parse)))
+    }
+
+    /// Reads the answer from all bytes so far; `ended`: the other side has ended the connection.
+    /// `None` if more bytes are needed, which is never so after the end.
+    pub fn read(&self, bytes: &[u8], ended: bool) -> Option<Result<T, String>> {
+        let broken_off = || Err(format!("{} closed the connection in the middle of its answer", self.address));
+        (self.read)(bytes, ended).or_else(|| ended.then(broken_off))
+    }
+
+    /// Sends it over a socket of this machine and waits for the response.
+    ///
+    /// # Errors
+    /// Why there is no answer, or what is wrong with it, as a lower-case fragment.
+    pub fn send(&self) -> Result<T, String> {
+        self.send_to(self.address, &self.request, self.limit)
+    }
+
+    /// The same with another address, request or timeout.
+    ///
+    /// # Errors
+    /// As [`send`](Probe::send).
+    pub fn send_to(&self, address: SocketAddr, request: &[u8], limit: Duration) -> Result<T, String> {
+        let failure = |error: std::io::Error| match error.kind() {
+            // Where nothing is sent, only the connection can be late, and the error says so.
+            ErrorKind::WouldBlock | ErrorKind::TimedOut if !request.is_empty() => {
+                format!("{address} does not answer within {limit:?}")
+            }
+            _ => format!("{address} does not answer: {error}"),
+        };
+        let end = Instant::now() + limit;
+        let mut stream = TcpStream::connect_timeout(&address, limit).map_err(failure)?;
+        stream.set_write_timeout(Some(limit)).and_then(|()| stream.write_all(request)).map_err(failure)?;
+        let (mut bytes, mut ended) = (Vec::new(), false);
+        let mut chunk = [0; 16 << 10];
+        loop {
+            if let Some(answer) = self.read(&bytes, ended) {
+                return answer;
+            }
+            let left = end.saturating_duration_since(Instant::now());
+            if left.is_zero() {
+                return Err(failure(ErrorKind::TimedOut.into()));
+            }
+            let read = stream.set_read_timeout(Some(left)).and_then(|()| stream.read(&mut chunk));
+            let length = read.map_err(failure)?;
+            bytes.extend_from_slice(&chunk[..length]);
+            ended = length == 0;
+        }
+    }
+}
+
+/// How to see that a node serves.
+#[non_exhaustive]
+pub enum ReadinessProbe {
+    /// This request is answered without an error.
+    Request(Probe<()>),
+    /// This shell command succeeds.
+    Command(String),
+}
+
+impl ReadinessProbe {
+    /// Why a node without a probe is not ready.
+    pub const NONE: &str = "the system does not say how to see whether it is ready";
+
+    /// Makes one attempt on this machine and waits for it.
+    ///
+    /// # Errors
+    /// Why the node is not ready.
+    pub fn run(&self) -> Result<(), String> {
+        match self {
+            ReadinessProbe::Request(probe) => probe.send(),
+            ReadinessProbe::Command(line) => run_command(line),
+        }
+    }
+}
+
+/// A node's answer to the leader probe.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct NodeStatus {
+    /// It says that it leads.
+    pub leads: bool,
+    /// Its term, ballot or view.
+    pub epoch: u64,
+    /// Further gauges: name and value.
+    pub gauges: Vec<(String, u64)>,
+}
+
+/// How long a [`LeaderProbe::Command`] may take before it is killed.
+pub const LEADER_COMMAND_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// How to see whether a node leads.
+#[non_exhaustive]
+pub enum LeaderProbe {
+    /// The response to this request says so.
+    Request(Probe<NodeStatus>),
+    /// This shell command exits with 0 only for the leader.
+    Command(String),
+}
+
+impl LeaderProbe {
+    /// Makes one attempt on this machine and waits for it; `None` if there is no answer.
+    pub fn run(&self) -> Option<NodeStatus> {
+        match self {
+            LeaderProbe::Request(probe) => probe.send().ok(),
+            LeaderProbe::Command(line) => {
+                Some(NodeStatus { leads: succeeds_within(line, LEADER_COMMAND_TIMEOUT)?, ..NodeStatus::default() })
+            }
+        }
+    }
+}
+
+fn run_command(line: &str) -> Result<(), String> {
+    match Command::new("/bin/sh").args(["-c", line]).stdin(Stdio::null()).output() {
+        Ok(ended) if ended.status.success() => Ok(()),
+        Ok(Output { status, stdout, stderr }) => {
+            let output = [stdout, stderr].concat();
+            Err(format!("`{line}` ended with {status}\n{}", String::from_utf8_lossy(&output).trim())
+                .trim_end()
+                .to_string())
+        }
+        Err(error) => Err(format!("`{line}` does not start: {error}")),
+    }
+}
+
+/// Whether a shell command exits with 0; `None` if it does not start, or has to be killed.
+fn succeeds_within(line: &str, limit: Duration) -> Option<bool> {
+    let mut command = Command::new("/bin/sh");
+    command.args(["-c", line]).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
+    let (mut child, deadline) = (command.process_group(0).spawn().ok()?, Instant::now() + limit);
+    while Instant::now() < deadline {
+        if let Ok(Some(status)) = child.try_wait() {
+            return Some(status.success());
+        }
+        std::thread::sleep(Duration::from_millis(5));
+    }
+    let _ = kill_process_group(Pid::from_child(&child), Signal::KILL);
+    let _ = child.wait();
+    None
+}

@@ -1,0 +1,212 @@
+//! Commands of a plan, run by `/bin/sh` as people type them there.
+//!
+//! Where the shell can, it replaces itself with the program that it would start last: then signals,
+//! exit codes and the death of the bench reach the program directly. Where it cannot (pipes, jobs
+//! in the background), it stays; the testbed signals every process of a node.
+
+use std::net::SocketAddr;
+
+use base::NodeId;
+
+use crate::deployment::Site;
+
+/// The placeholders that commands can use for a node, with their values.
+pub fn placeholders(node: NodeId, endpoints: &[SocketAddr], site: &Site) -> [(&'static str, String); 6] {
+    let peers: Vec<String> = endpoints.iter().map(SocketAddr::to_string).collect();
+    let address = endpoints[node.index()];
+    [
+        ("{node}", node.to_string()),
+        ("{addr}", address.to_string()),
+        ("{ip}", address.ip().to_string()),
+        ("{port}", address.port().to_string()),
+        ("{dir}", site.node_folder(node).join("data").display().to_string()),
+        ("{peers}", peers.join(",")),
+    ]
+}
+
+/// Puts values in the places of a command, each one word or part of one, however it is quoted
+/// there: a folder's name may have spaces. `{env.NAME}` becomes `${NAME?}` and is left to the
+/// shell, so that no command line in a message or a state file holds its value.
+pub fn fill(command: &str, places: &[(&str, String)]) -> String {
+    let mut out = String::new();
+    let mut scan = QuoteState::default();
+    let mut rest = command;
+    while let Some(next) = rest.chars().next() {
+        if let Some((name, value)) = places.iter().find(|(name, _)| rest.starts_with(name)) {
+            value.chars().for_each(|c| scan.quote(c, &mut out));
+            rest = &rest[name.len()..];
+        } else if let Some((range, name)) =
+            plan::variables(command).find(|(at, _)| at.start == command.len() - rest.len())
+        {
+            out.push_str(&match scan.quote {
+                None => format!("\"${{{name}?}}\""),
+                Some('"') => format!("${{{name}?}}"),
+                Some(_) => format!("'\"${{{name}?}}\"'"),
+            });
+            rest = &command[range.end..];
+        } else {
+            scan.step(next);
+            out.push(next);
+            rest = &rest[next.len_utf8()..];
+        }
+    }
+    out
+}
+
+/// The command with `exec` before its last program, if the shell is not needed any more once that
+/// runs.
+pub fn with_exec(command: &str) -> String {
+    let command = command.trim();
+    match last_program(command) {
+        Some(at) => format!("{}exec {}", &command[..at], &command[at..]),
+        None => command.to_string(),
+    }
+}
+
+/// What begins a command and is no program.
+const SHELL_KEYWORDS: [&str; 27] = [
+    "!", ".", ":", "{", "}", "case", "cd", "command", "do", "done", "elif", "else", "esac", "eval", "exec", "exit",
+    "export", "fi", "for", "if", "read", "set", "source", "then", "until", "wait", "while",
+];
+
+fn last_program(command: &str) -> Option<usize> {
+    let mut scan = QuoteState::default();
+    let (mut start, mut before) = (0, ' ');
+    for (at, c) in command.char_indices() {
+        let free = scan.is_free();
+        scan.step(c);
+        let follows = command[at + c.len_utf8()..].chars().next();
+        match c {
+            _ if !free => {}
+            ';' | '\n' => start = at + 1,
+            // `2>&1` and `&&`
+            '&' if matches!(before, '>' | '<') || follows == Some('&') => {}
+            '&' if before == '&' => start = at + 1,
+            '|' | '(' | ')' | '&' | '`' => return None,
+            _ => {}
+        }
+        before = if free { c } else { ' ' };
+    }
+    let mut at = start + blanks(&command[start..]);
+    while let Some(length) = assignment(&command[at..]) {
+        at += length + blanks(&command[at + length..]);
+    }
+    let word = command[at..].split_whitespace().next()?;
+    // A trap is run by the shell.
+    let needed = SHELL_KEYWORDS.contains(&word) || command.split_whitespace().any(|word| word == "trap");
+    (!needed && !word.starts_with('#')).then_some(at)
+}
+
+fn blanks(text: &str) -> usize {
+    text.len() - text.trim_start().len()
+}
+
+/// The length of a word like `NAME=value` at the front.
+fn assignment(text: &str) -> Option<usize> {
+    let (name, _) = text.split_once('=')?;
+    let is_name = !name.starts_with(|c: char| c.is_ascii_digit())
+        && !name.is_empty()
+        && name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_');
+    let mut scan = QuoteState::default();
+    let mut ends = |c: char| {
+        let free = scan.is_free();
+        scan.step(c);
+        free && c.is_whitespace()
+    };
+    is_name.then(|| text.find(&mut ends).unwrap_or(text.len()))
+}
+
+/// How the next character of a command is quoted.
+#[derive(Default)]
+struct QuoteState {
+    quote: Option<char>,
+    escaped: bool,
+}
+
+impl QuoteState {
+    fn is_free(&self) -> bool {
+        self.quote.is_none() && !self.escaped
+    }
+
+    fn step(&mut self, c: char) {
+        match (self.quote, c) {
+            _ if self.escaped => self.escaped = false,
+            (None | Some('"'), '\\') => self.escaped = true,
+            (None, '"' | '\'') => self.quote = Some(c),
+            (Some(quote), _) if quote == c => self.quote = None,
+            _ => {}
+        }
+    }
+
+    /// Writes a character so that the shell takes it for itself.
+    fn quote(&self, c: char, out: &mut String) {
+        let special = match self.quote {
+            None => !(c.is_alphanumeric() || "_-./:,=@%+".contains(c)),
+            Some('"') => "\\\"$`".contains(c),
+            Some(_) => c == '\'',
+        };
+        match self.quote {
+            Some('\'') if special => out.push_str("'\\''"),
+            _ if special => out.extend(['\\', c]),
+            _ => out.push(c),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::process::Command;
+
+    use super::*;
+
+    #[test]
+    fn the_shell_replaces_itself_where_it_is_not_needed_any_more() {
+        for (typed, run) in [
+            ("server --port 1", "exec server --port 1"),
+            ("LEVEL=debug server", "LEVEL=debug exec server"),
+            ("A='x y' B=\"1 2\" C=\\ 3 server 'a; b'", "A='x y' B=\"1 2\" C=\\ 3 exec server 'a; b'"),
+            ("cd x && server", "cd x && exec server"),
+            ("cd x; ulimit -n 9; LEVEL=1 server > log 2>&1", "cd x; ulimit -n 9; LEVEL=1 exec server > log 2>&1"),
+            ("server --a=b", "exec server --a=b"),
+            ("exec server", "exec server"),
+            ("server | tee log", "server | tee log"),
+            ("server & wait", "server & wait"),
+            ("cd x || exit 1; server", "cd x || exit 1; server"),
+            ("trap 'rm x' EXIT; server", "trap 'rm x' EXIT; server"),
+            ("if a; then server; fi", "if a; then server; fi"),
+            ("X=$(date +%s) server", "X=$(date +%s) server"),
+            ("(server)", "(server)"),
+        ] {
+            assert_eq!(with_exec(typed), run);
+        }
+    }
+
+    #[test]
+    fn what_people_type_is_what_the_program_gets() {
+        let said = |command: &str| {
+            let output = Command::new("/bin/sh").args(["-c", &with_exec(command)]).output().expect("a shell");
+            String::from_utf8_lossy(&output.stdout).trim().to_string()
+        };
+        assert_eq!(said("NAME='a b' printenv NAME"), "a b");
+        assert_eq!(said("cd / && pwd"), "/");
+        assert_eq!(said("cd / && NAME=x sh -c 'echo $NAME $PWD'"), "x /");
+        assert_eq!(said("echo a | cat"), "a");
+    }
+
+    #[test]
+    fn a_variable_stays_one_word_and_out_of_the_command() {
+        let value = "it's \"a\" $HOME; {dir}";
+        let line = with_exec(&fill("printf '%s\\n' {env.V} \"{env.V}\" '{env.V}'", &[("{dir}", "x".into())]));
+        let output = Command::new("/bin/sh").args(["-c", &line]).env("V", value).output().expect("a shell");
+        assert_eq!(String::from_utf8_lossy(&output.stdout), format!("{value}\n").repeat(3), "{line}");
+    }
+
+    #[test]
+    fn a_value_stays_one_word_however_it_is_quoted() {
+        let dir = "/it's \"a\" $HOME `b` \\ folder";
+        let line = fill("printf '%s\\n' {dir}/x \"{dir}/x\" '{dir}/x' --d={dir}", &[("{dir}", dir.to_string())]);
+        let output = Command::new("/bin/sh").args(["-c", &line]).output().expect("a shell");
+        let expected = format!("{dir}/x\n{dir}/x\n{dir}/x\n--d={dir}\n");
+        assert_eq!(String::from_utf8_lossy(&output.stdout), expected, "{line}");
+    }
+}

@@ -1,0 +1,164 @@
+//! A [`System`] joins a deployment and a driver. Each kind of system and driver has a registry entry.
+
+use std::process::{Command, Stdio};
+use std::sync::Arc;
+
+use base::{NodeId, NodeNames};
+use plan::Table;
+use plan::reference::Section;
+use proto::client::Client;
+
+use crate::deployment::{Deployment, DeploymentInfo, MissingDependency, Site};
+use crate::driver::{Driver, MakeProgram, Servers};
+
+/// A system under test.
+#[derive(Clone)]
+#[non_exhaustive]
+pub struct System {
+    /// Its programs.
+    pub deployment: Arc<dyn Deployment>,
+    /// How operations are sent to it.
+    pub driver: Arc<dyn Driver>,
+}
+
+impl System {
+    /// Joins the two halves.
+    pub fn new(deployment: Arc<dyn Deployment>, driver: Arc<dyn Driver>) -> System {
+        System { deployment, driver }
+    }
+
+    /// The facts of its deployment.
+    pub fn info(&self) -> &DeploymentInfo {
+        self.deployment.info()
+    }
+
+    /// How many servers it has.
+    pub fn nodes(&self) -> usize {
+        self.info().nodes
+    }
+
+    /// How its nodes communicate.
+    pub fn transport(&self) -> Transport {
+        if self.driver.stdio_protocol().is_some() { Transport::Stdio } else { Transport::Sockets }
+    }
+
+    /// Its nodes as the driver needs to know them.
+    pub fn servers<'a>(&self, site: &'a Site) -> Servers<'a> {
+        Servers { site, endpoints: self.deployment.endpoints(site), hosts: self.deployment.hosts(site) }
+    }
+
+    /// The client of one connection group.
+    pub fn client(&self, group: u32, site: &Site) -> Box<dyn Client> {
+        self.driver.client(group, &self.servers(site))
+    }
+
+    /// Builds the client programs as processes of this machine, if the driver uses any. Their
+    /// standard error goes to `clients/` in the run folder.
+    pub fn client_programs(&self, site: &Site) -> Option<MakeProgram> {
+        if self.driver.client_command(0, NodeId(0), &self.servers(site)).is_none() {
+            return self.driver.client_programs(site);
+        }
+        let (system, site, folder) = (self.clone(), site.clone(), site.folder.join("clients"));
+        Some(Box::new(move |process, node| {
+            let mut program = Command::new("/bin/sh");
+            program.arg("-c").args(system.driver.client_command(process, node, &system.servers(&site)));
+            let log = folder.join(format!("p{process}-{node}.log"));
+            let log = std::fs::create_dir_all(&folder)
+                .and_then(|()| std::fs::OpenOptions::new().create(true).append(true).open(log));
+            program.stderr(log.map_or_else(|_| Stdio::null(), Stdio::from));
+            program
+        }))
+    }
+
+    /// One sentence for each dependency that is missing, with a hint.
+    pub fn missing(&self) -> Vec<String> {
+        let describe = |missing: &MissingDependency| format!("{} is missing; {}", missing.what, missing.way_out);
+        self.deployment.missing().iter().map(describe).collect()
+    }
+
+    /// Makes this thread print and parse node ids by the system's own names, until it is dropped.
+    pub fn use_node_names(&self) -> NodeNames {
+        NodeNames::set(&self.info().node_names)
+    }
+}
+
+/// How the nodes of a system communicate. A backend supports one or both.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Transport {
+    /// Over the network.
+    Sockets,
+    /// In lines on standard input and output, which a [`MessageRouter`](crate::MessageRouter) carries.
+    Stdio,
+}
+
+/// Reads a system from the sections `[system]` and `[client]`, and reports errors to them.
+type ReadSystem = fn(&Table<'_>, Option<&Table<'_>>, &[DriverKind]) -> Option<System>;
+
+/// The registry entry of a kind of system.
+#[non_exhaustive]
+pub struct SystemKind {
+    /// Its `system.kind`.
+    pub name: &'static str,
+    /// What it is, in one sentence.
+    pub about: &'static str,
+    /// The dependencies that are missing, whatever the plan says.
+    pub missing: fn() -> Vec<MissingDependency>,
+    /// The reference of its settings.
+    pub sections: fn() -> Vec<Section>,
+    /// How its nodes communicate.
+    pub transport: Transport,
+    /// A key of `[system]` that selects this kind where `kind` is left out.
+    pub implied_by: Option<&'static str>,
+    /// Reads its settings.
+    pub read: ReadSystem,
+}
+
+impl SystemKind {
+    /// A kind with sockets, and without dependencies or documented settings.
+    pub const fn new(name: &'static str, about: &'static str, read: ReadSystem) -> SystemKind {
+        let (missing, sections) = (Vec::new, Vec::new);
+        SystemKind { name, about, missing, sections, transport: Transport::Sockets, implied_by: None, read }
+    }
+
+    /// Reads `[system]` as one of these kinds, and `[client]` as one of these drivers if the kind
+    /// leaves the choice to the plan. Errors are reported to the tables.
+    pub fn read(
+        kinds: &[SystemKind],
+        drivers: &[DriverKind],
+        system: &Table<'_>,
+        client: Option<&Table<'_>>,
+    ) -> Option<System> {
+        let keys = system.keys();
+        let is_implied = |kind: &&SystemKind| kind.implied_by.is_some_and(|key| keys.contains(&key));
+        let implied = kinds.iter().find(is_implied).filter(|_| !keys.contains(&"kind"));
+        let names: Vec<(&str, &SystemKind)> = kinds.iter().map(|kind| (kind.name, kind)).collect();
+        let Some(kind) = implied.or_else(|| system.choice_needed("kind", &names)) else {
+            // Without a system, the client's settings would all be reported as unknown.
+            client.inspect(|client| client.give_up());
+            return None;
+        };
+        (kind.read)(system, client, drivers)
+    }
+}
+
+/// Reads a driver from `[client]`. The flag says that the endpoints are `https://` addresses.
+type ReadDriver = fn(&Table<'_>, bool) -> Option<Arc<dyn Driver>>;
+
+/// The registry entry of a driver that a plan can choose for any system that it defines.
+#[non_exhaustive]
+pub struct DriverKind {
+    /// Its `client.kind`.
+    pub name: &'static str,
+    /// The reference of its settings.
+    pub sections: fn() -> Vec<Section>,
+    /// Reads its settings.
+    pub read: ReadDriver,
+}
+
+impl DriverKind {
+    /// A registry entry.
+    pub const fn new(name: &'static str, sections: fn() -> Vec<Section>, read: ReadDriver) -> DriverKind {
+        DriverKind { name, sections, read }
+    }
+}

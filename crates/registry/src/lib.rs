@@ -1,0 +1,76 @@
+//! The one place that names every protocol, system, driver, backend and built-in plan. Adding one
+//! is one line here.
+
+#![forbid(unsafe_code)]
+
+use plan::reference::Section;
+use reference_system::ReferenceProtocol;
+use runner::{BackendKind, Registry};
+use sut::{DriverKind, SystemKind};
+
+pub mod plans;
+mod reference;
+
+pub use reference::sections;
+
+/// Makes both lists: each reference protocol is also a kind of system.
+macro_rules! systems {
+    (protocols { $($protocol:ty,)+ } others { $($other:expr,)+ }) => {
+        /// The reference protocols.
+        pub static PROTOCOLS: &[ReferenceProtocol] = &[$(ReferenceProtocol::new::<$protocol>(),)+];
+
+        /// The values of `system.kind`.
+        pub static SYSTEMS: &[SystemKind] = &[$(system_kind::<$protocol>(),)+ $($other,)+];
+    };
+}
+
+systems! {
+    protocols {
+        raft::RaftKv,
+        paxos::PaxosRegister,
+        pbft::PbftKv,
+        commit::CommitKv,
+        locks::Locks,
+        ring_kv::RingKv,
+        gossip::Gossip,
+    }
+    others {
+        etcd_system::SYSTEM,
+        maelstrom::SYSTEM,
+        command_system::COMMAND,
+        command_system::ENDPOINTS,
+    }
+}
+
+/// The values of `client.kind`, the default first.
+static DRIVERS: &[DriverKind] = &[http_driver::DRIVER, stdio_driver::DRIVER];
+
+/// The values of `testbed`, the default first.
+static BACKENDS: &[BackendKind] = &[
+    local_backend::LOOPBACK,
+    local_backend::NAMESPACES,
+    local_backend::AUTO,
+    simulated_backend::BACKEND,
+    virtual_backend::BACKEND,
+    virtual_backend::WALL_CLOCK,
+];
+
+/// Everything that plans can name.
+pub static REGISTRY: Registry = Registry::new(SYSTEMS, DRIVERS, BACKENDS, plans::load);
+
+/// The reference protocol of this name.
+pub fn find_protocol(name: &str) -> Option<&'static ReferenceProtocol> {
+    PROTOCOLS.iter().find(|protocol| protocol.name == name)
+}
+
+const fn system_kind<P: proto::Specimen>() -> SystemKind {
+    let mut kind = SystemKind::new(P::NAME, P::ABOUT, |system, _, _| Some(find_protocol(P::NAME)?.system(system)));
+    kind.sections = || {
+        let about = "Settings of our own systems.";
+        vec![Section { path: "system", when: Some(("kind", P::NAME)), about, fields: P::PARAMETERS }]
+    };
+    kind
+}
+
+#[cfg(test)]
+mod tests;

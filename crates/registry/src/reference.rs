@@ -1,0 +1,45 @@
+//! The reference of the settings that choose among the registry's entries.
+
+use plan::reference::{Section, field};
+
+/// Every section of a plan, in the order of the flow, for the manual.
+pub fn sections() -> Vec<Section> {
+    [vec![ROOT, SYSTEM], crate::REGISTRY.sections()].concat()
+}
+const ROOT: Section = Section {
+    when: None,
+    path: "",
+    about: "The plan as a whole.",
+    fields: &[
+        field("name", "text", "`unnamed`", "names the run folder and the report"),
+        field("seed", "number", "drawn", "operations, arrivals and faults follow from it"),
+        field(
+            "testbed",
+            "`loopback`, `namespaces`, `auto`, `simulated` or `virtual`",
+            "`loopback`",
+            "where the nodes run; namespaces need root, only our own systems can be simulated, and `virtual` runs any programs in virtual time",
+        ),
+        field(
+            "relays",
+            "true or false",
+            "`true`",
+            "whether links on loopback run through relays, which can break them",
+        ),
+    ],
+};
+
+const SYSTEM: Section = Section {
+    path: "system",
+    when: None,
+    about: "The system under test.",
+    fields: &[
+        field("kind", "the name of a system", "required", "which system (`assize list systems`)"),
+        field("nodes", "number", "`5`; `3` for etcd, `1` for a command", "how many servers"),
+        field(
+            "disk",
+            "`durable` or `volatile:20ms`",
+            "`\"durable\"`",
+            "our own systems: whether unsynced writes survive a kill",
+        ),
+    ],
+};

@@ -1,0 +1,100 @@
+//! Tests of the simulated backend that need a real protocol.
+
+use std::sync::Arc;
+
+use fault::{Action, Context, Fault, FaultAction, Injection, Kind, MachineRule, Selector};
+use history::Request;
+use proto::Target;
+
+use super::read;
+use base::NodeId;
+use fault::Requirement;
+use runner::{PlanSource, RunPlan};
+use sim::World;
+use simulated_backend::SimulatedBackend;
+use std::time::Duration;
+
+fn world(plan: &RunPlan) -> Result<World, sut::RunError> {
+    let document = plan::Document::parse("plan.toml", &plan.effective)?;
+    simulated_backend::world(&SimulatedBackend::from_plan(&document.root().section("simulated")), plan)
+}
+
+fn plan(set: &[(&str, &str)]) -> RunPlan {
+    let text = "[system]\nkind = 'raft-kv'\n[workload]\nkind = 'register'\n[load]\nrate = '10/s'\n[faults]\n";
+    let set: Vec<(String, String)> = set.iter().map(|(key, value)| (key.to_string(), value.to_string())).collect();
+    read(&PlanSource { name: "my.toml", text, set: &set, seed: Some(1) }).unwrap_or_else(|wrong| panic!("{wrong}"))
+}
+
+fn refused(plan: &RunPlan) -> String {
+    world(plan).map(drop).expect_err("it has no meaning here").to_string()
+}
+
+#[derive(Debug)]
+struct Quake;
+
+impl std::fmt::Display for Quake {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("quake")
+    }
+}
+
+impl Action for Quake {
+    fn actions(&self, _context: &mut Context<'_>) -> Vec<FaultAction> {
+        Vec::new()
+    }
+}
+
+static QUAKE: Kind = Kind {
+    name: "quake",
+    about: "",
+    effect: "",
+    reveals: "",
+    evidence: "",
+    needs: &[Requirement::Root],
+    options: &[],
+    read: |_| Some(Arc::new(Quake)),
+    draw: |_, _| Some(Arc::new(Quake)),
+};
+
+#[test]
+fn what_has_no_meaning_here_is_refused_by_name() {
+    let mut quaking = plan(&[]);
+    assert!(world(&quaking).is_ok());
+    let fault = Fault { kind: &QUAKE, action: Arc::new(Quake), target: Selector::All };
+    let (at, lasts) = (Duration::ZERO, Duration::from_secs(1));
+    quaking.faults.push(Injection { id: 1, at, lasts, fault, seed: base::Seed(1) });
+    assert!(refused(&quaking).contains("cannot do `quake`"), "{}", refused(&quaking));
+    assert!(refused(&plan(&[("check.stop", "first-violation")])).contains("`check.stop`"));
+    assert!(refused(&plan(&[("system.kind", "etcd")])).contains("`etcd`"));
+}
+
+#[test]
+fn a_killed_server_stays_down_when_its_disk_has_room_again() {
+    let mut world = world(&plan(&[])).unwrap_or_else(|refused| panic!("{refused}"));
+    let (node, full) = (NodeId(0), MachineRule { full: true, ..MachineRule::CLEAR });
+    let change = |world: &mut World, rule| world.inject(&FaultAction::Machine { node, rule });
+    for killed in [false, true] {
+        change(&mut world, full);
+        let stopped = world.run_until(Duration::from_secs(60), |world| world.halted(node).is_some());
+        assert!(stopped.is_ok() && !world.is_up(node), "it needs its disk");
+        if killed {
+            world.inject(&FaultAction::Kill(node));
+        }
+        change(&mut world, MachineRule::CLEAR);
+        assert_eq!(world.is_up(node), !killed);
+    }
+    world.inject(&FaultAction::Start(node));
+    assert!(world.is_up(node));
+}
+
+#[test]
+fn a_volatile_disk_syncs_late() {
+    let plan = plan(&[("system.disk", "volatile:50ms"), ("simulated.latency", "1ms")]);
+    let mut world = world(&plan).unwrap_or_else(|refused| panic!("{refused}"));
+    let client = world.add_client();
+    world.run_until(Duration::from_secs(5), |world| world.leader().is_some()).expect("correct");
+    world.invoke(client, Request::write(0, 1), Target::Leader);
+    let asked = world.now();
+    world.run_until(Duration::from_secs(5), |world| !world.is_waiting(client)).expect("correct");
+    assert!(world.now().since(asked) > Duration::from_millis(50));
+}

@@ -1,0 +1,176 @@
+//! The released paths and types, as re-exports and adapters over the crates that replaced them.
+
+#![allow(missing_docs)]
+
+use std::path::Path;
+
+use check::{Model, Options, Question, Refusal, Report};
+use history::History;
+use history::event::Events;
+use report::Results;
+
+use self::plan::Plan;
+use crate::compare::BaselineRuns;
+use crate::{Event, REGISTRY, RunError, RunRequest, Stop};
+
+pub mod plan;
+
+pub use registry::plans;
+
+pub struct Order<'a> {
+    pub plan: Plan,
+    pub runs: &'a Path,
+    pub stop: &'a Stop,
+    pub command: Vec<String>,
+}
+
+pub fn conduct(order: Order<'_>, emit: &mut dyn FnMut(&Event)) -> Result<Results, RunError> {
+    let (plan, backend) = order.plan.into_current()?;
+    let mut request = RunRequest::new(plan, order.runs, order.stop);
+    (request.command, request.backend) = (order.command, Some(backend));
+    crate::execute(request, emit)
+}
+
+impl BaselineRuns {
+    #[doc(hidden)]
+    pub fn open(folder: &Path, plan: &Plan) -> Result<BaselineRuns, RunError> {
+        BaselineRuns::read(folder, &plan.effective)
+    }
+}
+
+#[derive(Clone, Default)]
+pub struct Terms {
+    pub initial: Option<String>,
+    pub described: bool,
+    pub workload: Option<&'static check::Workload>,
+    pub model: Option<String>,
+}
+
+impl Terms {
+    pub fn of_plan(plan: &Plan) -> Terms {
+        let described = matches!(plan.system.name(), "command" | "endpoints");
+        Terms::from_current(runner::HistoryChecker::new(plan.workload, &plan.objectives, plan.initial, described))
+    }
+
+    pub fn of_folder(folder: &Path) -> Terms {
+        Terms::from_current(runner::HistoryChecker::of_folder(&REGISTRY, folder))
+    }
+
+    pub fn check_events(&self, events: &Events, question: &Question) -> Result<Report, Refusal> {
+        self.current().check_events(events, question)
+    }
+
+    pub fn check(&self, history: &History, model: &Model, options: &Options) -> Report {
+        self.current().check(history, model, options)
+    }
+
+    pub fn hides_values(&self, history: &History) -> bool {
+        self.current().hides_values(history)
+    }
+
+    fn from_current(
+        runner::HistoryChecker { initial, described, workload, model, .. }: runner::HistoryChecker,
+    ) -> Terms {
+        Terms { initial, described, workload, model }
+    }
+
+    fn current(&self) -> runner::HistoryChecker {
+        let (mut current, Terms { initial, described, workload, model }) =
+            (runner::HistoryChecker::default(), self.clone());
+        (current.initial, current.described, current.workload, current.model) = (initial, described, workload, model);
+        current
+    }
+}
+
+pub fn step_names(folder: &Path) -> Vec<String> {
+    runner::analysis::step_names(&REGISTRY, folder)
+}
+
+pub(crate) mod compare_aliases {
+    pub use crate::compare::BaselineRuns as KeptRuns;
+}
+
+pub mod judge {
+    use report::Results;
+    use runner::analysis;
+
+    use crate::{Folder, REGISTRY, RunError};
+
+    pub fn judge(folder: &Folder) -> Result<Results, RunError> {
+        analysis::write_reports(&REGISTRY, folder)
+    }
+
+    pub fn missing_evidence(path: &std::path::Path) -> Option<String> {
+        analysis::missing_evidence(&REGISTRY, path)
+    }
+
+    pub fn results_of(folder: &Folder) -> Result<Results, RunError> {
+        analysis::results(&REGISTRY, folder)
+    }
+
+    pub fn measurement_of(folder: &Folder) -> Result<measure::Measurement, RunError> {
+        analysis::measurement(&REGISTRY, folder)
+    }
+}
+
+pub mod hunt {
+    pub use reference_system::ObjectWorkload as Asking;
+    pub use runner::machine::{process_cpu, thread_cpu};
+    pub use simulated_backend::search::{SearchResult as Bag, SimulationSearch as Hunt};
+}
+
+pub mod proxy {
+    pub use ::proxy::{MAX_CONNECTIONS as MOST_CONNECTIONS, Proxy, ServerStats as Served};
+}
+
+pub mod url {
+    pub use url_load::{
+        LoadConfig as Order, LoadOutcome as Outcome, LoadTarget as Target, basic_authorization, redacted,
+        run_load as rush,
+    };
+}
+
+pub mod trail {
+    pub use virtual_backend::checkpoints::{Checkpoints as Trail, FILE, RunDifference as Likeness};
+}
+
+pub mod threads {
+    pub use runner::threads::{generator, too_many};
+
+    use super::plan::TestbedKind;
+
+    pub fn check(
+        client: &::plan::Table<'_>,
+        settings: &mut load::Settings,
+        generator: &dyn workload::Generator,
+        testbed: TestbedKind,
+    ) {
+        let virtual_time = matches!(testbed, TestbedKind::Simulated | TestbedKind::Virtual);
+        runner::threads::check(client, settings, generator, virtual_time);
+    }
+}
+
+/// The released `carry_out` took a journal that nobody outside this crate could name or obtain.
+mod journal {
+    pub struct Journal<'a>(pub(super) std::convert::Infallible, std::marker::PhantomData<&'a ()>);
+
+    pub fn carry_out(_: &mut super::Plan, _: &crate::Stop, journal: &mut Journal<'_>) -> Result<(), crate::RunError> {
+        match journal.0 {}
+    }
+}
+
+pub mod simulated {
+    pub use simulated_backend::{NAME, SimulatedBackend as Surroundings};
+
+    pub use super::journal::carry_out;
+}
+
+pub mod traced {
+    pub use virtual_backend::{NAME, VirtualBackend as Surroundings, try_here};
+
+    pub use super::journal::carry_out;
+
+    pub mod hunt {
+        pub use crate::search::{FinishedRun as Ran, ShrinkStep as Step, VirtualSearch as Hunt};
+    }
+}

@@ -1,0 +1,72 @@
+//! The driver for `client.kind = "http"`: operations become requests by the plan's templates.
+
+use std::sync::Arc;
+
+use history::Function;
+use plan::Table;
+use proto::client::Client;
+use sut::{Driver, DriverKind, Servers, TlsSettings, WorkloadNeeds};
+
+use self::exchange::OwnExchange;
+use self::tls::Trust;
+use crate::http_client::HttpClient;
+use crate::http_template::{TemplateExchange, Templates};
+use crate::steps::{self, StepExchange};
+
+mod exchange;
+mod reference;
+mod tls;
+
+pub use reference::MATCH_FIELDS;
+
+/// The registry entry.
+pub const DRIVER: DriverKind = DriverKind::new("http", reference::sections, |client, https| {
+    Some(Arc::new(HttpDriver { templates: Templates::from_plan(client), trust: Trust::from_plan(client, https) }))
+});
+
+struct HttpDriver {
+    templates: Templates,
+    /// Set if clients use TLS.
+    trust: Option<Trust>,
+}
+
+impl Driver for HttpDriver {
+    fn client(&self, group: u32, servers: &Servers<'_>) -> Box<dyn Client> {
+        let steps = StepExchange::at_site(servers.hosts.clone(), servers.site);
+        let templates =
+            TemplateExchange::new(self.templates.clone(), servers.hosts.clone(), servers.site.prefix.clone());
+        Box::new(HttpClient::new(servers.hosts.len(), OwnExchange { templates: templates.of_process(group), steps }))
+    }
+
+    fn functions(&self) -> Vec<Function> {
+        self.templates.functions()
+    }
+
+    fn check_client(&self, client: &Table<'_>, needs: &WorkloadNeeds<'_>) {
+        // The steps of scenarios define their own requests.
+        if needs.functions.iter().all(|function| steps::is_step(*function)) {
+            return;
+        }
+        if !client.is_present() {
+            let help = "add `[client]` with `kind = \"http\"` and templates for `get` and `put`";
+            return client.error("kind", "a system of one's own needs a client", help);
+        }
+        self.templates.check(client, needs.object, needs.functions, needs.one_key);
+    }
+
+    fn is_user_defined(&self) -> bool {
+        true
+    }
+
+    fn default_target(&self) -> Option<&'static str> {
+        Some("any")
+    }
+
+    fn uses_tls(&self) -> bool {
+        self.trust.is_some()
+    }
+
+    fn tls(&self, servers: &Servers<'_>) -> Option<TlsSettings> {
+        Some(self.trust.as_ref()?.of(servers.hosts.clone()))
+    }
+}

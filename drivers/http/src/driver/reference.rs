@@ -1,0 +1,138 @@
+//! The reference of the HTTP driver's settings, from which the manual is generated.
+
+use std::sync::LazyLock;
+
+use plan::reference::{Field, Section, field};
+
+use crate::http_template;
+
+pub(super) fn sections() -> Vec<Section> {
+    vec![CLIENT, template(), CLASSIFY]
+}
+
+/// The keys of a [`ResponseMatch`](crate::ResponseMatch).
+pub const MATCH_FIELDS: &[Field] = &[STATUS, TEXT, JSON];
+
+const CLIENT: Section = Section {
+    path: "client",
+    when: Some(("kind", "http")),
+    about: "The client of your own system: a template for each function that the workload asks (`assize list workloads`).",
+    fields: &[
+        field("kind", "`http`", "`\"http\"`", "how it is asked"),
+        field("tls", "`true` or `false`", "`true` with `https://` endpoints", "whether to use TLS"),
+        field("ca", "a file", "this machine's", "the certificates to trust (PEM); a node's own certificate works too"),
+        field("insecure", "`true` or `false`", "`false`", "accepts any certificate"),
+        field(
+            "get",
+            "a section",
+            "none",
+            "reads a register; `read` is the same, and reads sets, counters and accounts",
+        ),
+        field("put", "a section", "none", "writes a register; `write` is the same"),
+        field("cas", "a section", "none", "writes a register if it holds what is expected"),
+        field("txn", "a section", "none", "does several reads and writes as one"),
+        field("add", "a section", "none", "puts an element into a set, or adds to a counter"),
+        field("enqueue", "a section", "none", "puts a value into a queue"),
+        field("dequeue", "a section", "none", "takes a value out of a queue"),
+        field("drain", "a section", "none", "takes all values out of a queue; without it, they are dequeued"),
+        field("acquire", "a section", "none", "takes a lock"),
+        field("release", "a section", "none", "gives a lock back"),
+        field("send", "a section", "none", "appends a value to a log"),
+        field("poll", "a section", "none", "reads logs from an offset on"),
+        field("commit", "a section", "none", "commits the offset of a consumer"),
+        field("transfer", "a section", "none", "moves money between accounts"),
+        field("generate", "a section", "none", "asks for a new id"),
+    ],
+};
+
+/// One function of the plan's client, with an example of each.
+fn template() -> Section {
+    static ABOUT: LazyLock<String> = LazyLock::new(|| TEMPLATE_ABOUT.replace("EXAMPLES", &http_template::examples()));
+    Section { path: "client.get", when: None, about: &ABOUT, fields: TEMPLATE }
+}
+
+const TEMPLATE_ABOUT: &str = "How your own system is asked; the same for every other function. Only what the workload asks for is needed. Each can be a line \
+    of `[client]`:\n\n```toml\nEXAMPLES```\n\n\
+    These are filled in, in the path, the headers and the body:\n\n\
+    | place | |\n| --- | --- |\n\
+    | `{key}` | which register, set, counter, queue, lock or log, with a prefix that is the run's own |\n\
+    | `{value}` | what is written, added, enqueued or sent. Of a transaction, a transfer, a poll or a commit, all of it as JSON: `[[\"append\",\"r1-7\",12],[\"r\",\"r1-9\",null]]` |\n\
+    | `{expected}` | what a compare-and-set wants to find; if that is nothing, it is empty, or `null` outside quotes |\n\
+    | `{from}`, `{to}`, `{amount}` | of a transfer. Accounts are numbered from 0, and the system has them from the start |\n\
+    | `{offset}` | from where on a log is polled, or how far a consumer has come. Logs are polled in turn |\n\
+    | `{token}` | what the process was answered when it last acquired a lock |\n\
+    | `{process}` | who asks. A process that holds a lock and gets no answer goes on under another name |\n\n\
+    In a JSON body, a place outside quotes takes a whole value: `{\"value\": {value}}`. In text, a number is followed by dots up to \
+    `workload.value_size` if that is more than 16 bytes.\n\n\
+    Answers may hold a value as a number or as text, alone or in JSON:\n\n\
+    | function | answer | an empty answer, `null`, or a status in `missing` |\n| --- | --- | --- |\n\
+    | `get`, `dequeue` | the value | there is none |\n\
+    | `read` of a set, `drain` | a list of values | there are none |\n\
+    | `read` of a counter | a whole number | 0 |\n\
+    | `read` of a bank | an object of balances, or a list of `[account, balance]` | not understood |\n\
+    | `acquire` | the fencing token, a whole number | not understood |\n\
+    | `txn` | the steps that were asked, with what was read in the place of `null` | not understood |\n\
+    | `send` | the offset | it is not known |\n\
+    | `poll` | a list of `[offset, value]`; without `{key}`, an object of them by log | there are none |\n\
+    | `generate` | the id | not understood |\n\
+    | all others | anything | |\n\n\
+    Without `drain`, what is left in queues at the end is dequeued until they are empty. An answer that is not understood is never taken for another \
+    value: its outcome is unknown (of a read: `fail`), and so is the verdict, which says what was expected.\n\n\
+    An empty body means that there is no value only if the answer has `Content-Length: 0`. Without it, the server may have been killed before it sent the body.\n\n\
+    A read is asked again if the server closes a kept connection instead of answering. A write may have happened then, so it ends as `info`.";
+
+const STATUS: Field = field("status", "list of numbers", "any", "the response has one of these statuses");
+const TEXT: Field = field("text", "text", "any", "its body contains this text");
+const JSON: Field = field(
+    "json",
+    "a table",
+    "any",
+    "its body is JSON with these values, by JSON pointer; `\"null\"` also matches a value that is left out",
+);
+
+const CLASSIFY: Section = Section {
+    path: "client.get.classify[]",
+    when: None,
+    about: "For servers that report errors in the body. The first rule that matches decides; if none does, the status lists do.\n\n\
+        ```toml\n[client.cas]\nrequest = \"POST /kv/{key}\"\nbody = '{\"from\": {expected}, \"to\": {value}}'\nclassify = [\n  \
+        { json = { \"/swapped\" = false }, outcome = \"precondition-failed\" },\n  \
+        { status = [500], text = \"no quorum\", outcome = \"fail\" },\n]\n```",
+    fields: &[
+        STATUS,
+        TEXT,
+        JSON,
+        field(
+            "outcome",
+            "`ok`, `missing`, `fail`, `precondition-failed`, `no-leader` or `info`",
+            "required",
+            "it happened; there is no value; it certainly did not happen; it did not, because the key held another value or the lock was taken; it did not, because only the leader serves it; nobody knows",
+        ),
+    ],
+};
+
+const TEMPLATE: &[Field] = &[
+    field("request", "text", "required", "method and path: `GET /kv/{key}`"),
+    field("body", "text", "empty", "the body; JSON is announced as `Content-Type: application/json`"),
+    field(
+        "headers",
+        "list of texts",
+        "none",
+        "further header lines; `Host: name` replaces the address as the plan has it",
+    ),
+    field("ok", "list of numbers", "`[200, 201, 204]`", "statuses that say that it happened"),
+    field(
+        "fail",
+        "list of numbers",
+        "none",
+        "statuses that say that it certainly did not. Of `cas`, 409 and 412 also say that the key held another value",
+    ),
+    field("classify", "list of tables", "none", "rules that decide the outcome by the body: see below"),
+    field("missing", "list of numbers", "none", "statuses that say that there is nothing: no such key, an empty queue"),
+    field("json", "text", "the body is the value", "JSON pointer to the value in the answer: `/value`"),
+    field(
+        "items",
+        "list of texts",
+        "the elements are the values",
+        "of a list of objects, where in each the value stands: `[\"/id\"]`, `[\"/id\", \"/balance\"]`, `[\"/offset\", \"/value\"]`",
+    ),
+];

@@ -1,0 +1,213 @@
+//! What systems answer, as histories have it: servers write the same thing in many ways, and judges
+//! know one.
+//!
+//! | object and function | what is expected | nothing means |
+//! | --- | --- | --- |
+//! | `dequeue` | the value | the queue is empty |
+//! | `drain`, `read` of a set | a list of values | there are none |
+//! | `read` of a counter | a whole number | 0 |
+//! | `read` of a bank | an object of balances, or a list of `[account, balance]` | |
+//! | `acquire` | the fencing token, a whole number | |
+//! | `generate` | the id, a number or a text | |
+//! | `txn` | the steps that were asked, with what was read | |
+//! | `send` | the offset | it is not known |
+//! | `poll` | a list of `[offset, value]`; of several logs, an object of such lists | there are none |
+//! | everything else | | it happened |
+
+use history::{Datum, Function, Invocation};
+
+use crate::parts::Parts;
+
+/// What came of an operation that happened, from what was found in the answer.
+///
+/// # Errors
+/// What was expected, if it is something else.
+pub(super) fn answer(asked: &Parts<'_>, one_log: bool, found: &Datum) -> Result<Datum, String> {
+    let found = &numbered(found);
+    let value = match (asked.asked.object, asked.asked.request.function) {
+        (_, Function::Dequeue) => Some(found).filter(|found| is_single(found) || found.is_nil()).cloned(),
+        (_, Function::Drain) | ("set", Function::Read) => values(found),
+        ("counter", Function::Read) if found.is_nil() => Some(0i64.into()),
+        ("counter", Function::Read) | (_, Function::Acquire) => found.integer().map(Datum::from),
+        ("bank", Function::Read) => balances(found),
+        (_, Function::Generate) => Some(found).filter(|found| is_single(found)).cloned(),
+        (_, Function::Txn) => transaction(asked, found),
+        (_, Function::Send) => sent(asked, found),
+        (_, Function::Poll) => polled(asked, one_log, found),
+        _ => Some(Datum::Nil),
+    };
+    value.ok_or_else(|| format!("expected {}, not {}", expected(asked, one_log), told(found)))
+}
+
+/// The same for a client program, which answers with the values of a history.
+///
+/// # Errors
+/// What was expected, if it is something else.
+pub fn history_value(asked: &Invocation, found: &Datum) -> Result<Datum, String> {
+    let parts = Parts::of(asked, "");
+    let wrong = |expected: &str| Err(format!("expected {expected}, not {}", told(found)));
+    let step = |name: &str| match found.items() {
+        [step] if step.items().first().and_then(Datum::text) == Some(name) => &step.items()[1..],
+        _ => &[][..],
+    };
+    let is_write = |step: &Datum| step.items().first().and_then(Datum::text) != Some("r");
+    match (asked.object, asked.request.function) {
+        // There is nothing to report of a transaction without reads.
+        (_, Function::Txn) if found.is_nil() && asked.body.items().iter().all(is_write) => Ok(Datum::Nil),
+        (_, Function::Send | Function::Poll | Function::Assign) if found.is_nil() => match asked.request.function {
+            Function::Poll => answer(&parts, false, found),
+            _ => Ok(Datum::Nil),
+        },
+        (_, Function::Send) => match step("send") {
+            [_, Datum::List(record)] if record.len() == 2 => answer(&parts, true, &record[0]),
+            [_, value] if is_single(value) => Ok(Datum::Nil),
+            _ => wrong("`[[\"send\", log, [offset, value]]]`"),
+        },
+        (_, Function::Poll) => match step("poll") {
+            [logs] => answer(&parts, false, logs),
+            _ => wrong("`[[\"poll\", {log: [[offset, value], ...]}]]`"),
+        },
+        (_, Function::Assign) if matches!(found, Datum::Map(_)) || *found == asked.body => Ok(found.clone()),
+        (_, Function::Assign) => wrong("the committed offset of each log"),
+        // An id may be any value.
+        (_, Function::Generate) if !found.is_nil() => Ok(found.clone()),
+        ("set" | "counter" | "bank", Function::Read) => answer(&parts, false, found),
+        (_, Function::Read) => match numbered(found) {
+            value @ (Datum::Nil | Datum::Integer(0..)) => Ok(value),
+            _ => wrong("a value that was written, or `null`"),
+        },
+        _ => answer(&parts, false, found),
+    }
+}
+
+/// Whether an answer says more than that it happened.
+pub(super) fn has_value(function: Function) -> bool {
+    use Function::{Acquire, Dequeue, Drain, Generate, Poll, Read, Send, Txn};
+    matches!(function, Read | Dequeue | Drain | Acquire | Generate | Txn | Send | Poll)
+}
+
+fn expected(asked: &Parts<'_>, one_log: bool) -> &'static str {
+    match (asked.asked.object, asked.asked.request.function) {
+        (_, Function::Dequeue) => "a value or nothing",
+        (_, Function::Drain) | ("set", _) => "a list of values",
+        (_, Function::Acquire) => "a fencing token, which is a whole number",
+        ("bank", _) => "a whole number for each account",
+        (_, Function::Generate) => "an id",
+        (_, Function::Txn) => "the steps of the transaction with what was read",
+        (_, Function::Send) => "an offset",
+        (_, Function::Poll) if one_log => "a list of `[offset, value]`",
+        (_, Function::Poll) => "a list of `[offset, value]` for each log",
+        _ => "a whole number",
+    }
+}
+
+/// A value in a message: not the whole page that a server may have sent.
+pub(super) fn told(found: &Datum) -> String {
+    const LONGEST: usize = 80;
+    let text = if found.is_nil() { "nothing".to_string() } else { format!("`{found}`") };
+    match text.char_indices().nth(LONGEST) {
+        Some((end, _)) => format!("{}...`", &text[..end]),
+        None => text,
+    }
+}
+
+/// Numbers that were written as texts or with a fraction of zero are numbers. A text that is not
+/// written as a number would be (`007`) stays one.
+fn numbered(found: &Datum) -> Datum {
+    /// Beyond this, a float may stand for several whole numbers.
+    const EXACT: f64 = (1_u64 << 53) as f64;
+    match found {
+        Datum::Text(text) => match text.parse::<i64>() {
+            Ok(number) if number.to_string() == **text => number.into(),
+            _ => found.clone(),
+        },
+        Datum::Word(word) => match word.parse::<f64>() {
+            Ok(float) if float.fract() == 0.0 && float.abs() < EXACT => Datum::Integer(float as i64),
+            _ => found.clone(),
+        },
+        Datum::List(items) => Datum::list(items.iter().map(numbered)),
+        Datum::Map(pairs) => Datum::map(pairs.iter().map(|(key, value)| (key.clone(), numbered(value)))),
+        Datum::Nil | Datum::Integer(_) => found.clone(),
+    }
+}
+
+/// Whether it is a number or a word. A page of HTML is none.
+fn is_single(found: &Datum) -> bool {
+    match found {
+        Datum::Integer(_) | Datum::Word(_) => true,
+        Datum::Text(text) => !text.is_empty() && !text.contains(|c: char| c.is_whitespace() || c == '<'),
+        Datum::Nil | Datum::List(_) | Datum::Map(_) => false,
+    }
+}
+
+fn values(found: &Datum) -> Option<Datum> {
+    match found {
+        Datum::Nil => Some(Datum::list([])),
+        Datum::List(items) => items.iter().all(is_single).then(|| found.clone()),
+        _ => None,
+    }
+}
+
+fn balances(found: &Datum) -> Option<Datum> {
+    let pairs: Option<Vec<(Datum, Datum)>> = match found {
+        Datum::Map(pairs) => Some(pairs.to_vec()),
+        Datum::List(items) => items.iter().map(pair).collect(),
+        _ => None,
+    };
+    let whole =
+        |pairs: &Vec<(Datum, Datum)>| !pairs.is_empty() && pairs.iter().all(|(_, balance)| balance.integer().is_some());
+    pairs.filter(whole).map(Datum::map)
+}
+
+fn pair(item: &Datum) -> Option<(Datum, Datum)> {
+    let [first, second] = item.items() else { return None };
+    Some((first.clone(), second.clone()))
+}
+
+/// The steps as they were asked: of the answer, what was read.
+fn transaction(asked: &Parts<'_>, found: &Datum) -> Option<Datum> {
+    let (steps, answers) = (asked.asked.body.items(), found.items());
+    let step = |(step, answer): (&Datum, &Datum)| {
+        let ([function, key, _], [same, its, value]) = (step.items(), answer.items()) else { return None };
+        let is_same = function == same && *its == numbered(&asked.name(key));
+        let reads = function.text() == Some("r");
+        let is_number = |value: &Datum| value.integer().is_some();
+        let is_value =
+            value.is_nil() || is_number(value) || matches!(value, Datum::List(items) if items.iter().all(is_number));
+        (is_same && (is_value || !reads))
+            .then(|| if reads { [function.clone(), key.clone(), value.clone()].into() } else { step.clone() })
+    };
+    let told: Option<Vec<Datum>> = steps.iter().zip(answers).map(step).collect();
+    told.filter(|told| told.len() == steps.len() && steps.len() == answers.len()).map(Datum::list)
+}
+
+fn sent(asked: &Parts<'_>, found: &Datum) -> Option<Datum> {
+    let (log, value) = asked.log()?;
+    let record = match found {
+        Datum::Nil => value,
+        Datum::Integer(_) => [found.clone(), value].into(),
+        _ => return None,
+    };
+    Some([["send".into(), log, record].into()].into())
+}
+
+fn polled(asked: &Parts<'_>, one_log: bool, found: &Datum) -> Option<Datum> {
+    let logs = if one_log {
+        Datum::map([(asked.log()?.0, records(found)?)])
+    } else {
+        let of = |name: &Datum| asked.logs().iter().find(|(log, _)| numbered(&asked.name(log)) == numbered(name));
+        let pairs: Option<Vec<(Datum, Datum)>> =
+            found.pairs().iter().map(|(name, found)| Some((of(name)?.0.clone(), records(found)?))).collect();
+        Datum::map(pairs.filter(|_| matches!(found, Datum::Map(_) | Datum::Nil))?)
+    };
+    Some([["poll".into(), logs].into()].into())
+}
+
+fn records(found: &Datum) -> Option<Datum> {
+    let is_record = |record: &Datum| matches!(record.items(), [Datum::Integer(_), value] if is_single(value));
+    match found {
+        Datum::Nil => Some(Datum::list([])),
+        Datum::List(items) => items.iter().all(is_record).then(|| found.clone()),
+        _ => None,
+    }
+}

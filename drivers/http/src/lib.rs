@@ -1,0 +1,24 @@
+//! The HTTP driver, and the HTTP/1.x code that other drivers and the proxy share.
+//!
+//! - [`DRIVER`]: the registry entry of `client.kind = "http"`.
+//! - [`http_template`]: requests from the plan's templates; [`steps`]: those of scenarios.
+//! - [`http_client`]: a sans-IO client for any [`Exchange`](http_client::Exchange).
+//! - [`http`], [`http_request`]: parsers of responses and requests.
+//! - [`probe`]: single requests beside the load; [`text`]: keys and values as text.
+
+#![forbid(unsafe_code)]
+
+mod driver;
+pub mod http;
+pub mod http_client;
+mod http_match;
+pub mod http_request;
+pub mod http_template;
+mod parts;
+pub mod probe;
+pub mod steps;
+mod template;
+pub mod text;
+
+pub use driver::{DRIVER, MATCH_FIELDS};
+pub use http_match::ResponseMatch;

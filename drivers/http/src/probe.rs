@@ -1,0 +1,43 @@
+//! HTTP requests beside the load, such as health checks.
+
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use sut::Probe;
+
+use crate::http::{self, Circumstances, Response};
+
+/// One HTTP exchange as a probe. `read` gets the whole response, whatever its status.
+pub fn request<T>(
+    address: SocketAddr,
+    method: &str,
+    path: &str,
+    body: &[u8],
+    limit: Duration,
+    read: impl Fn(Response) -> Result<T, String> + Send + 'static,
+) -> Probe<T> {
+    let mut request = Vec::new();
+    http::put_request(&mut request, method, path, &address.to_string(), "Connection: close\r\n", body);
+    let head = method == "HEAD";
+    Probe::new(address, request, limit, move |bytes, ended| {
+        let answer = http::read_answer(bytes, Circumstances { head, ended }).transpose()?;
+        Some(answer.and_then(|(response, _)| read(response)))
+    })
+}
+
+/// Sends one request and waits at most `limit` for the whole response.
+///
+/// # Errors
+/// Why there is no response, as a lower-case fragment.
+pub fn exchange(
+    address: SocketAddr,
+    method: &str,
+    path: &str,
+    body: &[u8],
+    limit: Duration,
+) -> Result<Response, String> {
+    request(address, method, path, body, limit, Ok).send()
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,69 @@
+use std::io::{Read, Write};
+use std::net::{TcpListener, TcpStream};
+
+use super::*;
+
+const LIMIT: Duration = Duration::from_secs(5);
+
+fn status_of(address: SocketAddr) -> Probe<u16> {
+    request(address, "GET", "/health", b"", LIMIT, |response| Ok(response.status))
+}
+
+fn nobody() -> SocketAddr {
+    "127.0.0.1:1".parse().unwrap()
+}
+
+/// A server for one connection: it sends these pieces once it is asked, then ends the connection.
+fn server(pieces: &'static [&'static str]) -> SocketAddr {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let address = listener.local_addr().unwrap();
+    std::thread::spawn(move || {
+        let (mut stream, _) = listener.accept().unwrap();
+        stream.set_nodelay(true).unwrap();
+        let mut asked = Vec::new();
+        while !asked.ends_with(b"\r\n\r\n") {
+            let mut byte = [0];
+            stream.read_exact(&mut byte).unwrap();
+            asked.extend(byte);
+        }
+        for piece in pieces {
+            stream.write_all(piece.as_bytes()).unwrap();
+            std::thread::sleep(Duration::from_millis(5));
+        }
+    });
+    address
+}
+
+#[test]
+fn an_answer_may_come_in_pieces() {
+    let answer = b"HTTP/1.1 204 No Content\r\n\r\n";
+    let probe = status_of(nobody()).and_then(|status| if status < 300 { Ok(()) } else { Err("not yet".into()) });
+    for cut in 0..answer.len() {
+        assert_eq!(probe.read(&answer[..cut], false), None, "after {cut} bytes");
+    }
+    assert_eq!(probe.read(answer, false), Some(Ok(())));
+    assert_eq!(probe.read(b"HTTP/1.1 503 No\r\nContent-Length: 0\r\n\r\n", false), Some(Err("not yet".into())));
+    assert_eq!(status_of(server(&["HTTP/1.1 2", "00 OK\r\nContent-Length: 2\r\n\r\no", "k"])).send(), Ok(200));
+}
+
+#[test]
+fn an_answer_that_breaks_off_is_an_error() {
+    let broken_off = |address| Err(format!("{address} closed the connection in the middle of its answer"));
+    assert_eq!(status_of(nobody()).read(b"HTTP/1.1 200 OK\r\n", true), Some(broken_off(nobody())));
+    let address = server(&["HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\no"]);
+    assert_eq!(status_of(address).send(), broken_off(address));
+}
+
+#[test]
+fn an_open_port_is_answer_enough_where_nothing_is_asked() {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let probe = Probe::open_port(listener.local_addr().unwrap(), LIMIT);
+    assert!(probe.request.is_empty());
+    assert_eq!(probe.read(&[], false), Some(Ok(())));
+    assert_eq!(probe.send(), Ok(()), "the listener never says a word");
+    // The port of a connected client is taken, and nobody listens on it.
+    let client = TcpStream::connect(probe.address).unwrap();
+    let closed = client.local_addr().unwrap();
+    let refused = Probe::open_port(closed, LIMIT).send().unwrap_err();
+    assert!(refused.starts_with(&format!("{closed} does not answer: ")), "{refused}");
+}

@@ -1,0 +1,297 @@
+//! Operations as Maelstrom's requests, and its replies as answers.
+
+use history::{Answer, Completion, Datum, ErrorKind, Function, Invocation, NIL};
+
+/// A workload of Maelstrom: which requests its nodes know.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum MaelstromWorkload {
+    /// A text comes back.
+    Echo,
+    /// Ids are given out.
+    UniqueIds,
+    /// A message reaches every node.
+    Broadcast,
+    /// A set that only grows.
+    GSet,
+    /// A counter that only grows.
+    GCounter,
+    /// A counter that grows and shrinks.
+    PnCounter,
+    /// Registers with compare-and-set.
+    LinKv,
+    /// Transactions over lists.
+    TxnListAppend,
+    /// Transactions over registers.
+    TxnRwRegister,
+    /// Logs.
+    Kafka,
+}
+
+impl MaelstromWorkload {
+    /// Maelstrom's names.
+    pub const NAMES: &[(&str, MaelstromWorkload)] = &[
+        ("echo", MaelstromWorkload::Echo),
+        ("unique-ids", MaelstromWorkload::UniqueIds),
+        ("broadcast", MaelstromWorkload::Broadcast),
+        ("g-set", MaelstromWorkload::GSet),
+        ("g-counter", MaelstromWorkload::GCounter),
+        ("pn-counter", MaelstromWorkload::PnCounter),
+        ("lin-kv", MaelstromWorkload::LinKv),
+        ("txn-list-append", MaelstromWorkload::TxnListAppend),
+        ("txn-rw-register", MaelstromWorkload::TxnRwRegister),
+        ("kafka", MaelstromWorkload::Kafka),
+    ];
+
+    /// Maelstrom's name.
+    pub fn name(self) -> &'static str {
+        MaelstromWorkload::NAMES.iter().find(|(_, dialect)| *dialect == self).map_or("", |(name, _)| name)
+    }
+
+    /// The workload (`workload.kind`) that asks for it.
+    pub fn workload(self) -> &'static str {
+        match self {
+            MaelstromWorkload::Echo | MaelstromWorkload::UniqueIds => "unique-ids",
+            MaelstromWorkload::Broadcast | MaelstromWorkload::GSet => "set-full",
+            MaelstromWorkload::GCounter | MaelstromWorkload::PnCounter => "pn-counter",
+            MaelstromWorkload::LinKv => "cas-register",
+            MaelstromWorkload::TxnListAppend => "list-append",
+            MaelstromWorkload::TxnRwRegister => "rw-register",
+            MaelstromWorkload::Kafka => "kafka",
+        }
+    }
+
+    pub(super) fn functions(self) -> &'static [Function] {
+        match self {
+            MaelstromWorkload::Echo | MaelstromWorkload::UniqueIds => &[Function::Generate],
+            MaelstromWorkload::Broadcast
+            | MaelstromWorkload::GSet
+            | MaelstromWorkload::GCounter
+            | MaelstromWorkload::PnCounter => &[Function::Add, Function::Read],
+            MaelstromWorkload::LinKv => Function::OF_REGISTERS,
+            MaelstromWorkload::TxnListAppend | MaelstromWorkload::TxnRwRegister => &[Function::Txn],
+            MaelstromWorkload::Kafka => &[Function::Send, Function::Poll, Function::Commit, Function::Assign],
+        }
+    }
+
+    /// The fields of the request beside `msg_id`; `None` if nodes of this dialect do not know such
+    /// an operation, or it cannot succeed. No two requests have the same client and number.
+    pub(super) fn request(
+        self,
+        asked: &Invocation,
+        (client, number): (u32, i64),
+    ) -> Option<Vec<(&'static str, Datum)>> {
+        let (function, value) = (asked.request.function, asked.value());
+        let kind = |name: &str| ("type", Datum::from(name));
+        Some(match (self, function) {
+            (MaelstromWorkload::Echo, Function::Generate) => {
+                // The replies are checked as ids, so the texts must differ.
+                vec![kind("echo"), ("echo", format!("Please echo {number} for client {client}").as_str().into())]
+            }
+            (MaelstromWorkload::UniqueIds, Function::Generate) => vec![kind("generate")],
+            (MaelstromWorkload::Broadcast, Function::Add) => vec![kind("broadcast"), ("message", value)],
+            (MaelstromWorkload::GSet, Function::Add) => vec![kind("add"), ("element", value)],
+            (MaelstromWorkload::GCounter | MaelstromWorkload::PnCounter, Function::Add) => {
+                vec![kind("add"), ("delta", value)]
+            }
+            (MaelstromWorkload::LinKv, Function::Read) => vec![kind("read"), ("key", asked.request.key.into())],
+            (MaelstromWorkload::LinKv, Function::Write) => {
+                vec![kind("write"), ("key", asked.request.key.into()), ("value", value)]
+            }
+            // There is no way to ask for the first write.
+            (MaelstromWorkload::LinKv, Function::Cas) if asked.request.expected == NIL => return None,
+            (MaelstromWorkload::LinKv, Function::Cas) => {
+                let [from, to] = [0, 1].map(|place| value.items().get(place).cloned().unwrap_or_default());
+                vec![kind("cas"), ("key", asked.request.key.into()), ("from", from), ("to", to)]
+            }
+            (_, Function::Read) => vec![kind("read")],
+            (MaelstromWorkload::TxnListAppend | MaelstromWorkload::TxnRwRegister, Function::Txn) => {
+                vec![kind("txn"), ("txn", value)]
+            }
+            (MaelstromWorkload::Kafka, Function::Send) => {
+                let [log, value] = [1, 2].map(|place| value.items().first()?.items().get(place).cloned());
+                vec![kind("send"), ("key", named(&log?)), ("msg", value?)]
+            }
+            (MaelstromWorkload::Kafka, Function::Poll) => {
+                let positions = value.items().first()?.items().get(1)?.clone();
+                let from = positions.pairs().iter().map(|(log, at)| (named(log), at.clone()));
+                vec![kind("poll"), ("offsets", Datum::Map(from.collect()))]
+            }
+            (MaelstromWorkload::Kafka, Function::Commit) => {
+                // What counts is the last offset that was processed.
+                let last =
+                    value.pairs().iter().map(|(log, at)| (named(log), Datum::from(at.integer().unwrap_or(1) - 1)));
+                vec![kind("commit_offsets"), ("offsets", Datum::Map(last.collect()))]
+            }
+            (MaelstromWorkload::Kafka, Function::Assign) => {
+                vec![kind("list_committed_offsets"), ("keys", Datum::list(value.items().iter().map(named)))]
+            }
+            _ => return None,
+        })
+    }
+
+    /// What a reply says of an operation.
+    pub(super) fn answer(self, asked: &Invocation, reply: &Datum) -> Answer {
+        let kind = reply.get("type").and_then(Datum::text).unwrap_or_default();
+        if kind == "error" {
+            return error(self, asked, reply);
+        }
+        let function = asked.request.function;
+        let given = |name: &str| reply.get(name).cloned().ok_or(name.to_string());
+        let value = match (self, function) {
+            (MaelstromWorkload::Echo, _) => given("echo"),
+            (MaelstromWorkload::UniqueIds, _) => given("id"),
+            // An empty set may come as nothing.
+            (MaelstromWorkload::Broadcast, Function::Read) => given("messages").map(listed),
+            (MaelstromWorkload::GSet, Function::Read) => given("value").map(listed),
+            (MaelstromWorkload::TxnListAppend | MaelstromWorkload::TxnRwRegister, _) => given("txn"),
+            (MaelstromWorkload::Kafka, Function::Send) => given("offset").map(|offset| sent(asked, offset)),
+            (MaelstromWorkload::Kafka, Function::Poll) => given("msgs").map(|found| polled(&found)),
+            (MaelstromWorkload::Kafka, Function::Assign) => given("offsets").map(|found| by_log(&found, Datum::clone)),
+            (_, Function::Read) => given("value"),
+            _ => Ok(Datum::Nil),
+        };
+        match value {
+            Ok(value) => Answer::ok(value),
+            Err(missing) => {
+                let text = format!("`{kind}` came without `{missing}`");
+                Answer { completion: Completion::info(ErrorKind::Malformed), body: text.as_str().into() }
+            }
+        }
+    }
+}
+
+/// Logs have texts as names there.
+fn named(log: &Datum) -> Datum {
+    match log {
+        Datum::Integer(log) => log.to_string().as_str().into(),
+        other => other.clone(),
+    }
+}
+
+fn unnamed(log: &Datum) -> Datum {
+    log.text().and_then(|text| text.parse::<i64>().ok()).map_or_else(|| log.clone(), Datum::from)
+}
+
+fn listed(value: Datum) -> Datum {
+    if value.is_nil() { Datum::list([]) } else { value }
+}
+
+/// `[["send", log, [offset, value]]]`.
+fn sent(asked: &Invocation, offset: Datum) -> Datum {
+    let value = asked.value();
+    let step = value.items().first().map(Datum::items).unwrap_or_default();
+    let [log, value] = [1, 2].map(|place| step.get(place).cloned().unwrap_or_default());
+    Datum::list([["send".into(), log, [offset, value].into()].into()])
+}
+
+/// `[["poll", {log: [[offset, value], ...]}]]`.
+fn polled(found: &Datum) -> Datum {
+    // An empty list may come as nothing.
+    Datum::list([["poll".into(), by_log(found, |records| listed(records.clone()))].into()])
+}
+
+/// A map of logs, by their names here.
+fn by_log(found: &Datum, told: impl Fn(&Datum) -> Datum) -> Datum {
+    Datum::Map(found.pairs().iter().map(|(log, value)| (unnamed(log), told(value))).collect())
+}
+
+/// An error: its number says whether the operation may have happened all the same.
+fn error(dialect: MaelstromWorkload, asked: &Invocation, reply: &Datum) -> Answer {
+    // Some nodes write the number under another name.
+    let code = ["code", "error"].into_iter().find_map(|name| reply.get(name)?.integer());
+    let function = asked.request.function;
+    let (definite, kind) = match code {
+        Some(20) if dialect == MaelstromWorkload::LinKv && function == Function::Read => return Answer::ok(Datum::Nil),
+        Some(0) => (false, ErrorKind::Timeout),
+        Some(1) => (true, ErrorKind::Unreachable),
+        Some(11) => (true, ErrorKind::Unavailable),
+        Some(14 | 30) => (true, ErrorKind::Conflict),
+        Some(20 | 22) if function == Function::Cas => (true, ErrorKind::Precondition),
+        Some(10 | 12 | 20..=22) => (true, ErrorKind::Other),
+        _ => (false, ErrorKind::Other),
+    };
+    // What changes nothing did not happen either.
+    let definite = definite || !function.is_mutation();
+    let completion = if definite { Completion::fail(kind) } else { Completion::info(kind) };
+    Answer { completion, body: reply.get("text").filter(|text| text.text().is_some()).cloned().unwrap_or_default() }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn fields(dialect: MaelstromWorkload, asked: &Invocation) -> String {
+        dialect.request(asked, (0, 7)).map_or("none".into(), |fields| Datum::map(fields).to_string())
+    }
+
+    fn answered(dialect: MaelstromWorkload, asked: &Invocation, reply: &str) -> String {
+        let answer = dialect.answer(asked, &Datum::parse(reply).unwrap());
+        format!("{} {}", answer.completion.outcome, answer.value())
+    }
+
+    #[test]
+    fn requests_are_maelstroms() {
+        let add = |value: i64| Invocation::new("set", Function::Add, 0, value);
+        assert_eq!(fields(MaelstromWorkload::Broadcast, &add(5)), r#"{"type":"broadcast","message":5}"#);
+        assert_eq!(fields(MaelstromWorkload::PnCounter, &add(-5)), r#"{"type":"add","delta":-5}"#);
+        assert_eq!(
+            fields(MaelstromWorkload::LinKv, &history::Request::cas(2, 3, 4).into()),
+            r#"{"type":"cas","key":2,"from":3,"to":4}"#
+        );
+        assert_eq!(fields(MaelstromWorkload::LinKv, &history::Request::cas(2, NIL, 4).into()), "none");
+        let poll = Datum::parse(r#"[["poll",{"0":0,"1":4}]]"#).unwrap();
+        let poll = Invocation::new("log", Function::Poll, 0, poll);
+        assert_eq!(fields(MaelstromWorkload::Kafka, &poll), r#"{"type":"poll","offsets":{"0":0,"1":4}}"#);
+    }
+
+    #[test]
+    fn replies_say_what_happened() {
+        let read = Invocation::new("set", Function::Read, 0, Datum::Nil);
+        let add = Invocation::new("set", Function::Add, 0, 1i64);
+        assert_eq!(answered(MaelstromWorkload::Broadcast, &read, r#"{"type":"read_ok","messages":[1,2]}"#), "ok [1,2]");
+        assert_eq!(answered(MaelstromWorkload::Broadcast, &read, r#"{"type":"read_ok","messages":null}"#), "ok []");
+        assert_eq!(answered(MaelstromWorkload::GSet, &add, r#"{"type":"error","code":11}"#), "fail null");
+        assert_eq!(
+            answered(MaelstromWorkload::GSet, &add, r#"{"type":"error","code":13,"text":"oh"}"#),
+            r#"info "oh""#
+        );
+        assert_eq!(
+            answered(MaelstromWorkload::LinKv, &history::Request::read(1).into(), r#"{"type":"error","code":20}"#),
+            "ok null"
+        );
+        assert_eq!(
+            answered(MaelstromWorkload::UniqueIds, &read, r#"{"type":"generate_ok"}"#),
+            r#"info "`generate_ok` came without `id`""#
+        );
+    }
+
+    #[test]
+    fn only_a_failed_comparison_says_something_about_a_value() {
+        let completion = |dialect: MaelstromWorkload, request: history::Request, code: i64| {
+            let reply = Datum::map([("type", "error".into()), ("code", code.into())]);
+            dialect.answer(&request.into(), &reply).completion
+        };
+        let cas = history::Request::cas(0, 1, 2);
+        assert_eq!(completion(MaelstromWorkload::LinKv, cas, 22), Completion::fail(ErrorKind::Precondition));
+        assert_eq!(completion(MaelstromWorkload::LinKv, cas, 21), Completion::fail(ErrorKind::Other));
+        assert_eq!(completion(MaelstromWorkload::LinKv, cas, 1000), Completion::info(ErrorKind::Other));
+        assert_eq!(
+            completion(MaelstromWorkload::GCounter, history::Request::read(0), 20),
+            Completion::fail(ErrorKind::Other)
+        );
+    }
+
+    #[test]
+    fn logs_have_names_there_and_numbers_here() {
+        let asked = |function, value: &str| Invocation::new("log", function, 0, Datum::parse(value).unwrap());
+        let poll = asked(Function::Poll, r#"[["poll",{"0":2}]]"#);
+        let reply = r#"{"type":"poll_ok","msgs":{"0":[[2,11]],"1":null}}"#;
+        assert_eq!(answered(MaelstromWorkload::Kafka, &poll, reply), r#"ok [["poll",{"0":[[2,11]],"1":[]}]]"#);
+        let commit = asked(Function::Commit, r#"{"0":3}"#);
+        assert_eq!(fields(MaelstromWorkload::Kafka, &commit), r#"{"type":"commit_offsets","offsets":{"0":2}}"#);
+        let anew = asked(Function::Assign, "[0,1]");
+        assert_eq!(fields(MaelstromWorkload::Kafka, &anew), r#"{"type":"list_committed_offsets","keys":["0","1"]}"#);
+        let reply = r#"{"type":"list_committed_offsets_ok","offsets":{"0":2}}"#;
+        assert_eq!(answered(MaelstromWorkload::Kafka, &anew, reply), r#"ok {"0":2}"#);
+    }
+}

@@ -1,0 +1,75 @@
+//! A system that runs already: the run only connects to its endpoints.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use base::NodeId;
+use plan::Table;
+use sut::{Deployment, DeploymentInfo, DriverKind, Launch, NodeSpec, ReadinessProbe, Site, System};
+
+use crate::endpoint::Endpoint;
+
+struct AttachedSystem {
+    info: DeploymentInfo,
+    endpoints: Vec<Endpoint>,
+}
+
+/// Reads every setting before it gives up, so that all errors are reported at once.
+pub(crate) fn read(system: &Table<'_>, client: Option<&Table<'_>>, drivers: &[DriverKind]) -> Option<System> {
+    let endpoints = system.need("endpoints").and_then(|endpoints| parse_endpoints(system, endpoints));
+    let settle = system.or("settle", Duration::from_secs(1));
+    let known = endpoints.as_deref().unwrap_or_default();
+    let https = known.iter().filter(|endpoint| endpoint.secure).count();
+    let has_variables = known.iter().any(|endpoint| plan::variables(&endpoint.host).next().is_some());
+    let driver = crate::read_driver(system, client, drivers, https > 0)?;
+    if driver.uses_tls() && !has_variables && (1..known.len()).contains(&https) {
+        let help = "write `https://` before all of them, or before none";
+        system.error("endpoints", "some endpoints are asked over TLS and others are not", help);
+    }
+    let endpoints = endpoints?;
+    let launch = Launch::Attached(endpoints.iter().map(Endpoint::address).collect());
+    let mut info = DeploymentInfo::new("endpoints", endpoints.len(), launch);
+    (info.start_timeout, info.settle) = (Duration::from_secs(5), settle);
+    Some(System::new(Arc::new(AttachedSystem { info, endpoints }), driver))
+}
+
+fn parse_endpoints(system: &Table<'_>, endpoints: Vec<String>) -> Option<Vec<Endpoint>> {
+    if endpoints.is_empty() {
+        system.error("endpoints", "no endpoint is given", "write it like `[\"127.0.0.1:8080\"]`");
+        return None;
+    }
+    let read = endpoints.iter().map(|endpoint| {
+        Endpoint::parse(endpoint).map_err(|(message, help)| system.error("endpoints", message, help)).ok()
+    });
+    // Parses all of them, so that every wrong one is reported.
+    let read: Vec<Option<Endpoint>> = read.collect();
+    read.into_iter().collect()
+}
+
+impl Deployment for AttachedSystem {
+    fn info(&self) -> &DeploymentInfo {
+        &self.info
+    }
+
+    fn start_command(&self, _node: NodeId, _site: &Site) -> NodeSpec {
+        unreachable!("no backend starts a node of an attached system")
+    }
+
+    /// A host name may have several addresses, and a probe has one.
+    fn readiness_probe(&self, _node: NodeId, _site: &Site) -> Option<ReadinessProbe> {
+        None
+    }
+
+    fn poll_ready(&self, node: NodeId, _site: &Site) -> Result<(), String> {
+        self.endpoints[node.index()].find(Duration::from_secs(1))
+    }
+
+    fn endpoints(&self, _site: &Site) -> Vec<SocketAddr> {
+        self.endpoints.iter().map(Endpoint::address).collect()
+    }
+
+    fn hosts(&self, _site: &Site) -> Vec<String> {
+        self.endpoints.iter().map(|endpoint| endpoint.host.clone()).collect()
+    }
+}

@@ -1,0 +1,67 @@
+//! Systems that the plan defines: [`COMMAND`] starts nodes by its commands, and [`ENDPOINTS`]
+//! attaches to nodes that run already. `client.kind` chooses the driver.
+//!
+//! ```toml
+//! [system]
+//! kind = "command"
+//! nodes = 3
+//! start = "python3 store.py --listen {addr} --peers {peers} --data {dir}"
+//! ready = "GET /health"           # or a command; without it, an open port is enough
+//!
+//! [client]
+//! kind = "http"
+//! get = { request = "GET /kv/{key}", missing = [404] }
+//! put = { request = "PUT /kv/{key}", body = "{value}" }
+//! ```
+//!
+//! In commands, `{bin}` is the program that `bin` names, `{node}` is the node's name (`n1`),
+//! `{addr}` its `ip:port` (`{ip}` and `{port}` alone), `{dir}` its data folder and `{peers}` the
+//! addresses of all nodes, comma-separated, in order. A command runs in the folder where assize was
+//! started, as in a shell, and dies with the run.
+
+#![forbid(unsafe_code)]
+
+use std::sync::Arc;
+
+use plan::Table;
+use sut::{Driver, DriverKind, SystemKind};
+
+mod attached;
+mod command;
+mod endpoint;
+mod leader;
+mod reference;
+
+/// The registry entry of `kind = "command"`.
+pub const COMMAND: SystemKind = {
+    let about = "your own system, started by commands of the plan and asked by HTTP templates";
+    let mut kind = SystemKind::new("command", about, command::read);
+    kind.sections = || vec![reference::COMMAND, reference::LEADER_WHEN];
+    kind
+};
+
+/// The registry entry of `kind = "endpoints"`.
+pub const ENDPOINTS: SystemKind = {
+    let about = "a system that runs already, asked by HTTP templates; no process faults";
+    let mut kind = SystemKind::new("endpoints", about, attached::read);
+    kind.sections = || vec![reference::ENDPOINTS];
+    kind.implied_by = Some("endpoints");
+    kind
+};
+
+/// Reads the driver that `client.kind` names, by default the first. `https`: the endpoints are
+/// `https://` addresses.
+fn read_driver(
+    system: &Table<'_>,
+    client: Option<&Table<'_>>,
+    drivers: &[DriverKind],
+    https: bool,
+) -> Option<Arc<dyn Driver>> {
+    let Some(client) = client else {
+        let help = "add `[client]` with `kind = \"http\"` and templates for `get` and `put`";
+        system.error("kind", "a system of one's own needs a client", help);
+        return None;
+    };
+    let names: Vec<(&str, &DriverKind)> = drivers.iter().map(|kind| (kind.name, kind)).collect();
+    (client.choice_or("kind", &names, drivers.first()?.name).read)(client, https)
+}

@@ -1,0 +1,256 @@
+//! etcd 3.4: a real cluster of Debian's `etcd-server`, asked through its JSON gateway.
+//!
+//! Flags, readiness and timings are those that were seen to work (heartbeat 50 ms, election timeout
+//! 500 ms). After a heal a peer may need one to four seconds before it serves again: the stale TCP
+//! streams of the cut retransmit with back-off.
+
+#![forbid(unsafe_code)]
+
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+use std::sync::Arc;
+use std::time::Duration;
+
+use base::NodeId;
+use http_driver::http_client::HttpClient;
+use http_driver::probe;
+use plan::Table;
+use plan::reference::{Section, field};
+use proto::client::Client;
+use sut::{
+    CLIENT_PORT, Deployment, DeploymentInfo, Driver, Launch, LeaderProbe, MissingDependency, NodeSpec, NodeStatus,
+    PortSpec, ReadinessProbe, Servers, Site, System, SystemKind, find_program,
+};
+
+mod client;
+
+pub use client::Gateway;
+
+/// The registry entry.
+pub const SYSTEM: SystemKind = {
+    let about = "an etcd 3.4 cluster, asked through its JSON gateway";
+    let mut kind = SystemKind::new("etcd", about, |system, _, _| Some(Etcd::from_plan(system)));
+    kind.missing = missing;
+    kind.sections = || vec![ETCD];
+    kind
+};
+
+const ETCD: Section = Section {
+    path: "system",
+    when: Some(("kind", "etcd")),
+    about: "Settings of etcd.",
+    fields: &[
+        field("heartbeat", "duration", "`\"50ms\"`", "`--heartbeat-interval`"),
+        field("election_timeout", "duration", "`\"500ms\"`", "`--election-timeout`"),
+        field(
+            "serializable_reads",
+            "true or false",
+            "`false`",
+            "reads are answered by the asked member alone, and may be stale",
+        ),
+        field("arguments", "list of texts", "none", "further arguments of every node"),
+        field("bin", "a program", "`\"etcd\"`", "the server; a path, or a name on PATH"),
+    ],
+};
+
+const PROGRAM: &str = "etcd";
+const PROBE_TIMEOUT: Duration = Duration::from_millis(500);
+
+/// A cluster of etcd servers.
+struct Etcd {
+    info: DeploymentInfo,
+    heartbeat: Duration,
+    election_timeout: Duration,
+    serializable: bool,
+    arguments: Vec<String>,
+    /// The server: a path, or a name on PATH.
+    bin: String,
+}
+
+impl Etcd {
+    fn from_plan(table: &Table<'_>) -> System {
+        let ports = vec![PortSpec::client(CLIENT_PORT).usually(2379), PortSpec::peer("peer").usually(2380)];
+        let mut info = DeploymentInfo::new("etcd", table.or("nodes", 3), Launch::Processes { ports, relayed: false });
+        (info.settle, info.reports_leader) = (Duration::from_secs(4), true);
+        let etcd = Arc::new(Etcd {
+            info,
+            heartbeat: table.or("heartbeat", Duration::from_millis(50)),
+            election_timeout: table.or("election_timeout", Duration::from_millis(500)),
+            serializable: table.or("serializable_reads", false),
+            arguments: table.or("arguments", Vec::new()),
+            bin: table.or("bin", PROGRAM.to_string()),
+        });
+        System::new(etcd.clone(), etcd)
+    }
+
+    fn peer_url(&self, node: NodeId, site: &Site) -> String {
+        format!("http://{}", site.address(node, "peer"))
+    }
+}
+
+impl Deployment for Etcd {
+    fn info(&self) -> &DeploymentInfo {
+        &self.info
+    }
+
+    fn missing(&self) -> Vec<MissingDependency> {
+        if self.bin == PROGRAM {
+            missing()
+        } else {
+            MissingDependency::for_bin(&self.bin).into_iter().chain(too_old(&self.bin)).collect()
+        }
+    }
+
+    fn versions(&self) -> Vec<(String, String)> {
+        let version = find_program(&self.bin).and_then(|program| version(&program));
+        vec![("etcd".into(), version.unwrap_or_else(|| "unknown".into()))]
+    }
+
+    fn start_command(&self, node: NodeId, site: &Site) -> NodeSpec {
+        let client = format!("http://{}", site.address(node, CLIENT_PORT));
+        let peer = self.peer_url(node, site);
+        let member = |node| format!("{node}={}", self.peer_url(node, site));
+        let cluster = NodeId::all(self.info.nodes).map(member).collect::<Vec<_>>().join(",");
+        let folder = site.node_folder(node);
+        let data = folder.join("data").display().to_string();
+        let mut arguments: Vec<String> = [
+            ("--name", node.to_string()),
+            ("--data-dir", data),
+            ("--listen-peer-urls", peer.clone()),
+            ("--initial-advertise-peer-urls", peer),
+            ("--listen-client-urls", client.clone()),
+            ("--advertise-client-urls", client),
+            ("--initial-cluster", cluster),
+            ("--initial-cluster-state", "new".into()),
+            ("--initial-cluster-token", "assize".into()),
+            ("--heartbeat-interval", self.heartbeat.as_millis().to_string()),
+            ("--election-timeout", self.election_timeout.as_millis().to_string()),
+            ("--logger", "zap".into()),
+        ]
+        .into_iter()
+        .flat_map(|(flag, value)| [flag.to_string(), value])
+        .collect();
+        arguments.extend(self.arguments.iter().cloned());
+        let program = find_program(&self.bin).unwrap_or_else(|| PathBuf::from(&self.bin));
+        NodeSpec::new(program, arguments, &folder)
+    }
+
+    fn readiness_probe(&self, node: NodeId, site: &Site) -> Option<ReadinessProbe> {
+        let address = site.address(node, CLIENT_PORT);
+        Some(ReadinessProbe::Request(probe::request(address, "GET", "/health", b"", PROBE_TIMEOUT, move |answer| {
+            let body = String::from_utf8_lossy(&answer.body);
+            if body.contains("\"true\"") { Ok(()) } else { Err(format!("{node} says {}", body.trim())) }
+        })))
+    }
+
+    fn leader_probe(&self, node: NodeId, site: &Site) -> Option<LeaderProbe> {
+        let address = site.address(node, CLIENT_PORT);
+        Some(LeaderProbe::Request(probe::request(
+            address,
+            "POST",
+            "/v3/maintenance/status",
+            b"{}",
+            PROBE_TIMEOUT,
+            move |answer| read_status(&answer.body).ok_or_else(|| format!("{node} does not say who leads")),
+        )))
+    }
+
+    /// Syncs of the write-ahead log. Commits of the backend, ten a second, are not counted.
+    fn poll_syncs(&self, node: NodeId, site: &Site) -> Option<u64> {
+        let answer = probe::exchange(site.address(node, CLIENT_PORT), "GET", "/metrics", b"", PROBE_TIMEOUT).ok()?;
+        counter(&String::from_utf8_lossy(&answer.body), "etcd_disk_wal_fsync_duration_seconds_count")
+    }
+}
+
+impl Driver for Etcd {
+    fn client(&self, _group: u32, servers: &Servers<'_>) -> Box<dyn Client> {
+        let gateway = Gateway::new(servers.hosts.clone(), servers.site.prefix.clone(), self.serializable);
+        Box::new(HttpClient::new(self.info.nodes, gateway))
+    }
+}
+
+/// Reads a member's answer to `/v3/maintenance/status`. The gateway writes 64-bit numbers as text,
+/// and leaves out the leader if there is none.
+fn read_status(json: &[u8]) -> Option<NodeStatus> {
+    let status: serde_json::Value = serde_json::from_slice(json).ok()?;
+    let leader = status.get("leader").and_then(|id| id.as_str()).unwrap_or("0");
+    let member = status.pointer("/header/member_id").and_then(|id| id.as_str())?;
+    let epoch = status.get("raftTerm").and_then(|term| term.as_str())?.parse().ok()?;
+    Some(NodeStatus { leads: leader == member, epoch, gauges: Vec::new() })
+}
+
+/// A counter without labels in Prometheus' text format; etcd writes large ones as `1.234567e+06`.
+fn counter(metrics: &str, name: &str) -> Option<u64> {
+    let value = |line: &str| line.strip_prefix(name)?.strip_prefix(' ')?.trim().parse::<f64>().ok();
+    metrics.lines().find_map(value).map(|count| count as u64)
+}
+
+/// The first version whose JSON gateway answers at `/v3`.
+const OLDEST: (u32, u32) = (3, 4);
+
+/// What is needed to run etcd and not here.
+pub fn missing() -> Vec<MissingDependency> {
+    if find_program(PROGRAM).is_none() {
+        return vec![MissingDependency {
+            what: format!("program `{PROGRAM}`"),
+            way_out: testbed::install("etcd-server"),
+        }];
+    }
+    too_old(PROGRAM).into_iter().collect()
+}
+
+/// What to say if a server has no JSON gateway at `/v3`. A version that cannot be read may well be
+/// new enough: the nodes will show.
+fn too_old(bin: &str) -> Option<MissingDependency> {
+    let program = find_program(bin)?;
+    let version = version(&program)?;
+    major_and_minor(&version).filter(|found| *found < OLDEST)?;
+    let (major, minor) = OLDEST;
+    let program = program.display();
+    let what =
+        format!("etcd {major}.{minor} or newer (`{program}` is version {version}, which does not answer at `/v3`)");
+    let newer = format!("{}, or put a newer one first on PATH", testbed::install("etcd-server"));
+    Some(MissingDependency { what, way_out: newer })
+}
+
+/// What the program says of itself: `3.4.23`.
+fn version(program: &Path) -> Option<String> {
+    let output = Command::new(program).arg("--version").stdin(Stdio::null()).output().ok()?;
+    let text = String::from_utf8_lossy(&output.stdout).into_owned();
+    Some(text.lines().next()?.split_once(": ")?.1.trim().to_string())
+}
+
+/// The numbers that decide: `3.4.23` is (3, 4).
+fn major_and_minor(version: &str) -> Option<(u32, u32)> {
+    let mut numbers = version.trim_start_matches('v').split(['.', '-', '+']).map(|part| part.parse().ok());
+    Some((numbers.next()??, numbers.next()??))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn versions_are_compared_as_numbers() {
+        let is_old = |version| major_and_minor(version).is_some_and(|found| found < OLDEST);
+        assert!(["3.3.25", "2.3.8", "v3.2.0+git"].into_iter().all(is_old));
+        assert!(!["3.4.23", "3.10.1", "3.5.0-rc.1", "4.0.0", "of today"].into_iter().any(is_old));
+    }
+
+    #[test]
+    fn a_counter_is_found_by_its_whole_name() {
+        let text = "# TYPE fsync histogram\nfsync_bucket{le=\"1\"} 3\nfsync_count_total 9\nfsync_count 1.234567e+06\n";
+        assert_eq!(counter(text, "fsync_count"), Some(1_234_567));
+        assert_eq!(counter(text, "fsync"), None);
+    }
+
+    #[test]
+    fn a_member_leads_if_it_names_itself() {
+        let status = |leader| format!(r#"{{"header":{{"member_id":"81"}},{leader}"raftTerm":"7"}}"#);
+        let leads = |leader| read_status(status(leader).as_bytes()).map(|seen| (seen.leads, seen.epoch));
+        assert_eq!(leads(r#""leader":"81","#), Some((true, 7)));
+        assert_eq!(leads(r#""leader":"82","#), Some((false, 7)));
+        assert_eq!(leads(""), Some((false, 7)), "it knows of no leader");
+        assert_eq!(read_status(br#"{"error":"stopped","code":14}"#), None);
+    }
+}

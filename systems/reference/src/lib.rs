@@ -1,0 +1,17 @@
+//! The reference protocols (`protocols/`) as systems under test.
+//!
+//! - [`ReferenceProtocol`]: one protocol with its types erased; it gives a [`System`](sut::System)
+//!   for plans, and a target for seed searches.
+//! - [`serve`]: one node as a process.
+//! - [`ObjectWorkload`]: a target for seed searches whose clients use queues, locks or transactions.
+
+#![forbid(unsafe_code)]
+
+mod objects;
+mod protocol;
+mod serve;
+mod system;
+
+pub use objects::ObjectWorkload;
+pub use protocol::{Boot, ReferenceProtocol};
+pub use serve::{NodeOptions, serve};

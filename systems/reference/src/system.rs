@@ -1,0 +1,175 @@
+//! A reference protocol as a system under test. Each node is a process of this binary (`assize node
+//! NAME ...`), and the driver is the protocol's own client.
+
+use std::any::Any;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use base::{Lies, NodeId};
+use history::Function;
+use plan::{Plain, Table};
+use proto::Parameters;
+use proto::client::Client;
+use sut::{
+    CLIENT_PORT, Deployment, DeploymentInfo, Driver, Launch, LeaderProbe, NodeSpec, NodeStatus, PortSpec, Probe,
+    ReadinessProbe, Servers, Site, System,
+};
+
+use crate::protocol::ReferenceProtocol;
+use crate::serve::parse_disk;
+
+struct ReferenceSystem {
+    protocol: &'static ReferenceProtocol,
+    info: DeploymentInfo,
+    parameters: Parameters,
+    disk: String,
+    simulation: sim::WorldFactory,
+}
+
+impl ReferenceProtocol {
+    /// Reads `[system]` as a cluster of this protocol.
+    pub fn system(&'static self, table: &Table<'_>) -> System {
+        let nodes = table.or("nodes", 5);
+        let disk = table.or("disk", "durable".to_string());
+        if let Err(message) = parse_disk(&disk) {
+            table.error("disk", message, "write `durable`, or `volatile:20ms`");
+        }
+        let mut parameters = Parameters::new();
+        for parameter in self.parameters {
+            if let Some(Plain(value)) = table.get(parameter.key) {
+                parameters.insert(parameter.key.to_string(), value);
+            }
+        }
+        if let Err(message) = self.boot(&parameters, nodes) {
+            // A protocol's complaint begins with the name of the setting.
+            let named = self.parameters.iter().find(|field| message.starts_with(&format!("`{}`", field.key)));
+            let key = named.map_or("nodes", |field| field.key);
+            let bug = parameters.get("bug").filter(|_| key == "bug").map_or("", String::as_str);
+            let near = plan::nearest(bug, self.bugs.iter().map(|bug| bug.name));
+            table.error(key, message, near.map_or(String::new(), |near| format!("did you mean `{near}`?")));
+        }
+        let launch = Launch::Processes { ports: vec![PortSpec::peer(CLIENT_PORT)], relayed: true };
+        let mut info = DeploymentInfo::new(self.name, nodes, launch);
+        (info.reports_leader, info.supports_byzantine) = (true, true);
+        let simulation = self.simulation(parameters.clone(), nodes, parse_disk(&disk).ok());
+        let system = Arc::new(ReferenceSystem { protocol: self, info, parameters, disk, simulation });
+        System::new(system.clone(), system)
+    }
+
+    fn simulation(&'static self, parameters: Parameters, nodes: usize, disk: Option<host::Disk>) -> sim::WorldFactory {
+        Box::new(move |mut options| {
+            if let Some(host::Disk::Volatile { sync_every }) = disk {
+                // A write waits in the node's memory for the next sync, and a crash loses it.
+                let (least, most) = options.disk.sync;
+                options.disk.sync = (least + sync_every, most + sync_every);
+                options.disk.unsynced = sim::Unsynced::Lost;
+            }
+            (self.world)(&parameters, nodes, options).ok()
+        })
+    }
+}
+
+impl Deployment for ReferenceSystem {
+    fn info(&self) -> &DeploymentInfo {
+        &self.info
+    }
+
+    fn versions(&self) -> Vec<(String, String)> {
+        vec![(self.protocol.name.to_string(), env!("CARGO_PKG_VERSION").to_string())]
+    }
+
+    fn start_command(&self, node: NodeId, site: &Site) -> NodeSpec {
+        let folder = site.node_folder(node);
+        let dial = |to| match site.layout.dial(node, to, CLIENT_PORT) {
+            Some(address) if to != node => address.to_string(),
+            _ => site.address(to, CLIENT_PORT).to_string(),
+        };
+        let peers = NodeId::all(self.info.nodes).map(dial).collect::<Vec<_>>().join(",");
+        let mut args: Vec<String> = vec!["node".into(), self.protocol.name.into()];
+        let flags = [
+            ("--id", node.to_string()),
+            ("--listen", site.address(node, CLIENT_PORT).to_string()),
+            ("--peers", peers),
+            ("--dir", folder.join("data").display().to_string()),
+            ("--disk", self.disk.clone()),
+            ("--cluster", base::Fingerprint::of(&site.prefix).to_string()),
+            ("--seed", site.seed.derive("node").nth(u64::from(node.0)).to_string()),
+        ];
+        args.extend(flags.into_iter().flat_map(|(flag, value)| [flag.to_string(), value]));
+        for (name, value) in &self.parameters {
+            args.extend(["--set".to_string(), format!("{name}={value}")]);
+        }
+        let program = std::env::current_exe().unwrap_or_else(|_| PathBuf::from("/proc/self/exe"));
+        NodeSpec::new(program, args, &folder)
+    }
+
+    fn poll_ready(&self, node: NodeId, site: &Site) -> Result<(), String> {
+        let seen = probe(node, site).send().map_err(|_| format!("{node} does not answer"))?;
+        serves(node, &seen)
+    }
+
+    fn readiness_probe(&self, node: NodeId, site: &Site) -> Option<ReadinessProbe> {
+        Some(ReadinessProbe::Request(probe(node, site).and_then(move |seen| serves(node, &seen))))
+    }
+
+    fn leader_probe(&self, node: NodeId, site: &Site) -> Option<LeaderProbe> {
+        let leader = self.protocol.leader;
+        Some(LeaderProbe::Request(probe(node, site).and_then(move |seen| Ok(identify(seen, leader)))))
+    }
+
+    fn byzantine_request(&self, node: NodeId, site: &Site, lies: Lies) -> Option<Probe<()>> {
+        let order = Probe::new(site.address(node, CLIENT_PORT), host::lie_request(lies), ORDER_LIMIT, observation);
+        Some(order.and_then(|_| Ok(())))
+    }
+
+    fn poll_syncs(&self, node: NodeId, site: &Site) -> Option<u64> {
+        probe(node, site).send().ok().map(|seen| seen.fsyncs)
+    }
+
+    fn state_machines(&self) -> Option<&dyn Any> {
+        Some(&self.simulation)
+    }
+}
+
+impl Driver for ReferenceSystem {
+    fn client(&self, group: u32, servers: &Servers<'_>) -> Box<dyn Client> {
+        let rng = servers.site.seed.derive("client").nth(u64::from(group)).rng();
+        (self.protocol.client)(&self.parameters, self.info.nodes, rng)
+            .expect("the plan's reader accepted the parameters")
+    }
+
+    fn functions(&self) -> Vec<Function> {
+        self.protocol.functions.to_vec()
+    }
+}
+
+const PROBE_LIMIT: Duration = Duration::from_millis(250);
+/// An order that comes late is carried out all the same, so it is worth waiting for.
+const ORDER_LIMIT: Duration = Duration::from_secs(2);
+
+/// Asks a node for all that its actor and its runtime say.
+fn probe(node: NodeId, site: &Site) -> Probe<host::Observed> {
+    Probe::new(site.address(node, CLIENT_PORT), host::probe_request(), PROBE_LIMIT, observation)
+}
+
+fn observation(bytes: &[u8], _ended: bool) -> Option<Result<host::Observed, String>> {
+    host::read_observation(bytes).map_err(|error| error.to_string()).transpose()
+}
+
+fn serves(node: NodeId, seen: &host::Observed) -> Result<(), String> {
+    let serves = proto::serves(&seen.role, seen.epoch, seen.gauges.get("member").copied());
+    if serves { Ok(()) } else { Err(format!("{node} knows of no leader yet")) }
+}
+
+/// Who a node is. `leader` is the role that leads; empty if the protocol has none.
+fn identify(seen: host::Observed, leader: &str) -> NodeStatus {
+    let leads = !leader.is_empty() && seen.role == leader;
+    let mut gauges: Vec<(String, u64)> = seen.gauges.into_iter().collect();
+    gauges.extend([
+        ("cpu_us".to_string(), seen.cpu_us),
+        ("fsyncs".to_string(), seen.fsyncs),
+        ("appended_bytes".to_string(), seen.appended_bytes),
+    ]);
+    NodeStatus { leads, epoch: seen.epoch, gauges }
+}

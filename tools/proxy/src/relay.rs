@@ -1,0 +1,159 @@
+//! One request on its way to a server, and the response on its way back.
+
+use std::io::{self, ErrorKind, Read, Write};
+use std::net::TcpStream;
+use std::time::{Duration, Instant};
+
+use http_driver::http::ResponseHead;
+use http_driver::http_request::RequestStart;
+
+use super::RelayError;
+
+/// Up to this size a request is kept, so that another server can get it if the first one fails.
+const MAX_KEPT_REQUEST: usize = 1 << 20;
+/// A response is held back until it is complete, this large or this old. One that breaks off before
+/// has not reached the client, and another server can answer instead.
+const MAX_HELD_RESPONSE: usize = 64 << 10;
+const MAX_HOLD: Duration = Duration::from_millis(20);
+/// How often a thread that waits looks whether the proxy is to stop.
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
+
+/// A client's connection, and its request under way.
+pub(super) struct Relay<'a> {
+    pub client: &'a mut TcpStream,
+    /// What was read from the client and not yet dropped; the request is at its front.
+    pub incoming: &'a mut Vec<u8>,
+    pub request: RequestStart,
+    /// How much of `incoming` belongs to the request.
+    pub length: usize,
+    /// The beginning of the request has passed and is no longer kept.
+    pub uploading: bool,
+    /// The client has the beginning of a response.
+    pub responding: bool,
+    pub timeout: Duration,
+    pub stop: &'a dyn Fn() -> bool,
+}
+
+/// A response that was passed on.
+pub(super) struct Relayed {
+    /// When its head came.
+    pub began: Instant,
+    /// The connections cannot be used again.
+    pub close: bool,
+    /// The server has sent nothing beyond it.
+    pub clean: bool,
+}
+
+impl Relay<'_> {
+    /// Reads the request's body, as far as it is kept.
+    pub(super) fn receive(&mut self) -> Result<(), RelayError> {
+        self.scan_body()?;
+        if self.request.expects_continue && !self.request.body.is_complete(false) {
+            self.client.write_all(b"HTTP/1.1 100 Continue\r\n\r\n").map_err(|_| RelayError::ClientGone)?;
+        }
+        while !self.request.body.is_complete(false) && self.length < MAX_KEPT_REQUEST {
+            self.receive_more()?;
+        }
+        Ok(())
+    }
+
+    /// Whether the request may be sent again although a server may have seen it.
+    pub(super) fn can_repeat(&self) -> bool {
+        self.request.head.idempotent && !self.uploading && !self.responding
+    }
+
+    fn receive_more(&mut self) -> Result<(), RelayError> {
+        match read_within(self.client, self.incoming, self.timeout, self.stop) {
+            Ok(1..) => self.scan_body(),
+            _ => Err(RelayError::ClientGone),
+        }
+    }
+
+    fn scan_body(&mut self) -> Result<(), RelayError> {
+        self.length += self.request.body.read(&self.incoming[self.length..], |_| {}).map_err(RelayError::BadRequest)?;
+        Ok(())
+    }
+
+    /// Sends the request to a server, and its response to the client.
+    pub(super) fn exchange(&mut self, server: &mut TcpStream) -> Result<Relayed, RelayError> {
+        server.write_all(&self.incoming[..self.length])?;
+        while !self.request.body.is_complete(false) {
+            self.uploading = true;
+            self.incoming.drain(..std::mem::take(&mut self.length));
+            self.receive_more()?;
+            // A server may refuse an upload before it has all of it, and say why.
+            if server.write_all(&self.incoming[..self.length]).is_err() {
+                break;
+            }
+        }
+        let mut bytes = Vec::new();
+        let head = loop {
+            if read_within(server, &mut bytes, self.timeout, self.stop)? == 0 {
+                return Err(broke_off());
+            }
+            if let Some(head) = ResponseHead::read_final(&bytes, self.request.head.head).map_err(RelayError::Unknown)? {
+                break head;
+            }
+        };
+        self.stream(server, &head, bytes)
+    }
+
+    /// Passes a response on while it arrives. `bytes` has its head, and what came with that.
+    fn stream(
+        &mut self,
+        server: &mut TcpStream,
+        head: &ResponseHead,
+        mut bytes: Vec<u8>,
+    ) -> Result<Relayed, RelayError> {
+        let (began, mut body) = (Instant::now(), head.body());
+        let (mut ready, mut ended, mut held) = (head.length, false, true);
+        loop {
+            ready += body.read(&bytes[ready..], |_| {}).map_err(RelayError::Unknown)?;
+            let complete = body.is_complete(ended);
+            if ended && !complete {
+                return Err(broke_off());
+            }
+            held &= !complete && ready < MAX_HELD_RESPONSE && began.elapsed() < MAX_HOLD;
+            if !held {
+                self.responding = true;
+                self.client.write_all(&bytes[..ready]).map_err(|_| RelayError::ClientGone)?;
+                bytes.drain(..std::mem::take(&mut ready));
+            }
+            if complete {
+                let close = head.close || ended || self.request.head.close || !self.request.body.is_complete(false);
+                return Ok(Relayed { began, close, clean: bytes.is_empty() });
+            }
+            match read_within(server, &mut bytes, if held { MAX_HOLD } else { self.timeout }, self.stop) {
+                Ok(length) => ended = length == 0,
+                Err(error) if held && error.kind() == ErrorKind::TimedOut => {}
+                Err(error) => return Err(error.into()),
+            }
+        }
+    }
+}
+
+fn broke_off() -> RelayError {
+    RelayError::Unknown("it broke off its answer".into())
+}
+
+/// Appends what arrives next, and returns its length; 0 at the end of the connection.
+pub(super) fn read_within(
+    stream: &mut TcpStream,
+    bytes: &mut Vec<u8>,
+    limit: Duration,
+    stop: &dyn Fn() -> bool,
+) -> io::Result<usize> {
+    let (began, mut block) = (Instant::now(), [0; 16 << 10]);
+    stream.set_read_timeout(Some(limit.min(POLL_INTERVAL)))?;
+    while !stop() && began.elapsed() < limit {
+        match stream.read(&mut block) {
+            Ok(length) => {
+                bytes.extend_from_slice(&block[..length]);
+                return Ok(length);
+            }
+            Err(error) if matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::Interrupted) => {}
+            Err(error) => return Err(error),
+        }
+    }
+    Err(ErrorKind::TimedOut.into())
+}

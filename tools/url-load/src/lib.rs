@@ -1,0 +1,312 @@
+//! One URL under load: no plan, no model, only how fast it answers and with what.
+
+#![forbid(unsafe_code)]
+
+use std::net::{SocketAddr, TcpStream};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::{Duration, Instant};
+
+use balance::Rule;
+use base::NodeId;
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use history::{Completion, ErrorKind, Function, Invocation, Phase, Request};
+use http_driver::http::{self, Response};
+use http_driver::http_client::{Exchange, HttpClient};
+use load::{Authorities, Control, EngineOptions, EngineTeam, Limit, Stage, StageReport, Tick, Tls, Work};
+use plan::secret::{REDACTED, is_secret_name};
+use url::{Position, Url};
+use workload::{Generator, Profile};
+
+use runner::threads;
+use runner::tls::{FIRST, cannot_be_asked};
+use sut::RunError;
+
+/// Who is asked, and for what.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct LoadTarget {
+    /// `host` or `host:port`, as it stands in the URL.
+    pub host: String,
+    /// Where that is.
+    pub address: SocketAddr,
+    /// Path and query.
+    pub path: String,
+    /// Whether it is asked over TLS.
+    pub secure: bool,
+}
+
+impl LoadTarget {
+    /// Reads `http://host:port/path` or the same with `https`. What has no scheme is taken for
+    /// `http`, as people type it.
+    ///
+    /// # Errors
+    /// What is wrong with it.
+    pub fn parse(url: &str) -> Result<LoadTarget, String> {
+        let url = parse_url(url)?;
+        let host = url[Position::BeforeHost..Position::AfterPort].to_string();
+        let addresses = url.socket_addrs(|| None).unwrap_or_default();
+        // `localhost` has two addresses, and a server may listen on one only.
+        let answers = |address: &&SocketAddr| addresses.len() > 1 && TcpStream::connect_timeout(address, FIRST).is_ok();
+        let address = addresses.iter().find(answers).or(addresses.first());
+        let address = *address.ok_or_else(|| format!("there is no address for `{host}`"))?;
+        let path = url[Position::BeforePath..Position::AfterQuery].to_string();
+        Ok(LoadTarget { host, address, path, secure: url.scheme() == "https" })
+    }
+}
+
+/// The `Authorization` header line for the `user:password@` of a URL, if it has that.
+pub fn basic_authorization(url: &str) -> Option<String> {
+    let url = parse_url(url).ok().filter(|url| !url.username().is_empty() || url.password().is_some())?;
+    let pair = format!("{}:{}", url.username(), url.password().unwrap_or_default());
+    let pair: Vec<u8> = percent_encoding::percent_decode_str(&pair).collect();
+    Some(format!("Authorization: Basic {}\r\n", STANDARD.encode(pair)))
+}
+
+/// A URL as it was typed, without `user:password` and the values of parameters like `token`. It need
+/// not be valid: error messages quote it too.
+pub fn redacted(url: &str) -> String {
+    let (address, query) = url.split_once('?').map_or((url, None), |(address, query)| (address, Some(query)));
+    let (scheme, rest) = address.split_at(address.find("://").map_or(0, |at| at + 3));
+    let mut shown = match rest.split('/').next().and_then(|authority| authority.rfind('@')) {
+        Some(at) => format!("{scheme}{REDACTED}{}", &rest[at..]),
+        None => address.to_string(),
+    };
+    for (place, pair) in query.into_iter().flat_map(|query| query.split('&')).enumerate() {
+        shown.push(if place == 0 { '?' } else { '&' });
+        match pair.split_once('=').filter(|(name, _)| is_secret_name(name)) {
+            Some((name, _)) => shown.extend([name, "=", REDACTED]),
+            None => shown.push_str(pair),
+        }
+    }
+    shown
+}
+
+fn parse_url(typed: &str) -> Result<Url, String> {
+    let split = typed.split_once("://").filter(|(scheme, _)| !scheme.contains(['/', '?']));
+    let (scheme, rest) = split.unwrap_or(("http", typed));
+    if !["http", "https"].iter().any(|known| scheme.eq_ignore_ascii_case(known)) {
+        return Err(format!("`{scheme}://` is neither `http://` nor `https://`"));
+    }
+    // The parser would take the first word of the path for the host.
+    let url =
+        if rest.starts_with('/') { Err(url::ParseError::EmptyHost) } else { Url::parse(&format!("{scheme}://{rest}")) };
+    url.map_err(|why| {
+        format!("`{}` names no server ({why}); write it like `http://127.0.0.1:8080/path`", redacted(typed))
+    })
+}
+
+/// What to ask, how often and for how long.
+pub struct LoadConfig<'a> {
+    /// Who is asked.
+    pub target: LoadTarget,
+    /// Further servers that do the same work, and the rule by which each request gets one.
+    pub others: Vec<LoadTarget>,
+    /// The rule.
+    pub balance: Rule,
+    /// The method.
+    pub method: String,
+    /// Whole lines of headers, each ending in CRLF.
+    pub headers: String,
+    /// The body.
+    pub body: Vec<u8>,
+    /// When it is asked.
+    pub profile: Profile,
+    /// Most requests in flight at once, each on a connection of its own.
+    pub processes: usize,
+    /// How many threads ask, each with its share of the requests and connections.
+    pub threads: usize,
+    /// How long it is asked before anything counts.
+    pub warmup: Duration,
+    /// How long it is asked.
+    pub length: Duration,
+    /// How long a request may wait for a connection, and again for its answer.
+    pub timeout: Duration,
+    /// Whose certificates are believed.
+    pub authorities: Authorities,
+    /// Ends it before its time.
+    pub control: &'a Control,
+}
+
+/// What came of it.
+pub struct LoadOutcome {
+    /// Figures and errors.
+    pub report: StageReport,
+    /// Answers by status, in order.
+    pub statuses: Vec<(u16, u64)>,
+    /// Bytes of their bodies.
+    pub bytes: u64,
+}
+
+impl LoadOutcome {
+    /// Answers that say no error.
+    pub fn good(&self) -> u64 {
+        self.statuses.iter().filter(|(status, _)| *status < 400).map(|(_, count)| count).sum()
+    }
+
+    /// The same for each second.
+    pub fn good_per_s(&self) -> f64 {
+        self.good() as f64 / self.report.lasted().as_secs_f64().max(f64::EPSILON)
+    }
+
+    /// The share of requests that got no good answer.
+    pub fn error_share(&self) -> f64 {
+        match self.report.counts.total() {
+            0 => 1.0,
+            all => all.saturating_sub(self.good()) as f64 / all as f64,
+        }
+    }
+}
+
+/// Asks, and tells four times a second how it goes.
+///
+/// # Errors
+/// If the server cannot be reached at all, or is not believed.
+pub fn run_load(config: &LoadConfig<'_>, mut on_tick: impl FnMut(&Tick)) -> Result<LoadOutcome, RunError> {
+    let targets: Vec<&LoadTarget> = [&config.target].into_iter().chain(&config.others).collect();
+    let unavailable = |target: &LoadTarget, error: std::io::Error| {
+        let way_out = "`--ca FILE` believes the certificate in that file, `--insecure` any";
+        cannot_be_asked(&format!("{} ({})", target.host, target.address), &error, way_out)
+    };
+    let hosts: Vec<String> = targets.iter().map(|target| target.host.clone()).collect();
+    let tls = config.target.secure.then(|| Tls::new(&hosts, &config.authorities)).transpose();
+    let tls = tls.map_err(|error| unavailable(&config.target, error))?;
+    for (server, target) in targets.iter().enumerate() {
+        let tried = match &tls {
+            Some(tls) => tls.try_out(server, target.address, FIRST),
+            None => TcpStream::connect_timeout(&target.address, FIRST).map(drop),
+        };
+        tried.map_err(|error| unavailable(target, error))?;
+    }
+    let heard = Arc::new(ResponseCounts::default());
+    let is_host = |line: &&str| line.to_ascii_lowercase().starts_with("host:");
+    let (own_host, headers): (Vec<&str>, Vec<&str>) = config.headers.split_inclusive("\r\n").partition(is_host);
+    let request = |target: &&LoadTarget| {
+        let mut bytes = Vec::new();
+        let host = own_host.last().map_or(&*target.host, |line| line["host:".len()..].trim());
+        http::put_request(&mut bytes, &config.method, &target.path, host, &headers.concat(), &config.body);
+        bytes
+    };
+    let requests: Arc<[Vec<u8>]> = targets.iter().map(request).collect();
+    let (head, tally, servers) = (config.method == "HEAD", Arc::clone(&heard), targets.len());
+    let make = move |_group| -> Box<dyn proto::client::Client> {
+        let exchange = FixedRequest { requests: Arc::clone(&requests), head, heard: Arc::clone(&tally) };
+        Box::new(HttpClient::new(servers, exchange))
+    };
+    let epoch = Instant::now();
+    let mut options = EngineOptions::new(targets.iter().map(|target| target.address).collect(), make);
+    options.balance = (servers > 1).then_some(config.balance);
+    options.processes = config.processes;
+    options.timeout = config.timeout;
+    options.warm = true;
+    let unrecorded = (0..config.threads).map(|_| None).collect();
+    let mut engine = EngineTeam::new(options, unrecorded, epoch, tls.as_ref())
+        .map_err(|error| unavailable(&config.target, error))?;
+    let mut generator =
+        threads::generator(Box::new(ConstantGenerator), config.threads, || Some(Box::new(ConstantGenerator)));
+    let mut ask = |phase, length, on_tick: &mut dyn FnMut(&Tick)| {
+        let work = Work::Load { profile: &config.profile, generator: &mut *generator, limit: Limit::Time(length) };
+        let stage = Stage { phase, work, drain: config.timeout };
+        engine.run(stage, config.control, on_tick).map_err(|error| unavailable(&config.target, error))
+    };
+    if !config.warmup.is_zero() {
+        ask(Phase::Warmup, config.warmup, &mut |_| {})?;
+        heard.forget();
+    }
+    let report = ask(Phase::Load, config.length, &mut on_tick)?;
+    let (statuses, bytes) = heard.told();
+    Ok(LoadOutcome { report, statuses, bytes })
+}
+
+/// The same request every time: what is asked does not depend on a workload.
+struct ConstantGenerator;
+
+impl Generator for ConstantGenerator {
+    fn request(&mut self, _index: u64) -> Request {
+        Request::read(0)
+    }
+}
+
+/// What was answered, by everybody.
+struct ResponseCounts {
+    statuses: Vec<AtomicU64>,
+    bytes: AtomicU64,
+}
+
+impl Default for ResponseCounts {
+    fn default() -> Self {
+        ResponseCounts { statuses: (0..1000).map(|_| AtomicU64::new(0)).collect(), bytes: AtomicU64::new(0) }
+    }
+}
+
+impl ResponseCounts {
+    fn forget(&self) {
+        self.statuses.iter().chain([&self.bytes]).for_each(|count| count.store(0, Ordering::Relaxed));
+    }
+
+    fn told(&self) -> (Vec<(u16, u64)>, u64) {
+        let counts = self.statuses.iter().zip(0..).map(|(count, status)| (status, count.load(Ordering::Relaxed)));
+        (counts.filter(|(_, count)| *count > 0).collect(), self.bytes.load(Ordering::Relaxed))
+    }
+}
+
+/// One request that never changes, as each server gets it.
+struct FixedRequest {
+    requests: Arc<[Vec<u8>]>,
+    head: bool,
+    heard: Arc<ResponseCounts>,
+}
+
+impl Exchange for FixedRequest {
+    fn put_request(&mut self, node: NodeId, _request: &Request, buffer: &mut Vec<u8>) {
+        buffer.extend_from_slice(&self.requests[node.index()]);
+    }
+
+    fn completion(&self, _request: &Request, response: &Response) -> Completion {
+        self.heard.statuses[usize::from(response.status).min(999)].fetch_add(1, Ordering::Relaxed);
+        // An error status is an answer with a service time, but it meets no latency objective.
+        let error = if response.status < 400 { ErrorKind::None } else { ErrorKind::Unexpected };
+        Completion { error, ..Completion::ok(0) }
+    }
+
+    fn is_head(&self, _request: &Request) -> bool {
+        self.head
+    }
+
+    fn has_value(&self, _function: Function) -> bool {
+        false
+    }
+
+    fn body_limit(&self, _asked: &Invocation) -> Option<usize> {
+        Some(0)
+    }
+
+    fn count_body(&mut self, length: u64) {
+        self.heard.bytes.fetch_add(length, Ordering::Relaxed);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn credentials_in_a_url_are_sent_and_not_shown() {
+        let url = "http://a:b%40c@127.0.0.1/x@y?page=1&api_key=k";
+        assert_eq!(basic_authorization(url).as_deref(), Some("Authorization: Basic YTpiQGM=\r\n"));
+        assert_eq!(redacted(url), "http://[redacted]@127.0.0.1/x@y?page=1&api_key=[redacted]");
+    }
+
+    #[test]
+    fn urls_are_read_as_people_type_them() {
+        let read = |url| LoadTarget::parse(url).map(|it| (it.host, it.address.port(), it.path, it.secure));
+        assert_eq!(read("http://127.0.0.1:81/a?b=c#d"), Ok(("127.0.0.1:81".into(), 81, "/a?b=c".into(), false)));
+        assert_eq!(read("127.0.0.1"), Ok(("127.0.0.1".into(), 80, "/".into(), false)));
+        assert_eq!(read("HTTPS://[::1]/x"), Ok(("[::1]".into(), 443, "/x".into(), true)));
+        assert_eq!(read("http://127.0.0.1?q"), Ok(("127.0.0.1".into(), 80, "/?q".into(), false)));
+        assert_eq!(read("127.0.0.1/a b?u=http://x").unwrap().2, "/a%20b?u=http://x");
+        for wrong in ["", "ftp://127.0.0.1/", "http:///path", "http://no.such.name.invalid/"] {
+            assert!(read(wrong).is_err(), "{wrong}");
+        }
+    }
+}
