@@ -21,8 +21,8 @@ impl Setting {
         let plain = |c: char| c.is_alphanumeric() || "-_.:/".contains(c);
         match self {
             Setting::Plan => format!("workload.initial = {value}"),
-            Setting::Option if value.chars().all(plain) => format!("--option initial={value}"),
-            Setting::Option => format!("--option 'initial={}'", value.replace('\'', "'\\''")),
+            Setting::Option if value.chars().all(plain) => format!("--set initial={value}"),
+            Setting::Option => format!("--set 'initial={}'", value.replace('\'', "'\\''")),
         }
     }
 

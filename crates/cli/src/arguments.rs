@@ -1,4 +1,6 @@
-//! The command line, as data.
+//! Declares every subcommand and option for clap. The doc comments here are the text of `--help`.
+//!
+//! Old spellings of options stay as hidden aliases, because scripts depend on them.
 
 use std::path::PathBuf;
 
@@ -12,7 +14,7 @@ use crate::help;
 #[command(
     name = "assize",
     version,
-    about = "Puts distributed systems on trial: deploy, load, break, and judge what clients saw",
+    about = "A test bench for distributed systems: deploy, load, inject faults, check the history",
     after_help = help::assize(),
 )]
 pub struct Arguments {
@@ -23,9 +25,18 @@ pub struct Arguments {
     pub run: RunOptions,
 }
 
-/// The command line without what `--help` hides, for completions: clap offers hidden subcommands
-/// there.
-pub fn shown() -> clap::Command {
+/// One `--set KEY=VALUE`.
+pub type Setting = (String, String);
+
+/// The parser of the command line, with its subcommands grouped by task in `--help`.
+pub fn parser() -> clap::Command {
+    let root = Arguments::command();
+    let template = help::root_template(&root);
+    root.help_template(template)
+}
+
+/// The parser without hidden subcommands, which clap would otherwise offer in completions.
+pub fn parser_for_completions() -> clap::Command {
     let whole = Arguments::command();
     let subcommands = whole.get_subcommands().filter(|command| !command.is_hide_set()).cloned();
     clap::Command::new("assize")
@@ -35,10 +46,11 @@ pub fn shown() -> clap::Command {
         .subcommands(subcommands)
 }
 
-/// The subcommands.
+/// The subcommands. The first paragraph of each is its line in `assize --help`: keep it short, and
+/// add the subcommand to a group in [`help::GROUPS`].
 #[derive(Subcommand, Debug)]
 pub enum Command {
-    /// Run a plan: deploy, load, break, check, report
+    /// Run a plan: deploy, load, inject faults, check, report
     #[command(after_help = help::RUN)]
     Run {
         /// The plan: a file, or the name of a built-in plan (`assize list plans`)
@@ -46,8 +58,7 @@ pub enum Command {
         #[command(flatten)]
         options: RunOptions,
     },
-    /// Judge recorded histories: run folders, Jepsen's EDN and JSON, and other tools' formats,
-    /// compressed or not
+    /// Check recorded histories against a consistency model
     #[command(after_help = help::CHECK)]
     Check {
         /// Run folders or history files
@@ -56,7 +67,7 @@ pub enum Command {
         #[command(flatten)]
         options: CheckOptions,
     },
-    /// Run several plans, or one with several values of a setting, in turn, and say which is faster
+    /// Compare the speed of plans, or of values of one setting
     #[command(after_help = help::COMPARE)]
     Compare {
         /// The plans: files, or names of built-in plans. All are measured against the first
@@ -73,37 +84,32 @@ pub enum Command {
         #[command(flatten)]
         options: CapacityOptions,
     },
-    /// Load a web service: how fast it answers, without a plan
+    /// Put load on a URL and measure latency, without a plan
     #[command(after_help = help::LOAD)]
     Load {
-        /// What to ask: `http://host:port/path` or `https://...`; several servers that do the same
-        /// share the load
+        /// `http://host:port/path` or `https://...`; several URLs are replicas that share the load
         #[arg(required = true, value_name = "URL")]
         urls: Vec<String>,
         #[command(flatten)]
         options: LoadOptions,
     },
-    /// Hunt for bugs in the simulated world: thousands of whole clusters in virtual time, under
-    /// faults
-    #[command(after_help = help::sim())]
+    /// Search reference protocols for bugs in a deterministic simulator
+    #[command(before_help = help::sim_modes(), help_template = help::SIM_TEMPLATE, after_help = help::SIM)]
     Sim(SimOptions),
-    /// Compare the rules of load balancing: how long requests wait under each, beside queueing
-    /// theory
+    /// Compare load-balancing rules with each other and with theory
     #[command(after_help = help::balance())]
     Balance(BalanceOptions),
-    /// Put one address in front of several HTTP servers that do the same work
+    /// Run a load-balancing reverse proxy for HTTP servers
     #[command(after_help = help::PROXY)]
     Proxy(ProxyOptions),
-    /// Test nodes of the Gossip Glomers challenges: programs in any language that speak Maelstrom's
-    /// protocol
+    /// Test programs that speak Maelstrom's protocol (Gossip Glomers)
     #[command(after_help = help::MAELSTROM)]
     Maelstrom {
         /// What to do
         #[command(subcommand)]
         command: MaelstromCommand,
     },
-    /// Compare ways to spread keys over nodes: how even they are, which keys move when a node joins
-    /// or leaves, and what a look-up costs
+    /// Compare hashing schemes: balance, moved keys, look-up time
     #[command(after_help = help::hashing())]
     Hashing(HashingOptions),
     /// Write the report of a run again
@@ -115,18 +121,18 @@ pub enum Command {
         #[arg(long)]
         open: bool,
     },
-    /// Print a history in another notation
+    /// Convert a history, or its measurements, to another format
     #[command(after_help = help::EXPORT)]
     Export {
         /// A run folder, or a history file in any format that `assize check` reads
         #[arg(default_value = "runs/latest")]
         history: PathBuf,
-        /// How: the history as JSON Lines (our own fields for a run, Jepsen's for a file of
-        /// events), as Jepsen's EDN or as CSV; or what was measured of it
+        /// The output format. JSON Lines has assize's fields for a run, and Jepsen's for a file of
+        /// events
         #[arg(long, value_enum, default_value = "jsonl")]
-        format: Format,
+        format: ExportFormat,
     },
-    /// Clean up what killed runs have left on this machine, and with `--keep` old runs
+    /// Remove what killed runs left behind, and with `--keep` old runs
     Clean {
         /// Also remove all but the newest N runs that passed. Other runs and baselines stay
         #[arg(long, value_name = "N")]
@@ -135,17 +141,20 @@ pub enum Command {
         #[arg(long, value_name = "FOLDER", default_value = "runs", requires = "keep")]
         runs: PathBuf,
     },
-    /// What there is, what can run here, and what is missing
+    /// List systems, workloads, faults, models and plans
     List {
-        /// One kind; without it, all
+        /// One category; without it, an overview
         #[arg(value_enum)]
-        what: Option<What>,
+        category: Option<Category>,
+        /// Print one JSON object, with an array for each category
+        #[arg(long)]
+        json: bool,
     },
-    /// Start a plan or a description of your own system from a template
+    /// Create a plan from a template
     New {
-        /// What to start
+        /// Which template
         #[arg(value_enum)]
-        what: New,
+        template: PlanTemplate,
         /// Its name; the file is NAME.toml
         name: String,
     },
@@ -155,13 +164,13 @@ pub enum Command {
         /// The shell
         shell: Shell,
     },
-    /// One node of one of our own systems (started by the testbed)
+    /// Run one node of a reference protocol (started by the testbed)
     #[command(hide = true)]
     Node(NodeOptions),
-    /// Make a small world in virtual time and run a program in it (started by `list`)
+    /// Probe whether virtual time works here (started by `list`)
     #[command(hide = true)]
     TryVirtual {
-        /// The folder of the world
+        /// A scratch folder
         folder: PathBuf,
     },
     /// Write the reference pages of the docs from the registries
@@ -178,15 +187,15 @@ pub enum Command {
     },
 }
 
-/// How to run.
+/// Options of `run`.
 #[derive(Args, Debug, Clone, Default)]
 pub struct RunOptions {
     /// Repeat the schedule of this seed (operations, arrivals, faults)
     #[arg(long)]
     pub seed: Option<u64>,
     /// Override a setting of the plan, like `load.rate=2k/s`; can be repeated
-    #[arg(long = "set", value_name = "KEY=VALUE")]
-    pub set: Vec<String>,
+    #[arg(long, value_name = "KEY=VALUE", value_parser = setting)]
+    pub set: Vec<Setting>,
     /// Run it N times, with consecutive seeds, and say how often it was valid
     #[arg(long, value_name = "N", conflicts_with = "until_invalid", value_parser = clap::value_parser!(u32).range(1..))]
     pub times: Option<u32>,
@@ -211,7 +220,7 @@ pub struct RunOptions {
     pub keep: Option<usize>,
 }
 
-/// How to compare.
+/// Options of `compare`.
 #[derive(Args, Debug, Clone)]
 pub struct CompareOptions {
     /// Compare these values of a setting, like `system.nodes=1,3,5`
@@ -221,19 +230,19 @@ pub struct CompareOptions {
     /// an earlier comparison
     #[arg(long, value_name = "FOLDER")]
     pub baseline: Option<PathBuf>,
-    /// Fail if a figure is certainly worse than the first row's by more than this, like
-    /// `p99 > +10%` or `rate < -5%`; can be repeated. Figures: rate, p50, p99, cpu, syncs, recovery
+    /// Fail if a metric is significantly worse than the first row's by more than this, like `p99 >
+    /// +10%` or `rate < -5%`; can be repeated. Metrics: rate, p50, p99, cpu, syncs, recovery
     #[arg(long, value_name = "CHANGE")]
     pub fail_if: Vec<String>,
-    /// How often each is run; below six times no difference can be told from chance
+    /// Run each plan N times; with fewer than six, no difference is significant
     #[arg(long, value_name = "N", default_value_t = 6, value_parser = clap::value_parser!(u32).range(1..=measure::MOST_PAIRS as i64))]
     pub times: u32,
     /// The seed of the first round; those of the others follow
     #[arg(long)]
     pub seed: Option<u64>,
     /// Override a setting of all plans, like `phases.load=5s`; can be repeated
-    #[arg(long = "set", value_name = "KEY=VALUE")]
-    pub set: Vec<String>,
+    #[arg(long, value_name = "KEY=VALUE", value_parser = setting)]
+    pub set: Vec<Setting>,
     /// Print the comparison as one JSON object
     #[arg(long)]
     pub json: bool,
@@ -245,7 +254,7 @@ pub struct CompareOptions {
     pub runs: PathBuf,
 }
 
-/// How to search for the capacity.
+/// Options of `capacity`.
 #[derive(Args, Debug, Clone)]
 pub struct CapacityOptions {
     /// How long each rate is measured, after the plan's warm-up
@@ -255,17 +264,16 @@ pub struct CapacityOptions {
     #[arg(long, value_name = "RATE")]
     pub from: Option<String>,
     /// Search again for each of these values of a setting, like `client.processes=1,2,4,8`, and
-    /// draw the curve. With six numbers or more it gets a law (universal scalability), with its
-    /// peak
+    /// draw the curve. With six numbers or more, the universal scalability law is fitted to it
     #[arg(long, value_name = "KEY=V1,V2,...")]
     pub over: Option<String>,
     /// The seed of the first run; those of the others follow
     #[arg(long)]
     pub seed: Option<u64>,
     /// Override a setting of the plan, like `objectives.p99=20ms`; can be repeated
-    #[arg(long = "set", value_name = "KEY=VALUE")]
-    pub set: Vec<String>,
-    /// Print what was found as one JSON object
+    #[arg(long, value_name = "KEY=VALUE", value_parser = setting)]
+    pub set: Vec<Setting>,
+    /// Print the result as one JSON object
     #[arg(long)]
     pub json: bool,
     /// Where run folders go
@@ -273,7 +281,7 @@ pub struct CapacityOptions {
     pub runs: PathBuf,
 }
 
-/// How to load a URL.
+/// Options of `load`.
 #[derive(Args, Debug, Clone)]
 pub struct LoadOptions {
     /// Requests per second, like `5k/s`: an open loop
@@ -286,13 +294,13 @@ pub struct LoadOptions {
     /// How each request gets one of several servers (`assize balance` shows what the rules do)
     #[arg(long, value_name = "RULE", default_value = "two-choices", value_parser = rule)]
     pub balance: ::balance::Rule,
-    /// Threads that ask, each with its share of the requests. One sends some 100 000 a second
+    /// Threads that share the requests. One sends about 100 000 a second
     #[arg(short = 't', long, value_name = "N", default_value_t = 1)]
     pub threads: usize,
     /// How long
     #[arg(short = 'z', long = "for", value_name = "TIME", default_value = "10s")]
     pub length: String,
-    /// Load before anything counts
+    /// Load for so long before measuring
     #[arg(long, value_name = "TIME", default_value = "1s")]
     pub warmup: String,
     /// The method [default: GET, or POST with `--data`]
@@ -304,7 +312,7 @@ pub struct LoadOptions {
     /// The body; `@FILE` takes it from a file
     #[arg(short = 'd', long, value_name = "TEXT")]
     pub data: Option<String>,
-    /// Let requests come by chance, as independent users do, not at equal distances
+    /// Send requests as a Poisson process, as independent users do, not evenly spaced
     #[arg(long, requires = "rate")]
     pub poisson: bool,
     /// How long a request may wait for a connection, and again for its answer
@@ -320,18 +328,18 @@ pub struct LoadOptions {
     /// Accept any certificate
     #[arg(long)]
     pub insecure: bool,
-    /// Print the figures as one JSON object
+    /// Print the results as one JSON object
     #[arg(long)]
     pub json: bool,
-    /// Print only the figures
+    /// Print only the results
     #[arg(short, long)]
     pub quiet: bool,
 }
 
-/// What can be done with such nodes.
+/// Subcommands of `maelstrom`.
 #[derive(Subcommand, Debug)]
 pub enum MaelstromCommand {
-    /// Start nodes, ask them, and judge what they answered; takes Maelstrom's options
+    /// Start nodes, send them requests and check the history; takes Maelstrom's options
     #[command(after_help = help::MAELSTROM, args_override_self = true)]
     Test(Box<MaelstromOptions>),
     /// List the reports of earlier tests; they are HTML files and need no server
@@ -346,7 +354,7 @@ pub enum MaelstromCommand {
     },
 }
 
-/// Maelstrom's options, and a few of ours.
+/// Options of `maelstrom test`: Maelstrom's, and a few of assize's.
 #[derive(Args, Debug)]
 pub struct MaelstromOptions {
     /// What the nodes serve: `echo`, `unique-ids`, `broadcast`, `g-set`, `g-counter`, `pn-counter`,
@@ -365,13 +373,13 @@ pub struct MaelstromOptions {
     /// A file with names of nodes, one a line
     #[arg(long, value_name = "FILE")]
     pub nodes_file: Option<PathBuf>,
-    /// How many clients ask at once: a number, or a multiple of the nodes like `2n`
+    /// How many concurrent clients: a number, or a multiple of the nodes like `2n`
     #[arg(long, default_value = "1n")]
     pub concurrency: String,
     /// Requests per second, of all clients together; with 0 the nodes run without requests
     #[arg(long, default_value_t = 5.0)]
     pub rate: f64,
-    /// How many seconds they ask
+    /// How many seconds the load lasts
     #[arg(long, value_name = "SECONDS", default_value_t = 60.0)]
     pub time_limit: f64,
     /// How many milliseconds a message takes between two nodes, on average
@@ -386,8 +394,8 @@ pub struct MaelstromOptions {
     /// How many seconds a fault lasts at most, and about the time between two [default: 10]
     #[arg(long, value_name = "SECONDS")]
     pub nemesis_interval: Option<f64>,
-    /// The neighbours that `broadcast` tells: `grid`, `line`, `total`, `tree`, `tree2`, `tree3` or
-    /// `tree4` [default: grid]
+    /// The topology that `broadcast` nodes are given: `grid`, `line`, `total`, `tree`, `tree2`,
+    /// `tree3` or `tree4` [default: grid]
     #[arg(long, value_name = "NAME")]
     pub topology: Option<String>,
     /// Which share of the requests must succeed: `total`, or a number from 0 to 1
@@ -402,9 +410,9 @@ pub struct MaelstromOptions {
     /// `virtual`, or `real`: by this machine's clock
     #[arg(long, value_name = "CLOCK", default_value = "virtual", value_parser = ["virtual", "real"])]
     pub clock: String,
-    /// How many seeds are tried, until one fails
-    #[arg(long, visible_alias = "test-count", value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
-    pub seeds: Option<u32>,
+    /// Run it up to N times, with consecutive seeds, until a run is invalid
+    #[arg(long, alias = "seeds", visible_alias = "test-count", value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
+    pub times: Option<u32>,
     /// Repeat the run of this seed
     #[arg(long)]
     pub seed: Option<u64>,
@@ -458,7 +466,7 @@ pub struct JepsenOptions {
     pub logging_json: bool,
 }
 
-/// Which servers, and what they have to do.
+/// Options of `balance`.
 #[derive(Args, Debug)]
 pub struct BalanceOptions {
     /// How many servers
@@ -479,12 +487,12 @@ pub struct BalanceOptions {
     /// Write a page with the queue of each server over time
     #[arg(long, value_name = "FILE")]
     pub html: Option<PathBuf>,
-    /// Print the figures as one JSON object
+    /// Print the results as one JSON object
     #[arg(long)]
     pub json: bool,
 }
 
-/// Who serves whom.
+/// Options of `proxy`.
 #[derive(Args, Debug)]
 pub struct ProxyOptions {
     /// The address to listen on
@@ -514,6 +522,24 @@ fn limit(text: &str) -> Result<u32, String> {
     }
 }
 
+/// Splits `KEY=VALUE`.
+pub fn setting(text: &str) -> Result<Setting, String> {
+    match text.split_once('=') {
+        Some((key, value)) if !key.trim().is_empty() => Ok((key.trim().to_string(), value.trim().to_string())),
+        _ => Err(format!("expected `KEY=VALUE`, not `{text}`")),
+    }
+}
+
+/// A parameter of a protocol. The key may be written as in a plan: `system.heartbeat`.
+fn system_setting(text: &str) -> Result<Setting, String> {
+    setting(text.strip_prefix("system.").unwrap_or(text))
+}
+
+/// A setting of a workload. The key may be written as in a plan: `workload.initial`.
+fn workload_setting(text: &str) -> Result<Setting, String> {
+    setting(text.strip_prefix("workload.").unwrap_or(text))
+}
+
 fn at_least_one(text: &str) -> Result<usize, String> {
     text.parse().ok().filter(|number| *number > 0).ok_or_else(|| "expected a number of at least 1".to_string())
 }
@@ -524,7 +550,7 @@ fn rule(text: &str) -> Result<::balance::Rule, String> {
     known.ok_or_else(|| format!("the rules are {}", names.join(", ")))
 }
 
-/// How one node is started.
+/// Options of `node`.
 #[derive(Args, Debug)]
 pub struct NodeOptions {
     /// Which system: `raft-kv`
@@ -551,13 +577,13 @@ pub struct NodeOptions {
     #[arg(long, default_value_t = 0)]
     pub seed: u64,
     /// A parameter of the protocol, like `heartbeat=50ms`; can be repeated
-    #[arg(long = "set", value_name = "KEY=VALUE")]
-    pub set: Vec<String>,
+    #[arg(long, value_name = "KEY=VALUE", value_parser = setting)]
+    pub set: Vec<Setting>,
 }
 
-/// How to print a history.
+/// The formats of `export`.
 #[derive(ValueEnum, Debug, Clone, Copy)]
-pub enum Format {
+pub enum ExportFormat {
     /// JSON Lines: one operation a line
     Jsonl,
     /// Jepsen's EDN: one event a line
@@ -567,21 +593,22 @@ pub enum Format {
     /// Latencies as HdrHistogram's interval log: a line a second of the load, and one for each
     /// function
     Hlog,
-    /// The figures of a run as OpenMetrics text, for Prometheus and others
+    /// The metrics of a run as OpenMetrics text, for Prometheus and others
     Openmetrics,
 }
 
-/// What to list.
+/// The categories of `list`.
 #[derive(ValueEnum, Debug, Clone, Copy, PartialEq, Eq)]
-pub enum What {
+pub enum Category {
     /// Systems under test
     Systems,
-    /// Our own protocols, which `assize sim` hunts in
-    Specimens,
-    /// Workloads
-    Workloads,
+    /// Reference protocols, which `assize sim` searches for bugs
+    #[value(alias = "specimens")]
+    Protocols,
     /// Where nodes can run
     Testbeds,
+    /// Workloads
+    Workloads,
     /// Faults
     Faults,
     /// Consistency models
@@ -590,16 +617,16 @@ pub enum What {
     Plans,
 }
 
-/// What to start from a template.
+/// The templates of `new`.
 #[derive(ValueEnum, Debug, Clone, Copy)]
-pub enum New {
-    /// A plan for our own store
+pub enum PlanTemplate {
+    /// A plan for the built-in Raft store
     Plan,
     /// A plan for your own system
     System,
 }
 
-/// How `check` reads and judges.
+/// Options of `check`.
 #[derive(Debug, clap::Args)]
 pub struct CheckOptions {
     /// The consistency model (`assize list models`); otherwise the workload's own
@@ -611,9 +638,10 @@ pub struct CheckOptions {
     /// The format of the files, instead of recognising it: `jepsen-edn`, `plume-text`, ...
     #[arg(long)]
     pub format: Option<String>,
-    /// A setting of the workload, like `group-size=3`; can be repeated
-    #[arg(long = "option", value_name = "KEY=VALUE")]
-    pub settings: Vec<String>,
+    /// Override a setting of the workload, like `initial=0` or `workload.initial=0`; can be
+    /// repeated
+    #[arg(long, alias = "option", value_name = "KEY=VALUE", value_parser = workload_setting)]
+    pub set: Vec<Setting>,
     /// Skip and count what is malformed
     #[arg(long)]
     pub lenient: bool,
@@ -621,8 +649,8 @@ pub struct CheckOptions {
     /// verdict
     #[arg(long, value_name = "TABLE", conflicts_with_all = ["paths", "model", "workload", "format", "json"])]
     pub questions: Option<PathBuf>,
-    /// Where a table of questions is wrong, and why: columns file, workload, model, verdict,
-    /// reason; otherwise a list of our own
+    /// Known mistakes of that table: columns file, workload, model, verdict, reason [default: a
+    /// built-in list]
     #[arg(long, value_name = "TABLE", requires = "questions")]
     pub corrections: Option<PathBuf>,
     /// Stop after this time (for a table: after this time for each row), like `10s`, with what is
@@ -642,11 +670,11 @@ pub struct CheckOptions {
     /// Write a proof of the verdict to this file (docs/reference/certificates.md)
     #[arg(long, value_name = "FILE", conflicts_with = "questions")]
     pub certify: Option<PathBuf>,
-    /// Check the proof in this file again, and nothing else
+    /// Only verify the proof in this file
     #[arg(long, value_name = "FILE", conflicts_with_all = ["questions", "certify", "model", "workload", "draw"])]
     pub certificate: Option<PathBuf>,
-    /// Compare with another run in virtual time, and judge nothing: the same (0), or which node
-    /// differed first and when (1)
+    /// Compare with another run in virtual time instead of checking: the same (0), or which node
+    /// diverged first and when (1)
     #[arg(long, value_name = "RUN", conflicts_with_all = ["questions", "certify", "certificate", "model", "workload", "draw"])]
     pub same_as: Option<PathBuf>,
     /// One JSON object a line
@@ -654,7 +682,7 @@ pub struct CheckOptions {
     pub json: bool,
 }
 
-/// What `hashing` takes.
+/// Options of `hashing`.
 #[derive(Args, Debug, Clone)]
 pub struct HashingOptions {
     /// Which schemes; without one, all
@@ -669,9 +697,9 @@ pub struct HashingOptions {
     /// How many keys
     #[arg(long, value_name = "N", default_value_t = 200_000)]
     pub keys: usize,
-    /// How many groups of nodes to draw: how even a ring is depends on their names
-    #[arg(long, value_name = "N", default_value_t = 9)]
-    pub rounds: u64,
+    /// Repeat it N times, with other random names of nodes, on which the balance of a ring depends
+    #[arg(long, alias = "rounds", value_name = "N", default_value_t = 9)]
+    pub times: u64,
     /// Points of a node on the ring (virtual nodes)
     #[arg(long, value_name = "N", default_value_t = 100)]
     pub points: u32,
@@ -698,90 +726,110 @@ pub struct HashingOptions {
     pub json: bool,
 }
 
-/// What `sim` takes.
+/// Options of `sim`.
 #[derive(Args, Debug, Clone)]
 pub struct SimOptions {
-    /// Which specimen: `raft-kv` if none is named
-    pub specimen: Option<String>,
+    /// The reference protocol (`assize list protocols`) [default: raft-kv; all with `--bugs` and
+    /// `--liars`]
+    pub protocol: Option<String>,
     /// Plant a bug (`assize list systems`)
     #[arg(long, value_name = "NAME")]
     pub bug: Option<String>,
-    /// What clients ask (`assize list workloads`): if nothing is said, what reveals the planted
-    /// bug, or what suits the specimen
-    #[arg(long, value_name = "NAME", conflicts_with = "exhaustive")]
-    pub workload: Option<String>,
-    /// The seed of the first run; the next has the next
+    /// Override a parameter of the protocol, like `heartbeat=50ms` or `system.heartbeat=50ms`; can
+    /// be repeated
+    #[arg(long, value_name = "KEY=VALUE", value_parser = system_setting)]
+    pub set: Vec<Setting>,
+    /// The first seed; the others follow
     #[arg(long, default_value_t = 1)]
     pub seed: u64,
-    /// How many runs; without it, as many as the time allows
+    /// Run N seeds [default: as many as `--for` allows]. With `--bugs`: N searches for each bug
+    /// [default: 3]. With `--liars`: N runs for each behaviour [default: 20]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
-    pub runs: Option<u64>,
-    /// How long: 10s without `--runs`
+    pub times: Option<u64>,
+    /// The old spelling of `--times` without `--bugs`. It is no alias, because old command lines
+    /// may have both this and `--bases`
+    #[arg(long, hide = true, conflicts_with = "times", value_parser = clap::value_parser!(u64).range(1..))]
+    runs: Option<u64>,
+    /// The old spelling of `--times` with `--bugs`
+    #[arg(long, hide = true, conflicts_with = "times", value_parser = clap::value_parser!(u64).range(1..))]
+    bases: Option<u64>,
+    /// Stop after this time [default: 10s without `--times`]. With `--bugs`: CPU time for each
+    /// search [default: 20s]
     #[arg(long = "for", value_name = "DURATION")]
     pub time: Option<String>,
-    /// Sizes of cluster to draw from
+    /// Cluster sizes to choose from [default with `--exhaustive`: 2; with `--spread`: 10,100,1000]
     #[arg(long, value_name = "N,N", value_delimiter = ',')]
     pub nodes: Vec<usize>,
-    /// A setting of the protocol, the same in every run
-    #[arg(long, value_name = "NAME=VALUE")]
-    pub set: Vec<String>,
-    /// Threads: one for each core if not said
+    /// How many threads [default: one for each core]
     #[arg(long, value_name = "N", value_parser = at_least_one)]
-    pub threads: Option<usize>,
-    /// Only whole runs: do not go on from rare states of earlier ones, which takes half of the time
-    #[arg(long)]
-    pub whole: bool,
-    /// Stop when every rare path that the protocol marks was taken
-    #[arg(long)]
-    pub until_marks: bool,
-    /// Where what was found is kept: runs/sim-SPECIMEN-SEED/case.json if not said, with the report
-    /// and the diagram beside it
+    threads: Option<usize>,
+    /// Where to save the counterexample, with report and diagram beside it [default:
+    /// runs/sim-PROTOCOL-SEED/case.json]. With `--bugs`: the measurements. With `--spread`: the page
     #[arg(long, value_name = "FILE")]
     pub save: Option<PathBuf>,
-    /// Repeat a run that was kept
-    #[arg(long, value_name = "FILE")]
-    pub replay: Option<PathBuf>,
-    /// With `--replay`: walk through it, a step at a time (Enter)
-    #[arg(long, requires = "replay")]
-    pub step: bool,
-    /// With `--replay`: tell every message, timer and sync
-    #[arg(long, requires = "replay")]
-    pub full: bool,
-    /// Hunt every planted bug (of one specimen, if named), and say how soon each is found
-    #[arg(long)]
-    pub bugs: bool,
-    /// Let one of four servers lie, in one way after another, and say which promises hold (of one
-    /// specimen, if named)
-    #[arg(long, conflicts_with = "bugs")]
-    pub liars: bool,
-    /// Of `gossip`: measure how a rumour spreads, how soon a death is known and who is taken for
-    /// dead, and draw it. `--nodes` says among how many members (10,100,1000)
-    #[arg(long, conflicts_with_all = ["bugs", "liars"])]
-    pub spread: bool,
-    /// With `--bugs`: measure lesser hunts too, and write the table there. With `--liars`: write
-    /// the page there
-    #[arg(long, value_name = "FILE")]
-    pub table: Option<PathBuf>,
-    /// With `--bugs`: from so many base seeds each
-    #[arg(long, value_name = "N", default_value_t = 3, value_parser = clap::value_parser!(u32).range(1..))]
-    pub bases: u32,
-    /// Print one JSON object
+    /// Print one JSON object (seed search and `--exhaustive`)
     #[arg(long)]
     pub json: bool,
-    /// Every state of a small scope
+    /// The workload (`assize list workloads`) [default: the one that reveals the planted bug, or
+    /// the protocol's own]
+    #[arg(long, value_name = "NAME", conflicts_with = "exhaustive", help_heading = "Seed search")]
+    pub workload: Option<String>,
+    /// Only whole runs: do not branch from rare states of earlier runs, which takes half the time
+    #[arg(long, help_heading = "Seed search")]
+    pub whole: bool,
+    /// Stop when every coverage mark (rare path) of the protocol was reached
+    #[arg(long, help_heading = "Seed search")]
+    pub until_marks: bool,
+    /// Run a saved counterexample again
+    #[arg(long, value_name = "FILE", help_heading = "Replay")]
+    pub replay: Option<PathBuf>,
+    /// Show one step each time Enter is pressed
+    #[arg(long, requires = "replay", help_heading = "Replay")]
+    pub step: bool,
+    /// Show every message, timer and sync
+    #[arg(long, requires = "replay", help_heading = "Replay")]
+    pub full: bool,
+    /// Search for every planted bug, and measure how soon each is found
+    #[arg(long, help_heading = "Planted bugs")]
+    pub bugs: bool,
+    /// Measure simpler search strategies too, and write the table as Markdown. Also for `--liars`
+    #[arg(long, value_name = "FILE", help_heading = "Planted bugs")]
+    pub table: Option<PathBuf>,
+    /// Make one of four servers Byzantine, in one way after another, and show which guarantees hold
+    #[arg(long, conflicts_with = "bugs", help_heading = "Byzantine faults")]
+    pub liars: bool,
+    /// Measure and draw how fast `gossip` spreads a rumour and detects a failure, and how often it
+    /// suspects a live member
+    #[arg(long, conflicts_with_all = ["bugs", "liars"], help_heading = "Gossip measurements")]
+    pub spread: bool,
     #[command(flatten)]
     pub exhaustive: ExhaustiveOptions,
 }
 
-/// What `sim --exhaustive` takes.
+impl SimOptions {
+    /// How many seeds to run, if that was given.
+    pub fn runs(&self) -> Option<u64> {
+        self.times.or(self.runs)
+    }
+
+    /// With `--bugs`: how many searches for each bug, each from a base seed of its own.
+    pub fn bases(&self) -> u64 {
+        self.times.or(self.bases).unwrap_or(3)
+    }
+
+    pub fn threads(&self) -> usize {
+        self.threads.unwrap_or_else(|| std::thread::available_parallelism().map_or(1, usize::from))
+    }
+}
+
+/// Options of `sim --exhaustive`.
 #[derive(Args, Debug, Clone)]
 #[command(next_help_heading = "Exhaustive search")]
 pub struct ExhaustiveOptions {
-    /// Search every state of one small cluster instead of drawing runs of many. `--nodes` says how
-    /// many servers (2), and `--bug`, `--set`, `--threads` and `--json` mean the same
+    /// Visit every state of one small cluster (model checking)
     #[arg(long)]
     pub exhaustive: bool,
-    /// How many operations: writes and reads in turn, each of the next server
+    /// How many operations: writes and reads alternate, each on the next server
     #[arg(long, value_name = "N", default_value_t = 1)]
     pub operations: usize,
     /// How many clients share them
@@ -790,7 +838,7 @@ pub struct ExhaustiveOptions {
     /// No server goes beyond this epoch (term, ballot, view)
     #[arg(long, value_name = "N")]
     pub terms: Option<u64>,
-    /// How many timers may fire; any number if not said
+    /// How many timers may fire [default: any number]
     #[arg(long, value_name = "N")]
     pub timeouts: Option<u8>,
     /// How many crashes there may be
@@ -808,16 +856,16 @@ pub struct ExhaustiveOptions {
     /// How many messages may be in flight from one participant to another; more are lost
     #[arg(long, value_name = "N")]
     pub in_flight: Option<u8>,
-    /// A client asks its next operation as soon as the last is answered, not at any later time
+    /// A client invokes its next operation as soon as the last completes, not at any later time
     #[arg(long)]
     pub at_once: bool,
     /// Go no further than so many steps
     #[arg(long, value_name = "N")]
     pub depth: Option<u32>,
-    /// See at most so many states
+    /// Visit at most so many states
     #[arg(long, value_name = "N", default_value_t = 20_000_000)]
     pub states: u64,
-    /// The latest state first: less memory, and a longer story
+    /// Search depth-first: less memory, but a longer counterexample
     #[arg(long)]
     pub depth_first: bool,
 }

@@ -1,46 +1,40 @@
-//! `assize balance`: what each rule of load balancing does to queues, beside what queueing theory
-//! says.
+//! `assize balance`: simulates queues under each load-balancing rule, and compares the waiting
+//! times with queueing theory.
 
 use std::fmt::Write as _;
 use std::time::Duration;
 
 use ::balance::{Queues, Rule, Waited, theory};
+use base::Seed;
 use base::units::parse_share;
-use base::{Seed, trouble};
 use draw::{Axis, Chart, Markup, html};
 
 use crate::arguments::BalanceOptions;
-use crate::exit::Exit;
+use crate::exit::{CliResult, Exit, usage, write_file};
 
 /// More would take minutes.
-const MOST_SERVERS: usize = 1000;
+const MAX_SERVERS: usize = 1000;
 
-/// What was found of a rule.
-struct Row {
+/// The results of one rule.
+struct RuleRow {
     rule: Rule,
     waited: Waited,
-    /// A server got more than it can do.
+    /// Whether a server is overloaded, so that its queue grows without bound.
     grows: bool,
     /// The 99th percentile by theory, in units of the work of a request.
     theory: Option<f64>,
 }
 
-/// Lets simulated servers work under each rule, and compares.
-pub fn command(options: &BalanceOptions) -> Exit {
-    let queues = match queues(options) {
-        Ok(queues) => queues,
-        Err(text) => {
-            eprintln!("error: {text}");
-            return Exit::Usage;
-        }
-    };
+/// Simulates each rule and prints the comparison.
+pub fn command(options: &BalanceOptions) -> CliResult {
+    let queues = queues(options).map_err(usage)?;
     let chosen = Rule::NAMES.iter().map(|(_, rule)| *rule).filter(|rule| options.rule.is_none_or(|one| one == *rule));
     let servers = queues.work.len();
-    let rows: Vec<Row> = chosen
+    let rows: Vec<RuleRow> = chosen
         .map(|rule| {
             let theory = if options.slow > 1 { None } else { theory::percentile(rule, servers, queues.load, 0.99) };
             let waited = queues.run(rule);
-            Row { rule, grows: queues.grows(&waited), waited, theory }
+            RuleRow { rule, grows: queues.grows(&waited), waited, theory }
         })
         .collect();
     let best = (options.slow == 1).then(|| theory::common_queue(servers, queues.load, 0.99));
@@ -49,15 +43,12 @@ pub fn command(options: &BalanceOptions) -> Exit {
         false => print!("{}", table(options, &queues, &rows, best)),
     }
     if let Some(file) = &options.html {
-        if let Err(error) = std::fs::write(file, page(options, &queues, &rows)) {
-            eprintln!("error: {}", trouble::at(file, error));
-            return Exit::Unavailable;
-        }
+        write_file(file, page(options, &queues, &rows))?;
         if !options.json {
             println!("\nthe queues of each server: {}", file.display());
         }
     }
-    Exit::Success
+    Ok(Exit::Success)
 }
 
 fn queues(options: &BalanceOptions) -> Result<Queues, String> {
@@ -72,14 +63,14 @@ fn queues(options: &BalanceOptions) -> Result<Queues, String> {
         }
         _ => {}
     }
-    if !(1..=MOST_SERVERS).contains(&options.servers) {
-        return Err(format!("`--servers` takes 1 to {MOST_SERVERS}, not {}", options.servers));
+    if !(1..=MAX_SERVERS).contains(&options.servers) {
+        return Err(format!("`--servers` takes 1 to {MAX_SERVERS}, not {}", options.servers));
     }
     if !(1..=1000).contains(&options.slow) {
         return Err(format!("`--slow` takes 1 to 1000, not {}", options.slow));
     }
     if let Some(file) = &options.html {
-        trouble::has_folder(file)?;
+        base::trouble::has_folder(file)?;
     }
     let mut queues = Queues { seed: Seed(options.seed), ..Queues::equal(options.servers, load) };
     queues.work[0] *= options.slow;
@@ -91,7 +82,7 @@ fn units(time: Duration) -> f64 {
     1e3 * time.as_secs_f64()
 }
 
-impl Row {
+impl RuleRow {
     fn mean(&self) -> f64 {
         self.waited.times.iter().copied().map(units).sum::<f64>() / self.waited.times.len().max(1) as f64
     }
@@ -114,7 +105,7 @@ fn about(options: &BalanceOptions, queues: &Queues) -> String {
     format!("{servers} simulated servers{slow}, busy for {:.0} % of the time", 100.0 * queues.load)
 }
 
-fn table(options: &BalanceOptions, queues: &Queues, rows: &[Row], best: Option<f64>) -> String {
+fn table(options: &BalanceOptions, queues: &Queues, rows: &[RuleRow], best: Option<f64>) -> String {
     let mut text = format!(
         "{}. Times from arrival to answer, 1 = the work of a request:\n\n{:<14}{:>8}{:>8}{:>8}{:>12}{:>16}\n",
         about(options, queues),
@@ -146,8 +137,8 @@ fn table(options: &BalanceOptions, queues: &Queues, rows: &[Row], best: Option<f
     text
 }
 
-fn json(rows: &[Row], best: Option<f64>) -> serde_json::Value {
-    let row = |row: &Row| {
+fn json(rows: &[RuleRow], best: Option<f64>) -> serde_json::Value {
+    let row = |row: &RuleRow| {
         serde_json::json!({
             "rule": row.rule.name(),
             "mean": row.mean(),
@@ -166,7 +157,7 @@ const ROW_HEIGHT: f64 = 22.0;
 const FULL_QUEUE: f64 = 15.0;
 const MAX_ROWS: usize = 20;
 
-fn page(options: &BalanceOptions, queues: &Queues, rows: &[Row]) -> String {
+fn page(options: &BalanceOptions, queues: &Queues, rows: &[RuleRow]) -> String {
     let legend = format!(
         "Each row is a server. Time runs to the right, in multiples of the work of one request. The height is the \
          length of the server's queue ({FULL_QUEUE} fill the row). All rules get the same requests."

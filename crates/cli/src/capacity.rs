@@ -1,4 +1,5 @@
-//! `assize capacity`: the highest rate at which a plan meets its objectives.
+//! `assize capacity`: runs a plan at one rate after another to find the highest rate at which it
+//! meets its objectives. [`CapacitySearch`] chooses the rates.
 
 use base::units::{parse_duration, parse_rate, show_duration};
 use measure::Objective;
@@ -8,76 +9,51 @@ use run::{Order, RunError, Stop};
 use std::time::Duration;
 use workload::{Profile, Shape, Spacing};
 
-use crate::arguments::CapacityOptions;
-use crate::exit::Exit;
-use crate::failed;
+use crate::arguments::{CapacityOptions, Setting};
+use crate::exit::{CliResult, Exit, stop_on_signals, usage};
 use crate::over::Over;
-use crate::run::{overrides, plan_text};
+use crate::run::plan_text;
 use crate::view::show_rate;
 
 mod curve;
 
-/// Where a search begins whose plan has no constant rate.
-const START: f64 = 100.0;
+/// The first rate, if the plan has no constant rate.
+const DEFAULT_START_RATE: f64 = 100.0;
 
-/// What a plan must reach that says nothing of latency.
-const DEFAULTS: [(&str, &str); 2] = [("objectives.p99", "100ms"), ("objectives.error_share", "1%")];
+/// The objectives of a plan that has none for latency.
+const DEFAULT_OBJECTIVES: [(&str, &str); 2] = [("objectives.p99", "100ms"), ("objectives.error_share", "1%")];
 
-/// Searches, and says what was found.
-pub fn command(plan: &str, options: &CapacityOptions) -> Exit {
-    let wrong = |text: String| {
-        eprintln!("error: {text}");
-        Exit::Usage
-    };
-    let over = match options.over.as_deref().map(Over::parse).transpose() {
-        Ok(over) => over,
-        Err(text) => return wrong(text),
-    };
-    let stop = match Stop::on_signals() {
-        Ok(stop) => stop,
-        Err(error) => {
-            eprintln!("error: signals cannot be caught: {error}");
-            return Exit::Unavailable;
-        }
-    };
-    let text = match plan_text(plan) {
-        Ok(text) => text,
-        Err(error) => return failed(&error),
-    };
-    match (Request::read(text, options, &stop), &over) {
-        (Err(text), _) => wrong(text),
-        (Ok(request), Some(over)) => curve::command(over, &request),
-        (Ok(request), None) => once(&request),
+/// Searches for the capacity and prints the result.
+pub fn command(plan: &str, options: &CapacityOptions) -> CliResult {
+    let over = options.over.as_deref().map(Over::parse).transpose().map_err(usage)?;
+    let stop = stop_on_signals()?;
+    let request = CapacityRequest::read(plan_text(plan)?, options, &stop).map_err(usage)?;
+    if let Some(over) = &over {
+        return Ok(curve::command(over, &request));
     }
-}
-
-fn once(request: &Request<'_>) -> Exit {
-    let trial = match Trial::prepare(request, None) {
-        Ok(trial) => trial,
-        Err(error) => return failed(&error),
-    };
-    request.say(&trial.head());
-    let (search, ended) = trial.search();
-    // What was measured before an end that nobody planned is told all the same.
+    let runner = CapacityRunner::prepare(&request, None)?;
+    request.print_line(&runner.head());
+    let (search, ended) = runner.search();
+    // The rates that were measured before an error are still reported.
     if ended.is_ok() || !search.attempts().is_empty() {
-        trial.tell(&search);
+        runner.print_result(&search);
     }
-    ended.map_or_else(|error| failed(&error), |()| trial.exit(&search))
+    ended?;
+    Ok(runner.exit(&search))
 }
 
-/// What the command line asks for, read.
-struct Request<'a> {
-    /// Of the plan's file.
+/// The validated command line, and the plan.
+struct CapacityRequest<'a> {
+    /// The name of the plan's file.
     name: String,
     text: String,
-    set: Vec<(String, String)>,
     each: Duration,
     from: Option<f64>,
     options: &'a CapacityOptions,
     stop: &'a Stop,
 }
 
-impl<'a> Request<'a> {
+impl<'a> CapacityRequest<'a> {
     fn read((name, text): (String, String), options: &'a CapacityOptions, stop: &'a Stop) -> Result<Self, String> {
         let each = parse_duration(&options.each)?;
         if each < Duration::from_millis(100) {
@@ -87,56 +63,66 @@ impl<'a> Request<'a> {
         if from.is_some_and(|rate| rate <= 0.0 || !rate.is_finite()) {
             return Err("`--from` must be above 0".into());
         }
-        Ok(Request { name, text, set: overrides(&options.set)?, each, from, options, stop })
+        Ok(CapacityRequest { name, text, each, from, options, stop })
     }
 
-    fn plan(&self, set: &[(String, String)], seed: u64) -> Result<Plan, RunError> {
+    fn plan(&self, set: &[Setting], seed: u64) -> Result<Plan, RunError> {
         let source = Source { name: &self.name, text: &self.text, set, seed: Some(seed) };
         run::plan::read(&source).map_err(RunError::Plan)
     }
 
     /// Prints a line, unless only JSON is wanted.
-    fn say(&self, line: &str) {
+    fn print_line(&self, line: &str) {
         if !self.options.json {
             println!("{line}");
         }
     }
 }
 
-/// One plan whose capacity is searched.
-struct Trial<'a> {
-    request: &'a Request<'a>,
-    /// What is changed in the plan for all rates.
-    set: Vec<(String, String)>,
+/// Runs one plan at the rates that the search chooses.
+struct CapacityRunner<'a> {
+    request: &'a CapacityRequest<'a>,
+    /// The overrides that all rates share.
+    set: Vec<Setting>,
     /// `constant` or `poisson`.
     profile: &'static str,
     start: f64,
-    /// Those of each run.
+    /// The objectives of each run.
     objectives: Vec<Objective>,
-    /// Whether the plan says nothing of latency.
+    /// Whether [`DEFAULT_OBJECTIVES`] are used.
     defaults: bool,
 }
 
-impl<'a> Trial<'a> {
-    /// Reads the plan, with one more setting changed, and makes it one of speed alone.
-    fn prepare(request: &'a Request<'a>, changed: Option<(&str, &str)>) -> Result<Trial<'a>, RunError> {
+impl<'a> CapacityRunner<'a> {
+    /// Reads the plan with one more override, and removes its faults and admin operations.
+    fn prepare(
+        request: &'a CapacityRequest<'a>,
+        changed: Option<(&str, &str)>,
+    ) -> Result<CapacityRunner<'a>, RunError> {
         let pair = |key: &str, value: &str| (key.to_string(), value.to_string());
         let length = format!("{}us", request.each.as_micros());
         // Faults go first: they may not fit a shorter run, or other nodes.
         let speed_alone = [("faults", "{}"), ("admin", "{}"), ("phases.load", length.as_str())];
-        let mut set = request.set.clone();
+        let mut set = request.options.set.clone();
         set.extend(speed_alone.into_iter().chain(changed).map(|(key, value)| pair(key, value)));
         let plan = request.plan(&set, 1)?;
-        let (profile, own) = asked(&plan)?;
+        let (profile, own) = arrival_profile(&plan)?;
         let defaults = !plan.objectives.iter().any(|it| matches!(it, Objective::Latency(..)));
-        let judges_errors = plan.objectives.iter().any(|it| matches!(it, Objective::ErrorShare(_)));
-        let missing = if judges_errors { &DEFAULTS[..1] } else { &DEFAULTS[..] };
+        let limits_errors = plan.objectives.iter().any(|it| matches!(it, Objective::ErrorShare(_)));
+        let missing = if limits_errors { &DEFAULT_OBJECTIVES[..1] } else { &DEFAULT_OBJECTIVES[..] };
         set.extend(missing.iter().filter(|_| defaults).map(|(key, value)| pair(key, value)));
         let objectives = request.plan(&set, 1)?.objectives;
-        Ok(Trial { request, set, profile, start: request.from.or(own).unwrap_or(START), objectives, defaults })
+        Ok(CapacityRunner {
+            request,
+            set,
+            profile,
+            start: request.from.or(own).unwrap_or(DEFAULT_START_RATE),
+            objectives,
+            defaults,
+        })
     }
 
-    /// Rate after rate, each told as soon as it was tried.
+    /// Runs one rate after another, and prints a line for each.
     fn search(&self) -> (CapacitySearch, Result<(), RunError>) {
         let mut search = CapacitySearch::new(self.start);
         while let Some(rate) = search.next_rate() {
@@ -151,12 +137,12 @@ impl<'a> Trial<'a> {
     fn run(&self, rate: f64, nth: u64) -> Result<RateAttempt, RunError> {
         let mut set = self.set.clone();
         set.push(("load".into(), format!("{{ profile = \"{}\", rate = \"{rate}/s\" }}", self.profile)));
-        let Request { options, stop, .. } = self.request;
+        let CapacityRequest { options, stop, .. } = self.request;
         let plan = self.request.plan(&set, options.seed.unwrap_or(1).wrapping_add(nth))?;
         let command = std::env::args().collect();
         let results = run::conduct(Order { plan, runs: &options.runs, stop, command }, &mut |_| {})?;
         let attempt = run::capacity::attempt(rate, &self.objectives, &results);
-        self.request.say(&line(&attempt, &results));
+        self.request.print_line(&line(&attempt, &results));
         Ok(attempt)
     }
 
@@ -168,7 +154,7 @@ impl<'a> Trial<'a> {
         format!("{}: {}{defaults}\n", self.request.name, wanted.join(", "))
     }
 
-    fn tell(&self, search: &CapacitySearch) {
+    fn print_result(&self, search: &CapacitySearch) {
         let found = search.found();
         if self.request.options.json {
             println!("{}", self.json(search, &found));
@@ -185,7 +171,7 @@ impl<'a> Trial<'a> {
         })
     }
 
-    /// A promise that was broken at any rate is worse than a limit on speed.
+    /// An invalid history at any rate outweighs the capacity that was found.
     fn exit(&self, search: &CapacitySearch) -> Exit {
         if invalid(search).is_some() {
             return Exit::Invalid;
@@ -201,7 +187,7 @@ impl<'a> Trial<'a> {
 
     fn json(&self, search: &CapacitySearch, found: &Capacity) -> serde_json::Value {
         let attempts = search.attempts().iter().map(|attempt| {
-            let (outcome, reason) = named(&attempt.outcome);
+            let (outcome, reason) = outcome_name(&attempt.outcome);
             let p99 = attempt.p99_us.map(|micros| match micros.is_finite() {
                 true => serde_json::json!(micros),
                 false => serde_json::json!("never"),
@@ -226,8 +212,8 @@ impl<'a> Trial<'a> {
     }
 }
 
-/// How a plan spreads its operations, and its rate if that is constant.
-fn asked(plan: &Plan) -> Result<(&'static str, Option<f64>), RunError> {
+/// The name of the plan's arrival profile, and its rate if that is constant.
+fn arrival_profile(plan: &Plan) -> Result<(&'static str, Option<f64>), RunError> {
     let refused = |text: String| Err(RunError::Unavailable(text));
     if matches!(plan.testbed, TestbedKind::Virtual | TestbedKind::Simulated) {
         return refused(format!(
@@ -238,7 +224,7 @@ fn asked(plan: &Plan) -> Result<(&'static str, Option<f64>), RunError> {
     }
     match &plan.profile {
         Profile::Closed { processes, .. } => refused(format!(
-            "`{}` has a closed loop, which asks only as fast as it is answered, so there is no rate to search; \
+            "`{}` has a closed loop, which sends only as fast as the system responds, so there is no rate to search; \
              give it one: `--set 'load={{rate=\"100/s\"}}' --set client.processes={processes}`",
             plan.name
         )),
@@ -255,7 +241,7 @@ fn invalid(search: &CapacitySearch) -> Option<&RateAttempt> {
     search.attempts().iter().find(|attempt| attempt.invalid)
 }
 
-fn named(outcome: &RateOutcome) -> (&'static str, Option<&str>) {
+fn outcome_name(outcome: &RateOutcome) -> (&'static str, Option<&str>) {
     match outcome {
         RateOutcome::Passed => ("passed", None),
         RateOutcome::Failed(reason) => ("failed", Some(reason)),
@@ -270,10 +256,10 @@ fn line(attempt: &RateAttempt, results: &report::Results) -> String {
         Some(report::Micros::Never) => "never".into(),
         None => "-".into(),
     };
-    let (outcome, reason) = named(&attempt.outcome);
-    let figures = format!("p50 {}, p99 {}", latency(results.latency_us.p50), latency(results.latency_us.p99));
+    let (outcome, reason) = outcome_name(&attempt.outcome);
+    let latencies = format!("p50 {}, p99 {}", latency(results.latency_us.p50), latency(results.latency_us.p99));
     let reason = reason.map(|reason| format!("; {reason}")).unwrap_or_default();
-    format!("{:>11}  {outcome:<9}  {figures}{reason}", show_rate(attempt.rate))
+    format!("{:>11}  {outcome:<9}  {latencies}{reason}", show_rate(attempt.rate))
 }
 
 fn table(search: &CapacitySearch, found: &Capacity, wanted: Option<f64>) -> String {
@@ -288,10 +274,13 @@ fn table(search: &CapacitySearch, found: &Capacity, wanted: Option<f64>) -> Stri
         row("failed first", reason.clone());
     }
     if let Some(attempt) = invalid(search) {
-        row("INVALID", format!("at {} the system broke its promise, not only an objective", show_rate(attempt.rate)));
+        row(
+            "INVALID",
+            format!("at {} the history is invalid, which is worse than a missed objective", show_rate(attempt.rate)),
+        );
     }
     if let Some((rate, reason)) = &found.undecided {
-        row("ended early", format!("this machine cannot ask for {} and measure it: {reason}", show_rate(*rate)));
+        row("ended early", format!("this machine cannot offer {} and measure it: {reason}", show_rate(*rate)));
     }
     row("saturated", format!("{} answered at most", show_rate(found.saturated)));
     row(

@@ -1,6 +1,12 @@
-//! `assize check`: the verdict on recorded histories, a line each, and the worst as exit code.
+//! `assize check`: reads recorded histories, checks each against its consistency model, prints the
+//! verdicts and exits with the worst.
+//!
+//! - [`detect`]: infers the workload of a history.
+//! - [`output`]: prints a verdict as text or JSON.
+//! - [`watchdog`]: time limit, memory limit and progress.
+//! - [`certificates`], [`table`], [`same_as`]: the options `--certify` and `--certificate`,
+//!   `--questions` and `--same-as`.
 
-use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::Instant;
 
@@ -12,81 +18,65 @@ use history::{Function, History, Origin};
 use run::Terms;
 
 use crate::arguments::CheckOptions;
-use crate::exit::Exit;
-use crate::run::worse;
-use crate::{history_failed, list};
-use told::{Judged, Telling};
-use watch::{Ended, Limits, Teller};
+use crate::exit::{CliError, CliResult, Exit, usage, worse};
+use crate::list;
+use output::{FileVerdict, OutputOptions};
+use watchdog::{CheckLimits, WorkerEnd, WorkerHandle};
 
 mod certificates;
-mod questions;
-mod recognised;
-mod same;
-mod told;
-mod watch;
+mod detect;
+mod output;
+mod same_as;
+mod table;
+mod watchdog;
 
-/// Judges each of the histories.
-pub fn command(paths: &[PathBuf], options: &CheckOptions) -> Exit {
-    let limits = match Limits::parse(options.time_limit.as_deref(), options.memory_limit.as_deref(), options.quiet) {
-        Ok(limits) => limits,
-        Err(message) => {
-            eprintln!("error: {message}");
-            return Exit::Usage;
-        }
-    };
+/// Checks each of the histories. A file that cannot be read outweighs any verdict.
+pub fn command(paths: &[PathBuf], options: &CheckOptions) -> CliResult {
+    let limits = CheckLimits::parse(options.time_limit.as_deref(), options.memory_limit.as_deref(), options.quiet);
+    let limits = limits.map_err(usage)?;
     if let Some(table) = &options.questions {
-        return questions::command(table, options.corrections.as_deref(), options.lenient, &limits);
+        return table::command(table, options.corrections.as_deref(), options.lenient, &limits);
     }
     if let Some(other) = &options.same_as {
-        let [run] = paths else {
-            eprintln!("error: `--same-as` compares two runs: name one, and the other after it");
-            return Exit::Usage;
-        };
-        return same::command(run, other, options.json);
+        let [run] = paths else { return Err(usage("`--same-as` compares two runs: name one, and the other after it")) };
+        return same_as::command(run, other, options.json);
     }
-    let wanted = match Wanted::of(paths, options) {
-        Ok(wanted) => wanted,
-        Err(message) => {
-            eprintln!("error: {message}");
-            return Exit::Usage;
-        }
-    };
-    let telling = Telling { json: options.json, draw: options.draw.clone() };
+    let request = CheckRequest::from_options(paths, options).map_err(usage)?;
+    let output = OutputOptions { json: options.json, draw: options.draw.clone() };
     let mut exits = Vec::new();
-    let mut hear = |judged: Result<Judged, Exit>| {
-        exits.push(judged.map_or_else(|exit| exit, |judged| judged.tell(&telling)));
+    let on_result = |result: CliResult<FileVerdict>| {
+        exits.push(result.map_or_else(CliError::print, |verdict| verdict.print(&output)));
     };
     let files = paths.to_vec();
-    let ended = watch::watch(&limits, move |teller| wanted.judge_all(&files, teller), &mut hear);
-    match ended {
-        Ended::Finished => {}
-        Ended::Crashed => exits.push(Exit::Bug),
-        Ended::Stopped(reason, doing) => {
+    match watchdog::supervise(&limits, move |worker| request.check_all(&files, worker), on_result) {
+        WorkerEnd::Finished => {}
+        WorkerEnd::Crashed => exits.push(Exit::Bug),
+        WorkerEnd::Stopped(reason, activity) => {
             for (at, path) in paths.iter().enumerate().skip(exits.len()) {
-                let doing = if at == exits.len() { &doing } else { watch::NOT_BEGUN };
-                exits.push(Judged::not(path, format!("{reason}: {doing}")).tell(&telling));
+                let activity = if at == exits.len() { &activity } else { watchdog::NOT_BEGUN };
+                exits.push(FileVerdict::unchecked(path, format!("{reason}: {activity}")).print(&output));
             }
         }
     }
-    exits.into_iter().fold(Exit::Success, worst)
+    Ok(exits.into_iter().fold(Exit::Success, worse))
 }
 
-/// What is asked, by names that exist.
-struct Wanted {
+/// The validated command line.
+struct CheckRequest {
     import: ImportOptions,
     workload: Option<&'static Workload>,
     question: Question,
     /// Where to write the certificate of the verdict.
     certify: Option<PathBuf>,
-    /// The certificate to check again, in place of the history.
+    /// The certificate to verify instead of checking the history.
     certificate: Option<PathBuf>,
 }
 
-/// Is told how many of what are judged now.
-type Judging<'a> = &'a dyn Fn(usize, &str);
+/// Progress callback. It gets the size of the history and its unit: `1000, "events"`.
+type OnProgress<'a> = &'a dyn Fn(usize, &str);
 
-impl Wanted {
-    fn of(paths: &[PathBuf], options: &CheckOptions) -> Result<Wanted, String> {
+impl CheckRequest {
+    fn from_options(paths: &[PathBuf], options: &CheckOptions) -> Result<CheckRequest, String> {
         let (certify, certificate) = (options.certify.clone(), options.certificate.clone());
         if paths.len() != 1 && (certify.is_some() || certificate.is_some()) {
             return Err("a certificate is of one history: name one file or run".to_string());
@@ -99,13 +89,12 @@ impl Wanted {
         }
         let format = options.format.as_deref().map(|name| Format::find(name).ok_or_else(|| no_format(name)));
         let workload = options.workload.as_deref().map(|name| Workload::find(name).ok_or_else(|| no_workload(name)));
-        let settings = options.settings.iter().map(|text| setting(text)).collect::<Result<_, _>>()?;
-        Ok(Wanted {
+        Ok(CheckRequest {
             import: ImportOptions { format: format.transpose()?, lenient: options.lenient },
             workload: workload.transpose()?,
             question: Question {
                 model: options.model.clone(),
-                settings,
+                settings: options.set.iter().cloned().collect(),
                 options: Options { certificate: certify.is_some(), ..all_threads() },
             },
             certify,
@@ -113,21 +102,20 @@ impl Wanted {
         })
     }
 
-    /// Judges one after the other until a limit is reached.
-    fn judge_all(mut self, paths: &[PathBuf], teller: &Teller<Result<Judged, Exit>>) {
-        self.question.options.limit = teller.limit.clone();
+    /// Checks one file after another until a limit is reached.
+    fn check_all(mut self, paths: &[PathBuf], worker: &WorkerHandle<CliResult<FileVerdict>>) {
+        self.question.options.limit = worker.limit.clone();
         for path in paths {
-            if teller.limit.exceeded().is_some() {
+            if worker.limit.exceeded().is_some() {
                 return;
             }
-            teller.doing(format!("reading {}", path.display()));
-            let judged = self.judge(path, &|count, what| teller.doing(watch::judging(count, what, path)));
-            teller.done(judged);
+            worker.set_activity(format!("reading {}", path.display()));
+            worker.send(self.check(path, &|count, unit| worker.set_activity(watchdog::checking(count, unit, path))));
         }
     }
 
-    fn judge(&self, path: &Path, judging: Judging) -> Result<Judged, Exit> {
-        let path = &import::find(path).map_err(|error| history_failed(&error))?;
+    fn check(&self, path: &Path, on_progress: OnProgress) -> CliResult<FileVerdict> {
+        let path = &import::find(path)?;
         if let Some(format) = self.import.format
             && (format == Format::Records)
                 != (path.is_dir() || import::format_of(path).is_ok_and(|found| found == Format::Records))
@@ -143,42 +131,49 @@ impl Wanted {
         let imported = match self.import.format {
             Some(format) if format.has_events() => true,
             Some(Format::JsonLines) if self.workload.is_some() => true,
-            _ => import::holds_events(path).map_err(|error| history_failed(&error))?,
+            _ => import::holds_events(path)?,
         };
         match (&self.certificate, imported) {
-            (Some(certificate), imported) => self.judge_again(path, certificate, imported, judging),
-            (None, true) => self.judge_import(path, judging),
-            (None, false) => self.judge_own(path, judging),
+            (Some(certificate), imported) => self.verify_certificate(path, certificate, imported, on_progress),
+            (None, true) => self.check_events(path, on_progress),
+            (None, false) => self.check_registers(path, on_progress),
         }
     }
 
-    /// By a certificate alone.
-    fn judge_again(&self, path: &Path, file: &Path, imported: bool, judging: Judging) -> Result<Judged, Exit> {
+    /// Takes the verdict from a certificate, without running a checker.
+    fn verify_certificate(
+        &self,
+        path: &Path,
+        file: &Path,
+        imported: bool,
+        on_progress: OnProgress,
+    ) -> CliResult<FileVerdict> {
         let certificate = certificates::read(file)?;
         let subject = if imported {
-            let import = import::open(path, &self.import).map_err(|error| history_failed(&error))?;
+            let import = import::open(path, &self.import)?;
             let workload = Workload::find(&certificate.workload);
-            let workload = workload.ok_or_else(|| told(file, Exit::BadData, &no_workload(&certificate.workload)))?;
+            let workload =
+                workload.ok_or_else(|| file_error(file, Exit::BadData, &no_workload(&certificate.workload)))?;
             Subject::with(&import.events, workload, &certificate.settings)
                 .map_err(|refusal| refused(path, &import, refusal))?
         } else {
             Subject::Registers(Box::new(self.read_own(path)?.0))
         };
-        judging(subject.len(), "operations");
-        certificates::judge(path, file, &subject, &certificate)
+        on_progress(subject.len(), "operations");
+        certificates::check(path, file, &subject, &certificate)
     }
 
-    fn read_own(&self, path: &Path) -> Result<(History, Option<(usize, history::OpenError)>), Exit> {
+    fn read_own(&self, path: &Path) -> CliResult<(History, Option<(usize, history::OpenError)>)> {
         let read =
             if self.import.lenient { History::open_lenient(path) } else { History::open(path).map(|h| (h, None)) };
-        read.map_err(|error| history_failed(&error))
+        Ok(read?)
     }
 
-    /// A run of ours, or its export.
-    fn judge_own(&self, path: &Path, judging: Judging) -> Result<Judged, Exit> {
-        let usage = |message: String| told(path, Exit::Usage, &message);
+    /// Checks a register history in assize's own format: a run, or its export.
+    fn check_registers(&self, path: &Path, on_progress: OnProgress) -> CliResult<FileVerdict> {
+        let usage = |message: String| file_error(path, Exit::Usage, &message);
         let name = self.question.model.as_deref().unwrap_or(LINEARIZABLE.name);
-        let model = Model::find(name).ok_or_else(|| usage(format!("registers cannot be held against `{name}`")))?;
+        let model = Model::find(name).ok_or_else(|| usage(format!("registers cannot be checked against `{name}`")))?;
         if let Some(other) =
             self.workload.filter(|workload| !workload.settings.iter().any(|(name, _)| *name == INITIAL))
         {
@@ -189,14 +184,11 @@ impl Wanted {
             return Err(usage(format!("registers have no setting `{name}`")));
         }
         if self.question.settings.contains_key("tuples") {
-            eprintln!(
-                "warning: `--option tuples` is ignored: the keys of `{}` have a field of their own",
-                path.display()
-            );
+            eprintln!("warning: `--set tuples` is ignored: the keys of `{}` have a field of their own", path.display());
         }
         let (history, skipped) = self.read_own(path)?;
         let skipped = skipped.map(|(count, first)| (count, first.to_string()));
-        judging(history.len(), "operations");
+        on_progress(history.len(), "operations");
         let own_run = matches!(history.origin, Origin::Records(_));
         let terms = if own_run { Terms::of_folder(path) } else { Terms::default() };
         let mut question = self.question.clone();
@@ -214,13 +206,13 @@ impl Wanted {
             }),
         };
         let workload = if history.operations.function.contains(&Function::Cas) { "cas-register" } else { "register" };
-        let judged = Judged::own(path, workload, report, start.elapsed().as_secs_f64(), skipped);
-        self.certified(judged, "register", &question, || Ok(Subject::Registers(Box::new(history))))
+        let verdict = FileVerdict::new(path, workload, report, start.elapsed().as_secs_f64(), skipped);
+        self.certified(verdict, "register", &question, || Ok(Subject::Registers(Box::new(history))))
     }
 
-    fn judge_import(&self, path: &Path, judging: Judging) -> Result<Judged, Exit> {
-        let import = import::open(path, &self.import).map_err(|error| history_failed(&error))?;
-        judging(import.events.len(), "events");
+    fn check_events(&self, path: &Path, on_progress: OnProgress) -> CliResult<FileVerdict> {
+        let import = import::open(path, &self.import)?;
+        on_progress(import.events.len(), "events");
         let start = Instant::now();
         // A run's plan says which workload it is.
         let terms = if import.format == Format::Records { Terms::of_folder(path) } else { Terms::default() };
@@ -232,7 +224,7 @@ impl Wanted {
                 (workload, report.map(|report| report.unless_unobserved(|| run::judge::missing_evidence(path))))
             }
             (None, None) => {
-                recognised::judge(&import, &self.question).map_err(|message| told(path, Exit::Usage, &message))?
+                detect::check(&import, &self.question).map_err(|message| file_error(path, Exit::Usage, &message))?
             }
         };
         let report = report.map_err(|refusal| refused(path, &import, refusal))?;
@@ -240,29 +232,29 @@ impl Wanted {
         let skipped = import.first_skipped.as_ref().map(|first| (import.skipped, first.to_string()));
         let is_valid_run = terms.workload.is_some() && report.verdict == ::check::Verdict::Valid;
         let lost = is_valid_run.then(|| allowed_losses(&import, workload)).flatten();
-        let judged = Judged::imported(path, workload.name, &import, report, seconds, skipped)
-            .noting(lost.or_else(|| workload.remark(&import.events, &self.question)));
+        let verdict = FileVerdict::imported(path, workload.name, &import, report, seconds, skipped)
+            .with_remark(lost.or_else(|| workload.remark(&import.events, &self.question)));
         let settings = &self.question.settings;
         let subject =
             || Subject::with(&import.events, workload, settings).map_err(|refusal| refused(path, &import, refusal));
-        self.certified(judged, workload.name, &self.question, subject)
+        self.certified(verdict, workload.name, &self.question, subject)
     }
 
-    /// With the certificate, if one is wanted.
+    /// Writes the certificate, if `--certify` was given.
     fn certified(
         &self,
-        judged: Judged,
+        verdict: FileVerdict,
         workload: &str,
         question: &Question,
-        subject: impl FnOnce() -> Result<Subject, Exit>,
-    ) -> Result<Judged, Exit> {
-        let Some(file) = &self.certify else { return Ok(judged) };
-        let proven = certificates::write(file, &subject()?, workload, question, judged.report())?;
-        Ok(judged.proven(proven))
+        subject: impl FnOnce() -> CliResult<Subject>,
+    ) -> CliResult<FileVerdict> {
+        let Some(file) = &self.certify else { return Ok(verdict) };
+        let summary = certificates::write(file, &subject()?, workload, question, verdict.report())?;
+        Ok(verdict.with_certificate(summary))
     }
 }
 
-/// The lost writes of a run whose model holds all the same.
+/// A remark on lost writes in a run that is valid under its model.
 fn allowed_losses(import: &Import, workload: &Workload) -> Option<String> {
     let losses = ::check::losses(&import.events, workload.name)?;
     let first = &losses.first()?.description;
@@ -270,18 +262,19 @@ fn allowed_losses(import: &Import, workload: &Workload) -> Option<String> {
     Some(format!("acknowledged writes are lost, which this model allows: {count} in all, such as {first}"))
 }
 
-fn refused(path: &Path, import: &Import, refusal: Refusal) -> Exit {
+fn refused(path: &Path, import: &Import, refusal: Refusal) -> CliError {
     match refusal {
         // Records have no lines to look at.
-        Refusal::Malformed(wrong) if import.format == Format::Records => told(path, Exit::BadData, &wrong.message),
-        Refusal::Malformed(wrong) => history_failed(&import.malformed(wrong)),
-        Refusal::Unsupported(message) => told(path, Exit::Usage, &message),
+        Refusal::Malformed(wrong) if import.format == Format::Records => {
+            file_error(path, Exit::BadData, &wrong.message)
+        }
+        Refusal::Malformed(wrong) => import.malformed(wrong).into(),
+        Refusal::Unsupported(message) => file_error(path, Exit::Usage, &message),
     }
 }
 
-fn told(path: &Path, exit: Exit, message: &str) -> Exit {
-    eprintln!("error: {}: {}", path.display(), history::excerpt(message));
-    exit
+fn file_error(path: &Path, exit: Exit, message: &str) -> CliError {
+    exit.error(format!("{}: {}", path.display(), history::excerpt(message)))
 }
 
 fn no_format(name: &str) -> String {
@@ -294,30 +287,7 @@ fn no_workload(name: &str) -> String {
     format!("there is no workload `{name}`; there are {known}")
 }
 
-fn setting(text: &str) -> Result<(String, String), String> {
-    let (key, value) = text.split_once('=').ok_or_else(|| format!("expected `key=value`, not `{text}`"))?;
-    Ok((key.trim().to_string(), value.trim().to_string()))
-}
-
-/// The settings of one field: separated by commas or spaces.
-fn settings(text: &str) -> Result<BTreeMap<String, String>, String> {
-    text.split([',', ' ']).filter(|part| !part.is_empty()).map(setting).collect()
-}
-
 fn all_threads() -> Options {
     let threads = std::thread::available_parallelism().map_or(1, usize::from).min(crate::memory::max_threads());
     Options { threads, recheck: true, ..Options::default() }
-}
-
-fn is_verdict(exit: Exit) -> bool {
-    matches!(exit, Exit::Success | Exit::Invalid | Exit::Unknown)
-}
-
-/// A file that cannot be read weighs more than any verdict: the question was not answered.
-fn worst(a: Exit, b: Exit) -> Exit {
-    match (is_verdict(a), is_verdict(b)) {
-        (true, true) => worse(a, b),
-        (true, false) => b,
-        (false, _) => a,
-    }
 }

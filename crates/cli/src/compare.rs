@@ -1,5 +1,6 @@
-//! `assize compare`: plans, values of one setting, or a plan and runs of it that were kept, and
-//! which is faster.
+//! `assize compare`: runs several plans, or one plan with several values of a setting, in
+//! alternating order, and reports which differences in speed are significant. A plan can also be
+//! compared with stored runs (`--baseline`).
 
 use measure::Unpaired;
 use report::Results;
@@ -9,53 +10,37 @@ use run::plan::{Plan, Source, TestbedKind};
 use run::{Order, RunError, Stop};
 use serde::Serialize;
 
-use crate::arguments::CompareOptions;
-use crate::exit::Exit;
-use crate::failed;
+use crate::arguments::{CompareOptions, Setting};
+use crate::exit::{CliError, CliResult, Exit, stop_on_signals, usage, write_file};
 use crate::over::Over;
-use crate::run::{overrides, plan_text};
+use crate::run::plan_text;
 use crate::view::width;
 
 /// The runs of each row, by its name.
 type Rows = Vec<(String, Vec<Results>)>;
 
-/// Runs everything in turn and says what differs.
-pub fn command(plans: &[String], options: &CompareOptions) -> Exit {
-    let request = match CompareRequest::read(plans, options) {
-        Ok(request) => request,
-        Err(text) => {
-            eprintln!("error: {text}");
-            return Exit::Usage;
-        }
-    };
-    let stop = match Stop::on_signals() {
-        Ok(stop) => stop,
-        Err(error) => {
-            eprintln!("error: signals cannot be caught: {error}");
-            return Exit::Unavailable;
-        }
-    };
-    let prepared = request.entries().and_then(|entries| Ok((request.kept(&entries)?, entries)));
-    let (kept, entries) = match prepared {
-        Ok(prepared) => prepared,
-        Err(error) => return failed(&error),
-    };
-    let contest = Contest { request: &request, entries: &entries, stop: &stop };
+/// Runs the rounds and prints the comparison.
+pub fn command(plans: &[String], options: &CompareOptions) -> CliResult {
+    let request = CompareRequest::read(plans, options).map_err(usage)?;
+    let stop = stop_on_signals()?;
+    let entries = request.entries()?;
+    let baseline = request.baseline(&entries)?;
+    let runner = CompareRunner { request: &request, entries: &entries, stop: &stop };
     let mut rows: Rows = entries.iter().map(|entry| (entry.name.clone(), Vec::new())).collect();
-    let held = contest.hold(&mut rows);
-    if held.is_err() && rows[0].1.is_empty() {
-        return held.map_or_else(|error| failed(&error), |()| Exit::Unknown);
-    }
-    // What was measured before an end that nobody planned is told all the same.
-    let told = request.tell(rows, kept);
-    held.map_or_else(|error| failed(&error), |()| told)
+    let ended = runner.run_rounds(&mut rows);
+    // The rounds that were complete before an error are still reported.
+    let exit = match rows[0].1.is_empty() {
+        true => Exit::Unknown,
+        false => request.print_table(rows, baseline).unwrap_or_else(CliError::print),
+    };
+    ended?;
+    Ok(exit)
 }
 
-/// What the command line asks for, read.
+/// The validated command line.
 struct CompareRequest<'a> {
     plans: &'a [String],
     over: Option<Over>,
-    set: Vec<(String, String)>,
     gates: Vec<CompareGate>,
     options: &'a CompareOptions,
 }
@@ -81,19 +66,19 @@ impl<'a> CompareRequest<'a> {
         }
         let gates = options.fail_if.iter().map(|gate| CompareGate::parse(gate)).collect::<Result<_, _>>()?;
         options.html.as_deref().map_or(Ok(()), base::trouble::has_folder)?;
-        Ok(CompareRequest { plans, over, set: overrides(&options.set)?, gates, options })
+        Ok(CompareRequest { plans, over, gates, options })
     }
 
-    /// Every row to be. What is wrong with the last one is told before the first one runs.
+    /// The rows of the table. All plans are validated before the first one runs.
     fn entries(&self) -> Result<Vec<CompareEntry>, RunError> {
         let mut entries = Vec::new();
         for plan in self.plans {
             let (file, text) = plan_text(plan)?;
-            let entry = |name: &str, more: Option<(String, String)>| CompareEntry {
+            let entry = |name: &str, more: Option<Setting>| CompareEntry {
                 name: name.to_string(),
                 file: file.clone(),
                 text: text.clone(),
-                set: self.set.iter().cloned().chain(more).collect(),
+                set: self.options.set.iter().cloned().chain(more).collect(),
             };
             match &self.over {
                 None => entries.push(entry(plan, None)),
@@ -111,17 +96,17 @@ impl<'a> CompareRequest<'a> {
     }
 
     /// The runs of the baseline, if one was named.
-    fn kept(&self, entries: &[CompareEntry]) -> Result<Option<KeptRuns>, RunError> {
+    fn baseline(&self, entries: &[CompareEntry]) -> Result<Option<KeptRuns>, RunError> {
         let Some(folder) = &self.options.baseline else { return Ok(None) };
         let shown = folder.display();
         let record =
             format!("record some with the old build: `assize run {} --times 10 --runs {shown}`", self.plans[0]);
-        let kept = KeptRuns::open(folder, &entries[0].plan(0)?).map_err(|error| match error {
+        let baseline = KeptRuns::open(folder, &entries[0].plan(0)?).map_err(|error| match error {
             RunError::NotFound(text) => RunError::NotFound(format!("{text}; {record}")),
             other => other,
         })?;
-        crate::prune::protect_baseline(folder, &kept.runs);
-        let (old, new) = (kept.runs.len(), self.options.times as usize);
+        crate::prune::protect_baseline(folder, &baseline.runs);
+        let (old, new) = (baseline.runs.len(), self.options.times as usize);
         match Unpaired::fewest_beside(new) {
             None => Err(RunError::NotFound(format!(
                 "{new} new runs tell no difference from chance; it takes more `--times`"
@@ -130,70 +115,68 @@ impl<'a> CompareRequest<'a> {
                 "`{shown}` has too few runs of this plan: {old}, and beside {new} new ones it takes {enough} to tell a difference from chance; \
                  {record}"
             ))),
-            Some(_) => Ok(Some(kept)),
+            Some(_) => Ok(Some(baseline)),
         }
     }
 
-    fn tell(&self, mut rows: Rows, kept: Option<KeptRuns>) -> Exit {
+    fn print_table(&self, mut rows: Rows, baseline: Option<KeptRuns>) -> CliResult {
         let heading = self.over.as_ref().map_or("plan", |over| &over.key);
         let (mut method, mut notes) = (CompareMethod::InTurn, Vec::new());
-        if let Some(kept) = kept {
-            method = if kept.elsewhere { CompareMethod::Elsewhere } else { CompareMethod::Apart };
+        if let Some(baseline) = baseline {
+            method = if baseline.elsewhere { CompareMethod::Elsewhere } else { CompareMethod::Apart };
             let folder = self.options.baseline.as_deref().map_or(String::new(), |folder| folder.display().to_string());
-            rows.insert(0, (folder, kept.runs));
-            notes = kept.notes;
+            rows.insert(0, (folder, baseline.runs));
+            notes = baseline.notes;
         }
         let table = CompareTable { notes, ..CompareTable::from_runs(heading, method, &rows) }.with_gates(&self.gates);
         if self.options.json {
-            tell_json(&rows, &table);
+            print_json(&rows, &table);
         } else {
             print!("{}", table.text(width()));
         }
-        if let Some(file) = &self.options.html
-            && let Err(error) = std::fs::write(file, table.page())
-        {
-            eprintln!("error: `{}`: {}", file.display(), base::trouble::explain(&error));
-            return Exit::Unavailable;
+        if let Some(file) = &self.options.html {
+            write_file(file, table.page())?;
         }
-        match table.standing() {
+        Ok(match table.standing() {
             report::Standing::Met => Exit::Success,
             report::Standing::Unknown => Exit::Unknown,
             report::Standing::Missed => Exit::Invalid,
-        }
+        })
     }
 }
 
-/// Two rows that were run in turn have the fields of a [`Comparison`] too.
+/// The output of `--json`. With two rows that alternated, it has the fields of a [`Comparison`]
+/// too.
 #[derive(Serialize)]
-struct Told<'a> {
+struct CompareJson<'a> {
     #[serde(flatten)]
     pair: Option<Comparison>,
     #[serde(flatten)]
     table: &'a CompareTable,
 }
 
-fn tell_json(rows: &Rows, table: &CompareTable) {
+fn print_json(rows: &Rows, table: &CompareTable) {
     let pair = match rows.as_slice() {
         [(_, a), (_, b)] if table.method == CompareMethod::InTurn => {
             Some(Comparison::of(&a.iter().cloned().zip(b.iter().cloned()).collect::<Vec<_>>()))
         }
         _ => None,
     };
-    match serde_json::to_string(&Told { pair, table }) {
+    match serde_json::to_string(&CompareJson { pair, table }) {
         Ok(text) => println!("{text}"),
         Err(error) => eprintln!("error: the comparison cannot be written: {error}"),
     }
 }
 
-/// What becomes a row of the table: a plan, and what is changed in it.
+/// One row of the table: a plan and its overrides.
 struct CompareEntry {
     name: String,
     file: String,
     text: String,
-    set: Vec<(String, String)>,
+    set: Vec<Setting>,
 }
 
-/// What each plan calls itself, or its file if two call themselves alike.
+/// The name of each plan, or the file names if two plans have the same name.
 fn plan_names(files: &[String], plans: &[Plan]) -> Vec<String> {
     let all = || plans.iter().map(|plan| &plan.name);
     let unique = |name: &String| all().filter(|other| *other == name).count() == 1;
@@ -207,12 +190,12 @@ impl CompareEntry {
     }
 }
 
-/// In virtual time computing takes none: all plans would show the latencies that their sections
-/// `[virtual]` ask for.
+/// Refuses plans that cannot run here, and plans in virtual time: computing takes no time there, so
+/// latencies would only repeat the settings in `[virtual]`.
 fn comparable(plan: &Plan) -> Result<(), RunError> {
     if plan.testbed == TestbedKind::Virtual {
         return Err(RunError::Unavailable(format!(
-            "`{}` runs in virtual time, where latencies are those that were asked for and say nothing of how fast a system is; \
+            "`{}` runs in virtual time, where latencies are those of the plan's settings and say nothing of how fast a system is; \
              compare it in real time: `--set testbed=loopback`",
             plan.name
         )));
@@ -223,16 +206,16 @@ fn comparable(plan: &Plan) -> Result<(), RunError> {
     }
 }
 
-struct Contest<'a> {
+struct CompareRunner<'a> {
     request: &'a CompareRequest<'a>,
     entries: &'a [CompareEntry],
     stop: &'a Stop,
 }
 
-impl Contest<'_> {
-    /// Round after round, each kept as soon as it is whole. Every second one runs backwards, so
-    /// that a machine that grows slower all the time is no disadvantage for the last row.
-    fn hold(&self, rows: &mut Rows) -> Result<(), RunError> {
+impl CompareRunner<'_> {
+    /// Adds each round to `rows` once it is complete. Every second round runs in reverse order, so
+    /// that a machine that keeps slowing down does not penalise the last row.
+    fn run_rounds(&self, rows: &mut Rows) -> Result<(), RunError> {
         let CompareOptions { seed, times, .. } = self.request.options;
         for round in 0..u64::from(*times) {
             let seed = seed.unwrap_or(1).wrapping_add(round);

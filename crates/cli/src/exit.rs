@@ -1,12 +1,17 @@
-//! Exit codes: one table, for the program, its help and the docs.
+//! Exit codes, and the error type that carries one. The program, its help and the manual all use
+//! the one table here.
 
+use std::fmt::Display;
+use std::path::Path;
 use std::process::ExitCode;
 
+use run::{RunError, Stop};
+
 macro_rules! exits {
-    ($($(#[doc = $doc:literal])+ $name:ident = $code:literal, $about:literal;)+) => {
+    ($($name:ident = $code:literal, $about:literal;)+) => {
         /// How the program ends. Verdicts take 0, 1 and 2; the rest are those of sysexits.
         #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-        pub enum Exit { $($(#[doc = $doc])+ $name = $code,)+ }
+        pub enum Exit { $(#[doc = $about] $name = $code,)+ }
 
         /// Every exit code and what it means.
         pub const TABLE: &[(u8, &str)] = &[$(($code, $about),)+];
@@ -14,24 +19,108 @@ macro_rules! exits {
 }
 
 exits! {
-    /// Valid.
-    Success = 0, "valid, and every objective met (or nothing to judge)";
-    /// Invalid.
-    Invalid = 1, "invalid, or an objective missed; or, with `--same-as`, two runs differ; or, with `--fail-if`, a figure got worse";
-    /// Unknown.
-    Unknown = 2, "unknown: undecided, a fault without evidence, or an objective missed on untrusted latency; or, with `--fail-if`, the runs cannot tell";
-    /// Usage.
+    Success = 0, "valid, and every objective met (or nothing to check)";
+    Invalid = 1, "invalid, or an objective missed; or, with `--same-as`, two runs differ; or, with `--fail-if`, a metric got worse";
+    Unknown = 2, "unknown: undecided, a fault without evidence, or an objective missed on untrusted latency; or, with `--fail-if`, the runs are inconclusive";
     Usage = 64, "the command line is wrong";
-    /// Bad data.
     BadData = 65, "the plan or history is wrong; every place is named";
-    /// No input.
     NoInput = 66, "no such file or run";
-    /// Unavailable.
-    Unavailable = 69, "a program, privilege or part of the testbed is missing, or room on the disk or in memory; or the system did not start; or, with `--strict`, a fault cannot be inflicted here";
-    /// Bug.
+    Unavailable = 69, "a program, privilege or part of the testbed is missing, or room on the disk or in memory; or the system did not start; or, with `--strict`, a fault cannot be injected here";
     Bug = 70, "a bug in assize itself: please report it with what was printed";
-    /// Interrupted.
     Interrupted = 130, "interrupted; everything was healed and stopped, the run folder is kept";
+}
+
+impl Exit {
+    /// An error that ends the program with this code.
+    pub fn error(self, message: impl Display) -> CliError {
+        CliError { exit: self, text: format!("error: {message}") }
+    }
+}
+
+/// The exit code for the code of a verdict.
+pub fn exit_of(code: u8) -> Exit {
+    match code {
+        0 => Exit::Success,
+        1 => Exit::Invalid,
+        _ => Exit::Unknown,
+    }
+}
+
+/// The worse of two exit codes: any error, then 1, then 2, then 0. Of two errors the first wins.
+pub fn worse(a: Exit, b: Exit) -> Exit {
+    let rank = |exit: Exit| match exit {
+        Exit::Success => 0,
+        Exit::Unknown => 1,
+        Exit::Invalid => 2,
+        _ => 3,
+    };
+    if rank(b) > rank(a) { b } else { a }
+}
+
+/// Why a command has no verdict: the text for standard error, and the exit code.
+#[derive(Debug)]
+pub struct CliError {
+    exit: Exit,
+    text: String,
+}
+
+pub type CliResult<T = Exit> = Result<T, CliError>;
+
+impl CliError {
+    pub fn print(self) -> Exit {
+        eprintln!("{}", self.text);
+        self.exit
+    }
+}
+
+impl From<&RunError> for CliError {
+    fn from(error: &RunError) -> CliError {
+        let text = error.to_string().trim_end().to_string();
+        match error {
+            // Diagnostics come with their own severities.
+            RunError::Plan(_) => CliError { exit: Exit::BadData, text },
+            RunError::Interrupted { .. } => CliError { exit: Exit::Interrupted, text },
+            RunError::History(_) => Exit::BadData.error(text),
+            RunError::NotFound(_) => Exit::NoInput.error(text),
+            RunError::Unavailable(_) | RunError::Io(_) => Exit::Unavailable.error(text),
+        }
+    }
+}
+
+impl From<RunError> for CliError {
+    fn from(error: RunError) -> CliError {
+        CliError::from(&error)
+    }
+}
+
+impl From<history::OpenError> for CliError {
+    fn from(error: history::OpenError) -> CliError {
+        if error.is_missing() { Exit::NoInput.error(error) } else { Exit::BadData.error(error) }
+    }
+}
+
+/// Prints the error of a run, and returns its exit code.
+pub fn failed(error: &RunError) -> Exit {
+    CliError::from(error).print()
+}
+
+/// A mistake in the command line.
+pub fn usage(message: impl Display) -> CliError {
+    Exit::Usage.error(message)
+}
+
+/// A file or folder that cannot be written.
+pub fn unwritable(path: &Path, error: std::io::Error) -> CliError {
+    Exit::Unavailable.error(base::trouble::at(path, error))
+}
+
+pub fn write_file(path: &Path, text: impl AsRef<[u8]>) -> CliResult<()> {
+    std::fs::write(path, text).map_err(|error| unwritable(path, error))
+}
+
+/// A flag that Ctrl-C and `kill` set.
+pub fn stop_on_signals() -> CliResult<Stop> {
+    Stop::on_signals().map_err(|error| Exit::Unavailable.error(format!("signals cannot be caught: {error}")))
 }
 
 impl From<Exit> for ExitCode {

@@ -1,4 +1,4 @@
-//! `assize export`: a history, or what was measured of it, in a format that other tools read.
+//! `assize export`: prints a history, or its measurements, in a format that other tools read.
 
 use std::io::{self, Write};
 use std::path::Path;
@@ -8,67 +8,37 @@ use ::run::{Folder, RunError, judge};
 use base::Time;
 use history::event::{self, Notation};
 use history::import::{self, ImportOptions};
-use history::{History, OpenError, Phase};
+use history::{History, Phase};
 use measure::Span;
 
-use crate::arguments::Format;
-use crate::exit::Exit;
-
-/// Why nothing was written.
-enum Refusal {
-    History(OpenError),
-    Run(RunError),
-    Unsuited(String),
-}
-
-impl From<OpenError> for Refusal {
-    fn from(error: OpenError) -> Refusal {
-        Refusal::History(error)
-    }
-}
-
-impl From<RunError> for Refusal {
-    fn from(error: RunError) -> Refusal {
-        Refusal::Run(error)
-    }
-}
+use crate::arguments::ExportFormat;
+use crate::exit::{CliResult, Exit};
 
 /// Prints the history in this format.
-pub fn command(history: &Path, format: Format) -> Exit {
+pub fn command(history: &Path, format: ExportFormat) -> CliResult {
     let mut out = io::BufWriter::new(io::stdout().lock());
-    let written = match exported(history, format, &mut out) {
-        Ok(written) => written.and_then(|()| out.flush()),
-        Err(Refusal::History(error)) => return crate::history_failed(&error),
-        Err(Refusal::Run(error)) => return crate::failed(&error),
-        Err(Refusal::Unsuited(message)) => {
-            eprintln!("error: {message}");
-            return Exit::BadData;
-        }
-    };
-    match written {
-        Ok(()) => Exit::Success,
+    match export(history, format, &mut out)?.and_then(|()| out.flush()) {
         // `assize export | head` closes the pipe: nothing is wrong.
-        Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Exit::Success,
-        Err(error) => {
-            eprintln!("error: the history cannot be written: {}", base::trouble::explain(&error));
-            Exit::Unavailable
+        Err(error) if error.kind() != io::ErrorKind::BrokenPipe => {
+            Err(Exit::Unavailable.error(format!("the history cannot be written: {}", base::trouble::explain(&error))))
         }
+        _ => Ok(Exit::Success),
     }
 }
 
-/// Writes it; in between is whether that could be written.
-fn exported(path: &Path, format: Format, out: &mut impl Write) -> Result<io::Result<()>, Refusal> {
+/// The outer error is from reading, the inner one from writing.
+fn export(path: &Path, format: ExportFormat, out: &mut impl Write) -> CliResult<io::Result<()>> {
     match format {
-        Format::Jsonl => as_history(path, Notation::JsonLines, out),
-        Format::Edn => as_history(path, Notation::Edn, out),
-        Format::Csv => Ok(history::csv::export(&with_times(path)?, out)),
-        Format::Hlog => Ok(out.write_all(hlog(path)?.as_bytes())),
-        Format::Openmetrics => Ok(out.write_all(openmetrics(path)?.as_bytes())),
+        ExportFormat::Jsonl => as_history(path, Notation::JsonLines, out),
+        ExportFormat::Edn => as_history(path, Notation::Edn, out),
+        ExportFormat::Csv => Ok(history::csv::export(&with_times(path)?, out)),
+        ExportFormat::Hlog => Ok(out.write_all(hlog(path)?.as_bytes())),
+        ExportFormat::Openmetrics => Ok(out.write_all(openmetrics(path)?.as_bytes())),
     }
 }
 
 /// A run's operations, or the events of a file.
-fn as_history(path: &Path, notation: Notation, out: &mut impl Write) -> Result<io::Result<()>, Refusal> {
+fn as_history(path: &Path, notation: Notation, out: &mut impl Write) -> CliResult<io::Result<()>> {
     let path = &import::find(path)?;
     if import::holds_events(path)? {
         let events = import::open(path, &ImportOptions::default())?.events;
@@ -82,9 +52,8 @@ fn as_history(path: &Path, notation: Notation, out: &mut impl Write) -> Result<i
     Ok(out.write_all(text.as_bytes()))
 }
 
-/// The operations of a run of any object, or those of registers in a file, if it says when they
-/// were asked.
-fn with_times(path: &Path) -> Result<History, Refusal> {
+/// Reads a run of any workload, or a file of register operations. Fails if there are no timestamps.
+fn with_times(path: &Path) -> CliResult<History> {
     let path = &import::find(path)?;
     let mut history = History::open(path)?;
     if history.has_times() {
@@ -94,11 +63,11 @@ fn with_times(path: &Path) -> Result<History, Refusal> {
         return Ok(history);
     }
     let message =
-        format!("{}: it does not say when operations were asked; `--format jsonl` needs no times", path.display());
-    Err(Refusal::Unsuited(message))
+        format!("{}: it does not say when operations were invoked; `--format jsonl` needs no times", path.display());
+    Err(Exit::BadData.error(message))
 }
 
-fn hlog(path: &Path) -> Result<String, Refusal> {
+fn hlog(path: &Path) -> CliResult<String> {
     let history = with_times(path)?;
     let operations =
         || history.iter().chain(history.never_sent.iter()).filter(|operation| operation.phase != Phase::Final);
@@ -117,8 +86,8 @@ fn hlog(path: &Path) -> Result<String, Refusal> {
     Ok(measure::hlog_with_steps(operations(), span, began, &::run::step_names(path)))
 }
 
-/// The figures that the run's report has; a run that was killed has none yet, and is judged.
-fn openmetrics(path: &Path) -> Result<String, Refusal> {
+/// The metrics of the run's report. A killed run has no report yet, so it is checked first.
+fn openmetrics(path: &Path) -> CliResult<String> {
     let folder = Folder::open(path).map_err(RunError::from)?;
     let kept = std::fs::read_to_string(folder.file("results.json")).ok().and_then(|text| report::parse(&text).ok());
     let results = match kept {

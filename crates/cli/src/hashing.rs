@@ -1,4 +1,5 @@
-//! `assize hashing`: what people compare of the ways to spread keys over nodes.
+//! `assize hashing`: compares consistent hashing and related schemes by balance, by the keys that
+//! move when a node joins or leaves, and by look-up time.
 
 use std::fmt::Write as _;
 use std::time::Instant;
@@ -9,29 +10,23 @@ use base::{Seed, trouble};
 use serde_json::{Value, json};
 
 use crate::arguments::HashingOptions;
-use crate::exit::Exit;
+use crate::exit::{CliResult, Exit, usage, write_file};
 
-/// What one scheme did: in the middle of the rounds, and in the worst of them.
-struct Row {
+/// The results of one scheme: the median and the worst of the repetitions.
+struct SchemeRow {
     scheme: &'static Scheme,
-    middle: Comparison,
+    median: Comparison,
     worst: Comparison,
     /// Time of one look-up, in seconds.
     lookup: f64,
 }
 
-/// Compares, and draws.
-pub fn command(options: &HashingOptions) -> Exit {
-    let (settings, schemes, weights) = match read(options) {
-        Ok(read) => read,
-        Err(message) => {
-            eprintln!("error: {message}");
-            return Exit::Usage;
-        }
-    };
+/// Compares the schemes, and draws them if that is wanted.
+pub fn command(options: &HashingOptions) -> CliResult {
+    let (settings, schemes, weights) = read(options).map_err(usage)?;
     let groups: Vec<Group> =
-        (0..options.rounds).map(|round| Group::draw(Seed(options.seed).nth(round), &weights, options.keys)).collect();
-    let rows: Vec<Row> = schemes.iter().map(|scheme| row(scheme, &settings, &groups)).collect();
+        (0..options.times).map(|round| Group::draw(Seed(options.seed).nth(round), &weights, options.keys)).collect();
+    let rows: Vec<SchemeRow> = schemes.iter().map(|scheme| row(scheme, &settings, &groups)).collect();
     if options.json {
         println!("{}", Value::from_iter(rows.iter().map(to_json)));
     } else {
@@ -40,10 +35,7 @@ pub fn command(options: &HashingOptions) -> Exit {
     if let Some(file) = &options.draw {
         let members: Vec<Member> = groups[0].members.clone();
         let drawn = picture::draw(&schemes, &settings, &members, groups[0].newcomer);
-        if let Err(error) = std::fs::write(file, drawn) {
-            eprintln!("error: `{}`: {}", file.display(), trouble::explain(&error));
-            return Exit::Unavailable;
-        }
+        write_file(file, drawn)?;
         if !options.json {
             println!("\npicture  {}", file.display());
         }
@@ -51,13 +43,13 @@ pub fn command(options: &HashingOptions) -> Exit {
     let disputed = rows.iter().filter(|row| !row.scheme.ordered && row.worst.disputed > 0.0);
     let broken: Vec<&str> = disputed.map(|row| row.scheme.name).collect();
     if broken.is_empty() {
-        return Exit::Success;
+        return Ok(Exit::Success);
     }
     eprintln!("invalid: with {}, the owner of a key depends on the order in which the nodes joined", broken.join(", "));
-    Exit::Invalid
+    Ok(Exit::Invalid)
 }
 
-/// What was chosen, or what is wrong with it.
+/// Validates the options. Returns the settings, the schemes and the weight of each node.
 fn read(options: &HashingOptions) -> Result<(Settings, Vec<&'static Scheme>, Vec<u32>), String> {
     let known = || SCHEMES.iter().map(|scheme| scheme.name).collect::<Vec<_>>().join(", ");
     let find = |name: &String| find(name).ok_or_else(|| format!("there is no scheme `{name}`; there are {}", known()));
@@ -76,7 +68,7 @@ fn read(options: &HashingOptions) -> Result<(Settings, Vec<&'static Scheme>, Vec
     let within = [
         ("--nodes", nodes, 1, 10_000),
         ("--keys", options.keys, 1, 100_000_000),
-        ("--rounds", options.rounds as usize, 1, 10_000),
+        ("--times", options.times as usize, 1, 10_000),
         ("--points", options.points as usize, 1, 100_000),
         ("--bits", options.bits as usize, 1, 64),
         ("--limit", options.limit as usize, 100, 10_000),
@@ -99,7 +91,7 @@ fn read(options: &HashingOptions) -> Result<(Settings, Vec<&'static Scheme>, Vec
     Ok((Settings { points, limit, slots, bits, bug }, schemes, weights))
 }
 
-fn row(scheme: &'static Scheme, settings: &Settings, groups: &[Group]) -> Row {
+fn row(scheme: &'static Scheme, settings: &Settings, groups: &[Group]) -> SchemeRow {
     let found: Vec<Comparison> = groups.iter().map(|group| compare(scheme, settings, group)).collect();
     let sorted = |of: fn(&Comparison) -> f64| {
         let mut values: Vec<f64> = found.iter().map(of).collect();
@@ -115,17 +107,17 @@ fn row(scheme: &'static Scheme, settings: &Settings, groups: &[Group]) -> Row {
         disputed: place(&sorted(|found| found.disputed)),
         ..found[0]
     };
-    let middle = |values: &[f64]| values[values.len() / 2];
-    Row {
+    let median = |values: &[f64]| values[values.len() / 2];
+    SchemeRow {
         scheme,
-        middle: taken(middle, middle),
+        median: taken(median, median),
         worst: taken(|values| values[values.len() - 1], |values| values[0]),
         lookup: time(scheme, settings, &groups[0]),
     }
 }
 
-/// The time of a look-up: the shortest of some passes over the keys, because whatever else runs
-/// only adds to it.
+/// The time of a look-up: the minimum of several passes over the keys, because noise only adds
+/// time.
 fn time(scheme: &Scheme, settings: &Settings, group: &Group) -> f64 {
     let placement = scheme.build(settings, &group.members);
     let keys = &group.keys[..group.keys.len().min(100_000)];
@@ -138,35 +130,35 @@ fn time(scheme: &Scheme, settings: &Settings, group: &Group) -> f64 {
 }
 
 /// The width of the longest bar.
-const BAR: f64 = 24.0;
+const BAR_WIDTH: f64 = 24.0;
 
-fn table(options: &HashingOptions, weights: &[u32], rows: &[Row]) -> String {
+fn table(options: &HashingOptions, weights: &[u32], rows: &[SchemeRow]) -> String {
     let mut text = format!(
-        "{} nodes, {} keys; the middle of {} groups, in brackets the worst.\n\n",
+        "{} nodes, {} keys; the median of {} repetitions, in brackets the worst.\n\n",
         weights.len(),
         show_count(options.keys as u64),
-        options.rounds,
+        options.times,
     );
     let _ = writeln!(
         text,
         "{:10}  {:>17}  {:>9}  {:>9}  {:>9}  {:>9}  {:>9}  {:>8}",
         "scheme", "fullest node has", "emptiest", "join", "leave", "needless", "look-up", "memory"
     );
-    for Row { scheme, middle, worst, lookup } in rows {
+    for SchemeRow { scheme, median, worst, lookup } in rows {
         let _ = writeln!(
             text,
             "{:10}  {:>17}  {:>9}  {:>9}  {:>9}  {:>9}  {:>9}  {:>8}",
             scheme.name,
-            format!("{:.2} ({:.2})", middle.fullest, worst.fullest),
-            format!("{:.2}", middle.emptiest),
-            percent(middle.joined),
-            percent(middle.left),
-            percent(middle.needless),
+            format!("{:.2} ({:.2})", median.fullest, worst.fullest),
+            format!("{:.2}", median.emptiest),
+            percent(median.joined),
+            percent(median.left),
+            percent(median.needless),
             show_duration(std::time::Duration::from_secs_f64(*lookup)),
-            bytes(middle.memory),
+            bytes(median.memory),
         );
     }
-    let first = &rows[0].middle;
+    let first = &rows[0].median;
     let _ = writeln!(
         text,
         "\njoin      keys that move when a node joins; its equal share would be {}\n\
@@ -176,13 +168,13 @@ fn table(options: &HashingOptions, weights: &[u32], rows: &[Row]) -> String {
         percent(first.leave_share),
     );
     text.push_str("\nkeys that move when a node joins\n");
-    for Row { scheme, middle, .. } in rows {
-        let _ = writeln!(text, "{:10}  {:>7}  {}", scheme.name, percent(middle.joined), bar(middle.joined));
+    for SchemeRow { scheme, median, .. } in rows {
+        let _ = writeln!(text, "{:10}  {:>7}  {}", scheme.name, percent(median.joined), bar(median.joined));
     }
     text.push_str("\nfullest node, times its share\n");
-    let most = rows.iter().map(|row| row.middle.fullest).fold(1.0, f64::max);
-    for Row { scheme, middle, .. } in rows {
-        let _ = writeln!(text, "{:10}  {:>7.2}  {}", scheme.name, middle.fullest, bar(middle.fullest / most));
+    let most = rows.iter().map(|row| row.median.fullest).fold(1.0, f64::max);
+    for SchemeRow { scheme, median, .. } in rows {
+        let _ = writeln!(text, "{:10}  {:>7.2}  {}", scheme.name, median.fullest, bar(median.fullest / most));
     }
     let ordered: Vec<&str> = rows.iter().filter(|row| row.scheme.ordered).map(|row| row.scheme.name).collect();
     if !ordered.is_empty() {
@@ -192,7 +184,7 @@ fn table(options: &HashingOptions, weights: &[u32], rows: &[Row]) -> String {
 }
 
 fn bar(share: f64) -> String {
-    "█".repeat((share.clamp(0.0, 1.0) * BAR).round().max(1.0) as usize)
+    "█".repeat((share.clamp(0.0, 1.0) * BAR_WIDTH).round().max(1.0) as usize)
 }
 
 fn percent(share: f64) -> String {
@@ -211,8 +203,8 @@ fn bytes(count: usize) -> String {
     }
 }
 
-fn to_json(row: &Row) -> Value {
-    let figures = |of: &Comparison| {
+fn to_json(row: &SchemeRow) -> Value {
+    let metrics = |of: &Comparison| {
         json!({
             "fullest": of.fullest, "emptiest": of.emptiest, "joined": of.joined, "left": of.left, "needless": of.needless,
             "disputed": of.disputed,
@@ -220,11 +212,11 @@ fn to_json(row: &Row) -> Value {
     };
     json!({
         "scheme": row.scheme.name,
-        "middle": figures(&row.middle),
-        "worst": figures(&row.worst),
-        "join_share": row.middle.join_share,
-        "leave_share": row.middle.leave_share,
+        "middle": metrics(&row.median),
+        "worst": metrics(&row.worst),
+        "join_share": row.median.join_share,
+        "leave_share": row.median.leave_share,
         "lookup_ns": row.lookup * 1e9,
-        "memory_bytes": row.middle.memory,
+        "memory_bytes": row.median.memory,
     })
 }

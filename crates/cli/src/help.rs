@@ -1,11 +1,35 @@
-//! What `--help` says below the options: how a command works, and examples.
+//! The parts of `--help` that clap does not generate: the groups of subcommands, the modes of
+//! `sim`, explanations and examples.
 //!
 //! A paragraph is one line, which clap wraps to the terminal. Examples fit into 96 columns.
 
 use crate::exit;
 use crate::list::wrap;
 
-/// Of `assize` itself.
+/// The subcommands by task. Every subcommand that is not hidden is in exactly one group.
+pub const GROUPS: [(&str, &[&str]); 5] = [
+    ("Test a system", &["run", "maelstrom", "new", "list"]),
+    ("Measure performance", &["load", "capacity", "compare"]),
+    ("Work with histories and runs", &["check", "report", "export", "clean"]),
+    ("Study protocols and algorithms", &["sim", "hashing", "balance"]),
+    ("Other tools", &["proxy", "completions"]),
+];
+
+/// The layout of `assize --help`. Clap itself can list subcommands under only one heading.
+pub fn root_template(root: &clap::Command) -> String {
+    let (heading, literal) = (root.get_styles().get_header(), root.get_styles().get_literal());
+    let mut template = "{about-with-newline}\n{usage-heading} {usage}\n".to_string();
+    for (title, names) in GROUPS {
+        template += &format!("\n{heading}{title}:{heading:#}\n");
+        for name in names {
+            let about = root.find_subcommand(name).and_then(clap::Command::get_about).expect("a subcommand with help");
+            template += &format!("  {literal}{name:11}{literal:#}  {about}\n");
+        }
+    }
+    template + &format!("\n{heading}Without a command, the default plan is run:{heading:#}\n{{options}}{{after-help}}")
+}
+
+/// The end of `assize --help`.
 pub fn assize() -> String {
     let examples = columns([
         ("assize", "test the built-in store under faults"),
@@ -13,14 +37,14 @@ pub fn assize() -> String {
         ("assize run my.toml --set load.rate=2k/s --times 20", ""),
         ("assize compare a.toml b.toml", "which plan is faster, and is it chance?"),
         ("assize capacity my.toml", "the highest rate that meets its objectives"),
-        ("assize check runs/latest history.edn", "judge a run again, or any history"),
+        ("assize check runs/latest history.edn", "check a run again, or any history"),
         ("assize new system mystore", "a plan for your own system, to fill in"),
     ]);
     let codes = exit::TABLE.iter().map(|(code, about)| (format!("{code:>3}"), *about));
     format!("Examples:\n{examples}\nExit codes:\n{}", columns(codes))
 }
 
-/// Lines of two columns; the second goes on below itself.
+/// Formats two columns, and wraps the second.
 pub fn columns<N: AsRef<str>, A: AsRef<str>>(rows: impl IntoIterator<Item = (N, A)>) -> String {
     let rows: Vec<(N, A)> = rows.into_iter().collect();
     let described = rows.iter().filter(|(_, about)| !about.as_ref().is_empty());
@@ -44,8 +68,8 @@ Examples:
   assize run plans/raft-kv.toml --json | jq -c 'select(.event == \"fault-ended\")'";
 
 pub const CHECK: &str = "\
-Prints one line for each history; the exit code is that of the worst. Format and workload are \
-recognised by the content.
+Reads run folders, Jepsen's EDN and JSON, and other tools' formats, compressed or not. Prints one \
+line for each history; the exit code is that of the worst. Format and workload are detected.
 
 Examples:
   assize check runs/latest
@@ -63,8 +87,8 @@ round by round. A difference is reported only if an exact test finds that chance
 rarely cause it (p < 5 %), which takes at least six rounds. Compare a plan with itself to see how \
 noisy the machine is. Every run must be valid: the speed of a store that loses writes means nothing.
 
-With `--fail-if`, the exit code is 1 if a figure got worse by more than you allow, and 2 if the \
-runs cannot tell. To compare two builds of one system, use `--over system.bin=./old,./new`: they \
+With `--fail-if`, the exit code is 1 if a metric got worse by more than you allow, and 2 if the \
+runs are inconclusive. To compare two builds of one system, use `--over system.bin=./old,./new`: they \
 take turns. Runs kept from another day (`--baseline`) cannot, so a change of the machine would look \
 like a change of the system.
 
@@ -102,22 +126,35 @@ Examples:
   assize load https://127.0.0.1:8443/ --processes 64 --ca my-ca.pem
   assize load http://127.0.0.1:8081/ http://127.0.0.1:8082/ --balance least-loaded";
 
-/// Of `sim`.
-pub fn sim() -> String {
-    let examples = columns([
-        ("assize sim raft-kv --for 60s", ""),
-        ("assize sim paxos-register --bug own-value-first", ""),
-        ("assize sim --replay sim-paxos-register-1.json", ""),
-        ("assize sim --bugs", "every planted bug, and how soon it is found"),
-        ("assize sim --liars", "how each protocol fares when a server lies"),
+/// The layout of `assize sim --help`: the modes come before the options.
+pub const SIM_TEMPLATE: &str = "{about-with-newline}\n{usage-heading} {usage}\n\n{before-help}{all-args}{after-help}";
+
+pub fn sim_modes() -> String {
+    let modes = columns([
+        ("(default)", "Seed search: run random clusters under faults until one is invalid"),
+        ("--replay FILE", "Replay: run a saved counterexample again"),
+        ("--bugs", "Planted bugs: measure how soon the seed search finds each"),
+        ("--liars", "Byzantine faults: show which protocols tolerate which"),
+        ("--spread", "Gossip measurements: dissemination and failure detection"),
+        ("--exhaustive", "Exhaustive search: visit every state of one small cluster"),
     ]);
-    format!(
-        "Each seed is one run, with its own cluster size, network, disks, faults and settings. The first \
-         run that breaks a promise is shortened as far as possible and kept in a file.\n\nExamples:\n{examples}"
-    )
+    format!("Modes (an option that the mode does not use gets a warning):\n{}", modes.trim_end())
 }
 
-/// Of `balance`.
+pub const SIM: &str = "\
+In a seed search, each seed is one run in virtual time, with its own cluster size, network, disks, \
+faults and parameters. The first invalid run is shrunk and saved to a file.
+
+Examples:
+  assize sim raft-kv --for 60s
+  assize sim paxos-register --bug own-value-first --times 500
+  assize sim --replay runs/sim-paxos-register-own-value-first-1/case.json
+  assize sim raft-kv --bugs --times 1
+  assize sim pbft-kv --liars
+  assize sim gossip --spread --nodes 10,100
+  assize sim paxos-register --exhaustive --depth 12";
+
+/// The end of `assize balance --help`.
 pub fn balance() -> String {
     let examples = columns([
         ("assize balance --servers 10 --load 80%", ""),
@@ -138,9 +175,9 @@ Examples:
   assize proxy 127.0.0.1:8080 127.0.0.1:8081 127.0.0.1:8082
   assize proxy 127.0.0.1:8080 127.0.0.1:8081 127.0.0.1:8082 --balance least-loaded";
 
-/// The challenges, as people know them.
+/// The command lines of the Gossip Glomers challenges.
 pub const MAELSTROM: &str = "\
-Time is virtual: 20 seconds take one or two, and the same seed repeats a run exactly. Add `--seeds \
+Time is virtual: 20 seconds take one or two, and the same seed repeats a run exactly. Add `--times \
 100` to look for a seed that fails.
 
 The Gossip Glomers challenges:
@@ -165,7 +202,7 @@ The Gossip Glomers challenges:
         --rate 1000 --concurrency 2n --consistency-models read-committed --availability total \\
         --nemesis partition";
 
-/// Of `hashing`.
+/// The end of `assize hashing --help`.
 pub fn hashing() -> String {
     let schemes = hashing::SCHEMES.iter().map(|scheme| (scheme.name, scheme.about));
     let bugs = hashing::BUGS.iter().map(|bug| (bug.name, format!("{} ({})", bug.about, bug.source)));

@@ -1,86 +1,107 @@
-//! `assize list`: what there is, straight from the registries, and what is missing to use it.
+//! `assize list`: prints the registries of systems, workloads, faults, models and plans, as text or
+//! JSON, and says what this machine lacks to use an entry.
 
+use clap::ValueEnum;
 use run::plan::TestbedKind;
+use serde::Serialize;
 
-use crate::arguments::What;
+use crate::arguments::Category;
 use crate::exit::Exit;
 
-/// Prints one kind of thing, or all.
-pub fn command(what: Option<What>) -> Exit {
-    let all = [What::Systems, What::Testbeds, What::Workloads, What::Faults, What::Models, What::Plans];
-    let wanted: Vec<What> = what.map_or_else(|| all.to_vec(), |one| vec![one]);
-    let whole = what.is_some();
-    for (i, what) in wanted.iter().enumerate() {
-        if i > 0 {
-            println!();
-        }
-        print!("{}", text(*what, whole));
-    }
-    if !whole {
-        println!("\n`assize list plans` and `assize list systems` tell more of these.");
+/// One entry of a registry. The field names are the keys of `--json`.
+#[derive(Serialize)]
+struct ListEntry {
+    name: &'static str,
+    about: String,
+    /// Why the entry cannot be used on this machine; empty if it can.
+    unavailable: Vec<String>,
+    /// The bugs that can be planted in a reference protocol.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    bugs: Vec<BugEntry>,
+}
+
+#[derive(Serialize)]
+struct BugEntry {
+    name: &'static str,
+    about: &'static str,
+    /// Where the bug happened in reality.
+    source: &'static str,
+}
+
+/// Prints one category, or all.
+pub fn command(category: Option<Category>, json: bool) -> Exit {
+    if json {
+        let chosen = Category::value_variants().iter().filter(|it| category.is_none_or(|chosen| chosen == **it));
+        let field = |it: &Category| (format!("{it:?}").to_lowercase(), serde_json::json!(entries(*it)));
+        println!("{}", chosen.map(field).collect::<serde_json::Value>());
+    } else if let Some(category) = category {
+        print!("{}", text(category, true));
+    } else {
+        let overview = Category::value_variants().iter().filter(|it| **it != Category::Protocols);
+        overview.for_each(|category| println!("{}", text(*category, false)));
+        println!("`assize list plans` and `assize list systems` show more details.");
     }
     Exit::Success
 }
 
-/// One kind of thing; in an overview, not all of it.
-fn text(what: What, whole: bool) -> String {
-    match what {
-        What::Systems => systems(whole),
-        What::Specimens => {
-            let is_specimen = |name| system::specimen::find(name).is_some();
-            let specimens = system::SYSTEMS.iter().filter(|info| is_specimen(info.name));
-            table("Specimens (`assize sim NAME`)", specimens.map(|info| (info.name, info.about.to_string())))
+fn entries(category: Category) -> Vec<ListEntry> {
+    let entry = |name, about: &str| ListEntry { name, about: about.into(), unavailable: Vec::new(), bugs: Vec::new() };
+    match category {
+        Category::Systems | Category::Protocols => {
+            let system = |info: &system::SystemInfo| {
+                let protocol = system::specimen::find(info.name);
+                let bugs = protocol.into_iter().flat_map(|protocol| protocol.bugs);
+                let missing = (info.missing)().into_iter();
+                (protocol.is_some() || category == Category::Systems).then(|| ListEntry {
+                    unavailable: missing.map(|it| format!("{} is missing; {}", it.what, it.way_out)).collect(),
+                    bugs: bugs.map(|bug| BugEntry { name: bug.name, about: bug.about, source: bug.source }).collect(),
+                    ..entry(info.name, info.about)
+                })
+            };
+            system::SYSTEMS.iter().filter_map(system).collect()
         }
-        What::Workloads => table("Workloads", workload::WORKLOADS.iter().map(|w| (w.name, w.about.to_string()))),
-        What::Testbeds => testbeds(),
-        What::Faults => table("Faults", fault::FAULTS.iter().map(|kind| (kind.name, kind.about.to_string()))),
-        What::Models => {
-            let models = check::MODELS.iter().map(|model| (model.name, model.summary.to_string()));
-            let objects = check::OBJECTS.iter().map(|object| (object.name, object.summary.to_string()));
-            table("Models", models) + "\n" + &table("Models of other objects", objects)
+        Category::Testbeds => {
+            let testbed = |&(name, about)| ListEntry { unavailable: testbed_problems(name), ..entry(name, about) };
+            TestbedKind::ABOUT.iter().map(testbed).collect()
         }
-        What::Plans => table(
-            "Plans",
-            run::plans::PLANS.iter().map(|plan| {
-                let about = plan.about();
-                (plan.name, if whole { about } else { first_sentence(&about).to_string() })
-            }),
-        ),
+        Category::Workloads => workload::WORKLOADS.iter().map(|it| entry(it.name, it.about)).collect(),
+        Category::Faults => fault::FAULTS.iter().map(|it| entry(it.name, it.about)).collect(),
+        Category::Models => {
+            let models = check::MODELS.iter().map(|it| entry(it.name, it.summary));
+            models.chain(check::OBJECTS.iter().map(|it| entry(it.name, it.summary))).collect()
+        }
+        Category::Plans => run::plans::PLANS.iter().map(|it| entry(it.name, &it.about())).collect(),
     }
 }
 
-fn systems(whole: bool) -> String {
-    let mut out = table("Systems", system::SYSTEMS.iter().map(|info| (info.name, info.about.to_string())));
-    for info in system::SYSTEMS {
-        for missing in (info.missing)() {
-            let (what, way_out) = (missing.what, missing.way_out);
-            out.push_str(&format!("\n`{}` cannot run here: {what} is missing; {way_out}\n", info.name));
-        }
-    }
-    if !whole {
-        return out;
-    }
-    for specimen in system::specimen::SPECIMENS {
-        let title = format!("Bugs that can be planted in `{}` (`bug = NAME` in [system])", specimen.name);
-        out.push('\n');
-        out.push_str(&table(
-            &title,
-            specimen.bugs.iter().map(|bug| (bug.name, format!("{} ({})", bug.about, bug.source))),
-        ));
-    }
-    out
+fn testbed_problems(name: &str) -> Vec<String> {
+    Vec::from_iter(match name {
+        "namespaces" => testbed::Namespaces::check().err().map(|error| error.to_string()),
+        run::traced::NAME => crate::virtual_probe::run().err(),
+        _ => None,
+    })
 }
 
-fn testbeds() -> String {
-    let mut out = table("Testbeds", TestbedKind::ABOUT.iter().map(|(name, about)| (*name, (*about).to_string())));
-    let lacks = [
-        ("namespaces", testbed::Namespaces::check().err().map(|error| error.to_string())),
-        (run::traced::NAME, crate::trial::lack()),
-    ];
-    for (name, lack) in lacks {
-        if let Some(lack) = lack {
-            out.push_str(&format!("\n`{name}` cannot be used here: {lack}\n"));
+/// One category as text. Without `details`, plans get one sentence and planted bugs are left out.
+fn text(category: Category, details: bool) -> String {
+    let entries = entries(category);
+    let is_short = category == Category::Plans && !details;
+    let rows = || entries.iter().map(|it| (it.name, if is_short { first_sentence(&it.about) } else { &it.about }));
+    let mut out = match category {
+        Category::Protocols => table("Reference protocols (`assize sim NAME`)", rows()),
+        Category::Models => {
+            let count = check::MODELS.len();
+            table("Models", rows().take(count)) + "\n" + &table("Models of other objects", rows().skip(count))
         }
+        _ => table(&format!("{category:?}"), rows()),
+    };
+    let verb = if category == Category::Testbeds { "be used" } else { "run" };
+    for ListEntry { name, unavailable, .. } in &entries {
+        out.extend(unavailable.iter().map(|reason| format!("\n`{name}` cannot {verb} here: {reason}\n")));
+    }
+    for entry in entries.iter().filter(|it| details && category == Category::Systems && !it.bugs.is_empty()) {
+        let title = format!("\nBugs that can be planted in `{}` (`bug = NAME` in [system])", entry.name);
+        out += &table(&title, entry.bugs.iter().map(|bug| (bug.name, format!("{} ({})", bug.about, bug.source))));
     }
     out
 }
@@ -92,13 +113,13 @@ fn first_sentence(text: &str) -> &str {
 }
 
 /// A title and two columns, the second wrapped to the terminal.
-fn table<'a>(title: &str, rows: impl Iterator<Item = (&'a str, String)>) -> String {
-    let rows: Vec<(&str, String)> = rows.collect();
+fn table<'a>(title: &str, rows: impl Iterator<Item = (&'a str, impl AsRef<str>)>) -> String {
+    let rows: Vec<_> = rows.collect();
     let name_width = rows.iter().map(|(name, _)| name.len()).max().unwrap_or(0);
     let width = usize::from(console::Term::stdout().size().1).clamp(60, 120);
     let mut out = format!("{title}\n");
     for (name, about) in rows {
-        let lines = wrap(&about, width.saturating_sub(name_width + 5));
+        let lines = wrap(about.as_ref(), width.saturating_sub(name_width + 5));
         for (i, line) in lines.iter().enumerate() {
             let name = if i == 0 { name } else { "" };
             out.push_str(&format!("  {name:name_width$}   {line}\n"));
@@ -107,7 +128,7 @@ fn table<'a>(title: &str, rows: impl Iterator<Item = (&'a str, String)>) -> Stri
     out
 }
 
-/// The lines of a text that may be so wide.
+/// Breaks a text into lines of at most `width` characters.
 pub fn wrap(text: &str, width: usize) -> Vec<String> {
     let mut lines = vec![String::new()];
     for word in text.split_whitespace() {
@@ -124,7 +145,7 @@ pub fn wrap(text: &str, width: usize) -> Vec<String> {
     lines
 }
 
-/// What to say of a model that does not exist.
+/// The hint for a model name that does not exist.
 pub fn models_hint(name: &str) -> String {
     let of_workloads = check::WORKLOADS.iter().flat_map(|workload| workload.models.iter().copied());
     match plan::nearest(name, check::MODELS.iter().map(|model| model.name).chain(of_workloads)) {

@@ -1,4 +1,5 @@
-//! `assize load URL`: how fast something answers, without a plan.
+//! `assize load URL`: an HTTP load generator in the manner of wrk2 and k6 that needs no plan. This
+//! file reads the options, evaluates objectives and prints the results.
 
 use std::fmt::Write as _;
 use std::io::IsTerminal;
@@ -13,47 +14,29 @@ use measure::{Histogram, Latency, Trust};
 use workload::{Arrivals, Profile, Shape, Spacing};
 
 use crate::arguments::LoadOptions;
-use crate::exit::Exit;
-use crate::failed;
-use crate::run::worse;
-use crate::view::{Live, Plain, View, show_rate};
+use crate::exit::{CliResult, Exit, usage, worse};
+use crate::view::{LiveView, PlainView, View, show_rate};
 
-/// Connections that an open loop may use if nobody says how many.
-const OPEN: usize = 256;
-/// Processes of a closed loop if nobody says how many.
-const CLOSED: usize = 64;
+const DEFAULT_OPEN_CONNECTIONS: usize = 256;
+const DEFAULT_CLOSED_PROCESSES: usize = 64;
 
-/// Asks a URL for a while and says how it went. Several are servers that do the same work.
-pub fn command(urls: &[String], options: &LoadOptions) -> Exit {
+/// Loads the URLs and prints the results. Several URLs are replicas of one service.
+pub fn command(urls: &[String], options: &LoadOptions) -> CliResult {
     let url = &urls.iter().map(|url| redacted(url)).collect::<Vec<_>>().join(" ");
-    let wrong = |text: String| {
-        eprintln!("error: {text}");
-        Exit::Usage
-    };
-    let goals: Result<Vec<Goal>, String> = options.objective.iter().map(|text| Goal::parse(text)).collect();
-    let (goals, targets) = match (goals, servers(urls)) {
-        (Ok(goals), Ok(targets)) => (goals, targets),
-        (Err(text), _) | (_, Err(text)) => return wrong(text),
-    };
+    let objectives = options.objective.iter().map(|text| LoadObjective::parse(text));
+    let objectives = objectives.collect::<Result<Vec<_>, _>>().map_err(usage)?;
     let control = Control::new();
-    let order = match order(targets, urls, options, &control) {
-        Ok(order) => order,
-        Err(text) => return wrong(text),
-    };
-    match ask(url, &order, options) {
-        Ok(outcome) if options.json => {
-            println!("{}", json(url, &order, &outcome, &goals));
-            exit(&outcome, &goals)
-        }
-        Ok(outcome) => {
-            print!("{}", told(url, &order, &outcome, &goals));
-            exit(&outcome, &goals)
-        }
-        Err(error) => failed(&error),
+    let config = servers(urls).and_then(|targets| config(targets, urls, options, &control)).map_err(usage)?;
+    let outcome = run_with_progress(url, &config, options)?;
+    if options.json {
+        println!("{}", json(url, &config, &outcome, &objectives));
+    } else {
+        print!("{}", summary(url, &config, &outcome, &objectives));
     }
+    Ok(exit(&outcome, &objectives))
 }
 
-/// All must speak the same protocol: they are said to do the same work.
+/// Parses the URLs. They are replicas, so all must have the same scheme.
 fn servers(urls: &[String]) -> Result<Vec<Target>, String> {
     let targets: Vec<Target> = urls.iter().map(|url| Target::parse(url)).collect::<Result<_, _>>()?;
     match targets.iter().position(|target| target.secure != targets[0].secure) {
@@ -62,7 +45,7 @@ fn servers(urls: &[String]) -> Result<Vec<Target>, String> {
     }
 }
 
-fn order<'a>(
+fn config<'a>(
     mut targets: Vec<Target>,
     urls: &[String],
     options: &LoadOptions,
@@ -89,12 +72,13 @@ fn order<'a>(
             Profile::Open(Arrivals { shape: Shape::Constant { rate }, spacing })
         }
         Some(rate) => Profile::constant(rate),
-        None => Profile::closed(processes.unwrap_or(CLOSED)),
+        None => Profile::closed(processes.unwrap_or(DEFAULT_CLOSED_PROCESSES)),
     };
-    let most = processes.unwrap_or(if rate.is_some() { OPEN } else { CLOSED });
-    if options.threads == 0 || options.threads > most {
+    let max_in_flight =
+        processes.unwrap_or(if rate.is_some() { DEFAULT_OPEN_CONNECTIONS } else { DEFAULT_CLOSED_PROCESSES });
+    if options.threads == 0 || options.threads > max_in_flight {
         return Err(format!(
-            "{} threads cannot share {most} requests under way at once (`--processes`)",
+            "{} threads cannot share {max_in_flight} requests under way at once (`--processes`)",
             options.threads
         ));
     }
@@ -110,12 +94,12 @@ fn order<'a>(
         method,
         headers,
         body,
-        processes: most,
+        processes: max_in_flight,
         threads: options.threads,
         profile,
         warmup: parse_duration(&options.warmup)?,
         length: match parse_duration(&options.length)? {
-            length if length.is_zero() => return Err("`--for 0s` leaves no time to ask anything".into()),
+            length if length.is_zero() => return Err("`--for 0s` leaves no time to send anything".into()),
             length => length,
         },
         timeout: parse_duration(&options.timeout)?,
@@ -156,15 +140,15 @@ fn headers(typed: &[String], urls: &[String]) -> Result<String, String> {
     Ok(lines + &authorization.filter(|_| !has_own).unwrap_or_default())
 }
 
-/// Asks, shows how it goes, and ends early when the user wants to stop.
-fn ask(url: &str, order: &Order<'_>, options: &LoadOptions) -> Result<Outcome, RunError> {
+/// Runs the load and shows its progress. Ends early on Ctrl-C.
+fn run_with_progress(url: &str, config: &Order<'_>, options: &LoadOptions) -> Result<Outcome, RunError> {
     let stop = ::run::Stop::on_signals()?;
     let mut view: Option<Box<dyn View>> = match (options.json || options.quiet, std::io::stdout().is_terminal()) {
         (true, _) => None,
-        (false, true) => Some(Box::new(Live::new())),
-        (false, false) => Some(Box::new(Plain::new())),
+        (false, true) => Some(Box::new(LiveView::new())),
+        (false, false) => Some(Box::new(PlainView::new())),
     };
-    let seconds = (order.warmup + order.length).as_secs_f64();
+    let seconds = (config.warmup + config.length).as_secs_f64();
     if let Some(view) = &mut view
         && std::io::stdout().is_terminal()
     {
@@ -179,9 +163,9 @@ fn ask(url: &str, order: &Order<'_>, options: &LoadOptions) -> Result<Outcome, R
             seconds,
         });
     }
-    rush(order, |tick| {
+    rush(config, |tick| {
         if stop.is_set() {
-            order.control.stop();
+            config.control.stop();
         }
         if let Some(view) = &mut view {
             view.show(&Event::Tick(::run::tick_of(tick)));
@@ -189,37 +173,37 @@ fn ask(url: &str, order: &Order<'_>, options: &LoadOptions) -> Result<Outcome, R
     })
 }
 
-/// What must be reached.
-struct Goal {
+/// One `--objective`.
+struct LoadObjective {
     text: String,
-    what: Figure,
+    metric: Metric,
     limit: f64,
-    /// Whether the figure must stay below the limit.
+    /// Whether the metric must stay below the limit.
     below: bool,
     /// Whether the limit itself is enough: `<=`, `>=`.
     inclusive: bool,
 }
 
-enum Figure {
-    /// In nanoseconds.
+enum Metric {
+    /// The latency at this quantile, in nanoseconds.
     Latency(f64),
     /// Answers per second.
     Rate,
-    /// The share that got no good answer.
+    /// The share of requests that failed.
     Errors,
 }
 
-impl Goal {
+impl LoadObjective {
     /// Reads `p99 < 20ms`, `rate > 4k/s` or `errors < 1%`.
-    fn parse(text: &str) -> Result<Goal, String> {
+    fn parse(text: &str) -> Result<LoadObjective, String> {
         let help = || format!("`{text}` is no objective; write it like `p99 < 20ms`, `rate > 4k/s` or `errors < 1%`");
         let at = text.find(['<', '>']).ok_or_else(help)?;
         let below = text[at..].starts_with('<');
         let (name, limit) = (text[..at].trim(), text[at + 1..].trim_start_matches('=').trim());
         let nanos = |limit| parse_duration(limit).map(|limit| limit.as_nanos() as f64);
-        let (what, limit) = match name {
-            "rate" => (Figure::Rate, parse_rate(limit)?),
-            "errors" => (Figure::Errors, parse_share(limit)?),
+        let (metric, limit) = match name {
+            "rate" => (Metric::Rate, parse_rate(limit)?),
+            "errors" => (Metric::Errors, parse_share(limit)?),
             _ => {
                 let digits = name.strip_prefix('p').filter(|rest| rest.chars().all(|c| c.is_ascii_digit() || c == '.'));
                 let percent: f64 = digits.and_then(|digits| digits.parse().ok()).ok_or_else(help)?;
@@ -229,19 +213,25 @@ impl Goal {
                 } else {
                     percent
                 };
-                (Figure::Latency(percent / 100.0), nanos(limit)?)
+                (Metric::Latency(percent / 100.0), nanos(limit)?)
             }
         };
-        Ok(Goal { text: text.trim().to_string(), what, limit, below, inclusive: text[at + 1..].starts_with('=') })
+        Ok(LoadObjective {
+            text: text.trim().to_string(),
+            metric,
+            limit,
+            below,
+            inclusive: text[at + 1..].starts_with('='),
+        })
     }
 
-    /// What was measured, and whether that is enough.
-    fn judge(&self, outcome: &Outcome) -> (String, bool) {
+    /// Returns the measured value as text, and whether it meets the objective.
+    fn evaluate(&self, outcome: &Outcome) -> (String, bool) {
         let report = &outcome.report;
-        let (measured, shown) = match self.what {
-            Figure::Rate => (outcome.good_per_s(), show_rate(outcome.good_per_s())),
-            Figure::Errors => (outcome.error_share(), format!("{:.2} %", outcome.error_share() * 100.0)),
-            Figure::Latency(quantile) => match report.latency.percentile(quantile) {
+        let (measured, shown) = match self.metric {
+            Metric::Rate => (outcome.good_per_s(), show_rate(outcome.good_per_s())),
+            Metric::Errors => (outcome.error_share(), format!("{:.2} %", outcome.error_share() * 100.0)),
+            Metric::Latency(quantile) => match report.latency.percentile(quantile) {
                 Some(latency) => (latency.micros() * 1e3, latency.to_string()),
                 None => (f64::INFINITY, "never".to_string()),
             },
@@ -251,18 +241,18 @@ impl Goal {
     }
 }
 
-fn exit(outcome: &Outcome, goals: &[Goal]) -> Exit {
+fn exit(outcome: &Outcome, objectives: &[LoadObjective]) -> Exit {
     if outcome.good() == 0 {
         return Exit::Invalid;
     }
     let trust = outcome.report.trust();
-    let standing = |goal: &Goal| {
-        let met = goal.judge(outcome).1;
-        // A generator that was late can only make figures look worse.
-        let is_certain = match (&goal.what, &trust) {
-            (Figure::Errors, _) | (_, Trust::Trusted) => true,
-            (Figure::Latency(_), Trust::Late(_)) => met && goal.below,
-            (Figure::Rate, Trust::Late(_)) => met && !goal.below,
+    let standing = |objective: &LoadObjective| {
+        let met = objective.evaluate(outcome).1;
+        // A generator that was late can only make the results look worse.
+        let is_certain = match (&objective.metric, &trust) {
+            (Metric::Errors, _) | (_, Trust::Trusted) => true,
+            (Metric::Latency(_), Trust::Late(_)) => met && objective.below,
+            (Metric::Rate, Trust::Late(_)) => met && !objective.below,
             (_, Trust::Untrusted(_)) => false,
         };
         match (is_certain, met) {
@@ -271,7 +261,7 @@ fn exit(outcome: &Outcome, goals: &[Goal]) -> Exit {
             (true, false) => Exit::Invalid,
         }
     };
-    goals.iter().map(standing).fold(Exit::Success, worse)
+    objectives.iter().map(standing).fold(Exit::Success, worse)
 }
 
 const PERCENTILES: [(&str, f64); 5] = [("p50", 0.5), ("p90", 0.9), ("p99", 0.99), ("p99.9", 0.999), ("max", 1.0)];
@@ -280,13 +270,13 @@ fn percentiles(histogram: &Histogram) -> Vec<(&'static str, Option<Latency>)> {
     PERCENTILES.iter().map(|(name, quantile)| (*name, histogram.percentile(*quantile))).collect()
 }
 
-fn told(url: &str, order: &Order<'_>, outcome: &Outcome, goals: &[Goal]) -> String {
+fn summary(url: &str, config: &Order<'_>, outcome: &Outcome, objectives: &[LoadObjective]) -> String {
     let report = &outcome.report;
-    let how = match &order.profile {
-        Profile::Open(_) => format!("{} asked", show_rate(report.asked_per_s())),
-        Profile::Closed { processes, .. } => format!("{processes} processes, each asks again when it is answered"),
+    let how = match &config.profile {
+        Profile::Open(_) => format!("{} offered", show_rate(report.asked_per_s())),
+        Profile::Closed { processes, .. } => format!("{processes} processes, closed loop"),
     };
-    let mut text = format!("\n{} {url}\n{how}, for {}\n\n", order.method, show_duration(report.lasted()));
+    let mut text = format!("\n{} {url}\n{how}, for {}\n\n", config.method, show_duration(report.lasted()));
     let mut row = |name: &str, value: String| _ = writeln!(text, "  {name:<11}{value}");
     let good = show_rate(outcome.good_per_s());
     row(
@@ -297,7 +287,7 @@ fn told(url: &str, order: &Order<'_>, outcome: &Outcome, goals: &[Goal]) -> Stri
     let shown = percentiles(&report.latency).into_iter().map(|(name, latency)| format!("{name} {}", show(latency)));
     row("latency", shown.collect::<Vec<_>>().join("   "));
     let has_error_statuses = outcome.good() < report.counts.answered;
-    if has_error_statuses || matches!(order.profile, Profile::Open(_)) {
+    if has_error_statuses || matches!(config.profile, Profile::Open(_)) {
         let shown = percentiles(&report.service).into_iter().map(|(name, latency)| format!("{name} {}", show(latency)));
         row("service", shown.collect::<Vec<_>>().join("   "));
     }
@@ -311,11 +301,11 @@ fn told(url: &str, order: &Order<'_>, outcome: &Outcome, goals: &[Goal]) -> Stri
     if let Some(doubt) = report.trust().doubt() {
         row("untrusted", doubt.to_string());
     }
-    for goal in goals {
-        let (measured, met) = goal.judge(outcome);
-        row(if met { "met" } else { "MISSED" }, format!("{}: {measured}", goal.text));
+    for objective in objectives {
+        let (measured, met) = objective.evaluate(outcome);
+        row(if met { "met" } else { "MISSED" }, format!("{}: {measured}", objective.text));
     }
-    if matches!(order.profile, Profile::Open(_)) {
+    if matches!(config.profile, Profile::Open(_)) {
         text.push_str(
             "\nLatency counts from the moment at which a request was due, service time from when it was sent.\n",
         );
@@ -339,35 +329,35 @@ fn size(bytes: u64) -> String {
     }
 }
 
-fn json(url: &str, order: &Order<'_>, outcome: &Outcome, goals: &[Goal]) -> serde_json::Value {
+fn json(url: &str, config: &Order<'_>, outcome: &Outcome, objectives: &[LoadObjective]) -> serde_json::Value {
     let report = &outcome.report;
     let micros = |latency: Option<Latency>| match latency.map(Latency::micros) {
         Some(micros) if micros.is_finite() => serde_json::json!(micros),
         Some(_) => serde_json::json!("never"),
         None => serde_json::Value::Null,
     };
-    let figures = |histogram: &Histogram| -> serde_json::Map<String, serde_json::Value> {
+    let to_json = |histogram: &Histogram| -> serde_json::Map<String, serde_json::Value> {
         percentiles(histogram).into_iter().map(|(name, latency)| (name.to_string(), micros(latency))).collect()
     };
-    let judged = goals.iter().map(|goal| {
-        let (measured, met) = goal.judge(outcome);
-        serde_json::json!({ "objective": goal.text, "measured": measured, "met": met })
+    let evaluated = objectives.iter().map(|objective| {
+        let (measured, met) = objective.evaluate(outcome);
+        serde_json::json!({ "objective": objective.text, "measured": measured, "met": met })
     });
     serde_json::json!({
         "url": url,
-        "method": order.method,
+        "method": config.method,
         "seconds": report.lasted().as_secs_f64(),
         "asked_per_s": report.asked_per_s(),
         "good_per_s": outcome.good_per_s(),
         "error_share": outcome.error_share(),
         "answered": report.counts.answered,
-        "latency_us": figures(&report.latency),
-        "service_us": figures(&report.service),
+        "latency_us": to_json(&report.latency),
+        "service_us": to_json(&report.service),
         "statuses": outcome.statuses.iter().map(|(status, count)| (status.to_string(), *count)).collect::<std::collections::BTreeMap<_, _>>(),
         "errors": unanswered(outcome).map(|(kind, count)| (kind.to_string(), count)).collect::<std::collections::BTreeMap<_, _>>(),
         "bytes": outcome.bytes,
         "untrusted": report.trust().doubt(),
-        "objectives": judged.collect::<Vec<_>>(),
+        "objectives": evaluated.collect::<Vec<_>>(),
     })
 }
 
@@ -378,16 +368,17 @@ mod tests {
     #[test]
     fn objectives_are_read_as_people_write_them() {
         let read = |text: &str| {
-            Goal::parse(text).map(|goal| (matches!(goal.what, Figure::Latency(_)), goal.limit, goal.below))
+            LoadObjective::parse(text)
+                .map(|objective| (matches!(objective.metric, Metric::Latency(_)), objective.limit, objective.below))
         };
         assert_eq!(read("p99 < 20ms"), Ok((true, 2e7, true)));
         assert_eq!(read("rate>=4k/s"), Ok((false, 4000.0, false)));
         assert_eq!(read("errors < 1%"), Ok((false, 0.01, true)));
         assert!(
-            matches!(Goal::parse("p999<1s"), Ok(Goal { what: Figure::Latency(q), .. }) if (q - 0.999).abs() < 1e-9)
+            matches!(LoadObjective::parse("p999<1s"), Ok(LoadObjective { metric: Metric::Latency(q), .. }) if (q - 0.999).abs() < 1e-9)
         );
         assert!(
-            matches!(Goal::parse("p99.9 < 1s"), Ok(Goal { what: Figure::Latency(q), .. }) if (q - 0.999).abs() < 1e-9)
+            matches!(LoadObjective::parse("p99.9 < 1s"), Ok(LoadObjective { metric: Metric::Latency(q), .. }) if (q - 0.999).abs() < 1e-9)
         );
         for wrong in ["p99", "q99 < 1s", "p99 < fast", "", "p < 1s"] {
             assert!(read(wrong).is_err(), "{wrong}");

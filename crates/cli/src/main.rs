@@ -1,7 +1,8 @@
-//! `assize`: the command line. The only crate that prints.
+//! The binary `assize`: parses the command line, calls the module of the subcommand and turns its
+//! result into an exit code. This is the only crate that prints.
 
-/// In this crate, printing never fails: whoever reads may have gone (`assize list | head`), and a
-/// run must still heal what it broke.
+/// Shadows `print!` with a version that never panics. The reader of the output may be gone (`assize
+/// list | head`), and a run must still heal its faults.
 macro_rules! print {
     ($($part:tt)*) => {{
         use std::io::Write as _;
@@ -9,7 +10,7 @@ macro_rules! print {
     }};
 }
 
-/// A line, in the same way.
+/// Shadows `println!` in the same way.
 macro_rules! println {
     ($($part:tt)*) => {{
         use std::io::Write as _;
@@ -22,7 +23,6 @@ mod balance;
 mod capacity;
 mod check;
 mod compare;
-mod exhaust;
 mod exit;
 mod export;
 mod hashing;
@@ -40,8 +40,8 @@ mod prune;
 mod reference;
 mod run;
 mod sim;
-mod trial;
 mod view;
+mod virtual_probe;
 
 use std::path::Path;
 use std::process::ExitCode;
@@ -49,7 +49,7 @@ use std::process::ExitCode;
 use ::run::RunError;
 
 use arguments::{Arguments, Command};
-use exit::Exit;
+use exit::{CliError, CliResult, Exit, exit_of, failed};
 
 fn main() -> ExitCode {
     let arguments = match options::parse(std::env::args_os().collect()) {
@@ -66,12 +66,12 @@ fn main() -> ExitCode {
         eprintln!("assize failed: {panic}\nThis is a bug in assize. Please report it with what was printed above.");
     }));
     match std::panic::catch_unwind(|| dispatch(arguments)) {
-        Ok(exit) => exit.into(),
+        Ok(result) => result.unwrap_or_else(CliError::print).into(),
         Err(_) => Exit::Bug.into(),
     }
 }
 
-fn dispatch(arguments: Arguments) -> Exit {
+fn dispatch(arguments: Arguments) -> CliResult {
     match arguments.command {
         None => run::command(None, &arguments.run),
         Some(Command::Run { plan, options }) => run::command(plan.as_deref(), &options),
@@ -87,35 +87,29 @@ fn dispatch(arguments: Arguments) -> Exit {
         Some(Command::Report { run, open }) => report(&run, open),
         Some(Command::Export { history, format }) => export::command(&history, format),
         Some(Command::Clean { keep, runs }) => clean(keep, &runs),
-        Some(Command::List { what }) => list::command(what),
-        Some(Command::New { what, name }) => new::command(what, &name),
+        Some(Command::List { category, json }) => Ok(list::command(category, json)),
+        Some(Command::New { template, name }) => new::command(template, &name),
         Some(Command::Completions { shell }) => {
             let mut script = Vec::new();
-            clap_complete::generate(shell, &mut arguments::shown(), "assize", &mut script);
+            clap_complete::generate(shell, &mut arguments::parser_for_completions(), "assize", &mut script);
             print!("{}", String::from_utf8_lossy(&script));
-            Exit::Success
+            Ok(Exit::Success)
         }
         Some(Command::Node(options)) => node::command(options),
-        Some(Command::TryVirtual { folder }) => trial::command(&folder),
+        Some(Command::TryVirtual { folder }) => Ok(virtual_probe::command(&folder)),
         Some(Command::Reference { check, write: _, folder }) => reference::command(&folder, check),
     }
 }
 
-fn report(run: &Path, open: bool) -> Exit {
-    let judged = ::run::Folder::open(run).map_err(RunError::from).and_then(|folder| {
-        let results = ::run::judge::judge(&folder)?;
-        Ok((folder.file("report.html"), results))
-    });
-    match judged {
-        Ok((file, results)) => {
-            println!("{}", file.display());
-            if open {
-                open_in_browser(&file);
-            }
-            exit_of(results.exit_code)
-        }
-        Err(error) => failed(&error),
+fn report(run: &Path, open: bool) -> CliResult {
+    let folder = ::run::Folder::open(run).map_err(RunError::from)?;
+    let results = ::run::judge::judge(&folder)?;
+    let file = folder.file("report.html");
+    println!("{}", file.display());
+    if open {
+        open_in_browser(&file);
     }
+    Ok(exit_of(results.exit_code))
 }
 
 fn open_in_browser(file: &Path) {
@@ -125,58 +119,19 @@ fn open_in_browser(file: &Path) {
     }
 }
 
-fn clean(keep: Option<usize>, runs: &Path) -> Exit {
+fn clean(keep: Option<usize>, runs: &Path) -> CliResult {
     if keep.is_some() && !runs.is_dir() {
-        eprintln!("error: there is no folder `{}`; name the folder of the runs with `--runs`", runs.display());
-        return Exit::NoInput;
+        let hint = "name the folder of the runs with `--runs`";
+        return Err(Exit::NoInput.error(format!("there is no folder `{}`; {hint}", runs.display())));
     }
     let swept = testbed::Registry::open().and_then(|registry| registry.sweep());
     if keep.is_some_and(|keep| !prune::prune(runs, keep, |_| false)) {
-        return Exit::Unavailable;
+        return Ok(Exit::Unavailable);
     }
-    match swept {
-        Ok(swept) if swept.is_empty() => {
-            println!("{}", if keep.is_some() { "nothing else to clean up" } else { "nothing to clean up" });
-            Exit::Success
-        }
-        Ok(swept) => {
-            swept.iter().for_each(|swept| println!("{swept}"));
-            if swept.iter().all(|swept| swept.left.is_empty()) { Exit::Success } else { Exit::Unavailable }
-        }
-        Err(error) => {
-            eprintln!("error: {error}");
-            Exit::Unavailable
-        }
+    let swept = swept.map_err(|error| Exit::Unavailable.error(error))?;
+    if swept.is_empty() {
+        println!("{}", if keep.is_some() { "nothing else to clean up" } else { "nothing to clean up" });
     }
-}
-
-/// Prints why there is no verdict, and says how to exit.
-fn failed(error: &RunError) -> Exit {
-    let text = error.to_string();
-    let text = text.trim_end();
-    match error {
-        // Diagnostics come with their own severities.
-        RunError::Plan(_) => eprintln!("{text}"),
-        RunError::Interrupted { .. } => eprintln!("{text}"),
-        _ => eprintln!("error: {text}"),
-    }
-    match error {
-        RunError::Plan(_) | RunError::History(_) => Exit::BadData,
-        RunError::NotFound(_) => Exit::NoInput,
-        RunError::Unavailable(_) | RunError::Io(_) => Exit::Unavailable,
-        RunError::Interrupted { .. } => Exit::Interrupted,
-    }
-}
-
-fn history_failed(error: &history::OpenError) -> Exit {
-    eprintln!("error: {error}");
-    if error.is_missing() { Exit::NoInput } else { Exit::BadData }
-}
-
-fn exit_of(code: u8) -> Exit {
-    match code {
-        0 => Exit::Success,
-        1 => Exit::Invalid,
-        _ => Exit::Unknown,
-    }
+    swept.iter().for_each(|swept| println!("{swept}"));
+    Ok(if swept.iter().all(|swept| swept.left.is_empty()) { Exit::Success } else { Exit::Unavailable })
 }

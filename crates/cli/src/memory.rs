@@ -1,11 +1,13 @@
-//! What this process uses of memory, and an allocator that refuses what would break a limit.
+//! The global allocator, which enforces `--memory-limit`, and the resident size of this process.
 //!
-//! Memory that grows in small steps is seen by whoever looks every millisecond: pages come into
-//! being when they are first touched, a few megabytes a millisecond. One big request could be past
-//! every limit before anyone looks; it is weighed before it is granted. A thread whose request is
-//! refused waits for ever: the one that watches tells what is known by then, and ends the process.
+//! A watchdog thread that polls every millisecond sees memory that grows in small steps, because
+//! pages become resident only when touched, at a few megabytes a millisecond. One large allocation
+//! could exceed the limit between two polls, so the allocator checks it first. A thread whose
+//! allocation is refused blocks forever; the watchdog prints the partial result and ends the
+//! process.
 //!
-//! A request that the kernel refuses (`ulimit -v`) ends the process with a message, not an abort.
+//! An allocation that the kernel refuses (`ulimit -v`) ends the process with a message, not an
+//! abort.
 
 use std::alloc::{GlobalAlloc, Layout};
 use std::cell::Cell;
@@ -19,40 +21,40 @@ use rustix::process::{Resource, getrlimit};
 
 use crate::exit::Exit;
 
-/// Requests are weighed from this size on.
-const BIG: usize = 1 << 20;
+/// Allocations of this size and more are checked against the limit.
+const MIN_CHECKED_BYTES: usize = 1 << 20;
 
-static MOST: AtomicU64 = AtomicU64::new(u64::MAX);
+static MAX_BYTES: AtomicU64 = AtomicU64::new(u64::MAX);
 static REFUSED: AtomicU64 = AtomicU64::new(0);
 
 thread_local! {
-    static WATCHES: Cell<bool> = const { Cell::new(false) };
+    static IS_WATCHDOG: Cell<bool> = const { Cell::new(false) };
 }
 
 /// Huge pages for what is large, within the limit of [`limit`].
-pub struct Guarded;
+pub struct LimitedAllocator;
 
 #[global_allocator]
-static ALLOCATOR: Guarded = Guarded;
+static ALLOCATOR: LimitedAllocator = LimitedAllocator;
 
 // SAFETY: every request goes to the other allocator as it came, or never returns.
-unsafe impl GlobalAlloc for Guarded {
+unsafe impl GlobalAlloc for LimitedAllocator {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
         admit(layout.size());
         // SAFETY: the caller's promises are those of `HugePages`.
-        granted(layout.size(), || unsafe { HugePages.alloc(layout) })
+        retry_or_exit(layout.size(), || unsafe { HugePages.alloc(layout) })
     }
 
     unsafe fn alloc_zeroed(&self, layout: Layout) -> *mut u8 {
         admit(layout.size());
         // SAFETY: as above.
-        granted(layout.size(), || unsafe { HugePages.alloc_zeroed(layout) })
+        retry_or_exit(layout.size(), || unsafe { HugePages.alloc_zeroed(layout) })
     }
 
     unsafe fn realloc(&self, old: *mut u8, layout: Layout, size: usize) -> *mut u8 {
         admit(size.saturating_sub(layout.size()));
         // SAFETY: as above; after a failure the old block is untouched, so it can be tried again.
-        granted(size, || unsafe { HugePages.realloc(old, layout, size) })
+        retry_or_exit(size, || unsafe { HugePages.realloc(old, layout, size) })
     }
 
     unsafe fn dealloc(&self, old: *mut u8, layout: Layout) {
@@ -63,7 +65,7 @@ unsafe impl GlobalAlloc for Guarded {
 
 /// The block that `allocate` returns, on a second try if need be. Never null.
 #[inline]
-fn granted(bytes: usize, allocate: impl Fn() -> *mut u8) -> *mut u8 {
+fn retry_or_exit(bytes: usize, allocate: impl Fn() -> *mut u8) -> *mut u8 {
     let block = allocate();
     if !block.is_null() {
         return block;
@@ -101,15 +103,15 @@ pub fn max_threads() -> usize {
 
 #[inline]
 fn admit(bytes: usize) {
-    if bytes >= BIG && MOST.load(Relaxed) != u64::MAX {
-        weigh(bytes as u64);
+    if bytes >= MIN_CHECKED_BYTES && MAX_BYTES.load(Relaxed) != u64::MAX {
+        block_if_over_limit(bytes as u64);
     }
 }
 
-/// Returns if there is room for so many bytes more.
+/// Returns only if there is room for so many more bytes.
 #[cold]
-fn weigh(bytes: u64) {
-    if WATCHES.get() || resident().saturating_add(bytes) <= MOST.load(Relaxed) {
+fn block_if_over_limit(bytes: u64) {
+    if IS_WATCHDOG.get() || resident().saturating_add(bytes) <= MAX_BYTES.load(Relaxed) {
         return;
     }
     REFUSED.store(bytes, Relaxed);
@@ -118,13 +120,14 @@ fn weigh(bytes: u64) {
     }
 }
 
-/// From now on, big requests that would take the process beyond `most` bytes are refused, except to
-/// this thread, which watches. What is freed is not kept, because it would count.
-pub fn limit(most: u64) {
+/// From now on, refuses large allocations that would take the process beyond `max_bytes`, except to
+/// the calling thread, which is the watchdog. Freed blocks are not cached, because they would
+/// count.
+pub fn limit(max_bytes: u64) {
     HugePages::keep(0);
-    WATCHES.set(true);
+    IS_WATCHDOG.set(true);
     REFUSED.store(0, Relaxed);
-    MOST.store(most, Relaxed);
+    MAX_BYTES.store(max_bytes, Relaxed);
 }
 
 /// The size of the request that was refused last, if one was.

@@ -1,38 +1,38 @@
-//! No option is dropped silently: those before the subcommand are moved behind it, and those that
-//! the chosen mode does not use are named in a warning.
+//! Parses the command line so that no option is dropped silently. Options before the subcommand are
+//! moved behind it, and options that the chosen mode does not use get a warning.
 
 use std::ffi::OsString;
 
 use clap::parser::ValueSource;
-use clap::{Arg, ArgAction, ArgMatches, CommandFactory, FromArgMatches};
+use clap::{Arg, ArgAction, ArgMatches, FromArgMatches};
 
-use crate::arguments::Arguments;
+use crate::arguments::{self, Arguments};
 
 mod modes;
 
-/// Parses a command line. Returns what it asks for, and a warning for each option without effect.
+/// Returns the arguments, and a warning for each option without effect.
 pub fn parse(words: Vec<OsString>) -> Result<(Arguments, Vec<String>), clap::Error> {
-    let mut root = Arguments::command();
+    let mut root = arguments::parser();
     let mut matches = root.try_get_matches_from_mut(&words)?;
     let mut warnings = Vec::new();
     if let Some(moved) = move_behind_subcommand(&root, &matches, &words, &mut warnings) {
         matches = root.try_get_matches_from_mut(moved)?;
     }
-    warnings.extend(modes::unused(&Given::innermost(&root, &matches)));
+    warnings.extend(modes::unused(&GivenOptions::innermost(&root, &matches)));
     Ok((Arguments::from_arg_matches(&matches)?, warnings))
 }
 
 /// The options that a command line gives to its subcommand.
-struct Given<'a> {
+struct GivenOptions<'a> {
     /// `["sim"]`, `["maelstrom", "test"]`; empty without a subcommand.
     path: Vec<&'a str>,
     command: &'a clap::Command,
     matches: &'a ArgMatches,
 }
 
-impl<'a> Given<'a> {
-    fn innermost(root: &'a clap::Command, matches: &'a ArgMatches) -> Given<'a> {
-        let mut given = Given { path: Vec::new(), command: root, matches };
+impl<'a> GivenOptions<'a> {
+    fn innermost(root: &'a clap::Command, matches: &'a ArgMatches) -> GivenOptions<'a> {
+        let mut given = GivenOptions { path: Vec::new(), command: root, matches };
         while let Some((name, matches)) = given.matches.subcommand()
             && let Some(command) = given.command.find_subcommand(name)
         {
@@ -76,8 +76,8 @@ fn move_behind_subcommand(
     words: &[OsString],
     warnings: &mut Vec<String>,
 ) -> Option<Vec<OsString>> {
-    let inner = Given::innermost(root, matches);
-    let outer = Given { path: Vec::new(), command: root, matches };
+    let inner = GivenOptions::innermost(root, matches);
+    let outer = GivenOptions { path: Vec::new(), command: root, matches };
     if inner.path.is_empty() || outer.typed().next().is_none() {
         return None;
     }

@@ -1,4 +1,4 @@
-//! `--over KEY=V1,V2,...`: a setting and the values that it is given in turn.
+//! Parses `--over KEY=V1,V2,...`, the parameter sweep of `compare` and `capacity`.
 
 /// A setting and its values.
 #[derive(Debug, PartialEq)]
@@ -10,7 +10,7 @@ pub struct Over {
 impl Over {
     /// Reads `client.processes=1,2,4,8`. A comma in quotes or brackets belongs to a value.
     pub fn parse(text: &str) -> Result<Over, String> {
-        let help = || format!("`{text}` is no setting with values; write it like `client.processes=1,2,4,8`");
+        let help = || format!("`{text}` is not a setting with values; write it like `client.processes=1,2,4,8`");
         let (key, values) = text.split_once('=').ok_or_else(help)?;
         let values = split(values);
         if key.trim().is_empty() || values.iter().any(String::is_empty) {
@@ -20,7 +20,7 @@ impl Over {
     }
 }
 
-/// The parts between commas that stand in no quotes or brackets.
+/// Splits at commas that are outside quotes and brackets.
 fn split(text: &str) -> Vec<String> {
     let (mut parts, mut quote, mut depth) = (vec![String::new()], None, 0);
     for c in text.chars() {

@@ -1,4 +1,4 @@
-//! `--keep N`: removes old runs that passed. Nothing else ever removes a run.
+//! Implements `--keep N`, which removes old run folders that passed. Nothing else removes a run.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -9,7 +9,7 @@ use serde::Deserialize;
 /// A run folder that holds a file of this name is never removed.
 const KEEP_FILE: &str = "keep";
 
-/// A run that came to its verdict.
+/// A run that reached a verdict.
 struct FinishedRun {
     folder: PathBuf,
     modified: SystemTime,
@@ -32,7 +32,7 @@ impl FinishedRun {
         Some(FinishedRun { folder, modified, outcome })
     }
 
-    /// Those directly in a folder, the oldest first.
+    /// The finished runs directly in a folder, the oldest first.
     fn all_in(runs: &Path) -> Vec<FinishedRun> {
         let folders = fs::read_dir(runs).into_iter().flatten().flatten().map(|entry| entry.path());
         let mut all: Vec<FinishedRun> =

@@ -1,13 +1,14 @@
-//! The reference pages of the docs, made from the registries, so that they cannot lie.
+//! `assize reference`: generates the reference pages of the manual from the registries, so that the
+//! pages cannot fall behind the code.
 
 use std::path::Path;
 
 use plan::reference::{Section, markdown};
 
-use crate::exit::{self, Exit};
+use crate::exit::{self, CliResult, Exit, write_file};
 
 /// Writes the pages into a folder, or checks that they are up to date.
-pub fn command(folder: &Path, check: bool) -> Exit {
+pub fn command(folder: &Path, check: bool) -> CliResult {
     let mut stale = Vec::new();
     for (name, text) in pages() {
         let file = folder.join(name);
@@ -16,16 +17,14 @@ pub fn command(folder: &Path, check: bool) -> Exit {
         }
         if check {
             stale.push(file.display().to_string());
-        } else if let Err(error) = std::fs::write(&file, text) {
-            eprintln!("error: `{}`: {}", file.display(), base::trouble::explain(&error));
-            return Exit::Unavailable;
+        } else {
+            write_file(&file, text)?;
         }
     }
     if stale.is_empty() {
-        return Exit::Success;
+        return Ok(Exit::Success);
     }
-    eprintln!("error: out of date: {}; run `cargo xtask docs`", stale.join(", "));
-    Exit::Invalid
+    Err(Exit::Invalid.error(format!("out of date: {}; run `cargo xtask docs`", stale.join(", "))))
 }
 
 fn pages() -> Vec<(&'static str, String)> {
@@ -53,8 +52,7 @@ fn plans() -> String {
 }
 
 fn help() -> String {
-    use clap::CommandFactory;
-    let mut command = crate::arguments::Arguments::command().term_width(100);
+    let mut command = crate::arguments::parser().term_width(100);
     let mut out = format!("# Command line\n\n```text\n{}```\n", command.render_long_help());
     for sub in command.get_subcommands_mut().filter(|sub| !sub.is_hide_set() && sub.get_name() != "help") {
         let help = sub.clone().bin_name(format!("assize {}", sub.get_name())).term_width(100).render_long_help();

@@ -1,4 +1,4 @@
-//! `assize run`: one run or many, and what is printed of them.
+//! `assize run`: runs a plan once or with many seeds, shows its progress and prints the verdicts.
 
 use std::io::{IsTerminal, Write};
 use std::path::Path;
@@ -6,53 +6,35 @@ use std::path::Path;
 use run::plan::{Source, TestbedKind};
 use run::{Event, Order, RunError, Stop};
 
-use crate::arguments::RunOptions;
-use crate::exit::Exit;
-use crate::view::{Live, Plain, View, width};
-use crate::{exit_of, failed};
+use crate::arguments::{RunOptions, Setting};
+use crate::exit::{CliResult, Exit, exit_of, failed, stop_on_signals, worse};
+use crate::view::{LiveView, PlainView, View, width};
 
 mod hunt;
 
 /// The plan that is run when none is named.
-const DEFAULT: &str = "plans/raft-kv.toml";
+const DEFAULT_PLAN: &str = "plans/raft-kv.toml";
 
-/// Runs a plan once, or as often as asked.
-pub fn command(plan: Option<&str>, options: &RunOptions) -> Exit {
-    let plan = plan.unwrap_or(DEFAULT);
-    let (name, text) = match plan_text(plan) {
-        Ok(found) => found,
-        Err(error) => return failed(&error),
-    };
-    let set = match overrides(&options.set) {
-        Ok(set) => set,
-        Err(text) => {
-            eprintln!("error: {text}");
-            return Exit::Usage;
-        }
-    };
-    of_text(plan, &name, &text, &set, options)
+/// Runs a plan once, or as often as the options say.
+pub fn command(plan: Option<&str>, options: &RunOptions) -> CliResult {
+    let plan = plan.unwrap_or(DEFAULT_PLAN);
+    let (name, text) = plan_text(plan)?;
+    run_text(plan, &name, &text, options)
 }
 
-/// The same of a plan that is no file.
-pub fn of_text(plan: &str, name: &str, text: &str, set: &[(String, String)], options: &RunOptions) -> Exit {
-    let stop = match Stop::on_signals() {
-        Ok(stop) => stop,
-        Err(error) => {
-            eprintln!("error: signals cannot be caught: {error}");
-            return Exit::Unavailable;
-        }
-    };
-    let series = Series { plan, name, text, set, options, stop: &stop };
-    if options.times.is_some() || options.until_invalid { series.many() } else { series.once(options.seed, true) }
+/// Runs a plan whose text is already read.
+pub fn run_text(plan: &str, name: &str, text: &str, options: &RunOptions) -> CliResult {
+    let series = Series { plan, name, text, set: &options.set, options, stop: &stop_on_signals()? };
+    Ok(if options.times.is_some() || options.until_invalid { series.many() } else { series.once(options.seed, true) })
 }
 
 /// Runs of one plan.
 struct Series<'a> {
-    /// As it was named on the command line.
+    /// The plan as it was named on the command line.
     plan: &'a str,
     name: &'a str,
     text: &'a str,
-    set: &'a [(String, String)],
+    set: &'a [Setting],
     options: &'a RunOptions,
     stop: &'a Stop,
 }
@@ -81,7 +63,7 @@ impl Series<'_> {
         }
     }
 
-    /// Removes old runs, if `--keep` asks for it.
+    /// Removes old runs if `--keep` was given.
     fn prune(&self, is_in_use: impl Fn(u64) -> bool) {
         if let Some(keep) = self.options.keep {
             crate::prune::prune(&self.options.runs, keep, is_in_use);
@@ -90,13 +72,13 @@ impl Series<'_> {
 
     fn view(&self) -> Box<dyn View> {
         if self.options.json {
-            Box::new(Json)
+            Box::new(JsonView)
         } else if self.options.quiet {
-            Box::new(Quiet)
+            Box::new(QuietView)
         } else if std::io::stdout().is_terminal() {
-            Box::new(Live::new())
+            Box::new(LiveView::new())
         } else {
-            Box::new(Plain::new())
+            Box::new(PlainView::new())
         }
     }
 
@@ -115,8 +97,7 @@ impl Series<'_> {
         print!("{}", report::terminal(&with_program(results), width(), colour));
     }
 
-    /// Many runs, with seeds that follow each other; ends with the worst, and says how often each
-    /// verdict came.
+    /// Runs consecutive seeds, prints how often each verdict came, and returns the worst.
     fn many(&self) -> Exit {
         let source = Source { name: self.name, text: self.text, set: self.set, seed: Some(1) };
         match run::plan::read(&source) {
@@ -179,8 +160,8 @@ impl std::fmt::Display for Counts {
     }
 }
 
-/// The same results, with commands that work when they are pasted: `assize` is called as it was
-/// called now, unless it is installed.
+/// Rewrites the commands in the results so that they can be pasted: unless `assize` is installed,
+/// they name the program as it was called now.
 fn with_program(results: &report::Results) -> report::Results {
     let mut results = results.clone();
     let called = std::env::args().next().unwrap_or_default();
@@ -199,17 +180,6 @@ fn with_program(results: &report::Results) -> report::Results {
     results
 }
 
-/// 1 before 2 before 0.
-pub fn worse(a: Exit, b: Exit) -> Exit {
-    let rank = |exit: Exit| match exit {
-        Exit::Success => 0,
-        Exit::Unknown => 1,
-        Exit::Invalid => 2,
-        _ => 3,
-    };
-    if rank(b) > rank(a) { b } else { a }
-}
-
 /// Name and text of a plan: a file, or the name of a built-in plan.
 pub fn plan_text(name: &str) -> Result<(String, String), RunError> {
     match std::fs::read(name).and_then(base::text::decode) {
@@ -221,7 +191,7 @@ pub fn plan_text(name: &str) -> Result<(String, String), RunError> {
     }
 }
 
-/// Why what there is under this name cannot be read as a plan.
+/// Explains why a path that exists cannot be read as a plan.
 fn unreadable(path: &Path, error: &std::io::Error) -> Option<String> {
     let (shown, inside) = (path.display(), path.join("plan.toml"));
     match path.is_dir() {
@@ -240,19 +210,10 @@ fn unknown_plan(name: &str) -> String {
     format!("there is no plan `{name}`, neither a file nor a built-in one; {help}")
 }
 
-/// Takes `KEY=VALUE` apart.
-pub fn overrides(set: &[String]) -> Result<Vec<(String, String)>, String> {
-    let pair = |text: &String| match text.split_once('=') {
-        Some((key, value)) if !key.trim().is_empty() => Ok((key.trim().to_string(), value.trim().to_string())),
-        _ => Err(format!("`--set {text}` has no value; write it like `--set load.rate=2k/s`")),
-    };
-    set.iter().map(pair).collect()
-}
-
 /// The event stream, one JSON object a line.
-struct Json;
+struct JsonView;
 
-impl View for Json {
+impl View for JsonView {
     fn show(&mut self, event: &Event) {
         if let Ok(line) = serde_json::to_string(event) {
             let _ = writeln!(std::io::stdout(), "{line}");
@@ -261,8 +222,8 @@ impl View for Json {
 }
 
 /// Nothing until the verdict.
-struct Quiet;
+struct QuietView;
 
-impl View for Quiet {
+impl View for QuietView {
     fn show(&mut self, _event: &Event) {}
 }

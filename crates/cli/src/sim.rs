@@ -1,5 +1,6 @@
-//! `assize sim`: thousands of whole clusters in virtual time, until one breaks a promise; then its
-//! shortest story.
+//! `assize sim`: runs reference protocols in the deterministic simulator. This file chooses among
+//! the six modes and implements two of them: the seed search, which shrinks and saves the first
+//! counterexample, and `--replay`. The others are submodules.
 
 use std::io::IsTerminal;
 use std::path::{Path, PathBuf};
@@ -14,122 +15,110 @@ use run::hunt::{Asking, Bag, Hunt};
 use system::specimen::{self, SPECIMENS, SpecimenInfo};
 
 use crate::arguments::SimOptions;
-use crate::exit::Exit;
+use crate::exit::{CliResult, Exit, stop_on_signals, unwritable, usage, write_file};
 
-mod liars;
+mod bugs;
+mod byzantine;
+mod exhaustive;
 mod page;
 mod spread;
-mod zoo;
 
-/// Events of further runs that shrinking may take: about two seconds.
-const SHRINKING: u64 = 4_000_000;
+const DEFAULT_PROTOCOL: &str = "raft-kv";
 
-/// A story longer than this is cut in the middle on a terminal; the file has the case, and with it
-/// all of it.
-const LINES: usize = 60;
+/// How many simulated events shrinking may use: about two seconds.
+const SHRINK_BUDGET_EVENTS: u64 = 4_000_000;
 
-/// Hunts, repeats a case, or tries every planted bug.
-pub fn command(options: &SimOptions) -> Exit {
-    if options.exhaustive.exhaustive {
-        return crate::exhaust::command(options);
-    }
-    let done = match &options.replay {
+/// A longer trace is printed without its middle. `--replay` prints all of it.
+const MAX_TRACE_LINES: usize = 60;
+
+/// Runs the mode that the options choose.
+pub fn command(options: &SimOptions) -> CliResult {
+    match &options.replay {
+        _ if options.exhaustive.exhaustive => exhaustive::command(options),
         Some(file) => replay(file, options),
-        None if options.bugs => check_names(options).and_then(|()| zoo::zoo(options)),
-        None if options.liars => check_names(options).and_then(|()| liars::liars(options)),
-        None if options.spread => spread::spread(options),
-        None if options.table.is_some() => Err((Exit::Usage, "`--table` goes with `--bugs` or `--liars`".into())),
-        None => hunt(options),
-    };
-    done.unwrap_or_else(|(exit, message)| {
-        eprintln!("error: {message}");
-        exit
-    })
+        None if options.bugs => bugs::command(options),
+        None if options.liars => byzantine::command(options),
+        None if options.spread => spread::command(options),
+        None if options.table.is_some() => Err(usage("`--table` goes with `--bugs` or `--liars`")),
+        None => seed_search(options),
+    }
 }
 
-type Done = Result<Exit, (Exit, String)>;
-
-/// Refuses a specimen that does not exist, and a setting without a value.
-fn check_names(options: &SimOptions) -> Result<(), (Exit, String)> {
-    options.specimen.as_deref().map(find).transpose()?;
-    crate::run::overrides(&options.set).map(drop).map_err(|message| (Exit::Usage, message))
-}
-
-fn hunt(options: &SimOptions) -> Done {
-    let info = find(options.specimen.as_deref().unwrap_or("raft-kv"))?;
-    let stop = Stop::on_signals().map_err(|error| (Exit::Unavailable, format!("signals cannot be caught: {error}")))?;
-    let asking = asking(info, options.workload.as_deref(), options.bug.as_deref())?;
-    let hunt = hunt_of(&asking, info, options, options.bug.as_deref(), &stop)?;
-    let hunt = Hunt { runs: options.runs.unwrap_or(u64::MAX), ..hunt };
+fn seed_search(options: &SimOptions) -> CliResult {
+    let info = find(options.protocol.as_deref().unwrap_or(DEFAULT_PROTOCOL))?;
+    let stop = stop_on_signals()?;
+    let target = with_workload(info, options.workload.as_deref(), options.bug.as_deref())?;
+    let search = new_search(&target, info, options, options.bug.as_deref(), &stop)?;
+    let search = Hunt { runs: options.runs().unwrap_or(u64::MAX), ..search };
     let live = std::io::stderr().is_terminal() && !options.json;
-    let bag = hunt
-        .run(&mut |bag| {
+    let result = search
+        .run(&mut |result| {
             if live {
-                eprint!("\r\x1b[K{}", progress(info, bag));
+                eprint!("\r\x1b[K{}", progress(info, result));
             }
         })
-        .map_err(|error| (Exit::Usage, error))?;
+        .map_err(usage)?;
     if live {
         eprint!("\r\x1b[K");
     }
     if options.json {
-        println!("{}", json(info, &bag));
+        println!("{}", json(info, &result));
     } else {
-        println!("{}", figures(info.name, &bag));
-        bag.missed(info.marks).iter().for_each(|name| println!("  never: {name}"));
+        println!("{}", statistics(info.name, &result));
+        result.missed(info.marks).iter().for_each(|name| println!("  never: {name}"));
     }
-    match &bag.found {
+    match &result.found {
         None => {
-            let files = Files::of(info, options)?;
+            let files = OutputFiles::create(info, options)?;
             let title = title(info, options);
-            let report = page::SearchReport { title: &title, result: &bag, marks: info.marks, found: None };
+            let report = page::SearchReport { title: &title, result: &result, marks: info.marks, found: None };
             let page = page::write(files.page, &report)?;
             if !options.json {
-                println!("{}", silence(&bag));
-                println!("  told in {}", page.display());
+                println!("{}", verdict_without_finding(&result));
+                println!("  report in {}", page.display());
             }
-            Ok(match bag.undecided {
+            Ok(match result.undecided {
                 _ if stop.is_set() => Exit::Interrupted,
-                _ if bag.runs == 0 => Exit::Unknown,
+                _ if result.runs == 0 => Exit::Unknown,
                 0 => Exit::Success,
                 _ => Exit::Unknown,
             })
         }
-        Some((case, finding)) => tell(info, &asking, (case, finding), &bag, options, &stop),
+        Some((case, finding)) => report_finding(info, &target, (case, finding), &result, options, &stop),
     }
 }
 
-/// What it means that nothing was found.
-fn silence(bag: &Bag) -> String {
-    match bag.undecided {
-        0 if bag.runs == 0 => "UNKNOWN · no run came to its end in this time; give it more with `--for`".into(),
+/// The verdict of a search that found no counterexample.
+fn verdict_without_finding(result: &Bag) -> String {
+    match result.undecided {
+        0 if result.runs == 0 => "UNKNOWN · no run came to its end in this time; give it more with `--for`".into(),
         0 => "VALID · nothing was found".into(),
         undecided => format!(
-            "UNKNOWN · nothing was found, but whether clients saw what they may see is undecided in {} of {} runs and futures",
+            "UNKNOWN · nothing was found, but the checker could not decide {} of {} runs and futures",
             show_count(undecided),
-            show_count(bag.runs + bag.futures),
+            show_count(result.runs + result.futures),
         ),
     }
 }
 
-/// Where a hunt leaves what a person may want later.
-struct Files {
+/// Where a seed search writes its counterexample and its report.
+struct OutputFiles {
     case: PathBuf,
     page: PathBuf,
 }
 
-impl Files {
-    /// Beside the case, if it was said where that goes; else in a folder of the hunt's own.
-    fn of(info: &SpecimenInfo, options: &SimOptions) -> Result<Files, (Exit, String)> {
+impl OutputFiles {
+    /// Uses `--save` if it was given, and otherwise creates a folder under `runs`.
+    fn create(info: &SpecimenInfo, options: &SimOptions) -> CliResult<OutputFiles> {
         if let Some(case) = &options.save {
-            return Ok(Files { case: case.clone(), page: case.with_extension("html") });
+            return Ok(OutputFiles { case: case.clone(), page: case.with_extension("html") });
         }
         let chosen = options.workload.iter().chain(&options.bug).map(|name| format!("-{name}")).collect::<String>();
         let folder = Path::new("runs").join(format!("sim-{}{chosen}-{}", info.name, options.seed));
         set_aside(&folder)
             .and_then(|()| std::fs::create_dir_all(&folder))
-            .map_err(|error| (Exit::Unavailable, trouble::at(&folder, error).to_string()))?;
-        Ok(Files { case: folder.join("case.json"), page: folder.join("report.html") })
+            .map_err(|error| unwritable(&folder, error))?;
+        Ok(OutputFiles { case: folder.join("case.json"), page: folder.join("report.html") })
     }
 }
 
@@ -147,41 +136,39 @@ fn set_aside(folder: &Path) -> std::io::Result<()> {
 
 fn title(info: &SpecimenInfo, options: &SimOptions) -> String {
     let bug = options.bug.as_ref().map_or(String::new(), |bug| format!(" with the bug `{bug}`"));
-    format!("A hunt in {}{bug}, from seed {} on", info.name, options.seed)
+    format!("Seed search in {}{bug}, from seed {} on", info.name, options.seed)
 }
 
-/// A line while the hunt goes on.
-fn progress(info: &SpecimenInfo, bag: &Bag) -> String {
-    let missed = bag.missed(info.marks);
-    let seconds = bag.took.as_secs_f64().max(1e-9);
+/// The progress line of a seed search.
+fn progress(info: &SpecimenInfo, result: &Bag) -> String {
+    let missed = result.missed(info.marks);
+    let seconds = result.took.as_secs_f64().max(1e-9);
     format!(
         "{}: {} runs, {} events/s, {} edges; {} of {} rare paths not taken{}",
         info.name,
-        show_count(bag.runs),
-        show_count((bag.events as f64 / seconds) as u64),
-        show_count(bag.edges as u64),
+        show_count(result.runs),
+        show_count((result.events as f64 / seconds) as u64),
+        show_count(result.edges as u64),
         missed.len(),
         info.marks.len(),
         missed.first().map_or(String::new(), |first| format!(", as: {first}")),
     )
 }
 
-/// The specimen with clients that ask what was said, or else what reveals the bug, or else what the
-/// specimen is for.
-fn asking(info: &'static SpecimenInfo, workload: Option<&str>, bug: Option<&str>) -> Result<Asking, (Exit, String)> {
+/// The protocol with a workload: the given one, else the one that reveals the bug, else its own.
+fn with_workload(info: &'static SpecimenInfo, workload: Option<&str>, bug: Option<&str>) -> CliResult<Asking> {
     let revealing = || bug.and_then(|bug| Asking::workload_of(info, bug));
     let workload = workload.or_else(revealing).unwrap_or(info.workload);
-    Asking::new(info, workload).map_err(|message| (Exit::Usage, message))
+    Asking::new(info, workload).map_err(usage)
 }
 
-fn hunt_of<'a>(
-    specimen: &'a Asking,
+fn new_search<'a>(
+    target: &'a Asking,
     info: &'static SpecimenInfo,
     options: &SimOptions,
     bug: Option<&str>,
     stop: &'a Stop,
-) -> Result<Hunt<'a>, (Exit, String)> {
-    let usage = |message: String| (Exit::Usage, message);
+) -> CliResult<Hunt<'a>> {
     let mut scope = Scope::default();
     if options.whole {
         scope.level = Level::Triggers;
@@ -189,75 +176,74 @@ fn hunt_of<'a>(
     if !options.nodes.is_empty() {
         scope.nodes = options.nodes.clone();
     }
-    for text in &options.set {
-        let (name, value) =
-            text.split_once('=').ok_or_else(|| usage(format!("expected `name=value`, not `{text}`")))?;
-        scope.parameters.insert(name.trim().into(), value.trim().into());
-    }
+    scope.parameters.extend(options.set.iter().cloned());
     if let Some(bug) = bug {
         scope.parameters.insert("bug".into(), bug.into());
-        // A bug that costs liveness only is found by `progress`, all others long before.
+        // Only liveness bugs need the calm phase at the end of a run; safety bugs show long before.
         let by_progress = |planted: &&proto::Bug| planted.name == bug && planted.caught_by.contains("progress");
         if !info.bugs.iter().any(|planted| by_progress(&planted)) {
             scope.calm = Duration::ZERO;
         }
     }
     let time = options.time.as_deref().map(|text| parse_duration(text).map_err(usage)).transpose()?;
-    let threads = options.threads.unwrap_or_else(|| std::thread::available_parallelism().map_or(1, usize::from));
-    let time = time.unwrap_or(if options.runs.is_some() || options.until_marks {
+    let time = time.unwrap_or(if options.runs().is_some() || options.until_marks {
         Duration::MAX
     } else {
         Duration::from_secs(10)
     });
     Ok(Hunt {
-        specimen,
+        specimen: target,
         scope,
         first_seed: options.seed,
         runs: u64::MAX,
         time,
         cpu: Duration::MAX,
         until_marks: options.until_marks,
-        threads,
+        threads: options.threads(),
         stop,
     })
 }
 
-/// The specimen of this name, or the only one whose name begins with it: `raft`.
-pub fn known(name: &str) -> Option<&'static SpecimenInfo> {
+/// The protocol of this name, or the only one whose name begins with it: `raft`.
+fn find(name: &str) -> CliResult<&'static SpecimenInfo> {
     let mut like = SPECIMENS.iter().filter(|info| info.name.starts_with(name));
     let only = like.next().filter(|_| like.next().is_none());
-    specimen::find(name).or(only)
-}
-
-fn find(name: &str) -> Result<&'static SpecimenInfo, (Exit, String)> {
-    known(name).ok_or_else(|| {
+    specimen::find(name).or(only).ok_or_else(|| {
         let known: Vec<&str> = SPECIMENS.iter().map(|info| info.name).collect();
-        (Exit::Usage, format!("there is no specimen `{name}`; there are {}", known.join(", ")))
+        usage(format!("there is no protocol `{name}`; there are {}", known.join(", ")))
     })
 }
 
-/// Shrinks what was found, keeps it and tells it.
-fn tell(
+/// The protocol that the options name, or else all.
+fn chosen_protocols(options: &SimOptions) -> CliResult<Vec<&'static SpecimenInfo>> {
+    Ok(match &options.protocol {
+        Some(name) => vec![find(name)?],
+        None => SPECIMENS.iter().collect(),
+    })
+}
+
+/// Shrinks the counterexample, saves it and prints it.
+fn report_finding(
     info: &'static SpecimenInfo,
-    asking: &Asking,
+    target: &Asking,
     (case, finding): (&Case, &Finding),
-    bag: &Bag,
+    result: &Bag,
     options: &SimOptions,
     stop: &Stop,
-) -> Done {
-    let Files { case: file, page } = Files::of(info, options)?;
-    // Before anything that takes time: whoever has enough of it loses nothing.
-    keep(&file, info, asking, case)?;
+) -> CliResult {
+    let OutputFiles { case: file, page } = OutputFiles::create(info, options)?;
+    // Saved before shrinking, so that Ctrl-C loses nothing.
+    save_case(&file, info, target, case)?;
     if !options.json {
         println!("INVALID · {}: {}", finding.by, finding.sentence);
     }
     let began = Instant::now();
-    let shrunk = shrink(case, finding, asking, SHRINKING, &|| stop.is_set()).map_err(|error| (Exit::Usage, error))?;
+    let shrunk = shrink(case, finding, target, SHRINK_BUDGET_EVENTS, &|| stop.is_set()).map_err(usage)?;
     let took = began.elapsed();
-    keep(&file, info, asking, &shrunk.case)?;
+    save_case(&file, info, target, &shrunk.case)?;
     let found = Some((finding, &shrunk, file.as_path()));
     let page =
-        page::write(page, &page::SearchReport { title: &title(info, options), result: bag, marks: info.marks, found })?;
+        page::write(page, &page::SearchReport { title: &title(info, options), result, marks: info.marks, found })?;
     if !options.json {
         println!(
             "  seed {}, shrunk in {} runs and {} to {}",
@@ -267,11 +253,11 @@ fn tell(
             size(&shrunk),
         );
         if stop.is_set() {
-            println!("  interrupted: there may be a shorter story");
+            println!("  interrupted: there may be a shorter counterexample");
         }
-        story(&shrunk);
-        let drawn = if shrunk.run.steps.is_empty() { "" } else { " and drawn" };
-        println!("  told{drawn} in {}", page.display());
+        print_trace(&shrunk);
+        let drawn = if shrunk.run.steps.is_empty() { "" } else { " and diagram" };
+        println!("  report{drawn} in {}", page.display());
         println!("  $ assize sim --replay {}", file.display());
     }
     Ok(Exit::Invalid)
@@ -285,65 +271,66 @@ fn size(shrunk: &Shrunk) -> String {
     }
 }
 
-fn story(shrunk: &Shrunk) {
+fn print_trace(shrunk: &Shrunk) {
     let lines = &shrunk.run.story;
     println!("          ms");
-    let hidden = lines.len().saturating_sub(LINES);
-    lines.iter().take(LINES / 4).for_each(|line| println!("  {line}"));
+    let hidden = lines.len().saturating_sub(MAX_TRACE_LINES);
+    lines.iter().take(MAX_TRACE_LINES / 4).for_each(|line| println!("  {line}"));
     if hidden > 0 {
         println!("              ... {hidden} lines more ...");
     }
-    lines.iter().skip(LINES / 4 + hidden).for_each(|line| println!("  {line}"));
+    lines.iter().skip(MAX_TRACE_LINES / 4 + hidden).for_each(|line| println!("  {line}"));
     if let Some(finding) = &shrunk.run.finding {
         println!("  ⇒ {}: {}", finding.by, finding.sentence);
     }
 }
 
-/// A case on disk.
+/// The file that `--replay` reads.
 #[derive(serde::Serialize, serde::Deserialize)]
-struct Kept {
+struct CaseFile {
     format: u32,
-    specimen: String,
-    /// What clients ask, if it is not what they ask of this specimen anyway.
+    #[serde(rename = "specimen")]
+    protocol: String,
+    /// The workload, unless it is the protocol's own.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     workload: Option<String>,
     case: Case,
 }
 
-const FORMAT: u32 = 2;
+const CASE_FORMAT: u32 = 2;
 
-fn keep(file: &Path, info: &SpecimenInfo, asking: &Asking, case: &Case) -> Result<(), (Exit, String)> {
-    let workload = Some(asking.workload().name).filter(|name| *name != info.workload).map(str::to_string);
-    let kept = Kept { format: FORMAT, specimen: info.name.into(), workload, case: case.clone() };
-    let text = serde_json::to_string_pretty(&kept).map_err(|error| (Exit::Bug, error.to_string()))?;
-    std::fs::write(file, text).map_err(|error| (Exit::Unavailable, trouble::at(file, error).to_string()))
+fn save_case(file: &Path, info: &SpecimenInfo, target: &Asking, case: &Case) -> CliResult<()> {
+    let workload = Some(target.workload().name).filter(|name| *name != info.workload).map(str::to_string);
+    let saved = CaseFile { format: CASE_FORMAT, protocol: info.name.into(), workload, case: case.clone() };
+    let text = serde_json::to_string_pretty(&saved).map_err(|error| Exit::Bug.error(error))?;
+    write_file(file, text)
 }
 
-fn replay(file: &Path, options: &SimOptions) -> Done {
+fn replay(file: &Path, options: &SimOptions) -> CliResult {
     let inside = file.join("case.json");
     let file = if inside.exists() { &inside } else { file };
-    let text = std::fs::read_to_string(file).map_err(|error| (Exit::NoInput, trouble::at(file, error).to_string()))?;
-    let bad = |what: String| (Exit::BadData, format!("{}: {what}", file.display()));
-    let kept: Kept = serde_json::from_str(&text).map_err(|error| bad(error.to_string()))?;
-    if kept.format != FORMAT {
-        return Err(bad(format!("written in format {}; this assize reads format {FORMAT}", kept.format)));
+    let text = std::fs::read_to_string(file).map_err(|error| Exit::NoInput.error(trouble::at(file, error)))?;
+    let bad = |what: String| Exit::BadData.error(format!("{}: {what}", file.display()));
+    let saved: CaseFile = serde_json::from_str(&text).map_err(|error| bad(error.to_string()))?;
+    if saved.format != CASE_FORMAT {
+        return Err(bad(format!("written in format {}; this assize reads format {CASE_FORMAT}", saved.format)));
     }
-    let info = find(&kept.specimen)?;
+    let info = find(&saved.protocol)?;
     let level = if options.full { Transcript::Full } else { Transcript::Kinds };
-    let asking = asking(info, kept.workload.as_deref(), None)?;
-    let run = kept.case.run(&asking, level).map_err(bad)?;
+    let target = with_workload(info, saved.workload.as_deref(), None)?;
+    let run = saved.case.run(&target, level).map_err(bad)?;
     if options.step && (!std::io::stdin().is_terminal() || run.steps.is_empty()) {
         eprintln!("warning: `--step` is ignored: it needs a terminal, and a case that was shrunk to steps");
     }
     if options.step && std::io::stdin().is_terminal() && !run.steps.is_empty() {
-        walk(&run);
+        step_through(&run);
     } else {
         run.story.iter().for_each(|line| println!("{line}"));
     }
     println!("{} events, trace {:016x}", show_count(run.events), run.hash);
     let judgement = match (run.finding, run.undecided) {
         (Some(finding), _) => Judgement::Broken(finding),
-        (None, Some(history)) => asking.judge_patiently(&history),
+        (None, Some(history)) => target.judge_patiently(&history),
         (None, None) => Judgement::Holds,
     };
     match judgement {
@@ -352,7 +339,7 @@ fn replay(file: &Path, options: &SimOptions) -> Done {
             Ok(Exit::Invalid)
         }
         Judgement::Undecided => {
-            println!("UNKNOWN · nothing was found, but whether clients saw what they may see is undecided");
+            println!("UNKNOWN · nothing was found, but the checker could not decide the history");
             Ok(Exit::Unknown)
         }
         Judgement::Holds => {
@@ -363,54 +350,54 @@ fn replay(file: &Path, options: &SimOptions) -> Done {
 }
 
 /// Shows one step after another, each when Enter is pressed.
-fn walk(run: &Run) {
-    for (number, told) in run.steps.iter().enumerate() {
+fn step_through(run: &Run) {
+    for (number, step) in run.steps.iter().enumerate() {
         println!("step {} of {}", number + 1, run.steps.len());
-        told.lines.iter().for_each(|line| println!("{line}"));
+        step.lines.iter().for_each(|line| println!("{line}"));
         if std::io::stdin().read_line(&mut String::new()).is_err() {
             return;
         }
     }
 }
 
-fn figures(name: &str, bag: &Bag) -> String {
-    let seconds = bag.took.as_secs_f64().max(1e-9);
+fn statistics(name: &str, result: &Bag) -> String {
+    let seconds = result.took.as_secs_f64().max(1e-9);
     format!(
         "{name}: {} runs and {} futures in {}; {} events, {} events/s; {:.0} simulated seconds, {:.0} per CPU-second; {} operations; {} edges between states",
-        show_count(bag.runs),
-        show_count(bag.futures),
-        show_duration(bag.took),
-        show_count(bag.events),
-        show_count((bag.events as f64 / seconds) as u64),
-        bag.simulated.as_secs_f64(),
-        bag.simulated.as_secs_f64() / bag.cpu.as_secs_f64().max(1e-9),
-        show_count(bag.operations),
-        show_count(bag.edges as u64),
+        show_count(result.runs),
+        show_count(result.futures),
+        show_duration(result.took),
+        show_count(result.events),
+        show_count((result.events as f64 / seconds) as u64),
+        result.simulated.as_secs_f64(),
+        result.simulated.as_secs_f64() / result.cpu.as_secs_f64().max(1e-9),
+        show_count(result.operations),
+        show_count(result.edges as u64),
     )
 }
 
-fn json(info: &SpecimenInfo, bag: &Bag) -> String {
-    let found = bag.found.as_ref().map(
+fn json(info: &SpecimenInfo, result: &Bag) -> String {
+    let found = result.found.as_ref().map(
         |(case, finding)| serde_json::json!({ "seed": case.seed, "by": finding.by, "sentence": finding.sentence }),
     );
     serde_json::json!({
         "specimen": info.name,
-        "verdict": match (&found, bag.undecided) {
+        "verdict": match (&found, result.undecided) {
             (Some(_), _) => "invalid",
-            (None, 0) if bag.runs > 0 => "valid",
+            (None, 0) if result.runs > 0 => "valid",
             (None, _) => "unknown",
         },
-        "undecided": bag.undecided,
-        "runs": bag.runs,
-        "futures": bag.futures,
-        "events": bag.events,
-        "messages": bag.messages,
-        "operations": bag.operations,
-        "simulated_seconds": bag.simulated.as_secs_f64(),
-        "seconds": bag.took.as_secs_f64(),
-        "cpu_seconds": bag.cpu.as_secs_f64(),
-        "edges": bag.edges,
-        "never": bag.missed(info.marks),
+        "undecided": result.undecided,
+        "runs": result.runs,
+        "futures": result.futures,
+        "events": result.events,
+        "messages": result.messages,
+        "operations": result.operations,
+        "simulated_seconds": result.simulated.as_secs_f64(),
+        "seconds": result.took.as_secs_f64(),
+        "cpu_seconds": result.cpu.as_secs_f64(),
+        "edges": result.edges,
+        "never": result.missed(info.marks),
         "found": found,
     })
     .to_string()

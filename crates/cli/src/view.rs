@@ -1,5 +1,5 @@
-//! What a run looks like while it goes on: a block that is drawn again in a terminal, plain lines
-//! elsewhere.
+//! Shows the progress of a run from its event stream: as a status block that is redrawn in a
+//! terminal, and as plain lines elsewhere.
 
 use base::units::{show_count, show_duration};
 use console::{Term, style};
@@ -8,31 +8,30 @@ use std::time::Duration;
 
 /// Shows events as they come.
 pub trait View {
-    /// Shows one.
     fn show(&mut self, event: &Event);
 }
 
-/// A terminal: what happened scrolls by, and below it stands how it is going.
-pub struct Live {
+/// For terminals: events scroll by above a status block.
+pub struct LiveView {
     term: Term,
     title: String,
     seconds: f64,
     tick: Tick,
     phase: String,
-    in_force: Vec<(u32, String)>,
+    active_faults: Vec<(u32, String)>,
     drawn: usize,
 }
 
-impl Live {
+impl LiveView {
     /// A view on standard output.
-    pub fn new() -> Live {
-        Live {
+    pub fn new() -> LiveView {
+        LiveView {
             term: Term::buffered_stdout(),
             title: String::new(),
             seconds: 0.0,
             tick: Tick::default(),
             phase: "deploy".into(),
-            in_force: Vec::new(),
+            active_faults: Vec::new(),
             drawn: 0,
         }
     }
@@ -57,12 +56,12 @@ impl Live {
         let bar_width = width.saturating_sub(40).min(40);
         let full = (share * bar_width as f64) as usize;
         let bar = format!("{}{}", "━".repeat(full), style("─".repeat(bar_width - full)).dim());
-        let faults: Vec<&str> = self.in_force.iter().map(|(_, text)| text.as_str()).collect();
+        let faults: Vec<&str> = self.active_faults.iter().map(|(_, text)| text.as_str()).collect();
         let faults = if faults.is_empty() { style("none".to_string()).dim() } else { style(faults.join(", ")).red() };
         vec![
             format!("{} {bar} {:>5.1} s  {}", style(&self.title).bold(), tick.at, style(&self.phase).cyan()),
             format!(
-                "  rate    {:>6.0}/s asked  {:>6.0}/s achieved   p50 {:>8}   p99 {:>8}",
+                "  rate    {:>6.0}/s offered  {:>6.0}/s achieved   p50 {:>8}   p99 {:>8}",
                 tick.asked,
                 tick.achieved,
                 latency(tick.p50_us),
@@ -75,7 +74,7 @@ impl Live {
     }
 }
 
-impl View for Live {
+impl View for LiveView {
     fn show(&mut self, event: &Event) {
         match event {
             Event::Started { plan, seconds, .. } => {
@@ -84,8 +83,8 @@ impl View for Live {
             }
             Event::Tick(tick) => self.tick = tick.clone(),
             Event::Phase { phase, .. } => self.phase = phase.clone(),
-            Event::FaultBegan { id, fault, .. } => self.in_force.push((*id, fault.clone())),
-            Event::FaultEnded { id, .. } => self.in_force.retain(|(known, _)| known != id),
+            Event::FaultBegan { id, fault, .. } => self.active_faults.push((*id, fault.clone())),
+            Event::FaultEnded { id, .. } => self.active_faults.retain(|(known, _)| known != id),
             _ => {}
         }
         let news = match event {
@@ -96,29 +95,29 @@ impl View for Live {
     }
 }
 
-impl Drop for Live {
+impl Drop for LiveView {
     fn drop(&mut self) {
         let _ = self.term.clear_last_lines(self.drawn);
         let _ = self.term.flush();
     }
 }
 
-/// Lines: what happened, and every few seconds how it is going.
-pub struct Plain {
+/// For pipes and files: a line for each event, and a status line every few seconds.
+pub struct PlainView {
     next_tick: f64,
 }
 
-/// Seconds between two lines of figures.
+/// Seconds between two status lines.
 const PLAIN_PERIOD: f64 = 5.0;
 
-impl Plain {
+impl PlainView {
     /// A view on standard output.
-    pub fn new() -> Plain {
-        Plain { next_tick: 0.0 }
+    pub fn new() -> PlainView {
+        PlainView { next_tick: 0.0 }
     }
 }
 
-impl View for Plain {
+impl View for PlainView {
     fn show(&mut self, event: &Event) {
         if let Event::Tick(tick) = event {
             if tick.at < self.next_tick {
@@ -132,7 +131,7 @@ impl View for Plain {
     }
 }
 
-/// One event as one line; `None` for what the summary tells.
+/// One event as one line; `None` for what the summary shows.
 fn line(event: &Event) -> Option<String> {
     let at = |at: &f64| format!("{at:>6.1} s  ");
     Some(match event {
@@ -144,7 +143,7 @@ fn line(event: &Event) -> Option<String> {
         Event::Ready { seconds } => format!("all nodes serve after {seconds:.2} s"),
         Event::Phase { at: when, phase } => format!("{}{phase}", at(when)),
         Event::Tick(tick) => format!(
-            "{}{:.0}/s asked, {:.0}/s achieved, p50 {}, p99 {}; {}{}",
+            "{}{:.0}/s offered, {:.0}/s achieved, p50 {}, p99 {}; {}{}",
             at(&tick.at),
             tick.asked,
             tick.achieved,
@@ -153,11 +152,11 @@ fn line(event: &Event) -> Option<String> {
             outcomes(tick),
             checked(tick).map(|text| format!("; {text}")).unwrap_or_default()
         ),
-        Event::Admin { at: when, action } => format!("{}operator: {action}", at(when)),
+        Event::Admin { at: when, action } => format!("{}admin: {action}", at(when)),
         Event::Leader { at: when, node, epoch } => format!("{}{node} leads, epoch {epoch}", at(when)),
         Event::FaultBegan { at: when, fault, .. } => format!("{}fault: {fault}", at(when)),
         Event::FaultEnded { at: when, fault, evidence, .. } if evidence.is_empty() => {
-            format!("{}healed: {fault}; NOTHING PROVES THAT IT BIT", at(when))
+            format!("{}healed: {fault}; NO EVIDENCE THAT IT TOOK EFFECT", at(when))
         }
         Event::FaultEnded { at: when, fault, .. } => format!("{}healed: {fault}", at(when)),
         Event::Violation { at: when, key, kind, because } => {
@@ -178,7 +177,7 @@ fn outcomes(tick: &Tick) -> String {
     text
 }
 
-/// What the check that goes on meanwhile has seen.
+/// The status of the online checker.
 fn checked(tick: &Tick) -> Option<String> {
     let checked = show_count(tick.checked?);
     Some(match tick.broken {
@@ -192,7 +191,7 @@ fn latency(micros: Option<f64>) -> String {
     micros.map_or_else(|| "-".to_string(), |micros| show_duration(Duration::from_nanos((micros * 1e3) as u64)))
 }
 
-/// How many characters a line has room for; what is no terminal has no limit of its own.
+/// The width of the terminal, or 100 if the output is not one.
 pub fn width() -> usize {
     let out = Term::stdout();
     if out.is_term() { usize::from(out.size().1) } else { 100 }

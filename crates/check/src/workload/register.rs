@@ -73,7 +73,7 @@ pub(super) fn remark(events: &Events) -> Option<String> {
     let keys_beside = || events.iter().any(|event| !event.key().is_nil());
     (all_tuples && !is_keyed(events) && !keys_beside()).then(|| {
         format!(
-            "`{first}` is taken for a value, as reads name no key; `--option {TUPLES}=keys` takes it for `[key value]`"
+            "`{first}` is taken for a value, as reads name no key; `--set {TUPLES}=keys` takes it for `[key value]`"
         )
     })
 }

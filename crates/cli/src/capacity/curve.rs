@@ -1,4 +1,5 @@
-//! The capacity at each value of one setting, and the law by which it grows.
+//! `assize capacity --over`: searches for the capacity at each value of one setting, and fits the
+//! universal scalability law to the results.
 
 use std::fmt::Write as _;
 use std::ops::RangeInclusive;
@@ -7,38 +8,36 @@ use base::Seed;
 use measure::capacity::Capacity;
 use measure::scalability::{LEAST_SIZES, ScalabilityFit, ScalabilityPeak};
 
-use super::{Request, Trial, bracket, show_rate};
-use crate::exit::Exit;
-use crate::failed;
+use super::{CapacityRequest, CapacityRunner, bracket, show_rate};
+use crate::exit::{Exit, failed, worse};
 use crate::over::Over;
-use crate::run::worse;
 
-/// What was found at one value.
-struct Point<'a> {
+/// The capacity at one value.
+struct CurvePoint<'a> {
     value: &'a str,
     found: Capacity,
     json: serde_json::Value,
 }
 
 /// Searches at each value, and draws the curve.
-pub fn command(over: &Over, request: &Request<'_>) -> Exit {
-    // What is wrong with the last value is told before the first one has run.
-    let prepared = over.values.iter().map(|value| Trial::prepare(request, Some((&over.key, value))));
-    let trials: Vec<Trial> = match prepared.collect() {
-        Ok(trials) => trials,
+pub fn command(over: &Over, request: &CapacityRequest<'_>) -> Exit {
+    // All values are validated before the first one runs.
+    let prepared = over.values.iter().map(|value| CapacityRunner::prepare(request, Some((&over.key, value))));
+    let runners: Vec<CapacityRunner> = match prepared.collect() {
+        Ok(runners) => runners,
         Err(error) => return failed(&error),
     };
-    let (mut points, mut exit): (Vec<Point>, _) = (Vec::new(), Exit::Success);
-    for (value, mut trial) in over.values.iter().zip(trials) {
+    let (mut points, mut exit): (Vec<CurvePoint>, _) = (Vec::new(), Exit::Success);
+    for (value, mut runner) in over.values.iter().zip(runners) {
         // The next value can probably take about as much.
         let before = points.last().and_then(|point| point.found.passed).filter(|_| request.from.is_none());
-        trial.start = before.map_or(trial.start, |passed| (passed / 2.0).round().max(1.0));
-        request.say(&format!("{} = {value}; {}", over.key, trial.head()));
-        let (search, ended) = trial.search();
+        runner.start = before.map_or(runner.start, |passed| (passed / 2.0).round().max(1.0));
+        request.print_line(&format!("{} = {value}; {}", over.key, runner.head()));
+        let (search, ended) = runner.search();
         let found = search.found();
-        request.say(&format!("{:>11}  {}\n", "capacity", bracket(&found)));
-        exit = worse(exit, trial.exit(&search));
-        points.push(Point { value, json: trial.json(&search, &found), found });
+        request.print_line(&format!("{:>11}  {}\n", "capacity", bracket(&found)));
+        exit = worse(exit, runner.exit(&search));
+        points.push(CurvePoint { value, json: runner.json(&search, &found), found });
         if let Err(error) = ended {
             exit = failed(&error);
             break;
@@ -53,21 +52,21 @@ pub fn command(over: &Over, request: &Request<'_>) -> Exit {
 }
 
 /// The law, if there are enough values and all are numbers.
-fn fit(points: &[Point<'_>]) -> Option<ScalabilityFit> {
+fn fit(points: &[CurvePoint<'_>]) -> Option<ScalabilityFit> {
     let sized: Option<Vec<(f64, f64)>> =
         points.iter().map(|point| Some((point.value.parse().ok()?, point.found.passed?))).collect();
     ScalabilityFit::of(&sized?, Seed(1))
 }
 
 /// The width of the longest bar.
-const BAR: f64 = 40.0;
+const BAR_WIDTH: f64 = 40.0;
 
-fn curve(over: &Over, points: &[Point<'_>]) -> String {
+fn curve(over: &Over, points: &[CurvePoint<'_>]) -> String {
     let most = points.iter().filter_map(|point| point.found.passed).fold(0.0, f64::max);
     let width = points.iter().map(|point| point.value.chars().count()).max().unwrap_or(0).max(over.key.len());
     let mut text = format!("{:>width$}  {:>11}  {:>11}\n", over.key, "capacity", "saturated");
-    for Point { value, found, .. } in points {
-        let bar = "█".repeat((found.passed.unwrap_or(0.0) / most.max(1.0) * BAR).round() as usize);
+    for CurvePoint { value, found, .. } in points {
+        let bar = "█".repeat((found.passed.unwrap_or(0.0) / most.max(1.0) * BAR_WIDTH).round() as usize);
         let passed = found.passed.map_or("none".into(), show_rate);
         let _ = writeln!(text, "{value:>width$}  {passed:>11}  {:>11}  {bar}", show_rate(found.saturated));
     }
@@ -96,13 +95,13 @@ fn law(fit: Option<&ScalabilityFit>) -> String {
     text
 }
 
-/// A peak at the end of what can be said may as well lie beyond.
+/// An interval that ends at the limit of extrapolation is open: the peak may lie beyond.
 fn show_sizes(interval: &RangeInclusive<f64>, reach: f64) -> String {
     let more = if *interval.end() >= reach { " or more" } else { "" };
     format!("{:.0} … {:.0}{more}", interval.start(), interval.end())
 }
 
-fn json(over: &Over, points: &[Point<'_>], fit: Option<&ScalabilityFit>) -> serde_json::Value {
+fn json(over: &Over, points: &[CurvePoint<'_>], fit: Option<&ScalabilityFit>) -> serde_json::Value {
     let values = points.iter().map(|point| serde_json::json!({ "value": point.value, "search": point.json }));
     let law = fit.map(|fit| {
         let peak = match fit.peak() {
@@ -121,7 +120,7 @@ fn json(over: &Over, points: &[Point<'_>], fit: Option<&ScalabilityFit>) -> serd
 mod tests {
     use super::*;
 
-    fn points(passed: &[(&'static str, f64)]) -> Vec<Point<'static>> {
+    fn points(passed: &[(&'static str, f64)]) -> Vec<CurvePoint<'static>> {
         let found = |rate: f64| Capacity {
             passed: Some(rate),
             failed: Some(rate * 1.1),
@@ -130,14 +129,17 @@ mod tests {
             saturated: rate,
             knee: None,
         };
-        passed.iter().map(|&(value, rate)| Point { value, found: found(rate), json: serde_json::Value::Null }).collect()
+        passed
+            .iter()
+            .map(|&(value, rate)| CurvePoint { value, found: found(rate), json: serde_json::Value::Null })
+            .collect()
     }
 
     #[test]
     fn six_numbers_give_a_law_and_five_only_the_points() {
         let grown = [("1", 100.0), ("2", 190.0), ("4", 340.0), ("8", 550.0), ("16", 700.0), ("32", 600.0)];
-        let told = law(fit(&points(&grown)).as_ref());
-        assert!(told.contains("peak at ") && told.contains("at 64, twice"), "{told}");
+        let text = law(fit(&points(&grown)).as_ref());
+        assert!(text.contains("peak at ") && text.contains("at 64, twice"), "{text}");
         assert!(law(fit(&points(&grown[..5])).as_ref()).contains("no law of growth"));
         let named = [("a", 1.0), ("b", 1.0), ("c", 1.0), ("d", 1.0), ("e", 1.0), ("f", 1.0)];
         assert!(fit(&points(&named)).is_none());

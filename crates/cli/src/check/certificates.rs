@@ -1,4 +1,5 @@
-//! `--certify OUT` and `--certificate FILE`: proofs of verdicts, written and checked again.
+//! Implements `assize check --certify`, which writes a proof of the verdict, and `--certificate`,
+//! which verifies such a proof without running a checker.
 
 use std::path::Path;
 use std::time::Instant;
@@ -8,8 +9,8 @@ use ::check::workload::{Question, WORKLOADS, Workload};
 use ::check::{Report, Verdict};
 use base::trouble::explain;
 
-use super::told::{Judged, Proven, operations};
-use crate::exit::Exit;
+use super::output::{CertificateSummary, FileVerdict, operations};
+use crate::exit::{CliResult, Exit};
 
 /// Writes the certificate of a report, and says what is in it.
 pub fn write(
@@ -18,50 +19,45 @@ pub fn write(
     workload: &str,
     question: &Question,
     report: &Report,
-) -> Result<Proven, Exit> {
+) -> CliResult<CertificateSummary> {
     let certificate = certify(subject, workload, &question.settings, report, &question.options);
     std::fs::write(file, certificate.to_string()).map_err(|error| {
-        eprintln!("error: cannot write the certificate {}: {}", file.display(), explain(&error));
-        Exit::Unavailable
+        Exit::Unavailable.error(format!("cannot write the certificate {}: {}", file.display(), explain(&error)))
     })?;
-    Ok(proven(file, &certificate))
+    Ok(summary(file, &certificate))
 }
 
 /// Reads a certificate.
-pub fn read(file: &Path) -> Result<Certificate, Exit> {
+pub fn read(file: &Path) -> CliResult<Certificate> {
     let text = std::fs::read_to_string(file).map_err(|error| {
-        eprintln!("error: {}: {}", file.display(), explain(&error));
-        if error.kind() == std::io::ErrorKind::NotFound { Exit::NoInput } else { Exit::BadData }
+        let exit = if error.kind() == std::io::ErrorKind::NotFound { Exit::NoInput } else { Exit::BadData };
+        exit.error(format!("{}: {}", file.display(), explain(&error)))
     })?;
-    Certificate::parse(&text).map_err(|refused| {
-        eprintln!("error: {}:{refused}", file.display());
-        Exit::BadData
-    })
+    Certificate::parse(&text).map_err(|refused| Exit::BadData.error(format!("{}:{refused}", file.display())))
 }
 
-/// Checks a certificate again, and nothing else.
-pub fn judge(history: &Path, file: &Path, subject: &Subject, certificate: &Certificate) -> Result<Judged, Exit> {
+/// Verifies a certificate against its history.
+pub fn check(history: &Path, file: &Path, subject: &Subject, certificate: &Certificate) -> CliResult<FileVerdict> {
     let start = Instant::now();
     let standing = verify(subject, certificate).map_err(|refused| {
         let place = if refused.line > 0 { format!(":{}", refused.line) } else { String::new() };
-        eprintln!("error: {}{place}: the certificate is refused: {}", file.display(), refused.why);
-        Exit::BadData
+        Exit::BadData.error(format!("{}{place}: the certificate is refused: {}", file.display(), refused.why))
     })?;
     let verdict = match standing {
         Standing::Proven => certificate.verdict.clone(),
         Standing::Unproven(why) => match &certificate.verdict {
             unknown @ Verdict::Unknown { .. } => unknown.clone(),
-            told => Verdict::unknown(format!("`{}` is told without a proof: {why}", told.name())),
+            claimed => Verdict::unknown(format!("`{}` is claimed without a proof: {why}", claimed.name())),
         },
     };
     let workload = Workload::find(&certificate.workload).map_or("", |workload| workload.name);
     let known = WORKLOADS.iter().flat_map(|workload| workload.models).find(|model| **model == certificate.model);
     let report = Report::new(known.copied().unwrap_or(""), verdict, subject.len());
-    let judged = Judged::own(history, workload, report, start.elapsed().as_secs_f64(), None);
-    Ok(judged.proven(proven(file, certificate).again()))
+    let checked = FileVerdict::new(history, workload, report, start.elapsed().as_secs_f64(), None);
+    Ok(checked.with_certificate(CertificateSummary { again: true, ..summary(file, certificate) }))
 }
 
-fn proven(file: &Path, certificate: &Certificate) -> Proven {
+fn summary(file: &Path, certificate: &Certificate) -> CertificateSummary {
     let (proof, what) = match &certificate.proof {
         Proof::Order(order) => ("order", format!("an order of {}", operations(order.all.len()))),
         Proof::Commits(all) => {
@@ -74,5 +70,5 @@ fn proven(file: &Path, certificate: &Certificate) -> Proven {
         }
         Proof::None(why) => ("none", format!("no proof: {why}")),
     };
-    Proven { file: file.display().to_string(), proof, what, again: false }
+    CertificateSummary { file: file.display().to_string(), proof, what, again: false }
 }

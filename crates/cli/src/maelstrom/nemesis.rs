@@ -1,4 +1,4 @@
-//! The faults of `--nemesis`.
+//! Builds the fault schedule for Maelstrom's `--nemesis`.
 //!
 //! Maelstrom starts its first fault at once and then waits a random time between changes, so a fault
 //! may last until the load ends. Here the first fault starts with the load and the last one ends

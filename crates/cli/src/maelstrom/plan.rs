@@ -1,4 +1,5 @@
-//! The options of `maelstrom test` as a plan.
+//! Translates the options of `assize maelstrom test` to the TOML text of a plan, with Maelstrom's
+//! defaults.
 
 use std::fmt::Write as _;
 
@@ -107,7 +108,7 @@ impl PlanWriter<'_> {
         let logs =
             [("stderr", options.log_stderr), ("net_send", options.log_net_send), ("net_recv", options.log_net_recv)];
         for (name, _) in logs.into_iter().filter(|(_, wanted)| *wanted) {
-            if options.quiet || options.seeds.is_some_and(|seeds| seeds > 1) {
+            if options.quiet || options.times.is_some_and(|times| times > 1) {
                 let reason = "only verdicts are printed; the run folder has `nodes/*/log` and `messages.jsonl`";
                 self.ignore(&format!("--log-{}", name.replace('_', "-")), reason);
             } else {

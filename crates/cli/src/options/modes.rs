@@ -1,8 +1,9 @@
-//! Which options each mode of a subcommand leaves unused. Options are named as by [`name_of`].
+//! Lists which options each mode of a subcommand does not use, and warns of those that were given.
+//! Options are named as by [`name_of`].
 
 use clap::Arg;
 
-use super::{Given, name_of};
+use super::{GivenOptions, name_of};
 
 /// The options of `sim` that only the exhaustive search has.
 const EXHAUSTIVE: [&str; 13] = [
@@ -22,8 +23,8 @@ const EXHAUSTIVE: [&str; 13] = [
 ];
 
 /// A warning for each option that was typed and has no effect.
-pub(super) fn unused(given: &Given<'_>) -> Vec<String> {
-    let mut rules = Rules { given, warnings: Vec::new() };
+pub(super) fn unused(given: &GivenOptions<'_>) -> Vec<String> {
+    let mut rules = ModeRules { given, warnings: Vec::new() };
     match given.path.first().copied() {
         Some("sim") => sim(&mut rules),
         Some("check") => check(&mut rules),
@@ -38,12 +39,12 @@ pub(super) fn unused(given: &Given<'_>) -> Vec<String> {
 }
 
 /// The modes are in the order in which `sim::command` chooses among them.
-fn sim(rules: &mut Rules<'_>) {
+fn sim(rules: &mut ModeRules<'_>) {
     let given = rules.given;
     if given.has("exhaustive") {
         rules.uses_only(
             "exhaustive",
-            &[&["specimen", "bug", "nodes", "set", "threads", "json"], &EXHAUSTIVE[..]].concat(),
+            &[&["protocol", "bug", "nodes", "set", "threads", "json"], &EXHAUSTIVE[..]].concat(),
         );
         if given.values("crashes").iter().all(|crashes| crashes == "0") {
             rules.ignores(&["safe-disk"], "without `--crashes`");
@@ -54,34 +55,46 @@ fn sim(rules: &mut Rules<'_>) {
     } else if given.has("replay") {
         rules.uses_only("replay", &["step", "full"]);
     } else if given.has("bugs") {
-        let used =
-            ["specimen", "bug", "seed", "for", "nodes", "set", "threads", "until-marks", "save", "table", "bases"];
+        let used = [
+            "protocol",
+            "bug",
+            "seed",
+            "for",
+            "nodes",
+            "set",
+            "threads",
+            "until-marks",
+            "save",
+            "table",
+            "times",
+            "bases",
+        ];
         rules.uses_only("bugs", &used);
     } else if given.has("liars") {
-        rules.uses_only("liars", &["specimen", "seed", "runs", "set", "table"]);
+        rules.uses_only("liars", &["protocol", "seed", "times", "runs", "set", "table"]);
     } else if given.has("spread") {
-        rules.uses_only("spread", &["specimen", "seed", "nodes", "save"]);
+        rules.uses_only("spread", &["protocol", "seed", "nodes", "save"]);
     } else {
         rules.ignores(&EXHAUSTIVE, "without `--exhaustive`");
         rules.ignores(&["bases"], "without `--bugs`");
     }
 }
 
-fn check(rules: &mut Rules<'_>) {
+fn check(rules: &mut ModeRules<'_>) {
     let given = rules.given;
     if given.has("questions") {
         rules.uses_only("questions", &["corrections", "lenient", "time-limit", "memory-limit", "quiet"]);
     } else if given.has("same-as") {
         rules.uses_only("same-as", &["paths", "json", "quiet"]);
     } else if given.has("certificate") {
-        rules.ignores(&["option"], "with `--certificate`, which has the settings");
+        rules.ignores(&["set"], "with `--certificate`, which has the settings");
     } else if given.values("model") != ["bounded-staleness"] {
-        let is_bound = |key: &str| ["max-staleness", "max-versions"].contains(&key);
-        rules.ignores_settings("option", is_bound, "without `--model bounded-staleness`");
+        let is_bound = |key: &str| ["max-staleness", "max-versions"].contains(&key.trim_start_matches("workload."));
+        rules.ignores_settings("set", is_bound, "without `--model bounded-staleness`");
     }
 }
 
-fn capacity(rules: &mut Rules<'_>) {
+fn capacity(rules: &mut ModeRules<'_>) {
     rules.settings_replaced_by_over();
     let is_in = |key: &str, section: &str| key.split('.').next() == Some(section);
     rules.ignores_settings(
@@ -95,7 +108,7 @@ fn capacity(rules: &mut Rules<'_>) {
     }
 }
 
-fn load(rules: &mut Rules<'_>) {
+fn load(rules: &mut ModeRules<'_>) {
     let urls = rules.given.values("urls");
     if urls.len() == 1 {
         rules.ignores(&["balance"], "with one URL");
@@ -107,7 +120,7 @@ fn load(rules: &mut Rules<'_>) {
     }
 }
 
-fn hashing(rules: &mut Rules<'_>) {
+fn hashing(rules: &mut ModeRules<'_>) {
     let chosen = rules.given.values("schemes");
     let users: [(&str, &[&str]); 4] = [
         ("points", &["ring", "bounded"]),
@@ -123,13 +136,13 @@ fn hashing(rules: &mut Rules<'_>) {
 }
 
 /// Collects the warnings of one command line.
-struct Rules<'a> {
-    given: &'a Given<'a>,
+struct ModeRules<'a> {
+    given: &'a GivenOptions<'a>,
     warnings: Vec<String>,
 }
 
-impl Rules<'_> {
-    /// The mode that the flag `mode` chooses uses no other options than these.
+impl ModeRules<'_> {
+    /// Warns of every option except `used` and the flag `mode` itself.
     fn uses_only(&mut self, mode: &str, used: &[&str]) {
         self.assert_known(used);
         self.warn(|name| name != mode && !used.contains(&name), &format!("with `--{mode}`"));

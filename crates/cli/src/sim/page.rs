@@ -4,12 +4,11 @@
 use std::path::{Path, PathBuf};
 
 use ::sim::explore::{Finding, Shrunk, diagram};
-use base::trouble;
 use base::units::{show_count, show_duration};
 use draw::{Axis, Chart, Markup, html, markup};
 use run::hunt::Bag;
 
-use crate::exit::Exit;
+use crate::exit::{CliResult, write_file};
 
 /// The content of a page.
 pub struct SearchReport<'a> {
@@ -25,7 +24,7 @@ pub struct SearchReport<'a> {
 
 /// Writes the page to `file` and returns that path. The diagram goes beside the replay file; a
 /// counterexample without steps (a liveness violation) has none.
-pub fn write(file: PathBuf, report: &SearchReport<'_>) -> Result<PathBuf, (Exit, String)> {
+pub fn write(file: PathBuf, report: &SearchReport<'_>) -> CliResult<PathBuf> {
     let header = |class, headline: &str, lead| html::header(class, "assize sim", &[report.title], headline, lead);
     let mut body = match report.found {
         Some((finding, shrunk, case)) => {
@@ -37,22 +36,22 @@ pub fn write(file: PathBuf, report: &SearchReport<'_>) -> Result<PathBuf, (Exit,
         }
         None => {
             let class = if report.result.undecided == 0 { "good" } else { "warning" };
-            header(class, &super::silence(report.result), Markup::default())
+            header(class, &super::verdict_without_finding(report.result), Markup::default())
         }
     };
     body += html::section("statistics", "Statistics", statistics(report.result)) + marks(report);
     body += html::section("coverage", "Coverage", coverage(report.result));
-    save(&file, &html::page(report.title, STYLE, body))?;
+    write_file(&file, html::page(report.title, STYLE, body))?;
     Ok(file)
 }
 
 const STYLE: &str = "h1 { font-size: 40px; } .marks { columns: 2; padding-left: 1.25em; } .numbers { width: auto; }\n";
 
-fn counterexample(shrunk: &Shrunk, case: &Path) -> Result<Markup, (Exit, String)> {
+fn counterexample(shrunk: &Shrunk, case: &Path) -> CliResult<Markup> {
     let mut sections = Markup::default();
     if !shrunk.run.steps.is_empty() {
         let svg = diagram(shrunk.case.nodes, &shrunk.run);
-        save(&case.with_extension("svg"), &svg)?;
+        write_file(&case.with_extension("svg"), &svg)?;
         let picture = html::picture(&svg, "Space-time diagram", markup!("Time runs down, but not to scale."));
         sections += html::section("diagram", "Space and time", picture);
     }
@@ -103,8 +102,4 @@ fn coverage(result: &Bag) -> Markup {
     let growth = [(0, 0)].into_iter().chain(result.growth.iter().copied()).chain([(runs, edges)]);
     chart.line("line", &growth.map(|(runs, edges)| (runs as f64, edges as f64)).collect::<Vec<_>>());
     html::paragraph("muted", &about) + chart.to_html("", "Edges known, by number of runs", Markup::default())
-}
-
-pub(super) fn save(file: &Path, text: &str) -> Result<(), (Exit, String)> {
-    std::fs::write(file, text).map_err(|error| (Exit::Unavailable, trouble::at(file, error).to_string()))
 }

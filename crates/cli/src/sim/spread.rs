@@ -1,52 +1,50 @@
-//! `assize sim gossip --spread`: how a rumour spreads and how soon a death is known, as tables and
-//! as a picture.
+//! `assize sim gossip --spread`: measures how fast a rumour spreads, how soon SWIM detects a failed
+//! member and how often it suspects a live one. Prints tables, and writes them with a picture as an
+//! HTML page.
 
 use std::io::IsTerminal;
 use std::path::{Path, PathBuf};
 
-use base::trouble;
 use base::units::show_count;
 use draw::{Markup, html};
 use system::epidemic::{Detection, Epidemic, Mistakes, WAYS, expected};
 
 use crate::arguments::SimOptions;
-use crate::exit::Exit;
+use crate::exit::{CliResult, Exit, unwritable, usage, write_file};
 
-use super::page::save;
-use super::{Done, find};
+use super::find;
 
 mod picture;
 
 /// Sizes of cluster if none are named.
-const SIZES: [usize; 3] = [10, 100, 1000];
+const DEFAULT_SIZES: [usize; 3] = [10, 100, 1000];
 /// So many rumours are averaged, and so many members die.
 const RUMOURS: u64 = 5;
 const DEAD: usize = 20;
-/// Mistakes are counted among so many members at most, while so many periods go by.
-const MEMBERS: usize = 100;
+/// False positives are counted among at most so many members, for so many protocol periods.
+const MAX_FALSE_POSITIVE_MEMBERS: usize = 100;
 const PERIODS: u32 = 3000;
 
 /// Measures, prints and draws.
-pub fn spread(options: &SimOptions) -> Done {
-    let usage = |message: String| (Exit::Usage, message);
-    let info = find(options.specimen.as_deref().unwrap_or("gossip"))?;
+pub fn command(options: &SimOptions) -> CliResult {
+    let info = find(options.protocol.as_deref().unwrap_or("gossip"))?;
     if info.name != "gossip" {
         return Err(usage(format!(
             "`--spread` is about rumours, which `{}` has not: assize sim gossip --spread",
             info.name
         )));
     }
-    let mut sizes = if options.nodes.is_empty() { SIZES.to_vec() } else { options.nodes.clone() };
+    let mut sizes = if options.nodes.is_empty() { DEFAULT_SIZES.to_vec() } else { options.nodes.clone() };
     sizes.sort_unstable();
-    let largest = sizes.last().copied().unwrap_or(SIZES[2]);
+    let largest = sizes.last().copied().unwrap_or(DEFAULT_SIZES[2]);
     if let Some(wrong) = sizes.iter().find(|members| !(2..=20_000).contains(*members)) {
         return Err(usage(format!("`--nodes {wrong}`: rumours can be measured among 2 to 20 000 members")));
     }
-    let live = Live(std::io::stderr().is_terminal());
+    let progress = ProgressLine(std::io::stderr().is_terminal());
     let tables = [
-        rumours(&sizes, options.seed, live),
-        deaths(&sizes, options.seed, live),
-        mistakes(largest.min(MEMBERS), options.seed, live),
+        rumours(&sizes, options.seed, progress),
+        failure_detection(&sizes, options.seed, progress),
+        false_positives(largest.min(MAX_FALSE_POSITIVE_MEMBERS), options.seed, progress),
     ];
     let tables = tables.into_iter().collect::<Result<Vec<_>, _>>().map_err(usage)?;
     let epidemics = WAYS.map(|(name, way)| Epidemic::run(largest, way, 0.0, options.seed).map(|it| (name, way, it)));
@@ -56,43 +54,43 @@ pub fn spread(options: &SimOptions) -> Done {
     Ok(Exit::Success)
 }
 
-/// What is being done, on a terminal.
+/// A progress line, which is shown only on a terminal.
 #[derive(Clone, Copy)]
-struct Live(bool);
+struct ProgressLine(bool);
 
-impl Live {
-    fn say(self, text: &str) {
+impl ProgressLine {
+    fn show(self, text: &str) {
         if self.0 {
             eprint!("\r\x1b[K{text}");
         }
     }
 }
 
-/// Figures under a heading. Each row is printed when it is there: the largest take minutes.
-struct Table {
+/// A table with a title. Each row is printed at once, because the largest sizes take minutes.
+struct ResultTable {
     title: String,
     columns: Vec<String>,
     rows: Vec<Vec<String>>,
-    live: Live,
+    progress: ProgressLine,
 }
 
-impl Table {
+impl ResultTable {
     /// Columns are as wide as their names are here.
-    fn begin(title: &str, columns: &[&str], live: Live) -> Table {
+    fn begin(title: &str, columns: &[&str], progress: ProgressLine) -> ResultTable {
         let columns: Vec<String> = columns.iter().map(ToString::to_string).collect();
         println!("{title}\n  {}", columns.join("  "));
-        Table { title: title.into(), columns, rows: Vec::new(), live }
+        ResultTable { title: title.into(), columns, rows: Vec::new(), progress }
     }
 
     fn add(&mut self, row: Vec<String>) {
-        self.live.say("");
+        self.progress.show("");
         let cells = row.iter().zip(&self.columns).map(|(cell, name)| format!("{cell:>width$}", width = name.len()));
         println!("  {}", cells.collect::<Vec<_>>().join("  "));
         self.rows.push(row);
     }
 
-    fn end(self) -> Table {
-        self.live.say("");
+    fn end(self) -> ResultTable {
+        self.progress.show("");
         println!();
         self
     }
@@ -108,14 +106,15 @@ fn mean(all: impl Iterator<Item = f64> + Clone) -> f64 {
     all.clone().sum::<f64>() / all.count().max(1) as f64
 }
 
-fn rumours(sizes: &[usize], seed: u64, live: Live) -> Result<Table, String> {
+fn rumours(sizes: &[usize], seed: u64, progress: ProgressLine) -> Result<ResultTable, String> {
     let title =
         "Rounds until everybody knows, each member turning to one other in a round; beside them what theory expects";
-    let mut table = Table::begin(title, &["members", "      way", "rounds", "expected", "messages a member"], live);
+    let mut table =
+        ResultTable::begin(title, &["members", "      way", "rounds", "expected", "messages a member"], progress);
     for &members in sizes {
         for (name, way) in WAYS {
             let run = |number| {
-                live.say(&format!(
+                progress.show(&format!(
                     "{} members, {name}, rumour {} of {RUMOURS}",
                     show_count(members as u64),
                     number + 1
@@ -135,16 +134,16 @@ fn rumours(sizes: &[usize], seed: u64, live: Live) -> Result<Table, String> {
     Ok(table.end())
 }
 
-fn deaths(sizes: &[usize], seed: u64, live: Live) -> Result<Table, String> {
+fn failure_detection(sizes: &[usize], seed: u64, progress: ProgressLine) -> Result<ResultTable, String> {
     let title = "Periods from a death until a first member suspects it, and until all hold it for dead; what a member sends in a period while nothing happens, and until then.\n\
         SWIM's analysis gives 1.58 periods for the first and 2 messages, whatever the size; its authors measured 2.0 messages of 15 to 135 bytes";
     let columns = ["members", "suspected", "known to all", "messages", "bytes", "messages then", "bytes then"];
-    let mut table = Table::begin(title, &columns, live);
+    let mut table = ResultTable::begin(title, &columns, progress);
     for &members in sizes.iter().filter(|members| **members >= 3) {
         let dead = DEAD.min(members / 5).max(1);
-        live.say(&format!("{} members begin", show_count(members as u64)));
+        progress.show(&format!("{} members begin", show_count(members as u64)));
         let found = Detection::among(Detection::members(members, seed)?, dead, |periods, known| {
-            live.say(&format!("{periods} periods after {dead} deaths everybody knows of {known}"));
+            progress.show(&format!("{periods} periods after {dead} deaths everybody knows of {known}"));
         })?;
         let [suspected, known] = [&found.suspected, &found.known].map(|all| match all.is_empty() {
             true => "never".into(),
@@ -159,17 +158,17 @@ fn deaths(sizes: &[usize], seed: u64, live: Live) -> Result<Table, String> {
     Ok(table.end())
 }
 
-fn mistakes(members: usize, seed: u64, live: Live) -> Result<Table, String> {
+fn false_positives(members: usize, seed: u64, progress: ProgressLine) -> Result<ResultTable, String> {
     let title =
-        format!("Members that are well and taken for dead, among {members} in {} periods", show_count(PERIODS.into()));
-    let columns = ["                     trouble", "Lifeguard", "accused", "held for dead"];
-    let mut table = Table::begin(&title, &columns, live);
+        format!("Live members that were declared dead, among {members} in {} periods", show_count(PERIODS.into()));
+    let columns = ["                   condition", "Lifeguard", "accused", "held for dead"];
+    let mut table = ResultTable::begin(&title, &columns, progress);
     let late = members.div_ceil(10);
     let slow = format!("{late} of {members} hear all 3 s late");
-    let troubles = [("5 % of messages lost", 0.05, 0), ("20 % lost", 0.2, 0), (&slow, 0.0, late)];
-    for (name, loss, slow) in troubles {
+    let conditions = [("5 % of messages lost", 0.05, 0), ("20 % lost", 0.2, 0), (&slow, 0.0, late)];
+    for (name, loss, slow) in conditions {
         for lifeguard in [false, true] {
-            live.say(name);
+            progress.show(name);
             let (accused, buried) = Mistakes { loss, slow, lifeguard }.count(members, PERIODS, seed)?;
             let minds = if lifeguard { "with" } else { "without" };
             table.add(vec![name.into(), minds.into(), show_count(accused as u64), show_count(buried as u64)]);
@@ -179,20 +178,19 @@ fn mistakes(members: usize, seed: u64, live: Live) -> Result<Table, String> {
 }
 
 /// Writes the page, and the picture alone beside it.
-fn write(options: &SimOptions, picture: &str, tables: &[Table]) -> Result<PathBuf, (Exit, String)> {
+fn write(options: &SimOptions, picture: &str, tables: &[ResultTable]) -> CliResult<PathBuf> {
     let page = match &options.save {
         Some(file) => file.with_extension("html"),
         None => {
             let folder = Path::new("runs").join(format!("sim-gossip-spread-{}", options.seed));
-            std::fs::create_dir_all(&folder)
-                .map_err(|error| (Exit::Unavailable, trouble::at(&folder, error).to_string()))?;
+            std::fs::create_dir_all(&folder).map_err(|error| unwritable(&folder, error))?;
             folder.join("report.html")
         }
     };
-    save(&page.with_extension("svg"), picture)?;
+    write_file(&page.with_extension("svg"), picture)?;
     let header = html::header("", "assize sim gossip --spread", &[], picture::TITLE, Markup::default());
     let body = header + html::picture(picture, picture::TITLE, Markup::default());
     let style = ".caption { margin-top: 44px; font-weight: 600; }\n";
-    save(&page, &html::page(picture::TITLE, style, body + tables.iter().map(Table::html).collect()))?;
+    write_file(&page, html::page(picture::TITLE, style, body + tables.iter().map(ResultTable::html).collect()))?;
     Ok(page)
 }

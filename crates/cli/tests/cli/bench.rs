@@ -1,5 +1,5 @@
-//! Where a test runs the binary: a folder of its own, with a registry of its own, and helpers to
-//! read what a run has left.
+//! The harness of the end-to-end tests: runs the binary in a temporary folder with its own state
+//! directory, and reads what a run has written.
 
 use std::ffi::OsStr;
 use std::fs::File;
@@ -20,8 +20,8 @@ pub struct Bench {
     kept: bool,
 }
 
-/// How a command ended.
-pub struct Ended {
+/// The exit code and the output of a command.
+pub struct CommandOutput {
     /// Its exit code; a command that a signal ended fails the test.
     pub code: i32,
     /// Standard output.
@@ -71,35 +71,63 @@ impl Bench {
         command
     }
 
-    pub fn assize(&self, arguments: &[&str]) -> Ended {
-        Ended::of(self.command(arguments).output().expect("the binary runs"))
+    pub fn assize(&self, arguments: &[&str]) -> CommandOutput {
+        CommandOutput::of(self.command(arguments).output().expect("the binary runs"))
+    }
+
+    /// Runs it in the root of the repository, where the examples expect to be run. The run folders
+    /// still go to this bench.
+    pub fn assize_in_root(&self, arguments: &[&str]) -> CommandOutput {
+        let mut command = self.command(arguments);
+        command.arg("--runs").arg(self.path("runs")).current_dir(root());
+        CommandOutput::of(command.output().expect("the binary runs"))
+    }
+
+    /// Runs a plan of `examples/` with these settings, and returns the exit code and the results.
+    #[track_caller]
+    pub fn run_example(&self, plan: &str, seed: u64, set: &[&str]) -> (i32, Value) {
+        let (plan, seed) = (format!("examples/{plan}.toml"), seed.to_string());
+        let output = self.assize_in_root(&with_settings(&["run", &plan, "--quiet", "--seed", &seed], set));
+        assert!(output.code <= 2, "{plan}: {}{}", output.out, output.err);
+        (output.code, self.results())
+    }
+
+    /// The `results.json` of the latest run.
+    #[track_caller]
+    pub fn results(&self) -> Value {
+        read_json(&self.path("runs/latest/results.json"))
+    }
+
+    /// The digest of the latest run, which was in virtual time.
+    pub fn digest(&self) -> String {
+        std::fs::read_to_string(self.path("runs/latest/digest")).expect("a digest")
     }
 
     /// Runs it with an output that nobody reads, as before `| true`.
-    pub fn unread(&self, arguments: &[&str]) -> Ended {
+    pub fn unread(&self, arguments: &[&str]) -> CommandOutput {
         let mut command = self.command(arguments);
         let mut child = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().expect("the binary runs");
         drop(child.stdout.take());
-        Ended::of(child.wait_with_output().expect("our child"))
+        CommandOutput::of(child.wait_with_output().expect("our child"))
     }
 
     /// Starts a run with its event stream; it is the head of a process group, as under a shell's
     /// job control.
-    pub fn start(&self, arguments: &[&str], environment: &[(&str, &str)]) -> Going {
+    pub fn start(&self, arguments: &[&str], environment: &[(&str, &str)]) -> BackgroundRun {
         let mut command = self.command(&[&["run", "--json"], arguments].concat());
         let errors = File::create(self.path("errors")).expect("a file");
         command.stdout(Stdio::piped()).stderr(errors).process_group(0).envs(environment.iter().copied());
         let mut child = command.spawn().expect("the binary runs");
         let out = child.stdout.take().expect("piped");
         let events = Arc::new(Mutex::new(Vec::new()));
-        let heard = Arc::clone(&events);
+        let received = Arc::clone(&events);
         std::thread::spawn(move || {
             for line in BufReader::new(out).lines().map_while(Result::ok) {
                 let event: Value = serde_json::from_str(&line).expect("each line is one JSON object");
-                heard.lock().expect("no poison").push(event);
+                received.lock().expect("no poison").push(event);
             }
         });
-        let mut going = Going { child, events, run: String::new(), folder: self.path("runs") };
+        let mut going = BackgroundRun { child, events, run: String::new(), folder: self.path("runs") };
         let started = going.wait_for("it starts", |event| event["event"] == "started");
         going.run = started["run"].as_str().expect("its id").to_string();
         going.folder = self.path("runs").join(&going.run);
@@ -119,17 +147,25 @@ impl Drop for Bench {
     }
 }
 
-impl Ended {
-    pub fn of(output: Output) -> Ended {
+impl CommandOutput {
+    pub fn of(output: Output) -> CommandOutput {
         let text = |bytes: Vec<u8>| String::from_utf8(bytes).expect("text");
         let code = output.status.code().unwrap_or_else(|| panic!("ended with {}", output.status));
-        Ended { code, out: text(output.stdout), err: text(output.stderr) }
+        CommandOutput { code, out: text(output.stdout), err: text(output.stderr) }
     }
 
     /// Fails the test, with everything that was printed, unless it ended like this.
     #[track_caller]
-    pub fn expect(self, code: i32) -> Ended {
+    pub fn expect(self, code: i32) -> CommandOutput {
         assert_eq!(self.code, code, "\n--- standard output\n{}\n--- standard error\n{}", self.out, self.err);
+        self
+    }
+
+    /// Fails the test unless each of the parts is in standard output or standard error.
+    #[track_caller]
+    pub fn says(self, parts: &[&str]) -> CommandOutput {
+        let all = format!("{}{}", self.out, self.err);
+        parts.iter().for_each(|part| assert!(all.contains(part), "`{part}` is missing in:\n{all}"));
         self
     }
 
@@ -139,15 +175,15 @@ impl Ended {
     }
 }
 
-/// A run that goes on. Dropping it kills it.
-pub struct Going {
+/// A run in the background. Dropping it kills it.
+pub struct BackgroundRun {
     child: Child,
     events: Arc<Mutex<Vec<Value>>>,
     pub run: String,
     pub folder: PathBuf,
 }
 
-impl Going {
+impl BackgroundRun {
     /// The first event like this from now or before, waiting for it for 30 s at most.
     #[track_caller]
     pub fn wait_for(&mut self, what: &str, is_it: impl Fn(&Value) -> bool) -> Value {
@@ -163,7 +199,7 @@ impl Going {
         }
     }
 
-    /// Everything told so far.
+    /// All events so far.
     pub fn events(&self) -> Vec<Value> {
         self.events.lock().expect("no poison").clone()
     }
@@ -197,7 +233,7 @@ impl Going {
     }
 }
 
-impl Drop for Going {
+impl Drop for BackgroundRun {
     fn drop(&mut self) {
         let _ = self.child.kill();
         let _ = self.child.wait();
@@ -206,11 +242,16 @@ impl Drop for Going {
 
 /// Waits until no other test runs a whole system, in this process or another; ends when it is
 /// dropped.
-pub fn alone() -> File {
+pub fn exclusive() -> File {
     let path = Path::new(env!("CARGO_TARGET_TMPDIR")).join("alone");
     let file = File::create(path).expect("a lock file");
     file.lock().expect("the lock");
     file
+}
+
+/// The arguments, followed by `--set` for each setting.
+pub fn with_settings<'a>(arguments: &[&'a str], set: &[&'a str]) -> Vec<&'a str> {
+    arguments.iter().copied().chain(set.iter().flat_map(|setting| ["--set", setting])).collect()
 }
 
 /// The root of the repository.

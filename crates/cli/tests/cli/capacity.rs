@@ -1,4 +1,4 @@
-//! `assize capacity`, as a user runs it: against a server of the test's own whose limit is known.
+//! Tests `assize capacity` against a server whose limit is known.
 
 use std::sync::Mutex;
 use std::time::{Duration, Instant};
@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use serde_json::Value;
 use testkit::http::{Server, Store, Then};
 
-use crate::bench::{Bench, alone};
+use crate::bench::{Bench, exclusive};
 
 /// Serves one request at a time and takes 2 ms for each: 500 a second at most.
 fn slow_store() -> Server {
@@ -27,7 +27,7 @@ fn slow_store() -> Server {
 
 #[test]
 fn the_limit_of_a_server_lies_in_the_bracket() {
-    let _alone = alone();
+    let _exclusive = exclusive();
     let (bench, server) = (Bench::new(), slow_store());
     let plan = format!(
         "system.endpoints = ['{}']\n[client]\nprocesses = 50\nget = {{ request = 'GET /{{key}}', missing = [404] }}\n\
@@ -49,7 +49,7 @@ fn the_limit_of_a_server_lies_in_the_bracket() {
 }
 
 #[test]
-fn plans_without_a_rate_or_in_virtual_time_are_refused_with_the_way_out() {
+fn plans_without_a_rate_or_in_virtual_time_are_refused_with_a_hint() {
     let bench = Bench::new();
     let refused = bench.assize(&["capacity", "bench/raft-kv"]).expect(69);
     assert!(refused.err.contains("closed loop") && refused.err.contains("load={rate="), "{}", refused.err);

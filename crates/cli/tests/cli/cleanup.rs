@@ -1,12 +1,12 @@
-//! However a run ends, it leaves nothing on the machine: no process, namespace, state file or
-//! temporary file; and it touches nothing of another run beside it.
+//! Tests that a run leaves no process, namespace, state file or temporary file behind, however it
+//! ends, and that it does not disturb another run.
 
 use std::time::{Duration, Instant};
 
 use rustix::process::Signal;
 use serde_json::Value;
 
-use crate::bench::{Bench, Going, alone, read_json};
+use crate::bench::{BackgroundRun, Bench, exclusive, read_json};
 
 /// A run that is long enough to be ended by something else.
 const PLAN: &str = r#"
@@ -38,24 +38,24 @@ model = "linearizable"
 
 /// Where the nodes run.
 #[derive(Clone, Copy)]
-enum Bed {
+enum TestbedChoice {
     Loopback,
     /// Needs root.
     Namespaces,
 }
 
-impl Bed {
+impl TestbedChoice {
     fn name(self) -> &'static str {
         match self {
-            Bed::Loopback => "loopback",
-            Bed::Namespaces => "namespaces",
+            TestbedChoice::Loopback => "loopback",
+            TestbedChoice::Namespaces => "namespaces",
         }
     }
 
     fn is_here(self, test: &str) -> bool {
         match self {
-            Bed::Loopback => true,
-            Bed::Namespaces => testkit::available(test, &["ip", "nft"], true),
+            TestbedChoice::Loopback => true,
+            TestbedChoice::Namespaces => testkit::available(test, &["ip", "nft"], true),
         }
     }
 }
@@ -87,24 +87,24 @@ macro_rules! endings {
 }
 
 endings! {
-    a_normal_end_leaves_nothing: Ending::Normal, Bed::Loopback;
-    a_normal_end_leaves_no_namespace: Ending::Normal, Bed::Namespaces;
-    ctrl_c_leaves_nothing: Ending::Signal(Signal::INT), Bed::Loopback;
-    ctrl_c_leaves_no_namespace: Ending::Signal(Signal::INT), Bed::Namespaces;
-    sigterm_leaves_nothing: Ending::Signal(Signal::TERM), Bed::Loopback;
-    sigterm_leaves_no_namespace: Ending::Signal(Signal::TERM), Bed::Namespaces;
-    a_panic_under_load_leaves_nothing: Ending::Panic("load"), Bed::Loopback;
-    a_panic_under_load_leaves_no_namespace: Ending::Panic("load"), Bed::Namespaces;
-    a_panic_of_the_monitor_leaves_nothing: Ending::Panic("monitor"), Bed::Loopback;
-    a_panic_of_the_conductor_leaves_nothing: Ending::Panic("conductor"), Bed::Loopback;
-    kill_minus_nine_and_clean_leaves_nothing: Ending::KilledThenClean, Bed::Loopback;
-    kill_minus_nine_and_clean_leaves_no_namespace: Ending::KilledThenClean, Bed::Namespaces;
-    kill_minus_nine_and_the_next_run_leaves_nothing: Ending::KilledThenNextRun, Bed::Loopback;
-    kill_minus_nine_and_the_next_run_leaves_no_namespace: Ending::KilledThenNextRun, Bed::Namespaces;
+    a_normal_end_leaves_nothing: Ending::Normal, TestbedChoice::Loopback;
+    a_normal_end_leaves_no_namespace: Ending::Normal, TestbedChoice::Namespaces;
+    ctrl_c_leaves_nothing: Ending::Signal(Signal::INT), TestbedChoice::Loopback;
+    ctrl_c_leaves_no_namespace: Ending::Signal(Signal::INT), TestbedChoice::Namespaces;
+    sigterm_leaves_nothing: Ending::Signal(Signal::TERM), TestbedChoice::Loopback;
+    sigterm_leaves_no_namespace: Ending::Signal(Signal::TERM), TestbedChoice::Namespaces;
+    a_panic_under_load_leaves_nothing: Ending::Panic("load"), TestbedChoice::Loopback;
+    a_panic_under_load_leaves_no_namespace: Ending::Panic("load"), TestbedChoice::Namespaces;
+    a_panic_of_the_monitor_leaves_nothing: Ending::Panic("monitor"), TestbedChoice::Loopback;
+    a_panic_of_the_runner_leaves_nothing: Ending::Panic("conductor"), TestbedChoice::Loopback;
+    kill_minus_nine_and_clean_leaves_nothing: Ending::KilledThenClean, TestbedChoice::Loopback;
+    kill_minus_nine_and_clean_leaves_no_namespace: Ending::KilledThenClean, TestbedChoice::Namespaces;
+    kill_minus_nine_and_the_next_run_leaves_nothing: Ending::KilledThenNextRun, TestbedChoice::Loopback;
+    kill_minus_nine_and_the_next_run_leaves_no_namespace: Ending::KilledThenNextRun, TestbedChoice::Namespaces;
 }
 
-fn leaves_nothing(ending: Ending, bed: Bed) {
-    let _alone = alone();
+fn leaves_nothing(ending: Ending, bed: TestbedChoice) {
+    let _exclusive = exclusive();
     let bench = Bench::new();
     for name in ["neighbour", "subject"] {
         let text = PLAN.replace("NAME", name).replace("TESTBED", bed.name());
@@ -182,7 +182,7 @@ fn killed(bench: &Bench) -> String {
     run.run.clone()
 }
 
-fn under_load(run: &mut Going) {
+fn under_load(run: &mut BackgroundRun) {
     run.wait_for("operations succeed under load", |event| event["phase"] == "load" && event["ok"].as_u64() > Some(20));
 }
 
@@ -225,8 +225,8 @@ fn processes(run: &str) -> Vec<(u32, String)> {
 }
 
 #[test]
-fn a_killed_run_can_be_judged_over_all_that_was_answered() {
-    let _alone = alone();
+fn a_killed_run_can_be_checked_over_all_that_was_answered() {
+    let _exclusive = exclusive();
     let bench = Bench::new();
     let fault = "faults.at=[{ at = \"500ms\", lasts = \"400ms\", kind = \"kill\", target = \"leader\" }]";
     bench.write("subject.toml", &PLAN.replace("NAME", "subject").replace("TESTBED", "loopback"));
@@ -234,7 +234,7 @@ fn a_killed_run_can_be_judged_over_all_that_was_answered() {
     run.wait_for("the fault is over", |event| event["event"] == "fault-ended");
     run.wait_for("operations succeed under load", |event| event["phase"] == "load" && event["ok"].as_u64() > Some(300));
     run.kill_minus_nine();
-    let told = told_ok(&run.events());
+    let told = reported_ok(&run.events());
     let folder = run.folder.display().to_string();
     let judged = &bench.assize(&["check", "--json", &folder]).expect(0).json()[0];
     assert_eq!(judged["verdict"], "valid");
@@ -249,7 +249,7 @@ fn a_killed_run_can_be_judged_over_all_that_was_answered() {
 }
 
 /// How many operations ended `ok`, by the last figures of each phase.
-fn told_ok(events: &[Value]) -> u64 {
+fn reported_ok(events: &[Value]) -> u64 {
     let last = |phase: &str| {
         let ticks = events.iter().rev().filter(|event| event["event"] == "tick");
         ticks.into_iter().find(|tick| tick["phase"] == phase).and_then(|tick| tick["ok"].as_u64()).unwrap_or(0)

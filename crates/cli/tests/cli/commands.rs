@@ -1,6 +1,7 @@
-//! What every command says and how it exits, where no system has to run.
+//! Tests the output and the exit code of every subcommand, in the cases that need no running
+//! system.
 
-use crate::bench::{Bench, Ended, root};
+use crate::bench::{Bench, CommandOutput, root};
 
 /// Two processes; the read sees the write that was acknowledged before it.
 const VALID: &str = r#"{"process":0,"f":"write","key":1,"value":5,"sent":10,"done":20,"outcome":"ok"}
@@ -11,23 +12,22 @@ const INVALID: &str = r#"{"process":0,"f":"write","key":1,"value":5,"sent":10,"d
 {"process":1,"f":"read","key":1,"value":null,"sent":30,"done":40,"outcome":"ok"}
 "#;
 
-fn said(ended: &Ended, parts: &[&str]) {
-    let all = format!("{}{}", ended.out, ended.err);
-    parts.iter().for_each(|part| assert!(all.contains(part), "`{part}` is missing in:\n{all}"));
-}
-
 /// Runs the command in a folder of its own and compares exit code and parts of what it prints.
 #[track_caller]
 fn check(arguments: &[&str], code: i32, parts: &[&str]) {
-    said(&Bench::new().assize(arguments).expect(code), parts);
+    Bench::new().assize(arguments).expect(code).says(parts);
 }
 
 #[test]
 fn help_shows_commands_examples_and_exit_codes() {
-    let commands = ["run", "check", "report", "export", "clean", "list", "new", "completions"];
-    let listed: Vec<String> = commands.iter().map(|name| format!("\n  {name} ")).collect();
-    let listed: Vec<&str> = listed.iter().map(String::as_str).collect();
-    check(&["--help"], 0, &listed);
+    // Completions offer every subcommand that is not hidden, and each must be in a group.
+    let fish = Bench::new().assize(&["completions", "fish"]).out;
+    let offered = fish.lines().filter_map(|line| line.split_once("needs_command\" -f -a \"")?.1.split('"').next());
+    let commands: Vec<&str> = offered.filter(|name| *name != "help").collect();
+    assert!(commands.len() >= 16, "{commands:?}");
+    commands.iter().for_each(|name| check(&["--help"], 0, &[&format!("\n  {name} ")]));
+    check(&["--help"], 0, &["Test a system:\n  run ", "Measure performance:\n"]);
+    check(&["sim", "--help"], 0, &["Modes", "Seed search:\n", "Replay:\n", "Planted bugs:\n", "Byzantine faults:\n"]);
     check(
         &["--help"],
         0,
@@ -75,16 +75,30 @@ fn list_names_everything_there_is() {
 #[test]
 fn list_says_what_is_missing_here() {
     let bench = Bench::new();
-    let ended = Ended::of(bench.command(&["list", "systems"]).env("PATH", "").output().expect("it runs")).expect(0);
-    said(&ended, &["`etcd` cannot run here", "apt-get install etcd-server"]);
+    CommandOutput::of(bench.command(&["list", "systems"]).env("PATH", "").output().expect("it runs"))
+        .expect(0)
+        .says(&["`etcd` cannot run here", "apt-get install etcd-server"]);
+    let listed = CommandOutput::of(bench.command(&["list", "--json"]).env("PATH", "").output().expect("it runs"));
+    let all = &listed.expect(0).json()[0];
+    for category in ["systems", "protocols", "testbeds", "workloads", "faults", "models", "plans"] {
+        assert!(all[category][0]["name"].is_string() && all[category][0]["about"].is_string(), "{category}");
+    }
+    let system = |name: &str| all["systems"].as_array().unwrap().iter().find(|it| it["name"] == name).expect(name);
+    assert!(system("etcd")["unavailable"][0].as_str().is_some_and(|why| why.contains("etcd-server")));
+    assert!(system("raft-kv")["bugs"][0]["source"].is_string() && system("raft-kv")["unavailable"][0].is_null());
 }
 
 #[test]
 fn schemes_of_hashing_are_compared_and_drawn() {
     let bench = Bench::new();
-    let few = ["hashing", "--keys", "5000", "--rounds", "3"];
-    let ended = bench.assize(&[&few[..], &["--draw", "owners.svg"]].concat()).expect(0);
-    said(&ended, &["10 nodes, 5 000 keys", "modulo", "rendezvous", "maglev", "owners.svg"]);
+    let few = ["hashing", "--keys", "5000", "--times", "3"];
+    bench.assize(&[&few[..], &["--draw", "owners.svg"]].concat()).expect(0).says(&[
+        "10 nodes, 5 000 keys",
+        "modulo",
+        "rendezvous",
+        "maglev",
+        "owners.svg",
+    ]);
     let drawn = std::fs::read_to_string(bench.path("owners.svg")).expect("it is drawn");
     assert!(drawn.starts_with("<svg") && drawn.ends_with("</svg>\n") && drawn.matches("% move").count() == 7);
     let told = bench.assize(&[&few[..], &["ring", "--json"]].concat()).expect(0).out;
@@ -92,7 +106,7 @@ fn schemes_of_hashing_are_compared_and_drawn() {
     let (moved, least) = (&told[0]["middle"]["joined"], &told[0]["join_share"]);
     assert!(moved.as_f64() < Some(0.2) && (least.as_f64().expect("a share") - 1.0 / 11.0).abs() < 1e-9, "{told}");
     let planted = [&few[..], &["ring", "--bits", "12", "--bug", "point-taken"]].concat();
-    said(&bench.assize(&planted).expect(1), &["depends on the order in which the nodes joined"]);
+    bench.assize(&planted).expect(1).says(&["depends on the order in which the nodes joined"]);
     check(&["hashing", "rings"], 64, &["there is no scheme `rings`", "rendezvous"]);
     check(&["hashing", "--nodes", "0"], 64, &["`--nodes` takes 1 to 10 000, not 0"]);
 }
@@ -101,7 +115,7 @@ fn schemes_of_hashing_are_compared_and_drawn() {
 fn a_wrong_command_line_is_64() {
     check(&["run", "--nope"], 64, &["unexpected argument '--nope'"]);
     check(&["judge"], 64, &["unrecognized subcommand"]);
-    check(&["run", "raft-kv", "--set", "load.rate"], 64, &["`--set load.rate` has no value", "--set load.rate=2k/s"]);
+    check(&["run", "raft-kv", "--set", "load.rate"], 64, &["expected `KEY=VALUE`, not `load.rate`"]);
     check(&["run", "raft-kv", "--times", "2", "--until-invalid"], 64, &["cannot be used with"]);
     check(&["run", "raft-kv", "--quiet", "--json"], 64, &["cannot be used with"]);
     check(&["check"], 64, &["required"]);
@@ -115,8 +129,13 @@ fn a_bad_plan_is_65_and_every_place_is_named() {
         "bad.toml",
         "[system]\nkind = \"raft-kv\"\nnodes = 5.0\n\n[load]\nrate = 2000\n\n[phase]\nload = \"1s\"\n",
     );
-    let ended = bench.assize(&["run", "bad.toml"]).expect(65);
-    said(&ended, &["bad.toml:3:9", "bad.toml:6:8", "`\"2000/s\"`", "bad.toml:8:2", "did you mean `phases`?"]);
+    let ended = bench.assize(&["run", "bad.toml"]).expect(65).says(&[
+        "bad.toml:3:9",
+        "bad.toml:6:8",
+        "`\"2000/s\"`",
+        "bad.toml:8:2",
+        "did you mean `phases`?",
+    ]);
     assert!(ended.err.matches("error:").count() >= 3, "{}", ended.err);
     assert!(!bench.path("runs").exists(), "a plan that cannot be run makes no run folder");
 }
@@ -131,7 +150,7 @@ fn a_bad_override_is_65_and_shown_like_a_line_of_the_plan() {
 fn a_bad_history_is_65() {
     let bench = Bench::new();
     bench.write("bad.jsonl", "{\"process\":0,\"f\":\"write\"\n");
-    said(&bench.assize(&["check", "bad.jsonl"]).expect(65), &["bad.jsonl"]);
+    bench.assize(&["check", "bad.jsonl"]).expect(65).says(&["bad.jsonl"]);
 }
 
 #[test]
@@ -149,7 +168,7 @@ fn what_is_not_there_is_66() {
 fn a_missing_program_is_69_and_names_its_package() {
     let bench = Bench::new();
     let output = bench.command(&["run", "etcd"]).env("PATH", "").output().expect("it runs");
-    said(&Ended::of(output).expect(69), &["`etcd`", "etcd-server"]);
+    CommandOutput::of(output).expect(69).says(&["`etcd`", "etcd-server"]);
     let left = std::fs::read_dir(bench.path("state/assize")).map_or(0, |files| {
         files.flatten().filter(|file| file.path().extension().is_some_and(|ending| ending == "json")).count()
     });
@@ -162,23 +181,24 @@ fn a_node_that_does_not_start_is_69_with_the_end_of_its_log() {
     let start = "sh -c 'echo no such disk >&2; exit 3'";
     bench.assize(&["new", "system", "mine"]).expect(0);
     let start = format!("system.start={start:?}");
-    let ended = bench.assize(&["run", "mine.toml", "--set", &start]).expect(69);
-    said(&ended, &["n1 ended with", "no such disk"]);
-    let ended = bench.assize(&["run", "mine.toml", "--set", "system.start=no-such-program"]).expect(69);
-    said(&ended, &["`system.start` was not found", "no-such-program"]);
+    bench.assize(&["run", "mine.toml", "--set", &start]).expect(69).says(&["n1 ended with", "no such disk"]);
+    bench
+        .assize(&["run", "mine.toml", "--set", "system.start=no-such-program"])
+        .expect(69)
+        .says(&["`system.start` was not found", "no-such-program"]);
 }
 
 #[test]
 fn new_files_are_plans_that_parse_and_are_never_overwritten() {
     let bench = Bench::new();
     for what in ["plan", "system"] {
-        said(&bench.assize(&["new", what, what]).expect(0), &[&format!("wrote {what}.toml")]);
+        bench.assize(&["new", what, what]).expect(0).says(&[&format!("wrote {what}.toml")]);
         let file = bench.path(&format!("{what}.toml"));
         let text = std::fs::read_to_string(&file).expect("it was written");
         let source = run::plan::Source { name: what, text: &text, ..Default::default() };
         let plan = run::plan::read(&source).unwrap_or_else(|error| panic!("{error}"));
         assert_eq!(plan.name, what);
-        said(&bench.assize(&["new", what, what]).expect(64), &["exists already"]);
+        bench.assize(&["new", what, what]).expect(64).says(&["exists already"]);
         assert_eq!(std::fs::read_to_string(&file).expect("it is still there"), text);
     }
 }
@@ -188,18 +208,11 @@ fn check_prints_a_line_each_and_ends_with_the_worst() {
     let bench = Bench::new();
     bench.write("good.jsonl", VALID);
     bench.write("bad.jsonl", INVALID);
-    said(
-        &bench.assize(&["check", "good.jsonl"]).expect(0),
-        &["good.jsonl: register: linearizable valid (2 operations"],
-    );
-    let both = bench.assize(&["check", "bad.jsonl", "good.jsonl"]).expect(1);
-    said(
-        &both,
-        &[
-            "bad.jsonl: register: linearizable invalid (2 operations",
-            "good.jsonl: register: linearizable valid (2 operations",
-        ],
-    );
+    bench.assize(&["check", "good.jsonl"]).expect(0).says(&["good.jsonl: register: linearizable valid (2 operations"]);
+    bench.assize(&["check", "bad.jsonl", "good.jsonl"]).expect(1).says(&[
+        "bad.jsonl: register: linearizable invalid (2 operations",
+        "good.jsonl: register: linearizable valid (2 operations",
+    ]);
     bench.assize(&["check", "bad.jsonl", "nowhere.jsonl", "good.jsonl"]).expect(66);
 }
 
@@ -233,10 +246,9 @@ fn the_reference_pages_are_up_to_date() {
 
 #[test]
 fn every_plan_of_the_repository_is_built_in_and_parses() {
-    let listed = Bench::new().assize(&["list", "plans"]).expect(0).out;
+    let listed = &Bench::new().assize(&["list", "plans", "--json"]).expect(0).json()[0];
     let mut built_in: Vec<&str> =
-        listed.lines().filter_map(|line| line.strip_prefix("  ")?.split(' ').next()).collect();
-    built_in.retain(|name| !name.is_empty());
+        listed["plans"].as_array().unwrap().iter().filter_map(|it| it["name"].as_str()).collect();
     let mut files = Vec::new();
     for (folder, prefix) in [("plans", ""), ("plans/bench", "bench/")] {
         for file in std::fs::read_dir(root().join(folder)).expect("the plans").flatten() {
@@ -260,40 +272,50 @@ fn a_certificate_is_written_checked_again_and_refused_when_changed() {
     for (text, code, verdict) in [(VALID, 0, "valid"), (INVALID, 1, "invalid")] {
         let bench = Bench::new();
         bench.write("history.jsonl", text);
-        let ended = bench.assize(&["check", "history.jsonl", "--certify", "proof.txt"]).expect(code);
-        said(&ended, &[verdict, "certificate proof.txt: "]);
-        let ended = bench.assize(&["check", "history.jsonl", "--certificate", "proof.txt"]).expect(code);
-        said(&ended, &[verdict, "checked again by the certificate proof.txt"]);
-        let ended = bench.assize(&["check", "history.jsonl", "--certificate", "proof.txt", "--json"]).expect(code);
-        said(&ended, &["\"again\":true"]);
+        bench
+            .assize(&["check", "history.jsonl", "--certify", "proof.txt"])
+            .expect(code)
+            .says(&[verdict, "certificate proof.txt: "]);
+        bench
+            .assize(&["check", "history.jsonl", "--certificate", "proof.txt"])
+            .expect(code)
+            .says(&[verdict, "checked again by the certificate proof.txt"]);
+        bench
+            .assize(&["check", "history.jsonl", "--certificate", "proof.txt", "--json"])
+            .expect(code)
+            .says(&["\"again\":true"]);
         let proof = std::fs::read_to_string(bench.path("proof.txt")).expect("the certificate was written");
         bench.write("forged.txt", &proof.replace("\n0 1\n", "\n1 -1\n").replace("witness", "order"));
-        let ended = bench.assize(&["check", "history.jsonl", "--certificate", "forged.txt"]).expect(65);
-        said(&ended, &["error: forged.txt", "the certificate is refused"]);
+        bench
+            .assize(&["check", "history.jsonl", "--certificate", "forged.txt"])
+            .expect(65)
+            .says(&["error: forged.txt", "the certificate is refused"]);
     }
     let bench = Bench::new();
     bench.write("history.jsonl", VALID);
     bench.assize(&["check", "history.jsonl", "history.jsonl", "--certify", "proof.txt"]).expect(64);
     bench.assize(&["check", "history.jsonl", "--certificate", "missing.txt"]).expect(66);
     bench.write("other.txt", "nothing\n");
-    let ended = bench.assize(&["check", "history.jsonl", "--certificate", "other.txt"]).expect(65);
-    said(&ended, &["other.txt:1: expected `assize-certificate 1`"]);
+    bench
+        .assize(&["check", "history.jsonl", "--certificate", "other.txt"])
+        .expect(65)
+        .says(&["other.txt:1: expected `assize-certificate 1`"]);
 }
 
 #[test]
 fn a_history_that_says_nothing_is_not_called_valid() {
     let bench = Bench::new();
     bench.write("odd.jsonl", "{\"process\":0,\"f\":\"frob\",\"key\":1,\"sent\":30,\"done\":40,\"outcome\":\"ok\"}\n");
-    said(&bench.assize(&["check", "--lenient", "odd.jsonl"]).expect(64), &["`frob` is of no known workload"]);
+    bench.assize(&["check", "--lenient", "odd.jsonl"]).expect(64).says(&["`frob` is of no known workload"]);
     bench.write("orphan.edn", "{:type :ok :process 0 :f :write :value 1}\n");
-    said(&bench.assize(&["check", "--lenient", "orphan.edn"]).expect(2), &["unknown: the history tells no times"]);
+    bench.assize(&["check", "--lenient", "orphan.edn"]).expect(2).says(&["unknown: the history tells no times"]);
     bench.write("back.jsonl", &VALID.replace("\"done\":20", "\"done\":5"));
-    said(
-        &bench.assize(&["check", "back.jsonl"]).expect(65),
-        &["back.jsonl:1:61: expected a time in `done` that is not before `sent`, 10, not 5"],
-    );
-    said(
-        &bench.assize(&["check", "--model", "snapshot-isolaton", "x"]).expect(64),
-        &["did you mean `snapshot-isolation`?"],
-    );
+    bench
+        .assize(&["check", "back.jsonl"])
+        .expect(65)
+        .says(&["back.jsonl:1:61: expected a time in `done` that is not before `sent`, 10, not 5"]);
+    bench
+        .assize(&["check", "--model", "snapshot-isolaton", "x"])
+        .expect(64)
+        .says(&["did you mean `snapshot-isolation`?"]);
 }

@@ -1,9 +1,9 @@
-//! `assize compare`, as a user runs it.
+//! Tests `assize compare`: alternating runs, baselines, and mistakes in its command line.
 
 use std::path::Path;
 use std::process::{Command, Output};
 
-use crate::bench::alone;
+use crate::bench::exclusive;
 
 fn compare(arguments: &[&str], runs: &Path) -> Output {
     let plans = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../plans/bench");
@@ -25,7 +25,7 @@ const SHORT: [&str; 8] = [
 
 #[test]
 fn two_plans_run_in_turn_and_their_cost_is_counted() {
-    let _alone = alone();
+    let _exclusive = exclusive();
     let runs = tempfile::tempdir().expect("a folder");
     let page = runs.path().join("page.html");
     let page = page.to_str().expect("a readable path");
@@ -89,7 +89,7 @@ fn kept_runs_are_a_baseline(runs: &Path) {
 }
 
 #[test]
-fn a_bad_second_plan_is_told_before_the_first_one_runs() {
+fn a_bad_second_plan_is_reported_before_the_first_one_runs() {
     let runs = tempfile::tempdir().expect("a folder");
     let output = compare(&["raft-kv.toml", "raft-kw.toml"], runs.path());
     assert_eq!(output.status.code(), Some(66));
@@ -97,7 +97,7 @@ fn a_bad_second_plan_is_told_before_the_first_one_runs() {
 }
 
 #[test]
-fn mistakes_are_told_before_anything_runs() {
+fn mistakes_are_reported_before_anything_runs() {
     let runs = tempfile::tempdir().expect("a folder");
     for (arguments, code, told) in [
         (&["raft-kv.toml"][..], 64, "one plan alone cannot be compared"),

@@ -1,4 +1,5 @@
-//! `assize check` on histories that prove nothing, hold giant values, or do not fit into memory.
+//! Tests `assize check` on histories that prove nothing, hold giant values, or do not fit into
+//! memory.
 
 use std::process::Command;
 

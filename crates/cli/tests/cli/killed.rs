@@ -1,5 +1,5 @@
-//! A `kill -9` of assize loses nothing that it had recorded: what it was killed over reads back,
-//! and is what the same run records when it lives.
+//! Tests that `kill -9` of assize loses no recorded operation: the history of the killed run is
+//! readable, and is part of the history of the same run when it is not killed.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};

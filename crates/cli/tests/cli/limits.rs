@@ -1,11 +1,12 @@
-//! `assize check --time-limit` and `--memory-limit`: they hold, and say what is known.
+//! Tests that `assize check --time-limit` and `--memory-limit` hold, and that partial results are
+//! reported.
 
 use std::fmt::Write as _;
 use std::time::{Duration, Instant};
 
 use base::Rng;
 
-use crate::bench::{Bench, Ended};
+use crate::bench::{Bench, CommandOutput};
 
 /// One register, a hundred clients that all overlap and write five values: far too hard for any
 /// search.
@@ -33,7 +34,7 @@ fn hard() -> String {
 ///
 /// It is asked while it runs: what the system tells of an ended child counts the memory of whoever
 /// started it, and other tests run in here.
-fn peak(bench: &Bench, arguments: &[&str]) -> (Ended, u64) {
+fn peak(bench: &Bench, arguments: &[&str]) -> (CommandOutput, u64) {
     let out = std::fs::File::create(bench.path("out")).expect("a file");
     let mut child = bench.command(arguments).stdout(out).spawn().expect("the binary runs");
     let (told, mut most) = (format!("/proc/{}/status", child.id()), 0);
@@ -48,7 +49,7 @@ fn peak(bench: &Bench, arguments: &[&str]) -> (Ended, u64) {
         std::thread::sleep(Duration::from_millis(1));
     };
     let out = std::fs::read_to_string(bench.path("out")).expect("its output");
-    (Ended { code: status.code().unwrap_or(-1), out, err: String::new() }, most * 1024)
+    (CommandOutput { code: status.code().unwrap_or(-1), out, err: String::new() }, most * 1024)
 }
 
 #[test]

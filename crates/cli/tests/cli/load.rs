@@ -1,4 +1,4 @@
-//! `assize load`: a web service of the test's own under load, without a plan.
+//! Tests `assize load` against local HTTP and HTTPS servers, and `assize balance`.
 
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{TcpListener, TcpStream};
@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use serde_json::Value;
 
-use crate::bench::{Bench, alone};
+use crate::bench::{Bench, exclusive};
 
 /// Answers for as long as the test runs: `/slow` after 30 ms, `/broken` with status 500, everything
 /// else at once.
@@ -51,8 +51,8 @@ fn load(bench: &Bench, url: &str, more: &[&str]) -> (i32, Value) {
 }
 
 #[test]
-fn a_url_is_asked_at_a_rate_and_judged() {
-    let _alone = alone();
+fn a_url_is_loaded_at_a_rate_and_objectives_are_checked() {
+    let _exclusive = exclusive();
     let (bench, address) = (Bench::new(), server());
     let url = format!("http://{address}/slow");
     let (code, figures) =
@@ -64,8 +64,8 @@ fn a_url_is_asked_at_a_rate_and_judged() {
 }
 
 #[test]
-fn errors_are_told_by_their_status() {
-    let _alone = alone();
+fn errors_are_counted_by_their_status() {
+    let _exclusive = exclusive();
     let (bench, address) = (Bench::new(), server());
     let (code, figures) = load(&bench, &format!("{address}/broken"), &["-c", "2", "-d", "text"]);
     assert_eq!((code, &figures["method"]), (1, &"POST".into()), "{figures}");
@@ -101,26 +101,26 @@ server.serve_forever()
 ";
 
 /// A server that ends with the test.
-struct Secure(Child);
+struct TlsServer(Child);
 
-impl Drop for Secure {
+impl Drop for TlsServer {
     fn drop(&mut self) {
         let _ = self.0.kill().and_then(|()| self.0.wait());
     }
 }
 
 #[test]
-fn https_is_spoken_to_whom_the_user_believes() {
-    if !testkit::available("https_is_spoken_to_whom_the_user_believes", &["python3", "openssl"], false) {
+fn https_needs_a_trusted_certificate() {
+    if !testkit::available("https_needs_a_trusted_certificate", &["python3", "openssl"], false) {
         return;
     }
-    let _alone = alone();
+    let _exclusive = exclusive();
     let bench = Bench::new();
     let make = "req -x509 -newkey rsa:2048 -nodes -keyout key.pem -out cert.pem -days 2 -subj /CN=localhost";
     let made = Command::new("openssl").args(make.split(' ')).current_dir(bench.path(".")).output();
     assert!(made.is_ok_and(|made| made.status.success()));
     let mut command = Command::new("python3");
-    let mut server = Secure(
+    let mut server = TlsServer(
         command.args(["-c", SECURE]).current_dir(bench.path(".")).stdout(Stdio::piped()).spawn().expect("it starts"),
     );
     let mut port = String::new();
@@ -168,7 +168,7 @@ model = "linearizable"
 
 #[test]
 fn several_servers_share_the_load() {
-    let _alone = alone();
+    let _exclusive = exclusive();
     let (bench, one, other) = (Bench::new(), server(), server());
     let (code, figures) = load(
         &bench,

@@ -1,11 +1,9 @@
-//! Nodes that speak Maelstrom's protocol, in two languages, through `examples/glomers`.
+//! Tests `assize maelstrom test` with the Python and JavaScript nodes of `examples/glomers`.
 
-use crate::bench::{Bench, Ended, alone, root};
+use crate::bench::{Bench, CommandOutput, exclusive};
 
-fn test(bench: &Bench, options: &[&str]) -> Ended {
-    let runs = bench.path("runs").display().to_string();
-    let arguments = [&["maelstrom", "test", "--seed", "1", "--runs", &runs], options].concat();
-    Ended::of(bench.command(&arguments).current_dir(root()).output().expect("it runs"))
+fn test(bench: &Bench, options: &[&str]) -> CommandOutput {
+    bench.assize_in_root(&[&["maelstrom", "test", "--seed", "1"], options].concat())
 }
 
 #[test]
@@ -13,13 +11,13 @@ fn a_broadcast_that_tries_again_survives_a_partition_and_repeats() {
     if !testkit::available("a_broadcast_that_tries_again_survives_a_partition_and_repeats", &["python3"], false) {
         return;
     }
-    let _alone = alone();
+    let _exclusive = exclusive();
     let bench = Bench::new();
     let run = || {
         let partition = ["--nemesis", "partition", "--nemesis-interval", "3"];
         let node = ["-w", "broadcast", "--bin", "examples/glomers/broadcast.py", "--latency", "100", "--rate", "10"];
         let ended = test(&bench, &[&node[..], &partition, &["--time-limit", "8"]].concat()).expect(0);
-        (ended.out, std::fs::read_to_string(bench.path("runs/latest/digest")).expect("a digest"))
+        (ended.out, bench.digest())
     };
     let (told, digest) = run();
     assert!(told.contains("messages for each operation") && told.contains("time until every node"), "{told}");
@@ -31,7 +29,7 @@ fn by_the_clock_a_test_takes_as_long_as_it_should_and_leaves_nothing() {
     if !testkit::available("by_the_clock_a_test_takes_as_long_as_it_should_and_leaves_nothing", &["python3"], false) {
         return;
     }
-    let _alone = alone();
+    let _exclusive = exclusive();
     let bench = Bench::new();
     let node = ["-w", "broadcast", "--bin", "examples/glomers/broadcast.py", "--node-count", "3", "--rate", "20"];
     let ended = test(&bench, &[&node[..], &["--time-limit", "2", "--clock", "real"]].concat()).expect(0);
@@ -45,7 +43,7 @@ fn a_counter_that_overwrites_others_is_found() {
     if !testkit::available("a_counter_that_overwrites_others_is_found", &["node"], false) {
         return;
     }
-    let _alone = alone();
+    let _exclusive = exclusive();
     let bench = Bench::new();
     let node = ["-w", "g-counter", "--bin", "examples/glomers/counter.js", "--node-count", "3"];
     let ended = test(&bench, &[&node[..], &["--rate", "50", "--time-limit", "3"]].concat()).expect(1);
@@ -53,8 +51,8 @@ fn a_counter_that_overwrites_others_is_found() {
 }
 
 #[test]
-fn what_a_node_does_wrong_is_told_with_the_way_out() {
-    let _alone = alone();
+fn what_a_node_does_wrong_is_reported_with_a_hint() {
+    let _exclusive = exclusive();
     let bench = Bench::new();
     let one = |node: &str| test(&bench, &["-w", "echo", "--node-count", "1", "--time-limit", "1", "--bin", node]);
     let missing = one("./no-such-node").expect(69);

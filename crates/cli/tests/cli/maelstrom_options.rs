@@ -1,8 +1,8 @@
-//! Maelstrom's command lines, with nodes that are small shell scripts.
+//! Tests that Maelstrom's options work as in Maelstrom, with nodes that are small shell scripts.
 
 use std::os::unix::fs::PermissionsExt;
 
-use crate::bench::{Bench, Ended};
+use crate::bench::{Bench, CommandOutput};
 
 /// A node whose replies are shell text: `$1` is the rest of every reply to a client. It may use the
 /// request in `$line`, its number in `$count`, and the node's name in `$me`.
@@ -41,11 +41,11 @@ fn bench() -> Bench {
 }
 
 /// Runs the node for two seconds. `options` are words with spaces between them.
-fn test(bench: &Bench, options: &str, behaviour: &str) -> Ended {
+fn test(bench: &Bench, options: &str, behaviour: &str) -> CommandOutput {
     let usual = "maelstrom test --bin echo --seed 1 --node-count 2 --time-limit 2 --rate 20";
     let words: Vec<&str> = usual.split(' ').chain(options.split_whitespace()).chain([behaviour]).collect();
     let mut command = bench.command(&words);
-    Ended::of(command.current_dir(bench.path("")).env("NODE_PREFIX", "7").output().expect("it runs"))
+    CommandOutput::of(command.current_dir(bench.path("")).env("NODE_PREFIX", "7").output().expect("it runs"))
 }
 
 #[track_caller]
@@ -58,9 +58,17 @@ fn a_right_echo_node_is_valid_and_its_logs_are_printed() {
     let bench = bench();
     let ended = test(&bench, "-w echo --concurrency 2n --log-stderr --log-net-send --log-net-recv", ECHO).expect(0);
     ["n1: n1 is up", "send c0 → n0", "recv n0 → c0"].iter().for_each(|part| has(&ended.out, part));
-    let served = Ended::of(bench.command(&["maelstrom", "serve"]).current_dir(bench.path("")).output().unwrap());
+    let served =
+        CommandOutput::of(bench.command(&["maelstrom", "serve"]).current_dir(bench.path("")).output().unwrap());
     let report = served.expect(0).out;
     assert!(bench.path(report.trim()).is_file(), "{report}");
+}
+
+#[test]
+fn times_has_the_spellings_of_maelstrom_and_of_earlier_releases() {
+    for option in ["--times", "--test-count", "--seeds"] {
+        has(&test(&bench(), &format!("-w echo {option} 2"), ECHO).expect(0).out, "2 runs: 2 passed");
+    }
 }
 
 #[test]
@@ -122,7 +130,7 @@ fn nonsense_is_refused() {
         ("--node-count 0", "1 to 250 nodes"),
         ("--time-limit 0", "`--time-limit` must be"),
         ("--availability 2", "from 0 to 1"),
-        ("--test-count 0", "--seeds"),
+        ("--test-count 0", "--times"),
     ] {
         has(&test(&bench, options, "").expect(64).err, message);
     }
@@ -134,7 +142,7 @@ fn the_plan_has_maelstroms_defaults_and_the_strongest_models() {
     bench.write("nodes", "a\r\nb\r\n");
     let plan = |options: &str| {
         let words: Vec<&str> = "maelstrom test --bin echo --plan".split(' ').chain(options.split(' ')).collect();
-        Ended::of(bench.command(&words).current_dir(bench.path("")).output().unwrap()).expect(0).out
+        CommandOutput::of(bench.command(&words).current_dir(bench.path("")).output().unwrap()).expect(0).out
     };
     let usual = plan("--nodes-file nodes -n c --nemesis partition --time-limit 5");
     [r#"workload = "lin-kv""#, r#"names = ["a", "b", "c"]"#, r#"timeout = "1000ms""#, r#"at = "0ms""#]

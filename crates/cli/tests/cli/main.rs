@@ -1,39 +1,41 @@
-//! Drives the built binary as a user would: arguments in; exit code, output and files out.
+//! End-to-end tests of the binary `assize`: each gives it arguments and looks at its exit code,
+//! output and files.
 //!
-//! Tests that run a whole system do so one at a time ([`bench::alone`]), whatever the number of
-//! test threads: they need the processors for themselves.
+//! Tests that run a whole system in real time need the processors for themselves, so they take
+//! turns ([`bench::exclusive`]), whatever the number of test threads.
 
 mod bench;
 mod capacity;
 mod cleanup;
 mod commands;
 mod compare;
-mod earned;
-mod evidence;
-mod exhaust;
-mod green;
-mod hunt;
+mod exhaustive;
 mod imported;
+mod io_errors;
 mod killed;
 mod limits;
 mod load;
 mod maelstrom;
 mod maelstrom_options;
 mod nothing_dropped;
-mod objects;
 mod online;
-mod own;
+mod own_systems;
 mod plans;
+mod positive_evidence;
 mod postgres;
 mod power;
 mod race;
-mod reach;
-mod readings;
 mod redis;
-mod room;
+mod run_folder;
 mod scenarios;
 mod servers;
+mod sim;
 mod simulated;
-mod traced;
+mod spellings;
+mod unsupported_faults;
 mod virtual_limits;
+mod virtual_time;
 mod web;
+mod witnesses;
+mod workload_detection;
+mod workloads;

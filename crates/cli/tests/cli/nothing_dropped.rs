@@ -1,4 +1,5 @@
-//! No option and no run is dropped silently.
+//! Tests that no option is ignored without a warning, and that no run folder is removed without
+//! `--keep`.
 
 use crate::bench::Bench;
 
@@ -21,13 +22,13 @@ fn options_before_the_subcommand_are_applied_or_named() {
     bench.assize(&[&["--runs", "run", "--seed=7", "-q"], &SHORT_RUN[..]].concat()).expect(0);
     assert!(std::fs::read_link(bench.path("run/latest")).expect("a run").to_string_lossy().ends_with("-7"));
     let hashed = bench
-        .assize(&["--json", "--times", "3", "--seed", "1", "hashing", "jump", "--keys", "10", "--seed", "2"])
+        .assize(&["--json", "--keep", "3", "--seed", "1", "hashing", "jump", "--keys", "10", "--seed", "2"])
         .expect(0);
     assert!(hashed.out.starts_with('['), "{}", hashed.out);
     assert_eq!(
         hashed.err,
         "warning: the first `--seed` is ignored: it is given again after `hashing`\n\
-         warning: `--times` is ignored: `assize hashing` has no such option\n"
+         warning: `--keep` is ignored: `assize hashing` has no such option\n"
     );
 }
 
@@ -35,16 +36,16 @@ fn options_before_the_subcommand_are_applied_or_named() {
 fn options_that_a_mode_does_not_use_are_named() {
     // Most of these end at once for another reason, after the warning.
     for (line, ignored) in [
-        ("sim raft-kv --runs 1 --depth 3", "`--depth`"),
+        ("sim raft-kv --times 1 --depth 3", "`--depth`"),
         ("sim none --exhaustive --seed 3", "`--seed`"),
         ("sim none --exhaustive --safe-disk", "`--safe-disk`"),
         ("sim paxos --replay none.json", "`paxos`"),
         ("sim none --bugs --json", "`--json`"),
         ("sim none --liars --nodes 7", "`--nodes`"),
         ("sim none --spread --for 1s", "`--for`"),
-        ("check --questions none --option a=1", "`--option`"),
+        ("check --questions none --set a=1", "`--set`"),
         ("check a --same-as b --lenient", "`--lenient`"),
-        ("check none --option max-versions=1", "`--option max-versions`"),
+        ("check none --set max-versions=1", "`--set max-versions`"),
         ("compare none --over a=1,2 --set a=3", "`--set a`"),
         ("capacity none --set phases.load=1s", "`--set phases.load`"),
         ("load ftp://x --insecure", "`--insecure`"),
@@ -72,7 +73,7 @@ fn nonsense_is_refused() {
         "sim none --liars",
         "sim gossip --liars",
         "sim --liars --set heartbeat",
-        "check h.jsonl --option nonsense=1",
+        "check h.jsonl --set nonsense=1",
     ] {
         assert_eq!(bench.assize(&line.split(' ').collect::<Vec<_>>()).code, 64, "{line}");
     }
@@ -101,6 +102,6 @@ fn a_search_does_not_overwrite_an_earlier_counterexample() {
     let bench = Bench::new();
     std::fs::create_dir_all(bench.path("runs/sim-raft-kv-1")).expect("a folder");
     bench.write("runs/sim-raft-kv-1/case.json", "{}");
-    let err = bench.assize(&["sim", "--runs", "1", "--whole"]).expect(0).err;
+    let err = bench.assize(&["sim", "--times", "1", "--whole"]).expect(0).err;
     assert!(err.contains("sim-raft-kv-1.1") && bench.path("runs/sim-raft-kv-1.1/case.json").exists(), "{err}");
 }

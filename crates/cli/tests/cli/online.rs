@@ -1,8 +1,9 @@
-//! A run that is checked while the load runs: the first violation ends it, if the plan wants that.
+//! Tests the online checker: with `check.stop = "first-violation"`, the first violation ends the
+//! run.
 
 use serde_json::Value;
 
-use crate::bench::{Bench, alone, read_json, read_lines};
+use crate::bench::{Bench, exclusive, read_json, read_lines};
 
 /// A leader that is cut off for a long time goes on acknowledging what it alone has, while the
 /// others elect another.
@@ -24,7 +25,7 @@ const TWO_LEADERS: &[&str] = &[
 
 #[test]
 fn the_first_violation_ends_the_run() {
-    let _alone = alone();
+    let _exclusive = exclusive();
     let bench = Bench::new();
     bench.assize(TWO_LEADERS).expect(1);
     let folder = bench.path("runs/latest");

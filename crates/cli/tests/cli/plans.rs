@@ -1,12 +1,14 @@
-//! Every built-in plan, shortened, by its name: green ones end `valid`, red ones `invalid` with a
-//! witness. Bugs of our own store are looked for in the simulated world, which takes a second and
-//! not twenty; `cargo xtask accept` runs the same plans on real nodes.
+//! Runs a shortened version of every built-in plan. Plans of correct systems must end `valid`, and
+//! plans with a planted bug `invalid`, with a witness.
+//!
+//! Planted bugs are looked for in the simulator, which takes one second instead of twenty; `cargo
+//! xtask accept` runs the same plans on real nodes.
 
 use std::path::PathBuf;
 
 use serde_json::Value;
 
-use crate::bench::{Bench, Ended, alone, read_json, read_lines};
+use crate::bench::{Bench, CommandOutput, exclusive, read_json, read_lines, with_settings};
 
 /// Every built-in plan and the test that runs it.
 const RUN_BY: &[(&str, fn())] = &[
@@ -21,7 +23,7 @@ const RUN_BY: &[(&str, fn())] = &[
     ("raft-kv-members", raft_kv_whose_members_change_is_valid),
     ("raft-kv-machines", raft_kv_on_bad_machines_is_valid),
     ("paxos-register", paxos_register_is_valid),
-    ("pbft-kv", pbft_kv_bears_a_liar_where_raft_kv_does_not),
+    ("pbft-kv", pbft_kv_tolerates_a_byzantine_node_where_raft_kv_does_not),
     ("commit-kv", commit_kv_is_valid),
     ("commit-kv-3pc", commit_kv_that_takes_silence_for_death_is_invalid),
     ("commit-kv-blocking", commit_kv_waits_only_for_a_single_coordinator),
@@ -36,7 +38,7 @@ const RUN_BY: &[(&str, fn())] = &[
     ("etcd-serializable", etcd_with_serializable_reads_is_invalid),
     ("soak", a_soak_shows_what_each_node_takes),
     ("stress", a_stress_test_says_what_remains),
-    ("spike", a_spike_is_told_from_even_load),
+    ("spike", a_spike_is_distinguished_from_even_load),
     ("choice", every_store_of_ours_can_be_chosen),
     ("bench/raft-kv", raft_kv_can_be_measured),
     ("bench/etcd", etcd_can_be_measured),
@@ -53,7 +55,7 @@ fn every_built_in_plan_is_run_by_a_test_here() {
 fn raft_kv_is_valid() {
     let results =
         run("raft-kv", 1, &["phases.warmup=500ms", "phases.load=9s", &faults(&[KILL_LEADER, CUT_LEADER])]).results;
-    good(&results);
+    assert_valid(&results);
     assert_eq!(results["nodes"].as_array().map(Vec::len), Some(5));
     assert!(results["elections"].as_u64() >= Some(2), "{}", results["elections"]);
 }
@@ -64,24 +66,24 @@ fn raft_kv_with_stale_reads_is_invalid() {
         "{ at = '500ms', lasts = '2s', kind = 'partition', shape = 'isolate', target = 'follower' }",
         CUT_LEADER,
     ]);
-    red("raft-kv-stale-read", &[SIMULATED, "phases.warmup=500ms", "phases.load=7s", &schedule]);
+    assert_invalid("raft-kv-stale-read", &[SIMULATED, "phases.warmup=500ms", "phases.load=7s", &schedule]);
 }
 
 #[test]
 fn raft_kv_that_loses_writes_is_invalid() {
-    red("raft-kv-lost-write", &[SIMULATED, "phases.warmup=500ms", "phases.load=7s", &faults(&[CUT_LEADER])]);
+    assert_invalid("raft-kv-lost-write", &[SIMULATED, "phases.warmup=500ms", "phases.load=7s", &faults(&[CUT_LEADER])]);
 }
 
 #[test]
 fn raft_kv_that_forgets_is_invalid() {
     let all = "{ at = '1s', lasts = '500ms', kind = 'kill', target = 'all' }";
     let again = "{ at = '3s', lasts = '500ms', kind = 'kill', target = 'all' }";
-    red("raft-kv-forgets", &[SIMULATED, "phases.warmup=500ms", "phases.load=6s", &faults(&[all, again])]);
+    assert_invalid("raft-kv-forgets", &[SIMULATED, "phases.warmup=500ms", "phases.load=6s", &faults(&[all, again])]);
 }
 
 #[test]
 fn raft_kv_keeps_transactions_apart() {
-    good(
+    assert_valid(
         &run("raft-kv-transactions", 1, &["phases.warmup=0s", "phases.load=6s", &faults(&[KILL_LEADER, CUT_LEADER])])
             .results,
     );
@@ -89,18 +91,18 @@ fn raft_kv_keeps_transactions_apart() {
 
 #[test]
 fn raft_kv_with_write_skew_is_invalid() {
-    red("raft-kv-write-skew", &[SIMULATED, "phases.warmup=0s", "phases.load=3s", &faults(&[KILL_LEADER])]);
+    assert_invalid("raft-kv-write-skew", &[SIMULATED, "phases.warmup=0s", "phases.load=3s", &faults(&[KILL_LEADER])]);
 }
 
 #[test]
 fn raft_kv_delivers_every_element() {
-    good(&run("raft-kv-queue", 1, &["phases.warmup=0s", "phases.load=4s", &faults(&[KILL_LEADER])]).results);
+    assert_valid(&run("raft-kv-queue", 1, &["phases.warmup=0s", "phases.load=4s", &faults(&[KILL_LEADER])]).results);
 }
 
 #[test]
 fn raft_kv_that_loses_an_element_is_invalid() {
     let kill = "{ at = '1500ms', lasts = '800ms', kind = 'kill', target = 'leader' }";
-    red("raft-kv-lost-element", &[SIMULATED, "phases.warmup=0s", "phases.load=4s", &faults(&[kill])]);
+    assert_invalid("raft-kv-lost-element", &[SIMULATED, "phases.warmup=0s", "phases.load=4s", &faults(&[kill])]);
 }
 
 #[test]
@@ -109,7 +111,7 @@ fn raft_kv_whose_members_change_is_valid() {
         { at = '4s', do = 'members n1 n4 n5' }, { at = '5s', do = 'members n2 n3 n4 n5' }]";
     let set = ["phases.warmup=500ms", "phases.load=10s", &faults(&[KILL_LEADER]), admin];
     let results = run("raft-kv-members", 1, &set).results;
-    good(&results);
+    assert_valid(&results);
     let notes = results["notes"].to_string();
     for action in ["members n1 n2 n3 n4 n5", "transfer n4", "members n1 n4 n5", "members n2 n3 n4 n5"] {
         assert!(notes.contains(&format!("{action}: ok")), "{action}: {notes}");
@@ -134,17 +136,17 @@ fn raft_kv_on_bad_machines_is_valid() {
 fn paxos_register_is_valid() {
     let kill = "{ at = '1s', lasts = '1s', kind = 'kill', target = 'random' }";
     let cut = "{ at = '4s', lasts = '1s', kind = 'partition', shape = 'isolate', target = 'minority' }";
-    good(&run("paxos-register", 1, &["phases.warmup=500ms", "phases.load=9s", &faults(&[kill, cut])]).results);
+    assert_valid(&run("paxos-register", 1, &["phases.warmup=500ms", "phases.load=9s", &faults(&[kill, cut])]).results);
 }
 
 #[test]
-fn pbft_kv_bears_a_liar_where_raft_kv_does_not() {
+fn pbft_kv_tolerates_a_byzantine_node_where_raft_kv_does_not() {
     let schedule = faults(&["{ at = '1s', lasts = '3s', kind = 'lie', target = 'leader' }"]);
     // Signatures are dear for a machine that tests other things as well.
     let cheaper = ["system.signatures=fingerprints", "load.rate=100/s"];
     let set = ["phases.warmup=500ms", "phases.load=5s", &schedule, cheaper[0], cheaper[1]];
     let results = run("pbft-kv", 1, &set).results;
-    good(&results);
+    assert_valid(&results);
     assert_eq!(results.pointer("/faults/0/proven"), Some(&Value::Bool(true)), "{}", results["faults"]);
     let answers = "{ at = '500ms', lasts = '2s', kind = 'lie', how = ['answer'], target = 'leader' }";
     let believing = run("raft-kv", 1, &[SIMULATED, "phases.warmup=0s", "phases.load=3s", &faults(&[answers])]);
@@ -154,7 +156,7 @@ fn pbft_kv_bears_a_liar_where_raft_kv_does_not() {
 #[test]
 fn every_store_of_ours_can_be_chosen() {
     for store in ["system.kind=raft-kv", "system.kind=paxos-register", "system.kind=pbft-kv"] {
-        good(&run("choice", 1, &[store, SIMULATED]).results);
+        assert_valid(&run("choice", 1, &[store, SIMULATED]).results);
     }
 }
 
@@ -162,19 +164,19 @@ fn every_store_of_ours_can_be_chosen() {
 fn commit_kv_is_valid() {
     let kill = "{ at = '500ms', lasts = '800ms', kind = 'kill', target = 'random' }";
     let cut = "{ at = '2500ms', lasts = '800ms', kind = 'partition', shape = 'isolate', target = 'random' }";
-    good(&run("commit-kv", 1, &["phases.warmup=0s", "phases.load=5s", &faults(&[kill, cut])]).results);
+    assert_valid(&run("commit-kv", 1, &["phases.warmup=0s", "phases.load=5s", &faults(&[kill, cut])]).results);
 }
 
 #[test]
 fn commit_kv_that_takes_silence_for_death_is_invalid() {
-    red("commit-kv-3pc", &[SIMULATED, "phases.warmup=0s"]);
+    assert_invalid("commit-kv-3pc", &[SIMULATED, "phases.warmup=0s"]);
 }
 
 #[test]
 fn commit_kv_waits_only_for_a_single_coordinator() {
     let longest = |coordinators: &str| {
         let ran = run("commit-kv-blocking", 1, &[SIMULATED, "phases.warmup=0s", coordinators]);
-        good(&ran.results);
+        assert_valid(&ran.results);
         let metrics = read_json(&ran.folder.join("metrics.json"));
         let gauges = metrics["gauges"].as_object().expect("gauges of nodes").values();
         gauges.filter_map(|gauges| gauges["longest_blocked_ms"].as_u64()).max().expect("a gauge")
@@ -185,24 +187,24 @@ fn commit_kv_waits_only_for_a_single_coordinator() {
 
 #[test]
 fn locks_keep_late_writes_out() {
-    good(&run("locks", 1, &["phases.warmup=0s", "phases.load=7s", &faults(&[KILL_LEADER])]).results);
+    assert_valid(&run("locks", 1, &["phases.warmup=0s", "phases.load=7s", &faults(&[KILL_LEADER])]).results);
 }
 
 #[test]
 fn locks_without_fencing_are_invalid() {
-    red("locks-unfenced", &[SIMULATED, "phases.warmup=0s", "phases.load=10s", &faults(&[KILL_LEADER])]);
+    assert_invalid("locks-unfenced", &[SIMULATED, "phases.warmup=0s", "phases.load=10s", &faults(&[KILL_LEADER])]);
 }
 
 #[test]
 fn ring_kv_is_valid() {
     let kill = "{ at = '500ms', lasts = '1s', kind = 'kill', target = 'random' }";
     let cut = "{ at = '3s', lasts = '1s', kind = 'partition', shape = 'isolate', target = 'random' }";
-    good(&run("ring-kv", 1, &["phases.warmup=500ms", "phases.load=6s", &faults(&[kill, cut])]).results);
+    assert_valid(&run("ring-kv", 1, &["phases.warmup=500ms", "phases.load=6s", &faults(&[kill, cut])]).results);
 }
 
 #[test]
 fn ring_kv_whose_quorums_do_not_meet_is_invalid() {
-    red("ring-kv-stale", &[SIMULATED, "phases.warmup=0s", "phases.load=12s"]);
+    assert_invalid("ring-kv-stale", &[SIMULATED, "phases.warmup=0s", "phases.load=12s"]);
     // How stale its reads are has no bound, so that is told and not judged.
     let measured = [SIMULATED, "phases.warmup=0s", "phases.load=12s", "objectives.model=bounded-staleness"];
     let results = run("ring-kv-stale", 1, &measured).results;
@@ -213,18 +215,18 @@ fn ring_kv_whose_quorums_do_not_meet_is_invalid() {
 fn gossip_is_valid() {
     let kill = "{ at = '500ms', lasts = '800ms', kind = 'kill', target = 'random' }";
     let cut = "{ at = '2s', lasts = '1500ms', kind = 'partition', shape = 'isolate', target = 'minority' }";
-    good(&run("gossip", 1, &["phases.warmup=0s", "phases.load=5s", &faults(&[kill, cut])]).results);
+    assert_valid(&run("gossip", 1, &["phases.warmup=0s", "phases.load=5s", &faults(&[kill, cut])]).results);
 }
 
 #[test]
 fn gossip_without_anti_entropy_is_invalid() {
-    red("gossip-rumours-only", &[SIMULATED, "phases.warmup=0s"]);
+    assert_invalid("gossip-rumours-only", &[SIMULATED, "phases.warmup=0s"]);
 }
 
 #[test]
 fn a_soak_shows_what_each_node_takes() {
     let ran = run("soak", 1, &["phases.warmup=0s", "phases.load=3s"]);
-    good(&ran.results);
+    assert_valid(&ran.results);
     let seen = read_lines(&ran.folder.join("footprints.jsonl"));
     for node in ["n1", "n2", "n3"] {
         let seen: Vec<&Value> = seen.iter().filter(|seen| seen["node"] == node).collect();
@@ -244,14 +246,14 @@ fn a_soak_shows_what_each_node_takes() {
 fn a_stress_test_says_what_remains() {
     let steps = "load.steps=['200/s', '400/s', '800/s', '200/s']";
     let results = run("stress", 1, &[SIMULATED, "phases.warmup=500ms", "phases.load=12s", steps]).results;
-    good(&results);
+    assert_valid(&results);
     assert_eq!((&results["stress"]["asked"], &results["stress"]["overload"]), (&800.0.into(), &Value::Null));
 }
 
 #[test]
-fn a_spike_is_told_from_even_load() {
+fn a_spike_is_distinguished_from_even_load() {
     let results = run("spike", 1, &[SIMULATED, "phases.warmup=500ms", "phases.load=14s", "load.peak=2k/s"]).results;
-    good(&results);
+    assert_valid(&results);
     assert_eq!(results["stress"]["asked"], 2000.0);
 }
 
@@ -266,7 +268,7 @@ fn etcd_is_valid() {
         let kill = "{ at = '500ms', lasts = '500ms', kind = 'kill', target = 'leader' }";
         let cut = "{ at = '4s', lasts = '1s', kind = 'partition', shape = 'isolate', target = 'leader' }";
         let results = run("etcd", 1, &["phases.warmup=500ms", "phases.load=9s", &faults(&[kill, cut])]).results;
-        good(&results);
+        assert_valid(&results);
         assert_eq!(results["testbed"], "namespaces");
         assert!(results["elections"].as_u64() >= Some(1), "{}", results["elections"]);
     }
@@ -277,10 +279,10 @@ fn etcd_on_loopback_leaves_network_faults_out() {
     if testkit::available("etcd_on_loopback_leaves_network_faults_out", &["etcd"], false) {
         let kill = faults(&["{ at = '500ms', lasts = '500ms', kind = 'kill', target = 'follower' }"]);
         let set = ["testbed=loopback", "phases.warmup=500ms", "phases.load=5s", "phases.settle=1s", &kill];
-        good(&run("etcd", 1, &set).results);
+        assert_valid(&run("etcd", 1, &set).results);
         let cut = faults(&[CUT_LEADER]);
-        let strict = [arguments("etcd", 1, &["testbed=loopback", &cut]), vec!["--strict".into()]].concat();
-        let refused = Bench::new().assize(&strict.iter().map(String::as_str).collect::<Vec<_>>()).expect(69);
+        let refused =
+            Bench::new().assize(&with_settings(&["run", "etcd", "--strict"], &["testbed=loopback", &cut])).expect(69);
         assert!(refused.err.contains("fault #1 partition leader cannot be inflicted here"), "{}", refused.err);
     }
 }
@@ -293,8 +295,8 @@ fn etcd_survives_a_pause_or_is_caught() {
         let pause = faults(&["{ at = '500ms', lasts = '1500ms', kind = 'pause', target = 'leader' }"]);
         let results = run("etcd-pause", 1, &["phases.warmup=500ms", "phases.load=6s", &pause]).results;
         match results["verdict"].as_str() {
-            Some("invalid") => witnessed(&results),
-            _ => good(&results),
+            Some("invalid") => assert_witness(&results),
+            _ => assert_valid(&results),
         }
     }
 }
@@ -303,7 +305,7 @@ fn etcd_survives_a_pause_or_is_caught() {
 fn etcd_with_serializable_reads_is_invalid() {
     if testkit::available("etcd_with_serializable_reads_is_invalid", &["etcd", "ip", "nft"], true) {
         let cut = "{ at = '500ms', lasts = '2s', kind = 'partition', shape = 'isolate', target = 'follower' }";
-        red("etcd-serializable", &["phases.warmup=500ms", "phases.load=6s", &faults(&[cut])]);
+        assert_invalid("etcd-serializable", &["phases.warmup=500ms", "phases.load=6s", &faults(&[cut])]);
     }
 }
 
@@ -323,36 +325,29 @@ fn faults(entries: &[&str]) -> String {
 }
 
 /// A run that came to an end, in a folder that lives as long.
-struct Ran {
+struct PlanRun {
     bench: Bench,
-    ended: Ended,
+    ended: CommandOutput,
     folder: PathBuf,
     results: Value,
 }
 
-fn arguments(plan: &str, seed: u64, set: &[&str]) -> Vec<String> {
-    let mut arguments = vec!["run".to_string(), plan.into(), "--seed".into(), seed.to_string(), "--quiet".into()];
-    arguments.extend(set.iter().flat_map(|set| ["--set".to_string(), set.to_string()]));
-    arguments
-}
-
 #[track_caller]
-fn run(plan: &str, seed: u64, set: &[&str]) -> Ran {
-    let _alone = (!set.contains(&SIMULATED)).then(alone);
+fn run(plan: &str, seed: u64, set: &[&str]) -> PlanRun {
+    let _exclusive = (!set.contains(&SIMULATED)).then(exclusive);
     let bench = Bench::new();
-    let arguments = arguments(plan, seed, set);
-    let ended = bench.assize(&arguments.iter().map(String::as_str).collect::<Vec<_>>());
+    let ended = bench.assize(&with_settings(&["run", plan, "--seed", &seed.to_string(), "--quiet"], set));
     assert!([0, 1, 2].contains(&ended.code), "exit code {}: {}{}", ended.code, ended.out, ended.err);
     let folder = bench.path("runs/latest").canonicalize().expect("the run folder");
     let results = read_json(&folder.join("results.json"));
     assert_eq!(results["exit_code"], ended.code);
-    Ran { bench, ended, folder, results }
+    PlanRun { bench, ended, folder, results }
 }
 
 /// Nothing is wrong with the system. Figures may miss their objectives: whoever runs the tests may
 /// do other things beside.
 #[track_caller]
-fn good(results: &Value) {
+fn assert_valid(results: &Value) {
     assert_eq!(results["verdict"], "valid", "{}", results["reasons"]);
     let checks = results["checks"].as_array().expect("checks");
     assert!(checks.iter().all(|check| check["verdict"] == "valid"), "{checks:#?}");
@@ -365,7 +360,7 @@ fn good(results: &Value) {
 }
 
 #[track_caller]
-fn witnessed(results: &Value) {
+fn assert_witness(results: &Value) {
     let anomaly = &results["anomalies"][0];
     assert!(anomaly["title"].as_str().is_some_and(|title| !title.is_empty()), "{anomaly}");
     assert!(anomaly["story"].as_array().is_some_and(|story| story.len() >= 2), "{anomaly}");
@@ -375,13 +370,13 @@ fn witnessed(results: &Value) {
 /// Must be `invalid`, with a witness, and `assize check` must say the same. A race may miss once:
 /// three seeds are tried.
 #[track_caller]
-fn red(plan: &str, set: &[&str]) {
+fn assert_invalid(plan: &str, set: &[&str]) {
     let tries = (1..=3).map(|seed| run(plan, seed, set));
     let mut told = Vec::new();
     for ran in tries {
         if ran.results["verdict"] == "invalid" {
             assert_eq!(ran.ended.code, 1);
-            witnessed(&ran.results);
+            assert_witness(&ran.results);
             let folder = ran.folder.display().to_string();
             let again = &ran.bench.assize(&["check", "--json", &folder]).expect(1).json()[0];
             assert_eq!(again["verdict"], "invalid");
@@ -397,7 +392,7 @@ fn red(plan: &str, set: &[&str]) {
 #[track_caller]
 fn measured(plan: &str) {
     let results = run(plan, 1, &["phases.warmup=500ms", "phases.load=2s"]).results;
-    good(&results);
+    assert_valid(&results);
     assert!(results["operations"]["ok"].as_u64() > Some(200), "{}", results["operations"]);
     assert!(results["rate"]["achieved"].as_f64() > Some(100.0), "{}", results["rate"]);
     assert!(results["latency_us"]["p50"].as_f64() > Some(1.0), "{}", results["latency_us"]);

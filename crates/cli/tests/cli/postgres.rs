@@ -1,5 +1,5 @@
-//! A real PostgreSQL, which `examples/postgres` starts and asks: a server that refuses root, and
-//! whose processes hide from whoever looks for them.
+//! Tests `examples/postgres` with a real PostgreSQL. The server refuses to run as root and its
+//! processes overwrite their environment, which makes start-up and clean-up special.
 
 use std::collections::BTreeSet;
 use std::fs::{self, Permissions};
@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use serde_json::Value;
 use tempfile::TempDir;
 
-use crate::bench::{Bench, Ended, alone, read_json, root};
+use crate::bench::{Bench, CommandOutput, exclusive, read_json, root};
 
 const NEEDS: &[&str] = &["pg_createcluster", "psql", "/usr/lib/python3/dist-packages/psycopg2"];
 
@@ -20,7 +20,7 @@ fn postgres_is_serializable_and_lets_writes_skew_below() {
     if !testkit::available("postgres_is_serializable_and_lets_writes_skew_below", NEEDS, false) {
         return;
     }
-    let _alone = alone();
+    let _exclusive = exclusive();
     let (bench, runs) = (Bench::new(), open_folder());
     let (code, results) = run(&bench, &runs, "serializable.toml");
     assert_eq!((code, &results["verdict"]), (0, &"valid".into()), "{}", results["reasons"]);
@@ -39,16 +39,13 @@ fn postgres_repeats_in_virtual_time() {
     if !testkit::available("postgres_repeats_in_virtual_time", NEEDS, false) {
         return;
     }
-    let _alone = alone();
+    let _exclusive = exclusive();
     let digest = || {
         let bench = Bench::new();
-        let runs = bench.path("runs").display().to_string();
         let faults = "faults.at=[{ at = '500ms', lasts = '300ms', kind = 'kill', target = 'n1' }]";
-        let settings = ["--set", "testbed=virtual", "--set", "phases.load=1500ms", "--set", faults];
-        let plan = ["run", "examples/postgres/serializable.toml", "--quiet", "--seed", "1", "--runs", &runs];
-        let output = bench.command(&[&plan[..], &settings].concat()).current_dir(root()).output();
-        Ended::of(output.expect("it runs")).expect(0);
-        fs::read_to_string(format!("{runs}/latest/digest")).expect("a run in virtual time has one")
+        let set = ["testbed=virtual", "phases.load=1500ms", faults];
+        assert_eq!(bench.run_example("postgres/serializable", 1, &set).0, 0);
+        bench.digest()
     };
     assert_eq!(digest(), digest());
 }
@@ -58,7 +55,7 @@ fn kill_minus_nine_leaves_no_postgres() {
     if !testkit::available("kill_minus_nine_leaves_no_postgres", NEEDS, true) {
         return;
     }
-    let _alone = alone();
+    let _exclusive = exclusive();
     let (bench, runs) = (Bench::new(), open_folder());
     let examples = root().join("examples/postgres");
     let (plan, client) = (examples.join("serializable.toml"), examples.join("client.py"));
@@ -79,8 +76,8 @@ fn kill_minus_nine_leaves_no_postgres() {
 
 /// A user who may not enter the run folder could not make a database there.
 #[test]
-fn a_user_who_is_not_there_or_may_not_enter_is_told() {
-    if !testkit::available("a_user_who_is_not_there_or_may_not_enter_is_told", &[], true) {
+fn a_user_who_is_not_there_or_may_not_enter_is_reported() {
+    if !testkit::available("a_user_who_is_not_there_or_may_not_enter_is_reported", &[], true) {
         return;
     }
     // The clone itself may be in a folder that others may not enter.
@@ -88,7 +85,7 @@ fn a_user_who_is_not_there_or_may_not_enter_is_told() {
     let closed = open.path().join("closed");
     fs::create_dir(&closed).expect("a folder");
     fs::set_permissions(&closed, Permissions::from_mode(0o700)).expect("it is ours");
-    let told = |user: &str| -> Ended {
+    let told = |user: &str| -> CommandOutput {
         let plan = "[system]\nkind = \"command\"\nstart = \"sleep 9\"\nready = \"true\"\nuser = \"USER\"\n[client]\nkind = \"stdio\"\n\
                     command = \"cat\"\n[workload]\nkind = \"list-append\"\n[load]\nprofile = \"closed\"\nprocesses = 1\n";
         bench.write("plan.toml", &plan.replace("USER", user));
@@ -112,7 +109,7 @@ fn open_folder() -> TempDir {
 fn run(bench: &Bench, runs: &TempDir, plan: &str) -> (i32, Value) {
     let (plan, folder) = (format!("examples/postgres/{plan}"), runs.path().display().to_string());
     let arguments = ["run", &plan, "--quiet", "--runs", &folder];
-    let ended = Ended::of(bench.command(&arguments).current_dir(root()).output().expect("it runs"));
+    let ended = CommandOutput::of(bench.command(&arguments).current_dir(root()).output().expect("it runs"));
     (ended.code, read_json(&runs.path().join("latest/results.json")))
 }
 

@@ -1,20 +1,16 @@
-//! Power cuts and failing disks in virtual time: the store of `examples/` that forgets `fsync`, and
-//! the one that does not.
+//! Tests power cuts and failing disks in virtual time, with two stores of `examples/`: one omits
+//! `fsync`, the other does not.
 
 use serde_json::Value;
 
-use crate::bench::{Bench, alone, read_json, root};
+use crate::bench::{Bench, exclusive};
 
-/// Runs a plan from the root of the repository, with the faults of this kind.
-fn run(plan: &str, fault: &str, more: &[&str]) -> Value {
-    let bench = Bench::new();
-    let runs = bench.path("runs").display().to_string();
+/// Runs a plan of `examples/store` with faults of this kind, and returns the results.
+fn run(plan: &str, fault: &str) -> Value {
     let kinds = [0, 1].map(|place| format!("faults.at.{place}.kind={fault}"));
-    let mut arguments = vec!["run", plan, "--seed", "1", "--quiet", "--runs", &runs];
-    more.iter().copied().chain(kinds.iter().map(String::as_str)).for_each(|set| arguments.extend(["--set", set]));
-    let ended = bench.command(&arguments).current_dir(root()).output().expect("it runs");
-    assert!(matches!(ended.status.code(), Some(0 | 1)), "{}", String::from_utf8_lossy(&ended.stderr));
-    read_json(&bench.path("runs/latest/results.json"))
+    let (code, results) = Bench::new().run_example(&format!("store/{plan}"), 1, &[&kinds[0], &kinds[1]]);
+    assert_ne!(code, 2, "{}", results["reasons"]);
+    results
 }
 
 #[test]
@@ -23,16 +19,16 @@ fn a_store_without_fsync_survives_kills_and_loses_writes_when_power_is_cut() {
     if !testkit::available(name, &["python3"], false) {
         return;
     }
-    let _alone = alone();
-    let killed = run("examples/store/log-wrong.toml", "kill", &[]);
+    let _exclusive = exclusive();
+    let killed = run("log-wrong", "kill");
     assert_eq!(killed["verdict"], "valid", "{}", killed["reasons"]);
-    let cut = run("examples/store/log-wrong.toml", "power-cut", &[]);
+    let cut = run("log-wrong", "power-cut");
     assert_eq!(cut["verdict"], "invalid");
     assert!(cut["faults"][0]["evidence"].to_string().contains("undone that no sync had covered"), "{}", cut["faults"]);
-    let synced = run("examples/store/log.toml", "power-cut", &[]);
+    let synced = run("log", "power-cut");
     assert_eq!(synced["verdict"], "valid", "{}", synced["reasons"]);
     assert_eq!(synced["faults"][0]["proven"], true, "{}", synced["faults"]);
-    let failing = run("examples/store/log.toml", "failing-disk", &[]);
+    let failing = run("log", "failing-disk");
     assert_eq!(failing["verdict"], "valid", "{}", failing["reasons"]);
     assert!(failing["faults"][0]["evidence"].to_string().contains("failed with an I/O error"), "{}", failing["faults"]);
 }

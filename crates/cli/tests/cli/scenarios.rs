@@ -1,21 +1,17 @@
-//! Users of web applications: the shop and the bank of `examples/`, right and wrong.
+//! Tests HTTP scenarios with the correct and the faulty shop and bank of `examples/`.
 
 use serde_json::Value;
 
-use crate::bench::{Bench, read_json, root};
+use crate::bench::Bench;
 
 /// In virtual time, which takes a moment and is the same every time.
 fn run(plan: &str) -> (i32, Value) {
-    let (bench, plan) = (Bench::new(), format!("examples/{plan}.toml"));
-    let runs = bench.path("runs").display().to_string();
-    let arguments = ["run", &plan, "--seed", "1", "--quiet", "--runs", &runs, "--set", "testbed=virtual"];
-    let status = bench.command(&arguments).current_dir(root()).output().expect("it runs").status;
-    (status.code().expect("an exit code"), read_json(&bench.path("runs/latest/results.json")))
+    Bench::new().run_example(plan, 1, &["testbed=virtual"])
 }
 
 #[test]
-fn stock_and_money_are_judged_from_the_same_steps() {
-    if !testkit::available("stock_and_money_are_judged_from_the_same_steps", &["python3"], false) {
+fn stock_and_money_are_checked_from_the_same_steps() {
+    if !testkit::available("stock_and_money_are_checked_from_the_same_steps", &["python3"], false) {
         return;
     }
     for (plan, title) in [("shop", "oversold"), ("bank", "money ")] {

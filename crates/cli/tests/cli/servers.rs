@@ -1,11 +1,12 @@
-//! Servers as people have them, and commands as people type them.
+//! Tests plans against ordinary servers: a JSON store that speaks HTTP/1.0, and a server that is
+//! started through a shell pipeline.
 
 use std::sync::{Arc, Mutex};
 
 use serde_json::{Value, json};
 use testkit::http::{Asked, Server, Store, Then};
 
-use crate::bench::{Bench, alone, read_json, root};
+use crate::bench::{Bench, exclusive, read_json, root};
 
 /// A store that keeps JSON and closes after each answer, as HTTP/1.0 has it, and what it was asked.
 fn json_store() -> (Server, Arc<Mutex<Vec<Asked>>>) {
@@ -35,11 +36,11 @@ const PUT: &str = "put = { request = 'PUT /{key}', body = '{\"value\": {value}}'
 
 #[test]
 fn values_are_numbers_in_json_and_the_host_is_the_one_of_the_plan() {
-    let _alone = alone();
+    let _exclusive = exclusive();
     let (bench, (server, asked)) = (Bench::new(), json_store());
     bench.write("plan.toml", &plan(&server, &format!("{GET}\n{PUT}"), "{ read = '50%', write = '50%' }"));
     bench.assize(&["run", "plan.toml", "--quiet"]).expect(0);
-    let operations = &read_json(&bench.path("runs/latest/results.json"))["operations"];
+    let operations = &bench.results()["operations"];
     assert_eq!((&operations["fail"], &operations["info"]), (&json!(0), &json!(0)), "{operations}");
     let asked = asked.lock().expect("no panic");
     let host = format!("localhost:{}", server.address.port());
@@ -54,7 +55,7 @@ fn values_are_numbers_in_json_and_the_host_is_the_one_of_the_plan() {
 
 #[test]
 fn a_client_needs_to_do_only_what_is_asked() {
-    let _alone = alone();
+    let _exclusive = exclusive();
     let (bench, (server, asked)) = (Bench::new(), json_store());
     for (client, mix, method) in [(GET, "{ read = '100%' }", "GET"), (PUT, "{ write = '100%' }", "PUT")] {
         bench.write("plan.toml", &plan(&server, client, mix));
@@ -76,7 +77,7 @@ fn faults_reach_the_server_behind_a_shell() {
     if !testkit::available("faults_reach_the_server_behind_a_shell", &["python3"], false) {
         return;
     }
-    let _alone = alone();
+    let _exclusive = exclusive();
     let bench = Bench::new();
     let folder = root().join("examples/store").display().to_string();
     for start in [

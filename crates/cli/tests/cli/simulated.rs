@@ -1,20 +1,19 @@
-//! Plans in the simulated world: the same files, verdicts and exit codes, in virtual time and byte
-//! for byte the same again.
+//! Tests plans on the testbed `simulated`: they give the same files, verdicts and exit codes as on
+//! real nodes, and repeat byte for byte.
 
 use std::path::{Path, PathBuf};
 use std::time::Instant;
 
 use serde_json::Value;
 
-use crate::bench::{Bench, read_json, read_lines};
+use crate::bench::{Bench, read_json, read_lines, with_settings};
 
 /// Runs a built-in plan in the simulated world: what came of it, and its folder.
 #[track_caller]
 fn simulated(bench: &Bench, plan: &str, seed: u64, set: &[&str], code: i32) -> (Value, PathBuf) {
     let seed = seed.to_string();
-    let mut arguments = vec!["run", plan, "--seed", &seed, "--quiet", "--set", "testbed=simulated"];
-    arguments.extend(set.iter().flat_map(|set| ["--set", *set]));
-    bench.assize(&arguments).expect(code);
+    let arguments = ["run", plan, "--seed", &seed, "--quiet", "--set", "testbed=simulated"];
+    bench.assize(&with_settings(&arguments, set)).expect(code);
     let folder = bench.path("runs/latest").canonicalize().expect("the run folder");
     (read_json(&folder.join("results.json")), folder)
 }

@@ -1,5 +1,5 @@
-//! What virtual time cannot do, and how that is said: machines that do not allow it, and commands
-//! that mean nothing there.
+//! Tests the limits of virtual time and their error messages: machines that forbid namespaces,
+//! programs that never block, and subcommands that need real time. Also tests `check --same-as`.
 
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
@@ -7,21 +7,21 @@ use std::time::{Duration, Instant};
 use rustix::process::Signal;
 use testkit::available;
 
-use crate::bench::{Bench, Ended};
+use crate::bench::{Bench, CommandOutput};
 
 /// Runs assize as root of a user namespace, after a shell has changed something there.
-fn after(bench: &Bench, change: &str, arguments: &[&str]) -> Ended {
+fn after(bench: &Bench, change: &str, arguments: &[&str]) -> CommandOutput {
     let assize = bench.command(arguments);
     let mut shell = Command::new("unshare");
     shell.args(["--user", "--map-root-user", "--mount", "sh", "-c", &format!("{change} && exec \"$0\" \"$@\"")]);
     shell.arg(assize.get_program()).args(assize.get_args()).current_dir(bench.path(".")).stdin(Stdio::null());
     shell.envs(assize.get_envs().filter_map(|(name, value)| Some((name, value?))));
-    Ended::of(shell.output().expect("it runs"))
+    CommandOutput::of(shell.output().expect("it runs"))
 }
 
 #[test]
-fn what_a_machine_does_not_allow_is_named_with_the_way_out() {
-    if !available("what_a_machine_does_not_allow_is_named_with_the_way_out", &["unshare"], false) {
+fn what_a_machine_does_not_allow_is_named_with_a_hint() {
+    if !available("what_a_machine_does_not_allow_is_named_with_a_hint", &["unshare"], false) {
         return;
     }
     let bench = Bench::new();

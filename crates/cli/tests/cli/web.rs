@@ -1,4 +1,5 @@
-//! Scenarios and `assize load` against web servers: cookies, redirects, data files and secrets.
+//! Tests scenarios and `assize load` against local web servers: cookies, redirects, data files and
+//! secrets.
 
 use std::io::Write as _;
 use std::path::Path;
@@ -7,7 +8,7 @@ use std::sync::{Arc, Mutex};
 use flate2::write::GzEncoder;
 use testkit::http::{Asked, Server, Then};
 
-use crate::bench::{Bench, Ended};
+use crate::bench::{Bench, CommandOutput};
 
 /// A server, and the requests that it got.
 struct Site {
@@ -53,14 +54,14 @@ impl Site {
     }
 }
 
-fn run(bench: &Bench, variables: &[(&str, &str)]) -> Ended {
-    Ended::of(bench.command(&["run", "plan.toml"]).envs(variables.iter().copied()).output().expect("it runs"))
+fn run(bench: &Bench, variables: &[(&str, &str)]) -> CommandOutput {
+    CommandOutput::of(bench.command(&["run", "plan.toml"]).envs(variables.iter().copied()).output().expect("it runs"))
 }
 
 /// Fails if the terminal, an export or a file of the last run has one of the secrets. The nodes' own
 /// files may.
 #[track_caller]
-fn assert_hidden(bench: &Bench, ended: &Ended, secrets: &[&str]) {
+fn assert_hidden(bench: &Bench, ended: &CommandOutput, secrets: &[&str]) {
     fn files(path: &Path, found: &mut Vec<(String, String)>) {
         match std::fs::read_dir(path) {
             _ if path.ends_with("nodes") => {}
@@ -215,7 +216,7 @@ fn variables_work_in_endpoints_templates_and_commands() {
     );
     for testbed in ["testbed=loopback", "testbed=virtual"] {
         let output = bench.command(&["run", "plan.toml", "--set", testbed]).envs(variables).output();
-        let ended = Ended::of(output.expect("it runs")).expect(69);
+        let ended = CommandOutput::of(output.expect("it runs")).expect(69);
         assert!(ended.err.contains("got {env.KEY}"), "{}", ended.err);
         assert_hidden(&bench, &ended, &["a-value"]);
         let log = std::fs::read_to_string(bench.path("runs/latest/nodes/n1/log")).expect("a log");

@@ -1,9 +1,9 @@
-//! What the system refuses is told with its file and the way on; a disk that fills up during a run
-//! costs nothing that was recorded.
+//! Tests that I/O errors name their file and give a hint, and that a disk that fills up during a
+//! run loses no recorded operation.
 
 use std::process::Command;
 
-use crate::bench::{Bench, Ended, alone};
+use crate::bench::{Bench, CommandOutput, exclusive};
 
 /// In mounts of its own, which end with it: a small disk, on which something else takes all room
 /// under load. Then the command that the message names is typed.
@@ -14,7 +14,7 @@ mkdir small && mount -t tmpfs -o size=120m tmpfs small && cd small || exit 99
 echo "run $?"
 rm fill
 cat told
-$(sed -n 's/.*judge them with: assize/"$ASSIZE"/p' told | sed "s|\"\$ASSIZE\"|$ASSIZE|")
+$(sed -n 's/.*them with: assize/"$ASSIZE"/p' told | sed "s|\"\$ASSIZE\"|$ASSIZE|")
 echo "check $?"
 "#;
 
@@ -32,13 +32,13 @@ fn a_disk_that_fills_up_leaves_what_was_recorded_whole() {
     if !testkit::available("a_disk_that_fills_up_leaves_what_was_recorded_whole", &["unshare", "dd"], true) {
         return;
     }
-    let _alone = alone();
+    let _exclusive = exclusive();
     let bench = Bench::new();
     bench.write("full.toml", PLAN);
     let mut command = Command::new("unshare");
     command.args(["--mount", "sh", "-c", FULL]).current_dir(bench.path(""));
     command.env("ASSIZE", env!("CARGO_BIN_EXE_assize")).env("XDG_RUNTIME_DIR", bench.path("state"));
-    let ended = Ended::of(command.output().expect("unshare runs")).expect(0);
+    let ended = CommandOutput::of(command.output().expect("unshare runs")).expect(0);
     let told = &ended.out;
     assert!(told.contains("run 69") && told.contains("check 0"), "{told}{}", ended.err);
     assert!(told.contains("No space left on device (os error 28); make room"), "{told}");
@@ -46,7 +46,7 @@ fn a_disk_that_fills_up_leaves_what_was_recorded_whole() {
 }
 
 #[test]
-fn an_error_of_the_system_names_its_file_and_the_way_out() {
+fn an_io_error_names_its_file_and_gives_a_hint() {
     let bench = Bench::new();
     bench.write("taken", "");
     bench.write("history", r#"{"process":0,"f":"write","key":1,"value":5,"sent":10,"done":20,"outcome":"ok"}"#);

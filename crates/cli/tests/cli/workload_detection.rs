@@ -1,6 +1,7 @@
-//! What `assize check` takes a file for, and what it says of one that shows nothing.
+//! Tests how `assize check` infers the workload of a history, and that a history that shows nothing
+//! is `unknown`.
 
-use crate::bench::{Bench, root};
+use crate::bench::Bench;
 
 /// Events in Jepsen's EDN: `w 3` is asked by process 0, `r nil -> 3` by process 1; `!` in front: it
 /// failed, `?`: nobody knows.
@@ -27,9 +28,7 @@ fn events(lines: &[&str]) -> String {
 fn check(lines: &[&str], options: &[&str], code: i32, part: &str) {
     let bench = Bench::new();
     bench.write("it.edn", &events(lines));
-    let ended = bench.assize(&[&["check", "it.edn"], options].concat()).expect(code);
-    let all = format!("{}{}", ended.out, ended.err);
-    assert!(all.contains(part), "`{part}` is missing in:\n{all}");
+    bench.assize(&[&["check", "it.edn"], options].concat()).expect(code).says(&[part]);
 }
 
 #[test]
@@ -64,9 +63,9 @@ fn a_guess_never_becomes_valid() {
 #[test]
 fn a_list_of_two_is_a_key_and_its_value_only_where_reads_ask_for_the_key() {
     let values = ["write [1 2]", "write [1 3]", "read nil -> [1 2]"];
-    check(&values, &[], 1, "`--option tuples=keys`");
-    check(&values, &["--option", "tuples=keys"], 1, "key 1");
-    check(&["write [1 2]", "write [7 3]", "read nil -> [1 2]"], &["--option", "tuples=keys"], 0, "valid");
+    check(&values, &[], 1, "`--set tuples=keys`");
+    check(&values, &["--set", "tuples=keys"], 1, "key 1");
+    check(&["write [1 2]", "write [7 3]", "read nil -> [1 2]"], &["--set", "tuples=keys"], 0, "valid");
     check(&["write [1 2]", "write [7 3]", "read [1 nil] -> [1 2]"], &[], 0, "valid");
     check(&["write 5", "write [7 3]", "read [7 nil] -> [7 3]"], &[], 65, "it.edn:1:");
     // Pairs in a queue: the second was enqueued first.
@@ -101,27 +100,27 @@ fn nothing_is_known_where_nothing_was_observed() {
 #[test]
 fn a_register_may_begin_with_a_value() {
     let number = ["read nil -> 0", "write 7", "read nil -> 7"];
-    check(&number, &[], 1, "`--option initial=0`");
-    check(&number, &["--option", "initial=0"], 0, "valid");
-    check(&number, &["--option", "initial=5"], 1, "invalid");
-    check(&["read nil -> \"0\"", "write \"7\""], &["--option", "initial=0"], 0, "valid");
-    check(&["read nil -> none", "cas [none 7]", "read nil -> 7"], &["--option", "initial=none"], 0, "valid");
+    check(&number, &[], 1, "`--set initial=0`");
+    check(&number, &["--set", "initial=0"], 0, "valid");
+    check(&number, &["--set", "initial=5"], 1, "invalid");
+    check(&["read nil -> \"0\"", "write \"7\""], &["--set", "initial=0"], 0, "valid");
+    check(&["read nil -> none", "cas [none 7]", "read nil -> 7"], &["--set", "initial=none"], 0, "valid");
     // It may be written again, and nothing is no longer what a key holds at first.
-    check(&["write 7", "write 0", "read nil -> 0"], &["--option", "initial=0"], 0, "valid");
-    check(&["write 7", "read nil -> 0"], &["--option", "initial=0"], 1, "invalid");
-    check(&["read nil -> nil", "write 7"], &["--option", "initial=0"], 1, "invalid");
+    check(&["write 7", "write 0", "read nil -> 0"], &["--set", "initial=0"], 0, "valid");
+    check(&["write 7", "read nil -> 0"], &["--set", "initial=0"], 1, "invalid");
+    check(&["read nil -> nil", "write 7"], &["--set", "initial=0"], 1, "invalid");
     check(&["write 7", "read nil -> 0"], &[], 1, "nobody ever wrote 0");
     let transactions = ["txn [[:r x nil]] -> [[:r x 0]]", "txn [[:w x 7]]", "txn [[:r x nil]] -> [[:r x 7]]"];
-    check(&transactions, &[], 1, "`--option initial=0`");
-    check(&transactions, &["--option", "initial=0"], 0, "rw-register: strict-serializable valid");
-    check(&transactions[..2], &["--option", "initial=0", "--model", "serializable"], 0, "valid");
+    check(&transactions, &[], 1, "`--set initial=0`");
+    check(&transactions, &["--set", "initial=0"], 0, "rw-register: strict-serializable valid");
+    check(&transactions[..2], &["--set", "initial=0", "--model", "serializable"], 0, "valid");
 }
 
 #[test]
 fn the_certificate_of_a_register_knows_what_it_began_with() {
     let bench = Bench::new();
     bench.write("it.edn", &events(&["read nil -> 0", "write 7", "read nil -> 7"]));
-    bench.assize(&["check", "it.edn", "--option", "initial=0", "--certify", "proof"]).expect(0);
+    bench.assize(&["check", "it.edn", "--set", "initial=0", "--certify", "proof"]).expect(0);
     bench.assize(&["check", "it.edn", "--certificate", "proof"]).expect(0);
     bench.write("writes.edn", &events(&["?write 7"]));
     bench.assize(&["check", "writes.edn", "--certify", "none"]).expect(2);
@@ -134,14 +133,10 @@ fn a_run_that_read_none_of_its_values_is_unknown_and_says_where_to_look() {
     if !testkit::available(name, &["python3"], false) {
         return;
     }
-    let _alone = crate::bench::alone();
+    let _exclusive = crate::bench::exclusive();
     let bench = Bench::new();
-    let runs = bench.path("runs").display().to_string();
-    let plan = ["run", "examples/store/right.toml", "--quiet", "--runs", &runs, "--set", "phases.load=5s"];
-    let arguments = [&plan[..], &["--set", "client.get.json=\"/value\""]].concat();
-    let code = bench.command(&arguments).current_dir(root()).output().expect("it runs").status.code();
-    let results = crate::bench::read_json(&bench.path("runs/latest/results.json"));
-    assert_eq!((code, &results["verdict"]), (Some(2), &"unknown".into()), "{}", results["reasons"]);
+    let (code, results) = bench.run_example("store/right", 1, &["phases.load=5s", "client.get.json=\"/value\""]);
+    assert_eq!((code, &results["verdict"]), (2, &"unknown".into()), "{}", results["reasons"]);
     assert!(results["reasons"].to_string().contains("client.get"), "{}", results["reasons"]);
     let again = bench.assize(&["check", "runs/latest"]).expect(2);
     assert!(again.out.contains("client.get"), "{}", again.out);

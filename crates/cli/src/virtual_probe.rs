@@ -1,5 +1,5 @@
-//! Whether programs can run in virtual time here. A world takes its whole process with it, so a
-//! child of ours makes one and runs a program in it.
+//! Probes whether this machine can run programs in virtual time, for `assize list`. Setting up
+//! virtual time changes the whole process, so a child process does it and runs one program.
 
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
@@ -10,9 +10,9 @@ use testbed::{Guard, Registry};
 use crate::exit::Exit;
 
 /// How long the child may take. It needs some hundredths of a second.
-const LIMIT: Duration = Duration::from_secs(10);
+const TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The child: makes the world, and says on its standard error why that is not possible.
+/// The child process: tries virtual time, and prints to standard error why it does not work.
 pub fn command(folder: &Path) -> Exit {
     match run::traced::try_here(folder) {
         Ok(()) => Exit::Success,
@@ -23,20 +23,15 @@ pub fn command(folder: &Path) -> Exit {
     }
 }
 
-/// Why the testbed `virtual` cannot be used here, and the way out.
-pub fn lack() -> Option<String> {
-    let trial = folder().and_then(|(guard, folder)| {
-        let program = std::env::current_exe().map_err(|error| error.to_string())?;
-        let mut command = Command::new(program);
-        command.arg("try-virtual").arg(&folder).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::piped());
-        let told = command.spawn().map_err(|error| error.to_string()).and_then(told);
-        drop(guard);
-        told
-    });
-    trial.err()
+/// Runs the probe. The error says why the testbed `virtual` cannot be used here, with a hint.
+pub fn run() -> Result<(), String> {
+    let (_guard, folder) = folder()?;
+    let mut command = Command::new(std::env::current_exe().map_err(|error| error.to_string())?);
+    command.arg("try-virtual").arg(&folder).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::piped());
+    wait_for(command.spawn().map_err(|error| error.to_string())?)
 }
 
-/// A folder that goes with the guard, or with the next run if we are killed.
+/// A scratch folder. It is removed when the guard is dropped, or by the next run after a kill.
 fn folder() -> Result<(Guard, PathBuf), String> {
     let name = format!("try-virtual-{}", std::process::id());
     let folder = std::env::temp_dir().join(format!("assize-{name}"));
@@ -50,14 +45,14 @@ fn folder() -> Result<(Guard, PathBuf), String> {
     Ok((guard, folder))
 }
 
-/// Waits for the child, and returns what it says if it fails.
-fn told(mut child: Child) -> Result<(), String> {
-    let limit = Instant::now() + LIMIT;
+/// Waits for the child. If it fails, the error is its standard error.
+fn wait_for(mut child: Child) -> Result<(), String> {
+    let deadline = Instant::now() + TIMEOUT;
     while child.try_wait().map_err(|error| error.to_string())?.is_none() {
-        if Instant::now() > limit {
+        if Instant::now() > deadline {
             let _ = child.kill();
             let _ = child.wait();
-            return Err(format!("a world with one program in it did not end within {} s", LIMIT.as_secs()));
+            return Err(format!("one program in virtual time did not end within {} s", TIMEOUT.as_secs()));
         }
         std::thread::sleep(Duration::from_millis(5));
     }
@@ -66,5 +61,5 @@ fn told(mut child: Child) -> Result<(), String> {
         return Ok(());
     }
     let text = String::from_utf8_lossy(&output.stderr).trim().to_string();
-    Err(if text.is_empty() { format!("the trial ended with {}", output.status) } else { text })
+    Err(if text.is_empty() { format!("the probe ended with {}", output.status) } else { text })
 }

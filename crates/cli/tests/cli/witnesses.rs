@@ -1,5 +1,5 @@
-//! `assize check`: what a verdict on an imported history is told with, as text, as JSON and as
-//! pictures; and whole tables of questions.
+//! Tests how `assize check` reports anomalies in imported histories, as text, JSON and SVG, and
+//! tests `--questions`.
 
 use serde_json::json;
 
@@ -49,7 +49,7 @@ fn a_witness_of_an_object_has_its_operations_and_a_picture() {
 }
 
 #[test]
-fn a_table_is_asked_whole_and_a_wrong_one_is_corrected() {
+fn a_table_is_checked_whole_and_a_wrong_one_is_corrected() {
     let table = root().join("corpus/histories/QUESTIONS.tsv").display().to_string();
     let all = Bench::new().assize(&["check", "--questions", &table]).expect(0).out;
     assert!(!all.contains("disagree") && !all.contains("unsupported"), "{all}");

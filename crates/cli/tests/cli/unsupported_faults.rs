@@ -1,10 +1,10 @@
-//! Faults that cannot be inflicted where a plan runs are known before it starts: they are left out
-//! and told, or refuse the run.
+//! Tests faults that the testbed cannot inject. They are known before the run starts, and are
+//! either left out with a note or, with `--strict`, make the run fail to start.
 
 use std::os::unix::fs::PermissionsExt;
 use std::process::Command;
 
-use crate::bench::{Bench, Ended, alone, read_json};
+use crate::bench::{Bench, CommandOutput, exclusive};
 
 /// One fault that only the simulated world has, and one that any process can suffer.
 const PLAN: &str = r#"
@@ -30,8 +30,8 @@ target = "random"
 "#;
 
 #[test]
-fn a_fault_out_of_reach_is_left_out_and_told_everywhere() {
-    let _alone = alone();
+fn an_unsupported_fault_is_left_out_and_reported_everywhere() {
+    let _exclusive = exclusive();
     let bench = Bench::new();
     bench.write("reach.toml", PLAN);
     let ended = bench.assize(&["run", "reach.toml"]).expect(0);
@@ -40,7 +40,7 @@ fn a_fault_out_of_reach_is_left_out_and_told_everywhere() {
     assert!(before.contains("--set testbed=simulated"), "the way out: {before}");
     assert!(after.contains("VALID, WITHOUT 1 OF 2 FAULTS"), "{after}");
 
-    let results = read_json(&bench.path("runs/latest/results.json"));
+    let results = bench.results();
     assert_eq!((&results["verdict"], &results["exit_code"]), (&"valid".into(), &0.into()));
     assert_eq!((&results["left_out"][0]["id"], &results["left_out"][0]["kind"]), (&1.into(), &"clock".into()));
     assert_eq!(results["faults"].as_array().map(Vec::len), Some(1));
@@ -54,7 +54,7 @@ fn a_fault_out_of_reach_is_left_out_and_told_everywhere() {
 
 #[test]
 fn strict_refuses_before_anything_is_started() {
-    let _alone = alone();
+    let _exclusive = exclusive();
     let bench = Bench::new();
     bench.write("reach.toml", PLAN);
     for more in [&["--quiet"][..], &["--until-invalid"]] {
@@ -67,7 +67,7 @@ fn strict_refuses_before_anything_is_started() {
 /// A testbed knows cuts, losses and delays. A kind of another name that makes them needs them all
 /// the same.
 #[test]
-fn what_a_fault_does_to_links_must_be_in_reach() {
+fn what_a_fault_does_to_links_must_be_supported() {
     let bench = Bench::new();
     let fault = "kind = \"clock\"\ntarget = \"leader\"";
     bench.write("reach.toml", &PLAN.replace(fault, "kind = \"flaky\"\ntarget = \"leader\""));
@@ -82,7 +82,7 @@ fn auto_falls_back_to_loopback_where_mounting_is_forbidden() {
     if !testkit::available("auto_falls_back_to_loopback_where_mounting_is_forbidden", &["unshare", "ip", "nft"], true) {
         return;
     }
-    let _alone = alone();
+    let _exclusive = exclusive();
     let bench = Bench::new();
     bench.write("reach.toml", PLAN);
     let inner = bench.command(&["run", "reach.toml"]);
@@ -90,9 +90,9 @@ fn auto_falls_back_to_loopback_where_mounting_is_forbidden() {
     let mut command = Command::new("unshare");
     command.args(["--user", "--map-root-user"]).arg(inner.get_program()).args(inner.get_args());
     command.current_dir(bench.path("")).envs(inner.get_envs().filter_map(|(key, value)| Some((key, value?))));
-    let ended = Ended::of(command.output().expect("unshare runs")).expect(0);
+    let ended = CommandOutput::of(command.output().expect("unshare runs")).expect(0);
     assert!(ended.out.contains("on loopback instead of network namespaces"), "{}", ended.out);
-    assert_eq!(read_json(&bench.path("runs/latest/results.json"))["testbed"], "loopback");
+    assert_eq!(bench.results()["testbed"], "loopback");
     let id = std::fs::read_link(bench.path("runs/latest")).expect("the run");
     let namespaces = std::fs::read_dir("/run/netns").into_iter().flatten().flatten();
     let left: Vec<_> =
@@ -109,6 +109,6 @@ fn an_old_etcd_is_refused_with_its_version() {
     std::fs::set_permissions(bench.path("old/etcd"), PermissionsExt::from_mode(0o755)).expect("executable");
     let mut command = bench.command(&["run", "etcd", "--set", "testbed=loopback"]);
     let path = format!("{}:{}", bench.path("old").display(), std::env::var("PATH").unwrap_or_default());
-    let refused = Ended::of(command.env("PATH", path).output().expect("it runs")).expect(69);
+    let refused = CommandOutput::of(command.env("PATH", path).output().expect("it runs")).expect(69);
     assert!(refused.err.contains("etcd 3.4 or newer") && refused.err.contains("version 3.3.25"), "{}", refused.err);
 }

@@ -1,5 +1,5 @@
-//! `assize sim SPECIMEN --exhaustive`: every state of a small cluster, and the shortest story that
-//! breaks a promise.
+//! `assize sim --exhaustive`: model-checks one small cluster of a reference protocol, and prints
+//! the shortest counterexample if there is one.
 
 use std::time::Instant;
 
@@ -10,59 +10,44 @@ use history::Request;
 use proto::{Parameters, Target};
 
 use crate::arguments::{ExhaustiveOptions, NetworkKind, SimOptions};
-use crate::exit::Exit;
+use crate::exit::{CliResult, Exit, usage};
 
-/// Searches, and tells what was found.
-pub fn command(options: &SimOptions) -> Exit {
-    match cluster(options) {
-        Ok(cluster) => run(&cluster, options),
-        Err(message) => {
-            eprintln!("error: {message}");
-            Exit::Usage
-        }
-    }
-}
-
-fn run(cluster: &Cluster, options: &SimOptions) -> Exit {
+/// Searches all states and prints the verdict.
+pub fn command(options: &SimOptions) -> CliResult {
+    let cluster = &cluster(options)?;
     let began = Instant::now();
     let report = search(cluster, &limits(options));
     if options.json {
         println!("{}", json(&report));
     } else {
-        println!("{} · {}", figures(&report), show_duration(began.elapsed()));
+        println!("{} · {}", statistics(&report), show_duration(began.elapsed()));
         cluster.unchecked().iter().for_each(|name| println!("  not checked: {name} (it cannot be copied along)"));
-        tell(&report);
+        print_verdict(&report);
     }
-    match report.stopped {
+    Ok(match report.stopped {
         None => Exit::Success,
         Some(Stopped::Broken) => Exit::Invalid,
         Some(_) => Exit::Unknown,
-    }
+    })
 }
 
-fn cluster(options: &SimOptions) -> Result<Cluster, String> {
-    let name = options.specimen.as_deref().unwrap_or("raft-kv");
-    let info = crate::sim::known(name).ok_or_else(|| format!("there is no specimen `{name}`"))?;
-    let mut parameters = Parameters::new();
-    for text in &options.set {
-        let (name, value) = text.split_once('=').ok_or_else(|| format!("expected `name=value`, not `{text}`"))?;
-        parameters.insert(name.trim().into(), value.trim().into());
-    }
+fn cluster(options: &SimOptions) -> CliResult<Cluster> {
+    let info = super::find(options.protocol.as_deref().unwrap_or(super::DEFAULT_PROTOCOL))?;
+    let mut parameters: Parameters = options.set.iter().cloned().collect();
     parameters.extend(options.bug.iter().map(|bug| ("bug".to_string(), bug.clone())));
-    info.cluster(&parameters, scope(options))
+    info.cluster(&parameters, scope(options)).map_err(usage)
 }
 
 fn scope(options: &SimOptions) -> Scope {
     let servers = options.nodes.first().copied().unwrap_or(2);
     let ExhaustiveOptions { operations, clients, terms, crashes, timeouts, abandons, in_flight, .. } =
         options.exhaustive;
-    let mut asks = vec![Vec::new(); clients.clamp(1, operations.max(1))];
+    let mut operations_by_client = vec![Vec::new(); clients.clamp(1, operations.max(1))];
     for operation in 0..operations {
-        // Writes and reads in turn, each of another server, so that a read can miss what a write
-        // left elsewhere.
+        // Writes and reads alternate and go to different servers, so that a read can miss a write.
         let request = if operation % 2 == 0 { Request::write(0, operation as u64 + 1) } else { Request::read(0) };
-        let place = operation % asks.len();
-        asks[place].push((request, Target::Only(NodeId((operation % servers.max(1)) as u16))));
+        let place = operation % operations_by_client.len();
+        operations_by_client[place].push((request, Target::Only(NodeId((operation % servers.max(1)) as u16))));
     }
     let network = match options.exhaustive.network {
         NetworkKind::Unordered => Network::Unordered,
@@ -80,20 +65,19 @@ fn scope(options: &SimOptions) -> Scope {
         epoch: terms,
         disk: if late { Disk::Later } else { Disk::Immediate },
         invocations: if options.exhaustive.at_once { Invocations::AtOnce } else { Invocations::AnyTime },
-        ..Scope::new(servers, asks)
+        ..Scope::new(servers, operations_by_client)
     }
 }
 
 fn limits(options: &SimOptions) -> Limits {
     let ExhaustiveOptions { depth, states, depth_first, .. } = options.exhaustive;
-    let threads = options.threads.unwrap_or_else(|| std::thread::available_parallelism().map_or(1, usize::from));
     let order = if depth_first { Order::Depth } else { Order::Breadth };
-    Limits { order, threads, depth, states, ..Limits::default() }
+    Limits { order, threads: options.threads(), depth, states, ..Limits::default() }
 }
 
-fn figures(report: &Report) -> String {
+fn statistics(report: &Report) -> String {
     format!(
-        "{} states ({} generated), {} steps deep · {} bytes each · two with one fingerprint: 1 in {:.0e}",
+        "{} states ({} generated), {} steps deep · {} bytes each · chance of a hash collision: 1 in {:.0e}",
         show_count(report.unique),
         show_count(report.generated),
         report.depth,
@@ -102,7 +86,7 @@ fn figures(report: &Report) -> String {
     )
 }
 
-fn tell(report: &Report) {
+fn print_verdict(report: &Report) {
     report.missed.iter().for_each(|name| println!("  never: {name}"));
     match (&report.counterexample, report.stopped) {
         (Some(found), _) => {
@@ -111,12 +95,12 @@ fn tell(report: &Report) {
         }
         (None, None) => println!("VALID · every state within this scope was seen"),
         (None, Some(Stopped::Depth)) => {
-            println!("UNKNOWN · nothing is broken up to here; there are states beyond `--depth`")
+            println!("UNKNOWN · no violation so far; there are states beyond `--depth`")
         }
         (None, Some(Stopped::States)) => {
-            println!("UNKNOWN · nothing is broken up to here; there are more states than `--states`")
+            println!("UNKNOWN · no violation so far; there are more states than `--states`")
         }
-        (None, Some(_)) => println!("UNKNOWN · nothing is broken up to here; memory is used up"),
+        (None, Some(_)) => println!("UNKNOWN · no violation so far; memory is used up"),
     }
 }
 

@@ -1,4 +1,5 @@
-//! A short green run, and everything that can be done with its folder afterwards.
+//! Runs one short valid plan, and tests its run folder and the subcommands that read it: `check`,
+//! `export` and `report`.
 
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
@@ -6,7 +7,7 @@ use std::sync::LazyLock;
 
 use serde_json::Value;
 
-use crate::bench::{Bench, Ended, alone, read_json, read_lines};
+use crate::bench::{Bench, CommandOutput, exclusive, read_json, read_lines};
 
 /// Three nodes, a few seconds, two faults of the schedule's and one drawn from the seed. No latency
 /// objective: the machine that runs the tests may be busy.
@@ -55,20 +56,20 @@ error_share = "60%"
 "#;
 
 /// One run that the tests of this file share. They change nothing in it that another reads.
-struct Green {
+struct SharedRun {
     bench: Bench,
     events: Vec<Value>,
     folder: PathBuf,
 }
 
-static GREEN: LazyLock<Green> = LazyLock::new(|| {
-    let _alone = alone();
+static SHARED: LazyLock<SharedRun> = LazyLock::new(|| {
+    let _exclusive = exclusive();
     let bench = Bench::named("green");
     bench.write("green.toml", PLAN);
     let events = bench.assize(&["run", "green.toml", "--json"]).expect(0).json();
     let run = events[0]["run"].as_str().expect("the first event names the run").to_string();
     let folder = bench.path("runs").join(run);
-    Green { bench, events, folder }
+    SharedRun { bench, events, folder }
 });
 
 fn results(folder: &Path) -> Value {
@@ -77,10 +78,10 @@ fn results(folder: &Path) -> Value {
 
 #[test]
 fn the_verdict_is_valid_and_the_run_is_the_latest() {
-    let found = results(&GREEN.folder);
+    let found = results(&SHARED.folder);
     assert_eq!((&found["verdict"], &found["exit_code"], &found["seed"]), (&"valid".into(), &0.into(), &7.into()));
-    let latest = GREEN.bench.path("runs/latest").canonicalize().expect("the link");
-    assert_eq!(latest, GREEN.folder.canonicalize().expect("the folder"));
+    let latest = SHARED.bench.path("runs/latest").canonicalize().expect("the link");
+    assert_eq!(latest, SHARED.folder.canonicalize().expect("the folder"));
 }
 
 #[test]
@@ -88,19 +89,19 @@ fn the_run_folder_holds_everything() {
     let files = ["plan.toml", "run.json", "faults.jsonl", "results.json", "report.html", "junit.xml", "events.jsonl"];
     let logs = ["nodes/n1/log", "nodes/n2/log", "nodes/n3/log"];
     for file in files.into_iter().chain(logs) {
-        assert!(GREEN.folder.join(file).is_file(), "{file} is missing");
+        assert!(SHARED.folder.join(file).is_file(), "{file} is missing");
     }
-    assert!(GREEN.folder.join("history").read_dir().expect("the records").count() > 0);
-    assert!(!GREEN.folder.join("owner").exists(), "the run is over");
-    let html = std::fs::read_to_string(GREEN.folder.join("report.html")).expect("the report");
+    assert!(SHARED.folder.join("history").read_dir().expect("the records").count() > 0);
+    assert!(!SHARED.folder.join("owner").exists(), "the run is over");
+    let html = std::fs::read_to_string(SHARED.folder.join("report.html")).expect("the report");
     assert!(html.starts_with("<!") && html.contains("valid") && html.trim_end().ends_with("</html>"));
-    let junit = std::fs::read_to_string(GREEN.folder.join("junit.xml")).expect("JUnit");
+    let junit = std::fs::read_to_string(SHARED.folder.join("junit.xml")).expect("JUnit");
     assert!(junit.starts_with("<?xml") && junit.contains("<testcase") && !junit.contains("<failure"), "{junit}");
 }
 
 #[test]
 fn results_have_every_documented_figure() {
-    let found = results(&GREEN.folder);
+    let found = results(&SHARED.folder);
     let above = |pointer: &str, least: f64| {
         let value = found.pointer(pointer).unwrap_or_else(|| panic!("{pointer} is missing"));
         assert!(value.as_f64().is_some_and(|value| value >= least), "{pointer} is {value}");
@@ -128,7 +129,7 @@ fn results_have_every_documented_figure() {
 
 #[test]
 fn every_fault_has_evidence_and_a_recovery() {
-    let found = results(&GREEN.folder);
+    let found = results(&SHARED.folder);
     let faults = found["faults"].as_array().expect("faults");
     assert!(faults.len() >= 2, "{faults:#?}");
     assert!(faults.iter().any(|fault| fault["kind"] == "kill" && fault["target"] == "leader"));
@@ -137,7 +138,7 @@ fn every_fault_has_evidence_and_a_recovery() {
         assert!(fault["evidence"].as_array().is_some_and(|evidence| !evidence.is_empty()), "{fault}");
         assert!(fault["recovery"]["state"].is_string(), "{fault}");
     }
-    assert_eq!(read_lines(&GREEN.folder.join("faults.jsonl")).len(), faults.len());
+    assert_eq!(read_lines(&SHARED.folder.join("faults.jsonl")).len(), faults.len());
 }
 
 #[test]
@@ -155,40 +156,40 @@ fn the_event_stream_is_complete_and_kept() {
         "stopped",
         "finished",
     ];
-    for event in &GREEN.events {
+    for event in &SHARED.events {
         assert!(known.iter().any(|kind| event["event"] == *kind), "{event}");
     }
-    let count = |kind: &str| GREEN.events.iter().filter(|event| event["event"] == kind).count();
+    let count = |kind: &str| SHARED.events.iter().filter(|event| event["event"] == kind).count();
     assert_eq!((count("started"), count("ready"), count("finished")), (1, 1, 1));
     assert!(count("tick") >= 10 && count("leader") >= 2);
     assert_eq!(count("fault-began"), count("fault-ended"));
-    let phases: Vec<&str> = GREEN.events.iter().filter_map(|event| event["phase"].as_str()).collect();
+    let phases: Vec<&str> = SHARED.events.iter().filter_map(|event| event["phase"].as_str()).collect();
     let order = ["warm-up", "load", "settle", "final reads", "check"];
     let places: Vec<usize> = order.iter().map(|phase| phases.iter().position(|p| p == phase).expect(phase)).collect();
     assert!(places.is_sorted(), "{phases:?}");
-    assert_eq!(read_lines(&GREEN.folder.join("events.jsonl")), GREEN.events);
+    assert_eq!(read_lines(&SHARED.folder.join("events.jsonl")), SHARED.events);
 }
 
 #[test]
 fn check_says_the_same_and_so_does_every_export() {
-    let folder = GREEN.folder.display().to_string();
-    let own = &GREEN.bench.assize(&["check", "--json", &folder]).expect(0).json()[0];
-    let counted = results(&GREEN.folder)["checks"][0]["operations"].as_u64();
+    let folder = SHARED.folder.display().to_string();
+    let own = &SHARED.bench.assize(&["check", "--json", &folder]).expect(0).json()[0];
+    let counted = results(&SHARED.folder)["checks"][0]["operations"].as_u64();
     assert_eq!((own["verdict"].as_str(), own["operations"].as_u64()), (Some("valid"), counted));
     for format in ["jsonl", "edn"] {
-        let text = GREEN.bench.assize(&["export", &folder, "--format", format]).expect(0).out;
+        let text = SHARED.bench.assize(&["export", &folder, "--format", format]).expect(0).out;
         let file = format!("history.{format}");
-        GREEN.bench.write(&file, &text);
-        let read = &GREEN.bench.assize(&["check", "--json", &file]).expect(0).json()[0];
+        SHARED.bench.write(&file, &text);
+        let read = &SHARED.bench.assize(&["check", "--json", &file]).expect(0).json()[0];
         assert_eq!((&read["verdict"], &read["operations"]), (&own["verdict"], &own["operations"]), "{format}");
     }
 }
 
 #[test]
 fn other_tools_get_every_operation_and_every_second() {
-    let folder = GREEN.folder.display().to_string();
-    let exported = |format: &str| GREEN.bench.assize(&["export", &folder, "--format", format]).expect(0).out;
-    let (results, operations) = (results(&GREEN.folder), exported("jsonl").lines().count());
+    let folder = SHARED.folder.display().to_string();
+    let exported = |format: &str| SHARED.bench.assize(&["export", &folder, "--format", format]).expect(0).out;
+    let (results, operations) = (results(&SHARED.folder), exported("jsonl").lines().count());
     assert_eq!(exported("csv").lines().count(), operations + 1);
     let log = exported("hlog");
     let seconds = log.lines().filter(|line| line.starts_with(|first: char| first.is_ascii_digit())).count();
@@ -208,7 +209,10 @@ fn what_has_no_times_has_no_latencies() {
     );
     for format in ["csv", "hlog"] {
         let told = bench.assize(&["export", "a.edn", "--format", format]).expect(65).err;
-        assert_eq!(told, "error: a.edn: it does not say when operations were asked; `--format jsonl` needs no times\n");
+        assert_eq!(
+            told,
+            "error: a.edn: it does not say when operations were invoked; `--format jsonl` needs no times\n"
+        );
     }
     let told = bench.assize(&["export", "a.edn", "--format", "openmetrics"]).expect(66).err;
     assert!(told.contains("is not a run folder"), "{told}");
@@ -218,7 +222,7 @@ fn what_has_no_times_has_no_latencies() {
 fn report_writes_the_same_results_again() {
     let copy = Bench::new();
     let folder = copy.path("copy");
-    copy_folder(&GREEN.folder, &folder);
+    copy_folder(&SHARED.folder, &folder);
     let before = results(&folder);
     for file in ["results.json", "report.html", "junit.xml"] {
         std::fs::remove_file(folder.join(file)).expect("it was there");
@@ -236,9 +240,9 @@ fn report_writes_the_same_results_again() {
 
 #[test]
 fn the_effective_plan_runs_again_with_the_same_schedule() {
-    let first = Schedule::of(&GREEN.folder);
-    let plan = GREEN.folder.join("plan.toml").display().to_string();
-    let _alone = alone();
+    let first = Schedule::of(&SHARED.folder);
+    let plan = SHARED.folder.join("plan.toml").display().to_string();
+    let _exclusive = exclusive();
     let again = Bench::new();
     let told = again.assize(&["run", &plan, "--quiet"]).expect(0).out;
     assert_eq!(told, "valid seed 7\n");
@@ -298,7 +302,7 @@ impl Schedule {
 
 #[test]
 fn quiet_says_one_line_and_times_counts_verdicts() {
-    let _alone = alone();
+    let _exclusive = exclusive();
     let bench = Bench::new();
     bench.write("green.toml", PLAN);
     let short = ["--set", "phases.load=1500ms", "--set", "faults={}", "--seed", "3"];
@@ -314,7 +318,7 @@ fn quiet_says_one_line_and_times_counts_verdicts() {
 
 #[test]
 fn runs_of_one_plan_and_seed_in_one_second_do_not_meet() {
-    let _alone = alone();
+    let _exclusive = exclusive();
     let bench = Bench::new();
     bench.write("green.toml", PLAN);
     let start = |runs: &str| {
@@ -323,14 +327,14 @@ fn runs_of_one_plan_and_seed_in_one_second_do_not_meet() {
         bench.command(&arguments).stdout(Stdio::piped()).spawn().expect("the binary runs")
     };
     for child in ["here", "there"].map(start) {
-        let ended = Ended::of(child.wait_with_output().expect("our child")).expect(0);
+        let ended = CommandOutput::of(child.wait_with_output().expect("our child")).expect(0);
         assert_eq!(ended.out, "valid seed 7\n");
     }
 }
 
 #[test]
 fn a_run_whose_output_nobody_reads_comes_to_its_end() {
-    let _alone = alone();
+    let _exclusive = exclusive();
     let bench = Bench::new();
     bench.write("green.toml", PLAN);
     for view in [&[][..], &["--json"], &["--quiet"]] {

@@ -1,5 +1,5 @@
-//! Every workload, asked of a store that serves them all: in the simulated world, under a kill and
-//! a partition of the leader.
+//! Runs every workload against the Raft store in the simulator, with a kill and a partition of the
+//! leader, and checks each history again from its export.
 
 use crate::bench::Bench;
 
@@ -25,15 +25,15 @@ target = "leader"
 "#;
 
 #[test]
-fn every_workload_is_asked_judged_and_judged_again() {
+fn every_workload_runs_and_is_checked_again_from_its_export() {
     let bench = Bench::new();
     bench.write("plan.toml", PLAN);
     for workload in workload::WORKLOADS.iter().filter(|workload| workload.stands_alone()) {
         let kind = format!("workload.kind={}", workload.name);
         bench.assize(&["run", "plan.toml", "--quiet", "--runs", "runs", "--set", &kind]).expect(0);
         let line = &bench.assize(&["check", "--json", "runs/latest"]).expect(0).json()[0];
-        let judge = check::Workload::find(workload.judged_as()).expect("every workload has a judge");
-        assert_eq!((&line["workload"], &line["verdict"]), (&judge.name.into(), &"valid".into()));
+        let checker = check::Workload::find(workload.judged_as()).expect("every workload has a judge");
+        assert_eq!((&line["workload"], &line["verdict"]), (&checker.name.into(), &"valid".into()));
         assert!(line["operations"].as_u64() > Some(1_000), "{line}");
         let exported = bench.assize(&["export", "runs/latest", "--format", "edn"]).expect(0);
         bench.write("again.edn", &exported.out);
@@ -45,7 +45,7 @@ fn every_workload_is_asked_judged_and_judged_again() {
 }
 
 #[test]
-fn a_trace_is_asked_at_its_own_times_and_judged_without_its_file() {
+fn a_trace_is_replayed_at_its_own_times_and_checked_without_its_file() {
     let bench = Bench::new();
     bench.write(
         "trace.csv",

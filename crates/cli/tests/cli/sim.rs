@@ -1,4 +1,4 @@
-//! `assize sim`: what a hunt says and leaves behind.
+//! Tests the seed search of `assize sim`: its output, the files that it saves, and `--replay`.
 
 use std::io::{BufRead, BufReader, Read};
 use std::process::Stdio;
@@ -9,14 +9,14 @@ use rustix::process::{Pid, Signal, kill_process};
 use crate::bench::Bench;
 
 #[test]
-fn a_find_leaves_a_page_a_diagram_and_a_case_that_fails_again() {
+fn a_counterexample_leaves_a_page_a_diagram_and_a_case_that_fails_again() {
     let bench = Bench::new();
-    let found = bench.assize(&["sim", "paxos", "--bug", "own-value-first", "--runs", "500"]).expect(1);
+    let found = bench.assize(&["sim", "paxos", "--bug", "own-value-first", "--times", "500"]).expect(1);
     assert!(found.out.contains("INVALID"), "{}", found.out);
     let folder = bench.path("runs/sim-paxos-register-own-value-first-1");
     let read = |name: &str| std::fs::read_to_string(folder.join(name)).expect(name);
     let page = read("report.html");
-    for heading in ["INVALID", "Space and time", "Story", "What it took", "Rare paths", "Coverage"] {
+    for heading in ["INVALID", "Space and time", "Trace", "Statistics", "Rare paths", "Coverage"] {
         assert!(page.contains(heading), "{heading}");
     }
     assert!(read("case.svg").starts_with("<svg"));
@@ -24,23 +24,23 @@ fn a_find_leaves_a_page_a_diagram_and_a_case_that_fails_again() {
     assert!(again.out.contains("INVALID"), "{}", again.out);
 }
 
-/// The case says what clients asked, so that it can be repeated by itself.
+/// The case names its workload, so that it can be replayed by itself.
 #[test]
-fn a_bug_that_only_a_queue_shows_is_hunted_with_queues() {
+fn a_bug_that_only_a_queue_shows_is_searched_with_queues() {
     let bench = Bench::new();
     let found =
-        bench.assize(&["sim", "raft", "--bug", "lost-element", "--runs", "500", "--save", "find.json"]).expect(1);
+        bench.assize(&["sim", "raft", "--bug", "lost-element", "--times", "500", "--save", "find.json"]).expect(1);
     assert!(found.out.contains("INVALID · total-queue: ") && found.out.contains("never came out"), "{}", found.out);
     let again = bench.assize(&["sim", "--replay", "find.json"]).expect(1);
     assert!(again.out.contains("INVALID · total-queue: "), "{}", again.out);
-    let quiet = bench.assize(&["sim", "raft", "--workload", "fenced-mutex", "--runs", "3", "--whole"]).expect(0);
+    let quiet = bench.assize(&["sim", "raft", "--workload", "fenced-mutex", "--times", "3", "--whole"]).expect(0);
     assert!(quiet.out.contains("VALID"), "{}", quiet.out);
 }
 
 #[test]
-fn silence_is_told_with_what_it_does_not_vouch_for() {
+fn a_valid_search_names_the_paths_that_it_did_not_reach() {
     let bench = Bench::new();
-    let quiet = bench.assize(&["sim", "raft", "--runs", "3", "--whole"]).expect(0);
+    let quiet = bench.assize(&["sim", "raft", "--times", "3", "--whole"]).expect(0);
     assert!(quiet.out.contains("VALID") && quiet.out.contains("  never: "), "{}", quiet.out);
     let page = std::fs::read_to_string(bench.path("runs/sim-raft-kv-1/report.html")).expect("a page");
     assert!(page.contains("nothing was found") && page.contains("never: "));
@@ -55,19 +55,18 @@ fn nobody_waits_for_the_end_of_a_long_run() {
     assert!(began.elapsed() < Duration::from_secs(60), "it took {:?}", began.elapsed());
 }
 
-/// A bug among servers is told without the clients: they would be most of the story.
+/// The trace of a bug among servers leaves out the clients, which would be most of it.
 #[test]
-fn what_servers_do_among_themselves_is_told_in_few_steps() {
+fn a_bug_among_servers_shrinks_to_few_steps() {
     let bench = Bench::new();
-    let found = bench.assize(&["sim", "gossip", "--bug", "incarnation-restarts", "--runs", "500"]).expect(1);
-    assert!(found.out.contains(" steps of ") && found.out.contains("told and drawn in"), "{}", found.out);
+    let found = bench.assize(&["sim", "gossip", "--bug", "incarnation-restarts", "--times", "500"]).expect(1);
+    assert!(found.out.contains(" steps of ") && found.out.contains("report and diagram in"), "{}", found.out);
     assert!(found.out.lines().count() < 60, "{}", found.out);
 }
 
-/// What was found is told and kept before it is shrunk, so that whoever does not wait for the
-/// shortest story has the long one.
+/// The counterexample is printed and saved before it is shrunk, so an interrupt loses nothing.
 #[test]
-fn ctrl_c_while_shrinking_tells_and_keeps_what_was_found() {
+fn ctrl_c_while_shrinking_prints_and_saves_the_counterexample() {
     let bench = Bench::new();
     let mut command = bench.command(&["sim", "raft", "--bug", "stale-read", "--save", "find.json"]);
     let mut child = command.stdout(Stdio::piped()).spawn().expect("the binary runs");

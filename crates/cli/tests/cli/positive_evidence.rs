@@ -1,10 +1,11 @@
-//! `valid` needs positive evidence: every workload against a store that breaks halfway, and the
-//! rules on probes, final reads, steps and leaders one by one. All runs are in virtual time.
+//! Tests that a run is `valid` only with positive evidence that the system works. Every workload
+//! runs against a store that breaks halfway; then the rules on recovery probes, final reads,
+//! scenario steps and leaders are tested one by one. All runs are in virtual time.
 
 use serde_json::Value;
 use workload::{WORKLOADS, Workload};
 
-use crate::bench::{Bench, Ended, read_json, read_lines};
+use crate::bench::{Bench, CommandOutput, read_lines, with_settings};
 
 const FLAWS: [&str; 5] = ["dies", "read-only", "forgets", "null", "garbage"];
 
@@ -56,15 +57,14 @@ fn plan(bench: &Bench, workload: &Workload, flaw: &str) -> String {
     format!("{COMMON}{kind}{rest}")
 }
 
-fn run(bench: &Bench, plan: &str, settings: &[&str]) -> (Ended, Value) {
+fn run(bench: &Bench, plan: &str, settings: &[&str]) -> (CommandOutput, Value) {
     bench.write("plan.toml", plan);
-    let settings = settings.iter().flat_map(|setting| ["--set", setting]);
-    let ended = bench.assize(&["run", "plan.toml", "--quiet"].into_iter().chain(settings).collect::<Vec<_>>());
+    let ended = bench.assize(&with_settings(&["run", "plan.toml", "--quiet"], settings));
     assert!(ended.code <= 2, "{plan}\n{}{}", ended.out, ended.err);
-    (ended, read_json(&bench.path("runs/latest/results.json")))
+    (ended, bench.results())
 }
 
-fn run_stub(bench: &Bench, workload: &str, flaw: &str, settings: &[&str]) -> (Ended, Value) {
+fn run_stub(bench: &Bench, workload: &str, flaw: &str, settings: &[&str]) -> (CommandOutput, Value) {
     run(bench, &plan(bench, workload::find(workload).expect("a workload"), flaw), settings)
 }
 
@@ -198,7 +198,7 @@ ThreadingHTTPServer((ip, int(port)), Handler).serve_forever()
 "#;
 
 /// Runs one scenario of these steps against the server.
-fn run_steps(bench: &Bench, steps: &[&str], settings: &[&str]) -> (Ended, Value) {
+fn run_steps(bench: &Bench, steps: &[&str], settings: &[&str]) -> (CommandOutput, Value) {
     bench.write("server.py", SERVER);
     let steps: String = steps.iter().map(|step| format!("[[workload.scenario.step]]\n{step}\n")).collect();
     let plan = format!(

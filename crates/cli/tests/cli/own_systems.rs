@@ -1,5 +1,5 @@
-//! One's own system: the stores of `examples/`, started by commands of the plan, and one that runs
-//! already.
+//! Tests systems that the user describes in a plan: the stores of `examples/`, started by commands,
+//! and a store that is already running.
 
 use std::net::TcpListener;
 use std::process::{Child, Command, Stdio};
@@ -7,20 +7,10 @@ use std::time::{Duration, Instant};
 
 use serde_json::Value;
 
-use crate::bench::{Bench, alone, read_json, root};
+use crate::bench::{Bench, exclusive, root};
 
-/// Runs a plan of `examples` from the root of the repository, as its head says.
 fn store(plan: &str, seed: u64) -> (i32, Value) {
-    run_for("5s", plan, seed)
-}
-
-fn run_for(load: &str, plan: &str, seed: u64) -> (i32, Value) {
-    let (bench, load) = (Bench::new(), format!("phases.load={load}"));
-    let (runs, seed) = (bench.path("runs").display().to_string(), seed.to_string());
-    let arguments = ["run", plan, "--seed", &seed, "--quiet", "--runs", &runs, "--set", &load];
-    let status = bench.command(&arguments).current_dir(root()).output().expect("it runs").status;
-    let results = read_json(&bench.path("runs/latest/results.json"));
-    (status.code().expect("an exit code"), results)
+    Bench::new().run_example(plan, seed, &["phases.load=5s"])
 }
 
 #[test]
@@ -28,8 +18,8 @@ fn the_wrong_store_is_invalid_and_the_witness_says_why() {
     if !testkit::available("the_wrong_store_is_invalid_and_the_witness_says_why", &["python3"], false) {
         return;
     }
-    let _alone = alone();
-    let found = (1..=3).map(|seed| store("examples/store/wrong.toml", seed)).find(|(code, _)| *code == 1);
+    let _exclusive = exclusive();
+    let found = (1..=3).map(|seed| store("store/wrong", seed)).find(|(code, _)| *code == 1);
     let (_, results) = found.expect("invalid for one of three seeds");
     assert_eq!(results["verdict"], "invalid");
     assert!(results["anomalies"][0]["story"].as_array().is_some_and(|story| story.len() >= 2));
@@ -40,8 +30,8 @@ fn the_right_store_is_valid() {
     if !testkit::available("the_right_store_is_valid", &["python3"], false) {
         return;
     }
-    let _alone = alone();
-    let (code, results) = store("examples/store/right.toml", 1);
+    let _exclusive = exclusive();
+    let (code, results) = store("store/right", 1);
     assert_eq!((code, &results["verdict"]), (0, &"valid".into()), "{}", results["reasons"]);
     assert_eq!(results["faults"][0]["proven"], true, "{}", results["faults"]);
 }
@@ -52,10 +42,10 @@ fn transactions_on_sqlite_are_right_and_statements_alone_are_not() {
     if !testkit::available("transactions_on_sqlite_are_right_and_statements_alone_are_not", &["python3"], false) {
         return;
     }
-    let _alone = alone();
-    let (code, results) = store("examples/sqlite/right.toml", 1);
+    let _exclusive = exclusive();
+    let (code, results) = store("sqlite/right", 1);
     assert_eq!((code, &results["verdict"]), (0, &"valid".into()), "{}", results["reasons"]);
-    let found = (1..=5).map(|seed| store("examples/sqlite/wrong.toml", seed)).any(|(code, _)| code == 1);
+    let found = (1..=5).map(|seed| store("sqlite/wrong", seed)).any(|(code, _)| code == 1);
     assert!(found, "invalid for one of five seeds");
 }
 
@@ -65,12 +55,13 @@ fn a_broker_that_forgets_loses_values_and_gives_held_locks_away() {
     if !testkit::available("a_broker_that_forgets_loses_values_and_gives_held_locks_away", &["python3"], false) {
         return;
     }
-    let _alone = alone();
+    let _exclusive = exclusive();
+    let run = |plan: &str, seed| Bench::new().run_example(plan, seed, &["phases.load=3s"]);
     for object in ["queue", "lock"] {
-        let (code, results) = run_for("3s", &format!("examples/broker/{object}.toml"), 1);
+        let (code, results) = run(&format!("broker/{object}"), 1);
         assert_eq!((code, &results["verdict"]), (0, &"valid".into()), "{}", results["reasons"]);
-        let wrong = format!("examples/broker/{object}-wrong.toml");
-        let found = (1..=3).map(|seed| run_for("3s", &wrong, seed)).any(|(code, _)| code == 1);
+        let wrong = format!("broker/{object}-wrong");
+        let found = (1..=3).map(|seed| run(&wrong, seed)).any(|(code, _)| code == 1);
         assert!(found, "{object}: invalid for one of three seeds");
     }
 }
@@ -111,13 +102,13 @@ fn a_system_that_runs_already_is_attached_to_and_left_running() {
     if !testkit::available("a_system_that_runs_already_is_attached_to_and_left_running", &["python3"], false) {
         return;
     }
-    let _alone = alone();
+    let _exclusive = exclusive();
     let bench = Bench::new();
     let mut store = Store::start(&bench);
     bench.write("attached.toml", &ATTACHED.replace("ADDRESS", &store.address));
     for _ in 0..2 {
         bench.assize(&["run", "attached.toml", "--quiet"]).expect(0);
-        let results = read_json(&bench.path("runs/latest/results.json"));
+        let results = bench.results();
         assert_eq!((&results["verdict"], &results["testbed"]), (&"valid".into(), &"attached".into()));
         assert!(results["operations"]["ok"].as_u64() > Some(200), "{}", results["operations"]);
         assert!(results["notes"].to_string().contains("no process or network faults"), "{}", results["notes"]);

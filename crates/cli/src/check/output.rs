@@ -1,5 +1,5 @@
-//! What is told of one history: lines for people, a line of JSON for tools, pictures of the
-//! witnesses.
+//! Prints the verdict on one history, as text or as a line of JSON, and draws its witnesses (the
+//! operations that show an anomaly) as SVG files.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -15,27 +15,27 @@ use serde::Serialize;
 use crate::exit::Exit;
 
 /// A verdict on a file.
-pub struct Judged {
+pub struct FileVerdict {
     path: PathBuf,
-    /// What it was taken for; empty if nothing was judged.
+    /// The workload; empty if nothing was checked.
     workload: &'static str,
-    /// How the file was understood, where it could be understood otherwise.
+    /// How the file was interpreted, if it is ambiguous.
     remark: Option<String>,
     report: Report,
     seconds: f64,
-    /// How many mistakes were let pass, and the first of them.
+    /// How many malformed events were skipped, and the first of them.
     skipped: Option<(usize, String)>,
     /// The operations of the witnesses, by their place in the history.
-    steps: BTreeMap<u32, Step>,
+    steps: BTreeMap<u32, WitnessStep>,
     /// The certificate that was written or read.
-    proven: Option<Proven>,
+    certificate: Option<CertificateSummary>,
     /// The tool whose levels keep the order of sessions, if the history is of one.
     levels_with_sessions: Option<&'static str>,
 }
 
-/// A certificate, for people and for tools.
+/// Describes a certificate in the output.
 #[derive(Clone, Debug, Serialize)]
-pub struct Proven {
+pub struct CertificateSummary {
     /// Where it is.
     pub file: String,
     /// `order`, `witness`, `anomalies` or `none`.
@@ -43,29 +43,22 @@ pub struct Proven {
     /// What it holds.
     #[serde(skip)]
     pub what: String,
-    /// Whether it was read and checked again, rather than written.
+    /// Whether it was read and verified, rather than written.
     pub again: bool,
 }
 
-impl Proven {
-    /// The same, checked again.
-    pub fn again(self) -> Proven {
-        Proven { again: true, ..self }
-    }
-}
-
-/// How to tell it.
+/// How to print a verdict.
 #[derive(Clone, Debug, Default)]
-pub struct Telling {
+pub struct OutputOptions {
     /// As a line of JSON.
     pub json: bool,
     /// Draw the witnesses into this folder.
     pub draw: Option<PathBuf>,
 }
 
-/// An operation of a witness, in the words of the history.
+/// An operation of a witness, with the names and values of the history.
 #[derive(Clone, Debug, Serialize)]
-struct Step {
+struct WitnessStep {
     /// Its place among all operations, in order of invocation.
     operation: u32,
     process: u32,
@@ -76,7 +69,7 @@ struct Step {
     argument: serde_json::Value,
     result: serde_json::Value,
     outcome: &'static str,
-    /// `null` where the history tells no times.
+    /// `null` if the history has no timestamps.
     invoked_ns: Option<u64>,
     /// `null` too if it never completed.
     completed_ns: Option<u64>,
@@ -90,7 +83,7 @@ struct Step {
 
 /// One line of `--json`.
 #[derive(Serialize)]
-struct Line<'a> {
+struct VerdictJson<'a> {
     file: String,
     #[serde(skip_serializing_if = "str::is_empty")]
     workload: &'a str,
@@ -100,85 +93,95 @@ struct Line<'a> {
     reason: Option<&'a str>,
     operations: usize,
     seconds: f64,
-    /// Malformed events that `--lenient` let pass.
+    /// Malformed events that `--lenient` skipped.
     #[serde(skip_serializing_if = "Option::is_none")]
     skipped: Option<usize>,
-    /// How the file was understood, where it could be understood otherwise.
+    /// How the file was interpreted, if it is ambiguous.
     #[serde(skip_serializing_if = "Option::is_none")]
     remark: Option<&'a str>,
     /// The first reason of an `invalid` verdict; `null` otherwise.
-    witness: Option<Witness<'a>>,
-    /// All of them that are told, the first too.
-    anomalies: Vec<Witness<'a>>,
+    witness: Option<WitnessJson<'a>>,
+    /// All reported anomalies, including the first.
+    anomalies: Vec<WitnessJson<'a>>,
     #[serde(flatten)]
-    isolation: Option<Isolation<'a>>,
+    isolation: Option<IsolationJson<'a>>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    certificate: Option<&'a Proven>,
+    certificate: Option<&'a CertificateSummary>,
 }
 
 /// Of transactions: every level and every anomaly.
 #[derive(Serialize)]
-struct Isolation<'a> {
+struct IsolationJson<'a> {
     levels: BTreeMap<&'a str, &'a str>,
     strongest: &'a [&'static str],
     weakest_violated: &'a [&'static str],
-    found: Vec<Found<'a>>,
+    found: Vec<AnomalyJson<'a>>,
 }
 
 #[derive(Serialize)]
-struct Found<'a> {
+struct AnomalyJson<'a> {
     name: &'a str,
     count: usize,
-    witness: Option<Witness<'a>>,
+    witness: Option<WitnessJson<'a>>,
 }
 
 #[derive(Serialize)]
-struct Witness<'a> {
+struct WitnessJson<'a> {
     anomaly: &'a str,
     story: &'a [String],
     /// Places of the operations in the history.
     operations: &'a [u32],
     /// The same operations.
-    steps: Vec<&'a Step>,
+    steps: Vec<&'a WitnessStep>,
 }
 
-impl Judged {
-    /// The verdict on a history of ours.
-    pub fn own(
+impl FileVerdict {
+    /// The verdict on a history in assize's own format.
+    pub fn new(
         path: &Path,
         workload: &'static str,
         report: Report,
         seconds: f64,
         skipped: Option<(usize, String)>,
-    ) -> Judged {
+    ) -> FileVerdict {
         let operations = report.anomalies.iter().flat_map(|found| found.indices.iter().zip(&found.operations));
-        let steps = operations.map(|(&place, operation)| (place, Step::of_operation(place, operation))).collect();
+        let steps =
+            operations.map(|(&place, operation)| (place, WitnessStep::from_operation(place, operation))).collect();
         let path = path.to_path_buf();
         let levels_with_sessions = None;
-        Judged { path, workload, remark: None, report, seconds, skipped, steps, proven: None, levels_with_sessions }
-            .or_nothing()
+        FileVerdict {
+            path,
+            workload,
+            remark: None,
+            report,
+            seconds,
+            skipped,
+            steps,
+            certificate: None,
+            levels_with_sessions,
+        }
+        .unknown_if_empty()
     }
 
-    /// Nothing that was there said anything: what is left of a history when all of it was skipped
-    /// proves no promise.
-    fn or_nothing(mut self) -> Judged {
+    /// A history without operations proves nothing. That happens when all events were skipped.
+    fn unknown_if_empty(mut self) -> FileVerdict {
         if self.report.operations == 0 && self.report.verdict == Verdict::Valid {
-            self.report.verdict = Verdict::unknown("there are no operations to judge");
+            self.report.verdict = Verdict::unknown("there are no operations to check");
         }
         self
     }
 
-    /// The same, and how the file was understood.
-    pub fn noting(self, remark: Option<String>) -> Judged {
-        Judged { remark: remark.map(|remark| excerpt(&remark).into_owned()), ..self }
+    /// Adds a remark on how the file was interpreted.
+    pub fn with_remark(self, remark: Option<String>) -> FileVerdict {
+        FileVerdict { remark: remark.map(|remark| excerpt(&remark).into_owned()), ..self }
     }
 
-    /// The same, with a certificate.
-    pub fn proven(self, proven: Proven) -> Judged {
-        Judged { proven: Some(proven), ..self }
+    /// Adds the certificate that was written or verified.
+    pub fn with_certificate(self, certificate: CertificateSummary) -> FileVerdict {
+        FileVerdict { certificate: Some(certificate), ..self }
     }
 
-    /// What was found.
+    /// The checker's report.
     pub fn report(&self) -> &Report {
         &self.report
     }
@@ -192,33 +195,35 @@ impl Judged {
         report: Report,
         seconds: f64,
         skipped: Option<(usize, String)>,
-    ) -> Judged {
+    ) -> FileVerdict {
         let found = report.isolation.iter().flat_map(|isolation| &isolation.found).filter_map(|it| it.witness.as_ref());
         let places: Vec<u32> = report.anomalies.iter().chain(found).flat_map(|it| it.indices.iter().copied()).collect();
         let mut steps = BTreeMap::new();
         if let (false, Ok(operations)) = (places.is_empty(), import.events.operations()) {
             let known = places.into_iter().filter(|&place| (place as usize) < operations.len());
             let known: BTreeMap<u32, Paired<'_>> = known.map(|place| (place, operations.get(place as usize))).collect();
-            steps.extend(known.iter().map(|(place, pair)| (*place, Step::of_event(*place, pair, &import.events))));
+            steps.extend(
+                known.iter().map(|(place, pair)| (*place, WitnessStep::from_event(*place, pair, &import.events))),
+            );
             add_lines(import, &known, &mut steps);
         }
         let levels_with_sessions = import.events.levels_with_sessions;
-        Judged { steps, levels_with_sessions, ..Judged::own(path, workload, report, seconds, skipped) }
+        FileVerdict { steps, levels_with_sessions, ..FileVerdict::new(path, workload, report, seconds, skipped) }
     }
 
-    /// What a limit left undecided, before it was known what was to be decided.
-    pub fn not(path: &Path, reason: String) -> Judged {
-        Judged::own(path, "", Report::new("", Verdict::unknown(reason), 0), 0.0, None)
+    /// The verdict `unknown` for a file whose check a limit prevented or cut off.
+    pub fn unchecked(path: &Path, reason: String) -> FileVerdict {
+        FileVerdict::new(path, "", Report::new("", Verdict::unknown(reason), 0), 0.0, None)
     }
 
-    /// Prints and draws it, and says how to exit.
-    pub fn tell(&self, telling: &Telling) -> Exit {
-        if telling.json {
+    /// Prints and draws the verdict, and returns its exit code.
+    pub fn print(&self, output: &OutputOptions) -> Exit {
+        if output.json {
             println!("{}", serde_json::to_string(&self.line()).expect("plain data serialises"));
         } else {
-            self.print();
+            self.print_text();
         }
-        let drawn = telling.draw.as_ref().map_or(Ok(()), |folder| self.draw(folder, !telling.json));
+        let drawn = output.draw.as_ref().map_or(Ok(()), |folder| self.draw(folder, !output.json));
         match drawn {
             Ok(()) if self.report.verdict.is_bug() => Exit::Bug,
             Ok(()) => crate::exit_of(self.report.verdict.exit_code()),
@@ -229,7 +234,7 @@ impl Judged {
         }
     }
 
-    fn print(&self) {
+    fn print_text(&self) {
         if self.report.model.is_empty() {
             println!("{}: {}", self.path.display(), self.report.verdict);
             return;
@@ -258,7 +263,7 @@ impl Judged {
         if hidden > 0 {
             println!("  and {hidden} more");
         }
-        if let Some(Proven { file, what, again, .. }) = &self.proven {
+        if let Some(CertificateSummary { file, what, again, .. }) = &self.certificate {
             println!("  {} {file}: {what}", if *again { "checked again by the certificate" } else { "certificate" });
         }
     }
@@ -266,15 +271,15 @@ impl Judged {
     /// Where the operations of a witness stand in the file: `T0 in lines 1 and 3, T1 in line 2`.
     fn lines(&self, anomaly: &Anomaly) -> Option<String> {
         const SHOWN: usize = 12;
-        let steps: Vec<&Step> = anomaly.indices.iter().filter_map(|place| self.steps.get(place)).collect();
+        let steps: Vec<&WitnessStep> = anomaly.indices.iter().filter_map(|place| self.steps.get(place)).collect();
         if steps.is_empty() || steps.iter().any(|step| step.lines.is_empty()) {
             return None;
         }
-        let mut told: Vec<String> = steps.iter().take(SHOWN).map(|step| step.place(anomaly.kind)).collect();
+        let mut places: Vec<String> = steps.iter().take(SHOWN).map(|step| step.place(anomaly.kind)).collect();
         if steps.len() > SHOWN {
-            told.push(format!("and {} more", steps.len() - SHOWN));
+            places.push(format!("and {} more", steps.len() - SHOWN));
         }
-        Some(told.join(", "))
+        Some(places.join(", "))
     }
 
     fn print_isolation(&self) {
@@ -292,26 +297,26 @@ impl Judged {
         }
     }
 
-    /// A file for each witness that is told, named after the history.
-    fn draw(&self, folder: &Path, tell: bool) -> std::io::Result<()> {
+    /// Writes an SVG file for each reported witness, named after the history.
+    fn draw(&self, folder: &Path, print_paths: bool) -> std::io::Result<()> {
         let name = self.path.to_string_lossy().replace(['/', '\\', ' '], "-");
         for (number, anomaly) in self.report.anomalies.iter().enumerate() {
             std::fs::create_dir_all(folder).map_err(|error| trouble::at(folder, error))?;
             let path = folder.join(format!("{}-{}.svg", name.trim_start_matches(['.', '-']), number + 1));
             std::fs::write(&path, picture::standalone(&anomaly.svg())).map_err(|error| trouble::at(&path, error))?;
-            if tell {
+            if print_paths {
                 println!("  drawn: {}", path.display());
             }
         }
         Ok(())
     }
 
-    fn line(&self) -> Line<'_> {
+    fn line(&self) -> VerdictJson<'_> {
         let reason = match &self.report.verdict {
             Verdict::Unknown { reason } => Some(reason.as_str()),
             _ => None,
         };
-        Line {
+        VerdictJson {
             file: self.path.display().to_string(),
             workload: self.workload,
             model: self.report.model,
@@ -324,18 +329,18 @@ impl Judged {
             witness: self.report.anomalies.first().map(|anomaly| self.witness(anomaly)),
             anomalies: self.report.anomalies.iter().map(|anomaly| self.witness(anomaly)).collect(),
             isolation: self.isolation(),
-            certificate: self.proven.as_ref(),
+            certificate: self.certificate.as_ref(),
         }
     }
 
-    fn isolation(&self) -> Option<Isolation<'_>> {
+    fn isolation(&self) -> Option<IsolationJson<'_>> {
         let isolation = self.report.isolation.as_ref()?;
-        let found = isolation.found.iter().map(|found| Found {
+        let found = isolation.found.iter().map(|found| AnomalyJson {
             name: &found.name,
             count: found.count,
             witness: found.witness.as_ref().map(|anomaly| self.witness(anomaly)),
         });
-        Some(Isolation {
+        Some(IsolationJson {
             levels: isolation.levels.iter().map(|(name, verdict)| (*name, verdict.name())).collect(),
             strongest: &isolation.strongest,
             weakest_violated: &isolation.weakest_violated,
@@ -343,8 +348,8 @@ impl Judged {
         })
     }
 
-    fn witness<'a>(&'a self, anomaly: &'a Anomaly) -> Witness<'a> {
-        Witness {
+    fn witness<'a>(&'a self, anomaly: &'a Anomaly) -> WitnessJson<'a> {
+        WitnessJson {
             anomaly: &anomaly.title,
             story: &anomaly.story,
             operations: &anomaly.indices,
@@ -353,15 +358,15 @@ impl Judged {
     }
 }
 
-impl Step {
-    fn of_operation(place: u32, operation: &Operation) -> Step {
+impl WitnessStep {
+    fn from_operation(place: u32, operation: &Operation) -> WitnessStep {
         let value = |value: u64| if value == NIL { serde_json::Value::Null } else { value.into() };
         let (request, outcome) = (&operation.request, operation.completion.outcome);
         let argument = match request.function {
             history::Function::Cas => serde_json::Value::Array(vec![value(request.expected), value(request.argument)]),
             _ => value(request.argument),
         };
-        Step {
+        WitnessStep {
             operation: place,
             process: operation.process.0,
             function: request.function.name().to_string(),
@@ -376,11 +381,11 @@ impl Step {
         }
     }
 
-    fn of_event(place: u32, pair: &Paired<'_>, events: &Events) -> Step {
+    fn from_event(place: u32, pair: &Paired<'_>, events: &Events) -> WitnessStep {
         let completed = pair.complete.filter(|_| pair.outcome != Outcome::Info);
         let name = pair.invoke.process().map(|process| excerpt(&events.process_name(process)).into_owned());
         let (mut argument, mut result) = (JsonBudget::new(), JsonBudget::new());
-        Step {
+        WitnessStep {
             operation: place,
             process: pair.process,
             function: pair.function().to_string(),
@@ -397,7 +402,8 @@ impl Step {
         }
     }
 
-    /// `T0 in lines 1 and 3`, as a transaction is called in stories; `write in lines 1 and 3`.
+    /// `T0 in lines 1 and 3` for a transaction, as explanations name it; else `write in lines 1 and
+    /// 3`.
     fn place(&self, kind: AnomalyKind) -> String {
         let what = if kind == AnomalyKind::Isolation { format!("T{}", self.operation) } else { self.function.clone() };
         match self.lines[..] {
@@ -409,7 +415,7 @@ impl Step {
 }
 
 /// Looks up where the operations stand in their file.
-fn add_lines(import: &Import, operations: &BTreeMap<u32, Paired<'_>>, steps: &mut BTreeMap<u32, Step>) {
+fn add_lines(import: &Import, operations: &BTreeMap<u32, Paired<'_>>, steps: &mut BTreeMap<u32, WitnessStep>) {
     let events = |pair: &Paired<'_>| -> Vec<usize> {
         [Some(pair.invoke), pair.complete].into_iter().flatten().map(|event| event.at()).collect()
     };

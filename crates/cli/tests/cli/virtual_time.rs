@@ -1,8 +1,9 @@
-//! Unmodified programs in virtual time: the same run again and again, and hunts over seeds.
+//! Tests unmodified programs in virtual time: a seed repeats a run exactly, and a seed search ends
+//! with a small run that fails.
 
 use std::path::Path;
 
-use crate::bench::{Bench, Ended, alone, read_json, root};
+use crate::bench::{Bench, CommandOutput, exclusive, read_json, root};
 
 /// Ten seconds of a cluster that loses its leader, from any folder and in any environment. What
 /// clients and faults did.
@@ -19,7 +20,7 @@ fn digest(bench: &Bench, system: &str, runs: &str, environment: &[(&str, &str)])
     let arguments = ["run", &plan, "--seed", "3", "--quiet", "--runs", "runs"];
     let mut command = bench.command(&arguments);
     command.current_dir(bench.path(runs)).envs(environment.iter().copied());
-    let ended = Ended::of(command.output().expect("it runs"));
+    let ended = CommandOutput::of(command.output().expect("it runs"));
     assert_eq!(ended.code, 0, "{}{}", ended.out, ended.err);
     let latest = bench.path(runs).join("runs/latest");
     let results = read_json(&latest.join("results.json"));
@@ -29,7 +30,7 @@ fn digest(bench: &Bench, system: &str, runs: &str, environment: &[(&str, &str)])
 }
 
 fn repeats(system: &str) {
-    let _alone = alone();
+    let _exclusive = exclusive();
     let bench = Bench::new();
     let first = digest(&bench, system, "here", &[]);
     let other = [("GREETING", "hello"), ("HOME", "/nowhere"), ("TZ", "Asia/Tokyo")];
@@ -49,24 +50,23 @@ fn etcd_repeats_in_virtual_time() {
 }
 
 #[test]
-fn a_hunt_ends_with_a_small_run_that_repeats() {
-    if !testkit::available("a_hunt_ends_with_a_small_run_that_repeats", &["python3"], false) {
+fn a_seed_search_ends_with_a_small_run_that_repeats() {
+    if !testkit::available("a_seed_search_ends_with_a_small_run_that_repeats", &["python3"], false) {
         return;
     }
-    let _alone = alone();
+    let _exclusive = exclusive();
     let bench = Bench::new();
-    let runs = bench.path("runs").display().to_string();
-    let arguments =
-        ["run", "examples/store/wrong.toml", "--set", "testbed=virtual", "--until-invalid", "--runs", &runs];
-    let hunt = Ended::of(bench.command(&arguments).current_dir(root()).output().expect("it runs"));
-    assert_eq!(hunt.code, 1, "{}{}", hunt.out, hunt.err);
-    assert!(hunt.out.contains("still fails") && hunt.out.contains("did the same in every detail"), "{}", hunt.out);
+    let arguments = ["run", "examples/store/wrong.toml", "--set", "testbed=virtual", "--until-invalid"];
+    let search = bench.assize_in_root(&arguments).expect(1);
+    assert!(
+        search.out.contains("still fails") && search.out.contains("did the same in every detail"),
+        "{}",
+        search.out
+    );
     let command =
-        hunt.out.lines().find(|line| line.contains("repeat it exactly")).expect("the command that repeats it");
+        search.out.lines().find(|line| line.contains("repeat it exactly")).expect("the command that repeats it");
     let plan = command.split_whitespace().find(|word| word.ends_with("plan.toml")).expect("its plan");
-    let again =
-        bench.command(&["run", plan, "--quiet", "--runs", &runs]).current_dir(root()).output().expect("it runs");
-    assert_eq!(again.status.code(), Some(1));
+    bench.assize_in_root(&["run", plan, "--quiet"]).expect(1);
     let digest = |run: &Path| std::fs::read_to_string(run.join("digest")).expect("it has a digest");
     let found = root().join(plan);
     assert_eq!(digest(found.parent().expect("a folder")), digest(&bench.path("runs/latest")));
