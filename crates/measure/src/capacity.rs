@@ -1,10 +1,10 @@
-//! How much a system can take: which rate to try next, and what the rates that were tried say
-//! together.
+//! The search for the highest rate that a system sustains: picks the next rate to try, and
+//! summarizes the runs so far.
 //!
-//! The search doubles the rate until one fails, halves the bracket (in ratio) until it is at most
-//! [`WIDTH`] wide, and tries both of its sides again, twice. Machines have neighbours, so one run
-//! may fail by bad luck, or pass by good: a rate that once passed and once failed is a side no
-//! more. That widens the bracket, and rates around it narrow it again.
+//! The search doubles the rate until a run fails, bisects the bracket (by ratio) until it is at
+//! most [`WIDTH`] wide, and repeats both of its ends twice. Noise can make one run pass or fail, so
+//! a rate that has both passed and failed is no longer used as an end. That widens the bracket, and
+//! further rates narrow it again.
 //!
 //! The result is a bracket, not a number: the limit moves from run to run, by more than the digits
 //! of any mean suggest.
@@ -14,28 +14,28 @@ use std::collections::BTreeMap;
 /// The lowest rate that failed is at most this much above the highest that passed.
 pub const WIDTH: f64 = 0.1;
 
-/// A gap between two rates that is not divided further: their runs differ by luck alone.
-const LEAST_GAP: f64 = 1.04;
+/// Rates closer than this ratio are not bisected: their runs differ only by noise.
+const MIN_GAP: f64 = 1.04;
 
 /// How often a side of the final bracket must have come out the same. With two, the limit is
 /// outside the bracket in 6 searches of 100 where it moves by 1.5 % from run to run; with three, in 2.
 const REPEATS: u32 = 3;
 
-/// How often a rate is tried of which nobody can say whether it passed.
-const PATIENCE: u32 = 3;
+/// How often a rate is tried while its runs are undecided.
+const MAX_UNDECIDED_RUNS: u32 = 3;
 
-/// An end to searches that chance leads round in circles: two or three times as many runs as one
-/// needs.
-const MOST_ATTEMPTS: usize = 40;
+/// Ends a search that noise keeps from converging. A search usually needs a third to a half of
+/// this.
+const MAX_ATTEMPTS: usize = 40;
 
-/// What came of one rate.
+/// The outcome of a run at one rate.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum RateOutcome {
     /// Every objective was met, and the verdict is `valid`.
     Passed,
-    /// Something was not, namely this.
+    /// This objective or check failed.
     Failed(String),
-    /// Nobody can say, for this reason: the load generator was late, or the checker gave up.
+    /// Undecided, for this reason: the load generator was late, or the checker gave up.
     Undecided(String),
 }
 
@@ -46,7 +46,7 @@ pub struct RateAttempt {
     pub rate: f64,
     /// Whether the system could take it.
     pub outcome: RateOutcome,
-    /// Whether the system broke its promise, not only an objective.
+    /// Whether a consistency check failed, and not only an objective.
     pub invalid: bool,
     /// `ok` per second.
     pub achieved: f64,
@@ -55,8 +55,8 @@ pub struct RateAttempt {
     pub p99_us: Option<f64>,
 }
 
-/// A search for the highest rate that a system can take. Knows no clock and runs nothing: it is
-/// told what came of each rate.
+/// A search for the highest rate that a system sustains. It runs nothing itself: the caller records
+/// the outcome of each rate.
 #[derive(Clone, Debug)]
 pub struct CapacitySearch {
     start: f64,
@@ -72,7 +72,7 @@ pub struct Capacity {
     pub failed: Option<f64>,
     /// What failed there.
     pub failed_by: Option<String>,
-    /// The rate at which the search had to end, because nobody could say what came of it, and why.
+    /// The rate at which the search ended because its runs stayed undecided, and the reason.
     pub undecided: Option<(f64, String)>,
     /// The most `ok` per second that any run achieved.
     pub saturated: f64,
@@ -80,35 +80,35 @@ pub struct Capacity {
     pub knee: Option<f64>,
 }
 
-/// How often a rate came out how.
+/// How many runs at one rate had each outcome.
 #[derive(Clone, Copy, Debug, Default)]
-struct Tally {
+struct RateTally {
     passed: u32,
     failed: u32,
     undecided: u32,
 }
 
-/// The rates that a search goes by, in order.
+/// The rates that bound the search, in order.
 struct Bracket {
-    passed: Option<(f64, Tally)>,
-    failed: Option<(f64, Tally)>,
-    /// Rates in between that came out both ways.
+    passed: Option<(f64, RateTally)>,
+    failed: Option<(f64, RateTally)>,
+    /// Rates in between that have both passed and failed.
     mixed: Vec<f64>,
 }
 
 impl CapacitySearch {
-    /// Begins at this rate, which must be more than nothing.
+    /// Starts a search at this rate, which must be positive.
     pub fn new(start: f64) -> CapacitySearch {
         assert!(start.is_finite() && start > 0.0, "a search cannot begin at a rate of {start}");
         CapacitySearch { start, attempts: Vec::new() }
     }
 
-    /// Learns what came of a rate.
-    pub fn tell(&mut self, attempt: RateAttempt) {
+    /// Records the outcome of a run.
+    pub fn record(&mut self, attempt: RateAttempt) {
         self.attempts.push(attempt);
     }
 
-    /// All that it was told, in order.
+    /// The recorded runs, in order.
     pub fn attempts(&self) -> &[RateAttempt] {
         &self.attempts
     }
@@ -119,7 +119,7 @@ impl CapacitySearch {
         let (Some((lowest, _)), Some((highest, _))) = (tallies.first(), tallies.last()) else {
             return Some(self.start);
         };
-        if self.attempts.len() >= MOST_ATTEMPTS || stuck(&tallies).is_some() {
+        if self.attempts.len() >= MAX_ATTEMPTS || stuck(&tallies).is_some() {
             return None;
         }
         if let Some((open, _)) = tallies.iter().find(|(_, tally)| tally.passed + tally.failed == 0) {
@@ -127,15 +127,15 @@ impl CapacitySearch {
         }
         let bracket = Bracket::of(&tallies);
         match (bracket.passed, bracket.failed) {
-            (_, None) => Some(neat(highest * 2.0)),
+            (_, None) => Some(round_to_three_digits(highest * 2.0)),
             // Overload is slow to recover from, and a system that fails at any rate should not take
             // long to say so.
-            (None, Some(_)) => Some(neat(lowest / 4.0)).filter(|rate| *rate >= 1.0),
+            (None, Some(_)) => Some(round_to_three_digits(lowest / 4.0)).filter(|rate| *rate >= 1.0),
             (Some(passed), Some(failed)) => bracket.divide(passed.0, failed.0).or_else(|| unsure(passed, failed)),
         }
     }
 
-    /// What is known by now.
+    /// The result so far.
     pub fn found(&self) -> Capacity {
         let tallies = self.tallies();
         let bracket = Bracket::of(&tallies);
@@ -150,13 +150,13 @@ impl CapacitySearch {
             passed: bracket.passed.map(|(rate, _)| rate),
             failed,
             failed_by: failed.and_then(reason_at),
-            undecided: stuck(&tallies).and_then(|rate| Some((rate, self.doubt_at(rate)?))),
+            undecided: stuck(&tallies).and_then(|rate| Some((rate, self.undecided_reason(rate)?))),
             saturated: self.attempts.iter().map(|attempt| attempt.achieved).fold(0.0, f64::max),
             knee: knee(&self.attempts),
         }
     }
 
-    fn doubt_at(&self, rate: f64) -> Option<String> {
+    fn undecided_reason(&self, rate: f64) -> Option<String> {
         self.attempts.iter().rev().filter(|attempt| attempt.rate == rate).find_map(|attempt| match &attempt.outcome {
             RateOutcome::Undecided(reason) => Some(reason.clone()),
             _ => None,
@@ -164,9 +164,9 @@ impl CapacitySearch {
     }
 
     /// Each rate once, in order.
-    fn tallies(&self) -> Vec<(f64, Tally)> {
+    fn tallies(&self) -> Vec<(f64, RateTally)> {
         // Rates are positive, so their bits have their order.
-        let mut tallies: BTreeMap<u64, Tally> = BTreeMap::new();
+        let mut tallies: BTreeMap<u64, RateTally> = BTreeMap::new();
         for attempt in &self.attempts {
             let tally = tallies.entry(attempt.rate.to_bits()).or_default();
             match attempt.outcome {
@@ -180,7 +180,7 @@ impl CapacitySearch {
 }
 
 impl Bracket {
-    fn of(tallies: &[(f64, Tally)]) -> Bracket {
+    fn of(tallies: &[(f64, RateTally)]) -> Bracket {
         let failed = tallies.iter().find(|(_, tally)| tally.failed > 0 && tally.passed == 0).copied();
         let below = |rate: f64| failed.is_none_or(|(failed, _)| rate < failed);
         let passed = tallies.iter().rev().find(|(rate, tally)| below(*rate) && tally.passed > 0 && tally.failed == 0);
@@ -195,20 +195,20 @@ impl Bracket {
             return None;
         }
         let rates: Vec<f64> = [passed].into_iter().chain(self.mixed.iter().copied()).chain([failed]).collect();
-        let gaps = rates.windows(2).map(|pair| (pair[1] / pair[0], neat((pair[0] * pair[1]).sqrt())));
+        let gaps = rates.windows(2).map(|pair| (pair[1] / pair[0], round_to_three_digits((pair[0] * pair[1]).sqrt())));
         let (gap, middle) = gaps.max_by(|a, b| a.0.total_cmp(&b.0))?;
-        (gap > LEAST_GAP && !rates.contains(&middle)).then_some(middle)
+        (gap > MIN_GAP && !rates.contains(&middle)).then_some(middle)
     }
 }
 
-impl Tally {
+impl RateTally {
     fn is_mixed(self) -> bool {
         self.passed > 0 && self.failed > 0
     }
 }
 
 /// A side of the bracket that has not been repeated.
-fn unsure(passed: (f64, Tally), failed: (f64, Tally)) -> Option<f64> {
+fn unsure(passed: (f64, RateTally), failed: (f64, RateTally)) -> Option<f64> {
     if failed.1.failed < REPEATS {
         return Some(failed.0);
     }
@@ -216,12 +216,12 @@ fn unsure(passed: (f64, Tally), failed: (f64, Tally)) -> Option<f64> {
 }
 
 /// The rate that has been undecided too often.
-fn stuck(tallies: &[(f64, Tally)]) -> Option<f64> {
-    tallies.iter().find(|(_, tally)| tally.undecided >= PATIENCE).map(|(rate, _)| *rate)
+fn stuck(tallies: &[(f64, RateTally)]) -> Option<f64> {
+    tallies.iter().find(|(_, tally)| tally.undecided >= MAX_UNDECIDED_RUNS).map(|(rate, _)| *rate)
 }
 
-/// Three digits: what people can read, and finer than any bracket.
-fn neat(rate: f64) -> f64 {
+/// Three significant digits are readable, and finer than any bracket.
+fn round_to_three_digits(rate: f64) -> f64 {
     let unit = 10f64.powi(rate.log10().floor() as i32 - 2);
     // Dividing by a whole number gives the nearest fraction; multiplying by 0.01 does not.
     if unit < 1.0 { (rate / unit).round() / (1.0 / unit).round() } else { (rate / unit).round() * unit }
@@ -284,7 +284,7 @@ mod tests {
         fn search(&mut self, start: f64) -> CapacitySearch {
             let mut search = CapacitySearch::new(start);
             while let Some(rate) = search.next_rate() {
-                search.tell(self.run(rate));
+                search.record(self.run(rate));
             }
             search
         }
@@ -335,7 +335,7 @@ mod tests {
         let mut search = MadeUp::of(750.0).search(100.0);
         search.attempts.truncate(7);
         // The upper side now passes: it is none, and what lies above is open again.
-        search.tell(RateAttempt { outcome: RateOutcome::Passed, ..MadeUp::of(750.0).run(800.0) });
+        search.record(RateAttempt { outcome: RateOutcome::Passed, ..MadeUp::of(750.0).run(800.0) });
         let found = search.found();
         assert_eq!((found.passed, found.failed), (Some(734.0), None));
         assert_eq!(search.next_rate(), Some(1600.0));
@@ -347,7 +347,7 @@ mod tests {
         while let Some(rate) = search.next_rate() {
             let attempt = MadeUp::of(1e9).run(rate);
             let late = RateOutcome::Undecided("late".into());
-            search.tell(if rate > 500.0 { RateAttempt { outcome: late, ..attempt } } else { attempt });
+            search.record(if rate > 500.0 { RateAttempt { outcome: late, ..attempt } } else { attempt });
         }
         assert_eq!(rates(&search), [100.0, 200.0, 400.0, 800.0, 800.0, 800.0]);
         let found = search.found();

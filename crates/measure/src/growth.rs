@@ -1,8 +1,9 @@
-//! What changes over a long run: what nodes take of their machine, and how well they serve.
+//! Finds leaks and slow-downs in a long run: trends in the resource usage of nodes, and in latency
+//! and throughput.
 //!
-//! Each node is judged by the longest time that it ran without a restart: a new process starts with
-//! nothing. Of the service, the time from a fault to the recovery from it is left out, and nothing
-//! is said when the load itself changes.
+//! For each node, only its longest time without a restart counts, because a new process starts
+//! afresh. For latency and throughput, the time from each fault to its recovery is left out, and
+//! there is no result if the offered load changes.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -11,11 +12,14 @@ use serde::{Deserialize, Serialize};
 
 use crate::histogram::{Histogram, Latency};
 use crate::measurement::Measurement;
-use crate::recovery::{Loop, Recovered, Recovery};
+use crate::recovery::{LoopMode, Recovery, RecoveryOutcome};
 use crate::series::{Series, Span, Window};
 use crate::trend::{Point, Trend, median};
 
-/// How much one is of the unit that suits an amount, and how it is called: a million, and ` MB`.
+#[doc(hidden)]
+pub use crate::compat::growth::*;
+
+/// The unit that suits an amount, as its size and its suffix: a million and ` MB`.
 pub fn suitable_unit(unit: &str, amount: f64) -> (f64, &'static str) {
     let units: &[(f64, &str)] = match unit {
         "bytes" => &[(1e9, " GB"), (1e6, " MB"), (1e3, " kB"), (1.0, " B")],
@@ -37,10 +41,10 @@ pub fn three_digits(number: f64) -> String {
     format!("{number:.digits$}")
 }
 
-/// What a node took of its machine at one moment, all its processes together.
+/// The resource usage of a node at one instant, summed over its processes.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
-pub struct Footprint {
+pub struct ResourceSample {
     /// When, in nanoseconds of the run.
     pub at_ns: u64,
     /// Which node.
@@ -60,9 +64,9 @@ pub struct Footprint {
     pub cpu_ns: Option<u64>,
 }
 
-/// What may grow.
+/// A metric whose trend is tracked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Figure {
+pub enum GrowthMetric {
     /// Memory of a node, in bytes.
     Memory,
     /// Its open files.
@@ -75,41 +79,42 @@ pub enum Figure {
     Cpu,
     /// The median latency of all operations, in seconds.
     Latency,
-    /// The latency that a tenth of them did not exceed. A busy machine delays many answers and
-    /// hastens none, so a server that grows slower shows here first.
+    /// The 10th percentile of latency. A busy machine delays many responses and speeds up none, so
+    /// a server that grows slower shows here first.
     Fastest,
     /// Their 99th percentile.
     Tail,
-    /// `ok` operations per second, of a closed loop: an open one is as fast as it asks.
+    /// `ok` operations per second. Only for a closed loop, since an open loop fixes the rate.
     Rate,
 }
 
-impl Figure {
+impl GrowthMetric {
     /// Those of a node.
-    pub const OF_NODES: [Figure; 5] = [Figure::Memory, Figure::Files, Figure::Threads, Figure::Disk, Figure::Cpu];
+    pub const OF_NODES: [GrowthMetric; 5] =
+        [GrowthMetric::Memory, GrowthMetric::Files, GrowthMetric::Threads, GrowthMetric::Disk, GrowthMetric::Cpu];
 
     /// The name in reports.
     pub fn name(self) -> &'static str {
         match self {
-            Figure::Memory => "memory",
-            Figure::Files => "open files",
-            Figure::Threads => "threads",
-            Figure::Disk => "data on disk",
-            Figure::Cpu => "processors busy",
-            Figure::Latency => "p50 latency",
-            Figure::Fastest => "latency of the fastest tenth",
-            Figure::Tail => "p99 latency",
-            Figure::Rate => "rate",
+            GrowthMetric::Memory => "memory",
+            GrowthMetric::Files => "open files",
+            GrowthMetric::Threads => "threads",
+            GrowthMetric::Disk => "data on disk",
+            GrowthMetric::Cpu => "processors busy",
+            GrowthMetric::Latency => "p50 latency",
+            GrowthMetric::Fastest => "latency of the fastest tenth",
+            GrowthMetric::Tail => "p99 latency",
+            GrowthMetric::Rate => "rate",
         }
     }
 
     /// What is counted: `bytes`, `seconds`, or nothing but a number.
     pub fn unit(self) -> &'static str {
         match self {
-            Figure::Memory | Figure::Disk => "bytes",
-            Figure::Latency | Figure::Fastest | Figure::Tail => "seconds",
-            Figure::Files | Figure::Threads | Figure::Cpu => "",
-            Figure::Rate => "per second",
+            GrowthMetric::Memory | GrowthMetric::Disk => "bytes",
+            GrowthMetric::Latency | GrowthMetric::Fastest | GrowthMetric::Tail => "seconds",
+            GrowthMetric::Files | GrowthMetric::Threads | GrowthMetric::Cpu => "",
+            GrowthMetric::Rate => "per second",
         }
     }
 
@@ -120,43 +125,48 @@ impl Figure {
         format!("{}{name} a minute", three_digits(change / one))
     }
 
-    /// The least change over a whole run that is worth telling: a share of the level, and no less
-    /// than what any process does.
-    fn matters(self, level: f64) -> f64 {
+    /// The smallest change over a whole run that is reported: a share of the level, but no less
+    /// than what any process shows.
+    fn min_relevant_change(self, level: f64) -> f64 {
         let (share, least): (f64, f64) = match self {
-            Figure::Memory => (0.05, 4e6),
-            Figure::Files => (0.05, 8.0),
-            Figure::Threads => (0.05, 4.0),
-            Figure::Disk => (0.05, 16e6),
-            Figure::Cpu => (0.1, 0.05),
-            Figure::Latency | Figure::Fastest => (0.1, 20e-6),
-            Figure::Tail => (0.25, 1e-3),
-            Figure::Rate => (0.1, 1.0),
+            GrowthMetric::Memory => (0.05, 4e6),
+            GrowthMetric::Files => (0.05, 8.0),
+            GrowthMetric::Threads => (0.05, 4.0),
+            GrowthMetric::Disk => (0.05, 16e6),
+            GrowthMetric::Cpu => (0.1, 0.05),
+            GrowthMetric::Latency | GrowthMetric::Fastest => (0.1, 20e-6),
+            GrowthMetric::Tail => (0.25, 1e-3),
+            GrowthMetric::Rate => (0.1, 1.0),
         };
         least.max(level * share)
     }
 }
 
-/// One figure over a run.
+/// The trend of one metric.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Growth {
     /// Of which node; `None` for the service as its clients saw it.
     pub node: Option<String>,
-    /// What was looked at.
-    pub figure: Figure,
+    /// The metric.
+    pub figure: GrowthMetric,
     /// How it changes. Times are seconds of the run.
     pub trend: Trend,
 }
 
-impl Footprint {
-    /// One of its figures. [`Figure::Cpu`] needs two footprints, and the service has none.
-    pub fn get(&self, figure: Figure) -> Option<f64> {
+impl ResourceSample {
+    /// The value of a metric. `None` for [`GrowthMetric::Cpu`], which needs two samples, and for
+    /// latencies and the rate.
+    pub fn get(&self, figure: GrowthMetric) -> Option<f64> {
         let value = match figure {
-            Figure::Memory => self.memory,
-            Figure::Files => self.files,
-            Figure::Threads => self.threads,
-            Figure::Disk => self.disk,
-            Figure::Cpu | Figure::Latency | Figure::Fastest | Figure::Tail | Figure::Rate => None,
+            GrowthMetric::Memory => self.memory,
+            GrowthMetric::Files => self.files,
+            GrowthMetric::Threads => self.threads,
+            GrowthMetric::Disk => self.disk,
+            GrowthMetric::Cpu
+            | GrowthMetric::Latency
+            | GrowthMetric::Fastest
+            | GrowthMetric::Tail
+            | GrowthMetric::Rate => None,
         };
         value.map(|value| value as f64)
     }
@@ -166,13 +176,13 @@ impl Footprint {
     }
 }
 
-/// A figure of a node over time, from footprints of this node alone.
-pub fn points(footprints: &[&Footprint], figure: Figure) -> Vec<Point> {
-    if figure != Figure::Cpu {
-        let seen = footprints.iter().filter_map(|seen| Some(Point { at: seen.seconds(), value: seen.get(figure)? }));
+/// One metric over time, from the samples of a single node.
+pub fn points(samples: &[&ResourceSample], figure: GrowthMetric) -> Vec<Point> {
+    if figure != GrowthMetric::Cpu {
+        let seen = samples.iter().filter_map(|seen| Some(Point { at: seen.seconds(), value: seen.get(figure)? }));
         return seen.collect();
     }
-    let busy = footprints.windows(2).filter_map(|pair| {
+    let busy = samples.windows(2).filter_map(|pair| {
         let (spent, passed) =
             (pair[1].cpu_ns?.checked_sub(pair[0].cpu_ns?)?, pair[1].at_ns.checked_sub(pair[0].at_ns)?);
         (passed > 0).then(|| Point { at: pair[1].seconds(), value: spent as f64 / passed as f64 })
@@ -180,14 +190,13 @@ pub fn points(footprints: &[&Footprint], figure: Figure) -> Vec<Point> {
     busy.collect()
 }
 
-/// How the figures of each node change in the load phase. A node that was never seen in it has
-/// none.
-pub fn of_nodes(footprints: &[Footprint], load: Span) -> Vec<Growth> {
-    let mut lives: BTreeMap<(&str, u32), Vec<&Footprint>> = BTreeMap::new();
-    for seen in footprints.iter().filter(|seen| load.contains(base::Time(seen.at_ns))) {
+/// The trends of each node in the load phase. A node without samples in that phase has none.
+pub fn of_nodes(samples: &[ResourceSample], load: Span) -> Vec<Growth> {
+    let mut lives: BTreeMap<(&str, u32), Vec<&ResourceSample>> = BTreeMap::new();
+    for seen in samples.iter().filter(|seen| load.contains(base::Time(seen.at_ns))) {
         lives.entry((&seen.node, seen.start)).or_default().push(seen);
     }
-    let mut longest: BTreeMap<&str, Vec<&Footprint>> = BTreeMap::new();
+    let mut longest: BTreeMap<&str, Vec<&ResourceSample>> = BTreeMap::new();
     for ((node, _), life) in lives {
         let known = longest.entry(node).or_default();
         if life.len() >= known.len() {
@@ -195,13 +204,13 @@ pub fn of_nodes(footprints: &[Footprint], load: Span) -> Vec<Growth> {
         }
     }
     let growths = longest.into_iter().flat_map(|(node, life)| {
-        Figure::OF_NODES.into_iter().filter_map(move |figure| growth(Some(node), figure, &points(&life, figure)))
+        GrowthMetric::OF_NODES.into_iter().filter_map(move |figure| growth(Some(node), figure, &points(&life, figure)))
     });
     growths.collect()
 }
 
-/// A window with one more figure.
-struct Moment {
+/// A window with its 10th percentile of latency.
+struct ServiceWindow {
     window: Window,
     /// The latency that a tenth did not exceed.
     fastest: Option<Latency>,
@@ -209,47 +218,47 @@ struct Moment {
 
 /// How latency, and in a closed loop the rate, change over the load phase; nothing when the load
 /// itself changes.
-pub fn of_service(measurement: &Measurement, mode: Loop) -> Vec<Growth> {
+pub fn of_service(measurement: &Measurement, mode: LoopMode) -> Vec<Growth> {
     let series = &measurement.series;
     let length = window(series, measurement.achieved_rate);
-    let moment = |window, latencies: &Histogram| Moment { window, fastest: latencies.percentile(0.1) };
-    let mut moments = series.windows_with(length, moment);
+    let moment = |window, latencies: &Histogram| ServiceWindow { window, fastest: latencies.percentile(0.1) };
+    let mut windows = series.windows_with(length, moment);
     // The last may be shorter.
-    let whole = moments.first().map_or(length, |first| first.window.length);
-    moments.retain(|it| it.window.length >= whole && !is_disturbed(&it.window, series, &measurement.recoveries));
-    if mode == Loop::Open && !is_level(&moments) {
+    let whole = windows.first().map_or(length, |first| first.window.length);
+    windows.retain(|it| it.window.length >= whole && !is_disturbed(&it.window, series, &measurement.recoveries));
+    if mode == LoopMode::Open && !is_level(&windows) {
         return Vec::new();
     }
-    let course = |figure: Figure, value: &dyn Fn(&Moment) -> Option<f64>| {
+    let course = |figure: GrowthMetric, value: &dyn Fn(&ServiceWindow) -> Option<f64>| {
         let middle = |window: &Window| (series.span().start + window.start + window.length / 2).seconds();
-        let points = moments.iter().filter_map(|it| Some(Point { at: middle(&it.window), value: value(it)? }));
+        let points = windows.iter().filter_map(|it| Some(Point { at: middle(&it.window), value: value(it)? }));
         growth(None, figure, &points.collect::<Vec<_>>())
     };
     let seconds = |latency: Option<Latency>| latency.and_then(Latency::nanos).map(|nanos| nanos as f64 / 1e9);
     let courses = [
-        course(Figure::Latency, &|it| seconds(it.window.p50)),
-        course(Figure::Fastest, &|it| seconds(it.fastest)),
-        course(Figure::Tail, &|it| seconds(it.window.p99)),
-        course(Figure::Rate, &|it| (mode == Loop::Closed).then(|| it.window.goodput())),
+        course(GrowthMetric::Latency, &|it| seconds(it.window.p50)),
+        course(GrowthMetric::Fastest, &|it| seconds(it.fastest)),
+        course(GrowthMetric::Tail, &|it| seconds(it.window.p99)),
+        course(GrowthMetric::Rate, &|it| (mode == LoopMode::Closed).then(|| it.window.goodput())),
     ];
     courses.into_iter().flatten().collect()
 }
 
-fn growth(node: Option<&str>, figure: Figure, points: &[Point]) -> Option<Growth> {
+fn growth(node: Option<&str>, figure: GrowthMetric, points: &[Point]) -> Option<Growth> {
     if points.is_empty() {
         return None;
     }
-    let trend = Trend::new(points, |level| figure.matters(level));
+    let trend = Trend::new(points, |level| figure.min_relevant_change(level));
     Some(Growth { node: node.map(str::to_string), figure, trend })
 }
 
 /// A median of fewer operations than this is noise.
-const LEAST_OPERATIONS: f64 = 100.0;
+const MIN_OPERATIONS: f64 = 100.0;
 
 /// A second, or as long as enough operations take.
 fn window(series: &Series, rate: f64) -> Duration {
     let most = series.span().length().max(Duration::from_secs(1));
-    Duration::try_from_secs_f64(LEAST_OPERATIONS / rate).unwrap_or(most).clamp(Duration::from_secs(1), most)
+    Duration::try_from_secs_f64(MIN_OPERATIONS / rate).unwrap_or(most).clamp(Duration::from_secs(1), most)
 }
 
 /// Whether a fault began before the end of a window and had not been recovered from at its start.
@@ -257,19 +266,19 @@ fn is_disturbed(window: &Window, series: &Series, recoveries: &[Recovery]) -> bo
     let start = series.span().start + window.start;
     recoveries.iter().any(|recovery| {
         let good = match recovery.recovered {
-            Recovered::After(time) => recovery.end.max(recovery.start + time),
+            RecoveryOutcome::After(time) => recovery.end.max(recovery.start + time),
             _ => series.span().end,
         };
         recovery.start < start + window.length && start < good
     })
 }
 
-/// Whether about the same was asked all the time.
-fn is_level(moments: &[Moment]) -> bool {
-    let asked = || moments.iter().map(|it| it.window.asked as f64);
+/// Whether the offered load was about constant.
+fn is_level(windows: &[ServiceWindow]) -> bool {
+    let asked = || windows.iter().map(|it| it.window.asked as f64);
     let usual = median(asked());
     let odd = asked().filter(|asked| (asked - usual).abs() > usual * 0.3).count();
-    odd * 20 <= moments.len()
+    odd * 20 <= windows.len()
 }
 
 #[cfg(test)]
@@ -277,25 +286,25 @@ mod tests {
     use base::Time;
 
     use super::*;
-    use crate::trend::Course;
+    use crate::trend::TrendDirection;
 
     const LOAD: Span = Span { start: Time(2_000_000_000), end: Time(122_000_000_000) };
 
     /// A footprint a second, from the start of the node.
-    fn life(node: &str, start: u32, from: u64, until: u64, memory: impl Fn(f64) -> f64) -> Vec<Footprint> {
-        let seen = |at: u64| Footprint {
+    fn life(node: &str, start: u32, from: u64, until: u64, memory: impl Fn(f64) -> f64) -> Vec<ResourceSample> {
+        let seen = |at: u64| ResourceSample {
             at_ns: at * 1_000_000_000,
             node: node.into(),
             start,
             memory: Some(memory((at - from) as f64) as u64),
             cpu_ns: Some(at * 250_000_000),
-            ..Footprint::default()
+            ..ResourceSample::default()
         };
         (from..until).map(seen).collect()
     }
 
-    fn found(footprints: &[Footprint]) -> Vec<(String, Figure, Course)> {
-        let growths = of_nodes(footprints, LOAD).into_iter();
+    fn found(samples: &[ResourceSample]) -> Vec<(String, GrowthMetric, TrendDirection)> {
+        let growths = of_nodes(samples, LOAD).into_iter();
         growths.map(|found| (found.node.unwrap_or_default(), found.figure, found.trend.course)).collect()
     }
 
@@ -306,10 +315,10 @@ mod tests {
         assert_eq!(
             found(&both),
             [
-                ("n1".into(), Figure::Memory, Course::Steady),
-                ("n1".into(), Figure::Cpu, Course::Steady),
-                ("n2".into(), Figure::Memory, Course::Grows),
-                ("n2".into(), Figure::Cpu, Course::Steady),
+                ("n1".into(), GrowthMetric::Memory, TrendDirection::Steady),
+                ("n1".into(), GrowthMetric::Cpu, TrendDirection::Steady),
+                ("n2".into(), GrowthMetric::Memory, TrendDirection::Grows),
+                ("n2".into(), GrowthMetric::Cpu, TrendDirection::Steady),
             ]
         );
         let trend = of_nodes(&both, LOAD)[2].trend;
@@ -333,28 +342,28 @@ mod tests {
             }
         });
         let operations: Vec<history::Operation> = operations.collect();
-        Measurement::new(|| operations.iter().copied(), LOAD, &[], Loop::Open)
+        Measurement::new(|| operations.iter().copied(), LOAD, &[], LoopMode::Open)
     }
 
     #[test]
     fn a_service_that_grows_slower_is_found() {
-        let course = |measured: &Measurement| -> Vec<(Figure, Course)> {
+        let course = |measured: &Measurement| -> Vec<(GrowthMetric, TrendDirection)> {
             measured.growths.iter().map(|found| (found.figure, found.trend.course)).collect()
         };
-        let [latency, fastest] = [Figure::Latency, Figure::Fastest];
+        let [latency, fastest] = [GrowthMetric::Latency, GrowthMetric::Fastest];
         let slower = course(&service(|at| 0.020 * (1.0 + 0.2 * at / 120.0)));
-        assert_eq!(slower[..2], [(latency, Course::Grows), (fastest, Course::Grows)]);
+        assert_eq!(slower[..2], [(latency, TrendDirection::Grows), (fastest, TrendDirection::Grows)]);
         let even = course(&service(|_| 0.020));
-        assert_eq!(even[..2], [(latency, Course::Steady), (fastest, Course::Steady)]);
+        assert_eq!(even[..2], [(latency, TrendDirection::Steady), (fastest, TrendDirection::Steady)]);
     }
 
     #[test]
     fn a_restarted_node_starts_anew() {
-        let often: Vec<Footprint> = (0..6)
+        let often: Vec<ResourceSample> = (0..6)
             .flat_map(|i| life("n1", i + 1, u64::from(i) * 20, u64::from(i) * 20 + 20, |age| 1e6 * age))
             .collect();
-        assert_eq!(found(&often)[0], ("n1".into(), Figure::Memory, Course::TooShort));
+        assert_eq!(found(&often)[0], ("n1".into(), GrowthMetric::Memory, TrendDirection::TooShort));
         let once = [life("n1", 1, 0, 30, |age| 1e7 * age), life("n1", 2, 32, 122, |_| 80e6)].concat();
-        assert_eq!(found(&once)[0], ("n1".into(), Figure::Memory, Course::Steady));
+        assert_eq!(found(&once)[0], ("n1".into(), GrowthMetric::Memory, TrendDirection::Steady));
     }
 }

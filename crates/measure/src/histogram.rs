@@ -87,8 +87,8 @@ pub struct SpectrumPoint {
 const CUTS: u64 = 1024;
 const CUT_BITS: u32 = CUTS.ilog2();
 /// One hour in nanoseconds.
-pub(crate) const LONGEST: u64 = 3_600_000_000_000;
-const BUCKETS: usize = bucket(LONGEST) + 1;
+pub(crate) const MAX_NANOS: u64 = 3_600_000_000_000;
+const BUCKETS: usize = bucket(MAX_NANOS) + 1;
 
 impl Histogram {
     /// A histogram of nothing.
@@ -100,7 +100,7 @@ impl Histogram {
     /// Counts one operation that took this many nanoseconds.
     #[inline]
     pub fn record(&mut self, nanos: u64) {
-        let bucket = bucket(nanos.min(LONGEST));
+        let bucket = bucket(nanos.min(MAX_NANOS));
         self.counts[bucket] += 1;
         self.use_bucket(bucket);
         self.finite += 1;
@@ -259,7 +259,7 @@ impl fmt::Debug for Histogram {
 
 /// The bucket of a latency.
 pub(crate) fn bucket_of(nanos: u64) -> usize {
-    bucket(nanos.min(LONGEST))
+    bucket(nanos.min(MAX_NANOS))
 }
 
 /// The largest latency of a bucket.
@@ -267,7 +267,7 @@ pub(crate) fn top_of(bucket: usize) -> u64 {
     bottom(bucket + 1) - 1
 }
 
-/// The bucket of a value no larger than `LONGEST`.
+/// The bucket of a value no larger than `MAX_NANOS`.
 #[inline]
 const fn bucket(nanos: u64) -> usize {
     let shift = (nanos | CUTS).ilog2() - CUT_BITS;
@@ -340,7 +340,7 @@ mod tests {
             assert!(low < next && bucket(low) == i && bucket(next - 1) == i, "bucket {i} holds {low}..{next}");
             assert!(next - low == 1 || (next - low) as f64 / low as f64 <= 0.001, "bucket {i} is too wide");
         }
-        assert_eq!(bucket(LONGEST), BUCKETS - 1);
+        assert_eq!(bucket(MAX_NANOS), BUCKETS - 1);
     }
 
     #[test]

@@ -1,9 +1,13 @@
-//! Latencies as an interval log (`.hlog`), which HdrHistogram's own tools read and draw: version
-//! 1.3, histograms in the V2 encoding.
+//! Writes latencies as an interval log (`.hlog`) for HdrHistogram's tools: format version 1.3, with
+//! histograms in the V2 encoding.
 //!
-//! Each second of the load has a line of all its operations, and one line for each function, tagged
-//! with its name; so has each step of a scenario. An operation belongs to the second in which it was due. The format knows no
-//! "never": an operation that got no answer counts with the longest latency there is.
+//! Each second of the load has a line for all its operations, and a tagged line for each function
+//! and each step of a scenario. An operation belongs to the second in which it was due. The format
+//! has no infinity, so an unanswered operation counts with the maximum latency.
+//!
+//! The crate `hdrhistogram` is not used to write. Its serializer would add six crates and 7
+//! CPU-seconds to a release build (among them `nom` and a second `base64`) to replace 35 lines for
+//! a frozen format. The tests read the output back with that crate instead.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -17,7 +21,7 @@ use flate2::Compression;
 use flate2::write::ZlibEncoder;
 use history::{Function, Operation};
 
-use crate::histogram::{Histogram, LONGEST, Latency};
+use crate::histogram::{Histogram, Latency, MAX_NANOS};
 use crate::series::{Span, latency};
 
 /// How long a line is.
@@ -58,7 +62,7 @@ pub fn hlog_with_steps(
 }
 
 fn head(began: f64) -> String {
-    let longest = LONGEST / 1_000_000_000;
+    let longest = MAX_NANOS / 1_000_000_000;
     format!(
         "#[Latencies in ns from when operations were due; those that got no answer count as {longest} s]\n\
          #[Histogram log format version 1.3]\n\
@@ -79,7 +83,7 @@ fn put_interval(
     let mut functions: BTreeMap<Function, Histogram> = BTreeMap::new();
     let mut steps: BTreeMap<&str, Histogram> = BTreeMap::new();
     for (_, function, key, latency) in operations {
-        let nanos = latency.nanos().unwrap_or(LONGEST);
+        let nanos = latency.nanos().unwrap_or(MAX_NANOS);
         functions.entry(*function).or_default().record(nanos);
         if let Some(tag) = tags.get(*key as usize) {
             steps.entry(tag).or_default().record(nanos);
@@ -96,7 +100,7 @@ fn put_interval(
 }
 
 /// The cookies that say "V2, words of up to nine bytes", plain and compressed.
-const PLAIN: i32 = 0x1c84_9313;
+const OBVIOUS_RISE: i32 = 0x1c84_9313;
 const COMPRESSED: i32 = 0x1c84_9314;
 const DIGITS: i32 = 3;
 
@@ -115,8 +119,8 @@ fn encoded(histogram: &Histogram) -> Vec<u8> {
     }
     let mut bytes = Vec::with_capacity(40 + counts.len());
     let offset = 0i32;
-    [PLAIN, counts.len() as i32, offset, DIGITS].iter().for_each(|word| bytes.extend(word.to_be_bytes()));
-    [1, LONGEST].iter().for_each(|bound| bytes.extend(bound.to_be_bytes()));
+    [OBVIOUS_RISE, counts.len() as i32, offset, DIGITS].iter().for_each(|word| bytes.extend(word.to_be_bytes()));
+    [1, MAX_NANOS].iter().for_each(|bound| bytes.extend(bound.to_be_bytes()));
     bytes.extend(1f64.to_be_bytes());
     bytes.extend(counts);
     bytes
@@ -137,10 +141,10 @@ fn put_number(out: &mut Vec<u8>, number: i64) {
 
 #[cfg(test)]
 mod tests {
-    use std::io::Read as _;
-
     use base::{NodeId, ProcessId};
     use expect_test::expect;
+    use hdrhistogram::serialization::Deserializer;
+    use hdrhistogram::serialization::interval_log::IntervalLogIterator;
     use history::{Completion, ErrorKind, Phase, Request};
 
     use super::*;
@@ -160,17 +164,13 @@ mod tests {
     }
 
     /// A line, with the sum of the counts in its histogram.
-    fn told(line: &str) -> String {
+    fn with_count(line: &str) -> String {
         let Some((rest, histogram)) = line.rsplit_once(',').filter(|_| !line.starts_with(['#', '"'])) else {
             return line.to_string();
         };
         let bytes = STANDARD.decode(histogram).expect("base64");
-        let mut plain = Vec::new();
-        flate2::read::ZlibDecoder::new(&bytes[8..]).read_to_end(&mut plain).expect("deflated");
-        // All counts here are below 64, and so take one byte; the zeros before them take several.
-        let counts = plain[40..].chunk_by(|one, _| one & 0x80 != 0).filter(|word| word.len() == 1 && word[0] % 2 == 0);
-        let count: u8 = counts.map(|word| word[0] / 2).sum();
-        format!("{rest}: {count}")
+        let histogram = Deserializer::new().deserialize::<u64, _>(&mut &bytes[..]).expect("a histogram");
+        format!("{rest}: {}", histogram.len())
     }
 
     #[test]
@@ -184,6 +184,7 @@ mod tests {
             operation(3_600, 100, Request::read(1), Completion::ok(1)),
         ];
         let log = hlog(operations, Span { start: Time(1_000_000_000), end: Time(3_500_000_000) }, 1_700_000_000.25);
+        assert!(IntervalLogIterator::new(log.as_bytes()).all(|entry| entry.is_ok()));
         expect![[r##"
             #[Latencies in ns from when operations were due; those that got no answer count as 3600 s]
             #[Histogram log format version 1.3]
@@ -196,7 +197,7 @@ mod tests {
             1.000,1.000,0.000: 0
             2.000,0.500,3600000.000: 1
             Tag=read,2.000,0.500,3600000.000: 1"##]]
-        .assert_eq(&log.lines().map(told).collect::<Vec<_>>().join("\n"));
+        .assert_eq(&log.lines().map(with_count).collect::<Vec<_>>().join("\n"));
     }
 
     /// What HdrHistogram's port to Rust (7.6) writes for the same values.

@@ -1,12 +1,13 @@
-//! Whether the load generator was at fault.
+//! Decides whether the load generator kept its schedule well enough for the measurements to be
+//! trusted.
 //!
 //! *Lateness* is the time from when an operation was due to when it was sent. Its part that is the
 //! generator's own (it was not running, or busy, although a process and a connection were free)
 //! distorts what is measured: a starved generator looks exactly like a slow server. The part spent
 //! waiting for a free process is the system's and counts as latency.
 //!
-//! Latency counts from when an operation was due, so a late generator only makes it longer, and the
-//! rate lower: who meets an objective all the same would have met it with one in time.
+//! Latency counts from when an operation was due, so a late generator can only raise the latency
+//! and lower the rate. An objective that is met anyway would also be met with a punctual generator.
 
 use std::time::Duration;
 
@@ -20,23 +21,23 @@ pub const LIMIT_SHARE: f64 = 0.1;
 /// Whether latencies and rates can be believed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Trust {
-    /// They can.
+    /// The generator kept its schedule.
     Trusted,
-    /// The system was no worse than they say, but may have been better: the generator was late, for
-    /// this reason.
+    /// The generator was late, as this message describes. The system was no worse than measured,
+    /// but may have been better.
     Late(String),
-    /// They cannot, for this reason.
+    /// The measurements mean nothing, for this reason.
     Untrusted(String),
 }
 
 impl Trust {
-    /// Whether they can.
+    /// Whether this is [`Trust::Trusted`].
     pub fn is_trusted(&self) -> bool {
         *self == Trust::Trusted
     }
 
-    /// Why they cannot be believed, if so.
-    pub fn doubt(&self) -> Option<&str> {
+    /// Why the measurements are not trusted, if they are not.
+    pub fn warning(&self) -> Option<&str> {
         match self {
             Trust::Trusted => None,
             Trust::Late(reason) | Trust::Untrusted(reason) => Some(reason),
@@ -44,9 +45,8 @@ impl Trust {
     }
 }
 
-/// Judges the generator: its own lateness against the latency that is reported. A run is untrusted
-/// when the p99 of the lateness is more than [`LIMIT_SHARE`] of the reported p99, or more than
-/// [`LIMIT`].
+/// Compares the generator's own lateness with the reported latency. A run is untrusted when the p99
+/// of the lateness is more than [`LIMIT_SHARE`] of the reported p99, or more than [`LIMIT`].
 pub fn trust(lateness: &Histogram, latency: &Histogram) -> Trust {
     let Some(late) = lateness.percentile(0.99) else {
         return Trust::Untrusted("the load generator sent nothing, so its lateness is not known".into());
@@ -78,7 +78,7 @@ mod tests {
     }
 
     fn told(lateness: &Histogram, latency: &Histogram) -> String {
-        trust(lateness, latency).doubt().unwrap_or("trusted").into()
+        trust(lateness, latency).warning().unwrap_or("trusted").into()
     }
 
     #[test]

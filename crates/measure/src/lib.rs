@@ -1,9 +1,10 @@
-//! Measurements: from what clients saw to figures that can be trusted. Pure.
+//! Computes latency, throughput, availability and recovery from the operations of a history, and
+//! the statistics to compare runs. Pure.
 //!
 //! - [`Measurement`]: everything that is measured of one run, from its operations alone.
 //! - [`Histogram`]: latencies in constant memory, three significant digits; operations never
 //!   answered count as infinite.
-//! - [`hlog()`]: the same as an interval log for HdrHistogram's tools.
+//! - [`hlog()`]: latencies as an interval log for HdrHistogram's tools.
 //! - [`steps()`]: the same for each step of scenarios.
 //! - [`Series`]: the same over time, window by window.
 //! - [`recovery`]: how long a fault was felt, and the longest gap without an `ok`.
@@ -17,7 +18,10 @@
 //! - [`capacity`]: the highest rate that a system can take, from runs at several rates.
 //! - [`scalability`]: how throughput grows with size, and where it ends.
 
+#![forbid(unsafe_code)]
+
 pub mod capacity;
+mod compat;
 pub mod growth;
 mod histogram;
 mod hlog;
@@ -34,18 +38,20 @@ mod steps;
 mod trend;
 mod unpaired;
 
-pub use growth::{Figure, Footprint, Growth};
+#[doc(hidden)]
+pub use compat::*;
+pub use growth::{Growth, GrowthMetric, ResourceSample};
 pub use histogram::{Histogram, Latency, SpectrumPoint};
 pub use hlog::{hlog, hlog_with_steps};
 pub use lateness::Trust;
-pub use measurement::{FunctionFigures, Measurement, Outcomes};
-pub use objective::{Figures, Judgement, Objective, Standing};
+pub use measurement::{FunctionMetrics, Measurement, Outcomes};
+pub use objective::{Objective, ObjectiveInputs, ObjectiveResult, ObjectiveStatus};
 pub use overload::{Overload, Stress};
-pub use paired::{CONFIDENCE, Interval, MOST_PAIRS, Paired, median};
-pub use recovery::{Disturbance, Loop, Recovered, Recovery};
+pub use paired::{CONFIDENCE, Interval, MAX_PAIRS, Paired, median};
+pub use recovery::{FaultSpan, LoopMode, Recovery, RecoveryOutcome};
 pub use series::{Series, Span, Window};
-pub use steps::{ScenarioFigures, StepFigures, steps};
-pub use trend::{Course, Point, Trend};
+pub use steps::{ScenarioMetrics, StepMetrics, steps};
+pub use trend::{Point, Trend, TrendDirection};
 pub use unpaired::Unpaired;
 
 #[cfg(test)]

@@ -1,5 +1,5 @@
-//! Everything that is measured of one run, from its operations alone: what `assize report RUN`
-//! computes again.
+//! Computes all metrics of a run from its operations alone, so that `assize report RUN` can compute
+//! them again.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -9,16 +9,16 @@ use history::{ErrorKind, Function, History, Operation, Outcome, Phase};
 use crate::growth::Growth;
 use crate::histogram::{Histogram, Latency};
 use crate::overload::{self, Stress};
-use crate::recovery::{Disturbance, Gaps, Loop, Recovery, recoveries};
+use crate::recovery::{FaultSpan, Gaps, LoopMode, Recovery, recoveries};
 use crate::series::{Series, Span, latency, per_second};
 
-/// The figures of a run. Operations count when they were due in the load phase.
+/// The metrics of a run. Operations count if they were due in the load phase.
 #[derive(Clone, Debug)]
 pub struct Measurement {
-    /// What became of all of them.
+    /// The outcomes of all operations.
     pub outcomes: Outcomes,
-    /// The same for each function that was asked.
-    pub functions: BTreeMap<Function, FunctionFigures>,
+    /// Outcomes and latencies of each function that was invoked.
+    pub functions: BTreeMap<Function, FunctionMetrics>,
     /// Why operations did not end `ok`.
     pub errors: BTreeMap<ErrorKind, u64>,
     /// Latencies from when each operation was due; infinite when it got no answer.
@@ -29,34 +29,34 @@ pub struct Measurement {
     pub asked_rate: f64,
     /// Operations whose `ok` arrived in the load phase, per second.
     pub achieved_rate: f64,
-    /// Over time.
+    /// The metrics over time.
     pub series: Series,
-    /// From each fault.
+    /// The recovery from each fault.
     pub recoveries: Vec<Recovery>,
     /// The longest stretch without an `ok` while operations were due.
     pub longest_gap: Option<Span>,
-    /// What more load than the system can take does to it; `None` if the load does not change.
+    /// The behaviour under overload; `None` if the load does not change.
     pub stress: Option<Stress>,
-    /// What changes over time: of the service, and of nodes if somebody
-    /// [adds](crate::growth::of_nodes) it.
+    /// The trends of latency and rate, and those of nodes if the caller
+    /// [adds](crate::growth::of_nodes) them.
     pub growths: Vec<Growth>,
 }
 
 /// How many operations ended how.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Outcomes {
-    /// They happened.
+    /// Operations that took effect.
     pub ok: u64,
-    /// They certainly did not happen.
+    /// Operations that certainly did not take effect.
     pub fail: u64,
-    /// Their fate is unknown.
+    /// Operations that may or may not have taken effect.
     pub info: u64,
     /// They got an answer: `ok`, or a compare-and-set that found another value.
     pub answered: u64,
 }
 
 impl Outcomes {
-    /// All of them.
+    /// The number of operations that were due.
     pub fn asked(&self) -> u64 {
         self.ok + self.fail + self.info
     }
@@ -81,10 +81,10 @@ impl Outcomes {
     }
 }
 
-/// The figures of one function.
+/// The metrics of one function.
 #[derive(Clone, Debug, Default)]
-pub struct FunctionFigures {
-    /// What became of its operations.
+pub struct FunctionMetrics {
+    /// The outcomes of its operations.
     pub outcomes: Outcomes,
     /// Their latencies.
     pub latency: Histogram,
@@ -92,7 +92,7 @@ pub struct FunctionFigures {
 
 impl Measurement {
     /// Measures the load phase of a history.
-    pub fn of(history: &History, span: Span, faults: &[Disturbance], mode: Loop) -> Measurement {
+    pub fn of(history: &History, span: Span, faults: &[FaultSpan], mode: LoopMode) -> Measurement {
         let all =
             || history.iter().chain(history.never_sent.iter()).filter(|operation| operation.phase != Phase::Final);
         Measurement::new(all, span, faults, mode)
@@ -101,7 +101,7 @@ impl Measurement {
     /// Measures the load phase `span`. Give all operations of the run except the final reads: those
     /// due outside of the span count only by their completion in it. `operations` is asked for
     /// three times.
-    pub fn new<I>(operations: impl Fn() -> I, span: Span, faults: &[Disturbance], mode: Loop) -> Measurement
+    pub fn new<I>(operations: impl Fn() -> I, span: Span, faults: &[FaultSpan], mode: LoopMode) -> Measurement
     where
         I: IntoIterator<Item = Operation>,
     {

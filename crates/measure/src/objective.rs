@@ -1,19 +1,20 @@
-//! Objectives: what the run must reach, and whether it did.
+//! Evaluates objectives, such as a latency limit (k6 calls them thresholds), against the
+//! measurements of a run.
 //!
-//! What is not known is `unknown`, never `met`: a recovery that could not be seen to its end, a
-//! model that the checker could not decide, latencies that may be the load generator's. If they are
-//! short enough all the same, the system's were.
+//! Whatever is not known is `unknown`, never `met`: a recovery that was not observed to its end, a
+//! model that the checker could not decide, or a latency that a late load generator may have
+//! caused. A latency that is within its limit despite a late generator is `met`.
 
 use std::time::Duration;
 
 use base::units::{show_count, show_duration};
 
-use crate::growth::Figure;
+use crate::growth::GrowthMetric;
 use crate::histogram::Latency;
 use crate::lateness::Trust;
 use crate::limits;
 use crate::measurement::Measurement;
-use crate::recovery::{Recovered, Recovery};
+use crate::recovery::{Recovery, RecoveryOutcome};
 
 /// One thing that a run must reach.
 #[derive(Clone, Debug, PartialEq)]
@@ -28,17 +29,17 @@ pub enum Objective {
     Recovery(Duration),
     /// At most this many acknowledged writes are lost.
     LostWrites(u64),
-    /// This figure of no node grows by more than this a second.
-    Growth(Figure, f64),
+    /// This metric grows by at most this much a second, on every node.
+    Growth(GrowthMetric, f64),
     /// The median latency grows by at most this share over the load phase.
     Slowdown(f64),
     /// The history satisfies this consistency model.
     Model(String),
 }
 
-/// What was measured and decided, as far as objectives ask.
+/// The measurements and verdicts that objectives are evaluated against.
 #[derive(Clone, Debug)]
-pub struct Figures<'a> {
+pub struct ObjectiveInputs<'a> {
     /// The measurement.
     pub measured: &'a Measurement,
     /// Whether its latencies and rates can be believed.
@@ -52,32 +53,32 @@ pub struct Figures<'a> {
 
 /// Whether an objective was reached.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Standing {
-    /// It was.
+pub enum ObjectiveStatus {
+    /// The objective was met.
     Met,
-    /// Nobody can say.
+    /// The measurements do not decide it.
     Unknown,
-    /// It was not.
+    /// The objective was missed.
     Missed,
 }
 
-/// An objective with what came of it, in words.
+/// The result of an objective, as text.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Judgement {
-    /// What is judged: `p99 latency`.
+pub struct ObjectiveResult {
+    /// The name of the objective: `p99 latency`.
     pub name: String,
     /// What was wanted: `at most 20.0 ms`.
     pub target: String,
     /// What was measured: `8.42 ms`; `-` if nothing was.
     pub measured: String,
-    /// Whether that is enough.
-    pub standing: Standing,
-    /// Why it is unknown or missed, where the figures do not say it themselves; else empty.
+    /// The status of the objective.
+    pub standing: ObjectiveStatus,
+    /// Why it is unknown or missed, unless the values show that; may be empty.
     pub reason: String,
 }
 
 impl Objective {
-    /// What is judged.
+    /// The name of the objective in reports.
     pub fn name(&self) -> String {
         match self {
             Objective::Latency(quantile, _) => format!("{} latency", percentile_name(*quantile)),
@@ -106,36 +107,36 @@ impl Objective {
         }
     }
 
-    /// Judges what was measured.
-    pub fn judge(&self, figures: &Figures) -> Judgement {
+    /// Evaluates the objective.
+    pub fn evaluate(&self, figures: &ObjectiveInputs) -> ObjectiveResult {
         let (measured, standing, reason) =
-            self.compare(figures).unwrap_or(("-".into(), Standing::Unknown, UNSEEN.into()));
-        let mut judgement = Judgement { name: self.name(), target: self.target(), measured, standing, reason };
+            self.compare(figures).unwrap_or(("-".into(), ObjectiveStatus::Unknown, NOT_MEASURED.into()));
+        let mut result = ObjectiveResult { name: self.name(), target: self.target(), measured, standing, reason };
         let speed = matches!(self, Objective::Latency(..) | Objective::Rate(_));
         let needs_trust = speed || matches!(self, Objective::Recovery(_) | Objective::Slowdown(_));
-        match figures.trust.doubt().filter(|_| needs_trust) {
-            Some(_) if speed && judgement.standing == Standing::Met && matches!(figures.trust, Trust::Late(_)) => {
-                judgement.reason = "although the load generator was late".into();
+        match figures.trust.warning().filter(|_| needs_trust) {
+            Some(_) if speed && result.standing == ObjectiveStatus::Met && matches!(figures.trust, Trust::Late(_)) => {
+                result.reason = "although the load generator was late".into();
             }
             Some(reason) => {
-                judgement.standing = Standing::Unknown;
-                judgement.reason = format!("untrusted: {reason}");
+                result.standing = ObjectiveStatus::Unknown;
+                result.reason = format!("untrusted: {reason}");
             }
             None => {}
         }
-        judgement
+        result
     }
 
     /// What was measured, and whether it is enough; `None` when nothing was.
-    fn compare(&self, figures: &Figures) -> Option<(String, Standing, String)> {
+    fn compare(&self, figures: &ObjectiveInputs) -> Option<(String, ObjectiveStatus, String)> {
         let measured = figures.measured;
-        let plain = |text: String, enough: bool| Some((text, Standing::of(enough), String::new()));
+        let plain = |text: String, enough: bool| Some((text, ObjectiveStatus::of(enough), String::new()));
         match self {
             Objective::Latency(quantile, limit) => {
                 let latency = measured.latency.percentile(*quantile)?;
                 let never = "too many operations got no answer";
                 let reason = if latency == Latency::Infinite { never } else { "" };
-                Some((latency.to_string(), Standing::of(latency <= Latency::from(*limit)), reason.into()))
+                Some((latency.to_string(), ObjectiveStatus::of(latency <= Latency::from(*limit)), reason.into()))
             }
             Objective::Rate(rate) => plain(show_rate(measured.achieved_rate), measured.achieved_rate >= *rate),
             Objective::ErrorShare(limit) => {
@@ -148,56 +149,56 @@ impl Objective {
             Objective::Slowdown(share) => limits::slowdown(&measured.growths, *share),
             Objective::Model(model) => match figures.models.iter().find(|(name, _)| name == model)?.1 {
                 Some(valid) => plain(if valid { "valid" } else { "invalid" }.into(), valid),
-                None => Some(("unknown".into(), Standing::Unknown, String::new())),
+                None => Some(("unknown".into(), ObjectiveStatus::Unknown, String::new())),
             },
         }
     }
 }
 
-impl Standing {
+impl ObjectiveStatus {
     /// The name in reports.
     pub fn name(self) -> &'static str {
         match self {
-            Standing::Met => "met",
-            Standing::Unknown => "unknown",
-            Standing::Missed => "missed",
+            ObjectiveStatus::Met => "met",
+            ObjectiveStatus::Unknown => "unknown",
+            ObjectiveStatus::Missed => "missed",
         }
     }
 
-    pub(crate) fn of(enough: bool) -> Standing {
-        if enough { Standing::Met } else { Standing::Missed }
+    pub(crate) fn of(enough: bool) -> ObjectiveStatus {
+        if enough { ObjectiveStatus::Met } else { ObjectiveStatus::Missed }
     }
 }
 
-const UNSEEN: &str = "not measured";
+const NOT_MEASURED: &str = "not measured";
 
 /// The worst of all faults decides, and of the overload if the load fell again.
-fn recovery(measured: &Measurement, limit: Duration) -> Option<(String, Standing, String)> {
+fn recovery(measured: &Measurement, limit: Duration) -> Option<(String, ObjectiveStatus, String)> {
     let of_fault = |recovery: &Recovery| {
         let faults: Vec<String> = recovery.faults.iter().map(|id| format!("#{id}")).collect();
         (recovery.recovered, format!("after fault {}", faults.join(", ")))
     };
     let overload = measured.stress.iter().filter_map(|stress| stress.overload.as_ref()?.recovered);
     let overload = overload.map(|recovered| (recovered, "after the load fell".to_string()));
-    let judged = measured.recoveries.iter().map(of_fault).chain(overload).map(|(recovered, after)| {
+    let checked = measured.recoveries.iter().map(of_fault).chain(overload).map(|(recovered, after)| {
         let (rank, standing, text) = one_recovery(recovered, limit);
         (standing, rank, text, after)
     });
-    let (standing, _, measured, after) = judged.max_by(|a, b| (a.0, a.1).cmp(&(b.0, b.1)))?;
+    let (standing, _, measured, after) = checked.max_by(|a, b| (a.0, a.1).cmp(&(b.0, b.1)))?;
     Some((measured, standing, after))
 }
 
-fn one_recovery(recovered: Recovered, limit: Duration) -> (Duration, Standing, String) {
+fn one_recovery(recovered: RecoveryOutcome, limit: Duration) -> (Duration, ObjectiveStatus, String) {
     match recovered {
-        Recovered::After(time) => (time, Standing::of(time <= limit), show_duration(time)),
-        Recovered::NotWithin(watched) if watched > limit => {
-            (watched, Standing::Missed, format!("not within {}", show_duration(watched)))
+        RecoveryOutcome::After(time) => (time, ObjectiveStatus::of(time <= limit), show_duration(time)),
+        RecoveryOutcome::NotWithin(watched) if watched > limit => {
+            (watched, ObjectiveStatus::Missed, format!("not within {}", show_duration(watched)))
         }
-        Recovered::NotWithin(watched) => {
-            (watched, Standing::Unknown, format!("not within {}, when the load ended", show_duration(watched)))
+        RecoveryOutcome::NotWithin(watched) => {
+            (watched, ObjectiveStatus::Unknown, format!("not within {}, when the load ended", show_duration(watched)))
         }
-        Recovered::CutShort(watched) => (watched, Standing::Unknown, "load ended too early".into()),
-        Recovered::Unmeasured => (Duration::ZERO, Standing::Unknown, "nothing to compare with".into()),
+        RecoveryOutcome::CutShort(watched) => (watched, ObjectiveStatus::Unknown, "load ended too early".into()),
+        RecoveryOutcome::Unmeasured => (Duration::ZERO, ObjectiveStatus::Unknown, "nothing to compare with".into()),
     }
 }
 

@@ -1,6 +1,6 @@
-//! What a system does when it is asked more than it can do, and after that.
+//! Detects overload: when a system fell behind the offered load, and when it was back to normal.
 //!
-//! Of an open loop whose rate changes. In windows of a second:
+//! This applies to an open loop whose rate changes. In windows of one second:
 //!
 //! - the system **falls behind** when it is asked for more than it had kept up with before, and for
 //!   two windows completes less than 90 % of that, leaves 5 % without an answer, or has a median
@@ -13,14 +13,14 @@
 use std::time::Duration;
 
 use crate::histogram::Latency;
-use crate::recovery::{Loop, Recovered, recovered_from_load};
+use crate::recovery::{LoopMode, RecoveryOutcome, recovered_from_load};
 use crate::series::{Series, Span, Window};
 use crate::trend::median;
 
-/// What came of a load that changes.
+/// How a system coped with a load that changes.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Stress {
-    /// The most that was asked in a second.
+    /// The highest offered rate, per second.
     pub asked: f64,
     /// The most that was completed in a second, averaged over two.
     pub best: f64,
@@ -28,7 +28,7 @@ pub struct Stress {
     pub overload: Option<Overload>,
 }
 
-/// A time in which a system was asked for more than it could do.
+/// A period in which the offered load exceeded the capacity.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Overload {
     /// From when it fell behind until the load fell, or the end.
@@ -38,7 +38,7 @@ pub struct Overload {
     /// The highest rate that it had kept up with before.
     pub kept_up: f64,
     /// How long after the load fell everything was back to normal; `None` if the load never fell.
-    pub recovered: Option<Recovered>,
+    pub recovered: Option<RecoveryOutcome>,
 }
 
 /// The share of the best throughput that is left when a system collapses under load.
@@ -57,18 +57,17 @@ impl Stress {
 }
 
 const WINDOW: Duration = Duration::from_secs(1);
-/// From so many windows at the start it is known how long answers usually take.
-const USUAL: usize = 30;
+/// The number of windows at the start that define the normal latency.
+const BASELINE_WINDOWS: usize = 30;
 
-/// Looks for an overload; `None` of a closed loop, which asks for no more than is answered, and of
-/// a load that does not change.
-pub(crate) fn stress(series: &Series, mode: Loop) -> Option<Stress> {
+/// Looks for an overload. `None` for a closed loop, which cannot overload, and for a constant load.
+pub(crate) fn stress(series: &Series, mode: LoopMode) -> Option<Stress> {
     let mut windows = series.windows(WINDOW);
     windows.retain(|window| window.length >= WINDOW);
     let asked = || windows.iter().map(asked_rate);
     let most = asked().fold(0.0, f64::max);
     let changes = asked().filter(|asked| *asked < most / 1.5).count() >= 2;
-    if mode == Loop::Closed || !changes {
+    if mode == LoopMode::Closed || !changes {
         return None;
     }
     let best = windows.windows(2).map(|pair| (pair[0].goodput() + pair[1].goodput()) / 2.0);
@@ -104,7 +103,7 @@ fn first_overload(windows: &[Window]) -> Option<(usize, usize, f64)> {
         if !falls_behind(window, usually) {
             kept_up = kept_up.max(asked_rate(window));
         }
-        if usual.len() < USUAL {
+        if usual.len() < BASELINE_WINDOWS {
             usual.extend(window.p50.map(Latency::micros).filter(|micros| micros.is_finite()));
         }
     }
@@ -167,12 +166,12 @@ mod tests {
     #[test]
     fn a_spike_is_survived_and_what_waits_delays_the_rest() {
         let series = served(spike, |_| 1000.0);
-        let found = stress(&series, Loop::Open).expect("the load changes");
+        let found = stress(&series, LoopMode::Open).expect("the load changes");
         let overload = found.overload.clone().expect("three times what it can do");
         assert_eq!(overload.span, Span { start: Time(6_000_000_000), end: Time(12_000_000_000) });
         assert!(found.remained().is_some_and(|share| share > 0.95) && !found.collapsed(), "{found:?}");
         assert!((overload.kept_up - 500.0).abs() < 5.0, "{overload:?}");
-        let recovered = overload.recovered.and_then(Recovered::time).expect("it has 8 s for that");
+        let recovered = overload.recovered.and_then(RecoveryOutcome::time).expect("it has 8 s for that");
         // A second of backlog, half a second of which is worked off in each second.
         assert!((1.7..2.2).contains(&recovered.as_secs_f64()), "{recovered:?}");
         let in_time = |limit| share_in_time(&series, overload.span, Duration::from_millis(limit)).expect("asked");
@@ -182,18 +181,19 @@ mod tests {
     #[test]
     fn a_system_that_collapses_is_told_from_one_that_holds() {
         let collapses = served(spike, |at| if (7.0..15.0).contains(&at) { 200.0 } else { 1000.0 });
-        let found = stress(&collapses, Loop::Open).expect("the load changes");
+        let found = stress(&collapses, LoopMode::Open).expect("the load changes");
         assert!(found.collapsed(), "{found:?}");
-        let calm = stress(&served(spike, |_| 9000.0), Loop::Open).expect("the load changes");
+        let calm = stress(&served(spike, |_| 9000.0), LoopMode::Open).expect("the load changes");
         assert!((calm.asked - 3000.0).abs() < 5.0 && calm.overload.is_none(), "{calm:?}");
-        assert_eq!(stress(&served(|_| 500.0, |_| 1000.0), Loop::Open), None);
-        assert_eq!(stress(&collapses, Loop::Closed), None);
+        assert_eq!(stress(&served(|_| 500.0, |_| 1000.0), LoopMode::Open), None);
+        assert_eq!(stress(&collapses, LoopMode::Closed), None);
     }
 
     #[test]
     fn a_load_that_never_falls_shows_no_recovery() {
         let steps = served(|at| 400.0 * (1.0 + (at / 5.0).floor()), |_| 1000.0);
-        let overload = stress(&steps, Loop::Open).and_then(|found| found.overload).expect("1200 and 1600 are too much");
+        let overload =
+            stress(&steps, LoopMode::Open).and_then(|found| found.overload).expect("1200 and 1600 are too much");
         assert!((overload.kept_up - 800.0).abs() < 5.0 && overload.recovered.is_none(), "{overload:?}");
     }
 }

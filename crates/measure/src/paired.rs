@@ -1,4 +1,4 @@
-//! Whether one thing is faster than another: statistics of runs in pairs.
+//! Tests whether one system is faster than another, from runs in pairs.
 //!
 //! The run is the unit, not the operation. Operations of one run share its disk, its neighbours on
 //! the machine and its luck, so a test that takes them for independent finds a "difference" between
@@ -44,16 +44,16 @@ pub struct Interval {
 /// The confidence that an interval has at least. Below six pairs none has it.
 pub const CONFIDENCE: f64 = 0.95;
 
-/// Most pairs: the exact test looks at 2^pairs sign patterns, a few milliseconds for these.
-pub const MOST_PAIRS: usize = 20;
+/// The exact test enumerates 2^pairs sign patterns, which takes a few milliseconds at this limit.
+pub const MAX_PAIRS: usize = 20;
 
 impl Paired {
-    /// Compares pairs of (A, B). `None` if there is no pair, one too many ([`MOST_PAIRS`]), or one
+    /// Compares pairs of (A, B). `None` if there is no pair, one too many ([`MAX_PAIRS`]), or one
     /// has a number that is not positive and finite: nothing can be said of the ratio to zero, or
     /// of a latency that was never reached. O(2^pairs).
     pub fn of(pairs: &[(f64, f64)]) -> Option<Paired> {
         let usable = |x: f64| x.is_finite() && x > 0.0;
-        if !(1..=MOST_PAIRS).contains(&pairs.len()) || !pairs.iter().all(|&(a, b)| usable(a) && usable(b)) {
+        if !(1..=MAX_PAIRS).contains(&pairs.len()) || !pairs.iter().all(|&(a, b)| usable(a) && usable(b)) {
             return None;
         }
         let logs: Vec<f64> = pairs.iter().map(|&(a, b)| (b / a).ln()).collect();
@@ -244,7 +244,7 @@ mod tests {
         assert_eq!(Paired::of(&[]), None);
         assert_eq!(Paired::of(&[(1.0, 0.0)]), None);
         assert_eq!(Paired::of(&[(1.0, f64::INFINITY)]), None);
-        assert_eq!(Paired::of(&pairs_of(&[1.0; MOST_PAIRS + 1])), None);
-        assert!(Paired::of(&pairs_of(&[1.0; MOST_PAIRS])).is_some_and(|equal| equal.p == 1.0));
+        assert_eq!(Paired::of(&pairs_of(&[1.0; MAX_PAIRS + 1])), None);
+        assert!(Paired::of(&pairs_of(&[1.0; MAX_PAIRS])).is_some_and(|equal| equal.p == 1.0));
     }
 }

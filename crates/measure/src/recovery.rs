@@ -1,10 +1,10 @@
-//! Recovery time, and the longest gap without an `ok`.
+//! Measures the recovery time after each fault, and the longest gap without an `ok`.
 //!
 //! **Recovery time**: from a fault's start until goodput is at least 90 %, and p99 at most twice,
 //! of what they were before it, for 2 s. In detail:
 //!
 //! - *before it* is the [`HOLD`] (2 s) before the fault's start, less what lies before the recovery
-//!   from the fault before; if less than [`LEAST_BASELINE`] is left of it, the figures before that
+//!   from the fault before; if less than [`MIN_BASELINE`] is left of it, the metrics before that
 //!   fault are used again;
 //! - *goodput* is `ok` completions per second. In an open loop the load profile may ask for less
 //!   than before; then 90 % of what was asked is enough;
@@ -30,18 +30,21 @@ use history::{Operation, Outcome};
 use crate::histogram::{Histogram, Latency};
 use crate::series::{Series, Span, Window};
 
-/// For how long it must be good again.
+#[doc(hidden)]
+pub use crate::compat::recovery::*;
+
+/// How long goodput and p99 must stay good to count as recovered.
 pub const HOLD: Duration = Duration::from_secs(2);
 /// The share of the goodput before that must be reached.
 pub const GOODPUT_SHARE: f64 = 0.9;
 /// The multiple of the p99 before that must not be exceeded.
 pub const P99_FACTOR: f64 = 2.0;
 /// With less than this to compare with, the comparison would be noise.
-pub const LEAST_BASELINE: Duration = Duration::from_millis(500);
+pub const MIN_BASELINE: Duration = Duration::from_millis(500);
 
-/// A fault, as far as recovery is concerned.
+/// The time in which a fault was active.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Disturbance {
+pub struct FaultSpan {
     /// The fault's id.
     pub id: u32,
     /// When it began.
@@ -50,13 +53,13 @@ pub struct Disturbance {
     pub end: Time,
 }
 
-/// Who decides when the next operation is due.
+/// Whether the load is an open or a closed loop.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Loop {
-    /// The load profile, whatever the system does.
+pub enum LoopMode {
+    /// The load profile decides when operations are due, whatever the system does.
     #[default]
     Open,
-    /// The system: a process asks again when it was answered.
+    /// Each process invokes its next operation when the previous one has completed.
     Closed,
 }
 
@@ -69,17 +72,17 @@ pub struct Recovery {
     pub start: Time,
     /// When the last was undone.
     pub end: Time,
-    /// What came of it.
-    pub recovered: Recovered,
+    /// Whether and when the system recovered.
+    pub recovered: RecoveryOutcome,
     /// The longest time without an `ok` while operations were due, of those that overlap the time
     /// from the first fault's start until recovery and 2 s after the last was undone, or until the
     /// next fault.
     pub longest_gap: Duration,
 }
 
-/// Whether the system came back.
+/// Whether the system recovered.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Recovered {
+pub enum RecoveryOutcome {
     /// After this long.
     After(Duration),
     /// Not in the time in which it was watched: until the load ended.
@@ -95,15 +98,16 @@ pub enum Recovered {
 /// the series are left out.
 ///
 /// Costs one pass over 2 s of operations for each slice until recovery.
-pub fn recoveries(series: &Series, gaps: &Gaps, faults: &[Disturbance], mode: Loop) -> Vec<Recovery> {
-    let mut faults: Vec<Disturbance> = faults.iter().copied().filter(|f| series.span().contains(f.start)).collect();
+pub fn recoveries(series: &Series, gaps: &Gaps, faults: &[FaultSpan], mode: LoopMode) -> Vec<Recovery> {
+    let mut faults: Vec<FaultSpan> = faults.iter().copied().filter(|f| series.span().contains(f.start)).collect();
     faults.sort_by_key(|fault| (fault.start, fault.id));
     let mut faults = faults.into_iter().peekable();
-    let mut watch = Watch { series, mode, scratch: Histogram::new(), clean_from: series.span().start, before: None };
+    let mut watch =
+        RecoveryTracker { series, mode, scratch: Histogram::new(), clean_from: series.span().start, before: None };
     let mut found = Vec::new();
     while let Some(first) = faults.next() {
         watch.look_back(first.start);
-        let mut group = Group { start: first.start, last_start: first.start, end: first.end, ids: vec![first.id] };
+        let mut group = FaultGroup { start: first.start, last_start: first.start, end: first.end, ids: vec![first.id] };
         let mut recovered = watch.recovered(&group);
         while let Some(next) = faults.next_if(|next| next.start < group.end.max(recovered.at(&group, series.span()))) {
             group.absorb(next);
@@ -125,32 +129,32 @@ pub fn recoveries(series: &Series, gaps: &Gaps, faults: &[Disturbance], mode: Lo
 }
 
 /// How long after a load `fell` everything was as in the time before `calm` ended.
-pub(crate) fn recovered_from_load(series: &Series, mode: Loop, calm: Time, fell: Time) -> Recovered {
+pub(crate) fn recovered_from_load(series: &Series, mode: LoopMode, calm: Time, fell: Time) -> RecoveryOutcome {
     let clean_from = series.span().start;
-    let mut watch = Watch { series, mode, scratch: Histogram::new(), clean_from, before: None };
+    let mut watch = RecoveryTracker { series, mode, scratch: Histogram::new(), clean_from, before: None };
     watch.look_back(calm);
-    watch.recovered(&Group { ids: Vec::new(), start: fell, last_start: fell, end: fell })
+    watch.recovered(&FaultGroup { ids: Vec::new(), start: fell, last_start: fell, end: fell })
 }
 
-impl Recovered {
+impl RecoveryOutcome {
     /// The recovery time, if there is one.
     pub fn time(self) -> Option<Duration> {
         match self {
-            Recovered::After(time) => Some(time),
+            RecoveryOutcome::After(time) => Some(time),
             _ => None,
         }
     }
 
-    fn at(self, group: &Group, span: Span) -> Time {
+    fn at(self, group: &FaultGroup, span: Span) -> Time {
         match self {
-            Recovered::After(time) => group.start + time,
+            RecoveryOutcome::After(time) => group.start + time,
             _ => span.end,
         }
     }
 }
 
 /// Faults that share a recovery.
-struct Group {
+struct FaultGroup {
     ids: Vec<u32>,
     start: Time,
     /// When the last of them began: the system cannot have recovered from all before.
@@ -158,17 +162,17 @@ struct Group {
     end: Time,
 }
 
-impl Group {
-    fn absorb(&mut self, fault: Disturbance) {
+impl FaultGroup {
+    fn absorb(&mut self, fault: FaultSpan) {
         self.ids.push(fault.id);
         self.last_start = fault.start;
         self.end = self.end.max(fault.end);
     }
 }
 
-struct Watch<'a> {
+struct RecoveryTracker<'a> {
     series: &'a Series,
-    mode: Loop,
+    mode: LoopMode,
     scratch: Histogram,
     /// When the system had recovered from the fault before.
     clean_from: Time,
@@ -176,7 +180,7 @@ struct Watch<'a> {
     before: Option<Window>,
 }
 
-impl Watch<'_> {
+impl RecoveryTracker<'_> {
     /// Looks at the time before a fault; keeps what it saw before an earlier one if that time is
     /// too short.
     fn look_back(&mut self, start: Time) {
@@ -184,15 +188,15 @@ impl Watch<'_> {
         let hold_before = Time(start.nanos().saturating_sub(HOLD.as_nanos() as u64));
         let from = self.clean_from.max(hold_before) + (series.slice() - Duration::from_nanos(1));
         let window = series.join(series.place(from), series.place(start), &mut self.scratch);
-        if window.length >= LEAST_BASELINE {
+        if window.length >= MIN_BASELINE {
             self.before = Some(window);
         }
     }
 
-    fn recovered(&mut self, group: &Group) -> Recovered {
+    fn recovered(&mut self, group: &FaultGroup) -> RecoveryOutcome {
         let series = self.series;
         let Some(before) = self.before.clone().filter(|before| before.completed > 0) else {
-            return Recovered::Unmeasured;
+            return RecoveryOutcome::Unmeasured;
         };
         let hold = HOLD.as_nanos().div_ceil(series.slice().as_nanos().max(1)) as usize;
         let watched = series.span().end - group.start;
@@ -201,17 +205,17 @@ impl Watch<'_> {
             let window = series.join(first, first + hold, &mut self.scratch);
             if self.is_good(&window, &before) {
                 let time = series.start_of(first).max(group.last_start) - group.start;
-                return if whole { Recovered::After(time) } else { Recovered::CutShort(watched) };
+                return if whole { RecoveryOutcome::After(time) } else { RecoveryOutcome::CutShort(watched) };
             }
         }
-        Recovered::NotWithin(watched)
+        RecoveryOutcome::NotWithin(watched)
     }
 
     fn is_good(&self, window: &Window, before: &Window) -> bool {
         let asked = crate::series::per_second(window.asked, window.length);
         let wanted = match self.mode {
-            Loop::Open => before.goodput().min(asked),
-            Loop::Closed => before.goodput(),
+            LoopMode::Open => before.goodput().min(asked),
+            LoopMode::Closed => before.goodput(),
         };
         let limit = before.p99.map_or(f64::INFINITY, Latency::micros) * P99_FACTOR;
         let fast = window.p99.is_some_and(|p99| p99.micros() <= limit);
@@ -226,7 +230,7 @@ pub struct Gaps {
 }
 
 /// Shorter gaps are not kept: at a thousand operations a second, every pair of them is one.
-const SHORTEST_GAP: Duration = Duration::from_millis(2);
+const MIN_GAP: Duration = Duration::from_millis(2);
 
 impl Gaps {
     /// Finds the gaps of a span. Sorts the operations: 32 bytes and `log n` steps each.
@@ -275,7 +279,7 @@ fn find_gaps(due: &[(Time, Time)], oks: &[Time], span: Span) -> Vec<Span> {
             Some(&(at, _)) => at,
             None => ok,
         };
-        if ok - start >= SHORTEST_GAP {
+        if ok - start >= MIN_GAP {
             gaps.push(Span { start, end: ok });
         }
         before = ok;

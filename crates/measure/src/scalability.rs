@@ -1,5 +1,5 @@
-//! How throughput grows with size: the universal scalability law (Gunther 2007, "Guerrilla Capacity
-//! Planning", chapter 4).
+//! Fits the universal scalability law to throughputs measured at several sizes (Gunther 2007,
+//! "Guerrilla Capacity Planning", chapter 4).
 //!
 //! X(N) = λN / (1 + σ(N - 1) + κN(N - 1)): each of N workers would do λ alone; σ is the share that
 //! they must do one after another, κ what each pair costs to agree. With κ above zero there is a
@@ -13,18 +13,21 @@ use std::ops::RangeInclusive;
 
 use base::Seed;
 
+#[doc(hidden)]
+pub use crate::compat::scalability::*;
+
 /// Fewer sizes say too little of three unknowns.
-pub const LEAST_SIZES: usize = 6;
+pub const MIN_SIZES: usize = 6;
 
 /// The law says nothing of sizes beyond this multiple of the largest measured.
 pub const REACH: f64 = 2.0;
 
-/// How often the points are drawn again for an interval.
+/// The number of bootstrap resamples for a confidence interval.
 const RESAMPLES: u64 = 1000;
 
 /// What an interval leaves out at either end of the resamples. Seven points drawn again vary less
 /// than seven new ones: with this share, 95 of 100 intervals hold the truth; with the usual 0.025, 91.
-const SPARE: f64 = 0.01;
+const TAIL_SHARE: f64 = 0.01;
 
 /// The law, fitted.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -42,7 +45,7 @@ pub struct ScalabilityLaw {
 pub struct ScalabilityFit {
     /// The best one.
     pub law: ScalabilityLaw,
-    /// Laws of the points drawn again, in no order.
+    /// The fits of the bootstrap resamples, in no order.
     resampled: Vec<ScalabilityLaw>,
     largest: f64,
 }
@@ -81,11 +84,11 @@ impl ScalabilityLaw {
 }
 
 impl ScalabilityFit {
-    /// Fits points of size and throughput. `None` with fewer than [`LEAST_SIZES`] different sizes,
+    /// Fits points of size and throughput. `None` with fewer than [`MIN_SIZES`] different sizes,
     /// or with a number that is not positive and finite.
     pub fn of(points: &[(f64, f64)], seed: Seed) -> Option<ScalabilityFit> {
         let usable = |x: f64| x.is_finite() && x > 0.0;
-        if sizes(points) < LEAST_SIZES || !points.iter().all(|&(size, rate)| usable(size) && usable(rate)) {
+        if sizes(points) < MIN_SIZES || !points.iter().all(|&(size, rate)| usable(size) && usable(rate)) {
             return None;
         }
         let mut rng = seed.rng();
@@ -115,7 +118,7 @@ impl ScalabilityFit {
         ScalabilityPeak::At(peak, self.interval(|law| law.peak().min(reach)))
     }
 
-    /// The largest size that it speaks of.
+    /// The largest size for which the fit makes predictions.
     pub fn reach(&self) -> f64 {
         self.largest * REACH
     }
@@ -124,7 +127,7 @@ impl ScalabilityFit {
         let mut values: Vec<f64> = self.resampled.iter().map(of).collect();
         values.sort_by(f64::total_cmp);
         let at = |share: f64| values.get((share * values.len() as f64) as usize).copied().unwrap_or(f64::NAN);
-        at(SPARE)..=at(1.0 - SPARE)
+        at(TAIL_SHARE)..=at(1.0 - TAIL_SHARE)
     }
 }
 

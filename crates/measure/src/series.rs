@@ -1,4 +1,4 @@
-//! What clients saw over time.
+//! Aggregates operations into time windows: outcomes, throughput and latency percentiles.
 //!
 //! An operation belongs to the window in which it was *due*: its outcome and its latency (from
 //! `due` to `done`) are counted there, so that a stall shows at the time at which it hurt. Only
@@ -84,7 +84,7 @@ impl Window {
 /// The least length of a slice: what a recovery time is measured to.
 const SLICE: Duration = Duration::from_millis(50);
 /// More slices than this are not kept; they become longer instead.
-const MOST_SLICES: u64 = 200_000;
+const MAX_SLICES: u64 = 200_000;
 const KINDS: usize = ErrorKind::ALL.len();
 
 #[derive(Clone, Debug, Default)]
@@ -103,7 +103,7 @@ impl Series {
     /// Sorts operations into slices. Those due outside of `span` count only by their completion.
     pub fn new(operations: impl IntoIterator<Item = Operation>, span: Span) -> Series {
         let length = span.length().as_nanos() as u64;
-        let slice = SLICE.max(Duration::from_nanos(length.div_ceil(MOST_SLICES)));
+        let slice = SLICE.max(Duration::from_nanos(length.div_ceil(MAX_SLICES)));
         let count = length.div_ceil(slice.as_nanos() as u64) as usize;
         let mut series = Series { span, slice, slices: vec![Slice::default(); count] };
         operations.into_iter().for_each(|operation| series.count(&operation));

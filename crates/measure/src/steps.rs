@@ -1,4 +1,5 @@
-//! The figures of scenarios: of each step, and of all steps from the first to the last.
+//! Measures scenarios: outcomes and latency of each step, and the duration from the first step to
+//! the last.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -10,10 +11,10 @@ use crate::histogram::Histogram;
 use crate::measurement::Outcomes;
 use crate::series::{Span, latency};
 
-/// The figures of one step.
+/// The metrics of one step.
 #[derive(Clone, Debug, Default)]
-pub struct StepFigures {
-    /// What became of it.
+pub struct StepMetrics {
+    /// The outcomes of its requests.
     pub outcomes: Outcomes,
     /// How often the answer was not as the plan expects.
     pub unexpected: u64,
@@ -21,9 +22,9 @@ pub struct StepFigures {
     pub latency: Histogram,
 }
 
-/// The figures of one scenario.
+/// The metrics of one scenario.
 #[derive(Clone, Debug, Default)]
-pub struct ScenarioFigures {
+pub struct ScenarioMetrics {
     /// How often it was begun.
     pub begun: u64,
     /// How often its last step was answered.
@@ -38,9 +39,9 @@ pub fn steps(
     operations: impl IntoIterator<Item = Operation>,
     span: Span,
     scenarios: &[Range<u32>],
-) -> (BTreeMap<u32, StepFigures>, Vec<ScenarioFigures>) {
-    let mut steps: BTreeMap<u32, StepFigures> = BTreeMap::new();
-    let mut figures = vec![ScenarioFigures::default(); scenarios.len()];
+) -> (BTreeMap<u32, StepMetrics>, Vec<ScenarioMetrics>) {
+    let mut steps: BTreeMap<u32, StepMetrics> = BTreeMap::new();
+    let mut figures = vec![ScenarioMetrics::default(); scenarios.len()];
     let mut begun: BTreeMap<ProcessId, Time> = BTreeMap::new();
     let in_load = |operation: &Operation| operation.phase == Phase::Load;
     for operation in operations.into_iter().filter(in_load) {
@@ -54,7 +55,7 @@ pub fn steps(
             begun.insert(operation.process, operation.due);
         }
         let is_last = key + 1 == scenarios[place].end && operation.completion.is_answer();
-        // Whoever began before the load is not counted.
+        // A scenario that began before the load phase is not counted.
         if let Some(since) = begun.get(&operation.process).filter(|_| is_last) {
             figures[place].completed += 1;
             figures[place].duration.record((operation.done - *since).as_nanos() as u64);
@@ -63,7 +64,7 @@ pub fn steps(
     (steps, figures)
 }
 
-impl StepFigures {
+impl StepMetrics {
     fn count(&mut self, operation: &Operation) {
         self.outcomes.count(operation);
         self.unexpected += u64::from(operation.completion.error == ErrorKind::Unexpected);

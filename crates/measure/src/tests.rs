@@ -7,7 +7,7 @@ use base::{NodeId, ProcessId, Time};
 use expect_test::{Expect, expect};
 use history::{Completion, ErrorKind, History, NIL, Operation, Phase, Request};
 
-use crate::recovery::{Disturbance, Loop};
+use crate::recovery::{FaultSpan, LoopMode};
 use crate::*;
 
 const SPAN: Span = Span { start: Time(0), end: Time(20_000_000_000) };
@@ -45,21 +45,21 @@ fn stall(from: f64, to: f64) -> impl Fn(f64) -> Option<Duration> {
 }
 
 fn measure(operations: &[Operation], faults: &[(f64, f64)]) -> Measurement {
-    let fault = |(id, &(start, end)): (usize, &(f64, f64))| Disturbance {
+    let fault = |(id, &(start, end)): (usize, &(f64, f64))| FaultSpan {
         id: id as u32 + 1,
         start: seconds(start),
         end: seconds(end),
     };
-    let faults: Vec<Disturbance> = faults.iter().enumerate().map(fault).collect();
-    Measurement::new(|| operations.iter().copied(), SPAN, &faults, Loop::Open)
+    let faults: Vec<FaultSpan> = faults.iter().enumerate().map(fault).collect();
+    Measurement::new(|| operations.iter().copied(), SPAN, &faults, LoopMode::Open)
 }
 
 fn recoveries(operations: &[Operation], faults: &[(f64, f64)], expected: Expect) {
-    let told: Vec<String> = measure(operations, faults).recoveries.iter().map(tell).collect();
-    expected.assert_eq(&told.join("\n"));
+    let lines: Vec<String> = measure(operations, faults).recoveries.iter().map(describe).collect();
+    expected.assert_eq(&lines.join("\n"));
 }
 
-fn tell(recovery: &Recovery) -> String {
+fn describe(recovery: &Recovery) -> String {
     let Recovery { faults, start, end, recovered, longest_gap } = recovery;
     format!("{faults:?} {start} to {end}: {recovered:?}, gap {longest_gap:?}")
 }
@@ -123,7 +123,7 @@ fn a_history_is_measured_without_its_final_reads_and_with_what_was_never_sent() 
     let mut operations = load(|_| Some(millis(2)));
     operations[7].completion = Completion::fail(ErrorKind::NeverSent);
     operations.push(Operation { phase: Phase::Final, ..operation(20_000, seconds(19.0), Some(millis(2))) });
-    let measured = Measurement::of(&History::from_operations(operations), SPAN, &[], Loop::Open);
+    let measured = Measurement::of(&History::from_operations(operations), SPAN, &[], LoopMode::Open);
     assert_eq!(measured.outcomes, Outcomes { ok: 19_999, fail: 1, info: 0, answered: 19_999 });
     assert_eq!(measured.errors[&ErrorKind::NeverSent], 1);
 }
@@ -153,11 +153,11 @@ fn slow_is_not_recovered_and_nor_is_half_of_the_goodput() {
     let mut half = load(|_| Some(millis(2)));
     half.retain(|operation| operation.due < seconds(5.0) || operation.due.0 % 2_000_000 == 0);
     let closed = |operations: &[Operation], mode| {
-        let fault = Disturbance { id: 1, start: seconds(5.0), end: seconds(6.0) };
+        let fault = FaultSpan { id: 1, start: seconds(5.0), end: seconds(6.0) };
         Measurement::new(|| operations.iter().copied(), SPAN, &[fault], mode).recoveries[0].recovered
     };
-    assert_eq!(closed(&half, Loop::Closed), Recovered::NotWithin(Duration::from_secs(15)));
-    assert_eq!(closed(&half, Loop::Open), Recovered::After(Duration::ZERO), "no more was asked");
+    assert_eq!(closed(&half, LoopMode::Closed), RecoveryOutcome::NotWithin(Duration::from_secs(15)));
+    assert_eq!(closed(&half, LoopMode::Open), RecoveryOutcome::After(Duration::ZERO), "no more was asked");
 }
 
 #[test]
@@ -224,7 +224,7 @@ fn one_operation_under_way_makes_a_gap() {
 #[test]
 fn a_span_of_nothing_measures_nothing() {
     let empty = Span { start: seconds(3.0), end: seconds(3.0) };
-    let measured = Measurement::new(Vec::new, empty, &[], Loop::Open);
+    let measured = Measurement::new(Vec::new, empty, &[], LoopMode::Open);
     assert_eq!((measured.asked_rate, measured.achieved_rate), (0.0, 0.0));
     assert_eq!(measured.outcomes.availability(), None);
     assert!(measured.series.windows(millis(250)).is_empty() && measured.longest_gap.is_none());
@@ -235,11 +235,11 @@ fn a_span_of_nothing_measures_nothing() {
 mod objectives {
     use super::*;
 
-    fn judge(measured: &Measurement, trust: &Trust, objectives: &[Objective], expected: Expect) {
+    fn evaluate(measured: &Measurement, trust: &Trust, objectives: &[Objective], expected: Expect) {
         let models = [("linearizable".to_string(), Some(true)), ("serializable".to_string(), None)];
-        let figures = Figures { measured, trust, lost_writes: Some(0), models: &models };
+        let figures = ObjectiveInputs { measured, trust, lost_writes: Some(0), models: &models };
         let row = |o: &Objective| {
-            let Judgement { name, target, measured, standing, reason } = o.judge(&figures);
+            let ObjectiveResult { name, target, measured, standing, reason } = o.evaluate(&figures);
             format!("{name}, {target}: {measured}, {}; {reason}", standing.name())
         };
         expected.assert_eq(&objectives.iter().map(row).collect::<Vec<_>>().join("\n"));
@@ -262,7 +262,7 @@ mod objectives {
     #[test]
     fn figures_decide() {
         let measured = measure(&load(stall(5.0, 6.3)), &[(5.0, 6.0)]);
-        judge(
+        evaluate(
             &measured,
             &Trust::Trusted,
             &all(),
@@ -282,7 +282,7 @@ mod objectives {
     #[test]
     fn a_late_generator_makes_no_objective_missed() {
         let measured = measure(&load(|at| (at < 19.0).then(|| millis(2))), &[(19.0, 19.5)]);
-        judge(
+        evaluate(
             &measured,
             &Trust::Late("the load generator was late".into()),
             &all(),
@@ -302,7 +302,7 @@ mod objectives {
     #[test]
     fn the_worst_recovery_decides() {
         let system = |at: f64| if at < 9.0 { stall(5.0, 8.0)(at) } else { (at < 19.5).then(|| millis(2)) };
-        judge(
+        evaluate(
             &measure(&load(system), &[(5.0, 6.0), (12.0, 13.0), (19.5, 19.8)]),
             &Trust::Trusted,
             &[Objective::Recovery(Duration::from_secs(2)), Objective::Recovery(Duration::from_secs(4))],

@@ -1,7 +1,8 @@
-//! Whether a figure changes over a long run, how fast, and how surely.
+//! Tests whether a metric changes over a long run, and estimates the slope with a confidence
+//! interval.
 //!
-//! A leak, a cache that fills, a collector's teeth and mere noise may all end higher than they
-//! began. What tells them apart:
+//! A leak, a cache that fills, a garbage collector's sawtooth and mere noise may all end higher
+//! than they began. They are distinguished as follows:
 //!
 //! - **The warm-up is cut off**: of the cuts up to the middle, the one after which a straight line
 //!   fits best (as MSER does with a level: the least squared residuals for the square of what is
@@ -11,7 +12,7 @@
 //! - **Mann and Kendall's test says whether it is more than noise**, and Sen's interval how far off
 //!   it may be. Both count only the points that are as good as independent: values a second apart
 //!   are nearly the same value.
-//! - **A figure that wanders** (a step is kept, as memory keeps it) has few such points. Then its
+//! - **A metric that wanders** (a step is kept, as memory keeps it) has few such points. Then its
 //!   steps must also point one way more often than chance has them do (seven equal steps are
 //!   enough), or the line has to leave next to nothing unexplained.
 //! - **It goes on**: it changes from nearly every sixth of the time to the next, and does not slow
@@ -19,28 +20,28 @@
 
 use serde::{Deserialize, Serialize};
 
-/// More points than this are put together: all pairs are looked at.
-const MOST_POINTS: usize = 120;
+/// More points are merged down to this number, because the fit compares all pairs.
+const MAX_POINTS: usize = 120;
 /// With fewer, chance looks like a trend.
-const LEAST_POINTS: usize = 45;
+const MIN_POINTS: usize = 45;
 /// Cuts that are tried, in eighths of the points.
 const CUTS: [usize; 5] = [0, 1, 2, 3, 4];
 /// Of a normal distribution: 95 % lie within so many standard errors.
 const INTERVAL: f64 = 1.96;
-/// So many standard errors from nothing is a trend: once in a thousand by chance, because a run has
-/// many figures.
-const SURE: f64 = 3.0;
-/// The same for the steps of a figure that wanders, which has to pass both.
-const SURE_STEPS: f64 = 2.6;
+/// A slope this many standard errors from zero is a trend. Chance produces that once in a thousand;
+/// the limit is strict because a run has many metrics.
+const MIN_Z: f64 = 3.0;
+/// The same for the steps of a metric that wanders, which has to pass both.
+const MIN_STEP_Z: f64 = 2.6;
 /// A line that rises by so many times what it leaves unexplained needs no more proof: no random
 /// walk looks like that.
-const PLAIN: f64 = 20.0;
-/// With fewer independent points a figure counts as one that wanders.
-const INDEPENDENT: f64 = 40.0;
-/// Parts of the time from each of which to the next it must go on.
+const OBVIOUS_RISE: f64 = 20.0;
+/// With fewer independent points a metric counts as one that wanders.
+const MIN_INDEPENDENT: f64 = 40.0;
+/// The change must continue across this many parts of the time.
 const PARTS: usize = 6;
 
-/// A figure at a moment.
+/// The value of a metric at one time.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Point {
     /// Seconds, from any origin.
@@ -49,13 +50,13 @@ pub struct Point {
     pub value: f64,
 }
 
-/// What can be said of a figure over time.
+/// The direction in which a metric moves.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum Course {
+pub enum TrendDirection {
     /// It grows, and nothing says that it will end.
     Grows,
-    /// The same downwards.
+    /// It falls, and nothing says that it will stop.
     Falls,
     /// Nothing that matters: noise, or a warm-up that has come to its end.
     Steady,
@@ -64,11 +65,11 @@ pub enum Course {
     TooShort,
 }
 
-/// How a figure changes after its warm-up.
+/// How a metric changes after its warm-up.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Trend {
-    /// What can be said.
-    pub course: Course,
+    /// The direction.
+    pub course: TrendDirection,
     /// The change in a second.
     pub per_second: f64,
     /// With 95 % confidence it is at least this.
@@ -86,12 +87,12 @@ pub struct Trend {
 }
 
 impl Trend {
-    /// Judges points in order of time, at about equal distances. `matters` says which change over
-    /// the whole time is worth telling, given the median value.
+    /// Fits a trend to points in order of time, at about equal distances. `matters` maps the median
+    /// value to the smallest change over the whole time that is reported.
     pub fn new(points: &[Point], matters: impl Fn(f64) -> f64) -> Trend {
         let thinned = thin(points);
         let lines = CUTS.iter().map(|cut| Line::fit(&thinned[thinned.len() * cut / 8..]));
-        let line = lines.min_by(|a, b| a.misfit().total_cmp(&b.misfit())).expect("there are cuts");
+        let line = lines.min_by(|a, b| a.fit_error().total_cmp(&b.fit_error())).expect("there are cuts");
         let mut trend = line.trend();
         trend.points = points.len();
         let matters = matters(trend.level);
@@ -100,14 +101,14 @@ impl Trend {
         let whole = thinned.last().map_or(0.0, |last| last.at - thinned[0].at);
         let change = (trend.per_second * whole).abs();
         trend.course = match line.strength() {
-            _ if !trend.has_enough() => Course::TooShort,
-            strength if strength.abs() < SURE || change < matters => {
+            _ if !trend.has_enough() => TrendDirection::TooShort,
+            strength if strength.abs() < MIN_Z || change < matters => {
                 let open = (trend.high - trend.low) * (trend.end - trend.start) > 6.0 * matters;
-                if open { Course::TooShort } else { Course::Steady }
+                if open { TrendDirection::TooShort } else { TrendDirection::Steady }
             }
-            _ if !line.goes_on() || slows_down(&thinned) => Course::TooShort,
-            strength if strength > 0.0 => Course::Grows,
-            _ => Course::Falls,
+            _ if !line.is_sustained() || slows_down(&thinned) => TrendDirection::TooShort,
+            strength if strength > 0.0 => TrendDirection::Grows,
+            _ => TrendDirection::Falls,
         };
         trend
     }
@@ -119,7 +120,7 @@ impl Trend {
 
     /// Whether there were points enough to say anything at all.
     pub fn has_enough(&self) -> bool {
-        self.points >= LEAST_POINTS
+        self.points >= MIN_POINTS
     }
 }
 
@@ -148,7 +149,7 @@ impl Line<'_> {
         Line { points, slopes, slope, independent: independent(&residuals), residuals }
     }
 
-    fn misfit(&self) -> f64 {
+    fn fit_error(&self) -> f64 {
         squares(&self.residuals) / (self.points.len() as f64).powi(2).max(1.0)
     }
 
@@ -174,7 +175,7 @@ impl Line<'_> {
             self.slopes.get(rank.clamp(0.0, last) as usize).copied().unwrap_or(0.0)
         };
         Trend {
-            course: Course::TooShort,
+            course: TrendDirection::TooShort,
             points: self.points.len(),
             per_second: self.slope,
             low: ranked((pairs - margin) / 2.0 - 1.0),
@@ -185,14 +186,14 @@ impl Line<'_> {
         }
     }
 
-    fn goes_on(&self) -> bool {
+    fn is_sustained(&self) -> bool {
         let parts = (0..PARTS).map(|part| part_of(self.points, part, PARTS));
         let parts: Vec<f64> = parts.map(|part| median(part.iter().map(|point| point.value))).collect();
         let trend = self.trend();
         let expected = trend.change() / PARTS as f64;
         let idle = parts.windows(2).filter(|pair| (pair[1] - pair[0]) / expected < 0.25).count();
-        let explained = || trend.change().abs() > PLAIN * self.unexplained();
-        idle <= 1 && (self.independent >= INDEPENDENT || self.steps_one_way() || explained())
+        let explained = || trend.change().abs() > OBVIOUS_RISE * self.unexplained();
+        idle <= 1 && (self.independent >= MIN_INDEPENDENT || self.steps_one_way() || explained())
     }
 
     /// How far the medians of each twelfth of the time lie from the line, as a standard deviation:
@@ -209,7 +210,7 @@ impl Line<'_> {
         let count = steps.len() as f64;
         let mean = steps.iter().sum::<f64>() / count;
         let spread = (steps.iter().map(|step| (step - mean).powi(2)).sum::<f64>() / (count - 1.0)).sqrt();
-        mean.abs() * count.sqrt() > SURE_STEPS * spread
+        mean.abs() * count.sqrt() > MIN_STEP_Z * spread
     }
 }
 
@@ -250,9 +251,9 @@ fn independent(values: &[f64]) -> f64 {
     (count / (1.0 + 2.0 * sum)).clamp(2.0, count.max(2.0))
 }
 
-/// At most [`MOST_POINTS`], each the median of as many neighbours.
+/// At most [`MAX_POINTS`], each the median of as many neighbours.
 fn thin(points: &[Point]) -> Vec<Point> {
-    let together = points.len().div_ceil(MOST_POINTS).max(1);
+    let together = points.len().div_ceil(MAX_POINTS).max(1);
     let groups = points.chunks_exact(together);
     let put_together = |group: &[Point]| Point {
         at: median(group.iter().map(|point| point.at)),
@@ -290,53 +291,73 @@ mod tests {
     }
 
     /// Two minutes, a point a second; 5 % of the level matters.
-    fn judged(value: impl Fn(f64) -> f64) -> Trend {
+    fn checked(value: impl Fn(f64) -> f64) -> Trend {
         let points: Vec<Point> = (0..120).map(|at| Point { at: f64::from(at), value: value(f64::from(at)) }).collect();
         Trend::new(&points, |level| level * 0.05)
     }
 
-    fn course(value: impl Fn(f64) -> f64) -> Course {
-        judged(value).course
+    fn course(value: impl Fn(f64) -> f64) -> TrendDirection {
+        checked(value).course
     }
 
     #[test]
     fn a_leak_is_found_and_its_rate_lies_in_the_interval() {
-        let trend = judged(|at| 100.0 + at / 3.0 + noise(at as usize));
-        assert_eq!(trend.course, Course::Grows);
+        let trend = checked(|at| 100.0 + at / 3.0 + noise(at as usize));
+        assert_eq!(trend.course, TrendDirection::Grows);
         assert!(trend.low < 1.0 / 3.0 && 1.0 / 3.0 < trend.high && trend.high - trend.low < 0.02, "{trend:?}");
-        assert_eq!(course(|at| 100.0 - at / 3.0 + noise(at as usize)), Course::Falls);
-        assert_eq!(course(|at| 100.0 + (at / 12.0).floor() * 4.0), Course::Grows, "in steps, as allocators grow");
-        assert_eq!(course(|at| 100.0 + at / 3.0 + 50.0 * (1.0 - (-at / 10.0).exp())), Course::Grows, "after a warm-up");
+        assert_eq!(course(|at| 100.0 - at / 3.0 + noise(at as usize)), TrendDirection::Falls);
+        assert_eq!(
+            course(|at| 100.0 + (at / 12.0).floor() * 4.0),
+            TrendDirection::Grows,
+            "in steps, as allocators grow"
+        );
+        assert_eq!(
+            course(|at| 100.0 + at / 3.0 + 50.0 * (1.0 - (-at / 10.0).exp())),
+            TrendDirection::Grows,
+            "after a warm-up"
+        );
         let loud = |at: f64| if at < 55.0 { 6.0 } else { 0.3 };
-        let slow = judged(|at| 100.0 + at / 14.0 + loud(at) * noise(at as usize));
+        let slow = checked(|at| 100.0 + at / 14.0 + loud(at) * noise(at as usize));
         assert_eq!(
             slow.course,
-            Course::Grows,
+            TrendDirection::Grows,
             "what the whole run makes of it counts, not what is left of it: {slow:?}"
         );
     }
 
     #[test]
     fn what_comes_to_an_end_is_no_leak() {
-        assert_eq!(course(|at| 100.0 + 50.0 * (1.0 - (-at / 15.0).exp())), Course::Steady, "a cache that is full");
-        assert_eq!(course(|at| 100.0 + 50.0 * (1.0 - (-at / 60.0).exp())), Course::TooShort, "one that still fills");
-        assert_ne!(course(|at| if at < 70.0 { 100.0 } else { 130.0 }), Course::Grows, "one step");
-        assert_ne!(course(|at| 100.0 + 20.0 * ((at > 30.0) as u8 + (at > 95.0) as u8) as f64), Course::Grows, "two");
+        assert_eq!(
+            course(|at| 100.0 + 50.0 * (1.0 - (-at / 15.0).exp())),
+            TrendDirection::Steady,
+            "a cache that is full"
+        );
+        assert_eq!(
+            course(|at| 100.0 + 50.0 * (1.0 - (-at / 60.0).exp())),
+            TrendDirection::TooShort,
+            "one that still fills"
+        );
+        assert_ne!(course(|at| if at < 70.0 { 100.0 } else { 130.0 }), TrendDirection::Grows, "one step");
+        assert_ne!(
+            course(|at| 100.0 + 20.0 * ((at > 30.0) as u8 + (at > 95.0) as u8) as f64),
+            TrendDirection::Grows,
+            "two"
+        );
     }
 
     #[test]
     fn noise_is_no_leak() {
-        assert_eq!(course(|_| 100.0), Course::Steady);
-        assert_eq!(course(|at| 100.0 + 4.0 * noise(at as usize)), Course::Steady);
-        assert_eq!(course(|at| 100.0 + 50.0 * (at / 8.0).fract()), Course::Steady, "a collector's teeth");
+        assert_eq!(course(|_| 100.0), TrendDirection::Steady);
+        assert_eq!(course(|at| 100.0 + 4.0 * noise(at as usize)), TrendDirection::Steady);
+        assert_eq!(course(|at| 100.0 + 50.0 * (at / 8.0).fract()), TrendDirection::Steady, "a collector's teeth");
         let walk = |at: f64| 100.0 + (0..at as usize).map(|step| 2.0 * noise(step)).sum::<f64>();
-        assert_ne!(course(walk), Course::Grows, "a random walk");
+        assert_ne!(course(walk), TrendDirection::Grows, "a random walk");
     }
 
     #[test]
     fn few_points_say_nothing() {
         let points: Vec<Point> = (0..30).map(|at| Point { at: f64::from(at), value: f64::from(at) }).collect();
-        assert_eq!(Trend::new(&points, |_| 1.0).course, Course::TooShort);
-        assert_eq!(Trend::new(&[], |_| 1.0).course, Course::TooShort);
+        assert_eq!(Trend::new(&points, |_| 1.0).course, TrendDirection::TooShort);
+        assert_eq!(Trend::new(&[], |_| 1.0).course, TrendDirection::TooShort);
     }
 }

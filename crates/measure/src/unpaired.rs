@@ -1,4 +1,4 @@
-//! Whether one thing is faster than another, from runs that were made at different times.
+//! Tests whether one system is faster than another, from runs that were made at different times.
 //!
 //! The run is the unit here too (see [`Paired`](crate::Paired)), but nothing says which run of A
 //! belongs to which of B. So all of A is compared with all of B, and nothing is assumed of how runs
