@@ -1,23 +1,23 @@
-//! Bounded loads: nobody takes much more than its share.
+//! Consistent hashing with bounded loads: no member takes much more than its share.
 
 use std::collections::BTreeMap;
 
 use crate::member::Member;
 use crate::placement::Placement;
 
-/// Any scheme, with a limit to what a member takes: what is too much goes to the next in the key's
-/// order.
+/// Wraps a scheme with a limit on each member's load. Excess keys go to the next member in their
+/// preference order.
 #[derive(Clone, Debug)]
 pub struct Bounded<P> {
     placement: P,
-    /// Hundredths of a member's share that it may have.
+    /// The limit, in percent of a member's share.
     limit: u32,
 }
 
-/// How much a member may have, of `total` in a group that weighs `group`: `limit` hundredths of its
-/// share, rounded up. For a limit of 100 and more there is always one with room.
-pub fn room(total: u64, member: Member, group: u64, limit: u32) -> u64 {
-    let share = u128::from(total) * u128::from(member.times()) * u128::from(limit.max(100));
+/// How many of `total` keys a member may hold in a group whose weights sum to `group`: `limit`
+/// percent of its share, rounded up. With a limit of at least 100, some member always has room.
+pub fn capacity(total: u64, member: Member, group: u64, limit: u32) -> u64 {
+    let share = u128::from(total) * u128::from(member.effective_weight()) * u128::from(limit.max(100));
     share.div_ceil(u128::from(group.max(1)) * 100) as u64
 }
 
@@ -28,13 +28,13 @@ impl<P: Placement> Bounded<P> {
         Bounded { placement, limit }
     }
 
-    /// The member for one more key when each has as much as `load` says.
+    /// The member for one more key, given the current `load` of each member.
     pub fn choose(&self, key: u64, load: impl Fn(u64) -> u64) -> Option<u64> {
         let members = self.placement.members();
-        let group = members.iter().map(|member| u64::from(member.times())).sum();
+        let group = members.iter().map(|member| u64::from(member.effective_weight())).sum();
         let total = members.iter().map(|member| load(member.id)).sum::<u64>() + 1;
         let rooms: BTreeMap<u64, u64> =
-            members.iter().map(|member| (member.id, room(total, *member, group, self.limit))).collect();
+            members.iter().map(|member| (member.id, capacity(total, *member, group, self.limit))).collect();
         self.placement.first(key, &mut |id| rooms.get(&id).is_some_and(|room| load(id) < *room))
     }
 }
@@ -60,13 +60,13 @@ impl<P: Placement> Placement for Bounded<P> {
         self.placement.first(key, accepts)
     }
 
-    /// As if the keys came in this order into a group with room for exactly so many: two that do
-    /// the same come to the same.
+    /// Places the keys in this order, with capacities computed for their total. The result is
+    /// deterministic.
     fn place(&self, keys: &[u64]) -> Vec<u64> {
         let members = self.placement.members();
-        let group = members.iter().map(|member| u64::from(member.times())).sum();
+        let group = members.iter().map(|member| u64::from(member.effective_weight())).sum();
         let mut rooms: BTreeMap<u64, u64> =
-            members.iter().map(|member| (member.id, room(keys.len() as u64, *member, group, self.limit))).collect();
+            members.iter().map(|member| (member.id, capacity(keys.len() as u64, *member, group, self.limit))).collect();
         let mut take = |id| {
             let room = rooms.get_mut(&id).filter(|room| **room > 0);
             room.map(|room| *room -= 1).is_some()

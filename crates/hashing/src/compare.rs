@@ -1,4 +1,4 @@
-//! What people compare: how even a scheme is, and which keys move when the group changes.
+//! Measures a scheme: how evenly it spreads keys, and how many move when a member joins or leaves.
 
 use std::collections::BTreeMap;
 
@@ -7,38 +7,38 @@ use base::Seed;
 use crate::member::Member;
 use crate::scheme::{Scheme, Settings};
 
-/// A group and its keys, drawn from a seed.
+/// A random group of members, with keys to place.
 #[derive(Clone, Debug)]
-pub struct Group {
+pub struct MemberGroup {
     /// The members, in the order in which they joined.
     pub members: Vec<Member>,
-    /// Who joins.
+    /// The member that joins.
     pub newcomer: Member,
-    /// Who leaves: not the last to have joined, where there is a choice.
+    /// The member that leaves: not the last to have joined, if there is a choice.
     pub leaver: u64,
     /// The keys.
     pub keys: Vec<u64>,
 }
 
-impl Group {
-    /// Members with these weights and names of their own, and so many keys.
-    pub fn draw(seed: Seed, weights: &[u32], keys: usize) -> Self {
+impl MemberGroup {
+    /// Generates members with these weights and random names, and this many keys.
+    pub fn random(seed: Seed, weights: &[u32], keys: usize) -> Self {
         let mut names = seed.derive("members").rng();
         let members: Vec<Member> =
-            weights.iter().map(|weight| Member::new(names.next_u64()).weighing(*weight)).collect();
+            weights.iter().map(|weight| Member::new(names.next_u64()).with_weight(*weight)).collect();
         let leaver = members.get(members.len() / 2).map_or(0, |member| member.id);
         let mut drawn = seed.derive("keys").rng();
         let keys = (0..keys).map(|_| drawn.next_u64()).collect();
-        Group { newcomer: Member::new(names.next_u64()), leaver, members, keys }
+        MemberGroup { newcomer: Member::new(names.next_u64()), leaver, members, keys }
     }
 }
 
-/// What a scheme did with one group. Shares are of all keys, from 0 to 1.
+/// The balance and key movement of a scheme on one group. Shares are of all keys, from 0 to 1.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
-pub struct Comparison {
-    /// What the fullest member has, of its share: 1 is even.
+pub struct SchemeMetrics {
+    /// The load of the fullest member, relative to its share: 1 is even.
     pub fullest: f64,
-    /// What the emptiest has.
+    /// The same for the emptiest member.
     pub emptiest: f64,
     /// Keys that moved when somebody joined.
     pub joined: f64,
@@ -52,12 +52,12 @@ pub struct Comparison {
     pub needless: f64,
     /// Keys with another owner if the same members join in another order.
     pub disputed: f64,
-    /// Bytes that the scheme looks into.
+    /// The size of the lookup structure, in bytes.
     pub memory: usize,
 }
 
 /// Places the keys of a group, lets one member join and one leave, and counts.
-pub fn compare(scheme: &Scheme, settings: &Settings, group: &Group) -> Comparison {
+pub fn compare(scheme: &Scheme, settings: &Settings, group: &MemberGroup) -> SchemeMetrics {
     let mut placement = scheme.build(settings, &group.members);
     let (memory, before) = (placement.memory(), placement.place(&group.keys));
     placement.join(group.newcomer);
@@ -72,15 +72,17 @@ pub fn compare(scheme: &Scheme, settings: &Settings, group: &Group) -> Compariso
         let count = before.iter().zip(after).filter(|(from, to)| from != to && is_counted(**from, **to)).count();
         count as f64 / group.keys.len().max(1) as f64
     };
-    let weight =
-        |id: u64| f64::from(group.members.iter().find(|member| member.id == id).map_or(1, |member| member.times()));
+    let weight = |id: u64| {
+        f64::from(group.members.iter().find(|member| member.id == id).map_or(1, |member| member.effective_weight()))
+    };
     let whole: f64 = group.members.iter().map(|member| weight(member.id)).sum();
     let (fullest, emptiest) = extremes(&before, &group.members, whole);
-    Comparison {
+    SchemeMetrics {
         fullest,
         emptiest,
         joined: moved(&joined, &|_, _| true),
-        join_share: f64::from(group.newcomer.times()) / (whole + f64::from(group.newcomer.times())),
+        join_share: f64::from(group.newcomer.effective_weight())
+            / (whole + f64::from(group.newcomer.effective_weight())),
         left: moved(&left, &|_, _| true),
         leave_share: weight(group.leaver) / whole.max(1.0),
         needless: moved(&joined, &|_, to| to != group.newcomer.id) + moved(&left, &|from, _| from != group.leaver),
@@ -89,12 +91,12 @@ pub fn compare(scheme: &Scheme, settings: &Settings, group: &Group) -> Compariso
     }
 }
 
-/// What the fullest and the emptiest member have, each of its share.
+/// The loads of the fullest and the emptiest member, each relative to its share.
 fn extremes(owners: &[u64], members: &[Member], whole: f64) -> (f64, f64) {
     let mut loads: BTreeMap<u64, u64> = members.iter().map(|member| (member.id, 0)).collect();
     owners.iter().for_each(|id| *loads.entry(*id).or_default() += 1);
     let share = |member: &Member| {
-        let fair = owners.len() as f64 * f64::from(member.times()) / whole;
+        let fair = owners.len() as f64 * f64::from(member.effective_weight()) / whole;
         loads[&member.id] as f64 / fair.max(f64::MIN_POSITIVE)
     };
     let shares = members.iter().map(share);

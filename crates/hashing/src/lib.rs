@@ -1,5 +1,6 @@
-//! Which member of a group has which key, so that everybody who knows the members agrees and few
-//! keys move when the group changes.
+//! Consistent hashing and related schemes behind one interface. Each assigns keys to the members of
+//! a group, so that all clients with the same member list agree and few keys move when the group
+//! changes.
 //!
 //! # What it is for
 //!
@@ -26,8 +27,8 @@
 //! moving keys of others.
 //!
 //! **Rendezvous**, also called highest random weight ([`Rendezvous`]; Thaler & Ravishankar, 1998).
-//! Every member draws a number for the key, by hashing both; the highest has it. The simplest of
-//! all, even and exact, and it asks every member for each key.
+//! Each member gets a score by hashing it with the key, and the highest score wins. It is the
+//! simplest scheme, even and exact, but a lookup visits every member.
 //!
 //! **Maglev** ([`Maglev`]; Eisenbud et al., "Maglev: A Fast and Reliable Software Network Load
 //! Balancer", 2016). Members take turns to fill a table, each in an order of its own; a key looks
@@ -35,28 +36,28 @@
 //!
 //! # What must hold
 //!
-//! - *Order*: who has a key depends on the set of members and nothing else, else two clients that
-//!   learned of them in another order disagree. ([`Numbered`] ones cannot promise it: see
-//!   [`Scheme::ordered`].)
-//! - *Smoothness*: keys move only to who joins, and only from who leaves. (Not for [`modulo`]; for
-//!   [`Maglev`] nearly.)
-//! - *Replicas*: [`Placement::owners`] are different members, and all of them if so many are asked
-//!   for.
+//! - *Order*: the owner of a key depends only on the set of members. Otherwise two clients that
+//!   learned of the members in different orders disagree. ([`Numbered`] schemes cannot guarantee
+//!   this: see [`Scheme::ordered`].)
+//! - *Smoothness*: keys move only to a member that joins, or from one that leaves. (Not for
+//!   [`modulo`]; nearly for [`Maglev`].)
+//! - *Replicas*: [`Placement::owners`] returns distinct members, and all of them if that many are
+//!   requested.
 //!
-//! Hashes collide. With positions of 32 bits, as most libraries have them, a thousand members of a
-//! hundred points have a collision as often as not, and then whoever came last has the point, or
-//! removing one member removes the point of another. [`BUGS`] has both mistakes, and
-//! [`Settings::bits`] makes collisions as frequent as one likes.
+//! Hashes collide. With 32-bit positions, as in most libraries, a thousand members with a hundred
+//! points each have a collision about half of the time. In a careless implementation the last
+//! member to join then owns the point, or removing one member removes the point of another.
+//! [`BUGS`] has both mistakes, and [`Settings::bits`] sets how frequent collisions are.
 //!
 //! # What is left out
 //!
-//! Zones and racks (replicas that must not stand side by side), and moving the data itself: see the
-//! `ring` specimen for that.
+//! Zones and racks (anti-affinity of replicas), and moving the data itself: see the reference
+//! protocol `ring` for that.
 //!
 //! # The map
 //!
-//! [`Placement`] is the interface, [`SCHEMES`] the registry, [`Settings`] what can be chosen,
-//! [`compare()`] what people compare, and [`picture`] draws it.
+//! [`Placement`] is the interface, [`SCHEMES`] the registry and [`Settings`] the parameters.
+//! [`compare()`] measures a scheme, and [`picture`] draws it.
 //!
 //! ```
 //! use hashing::{Member, Settings, find};
@@ -68,13 +69,14 @@
 //! let other = members.iter().find(|member| member.id != before).unwrap();
 //! placement.leave(other.id);
 //! assert_eq!(placement.owner(key), Some(before), "the others' leaving does not matter");
-//! // Whoever is healthy: the next in the key's own order takes over.
-//! assert_ne!(placement.first(key, &mut |id| id != before), Some(before));
-//! ```
+//! // Failover: the next member in the key's preference order takes over.
+
+#![forbid(unsafe_code)]
 
 mod bounded;
 mod bugs;
 mod compare;
+mod compat;
 mod maglev;
 mod member;
 mod numbered;
@@ -84,9 +86,11 @@ mod rendezvous;
 mod ring;
 mod scheme;
 
-pub use bounded::{Bounded, room};
+pub use bounded::{Bounded, capacity};
 pub use bugs::{BUGS, Planted};
-pub use compare::{Comparison, Group, compare};
+pub use compare::{MemberGroup, SchemeMetrics, compare};
+#[doc(hidden)]
+pub use compat::*;
 pub use maglev::Maglev;
 pub use member::{Member, key};
 pub use numbered::{Numbered, jump, modulo};

@@ -5,17 +5,17 @@ use std::collections::BTreeMap;
 use base::mix;
 
 use crate::member::Member;
-use crate::placement::{Asked, Placement};
+use crate::placement::{Placement, VisitedMembers};
 use crate::scheme::Settings;
 
-/// The table, and who filled it.
+/// A Maglev lookup table and its members.
 #[derive(Clone, Debug)]
 pub struct Maglev {
     slots: usize,
     weights: BTreeMap<u64, u32>,
-    /// In order, so that the table does not depend on who came first.
+    /// Sorted, so that the table does not depend on the order of joining.
     ids: Vec<u64>,
-    /// A place among `ids` for each slot.
+    /// For each slot, an index into `ids`.
     table: Vec<u32>,
 }
 
@@ -24,7 +24,7 @@ const EMPTY: u32 = u32::MAX;
 impl Maglev {
     /// A table with these members. `slots` is raised to a prime number, and to one for each member.
     pub fn new(settings: &Settings, members: &[Member]) -> Self {
-        let weights = members.iter().map(|member| (member.id, member.times())).collect();
+        let weights = members.iter().map(|member| (member.id, member.effective_weight())).collect();
         let mut maglev = Maglev { slots: settings.slots, weights, ids: Vec::new(), table: Vec::new() };
         maglev.fill();
         maglev
@@ -80,7 +80,7 @@ impl Placement for Maglev {
     }
 
     fn join(&mut self, member: Member) {
-        self.weights.insert(member.id, member.times());
+        self.weights.insert(member.id, member.effective_weight());
         self.fill();
     }
 
@@ -97,13 +97,13 @@ impl Placement for Maglev {
 
     fn first(&self, key: u64, accepts: &mut dyn FnMut(u64) -> bool) -> Option<u64> {
         let (before, from) = self.table.split_at(self.slot(key));
-        let mut asked = Asked::default();
+        let mut visited = VisitedMembers::default();
         for place in from.iter().chain(before) {
             let id = self.ids[*place as usize];
-            if asked.accepts(id, accepts) {
+            if visited.accepts(id, accepts) {
                 return Some(id);
             }
-            if asked.count() == self.ids.len() {
+            if visited.count() == self.ids.len() {
                 break;
             }
         }

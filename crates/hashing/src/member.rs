@@ -1,16 +1,16 @@
-//! Members and keys: both are 64-bit words to the schemes.
+//! The members that own keys, and the hash that turns a key into the 64-bit word that schemes take.
 
 use std::hash::Hasher;
 
 use base::Fingerprint;
 
-/// Whoever can have keys: a server, a shard, a backend.
+/// An owner of keys: a server, a shard or a backend.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Member {
-    /// Who it is, for good: it must not depend on who else is there.
+    /// A stable id, which must not depend on the other members.
     pub id: u64,
-    /// How many times the share of a member of weight 1 it has. Small numbers: what a scheme costs
-    /// grows with them. 0 counts as 1.
+    /// Its share, relative to a member of weight 1. Keep it small: the cost of a scheme grows with
+    /// it. 0 counts as 1.
     pub weight: u32,
 }
 
@@ -27,12 +27,12 @@ impl Member {
 
     /// The same member with another weight.
     #[must_use]
-    pub fn weighing(self, weight: u32) -> Self {
+    pub fn with_weight(self, weight: u32) -> Self {
         Member { weight, ..self }
     }
 
-    /// As many times as this it counts.
-    pub(crate) fn times(self) -> u32 {
+    /// The weight, with 0 counted as 1.
+    pub(crate) fn effective_weight(self) -> u32 {
         self.weight.max(1)
     }
 }

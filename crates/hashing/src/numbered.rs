@@ -1,13 +1,13 @@
-//! Schemes that number their members: the remainder of a division, with which all others are
-//! compared, and jump consistent hashing.
+//! The schemes that map keys to numbered buckets: modulo hashing, which is the baseline, and jump
+//! consistent hashing.
 
 use base::mix;
 
 use crate::member::Member;
-use crate::placement::{Asked, Placement};
+use crate::placement::{Placement, VisitedMembers};
 
-/// Members in a list, one of weight two with two places; `number` says which place of so many a key
-/// has. Whoever leaves gives its places to the last ones.
+/// A list of buckets, one for each unit of a member's weight. `number` maps a key and the bucket
+/// count to a bucket. When a member leaves, the last buckets take its positions.
 #[derive(Clone, Debug)]
 pub struct Numbered<N> {
     places: Vec<u64>,
@@ -23,15 +23,15 @@ impl<N: Fn(u64, usize) -> usize + Send + Sync> Numbered<N> {
     }
 }
 
-/// The remainder. With one more place nearly every key has another.
+/// Modulo hashing. With one more bucket, nearly every key moves.
 #[inline]
 pub fn modulo(key: u64, places: usize) -> usize {
     (key % places as u64) as usize
 }
 
-/// The number of `key` among so many, as in the paper (figure 1): with one more place a key stays
-/// where it is, or goes to the new one. Multiplication, division and comparison of floats are exact
-/// in IEEE 754, so all machines agree.
+/// Jump hashing as in figure 1 of the paper: with one more bucket, a key stays or moves to the new
+/// one. Multiplication, division and comparison of floats are exact in IEEE 754, so all machines
+/// agree.
 #[inline]
 pub fn jump(mut key: u64, places: usize) -> usize {
     let (mut at, mut next) = (0u64, 0u64);
@@ -52,7 +52,7 @@ impl<N: Fn(u64, usize) -> usize + Send + Sync> Placement for Numbered<N> {
 
     fn join(&mut self, member: Member) {
         self.leave(member.id);
-        self.places.extend((0..member.times()).map(|_| member.id));
+        self.places.extend((0..member.effective_weight()).map(|_| member.id));
     }
 
     fn leave(&mut self, id: u64) {
@@ -69,15 +69,14 @@ impl<N: Fn(u64, usize) -> usize + Send + Sync> Placement for Numbered<N> {
         (count > 0).then(|| self.places[(self.number)(key, count)])
     }
 
-    /// Whoever is asked next is drawn from the key as another key would be, so that what one member
-    /// leaves is spread over all. Draws that name nobody new for long are followed by the list
-    /// itself.
+    /// Each fallback comes from rehashing the key, so that the keys of one member spread over all
+    /// others. If rehashing finds no new member for long, the list is walked in order.
     fn first(&self, key: u64, accepts: &mut dyn FnMut(u64) -> bool) -> Option<u64> {
         let count = self.places.len();
-        let mut asked = Asked::default();
+        let mut visited = VisitedMembers::default();
         let keys = (0..4 * count as u64).map(|nth| if nth == 0 { key } else { mix(key, nth) });
         let drawn = keys.map(|key| self.places[(self.number)(key, count)]);
-        drawn.chain(self.places.iter().copied()).find(|id| asked.accepts(*id, accepts))
+        drawn.chain(self.places.iter().copied()).find(|id| visited.accepts(*id, accepts))
     }
 
     fn memory(&self) -> usize {

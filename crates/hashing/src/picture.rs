@@ -39,9 +39,9 @@ pub fn draw(schemes: &[&Scheme], settings: &Settings, members: &[Member], newcom
 
 /// A legend of the members' weights; empty if all are equal.
 fn weights(members: &[Member]) -> Markup {
-    let differ = members.iter().any(|member| member.times() != members[0].times());
+    let differ = members.iter().any(|member| member.effective_weight() != members[0].effective_weight());
     let entry = |(index, member): (usize, &Member)| {
-        markup!("<tspan fill=\"{}\">■</tspan> {}×\u{2003}", colour(index, members.len()), member.times())
+        markup!("<tspan fill=\"{}\">■</tspan> {}×\u{2003}", colour(index, members.len()), member.effective_weight())
     };
     members.iter().enumerate().filter(|_| differ).take(MAX_LEGEND_ENTRIES).map(entry).collect()
 }

@@ -1,10 +1,10 @@
-//! The interface of all schemes.
+//! The trait that all hashing schemes implement.
 
 use crate::member::Member;
 
-/// Says which member has a key.
+/// Assigns keys to members.
 pub trait Placement: Send + Sync {
-    /// Who is there, in no particular order.
+    /// The members, in no particular order.
     fn members(&self) -> Vec<Member>;
 
     /// A member joins. One that is there already gets the new weight.
@@ -13,17 +13,16 @@ pub trait Placement: Send + Sync {
     /// A member leaves, if it was there.
     fn leave(&mut self, id: u64);
 
-    /// The member that has `key`; `None` if there is nobody.
+    /// The owner of `key`; `None` if the group is empty.
     fn owner(&self, key: u64) -> Option<u64> {
         self.first(key, &mut |_| true)
     }
 
-    /// The first member that `accepts`, in the order in which members stand in for each other for
-    /// this key. Each is asked once, the owner first. So one question finds who is healthy, who has
-    /// room, or where replicas go.
+    /// The first member in the key's preference order that `accepts`. Each member is offered once,
+    /// the owner first. This finds a healthy member, one with room, or the replicas.
     fn first(&self, key: u64, accepts: &mut dyn FnMut(u64) -> bool) -> Option<u64>;
 
-    /// The first `count` members for the key: its owner, then whoever stands in or has the
+    /// The first `count` members in the key's preference order: its owner, then the fallbacks or
     /// replicas.
     fn owners(&self, key: u64, count: usize) -> Vec<u64> {
         let mut owners = Vec::with_capacity(count);
@@ -36,24 +35,23 @@ pub trait Placement: Send + Sync {
         owners
     }
 
-    /// Gives each of these keys to a member, in this order: the owner, unless the scheme looks at
-    /// who has how many.
+    /// Assigns these keys in order: each to its owner, unless the scheme bounds the load.
     ///
     /// Without a member the list is empty.
     fn place(&self, keys: &[u64]) -> Vec<u64> {
         keys.iter().filter_map(|key| self.owner(*key)).collect()
     }
 
-    /// Bytes of memory that the scheme looks into.
+    /// The size of the lookup structure, in bytes.
     fn memory(&self) -> usize;
 }
 
-/// Who was asked already: few, as a rule none.
+/// The members that a lookup has already offered: usually none.
 #[derive(Default)]
-pub(crate) struct Asked(Vec<u64>);
+pub(crate) struct VisitedMembers(Vec<u64>);
 
-impl Asked {
-    /// Asks `id` unless it was asked before.
+impl VisitedMembers {
+    /// Offers `id`, unless it was offered before.
     pub(crate) fn accepts(&mut self, id: u64, accepts: &mut dyn FnMut(u64) -> bool) -> bool {
         if self.0.contains(&id) {
             return false;
@@ -65,7 +63,7 @@ impl Asked {
         false
     }
 
-    /// So many members were asked.
+    /// How many members were offered.
     pub(crate) fn count(&self) -> usize {
         self.0.len()
     }

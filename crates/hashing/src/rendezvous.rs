@@ -1,4 +1,4 @@
-//! Rendezvous hashing: every member draws a number for the key, the highest has it.
+//! Rendezvous hashing: each member gets a score for the key, and the highest score owns it.
 
 use base::mix;
 
@@ -7,7 +7,7 @@ use crate::member::Member;
 use crate::placement::Placement;
 use crate::scheme::Settings;
 
-/// The members. One of weight three draws three times.
+/// The members. A member of weight three gets the best of three scores.
 #[derive(Clone, Debug)]
 pub struct Rendezvous {
     settings: Settings,
@@ -15,7 +15,7 @@ pub struct Rendezvous {
 }
 
 impl Rendezvous {
-    /// These members.
+    /// A group with these members.
     pub fn new(settings: Settings, members: &[Member]) -> Self {
         let mut rendezvous = Rendezvous { settings, members: Vec::new() };
         members.iter().for_each(|member| rendezvous.join(*member));
@@ -26,11 +26,11 @@ impl Rendezvous {
     fn draw(&self, member: &Member, key: u64) -> u64 {
         let own = mix(key, member.id);
         let more = (1..u64::from(member.weight)).map(|nth| mix(own, nth)).max().unwrap_or(0);
-        self.settings.cut(own.max(more))
+        self.settings.truncate(own.max(more))
     }
 
-    /// The highest draw below `limit`. Equal draws are decided by the id: the members' order is
-    /// chance.
+    /// The highest score below `limit`. The id breaks ties, because the order of members is
+    /// arbitrary.
     #[inline]
     fn highest(&self, key: u64, limit: Option<(u64, u64)>) -> Option<(u64, u64)> {
         let mut highest = None;
@@ -56,7 +56,7 @@ impl Placement for Rendezvous {
 
     fn join(&mut self, member: Member) {
         self.leave(member.id);
-        self.members.push(Member { weight: member.times(), ..member });
+        self.members.push(Member { weight: member.effective_weight(), ..member });
     }
 
     fn leave(&mut self, id: u64) {

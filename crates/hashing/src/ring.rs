@@ -1,4 +1,4 @@
-//! Consistent hashing: a circle with many points for each member.
+//! Consistent hashing: a ring with many points (virtual nodes) for each member.
 
 use std::collections::BTreeMap;
 
@@ -6,13 +6,13 @@ use base::mix;
 
 use crate::bugs::Planted;
 use crate::member::Member;
-use crate::placement::{Asked, Placement};
+use crate::placement::{Placement, VisitedMembers};
 use crate::scheme::Settings;
 
-/// A place on the circle and whose it is. Ordered by both, so that members whose points collide
-/// keep one each and the lower id comes first, whoever joined first.
+/// A position on the ring and its owner. Ordered by both, so that members whose points collide keep
+/// one each and the lower id comes first, whichever joined first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-struct Point {
+struct RingPoint {
     at: u64,
     id: u64,
 }
@@ -23,7 +23,7 @@ pub struct Ring {
     settings: Settings,
     weights: BTreeMap<u64, u32>,
     /// In order.
-    points: Vec<Point>,
+    points: Vec<RingPoint>,
 }
 
 impl Ring {
@@ -35,27 +35,27 @@ impl Ring {
             return ring;
         }
         for member in members {
-            ring.weights.insert(member.id, member.times());
+            ring.weights.insert(member.id, member.effective_weight());
         }
         ring.points = ring.weights.iter().flat_map(|(id, weight)| ring.points_of(*id, *weight)).collect();
         ring.points.sort_unstable();
         ring
     }
 
-    /// Where the arcs begin and end: each place with who has the keys up to it.
+    /// Each position on the ring, with the member that owns the keys up to it.
     pub fn points(&self) -> impl Iterator<Item = (u64, u64)> + '_ {
         self.points.iter().map(|point| (point.at, point.id))
     }
 
-    fn points_of(&self, id: u64, weight: u32) -> Vec<Point> {
+    fn points_of(&self, id: u64, weight: u32) -> Vec<RingPoint> {
         let count = u64::from(self.settings.points.max(1)) * u64::from(weight);
-        (0..count).map(|nth| Point { at: self.settings.cut(mix(id, nth)), id }).collect()
+        (0..count).map(|nth| RingPoint { at: self.settings.truncate(mix(id, nth)), id }).collect()
     }
 
-    /// The place among the points of the first one clockwise from `key`.
+    /// The index of the first point clockwise from `key`.
     #[inline]
-    fn place_of(&self, key: u64) -> usize {
-        let key = self.settings.cut(key);
+    fn index_of(&self, key: u64) -> usize {
+        let key = self.settings.truncate(key);
         let place = self.points.partition_point(|point| point.at < key);
         if place == self.points.len() { 0 } else { place }
     }
@@ -68,8 +68,8 @@ impl Placement for Ring {
 
     fn join(&mut self, member: Member) {
         self.leave(member.id);
-        self.weights.insert(member.id, member.times());
-        let new = self.points_of(member.id, member.times());
+        self.weights.insert(member.id, member.effective_weight());
+        let new = self.points_of(member.id, member.effective_weight());
         if self.settings.has(Planted::PointTaken) {
             self.points.retain(|point| new.iter().all(|taken| taken.at != point.at));
         }
@@ -88,17 +88,17 @@ impl Placement for Ring {
 
     #[inline]
     fn owner(&self, key: u64) -> Option<u64> {
-        self.points.get(self.place_of(key)).map(|point| point.id)
+        self.points.get(self.index_of(key)).map(|point| point.id)
     }
 
     fn first(&self, key: u64, accepts: &mut dyn FnMut(u64) -> bool) -> Option<u64> {
-        let (before, from) = self.points.split_at(self.place_of(key).min(self.points.len()));
-        let mut asked = Asked::default();
+        let (before, from) = self.points.split_at(self.index_of(key).min(self.points.len()));
+        let mut visited = VisitedMembers::default();
         for point in from.iter().chain(before) {
-            if asked.accepts(point.id, accepts) {
+            if visited.accepts(point.id, accepts) {
                 return Some(point.id);
             }
-            if asked.count() == self.weights.len() {
+            if visited.count() == self.weights.len() {
                 break;
             }
         }

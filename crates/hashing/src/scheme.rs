@@ -1,4 +1,4 @@
-//! The registry of schemes, and what can be chosen of them.
+//! The registry of hashing schemes, and their parameters.
 
 use crate::bounded::Bounded;
 use crate::bugs::Planted;
@@ -9,12 +9,12 @@ use crate::placement::Placement;
 use crate::rendezvous::Rendezvous;
 use crate::ring::Ring;
 
-/// What can be chosen. Everybody who is to agree must have the same.
+/// The parameters of the schemes. Clients agree only if they use the same.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Settings {
     /// Points on the circle for a member of weight 1.
     pub points: u32,
-    /// Hundredths of its share that a member may have at most, where loads are bounded.
+    /// With bounded loads, the most that a member may hold, in percent of its share.
     pub limit: u32,
     /// Slots of Maglev's table, at least.
     pub slots: usize,
@@ -36,9 +36,9 @@ impl Settings {
         self.bug == Some(bug)
     }
 
-    /// As many bits of a hash as count.
+    /// Keeps `bits` bits of a hash.
     #[inline]
-    pub(crate) fn cut(&self, hash: u64) -> u64 {
+    pub(crate) fn truncate(&self, hash: u64) -> u64 {
         hash >> (64 - self.bits.clamp(1, 64))
     }
 }
@@ -50,7 +50,8 @@ pub struct Scheme {
     pub name: &'static str,
     /// What it is, in one sentence.
     pub about: &'static str,
-    /// Who has a key depends on the order of the members: everybody must have the same list.
+    /// Whether the owner of a key depends on the order of the members, so that all clients need the
+    /// same list.
     pub ordered: bool,
     make: fn(&Settings, &[Member]) -> Box<dyn Placement>,
 }

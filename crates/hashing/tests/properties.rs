@@ -1,13 +1,14 @@
-//! What every scheme promises, for many groups; and that these properties find the planted bugs.
+//! Tests the properties of every scheme on many random groups, and that those properties catch the
+//! planted bugs.
 
 use base::{Rng, Seed};
-use hashing::{Comparison, Group, Planted, SCHEMES, Scheme, Settings, compare, find};
+use hashing::{MemberGroup, Planted, SCHEMES, Scheme, SchemeMetrics, Settings, compare, find};
 
 /// A group of one to forty members of small weights, and some keys.
-fn draw(seed: u64) -> Group {
+fn draw(seed: u64) -> MemberGroup {
     let mut rng = Rng::new(Seed(seed));
     let weights: Vec<u32> = (0..rng.within(1..=40)).map(|_| rng.within(1..=3) as u32).collect();
-    Group::draw(Seed(seed), &weights, 2_000)
+    MemberGroup::random(Seed(seed), &weights, 2_000)
 }
 
 /// So few bits that points and draws collide in every group.
@@ -15,9 +16,9 @@ fn coarse(bug: Option<Planted>) -> Settings {
     Settings { points: 20, slots: 1_009, bits: 12, bug, ..Settings::default() }
 }
 
-/// The promise of the scheme that this seed breaks.
+/// The property that the scheme violates with this seed.
 fn broken(scheme: &Scheme, settings: &Settings, seed: u64) -> Option<&'static str> {
-    let Comparison { needless, disputed, .. } = compare(scheme, settings, &draw(seed));
+    let SchemeMetrics { needless, disputed, .. } = compare(scheme, settings, &draw(seed));
     let is_smooth = matches!(scheme.name, "ring-1" | "ring" | "rendezvous");
     match () {
         () if disputed > 0.0 && !scheme.ordered => Some("order"),
@@ -75,7 +76,7 @@ fn whoever_stands_in_is_somebody_else_and_all_are_asked_in_the_end() {
 
 #[test]
 fn schemes_are_as_even_as_they_say() {
-    let group = Group::draw(Seed(1), &[1, 1, 1, 1, 1, 1, 1, 1, 2, 4], 200_000);
+    let group = MemberGroup::random(Seed(1), &[1, 1, 1, 1, 1, 1, 1, 1, 2, 4], 200_000);
     let of = |name: &str| compare(find(name).expect("it is registered"), &Settings::default(), &group);
     for name in ["modulo", "jump", "rendezvous", "maglev"] {
         let found = of(name);
