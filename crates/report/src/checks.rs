@@ -1,5 +1,5 @@
-//! The names of the checks that ask for positive evidence, as in `checks[].model` of
-//! `results.json`. The reason of such a check is a sentence that stands alone.
+//! The names of the checks that require positive evidence, as in `checks[].model` of
+//! `results.json`. The reason of such a check is a complete sentence.
 
 /// A write and a read succeeded after all faults had healed.
 pub const RECOVERY: &str = "works at the end";

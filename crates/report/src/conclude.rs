@@ -1,15 +1,14 @@
-//! Verdict and exit code from all that is known of a run.
+//! Derives the verdict and the exit code of a run from its checks, faults and objectives.
 
-use crate::results::{Check, Objective, Results, Standing, Verdict};
+use crate::results::{Check, ObjectiveStatus, RunResults, Verdict};
 use crate::show;
 
-impl Results {
+impl RunResults {
     /// Sets verdict, reasons and exit code from checks, faults and objectives. Reasons that are
     /// there stay, in front.
     ///
-    /// - the verdict is the worst of the checks; a run without a check, or with a fault that
-    ///   nothing proves, is no better than `unknown`. Reasons that are there before do the same:
-    ///   they say why the run cannot be judged;
+    /// - the verdict is the worst of the checks. It is at best `unknown` if there is no check, if a
+    ///   fault has no evidence, or if a reason was already set;
     /// - the exit code is 1 when the verdict is `invalid` or an objective was missed, else 2 when
     ///   the verdict or an objective is `unknown`, else 0.
     pub fn conclude(&mut self) {
@@ -17,12 +16,12 @@ impl Results {
         if !self.reasons.is_empty() || self.faults.iter().any(|fault| !fault.proven) {
             verdict = verdict.max(Verdict::Unknown);
         }
-        let standing = self.objectives.iter().map(|objective| objective.standing).max().unwrap_or(Standing::Met);
+        let standing = self.objectives.iter().map(|objective| objective.standing).max().unwrap_or(ObjectiveStatus::Met);
         self.verdict = verdict;
         self.exit_code = match (verdict, standing) {
-            (Verdict::Invalid, _) | (_, Standing::Missed) => 1,
-            (Verdict::Unknown, _) | (_, Standing::Unknown) => 2,
-            (Verdict::Valid, Standing::Met) => 0,
+            (Verdict::Invalid, _) | (_, ObjectiveStatus::Missed) => 1,
+            (Verdict::Unknown, _) | (_, ObjectiveStatus::Unknown) => 2,
+            (Verdict::Valid, ObjectiveStatus::Met) => 0,
         };
         let mut reasons = self.reasons_of_checks();
         reasons.append(&mut self.reasons);
@@ -46,12 +45,12 @@ impl Results {
                 continue;
             }
             let anomaly = self.anomalies.iter().find(|anomaly| anomaly.model == *model).map(|anomaly| &anomaly.title);
-            let told = if reason.is_empty() { anomaly } else { Some(reason) };
+            let detail = if reason.is_empty() { anomaly } else { Some(reason) };
             let invalid = check.verdict == Verdict::Invalid;
             let how = match (invalid, check.operations > 0 || check.model == "linearizable") {
-                // What Jepsen's checker of the same workload looks at: no word for a system.
-                (true, true) if show::is_unnamed(model) => "breaks the rules of its workload".to_string(),
-                (false, true) if show::is_unnamed(model) => {
+                // `jepsen` names the checker of a workload, so "not jepsen" would make no sense.
+                (true, true) if show::is_workload_rules(model) => "breaks the rules of its workload".to_string(),
+                (false, true) if show::is_workload_rules(model) => {
                     "not known whether it keeps the rules of its workload".to_string()
                 }
                 (true, true) => format!("not {model}"),
@@ -59,7 +58,7 @@ impl Results {
                 (true, false) => format!("`{model}` does not hold"),
                 (false, false) => format!("not known whether `{model}` holds"),
             };
-            reasons.push(told.map_or(how.clone(), |told| format!("{how}: {told}")));
+            reasons.push(detail.map_or(how.clone(), |detail| format!("{how}: {detail}")));
         }
         reasons
     }
@@ -67,17 +66,15 @@ impl Results {
     fn reasons_of_faults(&self) -> Vec<String> {
         let unproven = self.faults.iter().filter(|fault| !fault.proven);
         unproven
-            .map(|fault| format!("nothing proves that fault #{} ({} {}) bit", fault.id, fault.kind, fault.target))
+            .map(|fault| format!("no evidence that fault #{} ({} {}) took effect", fault.id, fault.kind, fault.target))
             .collect()
     }
 
     fn reasons_of_objectives(&self) -> Vec<String> {
-        // A model that was checked has given its reason already.
-        let checked = |objective: &&Objective| self.checks.iter().any(|check| check.model == objective.name);
-        let missed = self.objectives.iter().filter(|o| o.standing == Standing::Missed && !checked(o));
+        let missed = self.objectives_without_checks().filter(|o| o.standing == ObjectiveStatus::Missed);
         let mut reasons: Vec<String> =
             missed.map(|o| format!("objective missed: {} {}, wanted {}", o.name, o.measured, o.target)).collect();
-        let unknown = self.objectives.iter().filter(|o| o.standing == Standing::Unknown && !checked(o));
+        let unknown = self.objectives_without_checks().filter(|o| o.standing == ObjectiveStatus::Unknown);
         let names: Vec<&str> = unknown.map(|objective| objective.name.as_str()).collect();
         match (names.len(), self.trusted) {
             (0, _) => {}

@@ -1,23 +1,23 @@
-//! `results.json`: [`Results`] as pretty JSON, and back.
+//! Writes and reads `results.json`.
 
 use std::fmt;
 
-use crate::results::{FORMAT, Results};
+use crate::results::{FORMAT, RunResults};
 
-/// The results as pretty JSON, with a newline at the end.
-pub fn json(results: &Results) -> String {
-    let mut text = serde_json::to_string_pretty(results).unwrap_or_else(|error| format!("{{\"error\": \"{error}\"}}"));
-    text.push('\n');
-    text
-}
-
-/// Reads `results.json` of this version or an older one.
-pub fn parse(text: &str) -> Result<Results, ParseError> {
-    if !text.trim_start().starts_with('{') {
-        return Err(ParseError::Json("not a JSON object".into()));
+impl RunResults {
+    /// The results as pretty JSON, with a newline at the end.
+    pub fn to_json(&self) -> String {
+        serde_json::to_string_pretty(self).unwrap_or_else(|error| format!("{{\"error\": \"{error}\"}}")) + "\n"
     }
-    let results: Results = serde_json::from_str(text).map_err(|error| ParseError::Json(error.to_string()))?;
-    if results.format > FORMAT { Err(ParseError::Newer(results.format)) } else { Ok(results) }
+
+    /// Reads `results.json` of this version or an older one.
+    pub fn from_json(text: &str) -> Result<RunResults, ParseError> {
+        if !text.trim_start().starts_with('{') {
+            return Err(ParseError::Json("not a JSON object".into()));
+        }
+        let results: RunResults = serde_json::from_str(text).map_err(|error| ParseError::Json(error.to_string()))?;
+        if results.format > FORMAT { Err(ParseError::Newer(results.format)) } else { Ok(results) }
+    }
 }
 
 /// Why a `results.json` cannot be read.

@@ -1,33 +1,29 @@
-//! JUnit XML, as CI servers read it: a test case for every check, every objective and the evidence
-//! of every fault.
+//! Renders results as JUnit XML for CI servers, with a test case for each check, objective and
+//! fault.
 //!
-//! What is broken or missed is a `failure`; what is unknown is an `error`, because no CI server may
-//! count it as passed. A fault that could not be inflicted is `skipped`.
+//! An invalid check or a missed objective is a `failure`. An unknown one is an `error`, so that no
+//! CI server counts it as passed. A fault that could not be injected is `skipped`.
 
-use crate::left_out::LeftOut;
-use crate::results::{Check, Fault, Objective, Results, Standing, Verdict};
+use draw::{Markup, markup};
+
+use crate::results::{Check, Fault, Objective, ObjectiveStatus, RunResults, Verdict};
 use crate::show;
+use crate::skipped::SkippedFault;
 
-/// The results as a JUnit XML document.
-pub fn junit(results: &Results) -> String {
-    let suites = [
-        ("check", results.checks.iter().map(of_check).collect::<Vec<Case>>()),
-        ("objectives", results.objectives.iter().map(of_objective).collect()),
-        ("faults", results.faults.iter().map(of_fault).chain(results.left_out.iter().map(of_left_out)).collect()),
-    ];
-    let all: Vec<&Case> = suites.iter().flat_map(|(_, cases)| cases).collect();
-    let mut xml = String::from("<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n");
-    xml.push_str(&format!(
-        "<testsuites name=\"{}\" {} time=\"{:.3}\">\n",
-        escape(&results.name),
-        totals(&all),
-        finite(results.seconds)
-    ));
-    for (name, cases) in suites.iter().filter(|(_, cases)| !cases.is_empty()) {
-        suite(&mut xml, name, cases, results);
+impl RunResults {
+    /// The results as a JUnit XML document.
+    pub fn to_junit(&self) -> String {
+        let suites = [
+            ("check", self.checks.iter().map(check_case).collect::<Vec<Case>>()),
+            ("objectives", self.objectives.iter().map(objective_case).collect()),
+            ("faults", self.faults.iter().map(fault_case).chain(self.left_out.iter().map(skipped_case)).collect()),
+        ];
+        let all: Vec<&Case> = suites.iter().flat_map(|(_, cases)| cases).collect();
+        let head = markup!(r#"name="{}" {} time="{:.3}""#, self.name, totals(&all), finite(self.seconds));
+        let suites = suites.iter().filter(|(_, cases)| !cases.is_empty()).map(|(name, cases)| suite(name, cases, self));
+        let root = markup!("<testsuites {}>\n{}</testsuites>", head, suites.collect::<Markup>());
+        format!("<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n{root}\n")
     }
-    xml.push_str("</testsuites>\n");
-    xml
 }
 
 struct Case {
@@ -43,7 +39,7 @@ enum Outcome {
     Skipped(String),
 }
 
-fn of_check(check: &Check) -> Case {
+fn check_case(check: &Check) -> Case {
     let text = format!("{}: {}", check.verdict.name(), either(&check.reason, &show::check(check)));
     let outcome = match check.verdict {
         Verdict::Valid => Outcome::Passed(text),
@@ -53,66 +49,61 @@ fn of_check(check: &Check) -> Case {
     Case { name: check.model.clone(), seconds: check.seconds, outcome }
 }
 
-fn of_objective(objective: &Objective) -> Case {
+fn objective_case(objective: &Objective) -> Case {
     let mut text = format!("{}: {}, wanted {}", objective.standing.name(), objective.measured, objective.target);
     if !objective.reason.is_empty() {
         text.push_str(&format!(" ({})", objective.reason));
     }
     let outcome = match objective.standing {
-        Standing::Met => Outcome::Passed(text),
-        Standing::Unknown => Outcome::Unknown(text),
-        Standing::Missed => Outcome::Failed(text),
+        ObjectiveStatus::Met => Outcome::Passed(text),
+        ObjectiveStatus::Unknown => Outcome::Unknown(text),
+        ObjectiveStatus::Missed => Outcome::Failed(text),
     };
     Case { name: objective.name.clone(), seconds: 0.0, outcome }
 }
 
-fn of_fault(fault: &Fault) -> Case {
+fn fault_case(fault: &Fault) -> Case {
     let evidence = fault.evidence.join("\n");
     let outcome = if fault.proven {
         Outcome::Passed(evidence)
     } else {
-        Outcome::Unknown(format!("nothing proves that it bit\n{evidence}"))
+        Outcome::Unknown(format!("no evidence that it took effect\n{evidence}"))
     };
     Case { name: format!("#{} {}", fault.id, show::fault(fault)), seconds: fault.end - fault.start, outcome }
 }
 
-fn of_left_out(fault: &LeftOut) -> Case {
+fn skipped_case(fault: &SkippedFault) -> Case {
     let outcome = Outcome::Skipped(format!("cannot be inflicted here: {}; {}", fault.why, fault.way_out));
     Case { name: format!("#{} {} {}", fault.id, fault.kind, fault.target), seconds: 0.0, outcome }
 }
 
-fn suite(xml: &mut String, name: &str, cases: &[Case], results: &Results) {
-    let all: Vec<&Case> = cases.iter().collect();
+fn suite(name: &str, cases: &[Case], results: &RunResults) -> Markup {
     let seconds: f64 = cases.iter().map(|case| finite(case.seconds)).sum();
-    xml.push_str(&format!("  <testsuite name=\"{name}\" {} time=\"{seconds:.3}\">\n", totals(&all)));
-    xml.push_str(&format!("    <properties><property name=\"seed\" value=\"{}\"/></properties>\n", results.seed));
+    let totals = totals(&cases.iter().collect::<Vec<_>>());
+    let mut xml = markup!("  <testsuite name=\"{}\" {} time=\"{:.3}\">\n", name, totals, seconds);
+    xml += markup!("    <properties><property name=\"seed\" value=\"{}\"/></properties>\n", results.seed);
     for case in cases {
-        xml.push_str(&format!(
-            "    <testcase classname=\"{}.{name}\" name=\"{}\" time=\"{:.3}\">{}</testcase>\n",
-            escape(&results.name),
-            escape(&case.name),
-            finite(case.seconds),
-            body(&case.outcome, results)
-        ));
+        let names = markup!(r#"classname="{}.{}" name="{}""#, results.name, name, case.name);
+        let (seconds, body) = (finite(case.seconds), body(&case.outcome, results));
+        xml += markup!("    <testcase {} time=\"{:.3}\">{}</testcase>\n", names, seconds, body);
     }
-    xml.push_str("  </testsuite>\n");
+    xml + markup!("  </testsuite>\n")
 }
 
-fn body(outcome: &Outcome, results: &Results) -> String {
+fn body(outcome: &Outcome, results: &RunResults) -> Markup {
     let element = |name: &str, text: &str| {
-        let first = escape(text.lines().next().unwrap_or(""));
-        format!("<{name} message=\"{first}\" type=\"{name}\">{}</{name}>", escape(&story(text, results)))
+        markup!(r#"<{0} message="{1}" type="{0}">{2}</{0}>"#, name, text.lines().next(), with_details(text, results))
     };
     match outcome {
-        Outcome::Passed(text) => format!("<system-out>{}</system-out>", escape(text)),
+        Outcome::Passed(text) => markup!("<system-out>{}</system-out>", text),
         Outcome::Failed(text) => element("failure", text),
         Outcome::Unknown(text) => element("error", text),
-        Outcome::Skipped(text) => format!("<skipped message=\"{}\"/>", escape(text)),
+        Outcome::Skipped(text) => markup!(r#"<skipped message="{}"/>"#, text),
     }
 }
 
-/// The text with what a reader of a failed job wants next: the counterexamples and how to repeat.
-fn story(text: &str, results: &Results) -> String {
+/// Appends the counterexamples and the commands that repeat the run.
+fn with_details(text: &str, results: &RunResults) -> String {
     let mut lines = vec![text.to_string()];
     for anomaly in results.anomalies.iter().filter(|anomaly| text.starts_with("invalid") && !anomaly.title.is_empty()) {
         lines.push(format!("\n{}", anomaly.title));
@@ -122,14 +113,12 @@ fn story(text: &str, results: &Results) -> String {
     lines.join("\n")
 }
 
-fn totals(cases: &[&Case]) -> String {
+fn totals(cases: &[&Case]) -> Markup {
     let failures = cases.iter().filter(|case| matches!(case.outcome, Outcome::Failed(_))).count();
     let errors = cases.iter().filter(|case| matches!(case.outcome, Outcome::Unknown(_))).count();
-    let skipped = match cases.iter().filter(|case| matches!(case.outcome, Outcome::Skipped(_))).count() {
-        0 => String::new(),
-        skipped => format!(" skipped=\"{skipped}\""),
-    };
-    format!("tests=\"{}\" failures=\"{failures}\" errors=\"{errors}\"{skipped}", cases.len())
+    let skipped = cases.iter().filter(|case| matches!(case.outcome, Outcome::Skipped(_))).count();
+    let skipped = (skipped > 0).then(|| markup!(r#" skipped="{}""#, skipped));
+    markup!(r#"tests="{}" failures="{}" errors="{}"{}"#, cases.len(), failures, errors, skipped)
 }
 
 fn either<'a>(text: &'a str, other: &'a str) -> &'a str {
@@ -138,23 +127,4 @@ fn either<'a>(text: &'a str, other: &'a str) -> &'a str {
 
 fn finite(seconds: f64) -> f64 {
     if seconds.is_finite() { seconds.max(0.0) } else { 0.0 }
-}
-
-/// Escapes markup and replaces what XML 1.0 forbids even when escaped (section 2.2: most control
-/// characters).
-fn escape(text: &str) -> String {
-    let mut out = String::with_capacity(text.len());
-    for c in text.chars() {
-        match c {
-            '&' => out.push_str("&amp;"),
-            '<' => out.push_str("&lt;"),
-            '>' => out.push_str("&gt;"),
-            '"' => out.push_str("&quot;"),
-            '\'' => out.push_str("&apos;"),
-            '\n' | '\t' => out.push(c),
-            '\0'..='\u{1f}' | '\u{7f}'..='\u{9f}' | '\u{fffe}' | '\u{ffff}' => out.push('\u{fffd}'),
-            c => out.push(c),
-        }
-    }
-    out
 }

@@ -1,38 +1,39 @@
-//! Reports: values in, bytes out. Pure; knows nothing of where the values came from.
+//! Turns the results of a run into reports. Pure: it does not know where the results come from.
 //!
-//! - [`Results`]: everything a report says of a run, as plain data; [`json`] and [`parse`] are
-//!   `results.json`.
-//! - [`Results::measured`]: takes over what was measured; [`Results::conclude`]: verdict and exit
-//!   code from all that is known.
-//! - [`terminal`]: the summary at the end of a run. [`html`]: the whole report as one file.
-//!   [`junit`]: for CI servers. [`openmetrics()`]: for Prometheus.
-//! - [`compare`]: several plans side by side.
+//! - [`RunResults`]: the content of `results.json`, as plain data. [`RunResults::measured`] fills
+//!   in the measurements, and [`RunResults::conclude`] derives the verdict and the exit code.
+//! - Its renderers: [`to_terminal`](RunResults::to_terminal), [`to_html`](RunResults::to_html),
+//!   [`to_json`](RunResults::to_json), [`to_junit`](RunResults::to_junit) for CI servers and
+//!   [`to_openmetrics`](RunResults::to_openmetrics) for Prometheus.
+//! - [`compare`]: the results of several plans side by side.
+
+#![forbid(unsafe_code)]
 
 pub mod checks;
 pub mod compare;
+mod compat;
 mod conclude;
 pub mod growth;
 mod html;
 mod json;
 mod junit;
-pub mod left_out;
 mod measured;
 mod openmetrics;
 mod results;
 mod show;
+pub mod skipped;
 pub mod stress;
 mod terminal;
 
-pub use growth::{Course, NodeCourse, Trend};
-pub use html::html;
-pub use json::{ParseError, json, parse};
-pub use junit::junit;
-pub use left_out::LeftOut;
-pub use openmetrics::openmetrics;
+#[doc(hidden)]
+pub use compat::*;
+pub use growth::{NodeSeries, Trend, TrendDirection};
+pub use json::ParseError;
 pub use results::{
     Anomaly, Check, Command, ErrorCount, FORMAT, Fact, Fault, Function, Gap, LatencyUs, Leader, Message, Micros,
-    Moment, MomentKind, NodeResources, Objective, Operations, Problem, Rate, Recovery, RecoveryState, Resources,
-    Results, Scenario, Series, Severity, SpectrumPoint, Standing, Step, Verdict, Window,
+    NodeResources, Objective, ObjectiveStatus, Operations, Problem, Rate, Recovery, RecoveryState, Resources,
+    RunResults, Scenario, Series, Severity, SpectrumPoint, Step, TimelineEvent, TimelineEventKind, Verdict, Window,
 };
+pub use skipped::SkippedFault;
 pub use stress::{Overload, Stress};
-pub use terminal::{Colour, terminal};
+pub use terminal::Colour;

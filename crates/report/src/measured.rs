@@ -1,34 +1,37 @@
-//! Takes over what [`measure`] measured.
+//! Converts the measurements of the crate [`measure`] into the plain data of [`RunResults`].
 
 use std::time::Duration;
 
 use base::Time;
-use measure::{Histogram, Judgement, Latency, Measurement, Outcomes, Recovered, ScenarioFigures, StepFigures, Trust};
+use measure::{
+    Histogram, Latency, Measurement, ObjectiveResult, Outcomes, RecoveryOutcome, ScenarioMetrics, StepMetrics, Trust,
+};
 
 use crate::results::{
-    ErrorCount, Fault, Function, Gap, LatencyUs, Micros, Objective, Operations, Rate, Recovery, RecoveryState, Results,
-    Scenario, Series, SpectrumPoint, Standing, Step, Window,
+    ErrorCount, Fault, Function, Gap, LatencyUs, Micros, Objective, ObjectiveStatus, Operations, Rate, Recovery,
+    RecoveryState, RunResults, Scenario, Series, SpectrumPoint, Step, Window,
 };
 
 /// Points of the latency spectrum for each halving of the share that is slower.
 const SPECTRUM_DENSITY: u32 = 8;
 
-impl Results {
-    /// Takes over the figures: everything but checks, objectives, the faults themselves, and the
-    /// facts of the run. Call it after [`Results::faults`] is filled: availability and recovery are
-    /// added to the faults that are there.
+impl RunResults {
+    /// Fills in the metrics: everything but checks, objectives, the faults themselves, and the
+    /// facts of the run. Call it after [`RunResults::faults`] is filled, because it adds
+    /// availability and recovery to those faults.
     pub fn measured(&mut self, measurement: &Measurement, lateness: &Histogram, trust: &Trust) {
         let span = measurement.series.span();
         self.load_start = instant(span.start);
         self.load_seconds = seconds(span.length());
         self.trusted = trust.is_trusted();
-        self.untrusted_because = trust.doubt().unwrap_or_default().to_string();
+        self.untrusted_because = trust.warning().unwrap_or_default().to_string();
         self.operations = measurement.outcomes.into();
-        self.rate = Rate { asked: neat(measurement.asked_rate), achieved: neat(measurement.achieved_rate) };
+        self.rate =
+            Rate { asked: round_to_nanos(measurement.asked_rate), achieved: round_to_nanos(measurement.achieved_rate) };
         self.latency_us = (&measurement.latency).into();
         self.service_us = (&measurement.service).into();
         self.lateness_us = lateness.into();
-        self.availability = measurement.outcomes.availability().map(neat);
+        self.availability = measurement.outcomes.availability().map(round_to_nanos);
         self.longest_gap = measurement
             .longest_gap
             .map(|gap| Gap { start_seconds: instant(gap.start), seconds: seconds(gap.length()) });
@@ -36,8 +39,10 @@ impl Results {
         self.errors = errors(measurement);
         self.series = series(measurement);
         self.trends = measurement.growths.iter().map(Into::into).collect();
-        let point =
-            |p: measure::SpectrumPoint| SpectrumPoint { quantile: neat(p.quantile), latency_us: p.latency.into() };
+        let point = |p: measure::SpectrumPoint| SpectrumPoint {
+            quantile: round_to_nanos(p.quantile),
+            latency_us: p.latency.into(),
+        };
         self.spectrum = measurement.latency.spectrum(SPECTRUM_DENSITY).into_iter().map(point).collect();
         add_recoveries(&mut self.faults, measurement);
         self.faults.iter_mut().for_each(|fault| fault.availability = availability(fault, measurement));
@@ -46,7 +51,7 @@ impl Results {
 
 impl Step {
     /// What was measured of the step with these names.
-    pub fn measured(scenario: &str, name: &str, figures: &StepFigures) -> Step {
+    pub fn measured(scenario: &str, name: &str, figures: &StepMetrics) -> Step {
         Step {
             scenario: scenario.into(),
             name: name.into(),
@@ -59,24 +64,24 @@ impl Step {
 
 impl Scenario {
     /// What was measured of the scenario of this name.
-    pub fn measured(name: &str, figures: &ScenarioFigures) -> Scenario {
-        let ScenarioFigures { begun, completed, duration } = figures;
+    pub fn measured(name: &str, figures: &ScenarioMetrics) -> Scenario {
+        let ScenarioMetrics { begun, completed, duration } = figures;
         Scenario { name: name.into(), begun: *begun, completed: *completed, duration_us: duration.into() }
     }
 }
 
 /// A time on the clock of the run.
 fn instant(time: Time) -> f64 {
-    neat(time.seconds())
+    round_to_nanos(time.seconds())
 }
 
 fn seconds(span: Duration) -> f64 {
-    neat(span.as_secs_f64())
+    round_to_nanos(span.as_secs_f64())
 }
 
-/// Nine digits behind the point: all that is known, and short enough that a file read back holds
-/// the same number.
-pub(crate) fn neat(number: f64) -> f64 {
+/// Rounds to nine decimals. That loses nothing measured, and the number survives a round trip
+/// through JSON.
+pub(crate) fn round_to_nanos(number: f64) -> f64 {
     (number * 1e9).round() / 1e9
 }
 
@@ -132,15 +137,15 @@ fn add_recoveries(faults: &mut [Fault], measurement: &Measurement) {
 fn availability(fault: &Fault, measurement: &Measurement) -> Option<f64> {
     let time = |seconds: f64| Time::ZERO + Duration::try_from_secs_f64(seconds).unwrap_or_default();
     let window = measurement.series.between(time(fault.start), time(fault.end));
-    (window.asked > 0).then(|| neat(window.answered as f64 / window.asked as f64))
+    (window.asked > 0).then(|| round_to_nanos(window.answered as f64 / window.asked as f64))
 }
 
-pub(crate) fn recovery_state(recovered: Recovered) -> RecoveryState {
+pub(crate) fn recovery_state(recovered: RecoveryOutcome) -> RecoveryState {
     match recovered {
-        Recovered::After(_) => RecoveryState::Recovered,
-        Recovered::NotWithin(_) => RecoveryState::NotRecovered,
-        Recovered::CutShort(_) => RecoveryState::CutShort,
-        Recovered::Unmeasured => RecoveryState::Unmeasured,
+        RecoveryOutcome::After(_) => RecoveryState::Recovered,
+        RecoveryOutcome::NotWithin(_) => RecoveryState::NotRecovered,
+        RecoveryOutcome::CutShort(_) => RecoveryState::CutShort,
+        RecoveryOutcome::Unmeasured => RecoveryState::Unmeasured,
     }
 }
 
@@ -187,13 +192,13 @@ impl From<Outcomes> for Operations {
     }
 }
 
-impl From<Judgement> for Objective {
-    fn from(judgement: Judgement) -> Self {
-        let Judgement { name, target, measured, standing, reason } = judgement;
+impl From<ObjectiveResult> for Objective {
+    fn from(result: ObjectiveResult) -> Self {
+        let ObjectiveResult { name, target, measured, standing, reason } = result;
         let standing = match standing {
-            measure::Standing::Met => Standing::Met,
-            measure::Standing::Unknown => Standing::Unknown,
-            measure::Standing::Missed => Standing::Missed,
+            measure::ObjectiveStatus::Met => ObjectiveStatus::Met,
+            measure::ObjectiveStatus::Unknown => ObjectiveStatus::Unknown,
+            measure::ObjectiveStatus::Missed => ObjectiveStatus::Missed,
         };
         Objective { name, target, measured, standing, reason }
     }

@@ -1,5 +1,5 @@
-//! The figures of a run as OpenMetrics text (version 1.0): gauges, and a histogram of latencies for
-//! each function.
+//! Renders results as OpenMetrics text (version 1.0): gauges, and a latency histogram for each
+//! function.
 //!
 //! An operation that got no answer is infinitely late: it counts in the bucket `+Inf` alone, and
 //! makes the sum infinite.
@@ -9,7 +9,7 @@ use std::fmt::Write as _;
 
 use measure::{Histogram, Measurement};
 
-use crate::results::{LatencyUs, Micros, Results, Standing, Verdict};
+use crate::results::{LatencyUs, Micros, ObjectiveStatus, RunResults, Verdict};
 
 /// Upper ends of the buckets, in microseconds.
 const BUCKETS: [u64; 18] = [
@@ -17,21 +17,23 @@ const BUCKETS: [u64; 18] = [
     5_000_000, 10_000_000, 60_000_000,
 ];
 
-/// The results, and the latencies that they were made of.
-pub fn openmetrics(results: &Results, measured: &Measurement) -> String {
-    let mut text = Text::default();
-    run(&mut text, results);
-    judged(&mut text, results);
-    operations(&mut text, results);
-    latencies(&mut text, results, measured);
-    steps(&mut text, results);
-    faults(&mut text, results);
-    resources(&mut text, results);
-    text.out + "# EOF\n"
+impl RunResults {
+    /// The results as OpenMetrics text, with the latency histograms of `measured`.
+    pub fn to_openmetrics(&self, measured: &Measurement) -> String {
+        let mut text = Text::default();
+        run(&mut text, self);
+        verdicts(&mut text, self);
+        operations(&mut text, self);
+        latencies(&mut text, self, measured);
+        steps(&mut text, self);
+        faults(&mut text, self);
+        resources(&mut text, self);
+        text.out + "# EOF\n"
+    }
 }
 
-fn run(text: &mut Text, results: &Results) {
-    text.family("run", "info", "", "The run that these figures are of.");
+fn run(text: &mut Text, results: &RunResults) {
+    text.family("run", "info", "", "The run that these metrics describe.");
     let seed = results.seed.to_string();
     let labels = [
         ("run", results.run.as_str()),
@@ -45,8 +47,8 @@ fn run(text: &mut Text, results: &Results) {
     text.gauge("load_duration_seconds", "seconds", "How long the load phase took.", results.load_seconds);
 }
 
-fn judged(text: &mut Text, results: &Results) {
-    text.family("verdict", "stateset", "", "Whether the system kept its promise.");
+fn verdicts(text: &mut Text, results: &RunResults) {
+    text.family("verdict", "stateset", "", "The verdict of the run.");
     for verdict in [Verdict::Valid, Verdict::Unknown, Verdict::Invalid] {
         text.sample("verdict", &[("assize_verdict", verdict.name())], f64::from(results.verdict == verdict));
     }
@@ -56,15 +58,15 @@ fn judged(text: &mut Text, results: &Results) {
     text.family("objective_met", "gauge", "", "1: met; 0: missed; NaN: nobody can say.");
     for objective in &results.objectives {
         let met = match objective.standing {
-            Standing::Met => 1.0,
-            Standing::Missed => 0.0,
-            Standing::Unknown => f64::NAN,
+            ObjectiveStatus::Met => 1.0,
+            ObjectiveStatus::Missed => 0.0,
+            ObjectiveStatus::Unknown => f64::NAN,
         };
         text.sample("objective_met", &[("objective", &objective.name), ("target", &objective.target)], met);
     }
 }
 
-fn operations(text: &mut Text, results: &Results) {
+fn operations(text: &mut Text, results: &RunResults) {
     text.family("operations", "gauge", "", "Operations of the load phase by outcome.");
     let operations = &results.operations;
     for (outcome, count) in [("ok", operations.ok), ("fail", operations.fail), ("info", operations.info)] {
@@ -84,7 +86,7 @@ fn operations(text: &mut Text, results: &Results) {
     }
 }
 
-fn latencies(text: &mut Text, results: &Results, measured: &Measurement) {
+fn latencies(text: &mut Text, results: &RunResults, measured: &Measurement) {
     let about = "Percentiles: of latency from when operations were due, of service from when they were sent, and how late the load generator was.";
     text.family("percentile_seconds", "gauge", "seconds", about);
     let all = [("latency", &results.latency_us), ("service", &results.service_us), ("lateness", &results.lateness_us)];
@@ -99,7 +101,7 @@ fn latencies(text: &mut Text, results: &Results, measured: &Measurement) {
     }
 }
 
-fn steps(text: &mut Text, results: &Results) {
+fn steps(text: &mut Text, results: &RunResults) {
     if results.steps.is_empty() {
         return;
     }
@@ -133,7 +135,7 @@ fn seconds(micros: Micros) -> f64 {
     micros.finite().map_or(f64::INFINITY, |micros| micros / 1e6)
 }
 
-fn faults(text: &mut Text, results: &Results) {
+fn faults(text: &mut Text, results: &RunResults) {
     text.gauge("elections", "", "How often another leader was seen.", results.elections as f64);
     text.family(
         "recovery_seconds",
@@ -149,7 +151,7 @@ fn faults(text: &mut Text, results: &Results) {
     }
 }
 
-fn resources(text: &mut Text, results: &Results) {
+fn resources(text: &mut Text, results: &RunResults) {
     let Some(resources) = &results.resources else { return };
     text.family("node_cpu_seconds", "gauge", "seconds", "Processor time that a node used in the load phase.");
     for node in &resources.nodes {
@@ -216,7 +218,7 @@ impl Text {
 fn number(value: f64) -> String {
     match value {
         f64::INFINITY => "+Inf".into(),
-        // Buckets are told as `1.0`, which the format asks for.
+        // The format requires bucket bounds such as `1.0`.
         _ => format!("{value:?}"),
     }
 }
@@ -232,7 +234,7 @@ mod tests {
     use base::{NodeId, ProcessId, Time};
     use expect_test::expect;
     use history::{Completion, ErrorKind, Operation, Phase, Request};
-    use measure::{Loop, Span};
+    use measure::{LoopMode, Span};
 
     use super::*;
     use crate::results::{Fault, Objective};
@@ -250,14 +252,14 @@ mod tests {
         }
     }
 
-    fn told(results: &Results, operations: &[Operation]) -> String {
+    fn render(results: &RunResults, operations: &[Operation]) -> String {
         let span = Span { start: Time(0), end: Time(1_000_000_000) };
-        openmetrics(results, &Measurement::new(|| operations.to_vec(), span, &[], Loop::Open))
+        results.to_openmetrics(&Measurement::new(|| operations.to_vec(), span, &[], LoopMode::Open))
     }
 
     #[test]
     fn text_of_users_stays_in_its_label() {
-        let results = Results {
+        let results = RunResults {
             name: "a \"b\"\\\n# EOF".into(),
             objectives: vec![Objective { name: "p99".into(), target: "at most 2 ms".into(), ..Objective::default() }],
             faults: vec![Fault { kind: "kill".into(), target: "leader".into(), ..Fault::default() }],
@@ -266,9 +268,9 @@ mod tests {
                 p99: Some(Micros::Never),
                 ..LatencyUs::default()
             },
-            ..Results::default()
+            ..RunResults::default()
         };
-        let text = told(&results, &[]);
+        let text = render(&results, &[]);
         let lines = text.lines().filter(|line| !line.starts_with("# HELP") && !line.starts_with("# TYPE"));
         expect![[r#"
             assize_run_info{run="",plan="a \"b\"\\\n# EOF",system="",testbed="",started="",seed="0"} 1.0
@@ -303,7 +305,7 @@ mod tests {
             operation(2_000, Completion::ok(1)),
             operation(1, Completion::info(ErrorKind::Timeout)),
         ];
-        let text = told(&Results::default(), &operations);
+        let text = render(&RunResults::default(), &operations);
         let lines = text.lines().filter(|line| line.starts_with("assize_latency_seconds"));
         expect![[r#"
             assize_latency_seconds_bucket{function="read",le="5e-5"} 0.0
@@ -328,7 +330,7 @@ mod tests {
             assize_latency_seconds_count{function="read"} 3.0
             assize_latency_seconds_sum{function="read"} +Inf"#]]
         .assert_eq(&lines.collect::<Vec<_>>().join("\n"));
-        let answered = told(&Results::default(), &operations[..2]);
+        let answered = render(&RunResults::default(), &operations[..2]);
         assert!(answered.contains("assize_latency_seconds_sum{function=\"read\"} 0.003\n"), "{answered}");
     }
 }

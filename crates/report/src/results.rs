@@ -1,4 +1,4 @@
-//! What a report says of a run, as plain data: the content of `results.json`.
+//! The results of a run as plain data: the content of `results.json`.
 //!
 //! Times are seconds on the clock of the run, as in its history and its event stream; latencies are
 //! microseconds, as their names say. Fields that a file lacks take their default, and fields that
@@ -7,21 +7,21 @@
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use crate::growth::{NodeCourse, Trend};
-use crate::left_out::LeftOut;
+use crate::growth::{NodeSeries, Trend};
+use crate::skipped::SkippedFault;
 use crate::stress::Stress;
 
 /// The version of `results.json`.
 pub const FORMAT: u32 = 1;
 
-/// Everything that a report says of one run.
+/// The results of one run. Later versions may add fields.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
-pub struct Results {
+#[non_exhaustive]
+pub struct RunResults {
     /// The version of this format.
     pub format: u32,
-    /// Whether the system kept its promise: the worst of the checks, and `unknown` when a fault has
-    /// no evidence.
+    /// The worst verdict of the checks, and at best `unknown` if a fault has no evidence.
     pub verdict: Verdict,
     /// The reasons of a verdict that is not `valid`, and of what else went wrong; the first is the
     /// headline.
@@ -75,24 +75,23 @@ pub struct Results {
     pub checks: Vec<Check>,
     /// What the run had to reach.
     pub objectives: Vec<Objective>,
-    /// What was broken, in order of time.
+    /// The injected faults, in order of time.
     pub faults: Vec<Fault>,
-    /// Faults of the plan that could not be inflicted where it ran: the run counts as one without
-    /// them.
-    pub left_out: Vec<LeftOut>,
+    /// The faults that were skipped because they cannot be injected on this testbed.
+    pub left_out: Vec<SkippedFault>,
     /// What was found, the worst first.
     pub problems: Vec<Problem>,
     /// Counterexamples.
     pub anomalies: Vec<Anomaly>,
     /// What happened around the first counterexample, if the run kept when nodes wrote what:
     /// operations, faults, leaders and logs on one axis of time.
-    pub timeline: Vec<Moment>,
+    pub timeline: Vec<TimelineEvent>,
     /// The messages that matter to the first counterexample, or those of the first value that was
     /// written; none if nobody saw messages.
     pub messages: Vec<Message>,
-    /// The same figures for each function.
+    /// The same metrics for each function.
     pub functions: Vec<Function>,
-    /// The same figures for each step of scenarios.
+    /// The same metrics for each step of scenarios.
     pub steps: Vec<Step>,
     /// How scenarios went as a whole.
     pub scenarios: Vec<Scenario>,
@@ -104,13 +103,13 @@ pub struct Results {
     pub series: Series,
     /// What the load phase cost; `null` when that was not measured.
     pub resources: Option<Resources>,
-    /// What more load than the system could take did to it; `null` of a load that does not change.
+    /// The behaviour under overload; `null` if the load does not change.
     pub stress: Option<Stress>,
     /// What changed over the load phase: memory, open files, threads and disk of each node, and
     /// latency.
     pub trends: Vec<Trend>,
-    /// The same figures of each node over the whole run.
-    pub nodes_over_time: Vec<NodeCourse>,
+    /// The same metrics of each node over the whole run.
+    pub nodes_over_time: Vec<NodeSeries>,
     /// Latency by share of operations.
     pub spectrum: Vec<SpectrumPoint>,
     /// What a reader should know: what was left out, what was cleaned up.
@@ -125,10 +124,34 @@ pub struct Results {
     pub plan: String,
 }
 
-impl Default for Results {
+impl RunResults {
+    /// The results of a run of the plan `name` before anything is known. Fill in the other fields,
+    /// then call [`RunResults::conclude`].
+    pub fn new(name: &str, seed: u64) -> RunResults {
+        RunResults { name: name.to_string(), seed, ..RunResults::default() }
+    }
+
+    /// The counterexample of a problem. Of several with its title, the one that it quotes wins.
+    pub(crate) fn anomaly_of(&self, problem: &Problem) -> Option<&Anomaly> {
+        let mut alike = self.anomalies.iter().filter(|anomaly| anomaly.title == problem.title);
+        let first = alike.clone().next();
+        alike.find(|anomaly| anomaly.story == problem.evidence).or(first)
+    }
+
+    pub(crate) fn anomalies_without_problem(&self) -> impl Iterator<Item = &Anomaly> {
+        self.anomalies.iter().filter(|anomaly| self.problems.iter().all(|problem| problem.title != anomaly.title))
+    }
+
+    /// Leaves out the objectives that only repeat the verdict of a check.
+    pub(crate) fn objectives_without_checks(&self) -> impl Iterator<Item = &Objective> {
+        self.objectives.iter().filter(|objective| self.checks.iter().all(|check| check.model != objective.name))
+    }
+}
+
+impl Default for RunResults {
     /// Nothing is known: `unknown` and not trusted.
     fn default() -> Self {
-        Results {
+        RunResults {
             format: FORMAT,
             verdict: Verdict::Unknown,
             reasons: Vec::new(),
@@ -182,16 +205,16 @@ impl Default for Results {
     }
 }
 
-/// Whether a promise was kept.
+/// The result of a check.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Verdict {
-    /// It was.
+    /// The history satisfies the model.
     Valid,
-    /// Nobody can say.
+    /// Undecided.
     #[default]
     Unknown,
-    /// It was broken.
+    /// The history violates the model.
     Invalid,
 }
 
@@ -210,18 +233,18 @@ impl Verdict {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Operations {
-    /// They happened.
+    /// Operations that took effect.
     pub ok: u64,
-    /// They certainly did not happen.
+    /// Operations that certainly did not take effect.
     pub fail: u64,
-    /// Their fate is unknown.
+    /// Operations that may or may not have taken effect.
     pub info: u64,
     /// They got an answer: `ok`, or a compare-and-set that found another value.
     pub answered: u64,
 }
 
 impl Operations {
-    /// All of them.
+    /// The number of operations that were due.
     pub fn asked(&self) -> u64 {
         self.ok + self.fail + self.info
     }
@@ -231,9 +254,9 @@ impl Operations {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Rate {
-    /// Due.
+    /// The offered rate.
     pub asked: f64,
-    /// Ended `ok`.
+    /// The rate of `ok` completions.
     pub achieved: f64,
 }
 
@@ -254,6 +277,10 @@ impl Micros {
             Micros::Finite(micros) => Some(micros),
             Micros::Never => None,
         }
+    }
+
+    pub(crate) fn or_infinity(self) -> f64 {
+        self.finite().unwrap_or(f64::INFINITY)
     }
 }
 
@@ -320,7 +347,7 @@ pub struct Check {
     pub verdict: Verdict,
     /// Why it is unknown, or how often it was broken; may be empty.
     pub reason: String,
-    /// How many operations were judged.
+    /// How many operations were checked.
     pub operations: u64,
     /// How long the check took.
     pub seconds: f64,
@@ -329,39 +356,39 @@ pub struct Check {
 /// Whether an objective was reached.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub enum Standing {
-    /// It was.
+pub enum ObjectiveStatus {
+    /// The objective was met.
     Met,
-    /// Nobody can say.
+    /// Undecided.
     #[default]
     Unknown,
-    /// It was not.
+    /// The objective was missed.
     Missed,
 }
 
-impl Standing {
+impl ObjectiveStatus {
     /// `met`, `unknown` or `missed`.
     pub fn name(self) -> &'static str {
         match self {
-            Standing::Met => "met",
-            Standing::Unknown => "unknown",
-            Standing::Missed => "missed",
+            ObjectiveStatus::Met => "met",
+            ObjectiveStatus::Unknown => "unknown",
+            ObjectiveStatus::Missed => "missed",
         }
     }
 }
 
-/// One objective and what came of it.
+/// An objective and its result.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Objective {
-    /// What is judged: `p99 latency`.
+    /// Its name: `p99 latency`.
     pub name: String,
     /// What was wanted: `at most 20.0 ms`.
     pub target: String,
     /// What was measured: `8.42 ms`.
     pub measured: String,
-    /// Whether that is enough.
-    pub standing: Standing,
+    /// The status of the objective.
+    pub standing: ObjectiveStatus,
     /// Why it is unknown or missed; may be empty.
     pub reason: String,
 }
@@ -374,17 +401,17 @@ pub struct Fault {
     pub id: u32,
     /// What went wrong: `kill`, `partition`.
     pub kind: String,
-    /// Who was chosen: `leader`, `minority`.
+    /// The target in the plan: `leader`, `minority`.
     pub target: String,
-    /// Who that was.
+    /// The nodes that the target resolved to.
     pub nodes: Vec<String>,
     /// When it began.
     pub start: f64,
     /// When it was undone.
     pub end: f64,
-    /// What proves that it bit, in words.
+    /// The evidence that it took effect, as text.
     pub evidence: Vec<String>,
-    /// Whether that is proof. A fault without makes the run `unknown`.
+    /// Whether the evidence is sufficient. If not, the run is `unknown`.
     pub proven: bool,
     /// Share of the operations due while it was in force that got an answer; `null` when none was
     /// due.
@@ -397,9 +424,9 @@ pub struct Fault {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum RecoveryState {
-    /// It did.
+    /// The system recovered.
     Recovered,
-    /// It did not in the time in which it was watched.
+    /// The system had not recovered when the load ended.
     NotRecovered,
     /// It looked good, but the load ended too early to tell.
     CutShort,
@@ -429,7 +456,7 @@ pub struct Recovery {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Severity {
-    /// The system broke its promise, lost data or crashed.
+    /// The system violated its consistency model, lost data or crashed.
     Critical,
     /// It missed an objective or behaved in a way that its users will feel.
     #[default]
@@ -465,16 +492,6 @@ pub struct Problem {
     pub repeat: String,
 }
 
-impl Results {
-    /// The counterexample that shows this problem: of several with its title, the one that it
-    /// tells.
-    pub(crate) fn anomaly_of(&self, problem: &Problem) -> Option<&Anomaly> {
-        let mut alike = self.anomalies.iter().filter(|anomaly| anomaly.title == problem.title);
-        let first = alike.clone().next();
-        alike.find(|anomaly| anomaly.story == problem.evidence).or(first)
-    }
-}
-
 /// A counterexample.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
@@ -483,35 +500,35 @@ pub struct Anomaly {
     pub model: String,
     /// The kind and where: `stale read of key 3`.
     pub title: String,
-    /// The reason in sentences.
+    /// The explanation, in sentences.
     pub story: Vec<String>,
     /// The picture: a self-contained SVG document; may be empty.
     pub svg: String,
 }
 
-/// Whose moment it is.
+/// The source of an event on the timeline.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum MomentKind {
+pub enum TimelineEventKind {
     /// A fault begins or ends.
     Fault,
-    /// Somebody was seen to take the lead.
+    /// A new leader was observed.
     Leader,
-    /// A client asks or is answered.
+    /// An operation is invoked or completes.
     Operation,
     /// A node writes to its log.
     #[default]
     Log,
 }
 
-/// Something on the timeline of a failure.
+/// An event on the timeline of a failure.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
-pub struct Moment {
+pub struct TimelineEvent {
     /// When, in seconds of the run.
     pub at: f64,
-    /// Whose it is.
-    pub kind: MomentKind,
+    /// Its source.
+    pub kind: TimelineEventKind,
     /// Which node or process.
     pub who: String,
     /// What happened, or the line.
@@ -524,7 +541,7 @@ pub struct Moment {
 pub struct Message {
     /// When it was sent, in seconds of the run.
     pub sent: f64,
-    /// When it came; `null` if it was lost.
+    /// When it arrived; `null` if it was lost.
     pub came: Option<f64>,
     /// Who sent it.
     pub from: String,
@@ -536,7 +553,7 @@ pub struct Message {
     pub lost: String,
 }
 
-/// The figures of one function.
+/// The metrics of one function.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Function {
@@ -548,7 +565,7 @@ pub struct Function {
     pub latency_us: LatencyUs,
 }
 
-/// The figures of one step of a scenario.
+/// The metrics of one step of a scenario.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Step {
@@ -562,6 +579,15 @@ pub struct Step {
     pub unexpected: u64,
     /// Their latency.
     pub latency_us: LatencyUs,
+}
+
+impl Step {
+    /// Requests, refusals, errors and unexpected responses.
+    pub(crate) fn counts(&self) -> [u64; 4] {
+        let Operations { ok, answered, .. } = self.operations;
+        let all = self.operations.asked();
+        [all, answered - ok, all - answered, self.unexpected]
+    }
 }
 
 /// How one scenario went as a whole.

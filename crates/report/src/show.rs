@@ -1,16 +1,30 @@
-//! Figures and phrases as people read them; the terminal and the HTML report use the same.
+//! Formats the numbers and phrases that the terminal summary and the HTML report share.
 
 use std::time::Duration;
 
 use base::units::{show_count, show_duration};
 
-use crate::results::{Check, Fault, Micros, Objective, Recovery, RecoveryState, Resources, Results, Standing, Verdict};
+use crate::results::{
+    Check, Fault, LatencyUs, Micros, Objective, ObjectiveStatus, Recovery, RecoveryState, Resources, RunResults,
+    Verdict,
+};
 
-/// A character from outside, replaced if it could steer a terminal (controls) or make one text look
-/// like another (marks that reorder text: bidirectional overrides and isolates).
-pub(crate) fn plain(c: char) -> char {
-    let reorders = matches!(c, '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}' | '\u{200e}' | '\u{200f}');
-    if c.is_control() || reorders { '\u{fffd}' } else { c }
+/// Replaces the characters of untrusted text that could control a terminal.
+pub(crate) fn printable(text: &str) -> String {
+    text.chars().map(base::escape::printable).collect()
+}
+
+pub(crate) const STEP_COLUMNS: [&str; 9] = ["", "asked", "refused", "errors", "unexpected", "p50", "p90", "p99", "max"];
+pub(crate) const SCENARIO_COLUMNS: [&str; 7] = ["", "begun", "completed", "p50", "p90", "p99", "max"];
+
+/// The last four cells under those columns.
+pub(crate) fn percentiles(latency: &LatencyUs) -> [String; 4] {
+    [latency.p50, latency.p90, latency.p99, latency.max].map(micros)
+}
+
+/// The reason for `untrusted` is cut off: it is the same for all objectives and stands at the top.
+pub(crate) fn objective_reason(objective: &Objective) -> &str {
+    if objective.reason.starts_with("untrusted") { "untrusted" } else { &objective.reason }
 }
 
 /// `8.42 ms`, `never`, or `-` when nothing was measured.
@@ -46,9 +60,9 @@ pub(crate) fn rate(rate: f64) -> String {
 }
 
 /// The verdict and whether that is all: `valid, without 1 of 3 faults, but 1 objective missed`.
-pub(crate) fn verdict(results: &Results) -> String {
+pub(crate) fn verdict(results: &RunResults) -> String {
     let count = |standing| results.objectives.iter().filter(|o| o.standing == standing).count();
-    let (missed, unknown) = (count(Standing::Missed), count(Standing::Unknown));
+    let (missed, unknown) = (count(ObjectiveStatus::Missed), count(ObjectiveStatus::Unknown));
     let plural = |count: usize| if count == 1 { "1 objective".to_string() } else { format!("{count} objectives") };
     let without = results.without().map(|without| format!(", {without}")).unwrap_or_default();
     let but = match (results.verdict, missed, unknown) {
@@ -61,45 +75,42 @@ pub(crate) fn verdict(results: &Results) -> String {
 }
 
 /// Whether a reason is only that latency and rate cannot be trusted.
-pub(crate) fn is_distrust(results: &Results, reason: &str) -> bool {
+pub(crate) fn is_lateness_warning(results: &RunResults, reason: &str) -> bool {
     !results.trusted && !results.untrusted_because.is_empty() && reason.contains(&results.untrusted_because)
 }
 
-/// What Jepsen's checker of the same workload looks at: a model without a name of its own.
+/// How the model `jepsen` is displayed. It stands for Jepsen's checker of the same workload.
 const RULES: &str = "rules of its workload";
 
 /// A model, as people read it.
 pub(crate) fn model(name: &str) -> &str {
-    if is_unnamed(name) { RULES } else { name }
+    if is_workload_rules(name) { RULES } else { name }
 }
 
-/// Whether a model is what Jepsen's checker of the same workload looks at: no word for a system.
-pub(crate) fn is_unnamed(model: &str) -> bool {
+/// Whether the model is `jepsen`, which is not an adjective like `linearizable`.
+pub(crate) fn is_workload_rules(model: &str) -> bool {
     model == "jepsen"
 }
 
-/// What there is to say of a run in which all went well, as far as it is known; `None` when reasons
-/// say more.
-pub(crate) fn praise(results: &Results) -> Option<String> {
-    if results.checks.is_empty() || results.reasons.iter().any(|reason| !is_distrust(results, reason)) {
+/// The summary of a run in which all went well; `None` if there are reasons to show instead.
+pub(crate) fn success(results: &RunResults) -> Option<String> {
+    if results.checks.is_empty() || results.reasons.iter().any(|reason| !is_lateness_warning(results, reason)) {
         return None;
     }
-    let judged = results.checks.iter().map(|check| check.operations).max().unwrap_or(0);
+    let checked = results.checks.iter().map(|check| check.operations).max().unwrap_or(0);
     let models = results.checks.iter().filter(|check| check.operations > 0).map(|check| match model(&check.model) {
         RULES => "rules of its workload kept",
         name => name,
     });
     let models: Vec<&str> = models.collect();
-    let mut text = format!("{} over {} operations", models.join(", "), show_count(judged));
+    let mut text = format!("{} over {} operations", models.join(", "), show_count(checked));
     match results.faults.len() {
         0 => {}
         1 => text.push_str(" under 1 fault"),
         count => text.push_str(&format!(" under {count} faults")),
     }
-    // A model stands among the checks, and is not counted twice.
-    let is_listed = |objective: &&Objective| results.checks.iter().all(|check| check.model != objective.name);
-    let objectives: Vec<&Objective> = results.objectives.iter().filter(is_listed).collect();
-    let met = objectives.iter().filter(|objective| objective.standing == Standing::Met).count();
+    let objectives: Vec<&Objective> = results.objectives_without_checks().collect();
+    let met = objectives.iter().filter(|objective| objective.standing == ObjectiveStatus::Met).count();
     match objectives.len() {
         0 => {}
         1 if met == 1 => text.push_str("; its objective met"),
@@ -122,7 +133,7 @@ pub(crate) fn resources(resources: &Resources) -> String {
     parts.join("; ")
 }
 
-/// What a check judged: `19 287 operations in 5.16 ms`; empty for one that looks at no operation.
+/// The size of a check: `19 287 operations in 5.16 ms`; empty if it covers no operation.
 pub(crate) fn check(check: &Check) -> String {
     if check.operations == 0 {
         return String::new();
@@ -131,7 +142,7 @@ pub(crate) fn check(check: &Check) -> String {
 }
 
 /// The same, and why it is more than the load phase had.
-pub(crate) fn check_scope(checked: &Check, results: &Results) -> String {
+pub(crate) fn check_scope(checked: &Check, results: &RunResults) -> String {
     let scope = if checked.operations > results.operations.asked() { ", warm-up and final reads included" } else { "" };
     format!("{}{scope}", check(checked))
 }
@@ -145,7 +156,7 @@ pub(crate) fn fault(fault: &Fault) -> String {
     text
 }
 
-/// What came of a fault: `1.30 s`, `not recovered`.
+/// The recovery from a fault: `1.30 s`, `not recovered`.
 pub(crate) fn recovered(recovery: Option<&Recovery>) -> String {
     let Some(recovery) = recovery else { return "not measured".into() };
     match (recovery.state, recovery.seconds) {

@@ -1,38 +1,37 @@
-//! Faults of a plan that could not be inflicted where it ran. The run counts as one without them,
-//! and every report says so.
+//! Describes the faults of a plan that were skipped because the testbed cannot inject them. Every
+//! report mentions them.
 
 use serde::{Deserialize, Serialize};
 
-use crate::results::Results;
+use crate::results::RunResults;
 
-/// A fault of the plan that was left out.
+/// A fault of the plan that was skipped.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
-pub struct LeftOut {
+pub struct SkippedFault {
     /// Its number in the schedule.
     pub id: u32,
     /// What it would have been: `kill`, `partition`.
     pub kind: String,
-    /// Whom it was aimed at, in the plan's words.
+    /// Its target in the plan.
     pub target: String,
-    /// Why it cannot be inflicted.
+    /// Why it cannot be injected.
     pub why: String,
-    /// What would bring it into reach: a command, a privilege or a setting.
+    /// A hint: the command, privilege or setting that would make it possible.
     pub way_out: String,
 }
 
-/// What was left out, in a sentence for each reason: `fault #2 partition leader cannot be inflicted
-/// here and is left out: ...`.
-pub fn told(left_out: &[LeftOut]) -> Vec<String> {
+/// Describes the skipped faults, in one sentence for each reason.
+pub fn describe(left_out: &[SkippedFault]) -> Vec<String> {
     by_reason(left_out, " and are left out")
 }
 
-/// Why a run is refused that may leave out nothing.
-pub fn refused(left_out: &[LeftOut]) -> Vec<String> {
+/// The reasons for refusing a run that must not skip any fault.
+pub fn refusal_reasons(left_out: &[SkippedFault]) -> Vec<String> {
     by_reason(left_out, "")
 }
 
-fn by_reason(left_out: &[LeftOut], then: &str) -> Vec<String> {
+fn by_reason(left_out: &[SkippedFault], then: &str) -> Vec<String> {
     let mut reasons: Vec<(&str, &str)> = Vec::new();
     for fault in left_out {
         let reason = (fault.why.as_str(), fault.way_out.as_str());
@@ -52,7 +51,7 @@ fn by_reason(left_out: &[LeftOut], then: &str) -> Vec<String> {
     reasons.into_iter().map(sentence).collect()
 }
 
-impl Results {
+impl RunResults {
     /// `without 1 of 3 faults`; `None` if the run had all the faults of its plan.
     pub fn without(&self) -> Option<String> {
         let (left, all) = (self.left_out.len(), self.left_out.len() + self.faults.len());
@@ -70,8 +69,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn faults_of_one_reason_are_told_together() {
-        let fault = |id, kind: &str, why: &str| LeftOut {
+    fn faults_of_one_reason_share_a_sentence() {
+        let fault = |id, kind: &str, why: &str| SkippedFault {
             id,
             kind: kind.into(),
             target: "leader".into(),
@@ -79,17 +78,20 @@ mod tests {
             way_out: "install it".into(),
         };
         let all = [fault(2, "partition", "no relay"), fault(3, "clock", "shared"), fault(5, "loss", "no relay")];
-        let told = told(&all);
-        assert_eq!(told.len(), 2);
-        assert!(told[0].contains("faults #2 partition leader, #5 loss leader cannot be inflicted here and are left out: no relay; install"), "{told:?}");
-        assert!(told[1].contains("fault #3 clock leader cannot be inflicted here and is left out: shared"), "{told:?}");
+        let lines = describe(&all);
+        assert_eq!(lines.len(), 2);
+        assert!(lines[0].contains("faults #2 partition leader, #5 loss leader cannot be inflicted here and are left out: no relay; install"), "{lines:?}");
+        assert!(
+            lines[1].contains("fault #3 clock leader cannot be inflicted here and is left out: shared"),
+            "{lines:?}"
+        );
     }
 
     #[test]
     fn the_verdict_counts_what_was_left_out() {
-        let mut results = Results::default();
+        let mut results = RunResults::default();
         assert_eq!(results.without(), None);
-        results.left_out.push(LeftOut::default());
+        results.left_out.push(SkippedFault::default());
         assert_eq!(results.without().as_deref(), Some("without its fault"));
         results.faults.resize(2, Default::default());
         assert_eq!(results.without().as_deref(), Some("without 1 of 3 faults"));

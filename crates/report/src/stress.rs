@@ -1,20 +1,20 @@
-//! What a load that changes did to the system, as data and in sentences.
+//! The behaviour of a system under overload, as data for `results.json` and as sentences.
 
 use std::time::Duration;
 
 use base::units::show_duration;
-use measure::{Measurement, Objective, Overload as Measured, Recovered};
+use measure::{Measurement, Objective, Overload as Measured, RecoveryOutcome};
 use serde::{Deserialize, Serialize};
 
-use crate::measured::{neat, recovery_state};
+use crate::measured::{recovery_state, round_to_nanos};
 use crate::results::RecoveryState;
 use crate::show;
 
-/// What came of a load that changes.
+/// How a system coped with a load that changes.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Stress {
-    /// The most operations that were asked in a second.
+    /// The highest offered rate, per second.
     pub asked: f64,
     /// The most that ended `ok` in a second.
     pub best: f64,
@@ -22,7 +22,7 @@ pub struct Stress {
     pub overload: Option<Overload>,
 }
 
-/// A time in which a system was asked for more than it could do.
+/// A period in which the offered load exceeded the capacity.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Overload {
@@ -57,7 +57,7 @@ impl Stress {
         });
         let limit = limits.max().unwrap_or(IN_TIME);
         let overload = stress.overload.as_ref().map(|overload| Overload::new(overload, measured, limit));
-        Some(Stress { asked: neat(stress.asked), best: neat(stress.best), overload })
+        Some(Stress { asked: round_to_nanos(stress.asked), best: round_to_nanos(stress.best), overload })
     }
 
     /// What a reader should know, a line each.
@@ -86,14 +86,17 @@ impl Overload {
     fn new(overload: &Measured, measured: &Measurement, limit: Duration) -> Overload {
         let in_time = measure::overload::share_in_time(&measured.series, overload.span, limit);
         Overload {
-            start: neat(overload.span.start.seconds()),
-            end: neat(overload.span.end.seconds()),
-            completed: neat(overload.completed),
-            kept_up: neat(overload.kept_up),
-            in_time: in_time.map(neat),
-            in_time_seconds: neat(limit.as_secs_f64()),
+            start: round_to_nanos(overload.span.start.seconds()),
+            end: round_to_nanos(overload.span.end.seconds()),
+            completed: round_to_nanos(overload.completed),
+            kept_up: round_to_nanos(overload.kept_up),
+            in_time: in_time.map(round_to_nanos),
+            in_time_seconds: round_to_nanos(limit.as_secs_f64()),
             recovery: overload.recovered.map(recovery_state),
-            recovery_seconds: overload.recovered.and_then(Recovered::time).map(|time| neat(time.as_secs_f64())),
+            recovery_seconds: overload
+                .recovered
+                .and_then(RecoveryOutcome::time)
+                .map(|time| round_to_nanos(time.as_secs_f64())),
         }
     }
 
@@ -137,8 +140,8 @@ mod tests {
             ]
         );
         let worse = Overload { completed: 200.0, recovery: None, recovery_seconds: None, ..overload };
-        let told = Stress { overload: Some(worse), ..stress }.sentences();
-        assert!(told[0].starts_with("collapsed") && told[2].starts_with("the load never fell"), "{told:?}");
+        let lines = Stress { overload: Some(worse), ..stress }.sentences();
+        assert!(lines[0].starts_with("collapsed") && lines[2].starts_with("the load never fell"), "{lines:?}");
         assert_eq!(Stress { asked: 800.0, best: 800.0, overload: None }.sentences(), ["none: it kept up with 800/s"]);
     }
 }

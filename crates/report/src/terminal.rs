@@ -1,11 +1,11 @@
-//! The summary at the end of a run, as a person reads it in a terminal: the verdict, why, the
-//! figures, where to go on.
+//! Renders the terminal summary at the end of a run: the verdict, its reasons, the metrics, and
+//! commands to continue with.
 
 use base::units::show_count;
 
-use crate::left_out;
-use crate::results::{Anomaly, ErrorCount, Objective, Results, Severity, Standing, Verdict};
-use crate::show;
+use crate::results::{Anomaly, ErrorCount, ObjectiveStatus, RunResults, Severity, Verdict};
+use crate::show::{self, printable};
+use crate::skipped;
 use crate::stress::Stress;
 
 mod steps;
@@ -19,22 +19,23 @@ pub enum Colour {
     Off,
 }
 
-/// The summary, in lines no wider than `width` where words allow it (commands and paths are never
-/// broken).
-///
-/// Control characters in texts from outside are replaced, so that no node's log can move the
-/// cursor.
-pub fn terminal(results: &Results, width: usize, colour: Colour) -> String {
-    let mut page = Page { out: String::new(), width: width.clamp(40, 120), colour };
-    verdict(&mut page, results);
-    objectives(&mut page, results);
-    figures(&mut page, results);
-    steps::steps(&mut page, results);
-    faults(&mut page, results);
-    problems(&mut page, results);
-    notes(&mut page, results);
-    ending(&mut page, results);
-    page.out
+impl RunResults {
+    /// The summary, wrapped at `width` where possible. Commands and paths are never wrapped.
+    ///
+    /// Control characters in texts from outside are replaced, so that no node's log can move the
+    /// cursor.
+    pub fn to_terminal(&self, width: usize, colour: Colour) -> String {
+        let mut page = Page { out: String::new(), width: width.clamp(40, 120), colour };
+        verdict(&mut page, self);
+        objectives(&mut page, self);
+        figures(&mut page, self);
+        steps::steps(&mut page, self);
+        faults(&mut page, self);
+        problems(&mut page, self);
+        notes(&mut page, self);
+        ending(&mut page, self);
+        page.out
+    }
 }
 
 const BOLD: &str = "1";
@@ -43,7 +44,7 @@ const RED: &str = "1;31";
 const GREEN: &str = "1;32";
 const YELLOW: &str = "1;33";
 
-fn verdict(page: &mut Page, results: &Results) {
+fn verdict(page: &mut Page, results: &RunResults) {
     let colour = match (results.exit_code, results.verdict) {
         (1, _) | (_, Verdict::Invalid) => RED,
         (2, _) | (_, Verdict::Unknown) => YELLOW,
@@ -55,16 +56,16 @@ fn verdict(page: &mut Page, results: &Results) {
     parts.dedup();
     for part in parts.into_iter().filter(|part| !part.is_empty()) {
         line.push_str(&page.paint(DIM, " · "));
-        line.push_str(&clean(part));
+        line.push_str(&printable(part));
     }
     line.push_str(&page.paint(DIM, &format!(" · seed {}", results.seed)));
     page.line(&line);
-    let left_out = left_out::told(&results.left_out);
-    let told = show::praise(results).into_iter().chain(results.reasons.iter().cloned()).chain(left_out);
-    told.for_each(|reason| page.wrapped(2, &reason));
+    let left_out = skipped::describe(&results.left_out);
+    let lines = show::success(results).into_iter().chain(results.reasons.iter().cloned()).chain(left_out);
+    lines.for_each(|reason| page.wrapped(2, &reason));
 }
 
-fn objectives(page: &mut Page, results: &Results) {
+fn objectives(page: &mut Page, results: &RunResults) {
     if results.objectives.is_empty() && results.checks.is_empty() {
         return;
     }
@@ -79,28 +80,24 @@ fn objectives(page: &mut Page, results: &Results) {
         let scope = show::check_scope(check, results);
         table.row([(word, colour), (show::model(&check.model), ""), ("", ""), ("", ""), (&scope, DIM)]);
     }
-    // A model that was checked stands there already.
-    let checked = |objective: &&Objective| results.checks.iter().any(|check| check.model == objective.name);
-    for objective in results.objectives.iter().filter(|objective| !checked(objective)) {
+    for objective in results.objectives_without_checks() {
         let (word, colour) = match objective.standing {
-            Standing::Met => ("met", GREEN),
-            Standing::Unknown => ("unknown", YELLOW),
-            Standing::Missed => ("MISSED", RED),
+            ObjectiveStatus::Met => ("met", GREEN),
+            ObjectiveStatus::Unknown => ("unknown", YELLOW),
+            ObjectiveStatus::Missed => ("MISSED", RED),
         };
-        let untrusted = objective.reason.starts_with("untrusted");
-        let reason = if untrusted { "untrusted" } else { &objective.reason };
         table.row([
             (word, colour),
             (&objective.name, ""),
             (&objective.measured, BOLD),
             (&objective.target, DIM),
-            (reason, DIM),
+            (show::objective_reason(objective), DIM),
         ]);
     }
     page.table(table);
 }
 
-fn figures(page: &mut Page, results: &Results) {
+fn figures(page: &mut Page, results: &RunResults) {
     page.heading("figures");
     let mut table = Table::new(&[Align::Left; 2]);
     let mut row = |name: &str, value: String| table.row([(name, DIM), (&value, "")]);
@@ -119,13 +116,13 @@ fn figures(page: &mut Page, results: &Results) {
         row("resources", show::resources(resources));
     }
     let overload = results.stress.iter().flat_map(Stress::sentences).collect();
-    for (name, told) in [("overload", overload), ("over time", crate::growth::summary(&results.trends))] {
-        told.into_iter().enumerate().for_each(|(i, told)| row(if i == 0 { name } else { "" }, told));
+    for (name, lines) in [("overload", overload), ("over time", crate::growth::summary(&results.trends))] {
+        lines.into_iter().enumerate().for_each(|(i, line)| row(if i == 0 { name } else { "" }, line));
     }
     page.table(table);
 }
 
-fn operations(results: &Results) -> String {
+fn operations(results: &RunResults) -> String {
     let operations = &results.operations;
     let [all, ok, fail, info] = [operations.asked(), operations.ok, operations.fail, operations.info].map(show_count);
     let checked = results.checks.iter().map(|check| check.operations).max().unwrap_or(0);
@@ -133,21 +130,21 @@ fn operations(results: &Results) -> String {
     format!("{all}{phase}: {ok} ok, {fail} fail, {info} info")
 }
 
-fn latency(results: &Results) -> String {
+fn latency(results: &RunResults) -> String {
     let latency = &results.latency_us;
     let [p50, p99, p999] = [latency.p50, latency.p99, latency.p999].map(show::micros);
     let untrusted = if results.trusted { "" } else { " (untrusted)" };
     format!("p50 {p50}, p99 {p99}, p99.9 {p999}{untrusted}")
 }
 
-fn availability(results: &Results) -> String {
+fn availability(results: &RunResults) -> String {
     let gap = results
         .longest_gap
         .map_or("none".into(), |gap| format!("{} at {}", show::seconds(gap.seconds), show::instant(gap.start_seconds)));
     format!("{} answered, longest gap without an ok {gap}", show::percent(results.availability))
 }
 
-fn faults(page: &mut Page, results: &Results) {
+fn faults(page: &mut Page, results: &RunResults) {
     if results.faults.is_empty() {
         return;
     }
@@ -179,62 +176,57 @@ fn faults(page: &mut Page, results: &Results) {
     page.table(table);
 }
 
-/// Problems that are told in full: after these a tired person has understood.
-const MOST_PROBLEMS: usize = 3;
+/// The number of problems that are shown in full.
+const MAX_PROBLEMS: usize = 3;
 
-fn problems(page: &mut Page, results: &Results) {
+fn problems(page: &mut Page, results: &RunResults) {
     if results.problems.is_empty() && results.anomalies.is_empty() {
         return;
     }
     page.heading("problems");
-    for problem in results.problems.iter().take(MOST_PROBLEMS) {
+    for problem in results.problems.iter().take(MAX_PROBLEMS) {
         let colour = if problem.severity == Severity::Minor { YELLOW } else { RED };
         let severity = page.paint(colour, problem.severity.name());
-        page.line(&format!("  {severity}  {}", clean(&problem.title)));
+        page.line(&format!("  {severity}  {}", printable(&problem.title)));
         problem.evidence.iter().for_each(|evidence| page.wrapped(4, evidence));
         if let Some(anomaly) = results.anomaly_of(problem).filter(|anomaly| anomaly.story != problem.evidence) {
-            story(page, anomaly);
+            explanation(page, anomaly);
         }
         // The commands at the end repeat the whole run.
         if results.repeat.iter().all(|command| command.command != problem.repeat) {
             page.command(4, &problem.repeat);
         }
     }
-    let hidden = results.problems.len().saturating_sub(MOST_PROBLEMS);
+    let hidden = results.problems.len().saturating_sub(MAX_PROBLEMS);
     if hidden > 0 {
         page.line(&format!("  and {hidden} more, in the report"));
     }
-    let told = |anomaly: &&Anomaly| results.problems.iter().any(|problem| problem.title == anomaly.title);
-    for anomaly in results.anomalies.iter().filter(|anomaly| !told(anomaly)) {
-        page.line(&format!("  {}", page.paint(BOLD, &clean(&anomaly.title))));
-        story(page, anomaly);
+    for anomaly in results.anomalies_without_problem() {
+        page.line(&format!("  {}", page.paint(BOLD, &printable(&anomaly.title))));
+        explanation(page, anomaly);
     }
 }
 
-fn story(page: &mut Page, anomaly: &Anomaly) {
+fn explanation(page: &mut Page, anomaly: &Anomaly) {
     anomaly.story.iter().for_each(|line| page.wrapped(4, line));
 }
 
-fn notes(page: &mut Page, results: &Results) {
+fn notes(page: &mut Page, results: &RunResults) {
     if !results.notes.is_empty() {
         page.heading("notes");
         results.notes.iter().for_each(|note| page.wrapped(2, note));
     }
 }
 
-fn ending(page: &mut Page, results: &Results) {
+fn ending(page: &mut Page, results: &RunResults) {
     page.blank();
     if !results.folder.is_empty() {
-        page.line(&format!("  report  {}/report.html", clean(&results.folder)));
+        page.line(&format!("  report  {}/report.html", printable(&results.folder)));
     }
     for command in &results.repeat {
-        let what = page.paint(DIM, &format!("# {}", clean(&command.what)));
-        page.line(&format!("  $ {}  {what}", clean(&command.command)));
+        let what = page.paint(DIM, &format!("# {}", printable(&command.what)));
+        page.line(&format!("  $ {}  {what}", printable(&command.command)));
     }
-}
-
-fn clean(text: &str) -> String {
-    text.chars().map(show::plain).collect()
 }
 
 struct Page {
@@ -269,13 +261,13 @@ impl Page {
 
     fn command(&mut self, indent: usize, command: &str) {
         if !command.is_empty() {
-            let text = self.paint(DIM, &format!("$ {}", clean(command)));
+            let text = self.paint(DIM, &format!("$ {}", printable(command)));
             self.line(&format!("{:indent$}{text}", ""));
         }
     }
 
     fn wrapped(&mut self, indent: usize, text: &str) {
-        let text = clean(text);
+        let text = printable(text);
         let mut line = String::new();
         for word in text.split_whitespace() {
             let room = line.is_empty() || indent + width(&line) + 1 + width(word) <= self.width;
@@ -326,7 +318,7 @@ impl Table {
     }
 
     fn row<const N: usize>(&mut self, cells: [(&str, &'static str); N]) {
-        self.rows.push(cells.iter().map(|(text, colour)| (clean(text), *colour)).collect());
+        self.rows.push(cells.iter().map(|(text, colour)| (printable(text), *colour)).collect());
     }
 
     fn widths(&self) -> Vec<usize> {

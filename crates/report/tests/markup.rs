@@ -1,4 +1,4 @@
-//! A strict little reader of markup: what it accepts, every parser of XML reads the same way.
+//! A small, strict parser with which the tests check that HTML and XML are well-formed.
 
 /// Reads markup to its end and returns the names of its elements in order, or says what is wrong
 /// with it. `html` knows elements without end tags, and those whose content is no markup.

@@ -1,4 +1,4 @@
-//! Reports of sample runs, and of runs whose every text is hostile.
+//! Tests every report format on sample runs, including one in which every text is hostile.
 
 mod markup;
 #[path = "../examples/gallery/sample.rs"]
@@ -8,8 +8,8 @@ use std::collections::BTreeSet;
 
 use expect_test::expect;
 use report::{
-    Check, Colour, Fault, Micros, Objective, ParseError, RecoveryState, Results, SpectrumPoint, Standing, Verdict,
-    html, json, junit, parse, terminal,
+    Check, Colour, Fault, Micros, Objective, ObjectiveStatus, ParseError, RecoveryState, RunResults, SpectrumPoint,
+    Verdict,
 };
 
 #[test]
@@ -50,7 +50,7 @@ fn a_green_run_in_the_terminal() {
           $ assize run plans/raft-kv.toml --seed 42  # repeat the schedule
           $ assize check runs/00042  # check again
     "#]]
-    .assert_eq(&terminal(&sample::green(), 100, Colour::Off));
+    .assert_eq(&sample::green().to_terminal(100, Colour::Off));
 }
 
 #[test]
@@ -103,7 +103,7 @@ fn a_red_run_in_the_terminal() {
           $ assize run plans/raft-kv-stale-read.toml --seed 7  # repeat the schedule
           $ assize check runs/0007  # check again
     "#]]
-    .assert_eq(&terminal(&sample::red(), 80, Colour::Off));
+    .assert_eq(&sample::red().to_terminal(80, Colour::Off));
 }
 
 #[test]
@@ -113,7 +113,7 @@ fn an_unknown_run_in_the_terminal() {
         UNKNOWN · raft-kv · raft-kv, 5 nodes · loopback · seed 1
           not known whether it is linearizable: key 3: out of budget after 10 000 000
           states
-          nothing proves that fault #2 (partition node) bit
+          no evidence that fault #2 (partition node) took effect
           latency and rate cannot be trusted: the load generator was late: p99 3.10 ms
           (the limit is 1.00 ms)
 
@@ -146,25 +146,25 @@ fn an_unknown_run_in_the_terminal() {
           $ assize run plans/raft-kv.toml --seed 1  # repeat the schedule
           $ assize check runs/0001  # check again
     "#]]
-    .assert_eq(&terminal(&sample::unknown(), 80, Colour::Off));
+    .assert_eq(&sample::unknown().to_terminal(80, Colour::Off));
 }
 
 #[test]
 fn colours_change_nothing_but_colours() {
     for (name, results) in sample::all() {
-        let coloured = terminal(&results, 90, Colour::On);
+        let coloured = results.to_terminal(90, Colour::On);
         let mut plain = String::new();
         for (i, part) in coloured.split("\u{1b}[").enumerate() {
             plain.push_str(if i == 0 { part } else { part.split_once('m').unwrap().1 });
         }
         let lines = |text: &str| text.lines().map(|line| line.trim_end().to_string()).collect::<Vec<_>>();
-        assert_eq!(lines(&plain), lines(&terminal(&results, 90, Colour::Off)), "{name}");
+        assert_eq!(lines(&plain), lines(&results.to_terminal(90, Colour::Off)), "{name}");
     }
 }
 
 #[test]
 fn no_text_from_outside_can_steer_the_terminal() {
-    let text = terminal(&sample::hostile(), 80, Colour::Off);
+    let text = sample::hostile().to_terminal(80, Colour::Off);
     let steers = |c: &char| (c.is_control() && *c != '\n') || ('\u{202a}'..='\u{202e}').contains(c);
     assert_eq!(text.chars().find(steers), None);
 }
@@ -203,7 +203,7 @@ fn junit_of_an_unknown_run() {
           <testsuite name="faults" tests="2" failures="0" errors="1" time="3.300">
             <properties><property name="seed" value="1"/></properties>
             <testcase classname="raft-kv.faults" name="#1 kill leader (n1)" time="3.000"><system-out>n1 is gone: process 4711 killed (signal 9)</system-out></testcase>
-            <testcase classname="raft-kv.faults" name="#2 partition node (n5)" time="0.300"><error message="nothing proves that it bit" type="error">nothing proves that it bit
+            <testcase classname="raft-kv.faults" name="#2 partition node (n5)" time="0.300"><error message="no evidence that it took effect" type="error">no evidence that it took effect
         n5 → n1: cut ended: no traffic
 
         repeat the schedule: assize run plans/raft-kv.toml --seed 1
@@ -211,13 +211,13 @@ fn junit_of_an_unknown_run() {
         check again: assize check runs/0001</error></testcase>
           </testsuite>
         </testsuites>
-    "##]].assert_eq(&junit(&sample::unknown()));
+    "##]].assert_eq(&sample::unknown().to_junit());
 }
 
 #[test]
 fn junit_is_well_formed_and_counts_right() {
     for (name, results) in sample::all() {
-        let xml = junit(&results);
+        let xml = results.to_junit();
         let elements = markup::elements(&xml, false).unwrap_or_else(|error| panic!("{name}: {error}"));
         let count = |element: &str| elements.iter().filter(|name| *name == element).count();
         let all = results.checks.len() + results.objectives.len() + results.faults.len();
@@ -231,7 +231,7 @@ fn junit_is_well_formed_and_counts_right() {
 fn html_is_well_formed_whatever_it_shows() {
     let known: BTreeSet<&str> = ELEMENTS.split_whitespace().collect();
     for (name, results) in sample::all() {
-        let page = html(&results);
+        let page = results.to_html();
         let elements = markup::elements(&page, true).unwrap_or_else(|error| panic!("{name}: {error}"));
         let unknown: Vec<&String> = elements.iter().filter(|element| !known.contains(element.as_str())).collect();
         assert!(unknown.is_empty(), "{name}: {unknown:?}");
@@ -242,11 +242,11 @@ fn html_is_well_formed_whatever_it_shows() {
 
 /// What a report is made of.
 const ELEMENTS: &str = "html head meta title style body main header section article figure figcaption p h1 h2 h3 b i em small span div pre details summary \
-    code ul ol li dl dt dd table thead tbody tr th td svg path rect img script";
+    code ul ol li dl dt dd table thead tbody tr th td svg line path rect img script";
 
 #[test]
 fn a_hostile_text_is_shown_and_not_run() {
-    let page = html(&sample::hostile());
+    let page = sample::hostile().to_html();
     assert!(!page.contains("<script>alert") && !page.contains("</script><b>"), "it got through as it is");
     let data = page.split_once("id=\"data\">").unwrap().1.split_once("</script>").unwrap().0;
     let data: serde_json::Value = serde_json::from_str(data).expect("the script's data is whole");
@@ -258,7 +258,7 @@ fn a_hostile_text_is_shown_and_not_run() {
 #[test]
 fn html_fetches_nothing() {
     for (name, results) in sample::all() {
-        let page = html(&results);
+        let page = results.to_html();
         for reference in ["href=", "url(", "@import", "<link", "fetch(", "src=\"http", "//cdn"] {
             assert!(!page.contains(reference), "{name} has `{reference}`");
         }
@@ -280,15 +280,15 @@ fn odd_numbers_are_shown_somehow() {
         results.faults[0].recovery.as_mut().unwrap().seconds = Some(odd);
         (results.rate.asked, results.rate.achieved, results.availability) = (odd, odd, Some(odd));
         (results.seconds, results.load_start, results.leaders[1].at) = (odd, odd, odd);
-        assert!(markup::elements(&html(&results), true).is_ok(), "html of {odd}");
-        assert!(markup::elements(&junit(&results), false).is_ok(), "junit of {odd}");
-        assert!(terminal(&results, 80, Colour::Off).contains("INVALID"), "terminal of {odd}");
+        assert!(markup::elements(&results.to_html(), true).is_ok(), "html of {odd}");
+        assert!(markup::elements(&results.to_junit(), false).is_ok(), "junit of {odd}");
+        assert!(results.to_terminal(80, Colour::Off).contains("INVALID"), "terminal of {odd}");
     }
 }
 
 #[test]
 fn html_says_the_verdict_before_anything_else_and_what_a_reader_looks_for() {
-    let page = html(&sample::red());
+    let page = sample::red().to_html();
     let places: Vec<usize> =
         ["<h1>Invalid</h1>", "id=\"objectives\"", "id=\"problems\"", "class=\"picture\"", "id=\"time\""]
             .map(|part| page.find(part).unwrap_or_else(|| panic!("{part} is missing")))
@@ -311,15 +311,23 @@ fn html_says_the_verdict_before_anything_else_and_what_a_reader_looks_for() {
 #[test]
 fn results_read_back_are_the_same() {
     for (name, results) in sample::all() {
-        let text = json(&results);
-        let again = parse(&text).unwrap_or_else(|error| panic!("{name}: {error}"));
-        assert!(json(&again) == text && again == results, "{name} is not the same");
+        let text = results.to_json();
+        let again = RunResults::from_json(&text).unwrap_or_else(|error| panic!("{name}: {error}"));
+        assert!(again.to_json() == text && again == results, "{name} is not the same");
     }
 }
 
 #[test]
+fn the_released_type_gives_the_same_reports() {
+    let new = sample::red();
+    let old: report::Results = report::parse(&new.to_json()).unwrap();
+    assert_eq!(serde_json::to_string_pretty(&old).unwrap() + "\n", new.to_json());
+    assert!(report::html(&old) == new.to_html() && RunResults::from(old) == new);
+}
+
+#[test]
 fn results_have_the_promised_fields() {
-    let value: serde_json::Value = serde_json::from_str(&json(&sample::unknown())).unwrap();
+    let value: serde_json::Value = serde_json::from_str(&sample::unknown().to_json()).unwrap();
     for pointer in
         ["/format", "/seed", "/exit_code", "/elections", "/operations/ok", "/operations/fail", "/operations/info"]
     {
@@ -337,37 +345,38 @@ fn results_have_the_promised_fields() {
 }
 
 #[test]
-fn an_older_file_is_read_and_a_newer_one_refused_with_the_way_out() {
-    let old = parse(r#"{"format": 1, "verdict": "valid", "seed": 7, "some_field_of_then": true}"#).unwrap();
+fn an_older_file_is_read_and_a_newer_one_refused_with_a_hint() {
+    let old =
+        RunResults::from_json(r#"{"format": 1, "verdict": "valid", "seed": 7, "some_field_of_then": true}"#).unwrap();
     assert_eq!((old.verdict, old.seed, old.trusted), (Verdict::Valid, 7, false));
-    assert_eq!(parse(r#"{"format": 99}"#).unwrap_err(), ParseError::Newer(99));
-    assert!(parse("[]").is_err() && parse(r#"{"latency_us": {"p99": "soon"}}"#).is_err());
+    assert_eq!(RunResults::from_json(r#"{"format": 99}"#).unwrap_err(), ParseError::Newer(99));
+    assert!(
+        RunResults::from_json("[]").is_err() && RunResults::from_json(r#"{"latency_us": {"p99": "soon"}}"#).is_err()
+    );
 }
 
 #[test]
 fn the_worst_decides() {
     use {
-        Standing::{Met, Missed},
+        ObjectiveStatus::{Met, Missed},
         Verdict::{Invalid, Valid},
     };
     // check, objective, fault proven: verdict, exit code
     let table = [
         (Valid, Met, true, Valid, 0),
-        (Valid, Standing::Unknown, true, Valid, 2),
+        (Valid, ObjectiveStatus::Unknown, true, Valid, 2),
         (Valid, Missed, true, Valid, 1),
         (Valid, Met, false, Verdict::Unknown, 2),
         (Verdict::Unknown, Met, true, Verdict::Unknown, 2),
         (Verdict::Unknown, Missed, true, Verdict::Unknown, 1),
         (Invalid, Met, true, Invalid, 1),
-        (Invalid, Standing::Unknown, false, Invalid, 1),
+        (Invalid, ObjectiveStatus::Unknown, false, Invalid, 1),
     ];
     for (check, standing, proven, verdict, exit_code) in table {
-        let mut results = Results {
-            checks: vec![Check { model: "linearizable".into(), verdict: check, ..Check::default() }],
-            objectives: vec![Objective { standing, ..Objective::default() }],
-            faults: vec![Fault { proven, ..Fault::default() }],
-            ..Results::default()
-        };
+        let mut results = RunResults::default();
+        results.checks.push(Check { model: "linearizable".into(), verdict: check, ..Check::default() });
+        results.objectives.push(Objective { standing, ..Objective::default() });
+        results.faults.push(Fault { proven, ..Fault::default() });
         results.conclude();
         assert_eq!((results.verdict, results.exit_code), (verdict, exit_code), "{check:?} {standing:?} {proven}");
         assert_eq!(results.reasons.is_empty(), exit_code == 0, "{:?}", results.reasons);
@@ -375,18 +384,18 @@ fn the_worst_decides() {
 }
 
 #[test]
-fn nothing_checked_or_a_reason_to_doubt_is_never_valid() {
-    let mut nothing = Results::default();
+fn nothing_checked_or_a_reason_given_is_never_valid() {
+    let mut nothing = RunResults::default();
     nothing.conclude();
     assert_eq!(
         (nothing.verdict, nothing.exit_code, nothing.reasons[0].as_str()),
         (Verdict::Unknown, 2, "nothing was checked")
     );
     let valid = Check { model: "linearizable".into(), verdict: Verdict::Valid, ..Check::default() };
-    let mut doubted =
-        Results { checks: vec![valid], reasons: vec!["no write was ever ok".into()], ..Results::default() };
-    doubted.conclude();
-    assert_eq!((doubted.verdict, doubted.exit_code), (Verdict::Unknown, 2));
+    let mut results = RunResults::default();
+    (results.checks, results.reasons) = (vec![valid], vec!["no write was ever ok".into()]);
+    results.conclude();
+    assert_eq!((results.verdict, results.exit_code), (Verdict::Unknown, 2));
 }
 
 #[test]

@@ -10,10 +10,10 @@ fn main() -> io::Result<()> {
     fs::create_dir_all(&folder)?;
     for (name, results) in sample::all() {
         let path = Path::new(&folder).join(name);
-        fs::write(path.with_extension("html"), report::html(&results))?;
-        fs::write(path.with_extension("json"), report::json(&results))?;
-        fs::write(path.with_extension("xml"), report::junit(&results))?;
-        println!("{}", report::terminal(&results, 100, report::Colour::On));
+        fs::write(path.with_extension("html"), results.to_html())?;
+        fs::write(path.with_extension("json"), results.to_json())?;
+        fs::write(path.with_extension("xml"), results.to_junit())?;
+        println!("{}", results.to_terminal(100, report::Colour::On));
     }
     println!("written to {folder}");
     Ok(())

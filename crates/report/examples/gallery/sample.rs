@@ -1,22 +1,22 @@
-//! Runs that never were, measured from scripted operations: one that is green, one that is red, one
-//! that nobody can judge, one whose every text is hostile, and one in which nothing is known.
+//! Sample results, measured from scripted operations: a valid run, an invalid one, an unknown one,
+//! one in which every text is hostile, and an empty one.
 
 use std::time::Duration;
 
 use base::{NodeId, ProcessId, Rng, Seed, Time};
 use history::{Completion, ErrorKind, Function, NIL, Operation, Phase, Request};
-use measure::recovery::Disturbance;
-use measure::{Figures, Histogram, Loop, Measurement, Objective, Span, Trust};
-use report::{Anomaly, Check, Command, Fact, Fault, Leader, Problem, Results, Severity, Verdict};
+use measure::recovery::FaultSpan;
+use measure::{Histogram, LoopMode, Measurement, Objective, ObjectiveInputs, Span, Trust};
+use report::{Anomaly, Check, Command, Fact, Fault, Leader, Problem, RunResults, Severity, Verdict};
 
 /// All samples by name.
-pub fn all() -> Vec<(&'static str, Results)> {
+pub fn all() -> Vec<(&'static str, RunResults)> {
     vec![
         ("green", green()),
         ("red", red()),
         ("unknown", unknown()),
         ("hostile", hostile()),
-        ("empty", Results::default()),
+        ("empty", RunResults::default()),
     ]
 }
 
@@ -24,7 +24,7 @@ const LOAD: Span = Span { start: Time(2_000_000_000), end: Time(42_000_000_000) 
 const TIMEOUT: Duration = Duration::from_secs(1);
 
 /// A run in which everything went well.
-pub fn green() -> Results {
+pub fn green() -> RunResults {
     let faults = vec![
         fault(1, "kill", "leader", &["n1"], (5.0, 8.0), "n1 is gone: process 4711 killed (signal 9)"),
         fault(2, "pause", "random", &["n4"], (13.0, 15.5), "n4 paused: process 4714 in state T"),
@@ -39,7 +39,7 @@ pub fn green() -> Results {
 }
 
 /// A run in which reads were stale, a write was lost and the system was slow to come back.
-pub fn red() -> Results {
+pub fn red() -> RunResults {
     let faults = vec![
         fault(1, "partition", "leader", &["n1"], (6.0, 14.0), "n1 → n2: cut ended: 1 204 dropped"),
         fault(2, "kill", "follower", &["n4"], (10.0, 12.0), "n4 is gone: process 4714 killed (signal 9)"),
@@ -69,8 +69,8 @@ pub fn red() -> Results {
     results
 }
 
-/// A run of which nobody can say whether it was fast, nor whether its second fault bit.
-pub fn unknown() -> Results {
+/// A run with a late load generator, and with no evidence for its second fault.
+pub fn unknown() -> RunResults {
     let mut faults = vec![
         fault(1, "kill", "leader", &["n1"], (8.0, 11.0), "n1 is gone: process 4711 killed (signal 9)"),
         fault(2, "partition", "node", &["n5"], (41.6, 41.9), ""),
@@ -86,7 +86,7 @@ pub fn unknown() -> Results {
 }
 
 /// Every text tries to break out.
-pub fn hostile() -> Results {
+pub fn hostile() -> RunResults {
     let evil = "</script><script>alert('x')</script>\"'&<b>\u{1b}[31m\u{0}\u{202e}]]>--><!--";
     let mut results = red();
     let texts = [&mut results.name, &mut results.run, &mut results.plan, &mut results.system, &mut results.started];
@@ -128,16 +128,17 @@ fn run(
     outages: &[(f64, f64)],
     trust: &Trust,
     (verdict, reason): (Verdict, &str),
-) -> Results {
+) -> RunResults {
     let operations = operations(seed, outages);
-    let disturbances: Vec<Disturbance> =
-        faults.iter().map(|f| Disturbance { id: f.id, start: at(f.start), end: at(f.end) }).collect();
-    let measurement = Measurement::new(|| operations.iter().copied(), LOAD, &disturbances, Loop::Open);
-    let mut results = Results { faults, ..about(name, seed) };
+    let fault_spans: Vec<FaultSpan> =
+        faults.iter().map(|f| FaultSpan { id: f.id, start: at(f.start), end: at(f.end) }).collect();
+    let measurement = Measurement::new(|| operations.iter().copied(), LOAD, &fault_spans, LoopMode::Open);
+    let mut results = about(name, seed);
+    results.faults = faults;
     results.measured(&measurement, &lateness(trust), trust);
     let models = [("linearizable".into(), [Some(true), None, Some(false)][verdict as usize])];
-    let figures = Figures { measured: &measurement, trust, lost_writes: Some(0), models: &models };
-    results.objectives = objectives().iter().map(|objective| objective.judge(&figures).into()).collect();
+    let figures = ObjectiveInputs { measured: &measurement, trust, lost_writes: Some(0), models: &models };
+    results.objectives = objectives().iter().map(|objective| objective.evaluate(&figures).into()).collect();
     let (model, reason) = ("linearizable".into(), reason.into());
     results.checks.push(Check { model, verdict, reason, operations: operations.len() as u64, seconds: 0.031 });
     results
@@ -217,35 +218,32 @@ fn fault(id: u32, kind: &str, target: &str, nodes: &[&str], (start, end): (f64, 
     }
 }
 
-fn about(name: &str, seed: u64) -> Results {
+fn about(name: &str, seed: u64) -> RunResults {
     let leader = |at, node: &str, term| Leader { at, node: node.into(), term };
-    Results {
-        seed,
-        run: format!("000{seed}"),
-        name: name.into(),
-        folder: format!("runs/000{seed}"),
-        system: "raft-kv, 5 nodes".into(),
-        testbed: "loopback".into(),
-        nodes: (1..=5).map(|i| format!("n{i}")).collect(),
-        started: "2026-03-14T15:09:26Z".into(),
-        seconds: 51.2,
-        elections: 3,
-        leaders: vec![leader(0.4, "n1", 1), leader(6.3, "n3", 2), leader(21.1, "n2", 3)],
-        repeat: vec![
-            Command::new("repeat the schedule", format!("assize run plans/{name}.toml --seed {seed}")),
-            Command::new("check again", format!("assize check runs/000{seed}")),
-        ],
-        versions: vec![Fact::new("assize", "0.1.0"), Fact::new("raft-kv", "0.1.0")],
-        machine: vec![
-            Fact::new("processor", "2 × AMD EPYC 7763"),
-            Fact::new("memory", "8 GiB"),
-            Fact::new("kernel", "Linux 6.12.30"),
-        ],
-        plan: format!(
-            "# {name}: five nodes, every kind of fault\nseed = {seed}\n\n[system]\nkind = \"raft-kv\"\nnodes = 5\n"
-        ),
-        ..Results::default()
-    }
+    let mut results = RunResults::new(name, seed);
+    results.run = format!("000{seed}");
+    results.folder = format!("runs/000{seed}");
+    results.system = "raft-kv, 5 nodes".into();
+    results.testbed = "loopback".into();
+    results.nodes = (1..=5).map(|i| format!("n{i}")).collect();
+    results.started = "2026-03-14T15:09:26Z".into();
+    results.seconds = 51.2;
+    results.elections = 3;
+    results.leaders = vec![leader(0.4, "n1", 1), leader(6.3, "n3", 2), leader(21.1, "n2", 3)];
+    results.repeat = vec![
+        Command::new("repeat the schedule", format!("assize run plans/{name}.toml --seed {seed}")),
+        Command::new("check again", format!("assize check runs/000{seed}")),
+    ];
+    results.versions = vec![Fact::new("assize", "0.1.0"), Fact::new("raft-kv", "0.1.0")];
+    results.machine = vec![
+        Fact::new("processor", "2 × AMD EPYC 7763"),
+        Fact::new("memory", "8 GiB"),
+        Fact::new("kernel", "Linux 6.12.30"),
+    ];
+    results.plan = format!(
+        "# {name}: five nodes, every kind of fault\nseed = {seed}\n\n[system]\nkind = \"raft-kv\"\nnodes = 5\n"
+    );
+    results
 }
 
 /// Three operations of which the last read what was overwritten, as the checker would tell it.

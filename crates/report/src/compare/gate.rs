@@ -1,34 +1,34 @@
-//! What must not get worse: `p99 > +10%`, for a job that fails on a regression.
+//! Regression gates such as `p99 > +10%`, which fail a CI job when a metric has become worse.
 
-use measure::MOST_PAIRS;
+use measure::MAX_PAIRS;
 use serde::Serialize;
 
-use super::{CompareFigure, CompareMethod, CompareRow, CompareTable, MEASURES};
-use crate::results::Standing;
+use super::{CompareMethod, CompareMetric, CompareRow, CompareTable, METRICS};
+use crate::results::ObjectiveStatus;
 
-/// A change for the worse that is not tolerated.
+/// A limit on how much worse a metric may become.
 #[derive(Clone, Debug, PartialEq)]
 pub struct CompareGate {
     /// As it was written.
     text: String,
-    /// The name of the figure.
+    /// The name of the metric.
     figure: &'static str,
-    /// Whether it is nothing when the load generator was late.
-    by_clock: bool,
+    /// Whether a late load generator invalidates the metric.
+    needs_trust: bool,
     /// By what factor it may get worse, above 1.
     tolerated: f64,
 }
 
-/// What came of a gate for one row.
+/// The result of a gate for one row.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct GateResult {
     /// The gate, as it was written.
     pub gate: String,
     /// The name of the row.
     pub row: String,
-    /// `missed`: the figure is worse by more than is tolerated. `met`: it is not. `unknown`: the
+    /// `missed`: the metric is worse by more than is tolerated. `met`: it is not. `unknown`: the
     /// runs cannot tell.
-    pub standing: Standing,
+    pub standing: ObjectiveStatus,
     /// Why.
     pub reason: String,
 }
@@ -43,14 +43,14 @@ impl CompareGate {
         let wrong = |what: &str| format!("`{text}` {what}; {help}");
         let at = text.find(['<', '>']).ok_or_else(|| wrong("compares nothing"))?;
         let (name, share) = (text[..at].trim(), text[at + 1..].trim().trim_end_matches('%').trim());
-        let named = MEASURES.iter().find(|measure| measure.key == name || measure.name == name);
-        let measure = named.ok_or_else(|| {
-            let keys: Vec<String> = MEASURES.iter().map(|measure| format!("`{}`", measure.key)).collect();
-            format!("there is no figure `{name}`; there are {}", keys.join(", "))
+        let named = METRICS.iter().find(|spec| spec.key == name || spec.name == name);
+        let spec = named.ok_or_else(|| {
+            let keys: Vec<String> = METRICS.iter().map(|spec| format!("`{}`", spec.key)).collect();
+            format!("there is no metric `{name}`; there are {}", keys.join(", "))
         })?;
-        let percent: f64 = share.parse().map_err(|_| wrong("names no share"))?;
+        let percent: f64 = share.parse().map_err(|_| wrong("has no percentage"))?;
         let factor = 1.0 + percent / 100.0;
-        let tolerated = match (measure.more_is_better, &text[at..=at]) {
+        let tolerated = match (spec.more_is_better, &text[at..=at]) {
             (false, ">") if percent >= 0.0 => factor,
             (true, "<") if (-99.0..=0.0).contains(&percent) => 1.0 / factor,
             (more_is_better, _) => {
@@ -63,81 +63,80 @@ impl CompareGate {
         };
         Ok(CompareGate {
             text: text.trim().to_string(),
-            figure: measure.name,
-            by_clock: !matches!(measure.key, "cpu" | "syncs" | "messages"),
+            figure: spec.name,
+            needs_trust: !matches!(spec.key, "cpu" | "syncs" | "messages"),
             tolerated,
         })
     }
 
     /// Whether any row but the first is worse than it by more than is tolerated.
-    pub fn judge(&self, table: &CompareTable) -> Vec<GateResult> {
-        let judged = |row: &CompareRow| {
+    pub fn check(&self, table: &CompareTable) -> Vec<GateResult> {
+        let checked = |row: &CompareRow| {
             let figure = row.figures.iter().find(|figure| figure.name == self.figure);
             let (standing, reason) = match figure {
-                None => (Standing::Unknown, "no run has this figure".to_string()),
+                None => (ObjectiveStatus::Unknown, "no run has this metric".to_string()),
                 Some(_) if table.method == CompareMethod::Elsewhere => {
-                    (Standing::Unknown, "the first row was measured on another machine".to_string())
+                    (ObjectiveStatus::Unknown, "the first row was measured on another machine".to_string())
                 }
-                Some(_) if self.by_clock && (is_late(row) || is_late(&table.rows[0])) => (
-                    Standing::Unknown,
+                Some(_) if self.needs_trust && (is_late(row) || is_late(&table.rows[0])) => (
+                    ObjectiveStatus::Unknown,
                     "the load generator was late in half of the runs: ask for less, or on a quieter machine"
                         .to_string(),
                 ),
-                Some(figure) if never_comes_now(&table.rows[0], figure) => {
-                    (Standing::Missed, "it never comes any more".to_string())
+                Some(figure) if has_become_infinite(&table.rows[0], figure) => {
+                    (ObjectiveStatus::Missed, "it has become infinite".to_string())
                 }
                 Some(figure) => self.standing(figure, row.runs()),
             };
             GateResult { gate: self.text.clone(), row: row.name.clone(), standing, reason }
         };
-        table.rows.iter().skip(1).map(judged).collect()
+        table.rows.iter().skip(1).map(checked).collect()
     }
 
-    fn standing(&self, figure: &CompareFigure, runs: usize) -> (Standing, String) {
+    fn standing(&self, figure: &CompareMetric, runs: usize) -> (ObjectiveStatus, String) {
         let Some(found) = &figure.found else {
             let reason = match figure.median {
-                Some(median) if median.is_infinite() => "in half of the runs it never came",
-                _ => "a run has no such figure, or it never came",
+                Some(median) if median.is_infinite() => "it is infinite in half of the runs",
+                _ => "it is missing or infinite in a run",
             };
-            return (Standing::Unknown, reason.into());
+            return (ObjectiveStatus::Unknown, reason.into());
         };
         let Some((low, high)) = found.interval else {
-            return (Standing::Unknown, "too few rounds to tell a difference from chance (`--times`)".into());
+            return (ObjectiveStatus::Unknown, "too few rounds to tell a difference from chance (`--times`)".into());
         };
         let between = format!("{} … {}", percent(low), percent(high));
         // By what factor it got worse, whichever way that is.
         let (ratio, low, high) =
             if figure.more_is_better { (1.0 / found.ratio, 1.0 / high, 1.0 / low) } else { (found.ratio, low, high) };
         if low > self.tolerated {
-            (Standing::Missed, between)
+            (ObjectiveStatus::Missed, between)
         } else if high <= self.tolerated {
-            (Standing::Met, between)
+            (ObjectiveStatus::Met, between)
         } else {
             let (half, gap) = ((high / low).ln() / 2.0, (ratio / self.tolerated).ln().abs());
-            (Standing::Unknown, format!("{between}; {}", advice(runs, half / gap)))
+            (ObjectiveStatus::Unknown, format!("{between}; {}", advice(runs, half / gap)))
         }
     }
 }
 
-/// Whether a latency is infinite in each of enough runs, and was in none of the first row: no ratio
-/// says so.
-fn never_comes_now(first: &CompareRow, figure: &CompareFigure) -> bool {
+/// Whether a latency is infinite in all of at least six runs, and in no run of the first row. No
+/// ratio can express that.
+fn has_become_infinite(first: &CompareRow, figure: &CompareMetric) -> bool {
     let before = first.figures.iter().find(|before| before.name == figure.name);
     let never = figure.median == Some(f64::INFINITY) && figure.runs.iter().all(Option::is_none);
     never && figure.runs.len() >= 6 && before.is_some_and(|before| before.runs.iter().all(Option::is_some))
 }
 
-/// Whether the median of a row is one of runs that cannot be believed. Fewer of them are noise like
-/// any other.
+/// Whether the median of a row may come from an untrusted run. Fewer such runs are only outliers.
 fn is_late(row: &CompareRow) -> bool {
     row.side.untrusted * 2 >= row.runs()
 }
 
-/// How many runs would tell. The interval shrinks with the root of their number, and must end where
-/// the tolerance is.
+/// Estimates how many runs would decide the gate. The interval shrinks with the square root of
+/// their number, and must no longer contain the limit.
 fn advice(runs: usize, times_too_wide: f64) -> String {
     match (runs as f64 * times_too_wide.powi(2)).ceil() {
-        wanted if wanted <= MOST_PAIRS as f64 => {
+        wanted if wanted <= MAX_PAIRS as f64 => {
             format!("some {} runs would tell (`--times`)", wanted.max(runs as f64 + 1.0))
         }
         _ => "it takes longer runs (`--set phases.load=...`), a quieter machine or more tolerance to tell".into(),
@@ -152,14 +151,14 @@ fn percent(factor: f64) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::results::{Micros, Rate, Results};
+    use crate::results::{Micros, Rate, RunResults};
 
     /// Two rows of twelve runs: the first around 100, the second around 100 times the ratio, each
     /// with as much noise.
     fn table(ratio: f64, noise: f64) -> CompareTable {
         let run = |rate: f64| {
             let mut results =
-                Results { trusted: true, rate: Rate { asked: rate, achieved: rate }, ..Results::default() };
+                RunResults { trusted: true, rate: Rate { asked: rate, achieved: rate }, ..RunResults::default() };
             results.latency_us.p99 = Some(Micros::Finite(rate));
             results
         };
@@ -167,71 +166,71 @@ mod tests {
         let row = |name: &str, ratio: f64, shift: usize| {
             (name.to_string(), (0..12).map(|nth| run(100.0 * ratio * wave(nth + shift))).collect())
         };
-        CompareTable::from_runs("plan", CompareMethod::InTurn, &[row("old", 1.0, 0), row("new", ratio, 1)])
+        CompareTable::from_results("plan", CompareMethod::InTurn, &[row("old", 1.0, 0), row("new", ratio, 1)])
     }
 
-    fn standing(gate: &str, ratio: f64, noise: f64) -> Standing {
-        let results = CompareGate::parse(gate).expect("a gate").judge(&table(ratio, noise));
+    fn standing(gate: &str, ratio: f64, noise: f64) -> ObjectiveStatus {
+        let results = CompareGate::parse(gate).expect("a gate").check(&table(ratio, noise));
         assert_eq!((results.len(), results[0].row.as_str()), (1, "new"));
         results[0].standing
     }
 
     #[test]
     fn only_what_is_certainly_worse_fails() {
-        assert_eq!(standing("p99 > +10%", 1.3, 0.02), Standing::Missed);
-        assert_eq!(standing("p99 > +10%", 1.05, 0.02), Standing::Met);
-        assert_eq!(standing("p99 > +10%", 0.5, 0.02), Standing::Met);
-        assert_eq!(standing("p99 > +10%", 1.15, 0.3), Standing::Unknown);
-        assert_eq!(standing("rate < -10%", 0.7, 0.02), Standing::Missed);
-        assert_eq!(standing("rate < -10%", 0.95, 0.02), Standing::Met);
-        assert_eq!(standing("rate<-10 %", 1.0, 0.4), Standing::Unknown);
-        assert_eq!(standing("recovery > 10%", 1.0, 0.0), Standing::Unknown, "there were no faults");
+        assert_eq!(standing("p99 > +10%", 1.3, 0.02), ObjectiveStatus::Missed);
+        assert_eq!(standing("p99 > +10%", 1.05, 0.02), ObjectiveStatus::Met);
+        assert_eq!(standing("p99 > +10%", 0.5, 0.02), ObjectiveStatus::Met);
+        assert_eq!(standing("p99 > +10%", 1.15, 0.3), ObjectiveStatus::Unknown);
+        assert_eq!(standing("rate < -10%", 0.7, 0.02), ObjectiveStatus::Missed);
+        assert_eq!(standing("rate < -10%", 0.95, 0.02), ObjectiveStatus::Met);
+        assert_eq!(standing("rate<-10 %", 1.0, 0.4), ObjectiveStatus::Unknown);
+        assert_eq!(standing("recovery > 10%", 1.0, 0.0), ObjectiveStatus::Unknown, "there were no faults");
     }
 
     #[test]
     fn a_late_generator_is_no_slow_system() {
         let mut late = table(1.5, 0.02);
-        let standing = |table: &CompareTable, gate| CompareGate::parse(gate).expect("a gate").judge(table)[0].standing;
+        let standing = |table: &CompareTable, gate| CompareGate::parse(gate).expect("a gate").check(table)[0].standing;
         late.rows[1].side.untrusted = 5;
-        assert_eq!(standing(&late, "p99 > +10%"), Standing::Missed, "five of twelve are outliers at most");
+        assert_eq!(standing(&late, "p99 > +10%"), ObjectiveStatus::Missed, "five of twelve are outliers at most");
         late.rows[1].side.untrusted = 6;
-        assert_eq!(standing(&late, "p99 > +10%"), Standing::Unknown);
+        assert_eq!(standing(&late, "p99 > +10%"), ObjectiveStatus::Unknown);
     }
 
     #[test]
     fn what_never_comes_any_more_is_worse() {
         let mut dead = table(1.0, 0.02);
-        dead.rows[1].figures[1] = CompareFigure {
+        dead.rows[1].figures[1] = CompareMetric {
             runs: vec![None; 12],
             median: Some(f64::INFINITY),
             found: None,
             ..dead.rows[1].figures[1].clone()
         };
         let gate = CompareGate::parse("p99 > +10%").expect("a gate");
-        assert_eq!(gate.judge(&dead)[0].standing, Standing::Missed);
+        assert_eq!(gate.check(&dead)[0].standing, ObjectiveStatus::Missed);
         dead.rows[1].figures[1].runs[3] = Some(100.0);
-        assert_eq!(gate.judge(&dead)[0].standing, Standing::Unknown);
+        assert_eq!(gate.check(&dead)[0].standing, ObjectiveStatus::Unknown);
     }
 
     #[test]
     fn what_the_runs_cannot_tell_comes_with_the_number_that_could() {
         let reason =
-            |noise| CompareGate::parse("p99 > +20%").expect("a gate").judge(&table(1.0, noise))[0].reason.clone();
+            |noise| CompareGate::parse("p99 > +20%").expect("a gate").check(&table(1.0, noise))[0].reason.clone();
         assert!(reason(0.3).contains("runs would tell"), "{}", reason(0.3));
         assert!(reason(0.9).contains("longer runs"), "{}", reason(0.9));
     }
 
     #[test]
     fn a_gate_that_makes_no_sense_says_how_it_is_written() {
-        for (text, told) in [
+        for (text, expected) in [
             ("p99", "compares nothing"),
             ("p98 > +10%", "there are `rate`, `p50`"),
-            ("p99 > ten", "names no share"),
+            ("p99 > ten", "has no percentage"),
             ("p99 < -10%", "`p99 > +10%`"),
             ("rate < 10%", "`rate < -10%`"),
         ] {
             let error = CompareGate::parse(text).expect_err(text);
-            assert!(error.contains(told), "{error}");
+            assert!(error.contains(expected), "{error}");
         }
     }
 }

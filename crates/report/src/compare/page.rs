@@ -1,153 +1,114 @@
-//! The table as one HTML file, with every run as a dot.
+//! Renders a comparison as one HTML file, with every run as a dot.
 
-use super::text::{difference, doubts, heading, interval, median, quantity, shown};
-use super::{CompareFigure, CompareMethod, CompareTable, Difference, GateResult};
-use crate::html::{document, escape, section};
-use crate::results::Standing;
+use draw::{Axis, Markup, Svg, html, markup};
+
+use super::text::{difference, heading, interval, median, quantity, row_label, warnings};
+use super::{CompareMethod, CompareMetric, CompareRow, CompareTable, Difference, GateResult};
+use crate::html::{STYLE, status_mark};
+use crate::results::ObjectiveStatus;
 
 impl CompareTable {
     /// The comparison as a complete HTML document.
     pub fn page(&self) -> String {
         let (tone, title) = match (self.standing(), self.gates.is_empty()) {
-            (Standing::Met, true) => ("good", "Compared"),
-            (Standing::Met, false) => ("good", "Not worse"),
-            (Standing::Unknown, _) => ("doubt", "Unknown"),
-            (Standing::Missed, _) if self.rows.iter().any(|row| row.side.invalid > 0) => ("bad", "Invalid"),
-            (Standing::Missed, _) => ("bad", "Worse"),
+            (ObjectiveStatus::Met, true) => ("good", "Compared"),
+            (ObjectiveStatus::Met, false) => ("good", "Not worse"),
+            (ObjectiveStatus::Unknown, _) => ("warning", "Unknown"),
+            (ObjectiveStatus::Missed, _) if self.rows.iter().any(|row| row.side.invalid > 0) => ("bad", "Invalid"),
+            (ObjectiveStatus::Missed, _) => ("bad", "Worse"),
         };
-        let names: Vec<String> = self.rows.iter().map(|row| shown(&row.name)).collect();
+        let names: Vec<String> = self.rows.iter().map(|row| row_label(&row.name)).collect();
         let what = if self.over == "plan" { names.join(", ") } else { format!("{}: {}", self.over, names.join(", ")) };
         let mut lines = self.legend();
-        lines.extend(self.rows.iter().flat_map(doubts));
-        let lines: String = lines.iter().map(|line| format!("<li>{}</li>", escape(line))).collect();
-        let head = format!(
-            "<header class=\"{tone}\">\n<p class=\"about\"><b>assize compare</b></p>\n<h1>{title}</h1>\n\
-             <p class=\"lead\">{}</p>\n<ul class=\"reasons\">{lines}</ul>\n</header>\n",
-            escape(&what)
-        );
-        let body = [head, self.gates_section(), section("figures", "Figures", &self.figures()), self.runs()];
-        document(&format!("{title}: {what}"), &body.concat(), "")
+        lines.extend(self.rows.iter().flat_map(warnings));
+        let lead = html::paragraph("lead", &what) + html::list("reasons", html::items(&lines));
+        let body = html::header(tone, "assize compare", &[], title, lead)
+            + html::section("gates", "What must not get worse", self.gate_table())
+            + html::section("figures", "Metrics", self.metric_table())
+            + html::section("runs", "Every run", self.dot_plots());
+        html::page(&format!("{title}: {what}"), STYLE, body)
     }
 
-    fn gates_section(&self) -> String {
+    fn gate_table(&self) -> Markup {
         let row = |GateResult { gate, row, standing, reason }: &GateResult| {
-            let class = match standing {
-                Standing::Met => "valid",
-                Standing::Unknown => "unknown",
-                Standing::Missed => "invalid",
-            };
-            format!(
-                "<tr><td><span class=\"mark {class}\">{}</span></td><th scope=\"row\">{}</th><td>{}</td><td class=\"muted wide\">{}</td></tr>\n",
-                standing.name(),
-                escape(gate),
-                escape(&shown(row)),
-                escape(reason)
-            )
+            let cells = markup!(r#"<td>{}</td><td class="muted wide">{}</td>"#, row_label(row), reason);
+            markup!("<tr><td>{}</td><th scope=\"row\">{}</th>{}</tr>\n", status_mark(*standing), gate, cells)
         };
-        let rows: String = self.gates.iter().map(row).collect();
-        let table =
-            format!("<div class=\"scroll\"><table class=\"objectives\"><tbody>\n{rows}</tbody></table></div>\n");
-        if rows.is_empty() { rows } else { section("gates", "What must not get worse", &table) }
+        html::table("objectives", &[], self.gates.iter().map(row).collect())
     }
 
-    fn figures(&self) -> String {
-        let heads = self.rows.first().into_iter().flat_map(|row| &row.figures);
-        let heads: String = heads.map(|figure| format!("<th scope=\"col\">{}</th>", heading(figure.name))).collect();
-        let row = |row: &super::CompareRow| {
-            let cells: String = row.figures.iter().map(cell).collect();
-            let (name, valid, runs) = (escape(&shown(&row.name)), row.side.valid, row.runs());
-            format!("<tr><th scope=\"row\">{name}</th><td>{valid}/{runs}</td>{cells}</tr>\n")
+    fn metric_table(&self) -> Markup {
+        let metrics = self.rows.first().into_iter().flat_map(|row| &row.figures).map(|metric| heading(metric.name));
+        let columns: Vec<&str> = [&self.over, "valid"].into_iter().chain(metrics).collect();
+        let row = |row: &CompareRow| {
+            let (name, cells) = (row_label(&row.name), row.figures.iter().map(cell).collect::<Markup>());
+            markup!("<tr><th scope=\"row\">{}</th><td>{}/{}</td>{}</tr>\n", name, row.side.valid, row.runs(), cells)
         };
-        format!(
-            "<div class=\"scroll\"><table class=\"compared\"><thead><tr><th scope=\"col\">{}</th><th scope=\"col\">valid</th>{heads}</tr></thead>\
-             <tbody>\n{}</tbody></table></div>\n",
-            escape(&self.over),
-            self.rows.iter().map(row).collect::<String>()
-        )
+        html::table("compared", &columns, self.rows.iter().map(row).collect())
     }
 
-    /// A picture for each figure: a line for each row, a dot for each run, on a scale where equal
-    /// ratios are equally far.
-    fn runs(&self) -> String {
-        let count = self.rows.first().map_or(0, |row| row.figures.len());
-        let pictures: String = (0..count).filter_map(|nth| self.picture(nth)).collect();
-        let about = match self.method {
-            CompareMethod::InTurn => "A dot for each run, a stroke for the median; further right is more.",
-            _ => {
-                "A dot for each run, a stroke for the median; further right is more. Runs of the first row are from another time."
+    fn dot_plots(&self) -> Markup {
+        let mut about = "A dot for each run, a stroke for the median; further right is more.".to_string();
+        if self.method != CompareMethod::InTurn {
+            about += " Runs of the first row are from another time.";
+        }
+        let metrics = self.rows.first().map_or(0, |row| row.figures.len());
+        html::paragraph("what", &about) + (0..metrics).filter_map(|index| self.dot_plot(index)).collect()
+    }
+
+    /// One metric: a line for each row and a dot for each run, on a logarithmic axis.
+    fn dot_plot(&self, index: usize) -> Option<Markup> {
+        let runs = |row: &CompareRow| -> Vec<f64> {
+            row.figures[index].runs.iter().flatten().copied().filter(|value| *value > 0.0).collect()
+        };
+        let all = || self.rows.iter().flat_map(runs);
+        let (min, max) = (all().reduce(f64::min)?, all().reduce(f64::max)?);
+        let x = |value: f64| LEFT + Axis::log(min, max).position(value) * (RIGHT - LEFT);
+        let (mut svg, mut y) = (Svg::default(), 14.0);
+        for row in &self.rows {
+            svg.line("grid", (LEFT, y), (RIGHT, y));
+            svg.text("", (0.0, y + 4.0), &row_label(&row.name));
+            runs(row).into_iter().for_each(|run| _ = svg.circle("", (x(run), y), 4.5));
+            if let Some(median) = row.figures[index].median.filter(|median| median.is_finite() && *median > 0.0) {
+                svg.line("median", (x(median), y - 8.0), (x(median), y + 8.0));
             }
-        };
-        section("runs", "Every run", &format!("<p class=\"what\">{about}</p>\n{pictures}"))
-    }
-
-    fn picture(&self, nth: usize) -> Option<String> {
-        let figures: Vec<&CompareFigure> = self.rows.iter().map(|row| &row.figures[nth]).collect();
-        let all = || figures.iter().flat_map(|figure| &figure.runs).flatten().copied().filter(|value| *value > 0.0);
-        let (least, most) = (all().reduce(f64::min)?, all().reduce(f64::max)?);
-        let span = (most / least).ln().max(1e-9);
-        let x = |value: f64| LEFT + (value / least).ln() / span * (RIGHT - LEFT);
-        let lane = |(nth, (row, figure)): (usize, (&super::CompareRow, &&CompareFigure))| {
-            let y = 14.0 + LANE * nth as f64;
-            let dots = figure.runs.iter().flatten().filter(|value| **value > 0.0);
-            let dots: String =
-                dots.map(|run| format!("<circle cx=\"{:.1}\" cy=\"{y}\" r=\"4.5\"/>", x(*run))).collect();
-            let middle = figure
-                .median
-                .filter(|median| median.is_finite() && *median > 0.0)
-                .map_or(String::new(), |median| format!("<path d=\"M{:.1} {}v16\"/>", x(median), y - 8.0));
-            format!(
-                "<line x1=\"{LEFT}\" x2=\"{RIGHT}\" y1=\"{y}\" y2=\"{y}\"/><text x=\"0\" y=\"{}\">{}</text>{dots}{middle}",
-                y + 4.0,
-                escape(&shown(&row.name))
-            )
-        };
-        let lanes: String = self.rows.iter().zip(&figures).enumerate().map(lane).collect();
-        let height = LANE * figures.len() as f64 + 24.0;
-        let (name, unit) = (heading(figures[0].name), figures[0].unit);
-        let ends = format!(
-            "<text x=\"{LEFT}\" y=\"{0}\">{1}</text><text x=\"{RIGHT}\" y=\"{0}\" text-anchor=\"end\">{2}</text>",
-            height - 4.0,
-            quantity(least, unit),
-            quantity(most, unit)
-        );
-        Some(format!(
-            "<figure class=\"runs scroll\"><figcaption><h3>{name}</h3></figcaption>\
-             <svg viewBox=\"0 0 {WIDTH} {height}\" role=\"img\" aria-label=\"{name} of every run\">{lanes}{ends}</svg></figure>\n"
-        ))
+            y += LANE;
+        }
+        let CompareMetric { name, unit, .. } = self.rows[0].figures[index];
+        svg.text("", (LEFT, y + 6.0), &quantity(min, unit));
+        svg.text("end", (RIGHT, y + 6.0), &quantity(max, unit));
+        let plot = svg.to_inline((WIDTH, y + 10.0), &format!("{name} of every run"), Markup::default());
+        Some(markup!("<figure class=\"runs scroll\"><h3>{}</h3>{}</figure>\n", heading(name), plot))
     }
 }
 
 const WIDTH: f64 = 1000.0;
-/// Where the scale begins, right of the names.
+/// Where the axis begins, right of the names.
 const LEFT: f64 = 250.0;
 const RIGHT: f64 = 990.0;
 const LANE: f64 = 26.0;
 
-fn cell(figure: &CompareFigure) -> String {
+fn cell(figure: &CompareMetric) -> Markup {
     let found = figure.found.as_ref().map(|found| found.difference(figure.more_is_better));
     let class = match found {
         Some(Difference::Better) => "better",
         Some(Difference::Worse) => "worse",
         _ => "",
     };
-    format!(
-        "<td>{}<small class=\"{class}\">{}</small><small>{}</small></td>",
-        median(figure),
-        difference(figure),
-        interval(figure)
-    )
+    let change = markup!(r#"<small class="{}">{}</small>"#, class, difference(figure));
+    markup!("<td>{}{}<small>{}</small></td>", median(figure), change, interval(figure))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::results::{Rate, Results};
+    use crate::results::{Rate, RunResults};
 
     #[test]
     fn text_from_outside_stays_text() {
-        let run = Results { rate: Rate { asked: 1.0, achieved: 1.0 }, ..Results::default() };
+        let run = RunResults { rate: Rate { asked: 1.0, achieved: 1.0 }, ..RunResults::default() };
         let rows = [("<b>old", vec![run.clone()]), ("new", vec![run])].map(|(name, runs)| (name.to_string(), runs));
-        let page = CompareTable::from_runs("<i>x", CompareMethod::InTurn, &rows).page();
+        let page = CompareTable::from_results("<i>x", CompareMethod::InTurn, &rows).page();
         assert!(!page.contains("<b>old") && !page.contains("<i>x"), "{page}");
         assert_eq!(page.matches("<circle").count(), 2, "a dot for each run");
     }

@@ -1,10 +1,12 @@
+//! Compares any number of plans, or values of one setting, with the first of them.
+
 use measure::{Paired, Unpaired};
 use serde::Serialize;
 
-use super::{CompareGate, Found, GateResult, MEASURES, Measure, Side};
-use crate::results::{Results, Standing};
+use super::{CompareGate, GateResult, METRICS, MetricSpec, PlanSummary, RatioEstimate};
+use crate::results::{ObjectiveStatus, RunResults};
 
-/// Plans, or values of one setting, a row each. Every figure is compared with that of the first
+/// Plans, or values of one setting, a row each. Every metric is compared with that of the first
 /// row.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct CompareTable {
@@ -16,7 +18,7 @@ pub struct CompareTable {
     pub rounds: usize,
     /// In order.
     pub rows: Vec<CompareRow>,
-    /// What must not get worse, and whether it did.
+    /// The results of the regression gates.
     pub gates: Vec<GateResult>,
     /// What a reader should know of the runs.
     pub notes: Vec<String>,
@@ -26,12 +28,13 @@ pub struct CompareTable {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum CompareMethod {
-    /// They were made in turn: the n-th runs of all rows are a round, and compared with each other.
+    /// The runs were interleaved: the n-th runs of all rows form a round and are compared with each
+    /// other.
     InTurn,
-    /// Those of the first row are from another time: all of them are compared with all.
+    /// The runs of the first row are from another time, so the test is unpaired.
     Apart,
-    /// Those of the first row are from another machine too: no figure says what a difference comes
-    /// from.
+    /// The runs of the first row are also from another machine, so the cause of a difference is
+    /// unknown.
     Elsewhere,
 }
 
@@ -41,44 +44,44 @@ pub struct CompareRow {
     /// Its name, or the value.
     pub name: String,
     /// How its runs ended.
-    pub side: Side,
-    /// Figure by figure, the same for all rows; those that no row has are left out.
-    pub figures: Vec<CompareFigure>,
+    pub side: PlanSummary,
+    /// The metrics that at least one row has, in the same order for all rows.
+    pub figures: Vec<CompareMetric>,
 }
 
-/// One figure of one row.
+/// One metric of one row.
 #[derive(Clone, Debug, PartialEq, Serialize)]
-pub struct CompareFigure {
+pub struct CompareMetric {
     /// Its name.
     pub name: &'static str,
     /// Its unit: `/s`, `us`, or empty.
     pub unit: &'static str,
     /// Whether more of it is better.
     pub more_is_better: bool,
-    /// Run by run; `null` where a run has none, or it never came.
+    /// The value of each run; `null` if it is missing or infinite.
     pub runs: Vec<Option<f64>>,
-    /// The middle one; infinite (`null` in JSON) if it never came, and none if a run has none.
+    /// The median. It may be infinite (`null` in JSON), and is `None` if a run has no value.
     pub median: Option<f64>,
     /// As a multiple of the first row's; `null` in the first row, and where there is no number to
     /// compare.
-    pub found: Option<Found>,
+    pub found: Option<RatioEstimate>,
 }
 
 /// Whether runs differ by more than chance.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Difference {
-    /// They do, for the better.
+    /// Significantly better.
     Better,
-    /// They do, for the worse.
+    /// Significantly worse.
     Worse,
-    /// None was found; one of this share would have been.
+    /// No significant difference. One of this relative size would have been detected.
     Below(f64),
     /// There are too few runs to find any.
     Unresolved,
 }
 
-impl Found {
-    /// What it means for a figure of which more, or less, is better.
+impl RatioEstimate {
+    /// What it means for a metric of which more, or less, is better.
     pub fn difference(&self, more_is_better: bool) -> Difference {
         match self.interval {
             _ if self.resolved && (self.ratio > 1.0) == more_is_better => Difference::Better,
@@ -92,16 +95,15 @@ impl Found {
 
 impl CompareTable {
     /// Compares each row with the first one.
-    pub fn from_runs(over: &str, method: CompareMethod, rows: &[(String, Vec<Results>)]) -> CompareTable {
-        let measured =
-            |measure: &&Measure| rows.iter().flat_map(|(_, runs)| runs).any(|run| (measure.of)(run).is_some());
-        let measures: Vec<&Measure> = MEASURES.iter().filter(measured).collect();
-        let row = |(nth, (name, runs)): (usize, &(String, Vec<Results>))| {
+    pub fn from_results(over: &str, method: CompareMethod, rows: &[(String, Vec<RunResults>)]) -> CompareTable {
+        let measured = |spec: &&MetricSpec| rows.iter().flat_map(|(_, runs)| runs).any(|run| (spec.of)(run).is_some());
+        let specs: Vec<&MetricSpec> = METRICS.iter().filter(measured).collect();
+        let row = |(nth, (name, runs)): (usize, &(String, Vec<RunResults>))| {
             let first = rows.first().filter(|_| nth > 0).map(|(_, runs)| runs.as_slice());
             CompareRow {
                 name: name.clone(),
-                side: Side::of(&runs.iter().collect::<Vec<_>>()),
-                figures: measures.iter().map(|measure| CompareFigure::of(measure, method, first, runs)).collect(),
+                side: PlanSummary::new(&runs.iter().collect::<Vec<_>>()),
+                figures: specs.iter().map(|spec| CompareMetric::new(spec, method, first, runs)).collect(),
             }
         };
         CompareTable {
@@ -114,53 +116,58 @@ impl CompareTable {
         }
     }
 
-    /// The same table with its gates judged.
+    /// The same table with the results of these gates.
     pub fn with_gates(mut self, gates: &[CompareGate]) -> CompareTable {
-        self.gates = gates.iter().flat_map(|gate| gate.judge(&self)).collect();
+        self.gates = gates.iter().flat_map(|gate| gate.check(&self)).collect();
         self
     }
 
     /// What a job should do: `missed` if a run was invalid or a gate is missed, else `unknown` if
     /// anything is.
-    pub fn standing(&self) -> Standing {
+    pub fn standing(&self) -> ObjectiveStatus {
         let gates = self.gates.iter().map(|gate| gate.standing);
         let runs = self.rows.iter().map(|row| match row.is_valid() {
-            true => Standing::Met,
-            false if row.side.invalid > 0 => Standing::Missed,
-            false => Standing::Unknown,
+            true => ObjectiveStatus::Met,
+            false if row.side.invalid > 0 => ObjectiveStatus::Missed,
+            false => ObjectiveStatus::Unknown,
         });
         gates.chain(runs).max().unwrap_or_default()
     }
 
-    /// Whether every run kept its promise: only then do its figures mean anything.
+    /// Whether every run is valid. Otherwise the metrics mean nothing.
     pub fn is_valid(&self) -> bool {
         self.rows.iter().all(CompareRow::is_valid)
     }
 }
 
 impl CompareRow {
-    /// Whether each of its runs kept its promise.
+    /// Whether each of its runs is valid.
     pub fn is_valid(&self) -> bool {
         self.side.broken.is_empty()
     }
 }
 
-impl CompareFigure {
-    fn of(measure: &Measure, method: CompareMethod, first: Option<&[Results]>, runs: &[Results]) -> CompareFigure {
-        let all = |runs: &[Results]| runs.iter().map(measure.of).collect::<Option<Vec<f64>>>();
+impl CompareMetric {
+    fn new(
+        spec: &MetricSpec,
+        method: CompareMethod,
+        first: Option<&[RunResults]>,
+        runs: &[RunResults],
+    ) -> CompareMetric {
+        let all = |runs: &[RunResults]| runs.iter().map(spec.of).collect::<Option<Vec<f64>>>();
         let (before, now) = (first.and_then(all), all(runs));
         let found = before.zip(now.as_ref()).and_then(|(before, now)| {
             if method != CompareMethod::InTurn {
-                return Unpaired::of(&before, now).map(Found::from);
+                return Unpaired::of(&before, now).map(RatioEstimate::from);
             }
             let pairs: Vec<(f64, f64)> = before.into_iter().zip(now.iter().copied()).collect();
-            Paired::of(&pairs).map(Found::from)
+            Paired::of(&pairs).map(RatioEstimate::from)
         });
-        CompareFigure {
-            name: measure.name,
-            unit: measure.unit,
-            more_is_better: measure.more_is_better,
-            runs: runs.iter().map(|run| (measure.of)(run).filter(|value| value.is_finite())).collect(),
+        CompareMetric {
+            name: spec.name,
+            unit: spec.unit,
+            more_is_better: spec.more_is_better,
+            runs: runs.iter().map(|run| (spec.of)(run).filter(|value| value.is_finite())).collect(),
             median: now.filter(|runs| !runs.is_empty()).map(measure::median),
             found,
         }
@@ -172,9 +179,9 @@ mod tests {
     use super::*;
     use crate::results::{Micros, Rate, Verdict};
 
-    fn row(name: &str, rates: &[f64]) -> (String, Vec<Results>) {
+    fn row(name: &str, rates: &[f64]) -> (String, Vec<RunResults>) {
         let run = |&rate: &f64| {
-            let mut results = Results { verdict: Verdict::Valid, name: name.into(), ..Results::default() };
+            let mut results = RunResults { verdict: Verdict::Valid, name: name.into(), ..RunResults::default() };
             results.rate = Rate { asked: rate, achieved: rate };
             results.latency_us.p99 = Some(if rate > 5.0 { Micros::Finite(1e6 / rate) } else { Micros::Never });
             results
@@ -190,7 +197,7 @@ mod tests {
             row("fast", &[300.0, 320.0, 280.0, 310.0, 290.0, 305.0]),
             row("dead", &[1.0; 6]),
         ];
-        let table = CompareTable::from_runs("plan", CompareMethod::InTurn, &rows);
+        let table = CompareTable::from_results("plan", CompareMethod::InTurn, &rows);
         assert_eq!((table.rounds, table.is_valid()), (6, true));
         let found = |row: usize, figure: usize| table.rows[row].figures[figure].found.as_ref();
         let rate = |row| found(row, 0).expect("two rates").difference(true);

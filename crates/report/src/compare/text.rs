@@ -1,20 +1,22 @@
-//! The table for a terminal: a row each, in blocks that are no wider than it.
+//! Renders a comparison for a terminal. Columns that do not fit continue in another block.
 
 use std::fmt::Write as _;
 
-use super::{CompareFigure, CompareMethod, CompareRow, CompareTable, Difference, Found, GateResult, Side};
-use crate::results::Results;
+use super::{
+    CompareMethod, CompareMetric, CompareRow, CompareTable, Difference, GateResult, PlanSummary, RatioEstimate,
+};
+use crate::results::RunResults;
 use crate::show;
 
-/// The width of a figure's column.
+/// The width of a metric's column.
 const COLUMN: usize = 16;
 /// The longest name of a row that is shown whole.
 const NAME: usize = 32;
 
 impl CompareTable {
-    /// The table and what there is to be said below it.
+    /// The table, with its legend, warnings and gates below it.
     pub fn text(&self, width: usize) -> String {
-        let names = self.rows.iter().map(|row| shown(&row.name).chars().count());
+        let names = self.rows.iter().map(|row| row_label(&row.name).chars().count());
         let name = names.max().unwrap_or(0).max(self.over.chars().count());
         let figures = self.rows.first().map_or(0, |row| row.figures.len());
         let fit = (width.saturating_sub(name + 2 + "valid  ".len()) / COLUMN).max(1);
@@ -24,16 +26,16 @@ impl CompareTable {
             self.block(&mut text, name, from..figures.min(from + fit));
         }
         text.push('\n');
-        let doubts = self.rows.iter().flat_map(doubts);
+        let warnings = self.rows.iter().flat_map(warnings);
         let valid = self.is_valid().then(|| "every run is valid".to_string());
-        for line in self.legend().into_iter().chain(doubts).chain(valid) {
+        for line in self.legend().into_iter().chain(warnings).chain(valid) {
             let _ = writeln!(text, "{line}");
         }
         if !self.gates.is_empty() {
             text.push('\n');
         }
         for GateResult { gate, row, standing, reason } in &self.gates {
-            let _ = writeln!(text, "{:<8}{gate}, {}: {reason}", standing.name(), shown(row));
+            let _ = writeln!(text, "{:<8}{gate}, {}: {reason}", standing.name(), row_label(row));
         }
         text
     }
@@ -48,7 +50,7 @@ impl CompareTable {
         for row in &self.rows {
             let figures = &row.figures[columns.clone()];
             let valid = format!("{}/{}", row.side.valid, row.runs());
-            line(&shown(&row.name), &valid, figures.iter().map(median).collect());
+            line(&row_label(&row.name), &valid, figures.iter().map(median).collect());
             for more in [difference, interval] {
                 let cells: Vec<String> = figures.iter().map(more).collect();
                 if cells.iter().any(|cell| !cell.is_empty()) {
@@ -81,7 +83,7 @@ impl CompareTable {
         if few {
             lines.push("?: too few rounds to tell a difference from chance; six are enough (`--times 6`)".into());
         }
-        lines.extend(self.notes.iter().map(|note| one_line(note)));
+        lines.extend(self.notes.iter().map(|note| show::printable(note)));
         lines
     }
 }
@@ -93,21 +95,23 @@ impl CompareRow {
     }
 }
 
-/// What a run in a comparison came to: `valid, 5 120/s, p50 10.4 ms, p99 31.5 ms`.
-pub fn run_figures(results: &Results) -> String {
-    format!(
-        "{}, {}, p50 {}, p99 {}{}",
-        results.verdict.name(),
-        show::rate(results.rate.achieved),
-        show::micros(results.latency_us.p50),
-        show::micros(results.latency_us.p99),
-        if results.trusted { "" } else { " (untrusted)" }
-    )
+impl RunResults {
+    /// The run in one line: `valid, 5 120/s, p50 10.4 ms, p99 31.5 ms`.
+    pub fn summary_line(&self) -> String {
+        format!(
+            "{}, {}, p50 {}, p99 {}{}",
+            self.verdict.name(),
+            show::rate(self.rate.achieved),
+            show::micros(self.latency_us.p50),
+            show::micros(self.latency_us.p99),
+            if self.trusted { "" } else { " (untrusted)" }
+        )
+    }
 }
 
-/// Text from outside on one line, not too long: its end tells values apart that begin alike.
-pub(super) fn shown(name: &str) -> String {
-    let name: Vec<char> = one_line(name).chars().collect();
+/// The name of a row, on one line. A long name keeps its end, which distinguishes similar values.
+pub(super) fn row_label(name: &str) -> String {
+    let name: Vec<char> = show::printable(name).chars().collect();
     match name.len() > NAME {
         true => format!("…{}", name[name.len() - NAME + 1..].iter().collect::<String>()),
         false => name.into_iter().collect(),
@@ -119,7 +123,7 @@ pub(super) fn heading(name: &'static str) -> &'static str {
     if name.starts_with("syncs") { "syncs per write" } else { name }
 }
 
-pub(super) fn median(figure: &CompareFigure) -> String {
+pub(super) fn median(figure: &CompareMetric) -> String {
     figure.median.map_or("-".into(), |median| quantity(median, figure.unit))
 }
 
@@ -133,7 +137,7 @@ pub(super) fn quantity(value: f64, unit: &str) -> String {
     }
 }
 
-pub(super) fn difference(figure: &CompareFigure) -> String {
+pub(super) fn difference(figure: &CompareMetric) -> String {
     let Some(found) = &figure.found else { return String::new() };
     match found.difference(figure.more_is_better) {
         Difference::Better => format!("× {} better", ratio(found.ratio)),
@@ -143,8 +147,8 @@ pub(super) fn difference(figure: &CompareFigure) -> String {
     }
 }
 
-pub(super) fn interval(figure: &CompareFigure) -> String {
-    let interval = figure.found.as_ref().and_then(|Found { interval, .. }| *interval);
+pub(super) fn interval(figure: &CompareMetric) -> String {
+    let interval = figure.found.as_ref().and_then(|RatioEstimate { interval, .. }| *interval);
     interval.map_or(String::new(), |(low, high)| format!("{} … {}", ratio(low), ratio(high)))
 }
 
@@ -160,27 +164,22 @@ fn ratio(ratio: f64) -> String {
     format!("{ratio:.places$}")
 }
 
-/// What is wrong with the runs of a row. A figure of a run that broke its promise is none.
-pub(super) fn doubts(row: &CompareRow) -> Vec<String> {
-    let (name, runs) = (shown(&row.name), row.runs());
-    let Side { valid, broken, left_out, untrusted, .. } = &row.side;
+/// Warnings about the runs of a row: not valid, skipped faults, or a late load generator.
+pub(super) fn warnings(row: &CompareRow) -> Vec<String> {
+    let (name, runs) = (row_label(&row.name), row.runs());
+    let PlanSummary { valid, broken, left_out, untrusted, .. } = &row.side;
     let mut lines = Vec::new();
     if !broken.is_empty() {
         lines.push(format!(
-            "{name} is valid in {valid} of {runs} runs only: its figures were measured while it broke its promise, or nobody can say"
+            "{name} is valid in {valid} of {runs} runs only: its metrics include invalid or unknown runs"
         ));
-        lines.extend(broken.iter().map(|run| format!("  {}", one_line(run))));
+        lines.extend(broken.iter().map(|run| format!("  {}", show::printable(run))));
     }
-    lines.extend(left_out.iter().map(|fault| format!("{name}: {}", one_line(fault))));
+    lines.extend(left_out.iter().map(|fault| format!("{name}: {}", show::printable(fault))));
     if *untrusted > 0 {
         lines.push(format!("{name} is untrusted in {untrusted} of {runs} runs: the load generator was late"));
     }
     lines
-}
-
-/// Text from outside, which may steer no terminal.
-fn one_line(text: &str) -> String {
-    text.chars().map(show::plain).collect()
 }
 
 #[cfg(test)]
@@ -190,9 +189,9 @@ mod tests {
     use super::*;
     use crate::results::{Rate, Verdict};
 
-    fn row(name: &str, rates: [f64; 6]) -> (String, Vec<Results>) {
+    fn row(name: &str, rates: [f64; 6]) -> (String, Vec<RunResults>) {
         let run = |rate| {
-            let mut results = Results { verdict: Verdict::Valid, trusted: true, ..Results::default() };
+            let mut results = RunResults { verdict: Verdict::Valid, trusted: true, ..RunResults::default() };
             results.rate = Rate { asked: rate, achieved: rate };
             results
         };
@@ -221,9 +220,9 @@ mod tests {
 
             each against the first; 6 rounds, run in turn
             same ± N %: no difference resolvable; the smallest detectable would be N %
-            5 is valid in 5 of 6 runs only: its figures were measured while it broke its promise, or nobody can say
+            5 is valid in 5 of 6 runs only: its metrics include invalid or unknown runs
               runs/x invalid
         "#]]
-        .assert_eq(&CompareTable::from_runs("system.nodes", CompareMethod::InTurn, &rows).text(100));
+        .assert_eq(&CompareTable::from_results("system.nodes", CompareMethod::InTurn, &rows).text(100));
     }
 }

@@ -1,62 +1,60 @@
-//! Availability, leaders and faults on one axis of time, and what came of each fault.
+//! Availability, leaders and faults as lanes on one time axis, and the recovery from each fault.
 
-use super::chart::{Frame, rounded};
-use super::escape::{escape, figure};
-use super::sections::section;
-use super::sentence;
-use crate::results::{Fault, Recovery, RecoveryState, Results, Window};
+use draw::{Axis, Markup, html, markup};
+
+use super::time_series::{between, time_axis};
+use super::{capitalize, no_break};
+use crate::results::{Fault, Leader, Recovery, RecoveryState, RunResults, Window};
 use crate::show;
 
-pub(crate) fn faults(results: &Results) -> String {
+pub(super) fn availability(results: &RunResults) -> Markup {
     if results.series.windows.is_empty() && results.faults.is_empty() {
-        return String::new();
+        return Markup::default();
     }
-    let lanes = if results.series.windows.is_empty() { String::new() } else { lanes(results) };
-    let list: String = results.faults.iter().map(fault).collect();
-    let list = if list.is_empty() {
-        "<p class=\"muted\">No fault was injected.</p>\n".into()
-    } else {
-        format!("<ol class=\"faults\">{list}</ol>\n")
+    let lanes = (!results.series.windows.is_empty()).then(|| lanes(results));
+    let faults = match results.faults.is_empty() {
+        true => html::paragraph("muted", "No fault was injected."),
+        false => html::list("faults", results.faults.iter().map(fault).collect()),
     };
-    section("faults", "Availability and recovery", &(summary(results) + &lanes + &list))
+    html::section("faults", "Availability and recovery", markup!("{}{}{}", summary(results), lanes, faults))
 }
 
-fn summary(results: &Results) -> String {
-    let Some(availability) = results.availability else { return String::new() };
-    let gap = results.longest_gap.map_or("There was no gap without an <i>ok</i>.".into(), |gap| {
-        let (length, start) = (figure(&show::seconds(gap.seconds)), figure(&show::instant(gap.start_seconds)));
-        format!("The longest time without an <i>ok</i> while operations were due was <b>{length}</b>, from {start}.")
+fn summary(results: &RunResults) -> Option<Markup> {
+    let gap = results.longest_gap.map_or(markup!("There was no gap without an <i>ok</i>."), |gap| {
+        let (length, start) = (no_break(&show::seconds(gap.seconds)), no_break(&show::instant(gap.start_seconds)));
+        markup!(
+            "The longest time without an <i>ok</i> while operations were due was <b>{}</b>, from {}.",
+            length,
+            start
+        )
     });
-    format!("<p><b>{}</b> of the operations got an answer. {gap}</p>\n", show::percent(Some(availability)))
+    Some(markup!(
+        "<p><b>{}</b> of the operations got an answer. {}</p>\n",
+        show::percent(Some(results.availability?)),
+        gap
+    ))
 }
 
-fn lanes(results: &Results) -> String {
-    let frame = Frame::of(results);
-    let mut lanes = lane("answered", &availability(&frame, &results.series.windows), "strip");
+fn lanes(results: &RunResults) -> Markup {
+    let time = time_axis(results);
+    let lane = |name: &str, content: Markup| markup!("<div class=\"lane\"><span>{}</span>{}</div>\n", name, content);
+    let mut lanes = lane("answered", answered(&time, &results.series.windows));
     if !results.leaders.is_empty() {
-        lanes.push_str(&lane("leader", &leaders(&frame, results), "who"));
+        lanes += lane("leader", leaders(&time, &results.leaders));
     }
     for fault in &results.faults {
-        lanes.push_str(&lane(&format!("#{}", fault.id), &bar(&frame, fault), "what"));
+        lanes += lane(&format!("#{}", fault.id), fault_bar(&time, fault));
     }
-    format!("<figure class=\"chart\"><div class=\"plot lanes\" data-plot>{lanes}{}</div></figure>\n", frame.axis())
+    markup!("<figure class=\"chart\"><div class=\"plot lanes timed\">{}{}</div></figure>\n", lanes, time.to_html())
 }
 
-fn lane(name: &str, content: &str, class: &str) -> String {
-    format!("<div class=\"lane {class}\"><span>{name}</span>{content}</div>\n")
-}
-
-/// One cell for each run of windows of the same colour: availability in five steps.
-fn availability(frame: &Frame, windows: &[Window]) -> String {
-    let mut cells: Vec<(f64, f64, u8)> = Vec::new();
-    for window in windows {
-        let (from, to, level) = (window.start, window.start + window.seconds, level(window));
-        match cells.last_mut() {
-            Some(last) if last.2 == level => last.1 = to,
-            _ => cells.push((from, to, level)),
-        }
-    }
-    cells.iter().map(|(from, to, level)| format!("<i class=\"a{level}\" {}></i>", frame.place(*from, *to))).collect()
+/// One cell for each run of windows with the same level of availability.
+fn answered(time: &Axis, windows: &[Window]) -> Markup {
+    let cell = |run: &[Window]| {
+        let (first, last) = (&run[0], &run[run.len() - 1]);
+        markup!(r#"<i class="a{}" {}></i>"#, level(first), between(time, first.start, last.start + last.seconds))
+    };
+    windows.chunk_by(|one, next| level(one) == level(next)).map(cell).collect()
 }
 
 /// 4: all were answered; 3: 99 %; 2: 90 %; 1: some; 0: none; 9: nothing was due.
@@ -72,73 +70,55 @@ fn level(window: &Window) -> u8 {
     }
 }
 
-fn leaders(frame: &Frame, results: &Results) -> String {
-    let ends = results.leaders.iter().skip(1).map(|leader| leader.at).chain([frame.end]);
-    let cell = |(leader, end): (&crate::results::Leader, f64)| {
-        let title = format!("{} leads in term {} from {}", leader.node, leader.term, show::instant(leader.at));
-        format!(
-            "<b {} title=\"{}\">{}</b>",
-            frame.place(leader.at.max(frame.start), end),
-            escape(&title),
-            escape(&leader.node)
+fn leaders(time: &Axis, leaders: &[Leader]) -> Markup {
+    let (start, end) = time.range();
+    let ends = leaders.iter().skip(1).map(|leader| leader.at).chain([end]);
+    let cell = |(Leader { at, node, term }, end): (&Leader, f64)| {
+        let title = format!("{node} leads in term {term} from {}", show::instant(*at));
+        markup!(r#"<b {} title="{}">{}</b>"#, between(time, at.max(start), end), title, node)
+    };
+    leaders.iter().zip(ends).filter(|(_, end)| *end > start).map(cell).collect()
+}
+
+/// The time in which a fault was active, the time until the service had recovered, and a label.
+fn fault_bar(time: &Axis, fault: &Fault) -> Markup {
+    let recovered = match &fault.recovery {
+        Some(Recovery { state: RecoveryState::Recovered, seconds: Some(seconds), start, .. }) => start + seconds,
+        Some(Recovery { state: RecoveryState::NotRecovered, .. }) => time.range().1,
+        _ => fault.start,
+    };
+    let bar = |class: &str, end: f64| markup!(r#"<i class="{}" {}></i>"#, class, between(time, fault.start, end));
+    let (side, at) = match time.position(fault.start) > 0.6 {
+        true => ("before", fault.start),
+        false => ("after", fault.end.max(recovered)),
+    };
+    let place = markup!(r#"data-a="{:.3}" style="left:{:.3}%""#, at, time.position(at) * 100.0);
+    let degraded = (recovered > fault.start).then(|| bar("felt", recovered));
+    markup!(r#"{}{}<em class="{}" {}>{}</em>"#, degraded, bar("force", fault.end), side, place, show::fault(fault))
+}
+
+fn fault(fault: &Fault) -> Markup {
+    let recovery = fault.recovery.as_ref();
+    let class = match recovery.map(|recovery| recovery.state) {
+        Some(RecoveryState::Recovered) => "",
+        Some(RecoveryState::NotRecovered) => "bad",
+        _ => "muted",
+    };
+    let fact = |name: &str, class: &str, value: String, note: &str| {
+        markup!(
+            r#"<div><dt>{}</dt><dd class="{}">{} <small>{}</small></dd></div>"#,
+            name,
+            class,
+            no_break(&value),
+            note
         )
     };
-    results.leaders.iter().zip(ends).filter(|(_, end)| *end > frame.start).map(cell).collect()
-}
-
-fn bar(frame: &Frame, fault: &Fault) -> String {
-    let until = felt_until(frame, fault);
-    let felt = if until > fault.start {
-        format!("<i class=\"felt\" {}></i>", frame.place(fault.start, until))
-    } else {
-        String::new()
-    };
-    let (side, at) = match frame.share(fault.start) > 0.6 {
-        true => ("before", fault.start),
-        false => ("after", fault.end.max(until)),
-    };
-    format!(
-        "{felt}<i class=\"force\" {}></i><em class=\"{side}\" data-a=\"{}\" style=\"left:{:.3}%\">{}</em>",
-        frame.place(fault.start, fault.end),
-        rounded(at),
-        frame.share(at) * 100.0,
-        escape(&show::fault(fault))
-    )
-}
-
-/// When the service had recovered; the end of the load if it had not.
-fn felt_until(frame: &Frame, fault: &Fault) -> f64 {
-    match &fault.recovery {
-        Some(Recovery { state: RecoveryState::Recovered, seconds: Some(time), start, .. }) => start + time,
-        Some(Recovery { state: RecoveryState::NotRecovered, .. }) => frame.end,
-        _ => fault.start,
-    }
-}
-
-fn fault(fault: &Fault) -> String {
-    let evidence: String = fault
-        .evidence
-        .iter()
-        .filter(|line| !line.is_empty())
-        .map(|line| format!("<li>{}</li>", escape(line)))
-        .collect();
-    let doubt = if fault.proven { "" } else { " <span class=\"mark unknown\">no evidence that it bit</span>" };
-    let class = match fault.recovery.as_ref().map(|recovery| recovery.state) {
-        Some(RecoveryState::Recovered) => "",
-        Some(RecoveryState::NotRecovered) => " class=\"bad\"",
-        _ => " class=\"muted\"",
-    };
-    let gap = figure(&show::gap(fault.recovery.as_ref()));
-    let shared = show::shared(fault);
-    let shared = if shared.is_empty() { shared } else { format!(" <small>{}</small>", escape(&shared)) };
-    format!(
-        "<li><h3><span class=\"number\">#{}</span> {}{doubt}</h3>\
-         <dl><div><dt>in force</dt><dd>{}</dd></div><div><dt>recovered after</dt><dd{class}>{}{shared}</dd></div>\
-         <div><dt>answered</dt><dd>{}</dd></div><div><dt>longest gap</dt><dd>{gap}</dd></div></dl><ul class=\"evidence\">{evidence}</ul></li>\n",
-        fault.id,
-        sentence(&show::fault(fault)),
-        figure(&format!("{:.1} to {}", fault.start, show::instant(fault.end))),
-        figure(&show::recovered(fault.recovery.as_ref())),
-        figure(&show::percent(fault.availability))
-    )
+    let facts = fact("active", "", format!("{:.1} to {}", fault.start, show::instant(fault.end)), "")
+        + fact("recovered after", class, show::recovered(recovery), &show::shared(fault))
+        + fact("answered", "", show::percent(fault.availability), "")
+        + fact("longest gap", "", show::gap(recovery), "");
+    let warning = (!fault.proven).then(|| markup!(r#" <span class="mark">no evidence that it took effect</span>"#));
+    let name = markup!(r#"<span class="number">#{}</span> {}"#, fault.id, capitalize(&show::fault(fault)));
+    let evidence = html::list("evidence", html::items(&fault.evidence));
+    markup!("<li><h3>{}{}</h3><dl>{}</dl>{}</li>\n", name, warning, facts, evidence)
 }

@@ -1,114 +1,80 @@
-//! The report as one HTML file: no resource from outside, drawn here and complete without
-//! JavaScript. The script, when it runs, adds a crosshair, figures under the pointer and zoom.
-//!
-//! Everything that comes from outside passes [`escape`]; counterexamples are shown as images, in
-//! which nothing can run.
+//! Renders the report of a run as one HTML file that is complete without JavaScript. The script,
+//! if it runs, adds a crosshair, tooltips and zoom to the charts.
 
-mod chart;
-mod escape;
+mod availability;
 mod messages;
 mod nodes;
 mod sections;
 mod spectrum;
-mod steps;
-mod story;
-mod timeline;
+mod time_series;
 
-use crate::left_out;
-use crate::results::{Results, Verdict};
-use crate::show;
-pub(crate) use escape::escape;
-pub(crate) use sections::section;
+use draw::{Markup, html, markup};
 
-/// The report of a run as a complete HTML document.
-pub fn html(results: &Results) -> String {
-    let sections = [
-        verdict(results),
-        sections::objectives(results),
-        sections::problems(results),
-        messages::messages(results),
-        story::timeline(results),
-        chart::over_time(results),
-        timeline::faults(results),
-        nodes::nodes(results),
-        spectrum::spectrum(results),
-        sections::outcomes(results),
-        sections::resources(results),
-        sections::method(results),
-        sections::plan(results),
-        sections::facts(results),
-    ];
-    let title = format!("{}: {}", results.name, show::verdict(results));
-    document(&title, &sections.concat(), &script(results))
+use crate::results::{RunResults, Verdict};
+use crate::{show, skipped};
+pub(crate) use sections::status_mark;
+
+/// The rules that reports and comparisons add to the shared stylesheet.
+pub(crate) const STYLE: &str = include_str!("style.css");
+
+impl RunResults {
+    /// The report as a complete HTML document.
+    pub fn to_html(&self) -> String {
+        let sections = [
+            header,
+            sections::objectives,
+            sections::problems,
+            messages::messages,
+            sections::timeline,
+            time_series::charts,
+            availability::availability,
+            nodes::nodes,
+            spectrum::spectrum,
+            sections::outcomes,
+            sections::resources,
+            sections::method,
+            sections::plan,
+            sections::facts,
+            time_series::script,
+        ];
+        let title = format!("{}: {}", self.name, show::verdict(self));
+        html::page(&title, STYLE, sections.iter().map(|section| section(self)).collect())
+    }
 }
 
-/// A complete document in the style of the reports. The title is text; the rest is HTML.
-pub(crate) fn document(title: &str, body: &str, script: &str) -> String {
-    format!(
-        "<!doctype html>\n<html lang=\"en\">\n<head>\n<meta charset=\"utf-8\">\n\
-         <meta name=\"viewport\" content=\"width=device-width, initial-scale=1\">\n\
-         <meta name=\"color-scheme\" content=\"light dark\">\n\
-         <meta http-equiv=\"Content-Security-Policy\" content=\"{POLICY}\">\n\
-         <title>{}</title>\n<style>\n{STYLE}</style>\n</head>\n<body>\n<main>\n{body}</main>\n{script}</body>\n</html>\n",
-        escape(title)
-    )
-}
-
-const STYLE: &str = include_str!("style.css");
-const SCRIPT: &str = include_str!("script.js");
-/// Nothing is fetched, from anywhere.
-const POLICY: &str = "default-src 'none'; style-src 'unsafe-inline'; script-src 'unsafe-inline'; img-src data:; base-uri 'none'; form-action 'none'";
-
-fn verdict(results: &Results) -> String {
-    let about = [&results.name, &results.system, &results.testbed, &results.started];
-    let about: Vec<String> = about.into_iter().filter(|text| !text.is_empty()).map(|text| escape(text)).collect();
-    // Distrust of the generator has a box of its own.
-    let reasons = results.reasons.iter().filter(|reason| !show::is_distrust(results, reason)).cloned();
-    let mut told = show::praise(results).into_iter().chain(reasons).chain(left_out::told(&results.left_out));
-    let lead = told.next().map_or(String::new(), |lead| format!("<p class=\"lead\">{}</p>\n", sentence(&lead)));
-    let more: String = told.map(|reason| format!("<li>{}</li>", escape(&reason))).collect();
-    let more = if more.is_empty() { more } else { format!("<ul class=\"reasons\">{more}</ul>\n") };
-    format!(
-        "<header class=\"{}\">\n<p class=\"about\"><b>assize</b> {}</p>\n<h1>{}</h1>\n{lead}{more}{}{}</header>\n",
-        tone(results),
-        about.iter().map(|text| format!("<span>{text}</span>")).collect::<String>(),
-        sentence(&show::verdict(results)),
-        trust(results),
-        sections::figures(results)
-    )
-}
-
-/// Good, bad or doubtful: what the exit code says.
-fn tone(results: &Results) -> &'static str {
-    match (results.exit_code, results.verdict) {
+fn header(results: &RunResults) -> Markup {
+    // The warning about a late load generator has a box of its own.
+    let reasons = results.reasons.iter().filter(|reason| !show::is_lateness_warning(results, reason)).cloned();
+    let mut lines = show::success(results).into_iter().chain(reasons).chain(skipped::describe(&results.left_out));
+    let lead = lines.next().map(|lead| html::paragraph("lead", &capitalize(&lead))).unwrap_or_default();
+    let more = html::list("reasons", html::items(&lines.collect::<Vec<_>>()));
+    let class = match (results.exit_code, results.verdict) {
         (1, _) | (_, Verdict::Invalid) => "bad",
-        (2, _) | (_, Verdict::Unknown) => "doubt",
+        (2, _) | (_, Verdict::Unknown) => "warning",
         _ => "good",
-    }
+    };
+    let facts = [&results.name, &results.system, &results.testbed, &results.started].map(String::as_str);
+    let content = lead + more + lateness_warning(results) + sections::key_metrics(results);
+    html::header(class, "assize", &facts, &capitalize(&show::verdict(results)), content)
 }
 
-fn trust(results: &Results) -> String {
+fn lateness_warning(results: &RunResults) -> Markup {
     if results.trusted || results.untrusted_because.is_empty() {
-        return String::new();
+        return Markup::default();
     }
-    let reason = sentence(&results.untrusted_because);
-    format!(
-        "<p class=\"callout\"><b>Latency and rate are untrusted.</b> {reason}. Give the load generator a core of its own, stop other \
-         work on the machine, or ask for a lower rate. The consistency verdict stands.</p>\n"
+    markup!(
+        "<p class=\"callout\"><b>Latency and rate are untrusted.</b> {}. Give the load generator a core of its own, \
+         stop other work on the machine, or set a lower rate. The consistency verdict stands.</p>\n",
+        capitalize(&results.untrusted_because)
     )
 }
 
-/// Escaped, with a capital letter in front.
-fn sentence(text: &str) -> String {
+fn capitalize(text: &str) -> String {
     let mut chars = text.chars();
-    let first: String = chars.next().into_iter().flat_map(char::to_uppercase).collect();
-    escape(&(first + chars.as_str()))
+    chars.next().into_iter().flat_map(char::to_uppercase).collect::<String>() + chars.as_str()
 }
 
-fn script(results: &Results) -> String {
-    if results.series.windows.is_empty() {
-        return String::new();
-    }
-    let data = escape::json_in_html(&chart::data(results).to_string());
-    format!("<script type=\"application/json\" id=\"data\">{data}</script>\n<script>\n{SCRIPT}</script>\n")
+/// Keeps a number and its unit on one line.
+fn no_break(text: &str) -> String {
+    text.replace(' ', "\u{a0}")
 }

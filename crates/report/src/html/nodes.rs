@@ -1,73 +1,50 @@
-//! What each node took of its machine over time: a small drawing for each figure of each node, with
-//! the faults behind it.
+//! The resource usage of each node over time: a sparkline for each metric, with the faults behind
+//! it.
 
+use draw::{Axis, Markup, html, markup};
 use measure::growth::{suitable_unit, three_digits};
 
-use super::chart::{Frame, flip};
-use super::escape::escape;
-use super::sections::section;
-use super::sentence;
-use crate::growth::{Course, NodeCourse, summary};
-use crate::results::Results;
+use super::capitalize;
+use super::time_series::{chart_with_faults, time_axis};
+use crate::growth::{NodeSeries, TrendDirection, summary};
+use crate::results::RunResults;
 
-pub(crate) fn nodes(results: &Results) -> String {
-    let courses = &results.nodes_over_time;
-    let mut figures: Vec<&str> = Vec::new();
-    let mut nodes: Vec<&str> = Vec::new();
-    for course in courses {
-        let (figure, node) = (course.figure.as_str(), course.node.as_str());
-        figures.extend((!figures.contains(&figure)).then_some(figure));
+pub(super) fn nodes(results: &RunResults) -> Markup {
+    let all = &results.nodes_over_time;
+    if all.is_empty() {
+        return Markup::default();
+    }
+    let (mut metrics, mut nodes): (Vec<&String>, Vec<&String>) = (Vec::new(), Vec::new());
+    for NodeSeries { node, figure, .. } in all {
+        metrics.extend((!metrics.contains(&figure)).then_some(figure));
         nodes.extend((!nodes.contains(&node)).then_some(node));
     }
-    if courses.is_empty() {
-        return String::new();
-    }
-    let frame = Frame::of(results);
-    let scales: Vec<Scale> = figures.iter().map(|figure| Scale::of(courses, figure)).collect();
-    let row = |node: &&str| {
-        let cells = figures.iter().zip(&scales).map(|(figure, scale)| {
-            let course = courses.iter().find(|course| course.node == *node && course.figure == *figure);
-            course.map_or("<td></td>".into(), |course| cell(results, course, scale, &frame))
+    let axes: Vec<Axis> = metrics.iter().map(|metric| shared_axis(all, metric)).collect();
+    let row = |node: &String| {
+        let cells = metrics.iter().zip(&axes).map(|(metric, axis)| {
+            let series = all.iter().find(|series| series.node == *node && series.figure == **metric);
+            series.map_or(markup!("<td></td>"), |series| cell(results, series, axis))
         });
-        format!("<tr><th scope=\"row\">{}</th>{}</tr>\n", escape(node), cells.collect::<String>())
+        markup!("<tr><th scope=\"row\">{}</th>{}</tr>\n", node, cells.collect::<Markup>())
     };
-    let head: String = figures.iter().map(|figure| format!("<th scope=\"col\">{}</th>", sentence(figure))).collect();
-    let told = summary(&results.trends);
-    let told: String = told.iter().map(|told| format!("<li>{}</li>", escape(told))).collect();
-    let told = if told.is_empty() { told } else { format!("<ul class=\"reasons\">{told}</ul>\n") };
-    let rows: String = nodes.iter().map(row).collect();
-    let content = format!(
-        "{told}<div class=\"scroll\"><table class=\"nodes\"><thead><tr><th></th>{head}</tr></thead><tbody>\n{rows}</tbody></table></div>\n"
-    );
-    section("nodes", "Nodes over time", &content)
+    let names: Vec<String> = metrics.iter().map(|metric| capitalize(metric)).collect();
+    let columns: Vec<&str> = [""].into_iter().chain(names.iter().map(String::as_str)).collect();
+    let table = html::table("nodes", &columns, nodes.into_iter().map(row).collect());
+    html::section("nodes", "Nodes over time", html::list("reasons", html::items(&summary(&results.trends))) + table)
 }
 
-fn cell(results: &Results, course: &NodeCourse, scale: &Scale, frame: &Frame) -> String {
-    let inside = |at: f64| (frame.start..=frame.end).contains(&at);
-    let points: Vec<(f64, f64)> = course.points.iter().copied().filter(|(at, _)| inside(*at)).collect();
-    let path: String = points
-        .iter()
-        .enumerate()
-        .map(|(i, (at, value))| {
-            let command = if i == 0 { 'M' } else { 'L' };
-            format!("{command}{:.1} {:.1}", frame.share(*at) * 1000.0, flip(scale.height(*value)))
-        })
-        .collect();
-    let (first, last) = (points.first().map_or(0.0, |point| point.1), points.last().map_or(0.0, |point| point.1));
-    let trend = results.trends.iter().find(|trend| trend.node == course.node && trend.figure == course.figure);
-    let grows = trend.filter(|trend| trend.course == Course::Grows);
-    let (class, growth) = match grows {
-        Some(trend) => ("grows", format!(", +{} a minute", amount(&course.unit, trend.per_minute))),
-        None => ("", String::new()),
-    };
-    let (first, last) = (amount(&course.unit, first), amount(&course.unit, last));
-    let label = escape(&format!("{} of {}: {first} at first, {last} at last", course.figure, course.node));
-    format!(
-        "<td class=\"{class}\"><svg viewBox=\"0 0 1000 100\" preserveAspectRatio=\"none\" role=\"img\" aria-label=\"{label}\">\
-         {}<path class=\"line\" d=\"{path}\"/></svg><span>{}</span></td>",
-        frame.bands(&results.faults),
-        escape(&format!("{last}{growth}"))
-    )
+fn cell(results: &RunResults, series: &NodeSeries, y: &Axis) -> Markup {
+    let NodeSeries { node, figure, unit, points } = series;
+    let (start, end) = time_axis(results).range();
+    let points: Vec<(f64, f64)> = points.iter().copied().filter(|(at, _)| (start..=end).contains(at)).collect();
+    let mut chart = chart_with_faults(results, y.clone());
+    chart.line("line", &points);
+    let trend = results.trends.iter().find(|trend| trend.node == *node && trend.figure == *figure);
+    let grows = trend.filter(|trend| trend.course == TrendDirection::Grows);
+    let growth = grows.map(|trend| format!(", +{} a minute", amount(unit, trend.per_minute)));
+    let [first, last] = [points.first(), points.last()].map(|point| amount(unit, point.map_or(0.0, |point| point.1)));
+    let sparkline = chart.to_sparkline(&format!("{figure} of {node}: from {first} to {last}"));
+    markup!(r#"<td class="{}">{}<span>{}{}</span></td>"#, grows.map(|_| "grows"), sparkline, last, growth)
 }
 
 fn amount(unit: &str, value: f64) -> String {
@@ -79,23 +56,12 @@ fn amount(unit: &str, value: f64) -> String {
     }
 }
 
-/// One for all nodes, so that they can be compared.
-struct Scale {
-    low: f64,
-    high: f64,
-}
-
-impl Scale {
-    fn of(courses: &[NodeCourse], figure: &str) -> Scale {
-        let values = || courses.iter().filter(|course| course.figure == figure).flat_map(|course| &course.points);
-        let high = values().map(|point| point.1).fold(0.0, f64::max);
-        let low = values().map(|point| point.1).fold(high, f64::min);
-        // What hardly changes is drawn as a straight line.
-        Scale { low: low.min(high * 0.8), high }
-    }
-
-    fn height(&self, value: f64) -> f64 {
-        let share = (value - self.low) / (self.high - self.low).max(f64::MIN_POSITIVE);
-        0.05 + 0.9 * share.clamp(0.0, 1.0)
-    }
+/// One axis for a metric of all nodes, so that they can be compared.
+fn shared_axis(all: &[NodeSeries], metric: &str) -> Axis {
+    let values = || all.iter().filter(|series| series.figure == metric).flat_map(|series| &series.points);
+    let high = values().map(|point| point.1).fold(0.0, f64::max);
+    // A value that hardly changes is drawn as a level line.
+    let low = values().map(|point| point.1).fold(high * 0.8, f64::min);
+    let range = if high > low { high - low } else { 1.0 };
+    Axis::linear(low - range / 18.0, low + range * 19.0 / 18.0)
 }

@@ -2,7 +2,7 @@
 "use strict";
 (() => {
   const data = JSON.parse(document.getElementById("data").textContent);
-  const plots = [...document.querySelectorAll("[data-plot]")];
+  const plots = [...document.querySelectorAll(".plot.timed")];
   const whole = [data.begin, data.end];
   const length = data.end - data.begin;
   let view = whole;
@@ -16,7 +16,7 @@
   };
   const parts = plots.map((plot) => ({
     plot, svg: plot.querySelector("svg"), axis: plot.querySelector(".x"),
-    placed: [...plot.querySelectorAll("[data-a]")].filter((element) => !element.closest(".x")),
+    placed: [...plot.querySelectorAll("[data-a]")],
     cross: make(plot, "cross"), select: make(plot, "select"), tip: make(plot, "tip"),
   }));
 

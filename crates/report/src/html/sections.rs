@@ -1,16 +1,18 @@
-//! The parts of the report that are words and tables.
+//! The sections of the HTML report that consist of text and tables.
 
 use base::units::show_count;
+use draw::{Markup, html, markup};
 
-use super::escape::{escape, svg_address};
-use super::{sentence, steps};
-use crate::results::{Anomaly, Fact, Function, Micros, Objective, Operations, Problem, Results, Standing};
+use super::{capitalize, no_break};
+use crate::results::{
+    Anomaly, Command, ErrorCount, Fact, Function, LatencyUs, Micros, ObjectiveStatus, Operations, Problem, RunResults,
+    Scenario, Step, TimelineEvent, TimelineEventKind,
+};
 use crate::show;
 
-/// The figures that everybody asks for first.
-pub(crate) fn figures(results: &Results) -> String {
+pub(super) fn key_metrics(results: &RunResults) -> Markup {
     if results.operations.asked() == 0 {
-        return String::new();
+        return Markup::default();
     }
     let latency = &results.latency_us;
     let gap = results.longest_gap.map_or("none".into(), |gap| show::seconds(gap.seconds));
@@ -20,242 +22,193 @@ pub(crate) fn figures(results: &Results) -> String {
         (Some(Micros::Never), true) => "too many without answer".to_string(),
         _ => String::new(),
     };
-    let mut figures = vec![
+    let mut metrics = vec![
         ("Operations", show_count(results.operations.asked()), format!("{} ok", show_count(results.operations.ok))),
         ("Rate", show::rate(results.rate.achieved), asked),
         ("p50", show::micros(latency.p50), note(latency.p50)),
         ("p99", show::micros(latency.p99), note(latency.p99)),
         ("p99.9", show::micros(latency.p999), note(latency.p999)),
-        ("Availability", show::percent(results.availability), format!("longest gap {}", gap.replace(' ', "\u{a0}"))),
+        ("Availability", show::percent(results.availability), format!("longest gap {}", no_break(&gap))),
     ];
     if results.elections > 0 {
-        figures.push(("Elections", show_count(results.elections), String::new()));
+        metrics.push(("Elections", show_count(results.elections), String::new()));
     }
     let cell = |(name, value, note): (&str, String, String)| {
-        format!("<div><dt>{name}</dt><dd>{}</dd><dd class=\"note\">{}</dd></div>", unit(&value), escape(&note))
+        markup!(r#"<div><dt>{}</dt><dd>{}</dd><dd class="note">{}</dd></div>"#, name, with_small_unit(&value), note)
     };
-    format!("<dl class=\"figures\">{}</dl>\n", figures.into_iter().map(cell).collect::<String>())
+    markup!("<dl class=\"figures\">{}</dl>\n", metrics.into_iter().map(cell).collect::<Markup>())
 }
 
-/// A figure with its unit set smaller.
-fn unit(value: &str) -> String {
-    let end = value.rfind(|c: char| c.is_ascii_digit()).map_or(0, |i| i + 1);
-    let (number, unit) = value.split_at(end);
-    let unit = unit.trim_start().replace("us", "µs");
-    let space = if unit.starts_with('/') { "" } else { " " };
-    if number.is_empty() || unit.is_empty() {
-        escape(value)
-    } else {
-        format!("{}<small>{space}{unit}</small>", escape(number))
-    }
+fn with_small_unit(value: &str) -> Markup {
+    let Some(last_digit) = value.rfind(|c: char| c.is_ascii_digit()) else { return markup!("{}", value) };
+    let (number, unit) = value.split_at(last_digit + 1);
+    markup!("{}<small>{}</small>", number, unit.replace("us", "µs"))
 }
 
-pub(crate) fn objectives(results: &Results) -> String {
-    let mut rows = String::new();
+pub(super) fn objectives(results: &RunResults) -> Markup {
+    let row = |mark: Markup, name: &str, measured: &str, target: &str, note: &str| {
+        let values = markup!(r#"<td class="number">{}</td><td class="muted">{}</td>"#, measured, target);
+        let note = markup!(r#"<td class="muted wide">{}</td>"#, note);
+        markup!("<tr><td>{}</td><th scope=\"row\">{}</th>{}{}</tr>\n", mark, name, values, note)
+    };
+    let mut rows = Markup::default();
     for check in &results.checks {
-        let told = [check.reason.clone(), show::check_scope(check, results)];
-        let note = told.into_iter().filter(|text| !text.is_empty()).collect::<Vec<_>>().join("; ");
-        rows.push_str(&row(check.verdict.name(), check.verdict.name(), show::model(&check.model), "", "", &note));
+        let notes = [check.reason.clone(), show::check_scope(check, results)];
+        let note = notes.into_iter().filter(|text| !text.is_empty()).collect::<Vec<_>>().join("; ");
+        rows += row(mark(check.verdict.name(), check.verdict.name()), show::model(&check.model), "", "", &note);
     }
-    // A model that was checked stands there already.
-    let checked = |objective: &&Objective| results.checks.iter().any(|check| check.model == objective.name);
-    for objective in results.objectives.iter().filter(|objective| !checked(objective)) {
-        let class = match objective.standing {
-            Standing::Met => "valid",
-            Standing::Unknown => "unknown",
-            Standing::Missed => "invalid",
+    for it in results.objectives_without_checks() {
+        rows += row(status_mark(it.standing), &it.name, &it.measured, &it.target, show::objective_reason(it));
+    }
+    html::section("objectives", "Checks and objectives", or_none(html::table("objectives", &[], rows)))
+}
+
+pub(crate) fn status_mark(status: ObjectiveStatus) -> Markup {
+    let class = match status {
+        ObjectiveStatus::Met => "valid",
+        ObjectiveStatus::Unknown => "unknown",
+        ObjectiveStatus::Missed => "invalid",
+    };
+    mark(class, status.name())
+}
+
+fn mark(class: &str, word: &str) -> Markup {
+    markup!(r#"<span class="mark {}">{}</span>"#, class, word)
+}
+
+fn or_none(content: Markup) -> Markup {
+    if content.is_empty() { html::paragraph("muted", "None.") } else { content }
+}
+
+/// Each problem with its evidence. Counterexamples after the first problem are folded.
+pub(super) fn problems(results: &RunResults) -> Markup {
+    let problem = |(index, problem): (usize, &Problem)| {
+        let anomaly = results.anomaly_of(problem);
+        let evidence = anomaly.map_or_else(|| html::list("story", html::items(&problem.evidence)), counterexample);
+        let repeat = (!problem.repeat.is_empty()).then(|| html::code("command", &problem.repeat));
+        let (severity, title) = (mark(problem.severity.name(), problem.severity.name()), capitalize(&problem.title));
+        let summary =
+            markup!(r#"<summary><h3>{} {}</h3><span class="id">{}</span></summary>"#, severity, title, problem.id);
+        let open = (index == 0 || anomaly.is_none()).then_some(" open");
+        markup!("<details{}>{}{}{}</details>", open, summary, evidence, repeat)
+    };
+    let other = |anomaly: &Anomaly| markup!("<h3>{}</h3>{}", capitalize(&anomaly.title), counterexample(anomaly));
+    let all = results.problems.iter().enumerate().map(problem).chain(results.anomalies_without_problem().map(other));
+    let articles = all.map(|content| markup!("<article class=\"problem\">{}</article>\n", content));
+    html::section("problems", "Problems found", or_none(articles.collect()))
+}
+
+fn counterexample(anomaly: &Anomaly) -> Markup {
+    let description = anomaly.svg.split_once("<desc>").and_then(|(_, rest)| rest.split_once("</desc>"));
+    let caption = description.map_or(Markup::unescaped(LANES), |(text, _)| markup!("{}", text));
+    let picture = (!anomaly.svg.is_empty()).then(|| html::picture(&anomaly.svg, &anomaly.story.join(" "), caption));
+    let model = markup!(r#"<p class="muted">Violated: <b>{}</b>.</p>"#, show::model(&anomaly.model));
+    markup!(r#"<ol class="story">{}</ol>{}{}"#, html::items(&anomaly.story), picture, model)
+}
+
+/// The caption of a picture that has no description of its own.
+const LANES: &str = "A lane for each process, with the node that it called; a bar from invocation to completion, \
+                     <b>w</b> write and <b>r</b> read. Arrows lead from an operation that had ended to one that began \
+                     later. Long gaps are compressed.";
+
+/// Operations, faults, leaders and log lines around the first counterexample, in order of time.
+pub(super) fn timeline(results: &RunResults) -> Markup {
+    if results.timeline.is_empty() {
+        return Markup::default();
+    }
+    let row = |TimelineEvent { at, kind, who, text }: &TimelineEvent| {
+        let class = match kind {
+            TimelineEventKind::Fault => "fault",
+            TimelineEventKind::Leader => "leader",
+            TimelineEventKind::Operation => "operation",
+            TimelineEventKind::Log => "log",
         };
-        let word = objective.standing.name();
-        // The reason for distrust is the same for all and stands at the top.
-        let reason = if objective.reason.starts_with("untrusted") { "untrusted" } else { &objective.reason };
-        rows.push_str(&row(class, word, &objective.name, &objective.measured, &objective.target, reason));
-    }
-    section("objectives", "Checks and objectives", &rows_or_nothing(&rows, "objectives"))
-}
-
-fn row(class: &str, word: &str, name: &str, measured: &str, target: &str, note: &str) -> String {
-    format!(
-        "<tr><td><span class=\"mark {class}\">{word}</span></td><th scope=\"row\">{}</th><td class=\"number\">{}</td>\
-         <td class=\"muted\">{}</td><td class=\"muted wide\">{}</td></tr>\n",
-        escape(name),
-        escape(measured),
-        escape(target),
-        escape(note)
-    )
-}
-
-fn rows_or_nothing(rows: &str, class: &str) -> String {
-    if rows.is_empty() {
-        "<p class=\"muted\">None.</p>\n".into()
-    } else {
-        format!("<div class=\"scroll\"><table class=\"{class}\"><tbody>\n{rows}</tbody></table></div>\n")
-    }
-}
-
-/// What was found, each with its proof; a counterexample is drawn where it is told. The first is
-/// open, the others unfold.
-pub(crate) fn problems(results: &Results) -> String {
-    let mut articles: Vec<String> = results.problems.iter().map(|one| problem(results, one)).collect();
-    let told = |anomaly: &&Anomaly| results.problems.iter().any(|problem| problem.title == anomaly.title);
-    articles.extend(results.anomalies.iter().filter(|anomaly| !told(anomaly)).map(untold));
-    let content = if articles.is_empty() { "<p class=\"muted\">None.</p>\n".into() } else { articles.concat() };
-    section("problems", "Problems found", &content)
-}
-
-fn problem(results: &Results, problem: &Problem) -> String {
-    let anomaly = results.anomaly_of(problem);
-    let first = results.problems.first().is_some_and(|first| std::ptr::eq(first, problem));
-    let proof = match anomaly {
-        Some(anomaly) => counterexample(anomaly),
-        None => list("ul", &problem.evidence),
+        let cells = markup!(r#"<td class="number">{:.6}</td><th scope="row">{}</th><td>{}</td>"#, at, who, text);
+        markup!("<tr class=\"{}\">{}</tr>\n", class, cells)
     };
-    let repeat = if problem.repeat.is_empty() { String::new() } else { command(&problem.repeat) };
-    let open = if first || anomaly.is_none() { " open" } else { "" };
-    format!(
-        "<article class=\"problem\"><details{open}><summary><h3><span class=\"mark {0}\">{0}</span> {1}</h3>\
-         <span class=\"id\">{2}</span></summary>{proof}{repeat}</details></article>\n",
-        problem.severity.name(),
-        sentence(&problem.title),
-        escape(&problem.id)
-    )
+    let about = "Operations of the first counterexample, faults, leaders, and what the nodes wrote to their logs \
+                 meanwhile. Seconds of virtual time.";
+    let table = html::table("moments", &[], results.timeline.iter().map(row).collect());
+    html::section("timeline", "What happened around it", html::paragraph("muted", about) + table)
 }
 
-fn untold(anomaly: &Anomaly) -> String {
-    format!("<article class=\"problem\"><h3>{}</h3>{}</article>\n", sentence(&anomaly.title), counterexample(anomaly))
-}
-
-/// The story and the picture.
-fn counterexample(anomaly: &Anomaly) -> String {
-    let mut content = list("ol", &anomaly.story);
-    if !anomaly.svg.is_empty() {
-        let alt = escape(&anomaly.story.join(" "));
-        let address = svg_address(&anomaly.svg);
-        let caption = description(&anomaly.svg).map_or(LANES.to_string(), escape);
-        content.push_str(&format!(
-            "<figure class=\"picture\"><div class=\"scroll\"><img alt=\"{alt}\" src=\"{address}\"></div>\
-             <figcaption>{caption}</figcaption></figure>"
-        ));
-    }
-    content.push_str(&format!("<p class=\"muted\">Broken: <b>{}</b>.</p>", escape(show::model(&anomaly.model))));
-    content
-}
-
-/// How operations over time are to be read.
-const LANES: &str = "A lane for each process, with the node that it asked; a bar from invocation to answer, <b>w</b> write and <b>r</b> read. \
-                     Arrows lead from an operation that had ended to one that began later. Long gaps are compressed.";
-
-/// What a picture says about itself.
-fn description(svg: &str) -> Option<&str> {
-    Some(svg.split_once("<desc>")?.1.split_once("</desc>")?.0)
-}
-
-fn list(kind: &str, lines: &[String]) -> String {
-    let items: String = lines.iter().map(|line| format!("<li>{}</li>", escape(line))).collect();
-    format!("<{kind} class=\"story\">{items}</{kind}>")
-}
-
-pub(crate) fn outcomes(results: &Results) -> String {
+pub(super) fn outcomes(results: &RunResults) -> Markup {
     if results.operations.asked() == 0 {
-        return String::new();
+        return Markup::default();
     }
-    let content =
-        format!("{}{}{}{}", bar(&results.operations), functions(results), steps::steps(results), errors(results));
-    section("outcomes", "Outcomes", &content)
+    let content = outcome_bar(&results.operations) + functions(results) + steps(results) + errors(&results.errors);
+    html::section("outcomes", "Outcomes", content)
 }
 
-/// What the load phase cost, node by node.
-pub(crate) fn resources(results: &Results) -> String {
-    let Some(resources) = &results.resources else { return String::new() };
-    let cpu = |seconds: Option<f64>| seconds.map_or("-".into(), |seconds| format!("{seconds:.2} s"));
-    let row = |name: &str, seconds: String, syncs: String| {
-        let name = escape(name);
-        format!(
-            "<tr><th scope=\"row\">{name}</th><td class=\"number\">{seconds}</td><td class=\"number\">{syncs}</td></tr>\n"
-        )
-    };
-    let count = |syncs: Option<u64>| syncs.map_or("-".into(), show_count);
-    let mut rows: String =
-        resources.nodes.iter().map(|node| row(&node.node, cpu(node.cpu_seconds), count(node.syncs))).collect();
-    rows.push_str(&row("assize", cpu(Some(resources.bench_cpu_seconds)), String::new()));
-    let content = format!(
-        "<p class=\"what\">In the load phase: {}.</p>\n<div class=\"scroll\"><table class=\"figures-by\"><thead><tr><th></th>\
-         <th scope=\"col\">CPU time</th><th scope=\"col\">syncs</th></tr></thead><tbody>{rows}</tbody></table></div>\n",
-        escape(&show::resources(resources))
-    );
-    section("resources", "Resources", &content)
+fn outcome_bar(operations: &Operations) -> Markup {
+    let (mut bar, mut legend) = (Markup::default(), Markup::default());
+    for (name, count) in [("ok", operations.ok), ("fail", operations.fail), ("info", operations.info)] {
+        let share = count as f64 / operations.asked() as f64;
+        bar += markup!(r#"<i class="{}" style="width:{:.3}%"></i>"#, name, share * 100.0);
+        let share = markup!(r#"<span class="muted">{}</span>"#, show::percent(Some(share)));
+        legend += markup!(r#"<li class="{0}"><b>{0}</b> {1} {2}</li>"#, name, show_count(count), share);
+    }
+    markup!(r#"<div class="bar">{}</div>{}"#, bar, html::list("key", legend))
 }
 
-fn bar(operations: &Operations) -> String {
-    let all = operations.asked() as f64;
-    let parts = [("ok", operations.ok), ("fail", operations.fail), ("info", operations.info)];
-    let fills: String = parts
-        .iter()
-        .map(|(name, count)| format!("<i class=\"{name}\" style=\"width:{:.3}%\"></i>", *count as f64 / all * 100.0))
-        .collect();
-    let key: String = parts
-        .iter()
-        .map(|(name, count)| {
-            let share = show::percent(Some(*count as f64 / all));
-            format!(
-                "<li class=\"{name}\"><b>{name}</b> {} <span class=\"muted\">{share}</span></li>",
-                show_count(*count)
-            )
-        })
-        .collect();
-    format!("<div class=\"bar\">{fills}</div><ul class=\"key\">{key}</ul>\n")
-}
-
-fn functions(results: &Results) -> String {
-    let row = |function: &Function| {
-        let Function { name, operations: o, latency_us: l } = function;
+fn functions(results: &RunResults) -> Markup {
+    let row = |Function { name, operations: o, latency_us: l }: &Function| {
         let counts = [o.asked(), o.ok, o.fail, o.info].map(show_count);
-        let cells = counts.into_iter().chain([l.p50, l.p99, l.p999, l.max].map(show::micros));
-        let cells: String = cells.map(|cell| format!("<td class=\"number\">{cell}</td>")).collect();
-        format!("<tr><th scope=\"row\">{}</th>{cells}</tr>\n", escape(name))
+        html::number_row(name, &[counts, [l.p50, l.p99, l.p999, l.max].map(show::micros)].concat())
     };
-    let head = ["", "asked", "ok", "fail", "info", "p50", "p99", "p99.9", "max"];
-    let head: String = head.iter().map(|name| format!("<th scope=\"col\">{name}</th>")).collect();
-    let rows: String = results.functions.iter().map(row).collect();
-    format!(
-        "<div class=\"scroll\"><table class=\"figures-by\"><thead><tr>{head}</tr></thead><tbody>{rows}</tbody></table></div>\n"
-    )
+    let columns = ["", "asked", "ok", "fail", "info", "p50", "p99", "p99.9", "max"];
+    html::table("numbers", &columns, results.functions.iter().map(row).collect())
 }
 
-fn errors(results: &Results) -> String {
-    let most = results.errors.iter().map(|error| error.count).max().unwrap_or(0).max(1) as f64;
-    let rows: String = results
-        .errors
-        .iter()
-        .map(|error| {
-            format!(
-                "<tr><th scope=\"row\">{}</th><td class=\"number\">{}</td><td class=\"wide\"><i class=\"meter\" style=\"width:{:.2}%\"></i></td></tr>\n",
-                escape(&error.kind),
-                show_count(error.count),
-                error.count as f64 / most * 100.0
-            )
-        })
-        .collect();
-    if rows.is_empty() { rows } else { format!("<h3>Errors by kind</h3>{}", rows_or_nothing(&rows, "errors")) }
-}
-
-pub(crate) fn plan(results: &Results) -> String {
-    if results.plan.is_empty() {
-        return String::new();
+/// The tables of steps and scenarios; nothing for a run without scenarios.
+fn steps(results: &RunResults) -> Markup {
+    if results.steps.is_empty() {
+        return Markup::default();
     }
-    section(
-        "plan",
-        "Plan, as executed",
-        &format!("<pre class=\"scroll\"><code>{}</code></pre>\n", escape(&results.plan)),
+    let row = |name: &str, counts: &[u64], latency: &LatencyUs| {
+        let cells: Vec<String> = counts.iter().copied().map(show_count).chain(show::percentiles(latency)).collect();
+        html::number_row(name, &cells)
+    };
+    let step = |step: &Step| row(&format!("{}: {}", step.scenario, step.name), &step.counts(), &step.latency_us);
+    let scenario = |it: &Scenario| row(&it.name, &[it.begun, it.completed], &it.duration_us);
+    markup!(
+        "<h3>Steps</h3>{}<h3>Scenarios, with all pauses</h3>{}",
+        html::table("numbers", &show::STEP_COLUMNS, results.steps.iter().map(step).collect()),
+        html::table("numbers", &show::SCENARIO_COLUMNS, results.scenarios.iter().map(scenario).collect())
     )
 }
 
-/// How to go on, and what someone needs to disagree: seed, versions, machine.
-pub(crate) fn facts(results: &Results) -> String {
-    let commands: String = results
-        .repeat
-        .iter()
-        .map(|repeat| format!("<p class=\"what\">{}</p>{}", sentence(&repeat.what), command(&repeat.command)))
-        .collect();
+fn errors(errors: &[ErrorCount]) -> Markup {
+    let Some(max) = errors.iter().map(|error| error.count.max(1)).max() else { return Markup::default() };
+    let row = |ErrorCount { kind, count }: &ErrorCount| {
+        let meter = markup!(r#"<i class="meter" style="width:{}%"></i>"#, *count as f64 / max as f64 * 100.0);
+        let cells = markup!(r#"<td class="number">{}</td><td class="wide">{}</td>"#, show_count(*count), meter);
+        markup!("<tr><th scope=\"row\">{}</th>{}</tr>\n", kind, cells)
+    };
+    markup!("<h3>Errors by kind</h3>{}", html::table("errors", &[], errors.iter().map(row).collect()))
+}
+
+/// The CPU time and syncs of each node in the load phase.
+pub(super) fn resources(results: &RunResults) -> Markup {
+    let Some(resources) = &results.resources else { return Markup::default() };
+    let row = |name: &str, cpu_seconds: Option<f64>, syncs: Option<u64>| {
+        let cpu = cpu_seconds.map_or("-".into(), |seconds| format!("{seconds:.2} s"));
+        html::number_row(name, &[cpu, syncs.map_or("-".into(), show_count)])
+    };
+    let nodes: Markup = resources.nodes.iter().map(|node| row(&node.node, node.cpu_seconds, node.syncs)).collect();
+    let rows = nodes + row("assize", Some(resources.bench_cpu_seconds), None);
+    let summary = html::paragraph("what", &format!("In the load phase: {}.", show::resources(resources)));
+    html::section("resources", "Resources", summary + html::table("numbers", &["", "CPU time", "syncs"], rows))
+}
+
+pub(super) fn plan(results: &RunResults) -> Markup {
+    let code = (!results.plan.is_empty()).then(|| html::code("", &results.plan));
+    html::section("plan", "Plan, as executed", code.unwrap_or_default())
+}
+
+/// The commands, seed, versions and machine that are needed to reproduce the run.
+pub(super) fn facts(results: &RunResults) -> Markup {
+    let command = |it: &Command| html::paragraph("what", &capitalize(&it.what)) + html::code("command", &it.command);
     let run = [
         Fact::new("seed", results.seed.to_string()),
         Fact::new("run", &results.run),
@@ -264,34 +217,24 @@ pub(crate) fn facts(results: &Results) -> String {
         Fact::new("nodes", results.nodes.join(" ")),
     ];
     let known = run.iter().chain(&results.versions).chain(&results.machine).filter(|fact| !fact.value.is_empty());
-    let facts: String = known
-        .map(|fact| format!("<div><dt>{}</dt><dd>{}</dd></div>", escape(&fact.name), escape(&fact.value)))
-        .collect();
-    section("repeat", "Repeat it", &format!("{commands}<dl class=\"facts\">{facts}</dl>\n"))
+    let facts: Markup = known.map(|fact| markup!("<div><dt>{}</dt><dd>{}</dd></div>", fact.name, fact.value)).collect();
+    let commands: Markup = results.repeat.iter().map(command).collect();
+    html::section("repeat", "Repeat it", markup!("{}<dl class=\"facts\">{}</dl>\n", commands, facts))
 }
 
-/// What the figures mean and what was left out.
-pub(crate) fn method(results: &Results) -> String {
-    let notes: String = results.notes.iter().map(|note| format!("<li>{}</li>", sentence(note))).collect();
-    let late = show::micros(results.lateness_us.p99);
-    let content = format!(
-        "<ul>{notes}<li>Latency counts from when an operation was due, not from when it was sent; without an answer it is infinite and \
-         counts in every percentile.</li><li>Recovery time counts from a fault's start until goodput is at least 90 % and p99 at most \
-         twice of the 2 s before it, for 2 s. Faults that overlap, or begin before the recovery from another, share one.</li>\
-         <li>The longest gap is the longest time without an <i>ok</i> while operations were due.</li>\
-         <li>The load generator's own lateness was {} at the 99th percentile; above 1 ms or a tenth of the reported p99 a run is \
-         untrusted.</li></ul>\n",
-        escape(&late)
+/// The notes of the run, and how the metrics are defined.
+pub(super) fn method(results: &RunResults) -> Markup {
+    let notes: Vec<String> = results.notes.iter().map(|note| capitalize(note)).collect();
+    let definitions = markup!(
+        "<li>Latency counts from when an operation was due, not from when it was sent; without an answer it is \
+         infinite and counts in every percentile.</li><li>Recovery time counts from a fault's start until goodput is \
+         at least 90 % and p99 at most twice of the 2 s before it, for 2 s. Faults that overlap, or begin before the \
+         recovery from another, share one.</li><li>The longest gap is the longest time without an <i>ok</i> while \
+         operations were due.</li><li>The load generator's own lateness was {} at the 99th percentile; above 1 ms or \
+         a tenth of the reported p99 a run is untrusted.</li>",
+        show::micros(results.lateness_us.p99)
     );
-    section("method", "Notes", &content)
-}
-
-fn command(text: &str) -> String {
-    format!("<pre class=\"scroll command\"><code>{}</code></pre>", escape(text))
-}
-
-pub(crate) fn section(id: &str, title: &str, content: &str) -> String {
-    format!("<section id=\"{id}\">\n<h2>{title}</h2>\n{content}</section>\n")
+    html::section("method", "Notes", html::list("", html::items(&notes) + definitions))
 }
 
 #[cfg(test)]
@@ -300,16 +243,9 @@ mod tests {
 
     #[test]
     fn a_picture_that_explains_itself_is_not_called_lanes_of_processes() {
-        let told = |svg: &str| {
-            counterexample(&Anomaly {
-                model: "serializable".into(),
-                title: "G2-item".into(),
-                story: Vec::new(),
-                svg: svg.into(),
-            })
-        };
-        let own = told("<svg><desc>A card for each.</desc></svg>");
+        let render = |svg: &str| counterexample(&Anomaly { svg: svg.into(), ..Anomaly::default() }).to_string();
+        let own = render("<svg><desc>A card for each.</desc></svg>");
         assert!(own.contains("<figcaption>A card for each.</figcaption>"), "{own}");
-        assert!(told("<svg></svg>").contains("<figcaption>A lane for each process"));
+        assert!(render("<svg></svg>").contains("<figcaption>A lane for each process"));
     }
 }
