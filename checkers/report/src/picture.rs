@@ -1,47 +1,43 @@
-//! A witness as a picture: a lane per process (and the node it asked), a bar per operation from
-//! invocation to completion, values in colour. Arrows lead from an operation that had ended to one
-//! that was invoked later, where that decides the contradiction.
+//! Draws a counterexample as a timeline: a lane for each process, and a bar for each operation from
+//! invocation to completion, coloured by value. Arrows mark the real-time orderings that cause the
+//! contradiction.
 //!
-//! Self-contained SVG without scripts; colours follow the reader's light or dark preference. The
-//! distance of two instants is not to scale when they are far apart, because what matters is which
-//! came first; their times stand on the axis.
-
-use std::fmt::Write;
+//! The SVG is self-contained, has no scripts, and follows the reader's light or dark preference.
+//! Long gaps are compressed, because only the order matters; the axis gives the times.
 
 use base::Time;
-use history::{Function, History, Labels, NIL, Operation, Outcome};
+use base::units::show_duration;
+use draw::{Svg, shorten};
+use history::{Function, History, Labels, NIL, Operation, Outcome, excerpt};
 
 use crate::explain::Clash;
 use crate::words::{Words, client};
 
 const WIDTH: f64 = 760.0;
-/// Room for the names of lanes: at least this, and as much as they need up to so many letters.
+/// The minimum room for the names of lanes.
 const LEFT: f64 = 64.0;
-const LETTERS: usize = 26;
+const MAX_NAME_CHARS: usize = 26;
 const RIGHT: f64 = 24.0;
 const LANE: f64 = 46.0;
 const TOP: f64 = 16.0;
 const BAR: f64 = 24.0;
-/// Colours per value, chosen to be told apart by most people (Okabe & Ito, 2008) on both grounds.
+/// The number of value colours. They are colour-blind safe (Okabe & Ito, 2008) on light and dark.
 const COLOURS: usize = 5;
 
 const STYLE: &str = "\
-.bg{fill:none}.t{font:13px system-ui,sans-serif;fill:#1b1f24}.s{font:11px system-ui,sans-serif;fill:#57606a}\
-.lane{stroke:#d0d7de;stroke-width:1}.tick{stroke:#8c959f;stroke-width:1;stroke-dasharray:2 3}\
-.v0{fill:#0072b2}.v1{fill:#d55e00}.v2{fill:#007a5a}.v3{fill:#9a4f80}.v4{fill:#6a5acd}.nil{fill:#6e7781}\
-.bar{fill-opacity:.16;stroke-width:2}.b0{stroke:#0072b2}.b1{stroke:#d55e00}.b2{stroke:#007a5a}.b3{stroke:#9a4f80}.b4{stroke:#6a5acd}.bnil{stroke:#6e7781}\
-.open{stroke-dasharray:6 4}.why{stroke:#cf222e;stroke-width:2;fill:none}.whyhead{fill:#cf222e}\
-@media (prefers-color-scheme:dark){.t{fill:#e6edf3}.s{fill:#9da7b1}.lane{stroke:#30363d}.tick{stroke:#6e7681}\
-.v0{fill:#56b4e9}.v1{fill:#f0883e}.v2{fill:#3fb68b}.v3{fill:#d99fc4}.v4{fill:#a99cf0}.nil{fill:#9da7b1}\
-.b0{stroke:#56b4e9}.b1{stroke:#f0883e}.b2{stroke:#3fb68b}.b3{stroke:#d99fc4}.b4{stroke:#a99cf0}.bnil{stroke:#9da7b1}.bar{fill-opacity:.22}\
-.why{stroke:#ff7b72}.whyhead{fill:#ff7b72}}";
+.t{font:13px system-ui,sans-serif;fill:#1b1f24}.s{font:11px system-ui,sans-serif;fill:#57606a}\
+.middle{text-anchor:middle}.end{text-anchor:end}.lane{stroke:#d0d7de}.tick{stroke:#8c959f;stroke-dasharray:2 3}\
+.bar,.why{fill:currentColor;stroke:currentColor;stroke-width:2}.bar{fill-opacity:.16}.open{stroke-dasharray:6 4}\
+.v0{color:#0072b2}.v1{color:#d55e00}.v2{color:#007a5a}.v3{color:#9a4f80}.v4{color:#6a5acd}.nil{color:#6e7781}.why{color:#cf222e}\
+@media (prefers-color-scheme:dark){.t{fill:#e6edf3}.s{fill:#9da7b1}.lane{stroke:#30363d}.tick{stroke:#6e7681}.bar{fill-opacity:.22}\
+.v0{color:#56b4e9}.v1{color:#f0883e}.v2{color:#3fb68b}.v3{color:#d99fc4}.v4{color:#a99cf0}.nil{color:#9da7b1}.why{color:#ff7b72}}";
 
 /// An operation as it is drawn.
 #[derive(Clone, Debug)]
 pub struct Bar {
-    /// Whose lane it is in.
+    /// The process, which selects the lane.
     pub process: u32,
-    /// Whom it asked, below the name of the lane; may be empty.
+    /// The node that it called, shown below the name of the lane; may be empty.
     pub node: String,
     /// The invocation.
     pub begin: Time,
@@ -49,14 +45,14 @@ pub struct Bar {
     pub end: Time,
     /// A few characters beside or inside the bar.
     pub label: String,
-    /// A sentence for who points at it.
+    /// The tooltip.
     pub tip: String,
     /// What it wrote or saw: bars of one value have one colour; grey without.
     pub value: Option<u64>,
 }
 
 impl Bar {
-    fn of(words: Words<'_>, op: &Operation) -> Bar {
+    fn from_operation(words: Words<'_>, op: &Operation) -> Bar {
         let value = if op.request.function == Function::Read { op.completion.result } else { op.request.argument };
         Bar {
             process: op.process.0,
@@ -78,7 +74,7 @@ pub fn svg(title: &str, operations: &[Operation]) -> String {
     svg_in(&History::default(), title, operations)
 }
 
-/// The same in the words of the history that they are of; `None` if it has none of its own.
+/// The same with the labels of a history; `None` if it has none.
 pub fn of(history: &History, title: &str, operations: &[Operation]) -> Option<String> {
     (history.labels != Labels::default()).then(|| svg_in(history, title, operations))
 }
@@ -97,15 +93,15 @@ pub fn with_arrows(title: &str, operations: &[Operation], arrows: &[(usize, usiz
     with_arrows_in(&History::default(), title, operations, arrows)
 }
 
-/// The same in the words of the history that they are of.
+/// The same with the labels of a history.
 pub fn with_arrows_in(history: &History, title: &str, operations: &[Operation], arrows: &[(usize, usize)]) -> String {
-    let bars: Vec<Bar> = operations.iter().map(|op| Bar::of(Words::of(history), op)).collect();
+    let bars: Vec<Bar> = operations.iter().map(|op| Bar::from_operation(Words::of(history), op)).collect();
     draw_in(&history.labels, title, &bars, arrows)
 }
 
-/// Draws bars, in order of invocation, and arrows from the end of one to the beginning of another;
-/// the title is for those who cannot see it. Lanes stand in the order of their first operation, so
-/// that time runs down as well as to the right.
+/// Draws bars, in order of invocation, and arrows from the end of one to the beginning of another.
+/// The title is for screen readers. Lanes stand in the order of their first operation, so that time
+/// runs down as well as to the right.
 pub fn draw(title: &str, bars: &[Bar], arrows: &[(usize, usize)]) -> String {
     draw_in(&Labels::default(), title, bars, arrows)
 }
@@ -118,100 +114,57 @@ pub fn draw_in(labels: &Labels, title: &str, bars: &[Bar], arrows: &[(usize, usi
             lanes.push(bar.process);
         }
     }
-    let names: Vec<String> = lanes.iter().map(|lane| shorten(&client(labels, *lane))).collect();
+    let names: Vec<String> = lanes.iter().map(|lane| shorten(&client(labels, *lane), MAX_NAME_CHARS)).collect();
     let longest = names.iter().map(|name| name.chars().count()).max().unwrap_or(0);
     let left = LEFT.max(20.0 + 7.2 * longest as f64);
-    let axis = Axis::of(bars, left);
+    let axis = EventAxis::new(bars, left);
     let height = TOP + LANE * lanes.len() as f64 + 52.0;
-    let mut out = String::new();
-    let _ = write!(
-        out,
-        "<svg xmlns=\"http://www.w3.org/2000/svg\" viewBox=\"0 0 {WIDTH} {height}\" role=\"img\" style=\"max-width:100%\">\
-         <title>{0}</title><style>{STYLE}</style>",
-        escape(title)
-    );
-    let bottom = height - 46.0;
-    axis.draw(&mut out, bottom, labels.has_times());
+    let mut svg = Svg::default();
+    axis.draw(&mut svg, height - 46.0, labels.has_times());
     let middle = |process: u32| {
         let row = lanes.iter().position(|lane| *lane == process).unwrap_or(0);
         TOP + LANE * row as f64 + LANE / 2.0
     };
     for (lane, name) in lanes.iter().zip(&names) {
-        let (y, right) = (middle(*lane), WIDTH - RIGHT);
-        let _ = write!(
-            out,
-            "<line class=\"lane\" x1=\"{left}\" y1=\"{y}\" x2=\"{right}\" y2=\"{y}\"/><text class=\"t\" x=\"8\" y=\"{}\">{}</text>\
-             <text class=\"s\" x=\"8\" y=\"{}\">{}</text>",
-            // In the middle where no node stands below.
-            if asked(bars, *lane).is_empty() { y + 4.5 } else { y - 1.0 },
-            escape(name),
-            y + 13.0,
-            asked(bars, *lane)
+        let (y, nodes) = (middle(*lane), called_nodes(bars, *lane));
+        svg.line("lane", (left, y), (WIDTH - RIGHT, y));
+        // The name is centred on the lane unless nodes stand below it.
+        svg.text("t", (8.0, if nodes.is_empty() { y + 4.5 } else { y - 1.0 }), name);
+        svg.text("s", (8.0, y + 13.0), &excerpt(&nodes));
+    }
+    bars.iter().for_each(|bar| draw_bar(&mut svg, bar, middle(bar.process), &axis, bars));
+    for (early, late) in arrows.iter().filter_map(|(early, late)| bars.get(*early).zip(bars.get(*late))) {
+        svg.arrow(
+            "why",
+            (axis.place(early.end), middle(early.process)),
+            (axis.place(late.begin), middle(late.process)),
         );
     }
-    bars.iter().for_each(|bar| put(&mut out, bar, middle(bar.process), &axis, bars));
-    for (early, late) in arrows.iter().filter_map(|(early, late)| bars.get(*early).zip(bars.get(*late))) {
-        let (from, to) =
-            ((axis.place(early.end), middle(early.process)), (axis.place(late.begin), middle(late.process)));
-        arrow(&mut out, from, to);
-    }
-    out.push_str("</svg>");
-    out
+    svg.to_transparent((WIDTH, height), &excerpt(title), "", STYLE)
 }
 
-/// A picture as a file of its own: with a ground, since there is no page around it.
+/// Adds a background to a picture, for use as a file of its own.
 pub fn standalone(svg: &str) -> String {
-    const GROUND: &str = "<style>svg{background:#fff}@media (prefers-color-scheme:dark){svg{background:#0d1117}}";
-    svg.replacen("<style>", GROUND, 1)
+    const BACKGROUND: &str = "<style>svg{background:#fff}@media (prefers-color-scheme:dark){svg{background:#0d1117}}";
+    svg.replacen("<style>", BACKGROUND, 1)
 }
 
-/// The nodes that a process asked: `n3`.
-fn asked(bars: &[Bar], process: u32) -> String {
+/// The nodes that a process called: `n3`.
+fn called_nodes(bars: &[Bar], process: u32) -> String {
     let mut nodes: Vec<&str> = Vec::new();
     for bar in bars.iter().filter(|bar| bar.process == process) {
         if !nodes.contains(&&*bar.node) {
             nodes.push(&bar.node);
         }
     }
-    escape(&nodes.join(" "))
+    nodes.join(" ")
 }
 
-/// From the end of an operation to the beginning of one that was invoked later: two such arrows are
-/// the contradiction.
-fn arrow(out: &mut String, from: (f64, f64), to: (f64, f64)) {
-    let (dx, dy) = (to.0 - from.0, to.1 - from.1);
-    let length = (dx * dx + dy * dy).sqrt().max(1.0);
-    let (ux, uy) = (dx / length, dy / length);
-    let base = (to.0 - ux * 9.0, to.1 - uy * 9.0);
-    let _ = write!(
-        out,
-        "<line class=\"why\" x1=\"{:.1}\" y1=\"{:.1}\" x2=\"{:.1}\" y2=\"{:.1}\"/>\
-         <path class=\"whyhead\" d=\"M{:.1} {:.1}L{:.1} {:.1}L{:.1} {:.1}Z\"/>",
-        from.0,
-        from.1,
-        base.0,
-        base.1,
-        to.0,
-        to.1,
-        base.0 - uy * 5.0,
-        base.1 + ux * 5.0,
-        base.0 + uy * 5.0,
-        base.1 - ux * 5.0
-    );
-}
-
-fn put(out: &mut String, bar: &Bar, y: f64, axis: &Axis, bars: &[Bar]) {
+fn draw_bar(svg: &mut Svg, bar: &Bar, y: f64, axis: &EventAxis, bars: &[Bar]) {
     let pending = bar.end == Time::MAX;
     let (x1, x2) = (axis.place(bar.begin), if pending { WIDTH - RIGHT } else { axis.place(bar.end) });
-    let colour = colour(bar.value, bars);
-    let (open, top, width) = (if pending { " open" } else { "" }, y - BAR / 2.0, (x2 - x1).max(3.0));
-    let _ = write!(
-        out,
-        "<rect class=\"bar {v} b{n}{open}\" x=\"{x1:.1}\" y=\"{top}\" width=\"{width:.1}\" height=\"{BAR}\" rx=\"4\"><title>{tip}</title></rect>",
-        v = colour.fill,
-        n = colour.stroke,
-        tip = escape(&bar.tip),
-    );
+    let class = format!("bar {}{}", colour_class(bar.value, bars), if pending { " open" } else { "" });
+    svg.rect(&class, (x1, y - BAR / 2.0), ((x2 - x1).max(3.0), BAR)).set("rx", &4.0).tooltip(&excerpt(&bar.tip));
     // A label that does not fit inside stands above the bar, where arrows seldom pass; or, if that
     // would meet a neighbour's, beside it, on the side that has room.
     let needed = bar.label.chars().count() as f64 * 7.2;
@@ -220,26 +173,22 @@ fn put(out: &mut String, bar: &Bar, y: f64, axis: &Axis, bars: &[Bar]) {
         other.process != bar.process || std::ptr::eq(other, bar) || (centre(other) - centre(bar)).abs() > needed + 8.0
     };
     let middle = (x1 + x2) / 2.0;
-    let (x, y, anchor) = if x2 - x1 > needed + 8.0 {
-        (middle, y, "middle")
+    let (x, y, class) = if x2 - x1 > needed + 8.0 {
+        (middle, y, "t middle")
     } else if middle - needed / 2.0 > LEFT && middle + needed / 2.0 < WIDTH && bars.iter().all(is_free) {
-        (middle, y - BAR / 2.0 - 8.5, "middle")
+        (middle, y - BAR / 2.0 - 8.5, "t middle")
     } else if x2 + needed + 6.0 < WIDTH - RIGHT {
-        (x2 + 5.0, y, "start")
+        (x2 + 5.0, y, "t")
     } else {
-        (x1 - 5.0, y, "end")
+        (x1 - 5.0, y, "t end")
     };
-    let _ = write!(
-        out,
-        "<text class=\"t\" x=\"{x:.1}\" y=\"{}\" text-anchor=\"{anchor}\">{}</text>",
-        y + 4.5,
-        escape(&bar.label)
-    );
+    svg.text(class, (x, y + 4.5), &excerpt(&bar.label));
 }
 
 /// `w 4`, `r 4`, `cas 4→5`; with `?` for unknown and `✗` for failed.
 fn label(words: Words<'_>, op: &Operation) -> String {
-    let short = |value: u64| if value == NIL { "∅".to_string() } else { shorten(&words.value(value)) };
+    let short =
+        |value: u64| if value == NIL { "∅".to_string() } else { shorten(&words.value(value), MAX_NAME_CHARS) };
     let (argument, expected) = (short(op.request.argument), short(op.request.expected));
     let what = match op.request.function {
         Function::Read => format!("r {}", short(op.completion.result)),
@@ -253,36 +202,22 @@ fn label(words: Words<'_>, op: &Operation) -> String {
     }
 }
 
-/// The beginning of a text that is too long for the picture.
-fn shorten(text: &str) -> String {
-    if text.chars().count() <= LETTERS {
-        return text.to_string();
-    }
-    text.chars().take(LETTERS - 1).chain(['…']).collect()
-}
-
-struct Colour {
-    fill: String,
-    stroke: String,
-}
-
-fn colour(value: Option<u64>, bars: &[Bar]) -> Colour {
-    let Some(value) = value else { return Colour { fill: "nil".into(), stroke: "nil".into() } };
+fn colour_class(value: Option<u64>, bars: &[Bar]) -> String {
+    let Some(value) = value else { return "nil".into() };
     let mut values: Vec<u64> = bars.iter().filter_map(|bar| bar.value).collect();
     values.sort_unstable();
     values.dedup();
-    let place = values.iter().position(|&v| v == value).unwrap_or(0) % COLOURS;
-    Colour { fill: format!("v{place}"), stroke: place.to_string() }
+    format!("v{}", values.partition_point(|other| *other < value) % COLOURS)
 }
 
 /// Where instants are drawn: every instant at which something begins or ends has its place; gaps
 /// are compressed.
-struct Axis {
+struct EventAxis {
     places: Vec<(Time, f64)>,
 }
 
-impl Axis {
-    fn of(bars: &[Bar], left: f64) -> Axis {
+impl EventAxis {
+    fn new(bars: &[Bar], left: f64) -> EventAxis {
         let mut times: Vec<Time> =
             bars.iter().flat_map(|bar| [bar.begin, bar.end]).filter(|t| *t != Time::MAX).collect();
         times.sort_unstable();
@@ -300,7 +235,7 @@ impl Axis {
             }
             places.push((*time, x));
         }
-        Axis { places }
+        EventAxis { places }
     }
 
     fn place(&self, time: Time) -> f64 {
@@ -308,40 +243,28 @@ impl Axis {
         self.places.get(at).or(self.places.last()).map_or(LEFT, |(_, x)| *x)
     }
 
-    /// A dotted line per instant, and its time below, if the history tells it, in two rows where
-    /// they would collide.
-    fn draw(&self, out: &mut String, bottom: f64, timed: bool) {
+    /// Draws a dotted line for each instant. If the history has times, they stand below, in two
+    /// rows where they would collide.
+    fn draw(&self, svg: &mut Svg, bottom: f64, timed: bool) {
         let start = self.places.first().map_or(Time::ZERO, |(time, _)| *time);
         let mut ends = [f64::MIN; 2];
         for (i, (time, x)) in self.places.iter().enumerate() {
-            let top = TOP - 8.0;
-            let _ = write!(out, "<line class=\"tick\" x1=\"{x:.1}\" y1=\"{top}\" x2=\"{x:.1}\" y2=\"{bottom}\"/>");
+            svg.line("tick", (*x, TOP - 8.0), (*x, bottom));
             if !timed {
                 continue;
             }
-            let text =
-                if i == 0 { format!("{:.6} s", time.seconds()) } else { format!("+{}", offset(time.since(start))) };
+            let text = if i == 0 {
+                format!("{:.6} s", time.seconds())
+            } else {
+                format!("+{}", show_duration(time.since(start)))
+            };
             let half = text.len() as f64 * 3.2;
             let Some(row) = (0..2).find(|&row| ends[row] < x - half) else { continue };
             ends[row] = x + half + 4.0;
-            let y = bottom + 16.0 + 14.0 * row as f64;
-            let _ = write!(out, "<text class=\"s\" x=\"{x:.1}\" y=\"{y}\" text-anchor=\"middle\">{text}</text>");
+            svg.text("s middle", (*x, bottom + 16.0 + 14.0 * row as f64), &text);
         }
         if !timed {
-            let y = bottom + 16.0;
-            let _ = write!(
-                out,
-                "<text class=\"s\" x=\"8\" y=\"{y}\">from left to right in the order of the history, which tells no times</text>"
-            );
+            svg.text("s", (8.0, bottom + 16.0), &"from left to right in the order of the history, which has no times");
         }
     }
-}
-
-fn offset(span: std::time::Duration) -> String {
-    base::units::show_duration(span)
-}
-
-/// Escapes text for SVG.
-pub fn escape(text: &str) -> String {
-    history::excerpt(text).replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;").replace('"', "&quot;")
 }

@@ -1,25 +1,22 @@
-//! The transactions of a witness as a picture: a card for each with what matters of it, arrows with
-//! their kind and key where they form a cycle, and below it the reasons in words. Self-contained
-//! SVG without scripts; colours follow the reader's light or dark preference.
+//! Draws a transactional anomaly: a card for each transaction, an arrow for each dependency of the
+//! cycle, and the explanation below. The SVG is self-contained, has no scripts, and follows the
+//! reader's light or dark preference.
 
-use std::fmt::Write;
-
-use check_report::picture::escape;
 use check_types::{Edge, EdgeKind, TxnAnomaly};
+use draw::{Svg, markup};
+use history::excerpt;
 use history::txn::Transactions;
 
 use super::explain::{precedence, process, show_transaction};
 
 const WIDTH: f64 = 760.0;
 const LINE: f64 = 18.0;
-/// Letters in a line below the picture, in a line of a card, and lines of a card.
-const COLUMNS: usize = 112;
-const LETTERS: usize = 25;
-const LINES: usize = 4;
-/// Half the width of a card.
-const HALF: f64 = 102.0;
+const MAX_CAPTION_CHARS: usize = 112;
+const MAX_CARD_CHARS: usize = 25;
+const MAX_CARD_LINES: usize = 4;
+const HALF_WIDTH: f64 = 102.0;
 
-/// What a reader of the picture has to know.
+/// The description of the picture, which reports show as its caption.
 const ABOUT: &str = "A card for each transaction, with what it did to the keys in question. An arrow leads from a transaction to one that must \
                      come after it.";
 
@@ -27,11 +24,10 @@ const STYLE: &str = "\
 .t{font:600 13px system-ui,sans-serif;fill:#1b1f24}.s{font:12px system-ui,sans-serif;fill:#57606a}\
 .o{font:12px ui-monospace,monospace;fill:#1b1f24}.n{fill:#f6f8fa;stroke:#8c959f}\
 .l{font:600 12px ui-monospace,monospace;text-anchor:middle;paint-order:stroke;stroke:#fff;stroke-width:5px;stroke-linejoin:round}\
-.e{fill:none;stroke-width:2}.e.ww{stroke:#0072b2}.e.wr{stroke:#007a5a}.e.rw{stroke:#cf222e}.e.so{stroke:#9a4f80}\
-.e.rt{stroke:#6e7781;stroke-dasharray:5 4}.l.ww{fill:#0072b2}.l.wr{fill:#007a5a}.l.rw{fill:#cf222e}.l.so{fill:#9a4f80}.l.rt{fill:#57606a}\
+.e{fill:none;stroke:currentColor;stroke-width:2}.l,.e.head{fill:currentColor}.e.rt{stroke-dasharray:5 4}.e.head{stroke-dasharray:none}\
+.ww{color:#0072b2}.wr{color:#007a5a}.rw{color:#cf222e}.so{color:#9a4f80}.rt{color:#57606a}\
 @media (prefers-color-scheme:dark){.t,.o{fill:#e6edf3}.s{fill:#9da7b1}.n{fill:#161b22;stroke:#57606a}.l{stroke:#0d1117}\
-.e.ww{stroke:#56b4e9}.e.wr{stroke:#3fb68b}.e.rw{stroke:#ff7b72}.e.so{stroke:#d99fc4}.e.rt{stroke:#9da7b1}\
-.l.ww{fill:#56b4e9}.l.wr{fill:#3fb68b}.l.rw{fill:#ff7b72}.l.so{fill:#d99fc4}.l.rt{fill:#9da7b1}}";
+.ww{color:#56b4e9}.wr{color:#3fb68b}.rw{color:#ff7b72}.so{color:#d99fc4}.rt{color:#9da7b1}}";
 
 /// Draws the witness of an anomaly.
 pub fn svg(transactions: &Transactions, anomaly: &TxnAnomaly) -> String {
@@ -41,29 +37,20 @@ pub fn svg(transactions: &Transactions, anomaly: &TxnAnomaly) -> String {
         .map(|(centre, t)| Card::new(transactions, anomaly, *t, centre))
         .collect();
     let top = cards.iter().map(|card| card.y + card.half).fold(30.0, f64::max) + 48.0;
-    let lines: Vec<String> = below(transactions, anomaly).iter().flat_map(|line| wrap(line)).collect();
+    let lines: Vec<String> = caption(transactions, anomaly).iter().flat_map(|line| wrap(line)).collect();
     let height = top + LINE * lines.len() as f64 + 6.0;
     let plain = anomaly.class.in_plain_words(anomaly.variant).map_or(String::new(), |word| format!(": {word}"));
-    let title = anomaly.name() + &plain;
-    let mut out = String::new();
-    let _ = write!(
-        out,
-        "<svg xmlns=\"http://www.w3.org/2000/svg\" viewBox=\"0 0 {WIDTH} {height:.0}\" role=\"img\" style=\"max-width:100%\">\
-         <title>{0}</title><desc>{ABOUT}</desc><style>{STYLE}</style><defs><marker id=\"head\" viewBox=\"0 0 8 8\" refX=\"7\" refY=\"4\" markerWidth=\"7\" \
-         markerHeight=\"7\" orient=\"auto-start-reverse\"><path d=\"M0 0L8 4L0 8z\" fill=\"context-stroke\"/></marker></defs>\
-         <text class=\"t\" x=\"8\" y=\"20\">{0}</text>",
-        escape(&title)
-    );
+    let title = excerpt(&(anomaly.name() + &plain)).into_owned();
+    let mut svg = Svg::default();
+    svg.text("t", (8.0, 20.0), &title);
     for (at, edge) in anomaly.cycle.iter().enumerate().filter(|_| !cards.is_empty()) {
-        arrow(&mut out, transactions, edge, &cards[at], &cards[(at + 1) % anomaly.cycle.len()]);
+        arrow(&mut svg, transactions, edge, &cards[at], &cards[(at + 1) % anomaly.cycle.len()]);
     }
-    cards.iter().for_each(|card| card.draw(&mut out));
+    cards.iter().for_each(|card| card.draw(&mut svg));
     for (row, line) in lines.iter().enumerate() {
-        let y = top + LINE * row as f64;
-        let _ = write!(out, "<text class=\"s\" x=\"8\" y=\"{y:.0}\">{}</text>", escape(line));
+        svg.text("s", (8.0, top + LINE * row as f64), line);
     }
-    out.push_str("</svg>");
-    out
+    svg.to_transparent((WIDTH, height.round()), &title, ABOUT, STYLE)
 }
 
 /// The centres of the cards: those of a cycle on an ellipse, from its top; others in rows.
@@ -104,7 +91,11 @@ impl Card {
             .filter(|op| keys.is_empty() || keys.contains(&op.key))
             .map(|op| shorten(&transactions.show(op)))
             .collect();
-        lines.truncate(if lines.len() == ops.len() && ops.len() <= LINES { LINES } else { LINES - 1 });
+        lines.truncate(if lines.len() == ops.len() && ops.len() <= MAX_CARD_LINES {
+            MAX_CARD_LINES
+        } else {
+            MAX_CARD_LINES - 1
+        });
         if lines.len() < ops.len() {
             lines.push(format!("... {} more", ops.len() - lines.len()));
         }
@@ -113,34 +104,25 @@ impl Card {
         Card { x, y, half: (30.0 + 16.0 * lines.len() as f64) / 2.0, title, lines }
     }
 
-    fn draw(&self, out: &mut String) {
-        let (left, top) = (self.x - HALF, self.y - self.half);
-        let _ = write!(
-            out,
-            "<rect class=\"n\" x=\"{left:.1}\" y=\"{top:.1}\" width=\"{:.0}\" height=\"{:.0}\" rx=\"6\"/>\
-             <text class=\"t\" x=\"{:.1}\" y=\"{:.1}\">{}</text>",
-            HALF * 2.0,
-            self.half * 2.0,
-            left + 10.0,
-            top + 19.0,
-            escape(&self.title)
-        );
+    fn draw(&self, svg: &mut Svg) {
+        let (left, top) = (self.x - HALF_WIDTH, self.y - self.half);
+        svg.rect("n", (left, top), (HALF_WIDTH * 2.0, self.half * 2.0)).set("rx", &6.0);
+        svg.text("t", (left + 10.0, top + 19.0), &excerpt(&self.title));
         for (row, line) in self.lines.iter().enumerate() {
-            let (x, y) = (left + 10.0, top + 37.0 + 16.0 * row as f64);
-            let _ = write!(out, "<text class=\"o\" x=\"{x:.1}\" y=\"{y:.1}\">{}</text>", escape(line));
+            svg.text("o", (left + 10.0, top + 37.0 + 16.0 * row as f64), line);
         }
     }
 
     /// Where a line from the centre towards a point leaves the card.
     fn border(&self, (x, y): (f64, f64)) -> (f64, f64) {
         let (dx, dy) = (x - self.x, y - self.y);
-        let share = ((HALF + 4.0) / dx.abs().max(0.1)).min((self.half + 4.0) / dy.abs().max(0.1)).min(1.0);
+        let share = ((HALF_WIDTH + 4.0) / dx.abs().max(0.1)).min((self.half + 4.0) / dy.abs().max(0.1)).min(1.0);
         (self.x + dx * share, self.y + dy * share)
     }
 }
 
 /// From card to card, bent outwards.
-fn arrow(out: &mut String, transactions: &Transactions, edge: &Edge, from: &Card, to: &Card) {
+fn arrow(svg: &mut Svg, transactions: &Transactions, edge: &Edge, from: &Card, to: &Card) {
     let (dx, dy) = (to.x - from.x, to.y - from.y);
     let length = (dx * dx + dy * dy).sqrt().max(1.0);
     let bend = if dy.abs() < 1.0 { 90.0 } else { 26.0 };
@@ -151,26 +133,18 @@ fn arrow(out: &mut String, transactions: &Transactions, edge: &Edge, from: &Card
     let middle = ((begin.0 + end.0) / 4.0 + via.0 / 2.0, (begin.1 + end.1) / 4.0 + via.1 / 2.0);
     let kind = edge.kind();
     let key = if matches!(kind, EdgeKind::So | EdgeKind::Rt) { "" } else { &transactions.keys[edge.key() as usize] };
-    let _ = write!(
-        out,
-        "<path class=\"e {kind}\" marker-end=\"url(#head)\" d=\"M{:.1} {:.1}Q{:.1} {:.1} {:.1} {:.1}\"/>\
-         <text class=\"l {kind}\" x=\"{:.1}\" y=\"{:.1}\">{}</text>",
-        begin.0,
-        begin.1,
-        via.0,
-        via.1,
-        end.0,
-        end.1,
-        middle.0,
-        middle.1 + 4.0,
-        escape(format!("{} {key}", kind.name()).trim()),
-        kind = kind.name(),
-    );
+    let kind = kind.name();
+    let curve = markup!("M{} {}Q{} {} {} {}", begin.0, begin.1, via.0, via.1, end.0, end.1);
+    svg.path(&format!("e {kind}"), curve);
+    // The head is a very short arrow along the tangent at the end.
+    let back = 9.0 / (end.0 - via.0).hypot(end.1 - via.1).max(1.0);
+    svg.arrow(&format!("e head {kind}"), (end.0 + (via.0 - end.0) * back, end.1 + (via.1 - end.1) * back), end);
+    svg.text(&format!("l {kind}"), (middle.0, middle.1 + 4.0), &excerpt(format!("{kind} {key}").trim()));
 }
 
-/// What stands below the cards: of a cycle the reasons of its arrows and what their names mean, and
-/// whoever has no card.
-fn below(transactions: &Transactions, anomaly: &TxnAnomaly) -> Vec<String> {
+/// The text below the cards: the reason for each arrow, the transactions without a card, and a
+/// legend.
+fn caption(transactions: &Transactions, anomaly: &TxnAnomaly) -> Vec<String> {
     if anomaly.cycle.is_empty() {
         return anomaly.story.clone();
     }
@@ -191,27 +165,27 @@ fn below(transactions: &Transactions, anomaly: &TxnAnomaly) -> Vec<String> {
     lines
 }
 
-/// What does not fit into a card left out: of a list all but its last elements, otherwise the
+/// Shortens a micro-operation to fit a card. A list keeps its last elements; other text loses its
 /// middle.
 fn shorten(text: &str) -> String {
     let letters: Vec<char> = text.chars().collect();
-    if letters.len() <= LETTERS {
+    if letters.len() <= MAX_CARD_CHARS {
         return text.to_string();
     }
     let (front, list) = text.split_once('[').unwrap_or((text, ""));
     let ends = list.match_indices(' ').map(|(at, _)| format!("{front}[…{}", &list[at..]));
-    if let Some(short) = ends.into_iter().find(|short| short.chars().count() <= LETTERS) {
+    if let Some(short) = ends.into_iter().find(|short| short.chars().count() <= MAX_CARD_CHARS) {
         return short;
     }
-    let (front, back) = (letters[..LETTERS - 11].iter(), letters[letters.len() - 9..].iter());
+    let (front, back) = (letters[..MAX_CARD_CHARS - 11].iter(), letters[letters.len() - 9..].iter());
     front.chain(&[' ', '…']).chain(back).collect()
 }
 
 fn wrap(text: &str) -> Vec<String> {
     let mut lines = vec![String::new()];
-    for word in history::excerpt(text).split(' ') {
+    for word in excerpt(text).split(' ') {
         let line = lines.len() - 1;
-        if lines[line].chars().count() + word.chars().count() >= COLUMNS {
+        if lines[line].chars().count() + word.chars().count() >= MAX_CAPTION_CHARS {
             lines.push("    ".to_string());
         } else if !lines[line].is_empty() {
             lines[line].push(' ');
@@ -234,7 +208,7 @@ mod tests {
             ("read a-key-with-a-long-name [1 2 3]", "read a-key-wit …e [1 2 3]"),
         ] {
             assert_eq!(shorten(text), short);
-            assert!(short.chars().count() <= LETTERS);
+            assert!(short.chars().count() <= MAX_CARD_CHARS);
         }
     }
 }

@@ -1,5 +1,6 @@
 //! A string type for HTML and XML that keeps text and markup apart.
 
+use std::borrow::Cow;
 use std::fmt::{self, Display, Formatter};
 use std::ops::{Add, AddAssign};
 
@@ -86,6 +87,12 @@ impl ToMarkup for str {
 impl ToMarkup for String {
     fn write(&self, f: &mut Formatter<'_>) -> fmt::Result {
         self.as_str().write(f)
+    }
+}
+
+impl ToMarkup for Cow<'_, str> {
+    fn write(&self, f: &mut Formatter<'_>) -> fmt::Result {
+        self.as_ref().write(f)
     }
 }
 
