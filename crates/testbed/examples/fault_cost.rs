@@ -1,4 +1,4 @@
-//! How long a testbed takes to make a change and prove it.
+//! Benchmarks how long a testbed takes to inject a fault and confirm that it took effect.
 //!
 //!     cargo run --release -p assize-testbed --example fault_cost
 

@@ -1,16 +1,15 @@
-//! What a relay costs: round trips over one link with and without it.
+//! Benchmarks the overhead of a relay, by timing round trips over one link with and without it.
 //!
 //!     cargo run --release -p assize-testbed --example relay_cost [PAYLOAD_BYTES]
 //!
-//! A round trip crosses the relay twice (there and back), so a message one way pays half of the
-//! difference.
+//! A round trip crosses the relay twice, so a one-way message pays half of the difference.
 
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::time::{Duration, Instant};
 
 use base::{NodeId, Seed};
-use proto::wire::{self, Kind};
+use proto::wire::{self, FrameKind};
 use testbed::{Framing, Relay, Route};
 
 /// A pace that leaves the machine idle between messages, as a lightly loaded cluster does.
@@ -55,7 +54,7 @@ fn main() {
 fn round_trips(address: SocketAddr, payload: usize) -> Vec<Duration> {
     let mut socket = connect(address);
     let mut frame = Vec::new();
-    wire::put_frame(&mut frame, Kind::Message, &vec![1; payload]);
+    wire::put_frame(&mut frame, FrameKind::Message, &vec![1; payload]);
     let mut answer = vec![0; frame.len()];
     let mut times = Vec::with_capacity(ROUND_TRIPS);
     let mut due = Instant::now();
@@ -74,7 +73,7 @@ fn round_trips(address: SocketAddr, payload: usize) -> Vec<Duration> {
 fn bulk(address: SocketAddr, payload: usize) {
     let mut socket = connect(address);
     let mut frame = Vec::new();
-    wire::put_frame(&mut frame, Kind::Message, &vec![1; payload]);
+    wire::put_frame(&mut frame, FrameKind::Message, &vec![1; payload]);
     let batch = frame.repeat(32);
     let mut writer = socket.try_clone().expect("a second handle");
     let sender = std::thread::spawn(move || (0..BULK / 32).for_each(|_| writer.write_all(&batch).expect("write")));

@@ -1,10 +1,13 @@
+//! The errors of a testbed. Each carries a hint, such as the package to install or the privilege
+//! needed.
+
 use std::fmt;
 use std::io;
 use std::path::Path;
 
-use base::trouble::explain;
+use base::io_error::explain;
 
-/// Why a testbed could not do what it was asked to. Says what to do next.
+/// Why a testbed operation failed, with a hint on what to do.
 #[derive(Debug)]
 pub enum Error {
     /// A program is not installed.
@@ -71,7 +74,7 @@ fn install_as_root(packages: &str) -> String {
 /// How to install Debian packages on this machine: the whole command, as this user has to type it.
 pub fn install(packages: &str) -> String {
     if !Path::new("/usr/bin/apt-get").exists() {
-        return format!("install {packages} (so Debian calls it)");
+        return format!("install {packages} (Debian package names)");
     }
     let sudo = if rustix::process::geteuid().is_root() { "" } else { "sudo " };
     format!("install it: `{sudo}apt-get update && {sudo}apt-get install {packages} -y`")
@@ -106,12 +109,12 @@ impl std::error::Error for Error {
     }
 }
 
-/// Says what was being done when the operating system refused.
-pub(crate) trait Context<T> {
+/// Adds a description of the failed operation to an I/O error.
+pub(crate) trait IoContext<T> {
     fn context(self, what: impl FnOnce() -> String) -> Result<T>;
 }
 
-impl<T, E: Into<io::Error>> Context<T> for std::result::Result<T, E> {
+impl<T, E: Into<io::Error>> IoContext<T> for std::result::Result<T, E> {
     fn context(self, what: impl FnOnce() -> String) -> Result<T> {
         self.map_err(|source| Error::Io { what: what(), source: source.into() })
     }

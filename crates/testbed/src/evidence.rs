@@ -1,3 +1,6 @@
+//! Evidence that a fault took effect: process states read back from the kernel, and traffic counted
+//! on links.
+
 use std::fmt;
 use std::process::ExitStatus;
 
@@ -5,8 +8,8 @@ use base::NodeId;
 use serde::Serialize;
 use sut::LinkCounters;
 
-/// What proves that a change happened, read back after it was made. A fault without proof makes a
-/// run `unknown`.
+/// Proof that an action took effect, read back afterwards. A fault without evidence makes the
+/// verdict `unknown`.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 #[serde(tag = "evidence", rename_all = "kebab-case")]
 pub enum Evidence {

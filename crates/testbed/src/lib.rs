@@ -1,17 +1,19 @@
-//! Where real nodes run, and how their world is broken for real.
+//! Runs the nodes of a system as real processes on this machine, and injects faults into them.
 //!
-//! - [`Testbed`]: nodes that can be started, killed, paused, and links between them that can be
-//!   cut, slowed and healed. Every change answers with [`Evidence`] that it happened, read back
-//!   from the kernel or counted on the link.
-//! - [`Loopback`]: operating-system processes on 127.0.0.1; each link runs through a
-//!   [`relay`](Relay). No privilege needed.
-//! - [`Namespaces`]: one network namespace per node, partitions by nftables. Needs root.
-//! - [`Registry`]: who owns what on this machine, so that everything is undone when a run ends,
-//!   panics or is killed.
-//! - [`Footprint`]: what a node takes of its machine: memory, open files, threads, processor time.
-//! - [`User`]: as whom nodes run, if not as root.
-//! - [`scan_log`]: panics and fatal lines in the logs of nodes.
+//! - [`Testbed`]: starts, kills and pauses nodes, and cuts, delays and heals the links between
+//!   them. Every action returns [`Evidence`] that it took effect, read back from the kernel or
+//!   counted on the link.
+//! - [`Loopback`]: processes on 127.0.0.1, with each link running through a [`Relay`]. It needs no
+//!   privileges.
+//! - [`Namespaces`]: one network namespace per node, with partitions made by nftables. It needs
+//!   root.
+//! - [`Registry`]: records what each run has changed on the machine, so that it is cleaned up when
+//!   the run ends, panics or is killed.
+//! - [`Footprint`]: a node's memory, open files, threads and CPU time.
+//! - [`User`]: the unprivileged user that nodes run as.
+//! - [`scan_log`]: finds panics and fatal errors in node logs.
 
+mod compat;
 mod error;
 mod evidence;
 mod loopback;
@@ -29,15 +31,17 @@ mod supervisor;
 mod testbed;
 mod user;
 
+#[doc(hidden)]
+pub use compat::*;
 pub use error::{Error, install};
 pub use evidence::{Evidence, Exit, NodeNumber};
 pub use fault::LinkRule;
 pub use loopback::{Loopback, LoopbackOptions};
 pub use namespaces::Namespaces;
 pub use nodes::Footprint;
-pub use registry::{Guard, Registry, RunTag, Swept};
+pub use registry::{Guard, Registry, RunTag, SweepReport};
 pub use relay::{Framing, Relay, Route};
 pub use scan::{Finding, FindingKind, count_lines, scan_log, scan_text, tells_of_full_disk};
 pub use sut::{Layout, LinkCounters, NodeAddress, NodeSpec, PortSpec};
-pub use testbed::{Capability, ClientNamespace, Lack, LinkChange, Testbed};
+pub use testbed::{Capability, ClientNamespace, Limitation, LinkChange, Testbed};
 pub use user::{User, is_root};

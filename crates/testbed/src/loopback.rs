@@ -1,3 +1,6 @@
+//! The unprivileged testbed: nodes are processes on 127.0.0.1, and network faults are injected by a
+//! relay on each link.
+
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr};
 
@@ -20,7 +23,7 @@ pub struct Loopback {
     tag: RunTag,
     options: LoopbackOptions,
     nodes: Nodes,
-    links: Option<Links>,
+    links: Option<RelayedLinks>,
     /// What would bring faults on links into reach, where there is no relay.
     way_in: Option<String>,
 }
@@ -35,8 +38,8 @@ pub struct LoopbackOptions {
     pub relay: Option<Framing>,
 }
 
-/// The relay and what was asked of it.
-struct Links {
+/// The relay and the rules that are currently set on it.
+struct RelayedLinks {
     relay: Relay,
     /// Rules in force, and what was counted on the link when they began.
     rules: BTreeMap<(NodeId, NodeId), (LinkRule, LinkCounters)>,
@@ -57,7 +60,7 @@ impl Loopback {
         Loopback { way_in, ..self }
     }
 
-    fn links(&mut self) -> Result<&mut Links> {
+    fn links(&mut self) -> Result<&mut RelayedLinks> {
         self.links.as_mut().ok_or(Error::Unsupported {
             what: "nodes on loopback dial each other directly, so links cannot be broken".to_string(),
             way_out: "use `testbed = \"namespaces\"`, or relays if the system can be told at which address each node dials each other",
@@ -105,7 +108,7 @@ impl Testbed for Loopback {
         let mut layout = Layout::new(NodeId::all(nodes).map(address).collect());
         if let Some(framing) = self.options.relay {
             let relay = start_relay(&mut layout, ports, framing, self.options.seed)?;
-            self.links = Some(Links { relay, rules: BTreeMap::new() });
+            self.links = Some(RelayedLinks { relay, rules: BTreeMap::new() });
         }
         Ok(layout)
     }
@@ -126,7 +129,7 @@ impl Testbed for Loopback {
     }
 }
 
-impl Links {
+impl RelayedLinks {
     fn set(&mut self, changes: &[LinkChange], reset: bool) -> Result<Vec<Evidence>> {
         let before = self.counters();
         let rules: Vec<_> = changes.iter().map(|change| (change.from, change.to, change.rule)).collect();

@@ -1,3 +1,6 @@
+//! The privileged testbed: each node has its own network namespace, and nftables rules drop packets
+//! between them.
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::net::{IpAddr, Ipv4Addr};
@@ -13,7 +16,7 @@ use rustix::thread::UnshareFlags;
 
 use crate::error::{Error, Result};
 use crate::evidence::Evidence;
-use crate::nft::{self, Inbound};
+use crate::nft::{self, InboundRule};
 use crate::nodes::Nodes;
 use crate::program::{IP, NFT, missing};
 use crate::registry::{self, Guard, NAMESPACES, RunTag};
@@ -23,8 +26,8 @@ use sut::{Layout, NodeAddress, PortSpec};
 
 /// Clients live at the far end of the nodes' network.
 const CLIENT: Ipv4Addr = Ipv4Addr::new(10, 77, 0, 100);
-/// Addresses below the client's.
-const MOST_NODES: usize = 99;
+/// Node addresses must stay below the client's.
+const MAX_NODES: usize = 99;
 
 /// One network namespace per node and one for clients, joined by a bridge in a namespace of its
 /// own. Needs root.
@@ -35,7 +38,7 @@ const MOST_NODES: usize = 99;
 pub struct Namespaces {
     tag: RunTag,
     nodes: Nodes,
-    places: Vec<Place>,
+    places: Vec<NodeNetwork>,
     client: ClientNamespace,
     /// Why this kernel cannot lose a share of the packets, if it cannot.
     no_loss: Option<Error>,
@@ -52,8 +55,8 @@ pub struct Namespaces {
 
 type Counters = BTreeMap<(NodeId, NodeId), LinkCounters>;
 
-/// Where one node lives.
-struct Place {
+/// The address and the network namespace of one node.
+struct NodeNetwork {
     node: NodeId,
     address: Ipv4Addr,
     network: Arc<OwnedFd>,
@@ -87,7 +90,10 @@ impl Namespaces {
         // Trying is the only proof: root in a container may lack the capability, and a user may
         // have it.
         let tried = in_thread(unshare_network);
-        tried.map_err(|_| Error::Privilege { what: "network namespaces need root".to_string(), way_out: PRIVILEGES })
+        tried.map_err(|_| Error::Privilege {
+            what: "network namespaces need root".to_string(),
+            way_out: PRIVILEGES_HINT,
+        })
     }
 
     /// What to do to have nodes in network namespaces.
@@ -110,7 +116,7 @@ impl Namespaces {
         self.tag.add_namespace(&name)?;
         let made = make_namespace(&name).map_err(|error| Error::Privilege {
             what: format!("a network namespace cannot be made here, which takes a mount in {NAMESPACES}: {error}"),
-            way_out: PRIVILEGES,
+            way_out: PRIVILEGES_HINT,
         });
         Ok(Arc::new(made?))
     }
@@ -119,16 +125,16 @@ impl Namespaces {
     /// not let us have it, which must be known before a fault needs it.
     fn try_filter(&self, rule: LinkRule) -> Result<()> {
         let Some(place) = self.places.first() else { return Ok(()) };
-        let rules = [Inbound { from: place.node, address: place.address, rule }];
+        let rules = [InboundRule { from: place.node, address: place.address, rule }];
         let tried = NFT.run(&place.network, &["-f", "-"], &nft::replace(&rules));
         let undone = tried.and_then(|_| NFT.run(&place.network, &["delete", "table", "inet", "assize"], ""));
         undone.map(drop).map_err(|error| Error::Privilege {
             what: format!("packets cannot be filtered here: {error}"),
-            way_out: FILTERS,
+            way_out: NFTABLES_HINT,
         })
     }
 
-    fn place(&self, node: NodeId) -> Result<&Place> {
+    fn place(&self, node: NodeId) -> Result<&NodeNetwork> {
         self.places.get(node.index()).ok_or_else(|| Error::State(format!("there is no node {node}")))
     }
 
@@ -146,10 +152,12 @@ impl Namespaces {
         self.nft(&["-f", "-"], &scripts).map(drop)
     }
 
-    fn inbound(&self, node: NodeId) -> Result<Vec<Inbound>> {
+    fn inbound(&self, node: NodeId) -> Result<Vec<InboundRule>> {
         let rules = self.rules.iter().filter(|((_, to), _)| *to == node);
         rules
-            .map(|((from, _), (rule, _))| Ok(Inbound { from: *from, address: self.place(*from)?.address, rule: *rule }))
+            .map(|((from, _), (rule, _))| {
+                Ok(InboundRule { from: *from, address: self.place(*from)?.address, rule: *rule })
+            })
             .collect()
     }
 
@@ -220,7 +228,7 @@ impl Namespaces {
             self.place(change.from)?;
             self.place(change.to)?;
             if !change.rule.delay.is_zero() || !change.rule.jitter.is_zero() {
-                let what = format!("{} → {} cannot be slowed: {DELAY}", change.from, change.to);
+                let what = format!("{} → {} cannot be slowed: {NO_DELAY_REASON}", change.from, change.to);
                 return Err(Error::Unsupported { what, way_out: "use `testbed = \"loopback\"`" });
             }
         }
@@ -239,12 +247,12 @@ impl Testbed for Namespaces {
             Capability::has("pause"),
             Capability::has("partition"),
             match &self.no_loss {
-                Some(error) => Capability::lacks("loss", &error.to_string(), FILTERS),
+                Some(error) => Capability::lacks("loss", &error.to_string(), NFTABLES_HINT),
                 None => Capability::has("loss"),
             },
             Capability::lacks(
                 "delay",
-                DELAY,
+                NO_DELAY_REASON,
                 "use `testbed = \"loopback\"` with a system whose nodes can dial through relays",
             ),
         ]
@@ -255,8 +263,8 @@ impl Testbed for Namespaces {
     }
 
     fn layout(&mut self, nodes: usize, ports: &[PortSpec]) -> Result<Layout> {
-        if nodes > MOST_NODES {
-            return Err(Error::State(format!("{nodes} nodes are more than the {MOST_NODES} that one network holds")));
+        if nodes > MAX_NODES {
+            return Err(Error::State(format!("{nodes} nodes are more than the {MAX_NODES} that one network holds")));
         }
         let hub = self.make("hub")?;
         let client = self.make("c")?;
@@ -265,7 +273,7 @@ impl Testbed for Namespaces {
             let inode = registry::namespace_inode(&self.name(&node.to_string()));
             let inode = inode.ok_or_else(|| Error::State(format!("the namespace of {node} vanished")))?;
             self.nodes.place(node, network.clone(), inode);
-            self.places.push(Place { node, address: address(node), network });
+            self.places.push(NodeNetwork { node, address: address(node), network });
         }
         let names: Vec<String> = NodeId::all(nodes).map(|node| node.to_string()).chain(["c".to_string()]).collect();
         run_ip(&hub, &cables(&names, |part| self.name(part)))?;
@@ -323,7 +331,7 @@ impl Drop for Namespaces {
     }
 }
 
-impl Place {
+impl NodeNetwork {
     fn describe(&self, ports: &[PortSpec]) -> NodeAddress {
         let numbered = ports.iter().enumerate();
         let ports =
@@ -332,18 +340,18 @@ impl Place {
     }
 }
 
-const PRIVILEGES: &str = "run as root (in a container: with CAP_SYS_ADMIN and CAP_NET_ADMIN, and free to mount)";
+const PRIVILEGES_HINT: &str = "run as root (in a container: with CAP_SYS_ADMIN and CAP_NET_ADMIN, and free to mount)";
 
-const FILTERS: &str = "use a kernel with nf_tables, and in a container CAP_NET_ADMIN";
+const NFTABLES_HINT: &str = "use a kernel with nf_tables, and in a container CAP_NET_ADMIN";
 
-const DELAY: &str = "the kernels that assize must run on cannot delay packets in a namespace";
+const NO_DELAY_REASON: &str = "the kernels that assize must run on cannot delay packets in a namespace";
 
 /// Makes interfaces. Who may have namespaces may still be forbidden to put anything into them.
 fn run_ip(network: &Arc<OwnedFd>, script: &str) -> Result<()> {
     let made = IP.run(network, &["-batch", "-"], script);
     made.map(drop).map_err(|error| Error::Privilege {
         what: format!("network interfaces cannot be made here: {error}"),
-        way_out: PRIVILEGES,
+        way_out: PRIVILEGES_HINT,
     })
 }
 

@@ -1,4 +1,5 @@
-//! Packet filters of one node: scripts for `nft`, and what it says about its counters. Pure.
+//! Generates the `nft` scripts that filter a node's incoming packets, and parses their counters.
+//! This module does no I/O.
 
 use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
@@ -11,9 +12,9 @@ use sut::LinkCounters;
 /// The one table of the bench inside a node's namespace.
 pub(crate) const TABLE: &str = "inet assize";
 
-/// What arrives from one node, and what becomes of it.
+/// The rule for packets that arrive from one node.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Inbound {
+pub(crate) struct InboundRule {
     pub from: NodeId,
     pub address: Ipv4Addr,
     pub rule: LinkRule,
@@ -22,7 +23,7 @@ pub(crate) struct Inbound {
 /// A script that replaces all rules of a node in one transaction. Drops happen on input: on output
 /// the sender would be told. Counters live beside the rules, so that they outlast a change of
 /// rules.
-pub(crate) fn replace(inbound: &[Inbound]) -> String {
+pub(crate) fn replace(inbound: &[InboundRule]) -> String {
     let mut script = format!("add table {TABLE}\n");
     for line in inbound {
         script += &format!("add counter {TABLE} from_{}\n", line.from);
@@ -62,7 +63,7 @@ mod tests {
 
     #[test]
     fn one_transaction_replaces_all_rules_of_a_node() {
-        let inbound = |number: u16, rule| Inbound {
+        let inbound = |number: u16, rule| InboundRule {
             from: NodeId(number - 1),
             address: Ipv4Addr::new(10, 77, 0, number as u8),
             rule,

@@ -1,4 +1,4 @@
-//! The processes of nodes, however their network is made: start, signal, look, stop.
+//! Starts, signals, inspects and stops the processes of nodes. All local testbeds share this code.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::OpenOptions;
@@ -12,7 +12,7 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use base::NodeId;
 use rustix::process::Signal;
 
-use crate::error::{Context, Error, Result};
+use crate::error::{Error, IoContext, Result};
 use crate::evidence::{Evidence, Exit};
 use crate::process::{self, Process};
 use crate::program;
@@ -25,16 +25,15 @@ mod footprint;
 
 pub use footprint::Footprint;
 
-/// How long a process may take to end after SIGKILL, or to stop after SIGSTOP. One in an
-/// uninterruptible disk wait takes longer than any other; after this the bench gives up and says
-/// so.
-const PATIENCE: Duration = Duration::from_secs(10);
+/// How long a process may take to exit after SIGKILL or to stop after SIGSTOP. It can be slow in an
+/// uninterruptible disk wait. After this time the action fails with an error.
+const SIGNAL_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The nodes of one testbed.
 pub struct Nodes {
     tag: RunTag,
     supervisor: Supervisor,
-    slots: BTreeMap<NodeId, Slot>,
+    slots: BTreeMap<NodeId, NodeProcess>,
     /// A node's own network namespace: handle and inode.
     networks: BTreeMap<NodeId, (Arc<OwnedFd>, u64)>,
     /// As whom all of them run, if not as the bench does.
@@ -43,7 +42,7 @@ pub struct Nodes {
     strangers: BTreeSet<(u32, u64)>,
 }
 
-struct Slot {
+struct NodeProcess {
     child: Child,
     /// Set once the child was collected.
     exit: Option<Exit>,
@@ -92,7 +91,7 @@ impl Nodes {
         let pid = child.id();
         let process = Process::look(pid);
         let born = born.or(process.map(|process| process.start));
-        self.slots.insert(node, Slot { child, exit: None, starts, born, spec: spec.clone(), spent });
+        self.slots.insert(node, NodeProcess { child, exit: None, starts, born, spec: spec.clone(), spent });
         if let Some(process) = process {
             let recorded = self.tag.record(|entry| entry.add_process(process));
             // The run was cleaned up meanwhile: nothing of it may go on.
@@ -109,7 +108,7 @@ impl Nodes {
 
     pub(crate) fn kill(&mut self, node: NodeId) -> Result<Evidence> {
         self.account(node);
-        let (pids, left) = process::kill_until_gone(|| self.find(node), PATIENCE);
+        let (pids, left) = process::kill_until_gone(|| self.find(node), SIGNAL_TIMEOUT);
         if let Some(process) = left.first() {
             return Err(Error::State(format!(
                 "process {} of {node} survives SIGKILL in state {}",
@@ -211,7 +210,7 @@ impl Nodes {
     /// Sends the signal to every process of the node, also to those that forks add meanwhile, until
     /// all are in a wanted state or patience ends; returns what /proc says then.
     fn signal_until(&mut self, node: NodeId, signal: Signal, wanted: impl Fn(char) -> bool) -> Vec<(u32, char)> {
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + SIGNAL_TIMEOUT;
         loop {
             let found = self.find(node);
             found.iter().filter(|process| !wanted(process.state)).for_each(|process| process.signal(signal));
@@ -246,7 +245,7 @@ impl Nodes {
     }
 }
 
-impl Slot {
+impl NodeProcess {
     fn account(&mut self, process: &Process) {
         if let Some(cpu) = process.cpu() {
             self.spent.insert((process.pid, process.start), cpu);

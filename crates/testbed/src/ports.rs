@@ -1,4 +1,4 @@
-//! Ports for nodes that share one address.
+//! Chooses free ports for nodes that share one IP address.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -7,8 +7,8 @@ use std::ops::RangeInclusive;
 
 use crate::error::{Error, Result};
 
-/// Below are well-known services.
-const LOWEST: u16 = 12_000;
+/// Lower ports are left to well-known services.
+const MIN_PORT: u16 = 12_000;
 
 /// Free ports on 127.0.0.1 that the kernel does not hand out to outgoing connections, so that a
 /// node that was killed gets its port back. Starts at a place that depends on `salt`, so that runs
@@ -25,9 +25,9 @@ pub(crate) fn choose(count: usize, salt: u64, taken: &BTreeSet<u16>) -> Result<V
 }
 
 fn candidates(ephemeral: &RangeInclusive<u16>) -> Vec<u16> {
-    let outside: Vec<u16> = (LOWEST..=u16::MAX).filter(|port| !ephemeral.contains(port)).collect();
+    let outside: Vec<u16> = (MIN_PORT..=u16::MAX).filter(|port| !ephemeral.contains(port)).collect();
     // A machine that gives everything to outgoing connections leaves no choice.
-    if outside.len() >= 256 { outside } else { (LOWEST..=u16::MAX).collect() }
+    if outside.len() >= 256 { outside } else { (MIN_PORT..=u16::MAX).collect() }
 }
 
 fn ephemeral() -> RangeInclusive<u16> {
@@ -50,7 +50,7 @@ mod tests {
     #[test]
     fn ports_lie_outside_the_range_of_outgoing_connections() {
         let candidates = candidates(&(32_768..=60_999));
-        assert_eq!((candidates[0], candidates[candidates.len() - 1]), (LOWEST, u16::MAX));
+        assert_eq!((candidates[0], candidates[candidates.len() - 1]), (MIN_PORT, u16::MAX));
         assert!(!candidates.contains(&40_000));
         assert!(super::candidates(&(1..=u16::MAX)).len() > 1000, "never without a choice");
     }

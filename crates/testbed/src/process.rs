@@ -1,4 +1,4 @@
-//! What /proc says about processes, and signals that cannot hit the wrong one.
+//! Reads process information from /proc, and sends signals in a way that is safe against pid reuse.
 
 use std::fs;
 use std::os::fd::AsFd;
@@ -7,8 +7,7 @@ use std::time::{Duration, Instant};
 
 use rustix::process::{Pid, PidfdFlags, Signal};
 
-/// A process at the moment it was looked at. `pid` and `start` together name it: numbers are
-/// reused, start times are not.
+/// A snapshot of a process. Pids are reused, so `pid` and `start` together identify it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Process {
     pub pid: u32,

@@ -1,4 +1,4 @@
-//! Finding programs, and running the tools of the system that the bench needs: `ip` and `nft`.
+//! Finds programs in `PATH`, and runs the system tools `ip` and `nft`.
 
 use std::io::Write;
 use std::os::fd::{AsFd, OwnedFd};
@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use rustix::thread::LinkNameSpaceType;
 
-use crate::error::{Context, Error, Result};
+use crate::error::{Error, IoContext, Result};
 
 /// A tool and the Debian package that has it.
 #[derive(Clone, Copy, Debug)]

@@ -1,9 +1,9 @@
-//! Who owns what on this machine.
+//! Records what each run has changed on this machine, so that it can always be cleaned up.
 //!
 //! Each run has a state file that names its owner (pid and start time) and everything it changes,
-//! written *before* the change. Undoing works from that file alone, so that the same code serves a
-//! run that ends, one that panics, and the next start after `kill -9`. Rules of nftables live
-//! inside the run's namespaces and go with them.
+//! written *before* the change. Cleanup needs only that file, so the same code serves a normal end,
+//! a panic, and the next start after a `kill -9`. nftables rules live inside the run's namespaces
+//! and disappear with them.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -17,7 +17,7 @@ use std::time::Duration;
 use rustix::fs::FlockOperation;
 use serde::{Deserialize, Serialize};
 
-use crate::error::{Context, Error, Result};
+use crate::error::{Error, IoContext, Result};
 use crate::process::{self, Process};
 
 /// In the environment of every process that a run starts.
@@ -30,7 +30,7 @@ pub(crate) const NAMESPACES: &str = "/run/netns";
 /// Version of the state file.
 const FORMAT: u32 = 1;
 /// How long processes may take to end after SIGKILL.
-const PATIENCE: Duration = Duration::from_secs(10);
+const KILL_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The state files of this user's runs.
 #[derive(Clone, Debug)]
@@ -81,10 +81,14 @@ impl Registry {
                 self.dir.display()
             )));
         }
-        let entry = Entry::new(run, run_dir)?;
+        let entry = StateFile::new(run, run_dir)?;
         write_entry(&path, &entry)?;
-        let shared =
-            Arc::new(Shared { run: run.to_string(), registry: self.dir.clone(), path, entry: Mutex::new(Some(entry)) });
+        let shared = Arc::new(RunRecord {
+            run: run.to_string(),
+            registry: self.dir.clone(),
+            path,
+            entry: Mutex::new(Some(entry)),
+        });
         Ok(Guard { tag: RunTag { shared } })
     }
 
@@ -105,7 +109,7 @@ impl Registry {
 
     /// Undoes what dead owners left behind; touches nothing of living ones. Returns what it did,
     /// run by run.
-    pub fn sweep(&self) -> Result<Vec<Swept>> {
+    pub fn sweep(&self) -> Result<Vec<SweepReport>> {
         let mut swept = sweep_dir(&self.dir)?;
         for dir in self.also.iter().filter(|dir| dir.is_dir()) {
             swept.extend(sweep_dir(dir)?);
@@ -116,14 +120,14 @@ impl Registry {
     /// Runs whose owner lives: run id, owner's pid, run folder.
     pub fn living(&self) -> Result<Vec<(String, u32, PathBuf)>> {
         let entries = entries(&self.dir)?.into_iter().filter_map(|(_, entry)| entry.ok());
-        let living = entries.filter(|entry| entry.owner.condition() != Condition::Dead);
+        let living = entries.filter(|entry| entry.owner.condition() != OwnerStatus::Dead);
         Ok(living.map(|entry| (entry.run, entry.owner.pid, entry.run_dir)).collect())
     }
 }
 
-/// What was done about one run whose owner is dead.
+/// What was cleaned up for one run whose owner is dead.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Swept {
+pub struct SweepReport {
     /// The run, or the state file's name if it cannot be read.
     pub run: String,
     /// What was undone, in words.
@@ -132,7 +136,7 @@ pub struct Swept {
     pub left: Vec<String>,
 }
 
-impl fmt::Display for Swept {
+impl fmt::Display for SweepReport {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "run `{}` was killed: ", self.run)?;
         let done =
@@ -157,7 +161,7 @@ impl Guard {
 
     /// Undoes everything now. Callable from any thread, any number of times; later calls find
     /// nothing to do.
-    pub fn undo(&self) -> Swept {
+    pub fn undo(&self) -> SweepReport {
         self.tag.shared.undo()
     }
 }
@@ -171,7 +175,7 @@ impl Drop for Guard {
 /// A handle on a run's entry in the registry.
 #[derive(Clone, Debug)]
 pub struct RunTag {
-    shared: Arc<Shared>,
+    shared: Arc<RunRecord>,
 }
 
 impl RunTag {
@@ -196,7 +200,7 @@ impl RunTag {
     }
 
     /// Changes the entry and writes it before returning.
-    pub(crate) fn record(&self, change: impl FnOnce(&mut Entry)) -> Result<()> {
+    pub(crate) fn record(&self, change: impl FnOnce(&mut StateFile)) -> Result<()> {
         let mut entry = self.shared.entry();
         let Some(entry) = entry.as_mut() else {
             return Err(Error::State(format!("run `{}` was cleaned up already", self.run())));
@@ -217,24 +221,24 @@ impl RunTag {
 }
 
 #[derive(Debug)]
-struct Shared {
+struct RunRecord {
     run: String,
     registry: PathBuf,
     path: PathBuf,
     /// `None` once everything was undone.
-    entry: Mutex<Option<Entry>>,
+    entry: Mutex<Option<StateFile>>,
 }
 
-impl Shared {
-    fn entry(&self) -> MutexGuard<'_, Option<Entry>> {
+impl RunRecord {
+    fn entry(&self) -> MutexGuard<'_, Option<StateFile>> {
         // A panic while the entry was being changed must not keep it from being undone.
         self.entry.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn undo(&self) -> Swept {
+    fn undo(&self) -> SweepReport {
         let mut slot = self.entry();
         let Some(entry) = slot.as_ref() else {
-            return Swept { run: self.run.clone(), done: Vec::new(), left: Vec::new() };
+            return SweepReport { run: self.run.clone(), done: Vec::new(), left: Vec::new() };
         };
         let swept = undo(entry, &self.path);
         if swept.left.is_empty() {
@@ -244,30 +248,30 @@ impl Shared {
     }
 }
 
-/// A state file.
+/// The contents of a run's state file.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct Entry {
+pub(crate) struct StateFile {
     format: u32,
     run: String,
     owner: Owner,
     run_dir: PathBuf,
     /// Names below /run/netns.
     pub namespaces: Vec<String>,
-    processes: Vec<Named>,
+    processes: Vec<ProcessIdentity>,
     pub mounts: Vec<PathBuf>,
     pub temporary: Vec<PathBuf>,
     pub ports: Vec<u16>,
 }
 
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
-struct Named {
+struct ProcessIdentity {
     pid: u32,
     start: u64,
 }
 
-impl Entry {
+impl StateFile {
     fn new(run: &str, run_dir: &Path) -> Result<Self> {
-        Ok(Entry {
+        Ok(StateFile {
             format: FORMAT,
             run: run.to_string(),
             owner: Owner::this()?,
@@ -283,11 +287,11 @@ impl Entry {
     /// Also forgets those that are gone, so that restarts do not make the file grow.
     pub fn add_process(&mut self, process: Process) {
         self.processes.retain(|named| Process::look(named.pid).is_some_and(|found| found.start == named.start));
-        self.processes.push(Named { pid: process.pid, start: process.start });
+        self.processes.push(ProcessIdentity { pid: process.pid, start: process.start });
     }
 }
 
-/// The process that answers for a run.
+/// The assize process that owns a run.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 struct Owner {
     pid: u32,
@@ -300,7 +304,7 @@ struct Owner {
 }
 
 #[derive(Debug, PartialEq, Eq)]
-enum Condition {
+enum OwnerStatus {
     Living,
     Dead,
     /// In another pid namespace: cannot be told from here.
@@ -313,26 +317,26 @@ impl Owner {
         Ok(Owner { pid: process.pid, start: process.start, boot: boot(), pid_namespace: pid_namespace() })
     }
 
-    fn condition(&self) -> Condition {
+    fn condition(&self) -> OwnerStatus {
         if self.boot != boot() {
-            return Condition::Dead;
+            return OwnerStatus::Dead;
         }
         if self.pid_namespace != pid_namespace() {
-            return Condition::OutOfSight;
+            return OwnerStatus::OutOfSight;
         }
         match Process::look(self.pid) {
-            Some(process) if process.start == self.start && process.is_alive() => Condition::Living,
-            _ => Condition::Dead,
+            Some(process) if process.start == self.start && process.is_alive() => OwnerStatus::Living,
+            _ => OwnerStatus::Dead,
         }
     }
 }
 
-fn sweep_dir(dir: &Path) -> Result<Vec<Swept>> {
+fn sweep_dir(dir: &Path) -> Result<Vec<SweepReport>> {
     let _lock = lock(dir)?;
     let mut swept = Vec::new();
     for (path, entry) in entries(dir)? {
         match entry {
-            Ok(entry) if entry.owner.condition() == Condition::Dead => swept.push(undo(&entry, &path)),
+            Ok(entry) if entry.owner.condition() == OwnerStatus::Dead => swept.push(undo(&entry, &path)),
             Ok(_) => {}
             Err(problem) => swept.push(unreadable(&path, problem)),
         }
@@ -343,8 +347,8 @@ fn sweep_dir(dir: &Path) -> Result<Vec<Swept>> {
 
 /// Undoes everything that the entry names, processes first: they hold the rest. The state file goes
 /// last, and only if all went well.
-fn undo(entry: &Entry, path: &Path) -> Swept {
-    let mut swept = Swept { run: entry.run.clone(), done: Vec::new(), left: Vec::new() };
+fn undo(entry: &StateFile, path: &Path) -> SweepReport {
+    let mut swept = SweepReport { run: entry.run.clone(), done: Vec::new(), left: Vec::new() };
     kill_processes(entry, &mut swept);
     for name in &entry.namespaces {
         swept.note(format!("deleted namespace `{name}`"), delete_namespace(name));
@@ -361,7 +365,7 @@ fn undo(entry: &Entry, path: &Path) -> Swept {
     swept
 }
 
-impl Swept {
+impl SweepReport {
     /// Notes what was undone (`Ok(true)`), what had nothing to undo (`Ok(false)`), or what could
     /// not be.
     fn note(&mut self, what: String, outcome: io::Result<bool>) {
@@ -373,17 +377,17 @@ impl Swept {
     }
 }
 
-fn kill_processes(entry: &Entry, swept: &mut Swept) {
+fn kill_processes(entry: &StateFile, swept: &mut SweepReport) {
     let inodes: Vec<u64> = entry.namespaces.iter().filter_map(|name| namespace_inode(name)).collect();
     let tag = format!("{RUN_VARIABLE}={}", entry.run);
     // Recorded numbers mean nothing after a reboot.
-    let named: &[Named] = if entry.owner.boot == boot() { &entry.processes } else { &[] };
+    let named: &[ProcessIdentity] = if entry.owner.boot == boot() { &entry.processes } else { &[] };
     let is_ours = |process: &Process| {
         named.iter().any(|named| (named.pid, named.start) == (process.pid, process.start))
             || process.network().is_some_and(|inode| inodes.contains(&inode))
             || process.carries(&tag)
     };
-    let (killed, left) = process::kill_until_gone(|| process::find(is_ours), PATIENCE);
+    let (killed, left) = process::kill_until_gone(|| process::find(is_ours), KILL_TIMEOUT);
     if !killed.is_empty() {
         let plural = if killed.len() == 1 { "process" } else { "processes" };
         swept.done.push(format!("killed {} {plural}", killed.len()));
@@ -436,13 +440,13 @@ fn present(outcome: io::Result<()>) -> io::Result<bool> {
     }
 }
 
-fn unreadable(path: &Path, problem: String) -> Swept {
+fn unreadable(path: &Path, problem: String) -> SweepReport {
     let name = path.file_stem().map_or(String::new(), |name| name.to_string_lossy().into_owned());
-    Swept { run: name, done: Vec::new(), left: vec![format!("`{}`: {problem}", path.display())] }
+    SweepReport { run: name, done: Vec::new(), left: vec![format!("`{}`: {problem}", path.display())] }
 }
 
 /// The state files of a directory in order of name; one that cannot be read has its reason.
-fn entries(dir: &Path) -> Result<Vec<(PathBuf, std::result::Result<Entry, String>)>> {
+fn entries(dir: &Path) -> Result<Vec<(PathBuf, std::result::Result<StateFile, String>)>> {
     let listed = fs::read_dir(dir).context(|| format!("read the directory `{}`", dir.display()))?;
     let mut paths: Vec<PathBuf> = listed.flatten().map(|entry| entry.path()).collect();
     paths.retain(|path| path.extension().is_some_and(|extension| extension == "json"));
@@ -450,14 +454,14 @@ fn entries(dir: &Path) -> Result<Vec<(PathBuf, std::result::Result<Entry, String
     Ok(paths.into_iter().map(|path| (path.clone(), read_entry(&path))).collect())
 }
 
-fn read_entry(path: &Path) -> std::result::Result<Entry, String> {
+fn read_entry(path: &Path) -> std::result::Result<StateFile, String> {
     let text = fs::read_to_string(path).map_err(|error| error.to_string())?;
-    let entry: Entry = serde_json::from_str(&text).map_err(|error| error.to_string())?;
+    let entry: StateFile = serde_json::from_str(&text).map_err(|error| error.to_string())?;
     if entry.format == FORMAT { Ok(entry) } else { Err(format!("format {} is not known", entry.format)) }
 }
 
 /// Writes beside and renames, so that a reader never meets half a file.
-fn write_entry(path: &Path, entry: &Entry) -> Result<()> {
+fn write_entry(path: &Path, entry: &StateFile) -> Result<()> {
     let half = path.with_extension(format!("half-{}", std::process::id()));
     let text =
         serde_json::to_vec_pretty(entry).map_err(io::Error::from).context(|| "write the state file".to_string())?;

@@ -1,5 +1,5 @@
-//! What the logs of nodes say about crashes. A node that panicked and was restarted may answer as
-//! if nothing had happened.
+//! Scans node logs for panics and crashes. A node that crashed and was restarted may otherwise look
+//! healthy.
 
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, Read, Seek, SeekFrom};
@@ -42,12 +42,12 @@ pub enum FindingKind {
 /// nothing new.
 pub fn scan_log(path: &Path) -> io::Result<Vec<Finding>> {
     let mut reader = BufReader::with_capacity(256 << 10, File::open(path)?);
-    let mut scanner = Scanner::default();
+    let mut scanner = LogScanner::default();
     let mut line = Vec::new();
     while !scanner.is_full() {
         line.clear();
         // A line without end must not fill the memory: it is read in pieces.
-        if reader.by_ref().take(LONGEST).read_until(b'\n', &mut line)? == 0 {
+        if reader.by_ref().take(MAX_LINE_BYTES).read_until(b'\n', &mut line)? == 0 {
             break;
         }
         scanner.line(&String::from_utf8_lossy(&line));
@@ -57,7 +57,7 @@ pub fn scan_log(path: &Path) -> io::Result<Vec<Finding>> {
 
 /// As [`scan_log`], of text in memory.
 pub fn scan_text(text: &str) -> Vec<Finding> {
-    let mut scanner = Scanner::default();
+    let mut scanner = LogScanner::default();
     text.lines().for_each(|line| scanner.line(line));
     scanner.findings
 }
@@ -80,7 +80,7 @@ pub fn count_lines(path: &Path) -> io::Result<u64> {
 /// Whether the end of a log speaks of a full disk, in the words of the system.
 pub fn tells_of_full_disk(path: &Path) -> bool {
     let tail = File::open(path).and_then(|mut file| {
-        let start = file.metadata()?.len().saturating_sub(LONGEST);
+        let start = file.metadata()?.len().saturating_sub(MAX_LINE_BYTES);
         file.seek(SeekFrom::Start(start))?;
         let mut tail = Vec::new();
         file.read_to_end(&mut tail)?;
@@ -90,64 +90,64 @@ pub fn tells_of_full_disk(path: &Path) -> bool {
     ["no space left on device", "disk quota exceeded", "enospc"].iter().any(|words| tail.contains(words))
 }
 
-/// Findings of one log.
-const MOST: usize = 50;
-const LONGEST: u64 = 64 << 10;
+/// The maximum number of findings per log.
+const MAX_FINDINGS: usize = 50;
+const MAX_LINE_BYTES: u64 = 64 << 10;
 /// Characters of a line that are kept.
-const READABLE: usize = 300;
+const MAX_EXCERPT_CHARS: usize = 300;
 /// Lines after a finding that belong to it.
-const CONTEXT: u64 = 3;
+const CONTEXT_LINES: u64 = 3;
 
-/// Marks of broken programs, the specific before the general. `Start` is the start of the line, so
-/// that a log line that merely speaks of a panic does not count.
-const MARKS: &[(FindingKind, Place, &str)] = &[
-    (FindingKind::Panic, Place::Anywhere, "' panicked at "),
-    (FindingKind::Panic, Place::Anywhere, ") panicked at "), // thread 'name' (id), since Rust 1.91
-    (FindingKind::Panic, Place::Start, "panic: "),
-    (FindingKind::Panic, Place::Anywhere, "\"level\":\"panic\""),
-    (FindingKind::Panic, Place::Anywhere, "\"level\":\"dpanic\""),
-    (FindingKind::Panic, Place::Anywhere, " PANIC:  "), // PostgreSQL
-    (FindingKind::Panic, Place::Anywhere, "Assertion `"),
-    (FindingKind::Panic, Place::Anywhere, "REDIS BUG REPORT START"),
-    (FindingKind::OutOfMemory, Place::Anywhere, "java.lang.OutOfMemoryError"),
-    (FindingKind::OutOfMemory, Place::Start, "memory allocation of "),
-    (FindingKind::OutOfMemory, Place::Start, "fatal error: runtime: out of memory"),
-    (FindingKind::OutOfMemory, Place::Anywhere, "Out of memory"),
-    (FindingKind::Fatal, Place::Start, "fatal error: "),
-    (FindingKind::Fatal, Place::Anywhere, "\"level\":\"fatal\""),
-    (FindingKind::Fatal, Place::Anywhere, "level=fatal"),
-    (FindingKind::Fatal, Place::Anywhere, "A fatal error has been detected by the Java Runtime Environment"),
-    (FindingKind::Crash, Place::Anywhere, "Segmentation fault"),
-    (FindingKind::Crash, Place::Anywhere, "SIGSEGV"),
-    (FindingKind::Crash, Place::Anywhere, "(core dumped)"),
-    (FindingKind::Crash, Place::Anywhere, "*** stack smashing detected ***"),
-    (FindingKind::Crash, Place::Anywhere, "double free or corruption"),
-    (FindingKind::Sanitizer, Place::Anywhere, "WARNING: DATA RACE"),
-    (FindingKind::Sanitizer, Place::Anywhere, "ERROR: AddressSanitizer"),
-    (FindingKind::Sanitizer, Place::Anywhere, "WARNING: ThreadSanitizer"),
-    (FindingKind::Exception, Place::Start, "Traceback (most recent call last):"),
-    (FindingKind::Exception, Place::Start, "Exception in thread "),
+/// The texts that indicate a crash, specific ones first. `Start` matches only at the start of a
+/// line, so that a line that merely mentions a panic does not count.
+const CRASH_PATTERNS: &[(FindingKind, Anchor, &str)] = &[
+    (FindingKind::Panic, Anchor::Anywhere, "' panicked at "),
+    (FindingKind::Panic, Anchor::Anywhere, ") panicked at "), // thread 'name' (id), since Rust 1.91
+    (FindingKind::Panic, Anchor::Start, "panic: "),
+    (FindingKind::Panic, Anchor::Anywhere, "\"level\":\"panic\""),
+    (FindingKind::Panic, Anchor::Anywhere, "\"level\":\"dpanic\""),
+    (FindingKind::Panic, Anchor::Anywhere, " PANIC:  "), // PostgreSQL
+    (FindingKind::Panic, Anchor::Anywhere, "Assertion `"),
+    (FindingKind::Panic, Anchor::Anywhere, "REDIS BUG REPORT START"),
+    (FindingKind::OutOfMemory, Anchor::Anywhere, "java.lang.OutOfMemoryError"),
+    (FindingKind::OutOfMemory, Anchor::Start, "memory allocation of "),
+    (FindingKind::OutOfMemory, Anchor::Start, "fatal error: runtime: out of memory"),
+    (FindingKind::OutOfMemory, Anchor::Anywhere, "Out of memory"),
+    (FindingKind::Fatal, Anchor::Start, "fatal error: "),
+    (FindingKind::Fatal, Anchor::Anywhere, "\"level\":\"fatal\""),
+    (FindingKind::Fatal, Anchor::Anywhere, "level=fatal"),
+    (FindingKind::Fatal, Anchor::Anywhere, "A fatal error has been detected by the Java Runtime Environment"),
+    (FindingKind::Crash, Anchor::Anywhere, "Segmentation fault"),
+    (FindingKind::Crash, Anchor::Anywhere, "SIGSEGV"),
+    (FindingKind::Crash, Anchor::Anywhere, "(core dumped)"),
+    (FindingKind::Crash, Anchor::Anywhere, "*** stack smashing detected ***"),
+    (FindingKind::Crash, Anchor::Anywhere, "double free or corruption"),
+    (FindingKind::Sanitizer, Anchor::Anywhere, "WARNING: DATA RACE"),
+    (FindingKind::Sanitizer, Anchor::Anywhere, "ERROR: AddressSanitizer"),
+    (FindingKind::Sanitizer, Anchor::Anywhere, "WARNING: ThreadSanitizer"),
+    (FindingKind::Exception, Anchor::Start, "Traceback (most recent call last):"),
+    (FindingKind::Exception, Anchor::Start, "Exception in thread "),
 ];
 
 #[derive(Clone, Copy)]
-enum Place {
+enum Anchor {
     Start,
     Anywhere,
 }
 
 #[derive(Default)]
-struct Scanner {
+struct LogScanner {
     findings: Vec<Finding>,
     /// Lines seen.
     lines: u64,
 }
 
-impl Scanner {
+impl LogScanner {
     fn line(&mut self, line: &str) {
         self.lines += 1;
         let line = line.trim_end();
         // A crash is often told in several lines: they make one finding.
-        if let Some(last) = self.findings.last_mut().filter(|last| self.lines - last.line <= CONTEXT) {
+        if let Some(last) = self.findings.last_mut().filter(|last| self.lines - last.line <= CONTEXT_LINES) {
             return last.context.push(readable(line));
         }
         if let Some(kind) = classify(line).filter(|_| !self.is_full()) {
@@ -157,20 +157,21 @@ impl Scanner {
 
     fn is_full(&self) -> bool {
         // The last finding still collects its context.
-        self.findings.len() >= MOST && self.findings.last().is_some_and(|last| self.lines - last.line >= CONTEXT)
+        self.findings.len() >= MAX_FINDINGS
+            && self.findings.last().is_some_and(|last| self.lines - last.line >= CONTEXT_LINES)
     }
 }
 
 fn classify(line: &str) -> Option<FindingKind> {
-    let mark = MARKS.iter().find(|(_, place, mark)| match place {
-        Place::Start => line.starts_with(mark),
-        Place::Anywhere => line.contains(mark),
+    let mark = CRASH_PATTERNS.iter().find(|(_, place, mark)| match place {
+        Anchor::Start => line.starts_with(mark),
+        Anchor::Anywhere => line.contains(mark),
     });
     mark.map(|(kind, _, _)| *kind)
 }
 
 fn readable(line: &str) -> String {
-    match line.char_indices().nth(READABLE) {
+    match line.char_indices().nth(MAX_EXCERPT_CHARS) {
         Some((end, _)) => format!("{}...", &line[..end]),
         None => line.to_string(),
     }
@@ -253,7 +254,7 @@ mod tests {
     fn a_log_of_a_thousand_panics_is_cut_short() {
         let log = "panic: again\n1\n2\n3\n".repeat(1000);
         let findings = scan_text(&log);
-        assert_eq!(findings.len(), MOST);
+        assert_eq!(findings.len(), MAX_FINDINGS);
         assert!(findings.iter().all(|finding| finding.context.len() == 3));
     }
 
@@ -261,7 +262,7 @@ mod tests {
     fn a_line_without_end_and_bytes_that_are_no_text_are_read() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("node.log");
-        let mut log = vec![0xff; 3 * LONGEST as usize];
+        let mut log = vec![0xff; 3 * MAX_LINE_BYTES as usize];
         log.extend_from_slice(b"\npanic: at the end");
         std::fs::write(&path, log).unwrap();
         let findings = scan_log(&path).unwrap();

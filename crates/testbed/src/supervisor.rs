@@ -1,8 +1,8 @@
-//! The one thread that starts processes.
+//! The single thread that spawns all node processes.
 //!
-//! PR_SET_PDEATHSIG kills a child when the *thread* that forked it ends, so nodes are forked by a
-//! thread that lives as long as the testbed: when assize dies, however it dies, the kernel kills
-//! the nodes.
+//! `PR_SET_PDEATHSIG` kills a child when the *thread* that forked it ends. Nodes are therefore
+//! forked by a thread that lives as long as the testbed, and the kernel kills them however assize
+//! dies.
 
 use std::io;
 use std::os::fd::{AsFd, OwnedFd};
@@ -19,11 +19,11 @@ use crate::user::User;
 
 pub(crate) struct Supervisor {
     /// `None` only while dropping.
-    requests: Option<Sender<Request>>,
+    requests: Option<Sender<SpawnRequest>>,
     thread: Option<JoinHandle<()>>,
 }
 
-struct Request {
+struct SpawnRequest {
     command: Command,
     network: Option<Arc<OwnedFd>>,
     user: Option<User>,
@@ -32,7 +32,7 @@ struct Request {
 
 impl Supervisor {
     pub fn new() -> io::Result<Self> {
-        let (requests, inbox) = mpsc::channel::<Request>();
+        let (requests, inbox) = mpsc::channel::<SpawnRequest>();
         let thread = std::thread::Builder::new().name("supervisor".to_string()).spawn(move || {
             for request in inbox {
                 // A caller that has gone away leaves a child behind; the registry's tag finds it.
@@ -48,7 +48,7 @@ impl Supervisor {
         let gone = || io::Error::other("the supervisor thread is gone");
         let (reply, answer) = mpsc::channel();
         let requests = self.requests.as_ref().ok_or_else(gone)?;
-        requests.send(Request { command, network, user, reply }).map_err(|_| gone())?;
+        requests.send(SpawnRequest { command, network, user, reply }).map_err(|_| gone())?;
         answer.recv().map_err(|_| gone())?
     }
 }

@@ -1,16 +1,20 @@
+//! The [`Testbed`] trait: the operations on the local processes and links of one run, and which
+//! faults a testbed supports.
+
 use std::os::fd::OwnedFd;
 use std::sync::Arc;
 use std::time::Duration;
 
 use base::NodeId;
 
-use crate::error::{Context, Result};
+use crate::error::{IoContext, Result};
 use crate::evidence::{Evidence, Exit};
 use crate::nodes::{Footprint, Nodes};
 use fault::{FaultAction, LinkRule};
 use sut::{Layout, LinkCounters, NodeSpec, PortSpec};
 
-/// Where the nodes of one run live. Dropping it stops every node and undoes every change.
+/// The environment in which the nodes of one run execute. Dropping it stops every node and undoes
+/// every change.
 ///
 /// All calls block until the change has been made and read back; none takes longer than a few
 /// seconds.
@@ -153,7 +157,7 @@ pub struct Capability {
     /// As in plans: `kill`, `pause`, `partition`, `loss`, `delay`.
     pub fault: &'static str,
     /// Why not, if not.
-    pub lack: Option<Lack>,
+    pub lack: Option<Limitation>,
 }
 
 impl Capability {
@@ -164,13 +168,13 @@ impl Capability {
 
     /// It cannot be done.
     pub fn lacks(fault: &'static str, why: &str, way_out: &str) -> Self {
-        Capability { fault, lack: Some(Lack { why: why.to_string(), way_out: way_out.to_string() }) }
+        Capability { fault, lack: Some(Limitation { why: why.to_string(), way_out: way_out.to_string() }) }
     }
 }
 
-/// Why a fault is out of reach, and what would bring it into reach.
+/// Why a fault is unavailable, and how to make it available.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Lack {
+pub struct Limitation {
     /// The reason.
     pub why: String,
     /// A package to install, a setting to change, a privilege to get.

@@ -1,5 +1,5 @@
-//! Another user as whom nodes run: many servers refuse to run as root, who alone can break
-//! networks.
+//! Runs nodes as another user. Many servers refuse to run as root, but only root can partition
+//! network namespaces.
 
 use std::io;
 use std::os::unix::process::CommandExt;

@@ -1,6 +1,6 @@
-//! What a run leaves behind: nothing, however it ends.
+//! Tests that a run leaves nothing behind, however it ends.
 //!
-//! The tests start this very test binary again as the bench of a run, and kill it.
+//! Each test starts this test binary again in the role of assize, and kills it.
 
 mod common;
 
@@ -9,7 +9,7 @@ use std::path::Path;
 use std::process::{Child, Command, Stdio};
 
 use base::NodeId;
-use common::{Stage, eventually, run_id, tagged};
+use common::{Sandbox, eventually, run_id, tagged};
 use testbed::{Loopback, LoopbackOptions, Registry, Testbed};
 
 const REGISTRY: &str = "TESTBED_VICTIM_REGISTRY";
@@ -18,7 +18,7 @@ const SCRIPT: &str = "TESTBED_VICTIM_SCRIPT";
 
 #[test]
 fn nodes_die_with_the_bench() {
-    let stage = Stage::new();
+    let stage = Sandbox::new();
     let run = run_id("deathsig");
     let mut bench = victim(&stage, &run, "exec sleep 300");
     eventually("the node runs", || tagged(&run).len() == 1);
@@ -34,7 +34,7 @@ fn nodes_die_with_the_bench() {
 
 #[test]
 fn a_sweep_kills_daemons_of_the_dead_and_leaves_the_living_alone() {
-    let stage = Stage::new();
+    let stage = Sandbox::new();
     let (dead, living) = (run_id("dead"), run_id("living"));
     let mut lost = victim(&stage, &dead, "setsid sleep 300 & wait");
     let mut other = victim(&stage, &living, "setsid sleep 300 & wait");
@@ -55,7 +55,7 @@ fn a_sweep_kills_daemons_of_the_dead_and_leaves_the_living_alone() {
 
 #[test]
 fn a_panic_undoes_the_run() {
-    let stage = Stage::new();
+    let stage = Sandbox::new();
     let run = run_id("panic");
     let outcome = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| {
         let guard = stage.register(&run);
@@ -73,7 +73,7 @@ fn a_panic_undoes_the_run() {
 
 #[test]
 fn a_node_cannot_be_started_after_the_run_was_undone() {
-    let stage = Stage::new();
+    let stage = Sandbox::new();
     let run = run_id("late");
     let guard = stage.register(&run);
     let mut bed = Loopback::new(&guard, LoopbackOptions::default()).unwrap();
@@ -87,7 +87,7 @@ fn a_node_cannot_be_started_after_the_run_was_undone() {
 
 #[test]
 fn undoing_twice_does_nothing_twice() {
-    let stage = Stage::new();
+    let stage = Sandbox::new();
     let run = run_id("twice");
     let guard = stage.register(&run);
     guard.tag().add_temporary(&temporary(&run)).unwrap();
@@ -99,7 +99,7 @@ fn undoing_twice_does_nothing_twice() {
 
 #[test]
 fn a_state_file_that_cannot_be_read_is_reported_and_kept() {
-    let stage = Stage::new();
+    let stage = Sandbox::new();
     std::fs::write(stage.state_file("broken"), "{").unwrap();
     let swept = stage.registry.sweep().unwrap();
     assert_eq!((swept[0].run.as_str(), swept[0].left.len()), ("broken", 1));
@@ -112,7 +112,7 @@ fn victim_bench() {
     let Some(registry) = std::env::var_os(REGISTRY) else { return };
     let (run, script) = (std::env::var(RUN).unwrap(), std::env::var(SCRIPT).unwrap());
     let registry = Registry::at(Path::new(&registry)).unwrap();
-    let stage = Stage::new();
+    let stage = Sandbox::new();
     let guard = registry.register(&run, stage.dir.path()).unwrap();
     let temporary = std::env::temp_dir().join(format!("testbed-{run}"));
     guard.tag().add_temporary(&temporary).unwrap();
@@ -130,7 +130,7 @@ fn victim_bench() {
     std::thread::sleep(std::time::Duration::from_secs(60));
 }
 
-fn victim(stage: &Stage, run: &str, script: &str) -> Child {
+fn victim(stage: &Sandbox, run: &str, script: &str) -> Child {
     let mut command = Command::new(std::env::current_exe().unwrap());
     command.args(["--exact", "victim_bench", "--nocapture", "--test-threads=1"]);
     command.env(REGISTRY, stage.dir.path().join("registry")).env(RUN, run).env(SCRIPT, script);

@@ -1,4 +1,4 @@
-//! Links on loopback: real sockets through relays.
+//! Tests network faults on the loopback testbed, with real sockets through the relay.
 
 mod common;
 
@@ -7,9 +7,9 @@ use std::net::{TcpListener, TcpStream};
 use std::time::{Duration, Instant};
 
 use base::NodeId;
-use common::{Stage, run_id};
+use common::{Sandbox, run_id};
 use fault::FaultAction;
-use proto::wire::{self, Hello, Kind};
+use proto::wire::{self, FrameKind, Hello};
 use testbed::{Evidence, Framing, Guard, Layout, LinkChange, LinkRule, Loopback, LoopbackOptions, PortSpec, Testbed};
 
 const N1: NodeId = NodeId(0);
@@ -22,12 +22,12 @@ struct Pair {
     layout: Layout,
     listener: TcpListener,
     _guard: Guard,
-    _stage: Stage,
+    _stage: Sandbox,
 }
 
 impl Pair {
     fn new(name: &str) -> Self {
-        let stage = Stage::new();
+        let stage = Sandbox::new();
         let guard = stage.register(&run_id(name));
         let options = LoopbackOptions { relay: Some(Framing::Frames), ..LoopbackOptions::default() };
         let mut bed = Loopback::new(&guard, options).unwrap();
@@ -39,14 +39,14 @@ impl Pair {
     fn dial(&self) -> TcpStream {
         let socket = TcpStream::connect(self.layout.dial(N1, N2, "peer").unwrap()).unwrap();
         socket.set_read_timeout(Some(Duration::from_secs(5))).unwrap();
-        send(&socket, Kind::Hello, &Hello::Node(N1).encode());
+        send(&socket, FrameKind::Hello, &Hello::Node(N1).encode());
         socket
     }
 
     fn accept(&self) -> TcpStream {
         let (socket, _) = self.listener.accept().unwrap();
         socket.set_read_timeout(Some(Duration::from_secs(5))).unwrap();
-        assert_eq!(receive(&socket).0, Kind::Hello as u8);
+        assert_eq!(receive(&socket).0, FrameKind::Hello as u8);
         socket
     }
 
@@ -55,14 +55,14 @@ impl Pair {
     }
 }
 
-fn send(mut socket: &TcpStream, kind: Kind, payload: &[u8]) {
+fn send(mut socket: &TcpStream, kind: FrameKind, payload: &[u8]) {
     let mut frame = Vec::new();
     wire::put_frame(&mut frame, kind, payload);
     socket.write_all(&frame).unwrap();
 }
 
 fn say(socket: &TcpStream, text: &str) {
-    send(socket, Kind::Message, text.as_bytes());
+    send(socket, FrameKind::Message, text.as_bytes());
 }
 
 fn receive(mut socket: &TcpStream) -> (u8, String) {

@@ -1,8 +1,8 @@
-//! Nodes in network namespaces. Needs root, `ip` and `nft`: without them each test says so and
-//! passes.
+//! Tests nodes in network namespaces. The tests need root, `ip` and `nft`; without them each test
+//! prints a note and passes.
 //!
-//! Nodes are this very test binary: each sends a datagram to every other node every few
-//! milliseconds and tells whoever connects how many it has received from whom.
+//! The nodes are this test binary. Each sends a datagram to every other node every few
+//! milliseconds, and reports to any client how many it has received from each.
 
 mod common;
 
@@ -15,7 +15,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use base::NodeId;
-use common::{Stage, eventually, run_id, tagged};
+use common::{Sandbox, eventually, run_id, tagged};
 use testbed::{Evidence, Guard, Layout, LinkChange, LinkRule, Namespaces, NodeSpec, PortSpec, Registry, Testbed};
 
 const REGISTRY: &str = "TESTBED_VICTIM_REGISTRY";
@@ -37,12 +37,12 @@ struct Cluster {
     bed: Namespaces,
     layout: Layout,
     guard: Guard,
-    stage: Stage,
+    stage: Sandbox,
 }
 
 impl Cluster {
     fn new(name: &str, nodes: usize) -> Self {
-        let stage = Stage::new();
+        let stage = Sandbox::new();
         let guard = stage.register(&run_id(name));
         let mut bed = Namespaces::new(&guard).unwrap();
         let layout = bed.layout(nodes, &[PortSpec::peer("peer").usually(2380)]).unwrap();
@@ -87,7 +87,7 @@ impl Cluster {
     }
 }
 
-fn gossip(stage: &Stage, layout: &Layout, node: NodeId) -> NodeSpec {
+fn gossip(stage: &Sandbox, layout: &Layout, node: NodeId) -> NodeSpec {
     let own = layout.address(node, "peer").unwrap().to_string();
     let peers: Vec<String> = layout.peers(node, "peer").iter().map(|(_, address)| address.to_string()).collect();
     NodeSpec {
@@ -164,7 +164,7 @@ fn loss_is_about_as_frequent_as_asked_and_delay_is_refused() {
 #[test]
 fn a_daemon_that_hides_is_found_by_its_namespace() {
     needs_namespaces!("a_daemon_that_hides_is_found_by_its_namespace");
-    let stage = Stage::new();
+    let stage = Sandbox::new();
     let guard = stage.register(&run_id("hide"));
     let mut bed = Namespaces::new(&guard).unwrap();
     bed.layout(1, &[]).unwrap();
@@ -215,7 +215,7 @@ fn a_sweep_removes_the_namespaces_of_the_dead_and_leaves_the_living_alone() {
 #[test]
 fn a_bench_that_is_killed_at_any_moment_leaves_nothing_after_the_sweep() {
     needs_namespaces!("a_bench_that_is_killed_at_any_moment_leaves_nothing_after_the_sweep");
-    let stage = Stage::new();
+    let stage = Sandbox::new();
     for (number, moment) in [2, 5, 10, 15, 20, 30, 45, 70, 100].into_iter().enumerate() {
         let run = run_id(&format!("moment{number}"));
         let mut bench = bench(&stage, &run).spawn().unwrap();
@@ -241,7 +241,7 @@ fn victim_bench() {
     let guard = Registry::at(Path::new(&registry)).unwrap().register(&run, Path::new("/")).unwrap();
     let mut bed = Namespaces::new(&guard).unwrap();
     bed.layout(1, &[]).unwrap();
-    let stage = Stage::new();
+    let stage = Sandbox::new();
     let node =
         NodeSpec { dir: "/".into(), log: "/dev/null".into(), ..stage.shell("setsid env -i sleep 300 & sleep 300") };
     drop(stage);
@@ -250,14 +250,14 @@ fn victim_bench() {
     std::thread::sleep(Duration::from_secs(60));
 }
 
-fn bench(stage: &Stage, run: &str) -> Command {
+fn bench(stage: &Sandbox, run: &str) -> Command {
     let mut command = Command::new(std::env::current_exe().unwrap());
     command.args(["--exact", "victim_bench", "--nocapture", "--test-threads=1"]);
     command.env(REGISTRY, stage.dir.path().join("registry")).env(RUN, run).stdout(Stdio::piped());
     command
 }
 
-fn victim(stage: &Stage, run: &str) -> Child {
+fn victim(stage: &Sandbox, run: &str) -> Child {
     let mut child = bench(stage, run).spawn().unwrap();
     let mut lines = BufReader::new(child.stdout.take().unwrap()).lines().map_while(Result::ok);
     assert!(lines.any(|line| line.contains("victim ready")), "the bench came up");

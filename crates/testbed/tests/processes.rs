@@ -1,4 +1,4 @@
-//! Nodes as processes: faults, and the proof of each.
+//! Tests process faults (kill, pause, stop) and the evidence that each returns.
 
 mod common;
 
@@ -7,7 +7,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::time::Duration;
 
 use base::NodeId;
-use common::{Stage, eventually, is_alive, run_id, tagged};
+use common::{Sandbox, eventually, is_alive, run_id, tagged};
 use testbed::{Error, Evidence, Exit, Loopback, LoopbackOptions, PortSpec, Testbed, User};
 
 const N1: NodeId = NodeId(0);
@@ -20,7 +20,7 @@ fn loopback(guard: &testbed::Guard) -> Loopback {
 
 #[test]
 fn a_killed_node_is_gone_with_all_it_started() {
-    let stage = Stage::new();
+    let stage = Sandbox::new();
     let run = run_id("kill");
     let guard = stage.register(&run);
     let mut bed = loopback(&guard);
@@ -37,7 +37,7 @@ fn a_killed_node_is_gone_with_all_it_started() {
 
 #[test]
 fn processor_time_goes_on_over_a_kill_and_a_restart() {
-    let stage = Stage::new();
+    let stage = Sandbox::new();
     let guard = stage.register(&run_id("cpu"));
     let mut bed = loopback(&guard);
     assert_eq!(bed.cpu(N1), Duration::ZERO, "it was never started");
@@ -53,7 +53,7 @@ fn processor_time_goes_on_over_a_kill_and_a_restart() {
 
 #[test]
 fn a_paused_node_is_stopped_and_goes_on() {
-    let stage = Stage::new();
+    let stage = Sandbox::new();
     let guard = stage.register(&run_id("pause"));
     let mut bed = loopback(&guard);
     bed.start(N1, &stage.shell("sleep 300 & setsid sleep 300 & wait")).unwrap();
@@ -70,7 +70,7 @@ fn a_paused_node_is_stopped_and_goes_on() {
 
 #[test]
 fn a_restarted_node_appends_to_its_log_and_keeps_its_port() {
-    let stage = Stage::new();
+    let stage = Sandbox::new();
     let guard = stage.register(&run_id("restart"));
     let mut bed = Loopback::new(&guard, LoopbackOptions::default()).unwrap();
     let layout = bed.layout(3, &[PortSpec::client("client"), PortSpec::client("admin")]).unwrap();
@@ -93,7 +93,7 @@ fn a_restarted_node_appends_to_its_log_and_keeps_its_port() {
 
 #[test]
 fn stopping_is_gentle_first_and_forced_after_the_grace_time() {
-    let stage = Stage::new();
+    let stage = Sandbox::new();
     let guard = stage.register(&run_id("stop"));
     let mut bed = Loopback::new(&guard, LoopbackOptions::default()).unwrap();
     bed.layout(2, &[]).unwrap();
@@ -111,7 +111,7 @@ fn stopping_is_gentle_first_and_forced_after_the_grace_time() {
 
 #[test]
 fn a_node_outlives_the_thread_that_asked_for_it() {
-    let stage = Stage::new();
+    let stage = Sandbox::new();
     let guard = stage.register(&run_id("thread"));
     let mut bed = loopback(&guard);
     let node = stage.shell("exec sleep 300");
@@ -127,7 +127,7 @@ fn a_node_outlives_the_thread_that_asked_for_it() {
 
 #[test]
 fn a_missing_program_or_directory_is_said() {
-    let stage = Stage::new();
+    let stage = Sandbox::new();
     let guard = stage.register(&run_id("missing"));
     let mut bed = loopback(&guard);
     let mut node = stage.shell("true");
@@ -146,7 +146,7 @@ fn a_missing_program_or_directory_is_said() {
 /// PostgreSQL's children have sessions of their own, and write over their environment.
 #[test]
 fn a_child_that_hides_from_its_session_and_environment_is_killed_too() {
-    let stage = Stage::new();
+    let stage = Sandbox::new();
     let guard = stage.register(&run_id("hidden"));
     let mut bed = loopback(&guard);
     let node = stage.shell("setsid env -i sh -c 'echo hidden $$; exec sleep 300' & wait");
@@ -167,7 +167,7 @@ fn root_can_run_nodes_as_another_user() {
     }
     assert_eq!(User::find("no-such-user"), None);
     let nobody = User::find("nobody").expect("every machine has this user");
-    let stage = Stage::new();
+    let stage = Sandbox::new();
     let folder = stage.dir.path();
     let open_to = |mode| std::fs::set_permissions(folder, Permissions::from_mode(mode)).unwrap();
     open_to(0o700);

@@ -1,5 +1,5 @@
-//! A relay with nothing to forward uses no CPU, in whatever state its connections are. Alone in its
-//! file: it looks at threads.
+//! Tests that an idle relay uses no CPU, whatever state its connections are in. The test has its
+//! own binary because it inspects the process's threads.
 
 use std::net::{TcpListener, TcpStream};
 use std::time::Duration;

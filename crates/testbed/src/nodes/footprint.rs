@@ -1,4 +1,4 @@
-//! What the processes of each node take of their machine, in one look at /proc.
+//! Measures the resource usage of each node's processes in one scan of /proc.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -11,7 +11,7 @@ use super::Nodes;
 use crate::process::{self, Process};
 use crate::registry::{NODE_VARIABLE, RUN_VARIABLE};
 
-/// What all processes of a node take together.
+/// The total resource usage of a node's processes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Footprint {
     /// Which node.
@@ -38,7 +38,7 @@ impl Nodes {
         let footprints = found.into_iter().map(|(node, processes)| {
             let slot = self.slots.get_mut(&node).expect("only nodes with a slot are found");
             processes.iter().for_each(|process| slot.account(process));
-            let statuses: Vec<Status> = processes.iter().filter_map(Status::read).collect();
+            let statuses: Vec<ProcStatus> = processes.iter().filter_map(ProcStatus::read).collect();
             Footprint {
                 node,
                 starts: slot.starts,
@@ -106,8 +106,8 @@ impl Nodes {
     }
 }
 
-/// What /proc/PID/status says.
-struct Status {
+/// The fields of /proc/PID/status that are used.
+struct ProcStatus {
     threads: u64,
     /// Bytes of memory that belong to no file.
     own: u64,
@@ -115,24 +115,24 @@ struct Status {
     shared: u64,
 }
 
-/// Less than this is shared by any process: counters of a Java machine, for example.
-const LITTLE: u64 = 1 << 20;
+/// Any process may share less memory than this, for example a JVM's performance counters.
+const MIN_SHARED_BYTES: u64 = 1 << 20;
 
-impl Status {
-    fn read(process: &Process) -> Option<Status> {
+impl ProcStatus {
+    fn read(process: &Process) -> Option<ProcStatus> {
         let text = fs::read_to_string(format!("/proc/{}/status", process.pid)).ok()?;
         let bytes = |name| Some(field(&text, name)? * 1024);
         let own = bytes("RssAnon:")? + bytes("VmSwap:").unwrap_or(0);
-        Some(Status { threads: field(&text, "Threads:")?, own, shared: bytes("RssShmem:")? })
+        Some(ProcStatus { threads: field(&text, "Threads:")?, own, shared: bytes("RssShmem:")? })
     }
 }
 
 /// One process owns its pages. Of several that came from each other by fork, or share memory, only
 /// the page tables say what is counted twice: dearer to read, and exact.
-fn memory(processes: &[Process], statuses: &[Status]) -> Option<u64> {
+fn memory(processes: &[Process], statuses: &[ProcStatus]) -> Option<u64> {
     match statuses {
         [] => None,
-        [one] if one.shared < LITTLE => Some(one.own + one.shared),
+        [one] if one.shared < MIN_SHARED_BYTES => Some(one.own + one.shared),
         _ => {
             let exact: Option<u64> = processes.iter().map(proportional).sum();
             exact.or_else(|| Some(statuses.iter().map(|status| status.own).sum()))
@@ -168,9 +168,9 @@ mod tests {
     #[test]
     fn this_process_has_memory_threads_and_files() {
         let own = Process::own().expect("our own entry in /proc");
-        let status = Status::read(&own).expect("a status");
+        let status = ProcStatus::read(&own).expect("a status");
         let block = vec![1u8; 32 << 20];
-        let grown = Status::read(&own).expect("a status");
+        let grown = ProcStatus::read(&own).expect("a status");
         assert!(block.iter().all(|byte| *byte == 1) && grown.own >= status.own + (30 << 20));
         let exact = proportional(&own).expect("a kernel since 5.4");
         assert!(exact.abs_diff(grown.own + grown.shared) < 8 << 20, "{exact} and {}", grown.own);

@@ -1,4 +1,5 @@
-//! The relay's thread: sockets, readiness, time.
+//! The relay's thread: an epoll loop that accepts and forwards connections and releases delayed
+//! data on time.
 
 use std::collections::BTreeMap;
 use std::io::{self, ErrorKind, Read, Write};
@@ -15,8 +16,8 @@ use rustix::io::Errno;
 use rustix::net::{AddressFamily, SocketFlags, SocketType, sockopt};
 use rustix::time::{Itimerspec, TimerfdClockId, TimerfdFlags, TimerfdTimerFlags, Timespec};
 
-use super::flow::{Flow, Judge};
-use super::{Command, Framing, Tally, add};
+use super::flow::{Flow, LinkPolicy};
+use super::{AtomicLinkCounters, Framing, RelayCommand, add};
 use fault::LinkRule;
 
 const WAKE: u64 = u64::MAX;
@@ -33,7 +34,7 @@ pub(super) struct EventLoop {
     epoll: OwnedFd,
     timer: OwnedFd,
     wake: Arc<OwnedFd>,
-    inbox: Receiver<Command>,
+    inbox: Receiver<RelayCommand>,
     began: Instant,
     /// When the timer will ring, in nanoseconds since `began`.
     alarm: Option<u64>,
@@ -41,15 +42,15 @@ pub(super) struct EventLoop {
     /// Ids only grow, so an event of a connection that is gone finds nothing.
     connections: BTreeMap<u64, Connection>,
     next_id: u64,
-    links: Links,
+    links: LinkStates,
 }
 
-/// What decides over traffic.
-struct Links {
+/// The rule, the random stream and the counters of each link.
+struct LinkStates {
     framing: Framing,
     rules: Vec<LinkRule>,
     rngs: Vec<Rng>,
-    tallies: Arc<[Tally]>,
+    tallies: Arc<[AtomicLinkCounters]>,
 }
 
 struct Connection {
@@ -58,7 +59,7 @@ struct Connection {
     /// What `UP` sent and what `DOWN` sent.
     flows: [Flow; 2],
     sides: [Side; 2],
-    state: State,
+    state: ConnectionState,
 }
 
 struct Side {
@@ -67,13 +68,13 @@ struct Side {
     /// What epoll was told to watch.
     interest: EventFlags,
     /// Will send nothing more.
-    ended: Option<Ending>,
+    ended: Option<CloseReason>,
     /// Was told that the other side will send nothing more.
     told: bool,
 }
 
 #[derive(Clone, Copy, PartialEq)]
-enum Ending {
+enum CloseReason {
     /// In order.
     Closed,
     /// Reset, or failed: nothing can be written to it either.
@@ -81,7 +82,7 @@ enum Ending {
 }
 
 #[derive(Clone, Copy, PartialEq)]
-enum State {
+enum ConnectionState {
     /// A direction is cut: a connection cannot be set up.
     Deferred,
     Dialling,
@@ -94,9 +95,9 @@ impl EventLoop {
     pub fn new(
         framing: Framing,
         seed: Seed,
-        tallies: Arc<[Tally]>,
+        tallies: Arc<[AtomicLinkCounters]>,
         wake: Arc<OwnedFd>,
-        inbox: Receiver<Command>,
+        inbox: Receiver<RelayCommand>,
     ) -> io::Result<Self> {
         let epoll = epoll::create(CreateFlags::CLOEXEC)?;
         let timer =
@@ -106,7 +107,7 @@ impl EventLoop {
         let count = tallies.len();
         let seed = seed.derive("relay");
         let rngs = (0..count).map(|link| seed.nth(link as u64).rng()).collect();
-        let links = Links { framing, rules: vec![LinkRule::default(); count], rngs, tallies };
+        let links = LinkStates { framing, rules: vec![LinkRule::default(); count], rngs, tallies };
         let (routes, connections) = (Vec::new(), BTreeMap::new());
         Ok(EventLoop {
             epoll,
@@ -165,8 +166,8 @@ impl EventLoop {
         let _ = rustix::io::read(&*self.wake, &mut count);
         while let Ok(command) = self.inbox.try_recv() {
             match command {
-                Command::Stop => return std::ops::ControlFlow::Break(()),
-                Command::Rules { rules, reset, done } => {
+                RelayCommand::Stop => return std::ops::ControlFlow::Break(()),
+                RelayCommand::Rules { rules, reset, done } => {
                     self.set_rules(&rules, reset, now);
                     // Nobody waiting is no reason to stop.
                     let _ = done.send(());
@@ -215,7 +216,7 @@ impl EventLoop {
     fn serve(&mut self, id: u64, side: usize, flags: EventFlags, now: u64) {
         let Some(connection) = self.connections.get_mut(&id) else { return };
         connection.serve(side, flags, &self.epoll, &mut self.links, now);
-        if connection.state == State::Over {
+        if connection.state == ConnectionState::Over {
             self.connections.remove(&id);
         }
     }
@@ -227,7 +228,7 @@ impl EventLoop {
         for connection in self.connections.values_mut() {
             if connection.next_release().is_some_and(|due| due <= now) {
                 connection.advance(&self.epoll, &mut self.links, now);
-                over |= connection.state == State::Over;
+                over |= connection.state == ConnectionState::Over;
             }
             next = [next, connection.next_release()].into_iter().flatten().min();
         }
@@ -258,7 +259,7 @@ impl EventLoop {
     }
 
     fn bury(&mut self) {
-        self.connections.retain(|_, connection| connection.state != State::Over);
+        self.connections.retain(|_, connection| connection.state != ConnectionState::Over);
     }
 }
 
@@ -266,11 +267,11 @@ impl Connection {
     fn new(id: u64, target: SocketAddr, links: [usize; 2], socket: TcpStream) -> Self {
         let side = |socket| Side { socket, interest: EventFlags::empty(), ended: None, told: false };
         let flows = links.map(Flow::new);
-        Connection { id, target, flows, sides: [side(Some(socket)), side(None)], state: State::Deferred }
+        Connection { id, target, flows, sides: [side(Some(socket)), side(None)], state: ConnectionState::Deferred }
     }
 
-    fn serve(&mut self, side: usize, flags: EventFlags, epoll: &OwnedFd, links: &mut Links, now: u64) {
-        if side == DOWN && self.state == State::Dialling {
+    fn serve(&mut self, side: usize, flags: EventFlags, epoll: &OwnedFd, links: &mut LinkStates, now: u64) {
+        if side == DOWN && self.state == ConnectionState::Dialling {
             self.finish_dialling();
         } else if self.sides[side].ended.is_none()
             && flags.intersects(EventFlags::IN | EventFlags::HUP | EventFlags::ERR)
@@ -283,8 +284,8 @@ impl Connection {
     }
 
     /// Does whatever can be done without waiting.
-    fn advance(&mut self, epoll: &OwnedFd, links: &mut Links, now: u64) {
-        if self.state == State::Deferred {
+    fn advance(&mut self, epoll: &OwnedFd, links: &mut LinkStates, now: u64) {
+        if self.state == ConnectionState::Deferred {
             self.dial(links);
         }
         for source in [UP, DOWN] {
@@ -293,21 +294,21 @@ impl Connection {
             self.write(source);
             self.pass_on_ending(source, links);
         }
-        if self.state != State::Over {
+        if self.state != ConnectionState::Over {
             self.watch(UP, epoll);
             self.watch(DOWN, epoll);
         }
     }
 
     /// Dials the target if both directions are open: setting up a connection needs both.
-    fn dial(&mut self, links: &Links) {
+    fn dial(&mut self, links: &LinkStates) {
         if self.sides[UP].ended.is_some() {
-            self.state = State::Over;
+            self.state = ConnectionState::Over;
         } else if self.flows.iter().all(|flow| !links.rules[flow.link].cut) {
             match dial(self.target) {
                 Ok(socket) => {
                     self.sides[DOWN].socket = Some(socket);
-                    self.state = State::Dialling;
+                    self.state = ConnectionState::Dialling;
                 }
                 Err(_) => self.reset(),
             }
@@ -317,27 +318,27 @@ impl Connection {
     fn finish_dialling(&mut self) {
         let outcome = self.sides[DOWN].socket.as_ref().map(sockopt::socket_error);
         match outcome {
-            Some(Ok(Ok(()))) => self.state = State::Open,
+            Some(Ok(Ok(()))) => self.state = ConnectionState::Open,
             // Nobody listens: to the dialler, a connection that breaks at once.
             _ => self.reset(),
         }
     }
 
-    fn read(&mut self, source: usize, links: &mut Links, now: u64) {
+    fn read(&mut self, source: usize, links: &mut LinkStates, now: u64) {
         let [up, down] = &mut self.sides;
         let (from, to) = if source == UP { (up, down) } else { (down, up) };
         let flow = &mut self.flows[source];
         let Some(mut socket) = from.socket.as_ref() else { return };
         let read = match socket.read(flow.space()) {
-            Ok(0) => return from.ended = Some(Ending::Closed),
+            Ok(0) => return from.ended = Some(CloseReason::Closed),
             Ok(read) => read,
             Err(error) if matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::Interrupted) => return,
-            Err(_) => return from.ended = Some(Ending::Broken),
+            Err(_) => return from.ended = Some(CloseReason::Broken),
         };
-        let writable = source == DOWN || self.state == State::Open;
+        let writable = source == DOWN || self.state == ConnectionState::Open;
         let link = flow.link;
         let (rule, rng, tally) = (&links.rules[link], &mut links.rngs[link], &links.tallies[link]);
-        let mut judge = Judge { framing: links.framing, rule, rng, tally, now };
+        let mut judge = LinkPolicy { framing: links.framing, rule, rng, tally, now };
         let sorted = flow.sort(read, &mut judge, |bytes| if writable { to.write(bytes) } else { 0 });
         if sorted.is_err() {
             self.reset();
@@ -348,10 +349,10 @@ impl Connection {
     fn write(&mut self, source: usize) {
         let sink = &mut self.sides[1 - source];
         let flow = &mut self.flows[source];
-        if sink.ended == Some(Ending::Broken) {
+        if sink.ended == Some(CloseReason::Broken) {
             return flow.discard();
         }
-        if source == UP && self.state != State::Open {
+        if source == UP && self.state != ConnectionState::Open {
             return;
         }
         while !flow.ready().is_empty() {
@@ -365,13 +366,16 @@ impl Connection {
 
     /// Tells the other side that `source` has ended, once everything it sent is written. Through a
     /// cut no such news passes.
-    fn pass_on_ending(&mut self, source: usize, links: &Links) {
+    fn pass_on_ending(&mut self, source: usize, links: &LinkStates) {
         let flow = &self.flows[source];
         let Some(ending) = self.sides[source].ended else { return };
-        if !flow.is_empty() || links.rules[flow.link].cut || matches!(self.state, State::Over | State::Dialling) {
+        if !flow.is_empty()
+            || links.rules[flow.link].cut
+            || matches!(self.state, ConnectionState::Over | ConnectionState::Dialling)
+        {
             return;
         }
-        if ending == Ending::Broken {
+        if ending == CloseReason::Broken {
             return self.reset();
         }
         let sink = &mut self.sides[1 - source];
@@ -382,7 +386,7 @@ impl Connection {
             }
         }
         if self.sides.iter().all(|side| side.told) {
-            self.state = State::Over;
+            self.state = ConnectionState::Over;
         }
     }
 
@@ -394,12 +398,12 @@ impl Connection {
                 let _ = sockopt::set_socket_linger(&socket, Some(Duration::ZERO));
             }
         }
-        self.state = State::Over;
+        self.state = ConnectionState::Over;
     }
 
     /// Tells epoll what this side waits for now, if that has changed.
     fn watch(&mut self, side: usize, epoll: &OwnedFd) {
-        let dialling = side == DOWN && self.state == State::Dialling;
+        let dialling = side == DOWN && self.state == ConnectionState::Dialling;
         let mut wanted = EventFlags::empty();
         if dialling || !self.flows[1 - side].ready().is_empty() {
             wanted |= EventFlags::OUT;
@@ -424,7 +428,7 @@ impl Side {
             Ok(written) => written,
             Err(error) if matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::Interrupted) => 0,
             Err(_) => {
-                self.ended = Some(Ending::Broken);
+                self.ended = Some(CloseReason::Broken);
                 0
             }
         }
@@ -434,7 +438,7 @@ impl Side {
         let Some(socket) = self.socket.as_ref() else { return };
         // Nothing is empty but the state before the first call: HUP and ERR are always reported.
         let wanted = if wanted.is_empty() { EventFlags::HUP } else { wanted };
-        if wanted == self.interest || self.ended == Some(Ending::Broken) {
+        if wanted == self.interest || self.ended == Some(CloseReason::Broken) {
             return;
         }
         let told = if self.interest.is_empty() {
@@ -450,7 +454,7 @@ impl Side {
     /// The peer will neither send nor receive. Epoll would report it again and again.
     fn forget(&mut self, flags: EventFlags, epoll: &OwnedFd) {
         if flags.contains(EventFlags::ERR) {
-            self.ended = Some(Ending::Broken);
+            self.ended = Some(CloseReason::Broken);
         }
         if let Some(socket) = &self.socket {
             let _ = epoll::delete(epoll, socket);

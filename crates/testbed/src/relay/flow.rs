@@ -1,25 +1,25 @@
-//! One direction of one connection: cuts what was read into frames, decides over each, and keeps
-//! what cannot be written yet. Knows neither sockets nor clocks.
+//! One direction of one relayed connection. It splits the input into frames, drops or delays each,
+//! and buffers what cannot be written yet. It uses neither sockets nor clocks.
 
 use std::collections::VecDeque;
 
 use base::Rng;
-use proto::wire::{self, Kind};
+use proto::wire::{self, FrameKind};
 
-use super::{Framing, Tally, add};
-use fault::{Fate, LinkRule};
+use super::{AtomicLinkCounters, Framing, add};
+use fault::{Delivery, LinkRule};
 
 /// Room for what is read at once; grows for a longer frame.
 const CHUNK: usize = 64 << 10;
-/// A buffer that a long frame made larger than this is given back.
-const KEEP: usize = 1 << 20;
+/// A buffer that a long frame has grown beyond this size is freed.
+const MAX_IDLE_BUFFER_BYTES: usize = 1 << 20;
 /// Bytes that wait for the receiver before the sender is made to wait: no more than sockets of a
 /// real link would buffer.
 const MAX_READY: usize = 256 << 10;
 /// Bytes that wait in all: a rate of 80 MB/s at a delay of 100 ms.
 const MAX_QUEUED: usize = 8 << 20;
 
-/// See the module.
+/// The buffers of one direction of a connection.
 pub(super) struct Flow {
     /// Index of the link whose rule it obeys.
     pub link: usize,
@@ -32,12 +32,12 @@ pub(super) struct Flow {
     ready: usize,
     /// The frames behind those. Invariant: their lengths and `ready` add up to the length of
     /// `queue`.
-    parcels: VecDeque<Parcel>,
+    parcels: VecDeque<QueuedFrame>,
     /// No parcel may overtake the one before it: a link is first in, first out.
     not_before: u64,
 }
 
-struct Parcel {
+struct QueuedFrame {
     release: Release,
     size: usize,
 }
@@ -50,18 +50,18 @@ enum Release {
     WhenOpen,
 }
 
-/// What decides over frames.
-pub(super) struct Judge<'a> {
+/// Decides whether each frame is dropped or delayed.
+pub(super) struct LinkPolicy<'a> {
     pub framing: Framing,
     pub rule: &'a LinkRule,
     pub rng: &'a mut Rng,
-    pub tally: &'a Tally,
+    pub tally: &'a AtomicLinkCounters,
     pub now: u64,
 }
 
 /// The sender does not speak the protocol.
 #[derive(Debug)]
-pub(super) struct Gibberish;
+pub(super) struct ProtocolError;
 
 impl Flow {
     pub fn new(link: usize) -> Self {
@@ -89,9 +89,9 @@ impl Flow {
     pub fn sort(
         &mut self,
         read: usize,
-        judge: &mut Judge<'_>,
+        judge: &mut LinkPolicy<'_>,
         mut write: impl FnMut(&[u8]) -> usize,
-    ) -> Result<(), Gibberish> {
+    ) -> Result<(), ProtocolError> {
         self.filled += read;
         let input = std::mem::take(&mut self.input);
         let (mut begin, mut at) = (0, 0);
@@ -118,7 +118,7 @@ impl Flow {
     }
 
     /// Moves what has become due to the front of the queue.
-    pub fn release(&mut self, now: u64, cut: bool, tally: &Tally) {
+    pub fn release(&mut self, now: u64, cut: bool, tally: &AtomicLinkCounters) {
         while let Some(parcel) = self.parcels.front() {
             let due = match parcel.release {
                 Release::At(time) => time <= now,
@@ -171,15 +171,15 @@ impl Flow {
         self.ready >= MAX_READY || self.queue.len() >= MAX_QUEUED
     }
 
-    fn next_size(&self, input: &[u8], framing: Framing) -> Result<Option<usize>, Gibberish> {
+    fn next_size(&self, input: &[u8], framing: Framing) -> Result<Option<usize>, ProtocolError> {
         match framing {
-            Framing::Frames => wire::frame_size(input).map_err(|_| Gibberish),
+            Framing::Frames => wire::frame_size(input).map_err(|_| ProtocolError),
             Framing::Bytes => Ok((!input.is_empty()).then_some(input.len())),
         }
     }
 
     /// Whether the frame may go at once: the usual case, decided without a random number.
-    fn passes(&self, judge: &Judge<'_>) -> bool {
+    fn passes(&self, judge: &LinkPolicy<'_>) -> bool {
         let passes = self.parcels.is_empty() && judge.rule.is_clear();
         if passes {
             add(&judge.tally.forwarded, 1);
@@ -188,11 +188,11 @@ impl Flow {
     }
 
     /// Queues, delays, holds or drops one frame.
-    fn divert(&mut self, frame: &[u8], judge: &mut Judge<'_>) {
-        let droppable = judge.framing == Framing::Frames && frame.get(4) != Some(&(Kind::Hello as u8));
+    fn divert(&mut self, frame: &[u8], judge: &mut LinkPolicy<'_>) {
+        let droppable = judge.framing == Framing::Frames && frame.get(4) != Some(&(FrameKind::Hello as u8));
         let rule = if droppable { *judge.rule } else { LinkRule { cut: false, loss: 0.0, ..*judge.rule } };
         match rule.fate(judge.rng) {
-            Fate::Drop => {
+            Delivery::Drop => {
                 add(&judge.tally.dropped, 1);
                 add(&judge.tally.dropped_bytes, frame.len() as u64);
             }
@@ -200,7 +200,7 @@ impl Flow {
                 add(&judge.tally.held, 1);
                 self.enqueue(frame, Release::WhenOpen);
             }
-            Fate::Deliver { after } => {
+            Delivery::Deliver { after } => {
                 add(&judge.tally.delayed, u64::from(!after.is_zero()));
                 self.not_before = self.not_before.max(judge.now + after.as_nanos() as u64);
                 self.enqueue(frame, Release::At(self.not_before));
@@ -210,7 +210,7 @@ impl Flow {
 
     fn enqueue(&mut self, frame: &[u8], release: Release) {
         self.queue.extend(frame);
-        self.parcels.push_back(Parcel { release, size: frame.len() });
+        self.parcels.push_back(QueuedFrame { release, size: frame.len() });
     }
 
     /// Writes what it can and queues the rest. `bytes` passed, so no parcel waits before them.
@@ -233,7 +233,7 @@ impl Flow {
             self.input[..self.filled].first_chunk::<4>().map_or(0, |prefix| 4 + u32::from_le_bytes(*prefix) as usize);
         if wanted > self.input.len() && wanted <= 4 + wire::MAX_FRAME {
             self.input.resize(wanted, 0);
-        } else if self.filled == 0 && self.input.len() > KEEP {
+        } else if self.filled == 0 && self.input.len() > MAX_IDLE_BUFFER_BYTES {
             self.input = Vec::new();
         }
     }
@@ -248,29 +248,29 @@ mod tests {
     use super::*;
 
     /// A flow whose receiver takes at most `room` bytes, and the frames that came out.
-    struct Bench {
+    struct FlowFixture {
         flow: Flow,
-        tally: Tally,
+        tally: AtomicLinkCounters,
         rng: Rng,
         out: Vec<u8>,
         room: usize,
         framing: Framing,
     }
 
-    impl Bench {
+    impl FlowFixture {
         fn new() -> Self {
-            let (tally, rng) = (Tally::default(), Seed(1).rng());
-            Bench { flow: Flow::new(0), tally, rng, out: Vec::new(), room: usize::MAX, framing: Framing::Frames }
+            let (tally, rng) = (AtomicLinkCounters::default(), Seed(1).rng());
+            FlowFixture { flow: Flow::new(0), tally, rng, out: Vec::new(), room: usize::MAX, framing: Framing::Frames }
         }
 
-        fn feed(&mut self, now: u64, rule: LinkRule, bytes: &[u8]) -> Result<(), Gibberish> {
+        fn feed(&mut self, now: u64, rule: LinkRule, bytes: &[u8]) -> Result<(), ProtocolError> {
             let mut rest = bytes;
             while !rest.is_empty() {
                 let space = self.flow.space();
                 let part = rest.len().min(space.len());
                 space[..part].copy_from_slice(&rest[..part]);
                 let tally = &self.tally;
-                let mut judge = Judge { framing: self.framing, rule: &rule, rng: &mut self.rng, tally, now };
+                let mut judge = LinkPolicy { framing: self.framing, rule: &rule, rng: &mut self.rng, tally, now };
                 let (out, room) = (&mut self.out, self.room);
                 self.flow.sort(part, &mut judge, |bytes| {
                     let taken = bytes.len().min(room);
@@ -306,7 +306,7 @@ mod tests {
     fn frames(words: &str) -> Vec<u8> {
         let mut bytes = Vec::new();
         for word in words.split_whitespace() {
-            let kind = if word == "hello" { Kind::Hello } else { Kind::Message };
+            let kind = if word == "hello" { FrameKind::Hello } else { FrameKind::Message };
             wire::put_frame(&mut bytes, kind, word.as_bytes());
         }
         bytes
@@ -319,7 +319,7 @@ mod tests {
     fn frames_pass_whole_however_they_are_read() {
         let bytes = frames("hello a b c");
         for split in 0..bytes.len() {
-            let mut bench = Bench::new();
+            let mut bench = FlowFixture::new();
             bench.feed(0, OPEN, &bytes[..split]).unwrap();
             bench.feed(0, OPEN, &bytes[split..]).unwrap();
             assert_eq!(bench.arrived(), "hello a b c", "read in two parts at {split}");
@@ -329,7 +329,7 @@ mod tests {
 
     #[test]
     fn a_cut_drops_whole_frames_and_nothing_else() {
-        let mut bench = Bench::new();
+        let mut bench = FlowFixture::new();
         let bytes = frames("hello a b c");
         // The cut begins when half of `b` has been read.
         let half = frames("hello a").len() + 3;
@@ -342,7 +342,7 @@ mod tests {
 
     #[test]
     fn a_connection_that_is_set_up_during_a_cut_is_held_not_lost() {
-        let mut bench = Bench::new();
+        let mut bench = FlowFixture::new();
         bench.feed(0, CUT, &frames("hello a b")).unwrap();
         bench.drain(5, true);
         assert_eq!(bench.arrived(), "");
@@ -354,7 +354,7 @@ mod tests {
 
     #[test]
     fn delayed_frames_stay_in_order() {
-        let mut bench = Bench::new();
+        let mut bench = FlowFixture::new();
         let slow = LinkRule { delay: Duration::from_nanos(125), jitter: Duration::from_nanos(50), ..OPEN };
         bench.feed(0, slow, &frames("a b c")).unwrap();
         bench.feed(1, OPEN, &frames("d")).unwrap();
@@ -367,7 +367,7 @@ mod tests {
 
     #[test]
     fn a_slow_receiver_gets_everything_in_order_and_the_sender_waits() {
-        let mut bench = Bench { room: 3, ..Bench::new() };
+        let mut bench = FlowFixture { room: 3, ..FlowFixture::new() };
         bench.feed(0, OPEN, &frames("a b c d e f")).unwrap();
         assert_eq!(bench.out.len(), 3);
         bench.drain(1, false);
@@ -379,17 +379,17 @@ mod tests {
 
     #[test]
     fn a_frame_longer_than_the_buffer_passes_and_the_buffer_is_given_back() {
-        let mut bench = Bench::new();
+        let mut bench = FlowFixture::new();
         let mut bytes = Vec::new();
-        wire::put_frame(&mut bytes, Kind::Message, &vec![7; 3 * KEEP]);
+        wire::put_frame(&mut bytes, FrameKind::Message, &vec![7; 3 * MAX_IDLE_BUFFER_BYTES]);
         bench.feed(0, OPEN, &bytes).unwrap();
         assert_eq!(bench.out, bytes);
-        assert!(bench.flow.input.len() <= KEEP);
+        assert!(bench.flow.input.len() <= MAX_IDLE_BUFFER_BYTES);
     }
 
     #[test]
     fn loss_is_as_frequent_as_asked() {
-        let mut bench = Bench::new();
+        let mut bench = FlowFixture::new();
         let lossy = LinkRule { loss: 0.2, ..OPEN };
         bench.feed(0, lossy, &vec![frames("x"); 10_000].concat()).unwrap();
         assert!((1_850..2_150).contains(&bench.tally.read().dropped), "{}", bench.tally.read());
@@ -397,7 +397,7 @@ mod tests {
 
     #[test]
     fn unknown_bytes_are_held_and_never_dropped() {
-        let mut bench = Bench { framing: Framing::Bytes, ..Bench::new() };
+        let mut bench = FlowFixture { framing: Framing::Bytes, ..FlowFixture::new() };
         bench.feed(0, OPEN, b"GET / ").unwrap();
         bench.feed(1, LinkRule { loss: 1.0, ..CUT }, b"HTTP/1.1").unwrap();
         assert_eq!(bench.out, b"GET / ");
@@ -408,6 +408,6 @@ mod tests {
 
     #[test]
     fn a_stream_that_is_not_ours_is_recognised() {
-        assert!(Bench::new().feed(0, OPEN, b"GET / HTTP/1.1\r\n").is_err());
+        assert!(FlowFixture::new().feed(0, OPEN, b"GET / HTTP/1.1\r\n").is_err());
     }
 }

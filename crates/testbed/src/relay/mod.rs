@@ -1,21 +1,21 @@
-//! Links between nodes that share one address: every connection from one node to another runs
-//! through a relay that can cut, lose and delay.
+//! A TCP proxy between nodes that share one address. It injects partitions, message loss and delay
+//! without needing privileges.
 //!
-//! One thread serves all n·(n-1) directed links. For each it listens where node i is told to dial
-//! node j, dials j, and moves bytes both ways; each direction obeys the rule of its own link. With
-//! [`Framing::Frames`] it drops and delays whole frames of [`proto::wire`], so the stream stays
-//! readable. With [`Framing::Bytes`] it knows nothing of the protocol: a cut holds bytes back until
-//! it ends, and nothing can be lost.
+//! One thread serves all n·(n-1) directed links. For each link it listens on the address that node
+//! i is given for node j, connects to j, and forwards bytes both ways. Each direction follows the
+//! rule of its own link. With [`Framing::Frames`] it drops and delays whole [`proto::wire`] frames,
+//! so the stream stays parseable. With [`Framing::Bytes`] it knows nothing of the protocol: a
+//! partition holds bytes back until it is healed, and nothing can be lost.
 //!
-//! How this differs from a packet filter:
-//! - the kernel accepts connections on behalf of a node that cannot be reached: to the dialler it
-//!   looks like a connection that is never answered. The other side is dialled once both directions
-//!   are open again;
-//! - a dropped frame is never retransmitted by TCP, so after a cut without reset the receiver sees
-//!   a gap instead of a late copy;
-//! - a connection that ends during a cut ends for the other side only after it, as a lost FIN
-//!   would;
-//! - the hello frame, which sets a connection up, is held through a cut and never lost.
+//! It differs from a packet filter in these ways:
+//! - The kernel accepts connections on behalf of an unreachable node, so the caller sees a
+//!   connection that never answers. The relay connects to the other side once both directions are
+//!   open again.
+//! - TCP never retransmits a dropped frame, so after a partition without a reset the receiver sees
+//!   a gap instead of a late copy.
+//! - A connection that is closed during a partition closes on the other side only after the heal,
+//!   as with a lost FIN.
+//! - The hello frame, which sets up a connection, is held during a partition and never lost.
 
 mod event_loop;
 mod flow;
@@ -31,12 +31,12 @@ use base::{NodeId, Seed};
 use rustix::event::{EventfdFlags, eventfd};
 use rustix::fd::OwnedFd;
 
-use crate::error::{Context, Error, Result};
+use crate::error::{IoContext, Error, Result};
 use event_loop::EventLoop;
 use fault::LinkRule;
 use sut::LinkCounters;
 
-/// What the relay may cut between.
+/// The unit in which the relay drops and delays traffic.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Framing {
     /// Frames of [`proto::wire`].
@@ -59,11 +59,11 @@ pub struct Route {
 
 /// The relay thread of one testbed. Dropping it closes every connection.
 pub struct Relay {
-    commands: Mutex<Sender<Command>>,
+    commands: Mutex<Sender<RelayCommand>>,
     wake: Arc<OwnedFd>,
     /// Directed links in order of (from, to).
     links: Vec<(NodeId, NodeId)>,
-    tallies: Arc<[Tally]>,
+    tallies: Arc<[AtomicLinkCounters]>,
     addresses: Vec<SocketAddr>,
     thread: Option<JoinHandle<()>>,
 }
@@ -76,7 +76,7 @@ impl Relay {
             routes.iter().flat_map(|route| [(route.from, route.to), (route.to, route.from)]).collect();
         links.sort_unstable();
         links.dedup();
-        let tallies: Arc<[Tally]> = links.iter().map(|_| Tally::default()).collect();
+        let tallies: Arc<[AtomicLinkCounters]> = links.iter().map(|_| AtomicLinkCounters::default()).collect();
         let wake = eventfd(0, EventfdFlags::CLOEXEC | EventfdFlags::NONBLOCK)
             .context(|| "make an event handle".to_string())?;
         let wake = Arc::new(wake);
@@ -110,7 +110,7 @@ impl Relay {
             .map(|(from, to, rule)| Ok((index(&self.links, *from, *to).ok_or_else(|| unknown(*from, *to))?, *rule)))
             .collect();
         let (done, answer) = mpsc::channel();
-        self.send(Command::Rules { rules: rules?, reset, done })?;
+        self.send(RelayCommand::Rules { rules: rules?, reset, done })?;
         answer.recv().map_err(|_| gone())
     }
 
@@ -119,7 +119,7 @@ impl Relay {
         self.links.iter().zip(self.tallies.iter()).map(|((from, to), tally)| (*from, *to, tally.read())).collect()
     }
 
-    fn send(&self, command: Command) -> Result<()> {
+    fn send(&self, command: RelayCommand) -> Result<()> {
         let commands = self.commands.lock().unwrap_or_else(PoisonError::into_inner);
         commands.send(command).map_err(|_| gone())?;
         rustix::io::write(&*self.wake, &1u64.to_ne_bytes()).context(|| "wake the relay".to_string())?;
@@ -129,21 +129,21 @@ impl Relay {
 
 impl Drop for Relay {
     fn drop(&mut self) {
-        let _ = self.send(Command::Stop);
+        let _ = self.send(RelayCommand::Stop);
         if let Some(thread) = self.thread.take() {
             let _ = thread.join();
         }
     }
 }
 
-enum Command {
+enum RelayCommand {
     Rules { rules: Vec<(usize, LinkRule)>, reset: bool, done: Sender<()> },
     Stop,
 }
 
 /// Counters of one link, written by the relay thread alone, read at any time.
 #[derive(Default)]
-struct Tally {
+struct AtomicLinkCounters {
     forwarded: AtomicU64,
     dropped: AtomicU64,
     delayed: AtomicU64,
@@ -152,7 +152,7 @@ struct Tally {
     resets: AtomicU64,
 }
 
-impl Tally {
+impl AtomicLinkCounters {
     fn read(&self) -> LinkCounters {
         LinkCounters {
             forwarded: self.forwarded.load(Relaxed),

@@ -1,4 +1,5 @@
-//! A run in a registry of its own, and waiting that ends.
+//! Shared test helpers: a run with a temporary registry, and polling with a timeout.
+
 #![allow(dead_code)] // each test binary uses a part of it
 
 use std::path::PathBuf;
@@ -7,16 +8,16 @@ use std::time::{Duration, Instant};
 use testbed::{Guard, NodeSpec, Registry};
 
 /// A registry and a run folder that vanish with the test.
-pub struct Stage {
+pub struct Sandbox {
     pub dir: tempfile::TempDir,
     pub registry: Registry,
 }
 
-impl Stage {
+impl Sandbox {
     pub fn new() -> Self {
         let dir = tempfile::tempdir().expect("a temporary directory");
         let registry = Registry::at(&dir.path().join("registry")).expect("a registry");
-        Stage { dir, registry }
+        Sandbox { dir, registry }
     }
 
     pub fn register(&self, run: &str) -> Guard {
