@@ -1,4 +1,5 @@
-//! What a world is given, and what it says, as plain data. It is the same on every processor.
+//! The plain data types of the tracer's interface: options, events and statistics. They are the
+//! same on every CPU architecture.
 
 use std::net::{Ipv4Addr, SocketAddrV4};
 use std::path::PathBuf;
@@ -6,7 +7,7 @@ use std::time::Duration;
 
 use base::{Seed, Time};
 
-/// What a world is made with.
+/// The settings of a [`World`](crate::World).
 #[derive(Clone, Debug)]
 pub struct Options {
     /// Everything that is left to chance follows from it.
@@ -31,22 +32,22 @@ pub struct Options {
 /// Where programs find the folder of their world.
 pub const HOME: &str = "/srv";
 
-/// Something that concerns the bench.
+/// An event that the caller of the tracer must handle.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Event {
     /// Somebody has answered a call.
-    Up(Line),
+    Up(ConnectionId),
     /// Nobody has.
-    Refused(Line),
+    Refused(ConnectionId),
     /// There is something to read, or an end to notice.
-    Heard(Line),
+    Heard(ConnectionId),
     /// A program has ended.
-    Ended(Running),
+    Ended(ProgramId),
 }
 
-/// A program that was started.
+/// Identifies a program that was started.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct Running(pub u32);
+pub struct ProgramId(pub u32);
 
 /// How a program ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -59,7 +60,7 @@ pub enum Exit {
 
 /// A line that a program wrote, and when.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Said {
+pub struct LogLine {
     /// When.
     pub at: Time,
     /// On which node.
@@ -83,13 +84,13 @@ pub struct Program {
     pub log: PathBuf,
 }
 
-/// A connection of the bench to a node.
+/// Identifies a client connection from assize to a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct Line(pub u32);
+pub struct ConnectionId(pub u32);
 
-/// What a link has done, since the start.
+/// The traffic counters of a link since the start.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Counts {
+pub struct LinkStats {
     /// Pieces that arrived.
     pub passed: u64,
     /// Of these, how many came late because of a rule.
@@ -103,9 +104,9 @@ pub struct Counts {
     pub resets: u64,
 }
 
-/// What a machine that is out of order has done to programs.
+/// How often clock and disk faults have affected a node's programs.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Struck {
+pub struct MachineFaultStats {
     /// How often they read a wrong clock.
     pub reads: u64,
     /// Syncs that took longer.
@@ -114,19 +115,19 @@ pub struct Struck {
     pub failed: u64,
 }
 
-impl Struck {
+impl MachineFaultStats {
     /// Whether anything was.
     pub fn is_any(&self) -> bool {
-        *self != Struck::default()
+        *self != MachineFaultStats::default()
     }
 }
 
-impl std::fmt::Display for Struck {
+impl std::fmt::Display for MachineFaultStats {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let all = [
-            (self.reads, "readings of a wrong clock"),
+            (self.reads, "reads of a skewed clock"),
             (self.slowed, "slow syncs"),
-            (self.failed, "calls that found no room"),
+            (self.failed, "calls that failed on a full disk"),
         ];
         let parts: Vec<String> =
             all.iter().filter(|(count, _)| *count > 0).map(|(count, what)| format!("{count} {what}")).collect();
@@ -134,9 +135,9 @@ impl std::fmt::Display for Struck {
     }
 }
 
-/// Counts that say how a run went.
+/// Counters of the tracer's own work.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Effort {
+pub struct TracerStats {
     /// Calls that stopped a program.
     pub calls: u64,
     /// How often another thread had its turn.
@@ -154,7 +155,7 @@ pub struct Effort {
 
 /// What a power cut did to a disk.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Undone {
+pub struct PowerCutStats {
     /// Writes that were undone.
     pub writes: u64,
     /// How many bytes those had written.
@@ -165,7 +166,7 @@ pub struct Undone {
     pub survived: u64,
 }
 
-impl std::fmt::Display for Undone {
+impl std::fmt::Display for PowerCutStats {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let counted = |count: u64, what: &str| format!("{count} {what}{}", if count == 1 { "" } else { "s" });
         let mut lost = Vec::new();
@@ -188,18 +189,18 @@ impl std::fmt::Display for Undone {
     }
 }
 
-/// What the hashes of all nodes were at a moment. The last is the bench's.
+/// The execution hashes of all nodes at one moment. The last hash is that of assize's own clients.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Mark {
+pub struct Checkpoint {
     /// When: a multiple of the trail's step.
     pub at: Time,
     /// By node.
     pub prints: Vec<u32>,
 }
 
-/// Why a run may not repeat.
+/// The reason why a run may not be reproducible.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Doubt {
+pub enum Nondeterminism {
     /// A thread computed for so long without a call that it was interrupted, wherever it was.
     Computed,
     /// A thread slept in the kernel, which wakes it when it likes.

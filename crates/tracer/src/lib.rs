@@ -1,56 +1,59 @@
-//! Runs unmodified programs in virtual time, and the same way every time.
+//! Runs unmodified Linux programs deterministically and in virtual time, by intercepting their
+//! system calls with ptrace.
 //!
-//! - [`World`]: nodes with networks of their own, the programs on them, and one clock.
+//! - [`World`]: nodes with their own networks, the programs on them, and one virtual clock.
 //! - [`World::start`], [`World::kill`], [`World::pause`], [`World::set_link`],
-//!   [`World::set_machine`]: what can be done to them.
-//! - [`World::cut_power`]: the same as a kill for programs, and a loss for what they had not
-//!   synced.
-//! - [`World::fail_disk`]: reads, writes and syncs of files fail.
-//! - [`World::call`], [`World::say`], [`World::hear`]: connections of the bench, which has no
-//!   sockets of its own.
-//! - [`try_world`], [`way_out`]: whether this machine allows all that, and what would help.
-//! - [`World::marks`], [`World::doubt`]: where two runs first differ, and why one may not repeat.
-//! - [`World::run_until`]: lets time pass until a moment, or until an [`Event`] that concerns the
-//!   bench.
+//!   [`World::set_machine`]: control programs and inject faults.
+//! - [`World::cut_power`]: kills a node's programs and discards their unsynced writes.
+//! - [`World::fail_disk`]: makes reads, writes and syncs of files fail.
+//! - [`World::call`], [`World::say`], [`World::hear`]: connect, write and read as a client. Clients
+//!   use buffers instead of sockets.
+//! - [`try_world`], [`setup_hint`]: check whether this machine allows tracing, and what to change
+//!   if not.
+//! - [`World::marks`], [`World::doubt`]: checkpoints that show where two runs diverge, and the
+//!   reason why a run may not be reproducible.
+//! - [`World::run_until`]: advances time until a deadline or an [`Event`].
 //!
 //! # How it works
 //!
-//! One thread of one program runs at a time, under ptrace. A seccomp filter stops it only at calls
-//! that read a clock, wait, connect, or touch randomness; the tracer answers these itself. Sleeps
-//! and futexes wait in its own list. For descriptors it looks at a copy of them: if there is
-//! something, the call goes on, otherwise the thread waits in the list. When every thread waits,
-//! the clock jumps to the next moment at which something happens. TCP is the kernel's, over
-//! loopback; the tracer stands in the middle of every connection between nodes and holds what
-//! passes for its time. As one thread runs at a time, and loopback delivers within the sender's own
-//! call, everything follows from the seed.
+//! One thread of one program runs at a time, under ptrace. A seccomp filter stops it only at system
+//! calls that read a clock, wait, connect or use randomness, and the tracer emulates these. Sleeps
+//! and futexes block in the tracer's own list. For a wait on descriptors, the tracer polls copies
+//! of them: the call proceeds if one is ready, and blocks in the list otherwise. When every thread
+//! is blocked, the clock jumps to the next event. TCP is the kernel's, over loopback; the tracer
+//! proxies every connection between nodes and delays the data by the link's latency. Because one
+//! thread runs at a time and loopback delivers within the sender's call, the seed determines
+//! everything.
 //!
-//! All that is for x86-64. On other processors the same types are there, and [`World::new`]
-//! refuses. To try that build on x86-64: `RUSTFLAGS='--cfg assize_foreign'
+//! This works only on x86-64. On other architectures the same types exist, and [`World::new`]
+//! fails. To check that build on x86-64: `RUSTFLAGS='--cfg assize_foreign'
 //! CARGO_TARGET_DIR=target/foreign cargo check -p assize-tracer`.
 //!
-//! # Traps
+//! # Pitfalls
 //!
-//! - `poll` with no time to wait ends with `EINTR` when the metronome's signal comes: taken for
-//!   "ready", threads would sleep in the kernel.
-//! - A thread that ends just when we look must be taken away all the same, or its namespace never
-//!   ends.
-//! - Full socket buffers take a varying number of bytes: they have 64 MB.
-//! - A program without any call (a spin lock) is interrupted after two real seconds, and may then
-//!   differ from run to run: [`Effort::forced`].
+//! - `poll` with a zero timeout fails with `EINTR` when the watchdog timer fires. Treating that as
+//!   "ready" would let threads block in the kernel.
+//! - A thread that exits just as it is inspected must still be reaped, or its namespace never ends.
+//! - A full socket buffer accepts a varying number of bytes, so the buffers are 64 MB.
+//! - A program that makes no system call (a spin lock) is interrupted after two real seconds, and
+//!   may then differ between runs. [`TracerStats::forced`] counts these cases.
 
+mod compat;
 mod data;
+mod probe;
 #[cfg(not(all(target_arch = "x86_64", not(assize_foreign))))]
-mod elsewhere;
-mod trial;
+mod unsupported;
 #[cfg(all(target_arch = "x86_64", not(assize_foreign)))]
 mod x86_64;
 
+#[doc(hidden)]
+pub use compat::*;
 pub use data::{
-    Counts, Doubt, Effort, Event, Exit, HOME, Line, Mark, Options, Program, Running, Said, Struck, Undone, address,
-    name,
+    Checkpoint, ConnectionId, Event, Exit, HOME, LinkStats, LogLine, MachineFaultStats, Nondeterminism, Options,
+    PowerCutStats, Program, ProgramId, TracerStats, address, name,
 };
+pub use probe::try_world;
 #[cfg(not(all(target_arch = "x86_64", not(assize_foreign))))]
-pub use elsewhere::{World, way_out};
-pub use trial::try_world;
+pub use unsupported::{World, setup_hint};
 #[cfg(all(target_arch = "x86_64", not(assize_foreign)))]
-pub use x86_64::{World, way_out};
+pub use x86_64::{World, setup_hint};

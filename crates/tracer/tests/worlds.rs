@@ -1,5 +1,5 @@
-//! Small worlds of shell and Python programs. Each test runs in a process of its own: a world takes
-//! its whole process with it.
+//! Tests the tracer with small shell and Python programs. Each test runs in its own process,
+//! because a `World` moves the whole process into new namespaces.
 
 use std::path::Path;
 use std::process::Command;
@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use base::{Seed, Time};
 use fault::{LinkRule, MachineRule};
-use tracer::{Event, Exit, Options, Program, Running, World, address, name};
+use tracer::{Event, Exit, Options, Program, ProgramId, World, address, name};
 
 const TESTS: &[(&str, fn())] = &[
     ("a_second_passes_at_once_on_a_day_that_is_always_the_same", a_second_passes_at_once),
@@ -84,7 +84,7 @@ fn children() {
     assert_ne!(first, second, "their ids differ");
 }
 
-fn shell(world: &mut World, folder: &Path, nodes: usize, node: usize, line: &str) -> Running {
+fn shell(world: &mut World, folder: &Path, nodes: usize, node: usize, line: &str) -> ProgramId {
     let log = folder.join("nodes").join(name(node, nodes)).join("log");
     let args = vec!["-c".to_string(), line.to_string()];
     let program = Program { program: "/bin/sh".into(), args, env: Vec::new(), dir: "/".into(), log };
@@ -239,7 +239,7 @@ fn machines_are_out_of_order() {
 }
 
 /// Tries all that a disk does, three times, with ten seconds between.
-const USER: &str = "cd ~ && exec python3 -uc '
+const DISK_USER: &str = "cd ~ && exec python3 -uc '
 import errno, os, time
 def told(name, use):
     try:
@@ -259,7 +259,7 @@ for _ in range(3):
 fn disk_fails() {
     let folder = tempfile::tempdir().expect("a folder");
     let mut world = world(folder.path(), 1, 1);
-    shell(&mut world, folder.path(), 1, 0, USER);
+    shell(&mut world, folder.path(), 1, 0, DISK_USER);
     pass(&mut world, at(5));
     world.fail_disk(0, true);
     pass(&mut world, at(15));
@@ -288,7 +288,7 @@ while True:
     threading.Thread(target=serve, args=listener.accept()[:1]).start()'";
 
 /// Connects before the link is cut at 5 s, and once more afterwards.
-const PATIENT: &str = "exec python3 -u -c '
+const RECONNECTING_CLIENT: &str = "exec python3 -u -c '
 import errno, socket, threading, time
 time.sleep(1)
 def told(name, use):
@@ -321,7 +321,7 @@ fn connections_time_out() {
     let folder = tempfile::tempdir().expect("a folder");
     let mut world = world(folder.path(), 2, 1);
     shell(&mut world, folder.path(), 2, 0, SILENT);
-    shell(&mut world, folder.path(), 2, 1, PATIENT);
+    shell(&mut world, folder.path(), 2, 1, RECONNECTING_CLIENT);
     pass(&mut world, at(5));
     world.set_link(0, 1, LinkRule::CUT);
     world.set_link(1, 0, LinkRule::CUT);
@@ -474,7 +474,7 @@ fn a_step_fails() {
     let log = folder.path().join("log");
     let program = Program { program: "/bin/sh".into(), args, env: Vec::new(), dir: "/nowhere".into(), log };
     let error = world.start(0, &program).expect_err("there is no such folder");
-    assert!(tracer::way_out(&error).contains("no folder `/nowhere`"), "{error}");
+    assert!(tracer::setup_hint(&error).contains("no folder `/nowhere`"), "{error}");
     assert_eq!(world.take_event(), None, "nobody knows of a program that never was");
     let missing = Program { program: "/bin/no-such-program".into(), dir: "/".into(), ..program };
     let running = world.start(0, &missing).expect("that it is not there is its own end");

@@ -1,4 +1,5 @@
-//! Which folders of the machine a program sees elsewhere, or has for itself alone.
+//! Computes a program's bind mounts: the host folders that it sees at another path, or has a
+//! private copy of.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;

@@ -1,9 +1,9 @@
-//! The clock that all programs of a world share, and the code that reads it inside them.
+//! The virtual clock that all programs share, and the machine code that reads it inside them.
 //!
-//! It is one number in memory, which every program has mapped: reading it costs nanoseconds, where
-//! a call that stops the program costs microseconds. The vDSO's functions, through which programs
-//! read clocks, are made to jump to code of ours that reads the number, lets it grow a little, and
-//! adds what the machine under the program is wrong by. Each node has a page of its own for that.
+//! The clock is one number in memory that every program has mapped. Reading it costs nanoseconds,
+//! whereas an intercepted system call costs microseconds. The vDSO's clock functions are patched to
+//! jump to code that reads the number, advances it slightly, and adds the node's clock skew. Each
+//! node has its own page for the skew.
 
 use std::ffi::c_void;
 use std::io;
@@ -13,11 +13,11 @@ use fault::MachineRule;
 
 use super::kernel;
 
-/// The day on which every run starts, in nanoseconds of the Unix epoch: 2030-06-15T15:06:40Z. Later
-/// than any file on the machine, or tools that build take everything for changed.
-pub const FIRST_DAY: i64 = 1_907_766_400_000_000_000;
+/// The wall-clock time at which every run starts, in Unix nanoseconds: 2030-06-15T15:06:40Z. It is
+/// later than any file on the machine, or build tools would consider every file changed.
+pub const WALL_CLOCK_START: i64 = 1_907_766_400_000_000_000;
 /// What the monotonic clock shows at the start of a run: a machine that has been up for a while.
-pub const START: i64 = 1_000_000_000_000;
+pub const MONOTONIC_START: i64 = 1_000_000_000_000;
 /// Where every program finds the clock; the code that reads it follows one page later, what is
 /// wrong with its node another.
 const PAGE: u64 = 0x6ff0_0000_0000;
@@ -129,9 +129,9 @@ fn code() -> &'static [u8] {
     unsafe { std::slice::from_raw_parts(start, end.offset_from(start) as usize) }
 }
 
-/// What a node's page holds, by place.
+/// The fields of a node's skew page, in order.
 #[derive(Clone, Copy)]
-enum Word {
+enum SkewField {
     Drift,
     Since,
     Shift,
@@ -162,8 +162,8 @@ impl Clock {
         let clock = Clock { memory: memory.cast(), nodes, _file: file };
         // SAFETY: the second page is ours and larger than the code; no program runs yet.
         unsafe { memory.cast::<u8>().add(SIZE).copy_from_nonoverlapping(code().as_ptr(), code().len()) };
-        clock.set(START);
-        (0..nodes).for_each(|node| clock.put(node, Word::Real, FIRST_DAY));
+        clock.set(MONOTONIC_START);
+        (0..nodes).for_each(|node| clock.put(node, SkewField::Real, WALL_CLOCK_START));
         Ok(clock)
     }
 
@@ -172,7 +172,7 @@ impl Clock {
         self._file.as_raw_fd()
     }
 
-    /// True time: nanoseconds, from [`START`] on.
+    /// True time: nanoseconds, from [`MONOTONIC_START`] on.
     pub fn now(&self) -> i64 {
         // SAFETY: inside the mapping; programs write to it too, but none runs while the tracer
         // does.
@@ -185,48 +185,48 @@ impl Clock {
         unsafe { self.memory.write_volatile(now) }
     }
 
-    fn place(&self, node: usize, word: Word) -> *mut i64 {
+    fn place(&self, node: usize, word: SkewField) -> *mut i64 {
         assert!(node < self.nodes, "the world has so many nodes");
         self.memory.wrapping_add((2 + node) * SIZE / 8 + word as usize)
     }
 
-    fn get(&self, node: usize, word: Word) -> i64 {
+    fn get(&self, node: usize, word: SkewField) -> i64 {
         // SAFETY: `place` is inside the mapping; no program runs while the tracer does.
         unsafe { self.place(node, word).read_volatile() }
     }
 
-    fn put(&self, node: usize, word: Word, value: i64) {
+    fn put(&self, node: usize, word: SkewField, value: i64) {
         // SAFETY: as in `get`.
         unsafe { self.place(node, word).write_volatile(value) }
     }
 
     /// What the monotonic clock of a node shows at this true time.
     pub fn shown(&self, node: usize, at: i64) -> i64 {
-        let drifted =
-            i128::from(at - self.get(node, Word::Since)) * i128::from(self.get(node, Word::Drift)) / 1_000_000;
-        at + drifted as i64 + self.get(node, Word::Shift)
+        let drifted = i128::from(at - self.get(node, SkewField::Since)) * i128::from(self.get(node, SkewField::Drift))
+            / 1_000_000;
+        at + drifted as i64 + self.get(node, SkewField::Shift)
     }
 
     /// What its wall clock shows then.
     pub fn shown_day(&self, node: usize, at: i64) -> i64 {
-        self.shown(node, at) + self.get(node, Word::Real)
+        self.shown(node, at) + self.get(node, SkewField::Real)
     }
 
     /// The true time at which the monotonic clock of a node will show this.
     pub fn truth(&self, node: usize, shown: i64) -> i64 {
-        let (since, drift) = (self.get(node, Word::Since), self.get(node, Word::Drift));
-        let passed = i128::from(shown.saturating_sub(self.get(node, Word::Shift)).saturating_sub(since));
+        let (since, drift) = (self.get(node, SkewField::Since), self.get(node, SkewField::Drift));
+        let passed = i128::from(shown.saturating_sub(self.get(node, SkewField::Shift)).saturating_sub(since));
         since.saturating_add(i64::try_from(passed * 1_000_000 / i128::from(1_000_000 + drift)).unwrap_or(i64::MAX))
     }
 
     /// The true time at which its wall clock will show this.
     pub fn truth_of_day(&self, node: usize, shown: i64) -> i64 {
-        self.truth(node, shown.saturating_sub(self.get(node, Word::Real)))
+        self.truth(node, shown.saturating_sub(self.get(node, SkewField::Real)))
     }
 
     /// How long a node truly waits when it means to wait for a span by its own clock.
     pub fn span(&self, node: usize, span: i64) -> i64 {
-        let drift = i128::from(self.get(node, Word::Drift));
+        let drift = i128::from(self.get(node, SkewField::Drift));
         i64::try_from(i128::from(span) * 1_000_000 / (1_000_000 + drift)).unwrap_or(i64::MAX)
     }
 
@@ -235,20 +235,20 @@ impl Clock {
     pub fn set_rule(&self, node: usize, rule: &MachineRule) {
         let now = self.now();
         let shift = self.shown(node, now) - now;
-        self.put(node, Word::Shift, shift);
-        self.put(node, Word::Since, now);
-        self.put(node, Word::Drift, i64::from(rule.drift_ppm).max(-900_000));
-        self.put(node, Word::Real, FIRST_DAY - shift + rule.ahead_ns);
+        self.put(node, SkewField::Shift, shift);
+        self.put(node, SkewField::Since, now);
+        self.put(node, SkewField::Drift, i64::from(rule.drift_ppm).max(-900_000));
+        self.put(node, SkewField::Real, WALL_CLOCK_START - shift + rule.ahead_ns);
     }
 
     /// How often the node's clocks were read.
     pub fn reads(&self, node: usize) -> u64 {
-        self.get(node, Word::Reads) as u64
+        self.get(node, SkewField::Reads) as u64
     }
 
     /// Counts a read that was answered by the tracer.
     pub fn count_read(&self, node: usize) {
-        self.put(node, Word::Reads, self.get(node, Word::Reads) + 1);
+        self.put(node, SkewField::Reads, self.get(node, SkewField::Reads) + 1);
     }
 }
 

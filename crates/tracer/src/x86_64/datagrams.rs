@@ -1,4 +1,4 @@
-//! Datagrams: we carry them.
+//! Carries UDP datagrams between nodes, subject to the rules of their links.
 
 use std::net::{Ipv4Addr, SocketAddrV4};
 

@@ -1,18 +1,19 @@
-//! Files: what would tell real time or the real disk, and disks that are slow, full or fail.
+//! Intercepts file system calls to hide real timestamps and the real disk, and to simulate slow,
+//! full and failing disks.
 
 use std::io;
 
-use super::clock::FIRST_DAY;
+use super::clock::WALL_CLOCK_START;
 use super::filter::SYNCED;
 use super::kernel::{self, Registers};
-use super::thread::State;
+use super::thread::ThreadState;
 use super::world::World;
 use crate::{HOME, name};
 
 const SECOND: i64 = 1_000_000_000;
 
 /// What programs read in place of /dev/urandom, in their node's folder.
-pub const RANDOM: &str = ".random";
+pub const RANDOM_FILE: &str = ".random";
 
 /// The calls that read or write one file.
 const TRANSFERS: &[i64] = &[
@@ -40,7 +41,7 @@ impl World {
         }
         self.begin_sync(place, registers);
         let due = self.synced_at(place);
-        self.block(place, State::Served(0), due);
+        self.block(place, ThreadState::Served(0), due);
     }
 
     /// On a full or failing disk, ends the sync that a thread has stopped at.
@@ -95,7 +96,7 @@ impl World {
         let Some(written) = written else { return Ok(()) };
         self.begin_sync(place, registers);
         let due = self.synced_at(place);
-        self.block(place, State::Served(written), due);
+        self.block(place, ThreadState::Served(written), due);
         Ok(())
     }
 
@@ -153,10 +154,10 @@ impl World {
         }
         let bytes = self.random(place, 1 << 16);
         let host = name(node, self.options.nodes);
-        if std::fs::write(self.options.folder.join("nodes").join(&host).join(RANDOM), bytes).is_err() {
+        if std::fs::write(self.options.folder.join("nodes").join(&host).join(RANDOM_FILE), bytes).is_err() {
             return;
         }
-        let ours = format!("{HOME}/nodes/{host}/{RANDOM}\0");
+        let ours = format!("{HOME}/nodes/{host}/{RANDOM_FILE}\0");
         let scratch = registers.rsp.wrapping_sub(1024) & !15;
         kernel::write(tid, scratch, ours.as_bytes());
         let mut changed = *registers;
@@ -219,7 +220,7 @@ impl World {
         if real < self.born {
             return real;
         }
-        let now = FIRST_DAY + self.clock.now();
+        let now = WALL_CLOCK_START + self.clock.now();
         let (known, seen) = self.files.entry(file).or_insert((real, now));
         if *known != real {
             (*known, *seen) = (real, now);

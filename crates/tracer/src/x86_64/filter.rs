@@ -1,14 +1,15 @@
-//! Which system calls stop a program: a seccomp filter, so that all others cost nothing.
+//! The seccomp filter that selects which system calls are intercepted. All others run at native
+//! speed.
 //!
-//! Most programs read only what is there, and look for events without waiting only as often as
-//! makes sense. These calls do not stop them at first. A process that is caught waiting in such a
-//! call, or looking in vain for ever, gets a second, strict filter.
+//! Most programs read only when data is ready and do not busy-poll, so those calls are let through
+//! at first. A process that is found blocking in such a call, or polling without end, gets a
+//! second, strict filter.
 
 use libc::sock_filter;
 
 /// When a call stops the program.
 #[derive(Clone, Copy)]
-enum When {
+enum StopCondition {
     Always,
     /// If its first argument, a descriptor, is below 3.
     Standard,
@@ -27,73 +28,73 @@ enum When {
     Strict,
 }
 
-const CALLS: &[(i64, When)] = &[
-    (libc::SYS_futex, When::Always),
-    (libc::SYS_epoll_pwait, When::Waiting(3)),
-    (libc::SYS_epoll_wait, When::Waiting(3)),
-    (libc::SYS_read, When::Strict),
-    (libc::SYS_write, When::Waking),
-    (libc::SYS_nanosleep, When::Always),
-    (libc::SYS_recvfrom, When::Strict),
-    (libc::SYS_sendto, When::Addressed),
-    (libc::SYS_poll, When::Waiting(2)),
-    (libc::SYS_ppoll, When::Always),
-    (libc::SYS_epoll_pwait2, When::Always),
-    (libc::SYS_fdatasync, When::Always),
-    (libc::SYS_fsync, When::Always),
-    (libc::SYS_pwritev2, When::Flagged(5, SYNCED)),
-    (libc::SYS_readv, When::Strict),
-    (libc::SYS_writev, When::Standard),
-    (libc::SYS_recvmsg, When::Strict),
-    (libc::SYS_sendmsg, When::Always),
-    (libc::SYS_accept, When::Strict),
-    (libc::SYS_accept4, When::Strict),
-    (libc::SYS_connect, When::Always),
-    (libc::SYS_getsockopt, When::Error),
-    (libc::SYS_bind, When::Always),
-    (libc::SYS_select, When::Always),
-    (libc::SYS_pselect6, When::Always),
-    (libc::SYS_clock_gettime, When::Always),
-    (libc::SYS_gettimeofday, When::Always),
-    (libc::SYS_time, When::Always),
-    (libc::SYS_times, When::Always),
-    (libc::SYS_getrusage, When::Always),
-    (libc::SYS_sysinfo, When::Always),
-    (libc::SYS_getcpu, When::Always),
-    (libc::SYS_sched_getaffinity, When::Always),
-    (libc::SYS_sched_setaffinity, When::Always),
-    (libc::SYS_clock_nanosleep, When::Always),
-    (libc::SYS_sched_yield, When::Always),
-    (libc::SYS_getrandom, When::Always),
-    (libc::SYS_openat, When::Always),
-    (libc::SYS_open, When::Always),
-    (libc::SYS_tgkill, When::Always),
-    (libc::SYS_tkill, When::Always),
-    (libc::SYS_kill, When::Always),
-    (libc::SYS_io_uring_setup, When::Always),
-    (libc::SYS_exit_group, When::Always),
-    (libc::SYS_stat, When::Always),
-    (libc::SYS_fstat, When::Always),
-    (libc::SYS_lstat, When::Always),
-    (libc::SYS_newfstatat, When::Always),
-    (libc::SYS_statx, When::Always),
-    (libc::SYS_statfs, When::Always),
-    (libc::SYS_fstatfs, When::Always),
-    (libc::SYS_timerfd_create, When::Always),
-    (libc::SYS_timerfd_settime, When::Always),
-    (libc::SYS_timerfd_gettime, When::Always),
-    (libc::SYS_signalfd, When::Always),
-    (libc::SYS_signalfd4, When::Always),
-    (libc::SYS_setitimer, When::Always),
-    (libc::SYS_alarm, When::Always),
-    (libc::SYS_wait4, When::Always),
-    (libc::SYS_waitid, When::Always),
-    (libc::SYS_rt_sigsuspend, When::Always),
-    (libc::SYS_rt_sigtimedwait, When::Always),
-    (libc::SYS_pause, When::Always),
-    (libc::SYS_sync, When::Always),
-    (libc::SYS_syncfs, When::Always),
-    (libc::SYS_msync, When::Flagged(2, libc::MS_SYNC as u32)),
+const CALLS: &[(i64, StopCondition)] = &[
+    (libc::SYS_futex, StopCondition::Always),
+    (libc::SYS_epoll_pwait, StopCondition::Waiting(3)),
+    (libc::SYS_epoll_wait, StopCondition::Waiting(3)),
+    (libc::SYS_read, StopCondition::Strict),
+    (libc::SYS_write, StopCondition::Waking),
+    (libc::SYS_nanosleep, StopCondition::Always),
+    (libc::SYS_recvfrom, StopCondition::Strict),
+    (libc::SYS_sendto, StopCondition::Addressed),
+    (libc::SYS_poll, StopCondition::Waiting(2)),
+    (libc::SYS_ppoll, StopCondition::Always),
+    (libc::SYS_epoll_pwait2, StopCondition::Always),
+    (libc::SYS_fdatasync, StopCondition::Always),
+    (libc::SYS_fsync, StopCondition::Always),
+    (libc::SYS_pwritev2, StopCondition::Flagged(5, SYNCED)),
+    (libc::SYS_readv, StopCondition::Strict),
+    (libc::SYS_writev, StopCondition::Standard),
+    (libc::SYS_recvmsg, StopCondition::Strict),
+    (libc::SYS_sendmsg, StopCondition::Always),
+    (libc::SYS_accept, StopCondition::Strict),
+    (libc::SYS_accept4, StopCondition::Strict),
+    (libc::SYS_connect, StopCondition::Always),
+    (libc::SYS_getsockopt, StopCondition::Error),
+    (libc::SYS_bind, StopCondition::Always),
+    (libc::SYS_select, StopCondition::Always),
+    (libc::SYS_pselect6, StopCondition::Always),
+    (libc::SYS_clock_gettime, StopCondition::Always),
+    (libc::SYS_gettimeofday, StopCondition::Always),
+    (libc::SYS_time, StopCondition::Always),
+    (libc::SYS_times, StopCondition::Always),
+    (libc::SYS_getrusage, StopCondition::Always),
+    (libc::SYS_sysinfo, StopCondition::Always),
+    (libc::SYS_getcpu, StopCondition::Always),
+    (libc::SYS_sched_getaffinity, StopCondition::Always),
+    (libc::SYS_sched_setaffinity, StopCondition::Always),
+    (libc::SYS_clock_nanosleep, StopCondition::Always),
+    (libc::SYS_sched_yield, StopCondition::Always),
+    (libc::SYS_getrandom, StopCondition::Always),
+    (libc::SYS_openat, StopCondition::Always),
+    (libc::SYS_open, StopCondition::Always),
+    (libc::SYS_tgkill, StopCondition::Always),
+    (libc::SYS_tkill, StopCondition::Always),
+    (libc::SYS_kill, StopCondition::Always),
+    (libc::SYS_io_uring_setup, StopCondition::Always),
+    (libc::SYS_exit_group, StopCondition::Always),
+    (libc::SYS_stat, StopCondition::Always),
+    (libc::SYS_fstat, StopCondition::Always),
+    (libc::SYS_lstat, StopCondition::Always),
+    (libc::SYS_newfstatat, StopCondition::Always),
+    (libc::SYS_statx, StopCondition::Always),
+    (libc::SYS_statfs, StopCondition::Always),
+    (libc::SYS_fstatfs, StopCondition::Always),
+    (libc::SYS_timerfd_create, StopCondition::Always),
+    (libc::SYS_timerfd_settime, StopCondition::Always),
+    (libc::SYS_timerfd_gettime, StopCondition::Always),
+    (libc::SYS_signalfd, StopCondition::Always),
+    (libc::SYS_signalfd4, StopCondition::Always),
+    (libc::SYS_setitimer, StopCondition::Always),
+    (libc::SYS_alarm, StopCondition::Always),
+    (libc::SYS_wait4, StopCondition::Always),
+    (libc::SYS_waitid, StopCondition::Always),
+    (libc::SYS_rt_sigsuspend, StopCondition::Always),
+    (libc::SYS_rt_sigtimedwait, StopCondition::Always),
+    (libc::SYS_pause, StopCondition::Always),
+    (libc::SYS_sync, StopCondition::Always),
+    (libc::SYS_syncfs, StopCondition::Always),
+    (libc::SYS_msync, StopCondition::Flagged(2, libc::MS_SYNC as u32)),
 ];
 
 const LOAD: u16 = (libc::BPF_LD | libc::BPF_W | libc::BPF_ABS) as u16;
@@ -118,11 +119,11 @@ const fn step(code: u16, k: u32, yes: u8, no: u8) -> sock_filter {
 /// The filter that every program begins with. It also stops at the calls of `more`, whatever their
 /// arguments.
 pub fn first(more: &[i64]) -> Vec<sock_filter> {
-    let more = more.iter().map(|call| (*call, When::Always));
+    let more = more.iter().map(|call| (*call, StopCondition::Always));
     let steps = more.chain(CALLS.iter().copied()).flat_map(|(call, when)| match when {
-        When::Always => stop_at(call, &[STOP]),
-        When::Standard => stop_at(call, &[step(LOAD, argument(0), 0, 0), step(AT_LEAST, 3, 0, 1), PASS, STOP]),
-        When::Waking => stop_at(
+        StopCondition::Always => stop_at(call, &[STOP]),
+        StopCondition::Standard => stop_at(call, &[step(LOAD, argument(0), 0, 0), step(AT_LEAST, 3, 0, 1), PASS, STOP]),
+        StopCondition::Waking => stop_at(
             call,
             &[
                 step(LOAD, argument(0), 0, 0),
@@ -133,22 +134,24 @@ pub fn first(more: &[i64]) -> Vec<sock_filter> {
                 STOP,
             ],
         ),
-        When::Flagged(index, bits) => {
+        StopCondition::Flagged(index, bits) => {
             stop_at(call, &[step(LOAD, argument(index), 0, 0), step(ANY_OF, bits, 1, 0), PASS, STOP])
         }
-        When::Addressed => stop_at(call, &[step(LOAD, argument(4), 0, 0), step(EQUAL, 0, 0, 1), PASS, STOP]),
-        When::Waiting(index) => stop_at(call, &[step(LOAD, argument(index), 0, 0), step(EQUAL, 0, 0, 1), PASS, STOP]),
-        When::Error => {
+        StopCondition::Addressed => stop_at(call, &[step(LOAD, argument(4), 0, 0), step(EQUAL, 0, 0, 1), PASS, STOP]),
+        StopCondition::Waiting(index) => {
+            stop_at(call, &[step(LOAD, argument(index), 0, 0), step(EQUAL, 0, 0, 1), PASS, STOP])
+        }
+        StopCondition::Error => {
             stop_at(call, &[step(LOAD, argument(2), 0, 0), step(EQUAL, libc::SO_ERROR as u32, 1, 0), PASS, STOP])
         }
-        When::Strict => Vec::new(),
+        StopCondition::Strict => Vec::new(),
     });
     whole(steps.collect())
 }
 
 /// The filter that is added for a process that waits where others do not.
 pub fn strict() -> Vec<sock_filter> {
-    let calls = CALLS.iter().filter(|(_, when)| matches!(when, When::Strict | When::Waiting(_)));
+    let calls = CALLS.iter().filter(|(_, when)| matches!(when, StopCondition::Strict | StopCondition::Waiting(_)));
     whole(calls.flat_map(|(call, _)| stop_at(*call, &[STOP])).collect())
 }
 

@@ -1,5 +1,5 @@
-//! The system calls with which a thread is stopped, looked into and let go. What is unsafe of the
-//! tracer is here, in [`boot`](super::boot) and in [`clock`](super::clock).
+//! Wrappers for the system calls that stop, inspect and resume a traced thread. Most of the
+//! tracer's unsafe code is here, in [`spawn`](super::spawn) and in [`clock`](super::clock).
 
 use std::ffi::c_void;
 use std::io;
@@ -8,9 +8,9 @@ use std::os::fd::{AsRawFd, FromRawFd, OwnedFd};
 /// The registers of a stopped thread.
 pub type Registers = libc::user_regs_struct;
 
-/// What a wait for a thread found.
+/// The result of waiting for a thread.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Waited {
+pub enum WaitResult {
     /// It has stopped, or ended: the raw status.
     Status(i32),
     /// Not yet.
@@ -34,7 +34,7 @@ fn trace(request: libc::c_uint, tid: i32, address: usize, data: usize) -> bool {
 
 /// What stops threads of ours, beside signals: the calls that the filter names, and new threads,
 /// processes and programs.
-const STOPS: i32 = libc::PTRACE_O_TRACESECCOMP
+const PTRACE_OPTIONS: i32 = libc::PTRACE_O_TRACESECCOMP
     | libc::PTRACE_O_TRACECLONE
     | libc::PTRACE_O_TRACEFORK
     | libc::PTRACE_O_TRACEVFORK
@@ -45,7 +45,7 @@ const STOPS: i32 = libc::PTRACE_O_TRACESECCOMP
 
 /// Becomes the tracer of a child; it dies with us.
 pub fn seize(pid: i32) -> io::Result<()> {
-    let seized = trace(libc::PTRACE_SEIZE, pid, 0, STOPS as usize) && trace(libc::PTRACE_INTERRUPT, pid, 0, 0);
+    let seized = trace(libc::PTRACE_SEIZE, pid, 0, PTRACE_OPTIONS as usize) && trace(libc::PTRACE_INTERRUPT, pid, 0, 0);
     if seized { Ok(()) } else { Err(io::Error::last_os_error()) }
 }
 
@@ -160,15 +160,15 @@ pub fn write_words(tid: i32, address: u64, words: &[i64]) -> bool {
 }
 
 /// Waits for a thread to stop or end; with `now`, only looks.
-pub fn wait(tid: i32, now: bool) -> Waited {
+pub fn wait(tid: i32, now: bool) -> WaitResult {
     let mut status = 0;
     let options = libc::__WALL | if now { libc::WNOHANG } else { 0 };
     // SAFETY: the kernel writes one number to `status`, which lives on.
     match unsafe { libc::waitpid(tid, &raw mut status, options) } {
-        0 => Waited::Nothing,
-        found if found > 0 => Waited::Status(status),
-        _ if io::Error::last_os_error().raw_os_error() == Some(libc::EINTR) => Waited::Interrupted,
-        _ => Waited::Gone,
+        0 => WaitResult::Nothing,
+        found if found > 0 => WaitResult::Status(status),
+        _ if io::Error::last_os_error().raw_os_error() == Some(libc::EINTR) => WaitResult::Interrupted,
+        _ => WaitResult::Gone,
     }
 }
 
@@ -200,13 +200,13 @@ pub fn grab(pid: i32, fd: i32) -> Option<OwnedFd> {
 }
 
 /// A timer that interrupts the waits of this thread every ten milliseconds.
-pub struct Metronome(libc::timer_t);
+pub struct WatchdogTimer(libc::timer_t);
 
-const BEAT: i64 = 10_000_000;
+const WATCHDOG_INTERVAL_NS: i64 = 10_000_000;
 
-impl Metronome {
+impl WatchdogTimer {
     /// Starts it.
-    pub fn start() -> io::Result<Metronome> {
+    pub fn start() -> io::Result<WatchdogTimer> {
         extern "C" fn nothing(_signal: i32) {}
         // SAFETY: the structures are plain data; the handler does nothing, so it may run anywhere;
         // the timer lives until `drop`.
@@ -218,7 +218,7 @@ impl Metronome {
             event.sigev_signo = libc::SIGALRM;
             event.sigev_notify_thread_id = libc::gettid();
             let mut timer: libc::timer_t = std::ptr::null_mut();
-            let beat = libc::timespec { tv_sec: 0, tv_nsec: BEAT };
+            let beat = libc::timespec { tv_sec: 0, tv_nsec: WATCHDOG_INTERVAL_NS };
             let every = libc::itimerspec { it_interval: beat, it_value: beat };
             if libc::sigaction(libc::SIGALRM, &raw const action, std::ptr::null_mut()) != 0
                 || libc::timer_create(libc::CLOCK_MONOTONIC, &raw mut event, &raw mut timer) != 0
@@ -226,12 +226,12 @@ impl Metronome {
             {
                 return Err(io::Error::last_os_error());
             }
-            Ok(Metronome(timer))
+            Ok(WatchdogTimer(timer))
         }
     }
 }
 
-impl Drop for Metronome {
+impl Drop for WatchdogTimer {
     fn drop(&mut self) {
         // SAFETY: the timer was made by `start` and is deleted once.
         unsafe { libc::timer_delete(self.0) };

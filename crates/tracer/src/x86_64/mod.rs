@@ -1,29 +1,30 @@
-//! The world itself: all that knows registers, system calls by number and machine code of x86-64.
+//! The x86-64 implementation of the tracer: all code that depends on registers, system call numbers
+//! or machine code.
 
 mod binds;
-mod boot;
-mod calls;
+mod checkpoints;
 mod clock;
-mod closer;
+mod connect;
 mod datagrams;
-mod dialling;
 mod files;
 mod filter;
 mod kernel;
-mod lives;
+mod lifecycle;
 mod network;
-mod patience;
 mod power;
-mod refusal;
 mod route;
 mod schedule;
+mod setup_error;
 mod sockets;
+mod spawn;
+mod strict_filter;
+mod syscalls;
+mod tcp_timeouts;
 mod thread;
 mod timers;
-mod trail;
 mod unsynced;
 mod waits;
 mod world;
 
-pub use refusal::way_out;
+pub use setup_error::setup_hint;
 pub use world::World;

@@ -1,8 +1,9 @@
-//! What passes between nodes: connections and datagrams, and what links do to them.
+//! The virtual network: TCP connections and datagrams between nodes, and the effect of link faults
+//! on them.
 //!
-//! A connection has a socket of ours at each end, with the true addresses. We read what a program
-//! has written, hold it for as long as the link says and hand it on. The bench has no sockets: its
-//! ends are plain buffers.
+//! The tracer owns a socket at each end of a connection, with the real addresses. It reads what a
+//! program has written, holds it for the link's delay, and forwards it. Assize's own clients have
+//! plain buffers instead of sockets.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::io;
@@ -18,24 +19,24 @@ use rustix::net::{self, RecvFlags, SendFlags, sockopt};
 use super::sockets::node_at;
 use super::thread::NEVER;
 use super::world::World;
-use crate::{Counts, Event, Line, address};
+use crate::{ConnectionId, Event, LinkStats, address};
 
 /// A directed link.
 #[derive(Clone, Copy, Default)]
 pub(crate) struct Link {
     pub rule: LinkRule,
-    pub counts: Counts,
+    pub counts: LinkStats,
 }
 
-/// The first time after which TCP sends again what nobody has acknowledged, and the longest.
-pub(super) const RESEND: i64 = 200_000_000;
-pub(super) const LONGEST: i64 = 120_000_000_000;
+/// TCP's initial retransmission timeout. The next constant is its maximum.
+pub(super) const MIN_RTO_NS: i64 = 200_000_000;
+pub(super) const MAX_RTO_NS: i64 = 120_000_000_000;
 /// How long TCP tries before it gives a connection up (15 times, on Linux).
-pub(crate) const PATIENCE: i64 = 924_600_000_000;
-/// How long a call waits for an answer: it is sent again after 1, 2, 4... 64 seconds.
-pub(super) const CALL_PATIENCE: i64 = 127_000_000_000;
+pub(crate) const RETRANSMIT_TIMEOUT_NS: i64 = 924_600_000_000;
+/// How long a `connect` waits. The SYN is retransmitted after 1, 2, 4, ... 64 seconds.
+pub(super) const CONNECT_TIMEOUT_NS: i64 = 127_000_000_000;
 
-pub(super) enum Piece {
+pub(super) enum Segment {
     Bytes(Vec<u8>),
     End,
     Reset,
@@ -43,7 +44,7 @@ pub(super) enum Piece {
 
 pub(crate) struct Chunk {
     pub(super) at: i64,
-    pub(super) piece: Piece,
+    pub(super) piece: Segment,
     /// How much of it has been handed on.
     pub(super) done: usize,
     pub(super) late: bool,
@@ -66,22 +67,22 @@ pub(crate) struct Flow {
     pub silent: i64,
 }
 
-pub(crate) enum End {
+pub(crate) enum Endpoint {
     Socket(OwnedFd),
-    Bench(Line),
+    Bench(ConnectionId),
     /// It has given the connection up, and the other side has not heard of that.
     Gone,
 }
 
-/// A connection. `ends[0]` has called `ends[1]`; `flows[0]` goes from the first to the second.
-pub(crate) struct Wire {
-    pub ends: [End; 2],
+/// A connection. `ends[0]` connected to `ends[1]`, and `flows[0]` goes in that direction.
+pub(crate) struct TcpConnection {
+    pub ends: [Endpoint; 2],
     pub nodes: [usize; 2],
     pub flows: [Flow; 2],
 }
 
-/// What came of a piece at the other end.
-enum Handed {
+/// The result of delivering a segment to its endpoint.
+enum DeliveryResult {
     Whole,
     /// Its reader has not taken all of it yet.
     NoRoom,
@@ -91,14 +92,14 @@ enum Handed {
     },
 }
 
-/// Who calls.
+/// The side that opens a connection.
 pub(super) enum Caller {
-    Bench(Line),
+    Bench(ConnectionId),
     Program { tid: i32, process: i32, fd: i32, inode: u64 },
 }
 
-/// A call on its way: to the other node, then back.
-pub(crate) struct Attempt {
+/// A connection attempt in flight, to the other node or back.
+pub(crate) struct ConnectAttempt {
     pub(super) caller: Caller,
     pub(super) from: usize,
     pub(super) to: usize,
@@ -123,9 +124,9 @@ pub(crate) struct Datagram {
     pub(super) bytes: Vec<u8>,
 }
 
-/// The bench's end of a connection.
+/// The client's end of a connection.
 #[derive(Default)]
-pub(crate) struct Inbox {
+pub(crate) struct ClientEndpoint {
     pub(super) bytes: VecDeque<u8>,
     pub(super) ended: bool,
     pub(super) broken: bool,
@@ -133,13 +134,13 @@ pub(crate) struct Inbox {
     pub(super) closed: bool,
 }
 
-/// Everything that is on its way.
+/// Everything that is in flight.
 pub(crate) struct Traffic {
     pub links: Vec<Link>,
-    pub wires: Vec<Option<Wire>>,
-    pub(super) attempts: Vec<Attempt>,
+    pub wires: Vec<Option<TcpConnection>>,
+    pub(super) attempts: Vec<ConnectAttempt>,
     pub(super) datagrams: Vec<Datagram>,
-    pub(super) inboxes: Vec<Inbox>,
+    pub(super) inboxes: Vec<ClientEndpoint>,
     pub(super) epoll: OwnedFd,
     pub(super) scratch: Vec<u8>,
     /// Sockets, by inode, whose calls nobody answered, and that have not been asked what became of
@@ -180,7 +181,7 @@ impl World {
         let rule = self.traffic.links[from * self.nodes.len() + to].rule;
         // Loss is decided when it would arrive.
         match (LinkRule { cut: false, loss: 0.0, ..rule }).fate(&mut self.rng) {
-            fault::Fate::Deliver { after } if !after.is_zero() => (usual + after.as_nanos() as i64, true),
+            fault::Delivery::Deliver { after } if !after.is_zero() => (usual + after.as_nanos() as i64, true),
             _ => (usual, false),
         }
     }
@@ -219,14 +220,14 @@ impl World {
     }
 
     /// What the link has done so far.
-    pub fn counts(&self, from: usize, to: usize) -> Counts {
+    pub fn counts(&self, from: usize, to: usize) -> LinkStats {
         self.traffic.links[from * self.nodes.len() + to].counts
     }
 
     /// Calls a node, for the bench. An [`Event`] says what came of it.
-    pub fn call(&mut self, to: SocketAddrV4) -> Line {
-        let line = Line(self.traffic.inboxes.len() as u32);
-        self.traffic.inboxes.push(Inbox::default());
+    pub fn call(&mut self, to: SocketAddrV4) -> ConnectionId {
+        let line = ConnectionId(self.traffic.inboxes.len() as u32);
+        self.traffic.inboxes.push(ClientEndpoint::default());
         let from = self.bench();
         let Some(node) = node_at(*to.ip(), self.nodes.len()) else {
             self.events.push_back(Event::Refused(line));
@@ -235,7 +236,7 @@ impl World {
         let me = address(from, self.port(from));
         let at = self.clock.now() + self.passage(from, node).0;
         let caller = Caller::Bench(line);
-        self.traffic.attempts.push(Attempt {
+        self.traffic.attempts.push(ConnectAttempt {
             caller,
             from,
             to: node,
@@ -243,7 +244,7 @@ impl World {
             answered: false,
             tries: 0,
             at,
-            limit: self.clock.now() + CALL_PATIENCE,
+            limit: self.clock.now() + CONNECT_TIMEOUT_NS,
             me,
             there: to,
         });
@@ -251,19 +252,19 @@ impl World {
     }
 
     /// A connection of the bench to a socket of ours: the standard input and output of a program.
-    pub(crate) fn adopt(&mut self, socket: OwnedFd, node: usize) -> io::Result<Line> {
-        let line = Line(self.traffic.inboxes.len() as u32);
-        self.traffic.inboxes.push(Inbox::default());
-        self.join([End::Bench(line), End::Socket(socket)], [node, node])?;
+    pub(crate) fn adopt(&mut self, socket: OwnedFd, node: usize) -> io::Result<ConnectionId> {
+        let line = ConnectionId(self.traffic.inboxes.len() as u32);
+        self.traffic.inboxes.push(ClientEndpoint::default());
+        self.join([Endpoint::Bench(line), Endpoint::Socket(socket)], [node, node])?;
         Ok(line)
     }
 
     /// Writes on a connection of the bench. False if it is over.
-    pub fn say(&mut self, line: Line, bytes: &[u8]) -> bool {
+    pub fn say(&mut self, line: ConnectionId, bytes: &[u8]) -> bool {
         let inbox = &self.traffic.inboxes[line.0 as usize];
         let Some(wire) = inbox.wire.filter(|_| !inbox.broken) else { return false };
         self.trail.note_bytes(self.bench(), bytes);
-        self.hold(wire, 0, Piece::Bytes(bytes.to_vec()));
+        self.hold(wire, 0, Segment::Bytes(bytes.to_vec()));
         true
     }
 
@@ -272,7 +273,7 @@ impl World {
     ///
     /// # Errors
     /// If it broke.
-    pub fn hear(&mut self, line: Line, buffer: &mut [u8]) -> io::Result<Option<usize>> {
+    pub fn hear(&mut self, line: ConnectionId, buffer: &mut [u8]) -> io::Result<Option<usize>> {
         let inbox = &mut self.traffic.inboxes[line.0 as usize];
         let length = inbox.bytes.len().min(buffer.len());
         if length > 0 {
@@ -290,23 +291,23 @@ impl World {
 
     /// Whether the other side has ended a connection of the bench, or it broke. What came before
     /// can still be read.
-    pub fn is_over(&self, line: Line) -> bool {
+    pub fn is_over(&self, line: ConnectionId) -> bool {
         let inbox = &self.traffic.inboxes[line.0 as usize];
         inbox.ended || inbox.broken
     }
 
     /// Ends a connection of the bench.
-    pub fn drop_line(&mut self, line: Line) {
+    pub fn drop_line(&mut self, line: ConnectionId) {
         let inbox = &mut self.traffic.inboxes[line.0 as usize];
         (inbox.closed, inbox.bytes) = (true, VecDeque::new());
         match inbox.wire {
-            Some(wire) => self.hold(wire, 0, Piece::End),
+            Some(wire) => self.hold(wire, 0, Segment::End),
             None => self.traffic.attempts.retain(|attempt| !matches!(attempt.caller, Caller::Bench(of) if of == line)),
         }
     }
 
     /// Keeps a piece until it arrives.
-    pub(super) fn hold(&mut self, wire: usize, side: usize, piece: Piece) {
+    pub(super) fn hold(&mut self, wire: usize, side: usize, piece: Segment) {
         let Some(nodes) = self.traffic.wires[wire].as_ref().map(|wire| wire.nodes) else { return };
         let (took, late) = self.passage(nodes[side], nodes[1 - side]);
         let now = self.clock.now();
@@ -336,24 +337,24 @@ impl World {
 
     pub(super) fn take_written(&mut self, wire: usize, side: usize) {
         let mut scratch = std::mem::take(&mut self.traffic.scratch);
-        while let Some(Wire { ends, nodes, .. }) = &self.traffic.wires[wire]
-            && let End::Socket(socket) = &ends[side]
+        while let Some(TcpConnection { ends, nodes, .. }) = &self.traffic.wires[wire]
+            && let Endpoint::Socket(socket) = &ends[side]
         {
             let node = nodes[side];
             let piece = match net::recv(socket, &mut scratch[..], RecvFlags::DONTWAIT) {
                 Err(Errno::AGAIN) => break,
                 Err(Errno::INTR) => continue,
-                Ok((0, _)) => Piece::End,
+                Ok((0, _)) => Segment::End,
                 Ok((length, _)) => {
                     if length > 65536 {
                         self.nodes[node].active += 1; // it may have waited for room
                     }
                     self.trail.note_bytes(node, &scratch[..length]);
-                    Piece::Bytes(scratch[..length].to_vec())
+                    Segment::Bytes(scratch[..length].to_vec())
                 }
-                Err(_) => Piece::Reset,
+                Err(_) => Segment::Reset,
             };
-            let over = !matches!(piece, Piece::Bytes(_));
+            let over = !matches!(piece, Segment::Bytes(_));
             if over {
                 let _ = epoll::delete(&self.traffic.epoll, socket);
             }
@@ -390,7 +391,7 @@ impl World {
     /// Hands over what is due on one direction of a connection; says when the next is.
     pub(super) fn deliver(&mut self, wire: usize, side: usize, now: i64) -> i64 {
         loop {
-            let Some(Wire { nodes, flows, .. }) = &self.traffic.wires[wire] else { return NEVER };
+            let Some(TcpConnection { nodes, flows, .. }) = &self.traffic.wires[wire] else { return NEVER };
             let (from, to) = (nodes[side], nodes[1 - side]);
             let Some(first) = flows[side].queue.front() else { return self.stay_idle(wire, side, now) };
             if first.at > now {
@@ -408,17 +409,17 @@ impl World {
             self.nodes[to].active += 1;
             self.trail.note(to, wire as u64, now);
             match self.hand_over(wire, side) {
-                Handed::Whole => {}
-                Handed::NoRoom => {
+                DeliveryResult::Whole => {}
+                DeliveryResult::NoRoom => {
                     let at = now + 1_000_000;
-                    if let Some(Wire { flows, .. }) = &mut self.traffic.wires[wire]
+                    if let Some(TcpConnection { flows, .. }) = &mut self.traffic.wires[wire]
                         && let Some(first) = flows[side].queue.front_mut()
                     {
                         first.at = at;
                     }
                     return at;
                 }
-                Handed::Over { broken } => {
+                DeliveryResult::Over { broken } => {
                     self.hang_up(wire, broken);
                     return NEVER;
                 }
@@ -427,24 +428,24 @@ impl World {
     }
 
     /// Gives the first piece of a direction to the other end.
-    fn hand_over(&mut self, wire: usize, side: usize) -> Handed {
-        const BROKEN: Handed = Handed::Over { broken: true };
-        let Some(Wire { ends, flows, .. }) = &mut self.traffic.wires[wire] else { return BROKEN };
+    fn hand_over(&mut self, wire: usize, side: usize) -> DeliveryResult {
+        const BROKEN: DeliveryResult = DeliveryResult::Over { broken: true };
+        let Some(TcpConnection { ends, flows, .. }) = &mut self.traffic.wires[wire] else { return BROKEN };
         let flow = &mut flows[side];
         (flow.resend, flow.stuck) = (0, 0);
         let Some(first) = flow.queue.front_mut() else { return BROKEN };
         match (&first.piece, &ends[1 - side]) {
-            (Piece::Reset, _) | (_, End::Gone) => return BROKEN,
-            (Piece::End, End::Socket(socket)) => {
+            (Segment::Reset, _) | (_, Endpoint::Gone) => return BROKEN,
+            (Segment::End, Endpoint::Socket(socket)) => {
                 let _ = net::shutdown(socket, net::Shutdown::Write);
                 flow.ended = true;
             }
-            (Piece::End, End::Bench(line)) => {
+            (Segment::End, Endpoint::Bench(line)) => {
                 self.traffic.inboxes[line.0 as usize].ended = true;
                 flow.ended = true;
                 self.events.push_back(Event::Heard(*line));
             }
-            (Piece::Bytes(bytes), End::Bench(line)) => {
+            (Segment::Bytes(bytes), Endpoint::Bench(line)) => {
                 self.traffic.moved += bytes.len() as u64;
                 let inbox = &mut self.traffic.inboxes[line.0 as usize];
                 if !inbox.closed {
@@ -452,7 +453,7 @@ impl World {
                     self.events.push_back(Event::Heard(*line));
                 }
             }
-            (Piece::Bytes(bytes), End::Socket(socket)) => {
+            (Segment::Bytes(bytes), Endpoint::Socket(socket)) => {
                 match net::send(socket, &bytes[first.done..], SendFlags::NOSIGNAL | SendFlags::DONTWAIT) {
                     Ok(length) => {
                         self.traffic.moved += length as u64;
@@ -462,29 +463,33 @@ impl World {
                     Err(_) => return BROKEN, // nobody is there any more
                 }
                 if first.done < bytes.len() {
-                    return Handed::NoRoom;
+                    return DeliveryResult::NoRoom;
                 }
             }
         }
         flow.queue.pop_front();
         let [there, back] = &flows;
-        let bench_left = matches!(&ends[0], End::Bench(line) if self.traffic.inboxes[line.0 as usize].closed);
-        if there.ended && (back.ended || bench_left) { Handed::Over { broken: false } } else { Handed::Whole }
+        let bench_left = matches!(&ends[0], Endpoint::Bench(line) if self.traffic.inboxes[line.0 as usize].closed);
+        if there.ended && (back.ended || bench_left) {
+            DeliveryResult::Over { broken: false }
+        } else {
+            DeliveryResult::Whole
+        }
     }
 
     /// The first piece did not get through: TCP waits, twice as long each time, and gives up in the
     /// end.
     pub(super) fn send_again(&mut self, wire: usize, side: usize, now: i64) -> Option<i64> {
-        let Wire { nodes, flows, .. } = self.traffic.wires[wire].as_ref()?;
+        let TcpConnection { nodes, flows, .. } = self.traffic.wires[wire].as_ref()?;
         let (from, to, first_time) = (nodes[side], nodes[1 - side], flows[side].resend == 0);
-        let patience = if first_time { self.habits(wire, side).patience() } else { flows[side].patience };
+        let patience = if first_time { self.socket_timeouts(wire, side).patience() } else { flows[side].patience };
         let cut = self.is_cut(from, to);
         let delays = self.link(from, to).rule.delay + self.link(to, from).rule.delay;
         let round_trip = (2 * self.options.latency.1 + delays).as_nanos() as i64;
-        let Wire { flows, .. } = self.traffic.wires[wire].as_mut()?;
+        let TcpConnection { flows, .. } = self.traffic.wires[wire].as_mut()?;
         let flow = &mut flows[side];
         if first_time {
-            (flow.resend, flow.stuck, flow.patience) = (RESEND, now, patience);
+            (flow.resend, flow.stuck, flow.patience) = (MIN_RTO_NS, now, patience);
         }
         if now - flow.stuck >= patience {
             self.give_up(wire, side);
@@ -495,7 +500,7 @@ impl World {
         let pause = if noticed { round_trip } else { flow.resend };
         let at = (now + pause).min(flow.stuck + patience);
         if !noticed {
-            flow.resend = (2 * flow.resend).min(LONGEST);
+            flow.resend = (2 * flow.resend).min(MAX_RTO_NS);
         }
         flow.queue.front_mut()?.at = at;
         self.link(from, to).counts.held += u64::from(first_time);
@@ -504,18 +509,18 @@ impl World {
 
     /// Closes both ends.
     pub(super) fn hang_up(&mut self, wire: usize, broken: bool) {
-        let Some(Wire { ends, nodes, .. }) = self.traffic.wires[wire].take() else { return };
+        let Some(TcpConnection { ends, nodes, .. }) = self.traffic.wires[wire].take() else { return };
         for (end, node) in ends.into_iter().zip(nodes) {
             self.close(end, node, broken);
         }
     }
 
-    pub(super) fn close(&mut self, end: End, node: usize, broken: bool) {
+    pub(super) fn close(&mut self, end: Endpoint, node: usize, broken: bool) {
         self.nodes[node].active += 1;
         match end {
-            End::Socket(socket) if broken => _ = sockopt::set_socket_linger(&socket, Some(Duration::ZERO)),
-            End::Socket(_) | End::Gone => {}
-            End::Bench(line) => {
+            Endpoint::Socket(socket) if broken => _ = sockopt::set_socket_linger(&socket, Some(Duration::ZERO)),
+            Endpoint::Socket(_) | Endpoint::Gone => {}
+            Endpoint::Bench(line) => {
                 let inbox = &mut self.traffic.inboxes[line.0 as usize];
                 (inbox.wire, inbox.ended) = (None, true);
                 inbox.broken |= broken;
@@ -529,11 +534,11 @@ impl World {
     /// One side has waited long enough. The other learns of it when something of its own arrives
     /// there.
     pub(crate) fn give_up(&mut self, wire: usize, side: usize) {
-        let Some(Wire { ends, nodes, flows }) = &mut self.traffic.wires[wire] else { return };
+        let Some(TcpConnection { ends, nodes, flows }) = &mut self.traffic.wires[wire] else { return };
         let (from, to) = (nodes[side], nodes[1 - side]);
         flows[side] = Flow::default();
-        let end = std::mem::replace(&mut ends[side], End::Gone);
-        let over = matches!(ends[1 - side], End::Gone);
+        let end = std::mem::replace(&mut ends[side], Endpoint::Gone);
+        let over = matches!(ends[1 - side], Endpoint::Gone);
         self.link(from, to).counts.resets += 1;
         self.close(end, from, true);
         if over {
@@ -542,21 +547,21 @@ impl World {
     }
 
     /// A connection begins.
-    pub(super) fn join(&mut self, ends: [End; 2], nodes: [usize; 2]) -> io::Result<()> {
+    pub(super) fn join(&mut self, ends: [Endpoint; 2], nodes: [usize; 2]) -> io::Result<()> {
         let place = self.traffic.wires.iter().position(Option::is_none).unwrap_or(self.traffic.wires.len());
         for (side, end) in ends.iter().enumerate() {
             match end {
-                End::Socket(socket) => {
+                Endpoint::Socket(socket) => {
                     rustix::io::ioctl_fionbio(socket, true)?;
                     let data = epoll::EventData::new_u64((place * 2 + side) as u64);
                     epoll::add(&self.traffic.epoll, socket, data, epoll::EventFlags::IN)?;
                 }
-                End::Bench(line) => self.traffic.inboxes[line.0 as usize].wire = Some(place),
-                End::Gone => {}
+                Endpoint::Bench(line) => self.traffic.inboxes[line.0 as usize].wire = Some(place),
+                Endpoint::Gone => {}
             }
         }
         let begun = || Flow { last: self.clock.now(), ..Flow::default() };
-        let wire = Wire { ends, nodes, flows: [begun(), begun()] };
+        let wire = TcpConnection { ends, nodes, flows: [begun(), begun()] };
         if place == self.traffic.wires.len() {
             self.traffic.wires.push(None);
         }

@@ -1,7 +1,8 @@
-//! Power cuts: which calls change the disk of a node, and what becomes of it when the power goes.
+//! Simulates power cuts. It intercepts the system calls that change a node's files, so that
+//! unsynced changes can be rolled back.
 //!
-//! Followed are files below the node's folder, by the calls in [`CHANGES`]. What is written through
-//! mapped memory or `io_submit` survives.
+//! Only files below the node's folder are tracked, through the calls in [`MUTATING_CALLS`]. Writes
+//! through mapped memory or `io_submit` always survive.
 
 use std::ffi::OsString;
 use std::fs::{File, Metadata};
@@ -13,16 +14,16 @@ use std::path::{Path, PathBuf};
 
 use rustix::fs::OFlags;
 
-use super::calls::read_parts;
-use super::files::RANDOM;
+use super::files::RANDOM_FILE;
 use super::kernel::{self, Registers};
-use super::unsynced::{Change, Covered, FileId, Unsynced};
+use super::syscalls::read_parts;
+use super::unsynced::{DiskChange, FileId, SyncScope, UndoLog};
 use super::world::World;
-use crate::{HOME, Undone, name};
+use crate::{HOME, PowerCutStats, name};
 
 /// The calls that change files, beside those that open them. They stop programs only in worlds with
 /// power cuts.
-pub const CHANGES: &[i64] = &[
+pub const MUTATING_CALLS: &[i64] = &[
     libc::SYS_write,
     libc::SYS_writev,
     libc::SYS_pwrite64,
@@ -49,14 +50,14 @@ pub const CHANGES: &[i64] = &[
 ];
 
 /// As a folder to start from: the current one.
-const HERE: u64 = libc::AT_FDCWD as u64;
+const CWD_FD: u64 = libc::AT_FDCWD as u64;
 /// As an offset of `pwritev2`: where the descriptor stands.
-const CURRENT: u64 = u64::MAX;
+const CURRENT_OFFSET: u64 = u64::MAX;
 
 impl World {
     /// Power is lost on a node: its programs end, and what they had written and not synced is gone,
     /// or a part of it, as the seed says.
-    pub fn cut_power(&mut self, node: usize) -> Undone {
+    pub fn cut_power(&mut self, node: usize) -> PowerCutStats {
         for root in 0..self.roots.len() {
             if self.roots[root].node == node {
                 self.bury(root);
@@ -92,7 +93,7 @@ impl World {
     }
 
     /// The call returned this.
-    pub(crate) fn after_change(&mut self, node: usize, change: Change, result: Option<i64>) {
+    pub(crate) fn after_change(&mut self, node: usize, change: DiskChange, result: Option<i64>) {
         let now = self.clock.now();
         let unsynced = &mut self.nodes[node].unsynced;
         match result.and_then(|result| u64::try_from(result).ok()) {
@@ -102,7 +103,7 @@ impl World {
     }
 
     /// What a call will change, as it is now.
-    pub(crate) fn before_change(&mut self, place: usize, registers: &Registers) -> Option<Change> {
+    pub(crate) fn before_change(&mut self, place: usize, registers: &Registers) -> Option<DiskChange> {
         let Registers { rdi, rsi, rdx, r10, r8, .. } = *registers;
         let tid = self.threads[place].tid;
         let total = || read_parts(tid, rsi, rdx).iter().map(|(_, length)| length).sum();
@@ -113,7 +114,7 @@ impl World {
             libc::SYS_writev => self.before_write(place, rdi, None, total()),
             libc::SYS_pwrite64 => self.before_write(place, rdi, Some(r10), rdx),
             libc::SYS_pwritev => self.before_write(place, rdi, Some(r10), total()),
-            libc::SYS_pwritev2 => self.before_write(place, rdi, Some(r10).filter(|at| *at != CURRENT), total()),
+            libc::SYS_pwritev2 => self.before_write(place, rdi, Some(r10).filter(|at| *at != CURRENT_OFFSET), total()),
             libc::SYS_copy_file_range => self.before_write(place, rdx, told(r10), r8),
             libc::SYS_sendfile => self.before_write(place, rdi, None, r10),
             libc::SYS_ftruncate => self.before_resize(place, rdi, rsi, u64::MAX),
@@ -127,20 +128,20 @@ impl World {
                 self.before_resize(place, rdi, rdx, length)
             }
             libc::SYS_truncate => {
-                let path = self.outside(place, HERE, rdi)?;
+                let path = self.outside(place, CWD_FD, rdi)?;
                 self.unsynced(place).before_resize(&path, rsi, u64::MAX)
             }
-            libc::SYS_open => self.before_opening(place, HERE, rdi, rsi as i32),
-            libc::SYS_creat => self.before_opening(place, HERE, rdi, libc::O_CREAT | libc::O_TRUNC),
+            libc::SYS_open => self.before_opening(place, CWD_FD, rdi, rsi as i32),
+            libc::SYS_creat => self.before_opening(place, CWD_FD, rdi, libc::O_CREAT | libc::O_TRUNC),
             libc::SYS_openat => self.before_opening(place, rdi, rsi, rdx as i32),
-            libc::SYS_mkdir => self.before_making(place, HERE, rdi),
+            libc::SYS_mkdir => self.before_making(place, CWD_FD, rdi),
             libc::SYS_mkdirat => self.before_making(place, rdi, rsi),
-            libc::SYS_link | libc::SYS_symlink => self.before_making(place, HERE, rsi),
+            libc::SYS_link | libc::SYS_symlink => self.before_making(place, CWD_FD, rsi),
             libc::SYS_linkat => self.before_making(place, rdx, r10),
             libc::SYS_symlinkat => self.before_making(place, rsi, rdx),
-            libc::SYS_unlink | libc::SYS_rmdir => self.before_removing(place, HERE, rdi),
+            libc::SYS_unlink | libc::SYS_rmdir => self.before_removing(place, CWD_FD, rdi),
             libc::SYS_unlinkat => self.before_removing(place, rdi, rsi),
-            libc::SYS_rename => self.before_moving(place, (HERE, rdi), (HERE, rsi)),
+            libc::SYS_rename => self.before_moving(place, (CWD_FD, rdi), (CWD_FD, rsi)),
             libc::SYS_renameat => self.before_moving(place, (rdi, rsi), (rdx, r10)),
             // Names that are exchanged are rare, and not followed.
             libc::SYS_renameat2 if r8 as u32 & libc::RENAME_EXCHANGE == 0 => {
@@ -150,22 +151,22 @@ impl World {
         }
     }
 
-    fn unsynced(&mut self, place: usize) -> &mut Unsynced {
+    fn unsynced(&mut self, place: usize) -> &mut UndoLog {
         &mut self.nodes[self.threads[place].node].unsynced
     }
 
-    fn before_write(&mut self, place: usize, fd: u64, offset: Option<u64>, length: u64) -> Option<Change> {
+    fn before_write(&mut self, place: usize, fd: u64, offset: Option<u64>, length: u64) -> Option<DiskChange> {
         let file = self.file(place, fd)?;
         let offset = if file.appends { None } else { offset.or(file.position) };
         self.unsynced(place).before_write(&file.path(), offset, length)
     }
 
-    fn before_resize(&mut self, place: usize, fd: u64, from: u64, length: u64) -> Option<Change> {
+    fn before_resize(&mut self, place: usize, fd: u64, from: u64, length: u64) -> Option<DiskChange> {
         let file = self.file(place, fd)?;
         self.unsynced(place).before_resize(&file.path(), from, length)
     }
 
-    fn before_opening(&mut self, place: usize, folder: u64, path: u64, flags: i32) -> Option<Change> {
+    fn before_opening(&mut self, place: usize, folder: u64, path: u64, flags: i32) -> Option<DiskChange> {
         if flags & (libc::O_CREAT | libc::O_TRUNC) == 0 {
             return None;
         }
@@ -177,17 +178,17 @@ impl World {
         }
     }
 
-    fn before_making(&mut self, place: usize, folder: u64, path: u64) -> Option<Change> {
+    fn before_making(&mut self, place: usize, folder: u64, path: u64) -> Option<DiskChange> {
         let path = self.outside(place, folder, path)?;
         self.unsynced(place).before_making(path)
     }
 
-    fn before_removing(&mut self, place: usize, folder: u64, path: u64) -> Option<Change> {
+    fn before_removing(&mut self, place: usize, folder: u64, path: u64) -> Option<DiskChange> {
         let path = self.outside(place, folder, path)?;
         self.unsynced(place).before_removing(path)
     }
 
-    fn before_moving(&mut self, place: usize, from: (u64, u64), to: (u64, u64)) -> Option<Change> {
+    fn before_moving(&mut self, place: usize, from: (u64, u64), to: (u64, u64)) -> Option<DiskChange> {
         let (from, to) = (self.outside(place, from.0, from.1)?, self.outside(place, to.0, to.1)?);
         self.unsynced(place).before_moving(from, to)
     }
@@ -195,12 +196,12 @@ impl World {
     /// A thread syncs: what that covers is durable when the call is over.
     pub(crate) fn begin_sync(&mut self, place: usize, registers: &Registers) {
         let covered = match registers.orig_rax as i64 {
-            libc::SYS_sync | libc::SYS_syncfs => Some(Covered::Everything),
+            libc::SYS_sync | libc::SYS_syncfs => Some(SyncScope::Everything),
             // What was written through memory is not followed.
             libc::SYS_msync => None,
             _ => {
                 let path = format!("/proc/{}/fd/{}", self.threads[place].tid, registers.rdi as i32);
-                FileId::at(path).map(Covered::One)
+                FileId::at(path).map(SyncScope::One)
             }
         };
         let tid = self.threads[place].tid;
@@ -224,7 +225,7 @@ impl World {
         let called = std::fs::read_link(format!("/proc/self/fd/{}", file.as_raw_fd())).ok()?;
         let home = Path::new(HOME).join("nodes").join(name(node, self.options.nodes));
         if found.ino() == self.roots[self.threads[place].root].log
-            || called == home.join(RANDOM)
+            || called == home.join(RANDOM_FILE)
             || !called.starts_with(home)
         {
             return None;

@@ -1,16 +1,15 @@
-//! The network of a node: a namespace in which every address of the world is local, and
-//! acknowledgements leave at once.
+//! Creates a node's network namespace, in which every address of the cluster is local and TCP
+//! acknowledges immediately.
 //!
-//! TCP between programs is the kernel's own, over loopback. It acknowledges small pieces after 40
-//! real milliseconds if it may; a program that waits for that would see real time. So the routes
-//! say `quickack`.
+//! TCP between programs is the kernel's own, over loopback. Its delayed acknowledgements take 40 ms
+//! of real time, which a waiting program would observe. The routes therefore set `quickack`.
 
 use std::io;
 use std::os::fd::OwnedFd;
 
 use rustix::net::{AddressFamily, RecvFlags, SendFlags, SocketFlags, SocketType};
 
-use super::refusal::Step;
+use super::setup_error::SetupStep;
 
 /// What makes the kernel's buffers and timers the same in every run.
 const SETTINGS: [(&str, &str); 7] = [
@@ -27,13 +26,13 @@ const SETTINGS: [(&str, &str); 7] = [
 pub fn make() -> io::Result<OwnedFd> {
     // SAFETY: takes a number; this thread has no sockets that it would lose.
     if unsafe { libc::unshare(libc::CLONE_NEWNET) } != 0 {
-        return Err(Step::Network.refused(io::Error::last_os_error()));
+        return Err(SetupStep::Network.refused(io::Error::last_os_error()));
     }
     for (name, value) in SETTINGS {
         // An older kernel may not have them all, and does without.
         let _ = std::fs::write(format!("/proc/sys/net/{name}"), value);
     }
-    let link = Link::open()?;
+    let link = NetlinkSocket::open()?;
     link.raise_loopback()?;
     link.route([127, 0, 0, 0], 8, Some([127, 0, 0, 1]))?;
     link.route([127, 0, 0, 1], 32, Some([127, 0, 0, 1]))?;
@@ -43,14 +42,14 @@ pub fn make() -> io::Result<OwnedFd> {
 
 const LOOPBACK: u32 = 1;
 
-/// A line to the kernel's networking.
-struct Link(OwnedFd);
+/// A netlink socket for configuring the namespace.
+struct NetlinkSocket(OwnedFd);
 
-impl Link {
-    fn open() -> io::Result<Link> {
+impl NetlinkSocket {
+    fn open() -> io::Result<NetlinkSocket> {
         let flags = SocketFlags::CLOEXEC;
         let socket = rustix::net::socket_with(AddressFamily::NETLINK, SocketType::RAW, flags, None)?;
-        Ok(Link(socket))
+        Ok(NetlinkSocket(socket))
     }
 
     /// Sends a request and waits for its acknowledgement.

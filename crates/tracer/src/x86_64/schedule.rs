@@ -1,27 +1,27 @@
-//! How time passes: one thread of one program runs at a time. When all wait, the clock goes on to
-//! the next moment at which something happens.
+//! The deterministic scheduler. One thread of one program runs at a time, and when all threads are
+//! blocked, the virtual clock jumps to the next event.
 
 use std::io;
 use std::time::Duration;
 
 use base::Time;
 
-use super::clock::START;
-use super::kernel::{self, Waited};
-use super::thread::{NEVER, State};
+use super::clock::MONOTONIC_START;
+use super::kernel::{self, WaitResult};
+use super::thread::{NEVER, ThreadState};
 use super::world::World;
-use super::{calls, waits};
-use crate::{Doubt, Exit, name};
+use super::{syscalls, waits};
+use crate::{Exit, Nondeterminism, name};
 
 /// Calls that a thread may make before others have their turn.
-pub(super) const TURN: u32 = 500;
+pub(super) const CALLS_PER_TURN: u32 = 500;
 
-/// Where the seed draws the order, a thread may have to let others go on for so long, as on a busy
-/// machine: computing takes no time here, so they would hardly ever meet.
-pub(super) const LONGEST_REST: u64 = 1_000_000;
+/// With a shuffled schedule, a thread may be preempted for up to this long, as on a busy machine.
+/// Computation takes no virtual time, so threads would otherwise rarely interleave.
+pub(super) const MAX_PREEMPTION_NS: u64 = 1_000_000;
 
-/// What a call takes that stops the program.
-pub(super) const CALL: i64 = 1_000;
+/// The virtual time that an intercepted system call takes.
+pub(super) const SYSCALL_COST_NS: i64 = 1_000;
 
 impl World {
     /// Lets time pass until then, or until something concerns the bench.
@@ -29,7 +29,7 @@ impl World {
     /// # Errors
     /// If a program can neither go on nor be ended.
     pub fn run_until(&mut self, until: Time) -> io::Result<()> {
-        let until = i64::try_from(until.0).unwrap_or(NEVER).saturating_add(START);
+        let until = i64::try_from(until.0).unwrap_or(NEVER).saturating_add(MONOTONIC_START);
         while self.events.is_empty() && self.clock.now() < until && !(self.stop)() {
             self.trail.pass(self.clock.now());
             let soon = self.flow().min(self.ring()).min(until);
@@ -67,7 +67,7 @@ impl World {
                 }
             }
             let thread = &self.threads[place];
-            if thread.state != State::Ready {
+            if thread.state != ThreadState::Ready {
                 continue;
             }
             if thread.rests > now {
@@ -92,14 +92,16 @@ impl World {
 
     pub(super) fn time_out(&mut self, place: usize) {
         let thread = &self.threads[place];
-        if thread.state == State::Computes {
+        if thread.state == ThreadState::Computes {
             return self.wake(place);
         }
         let result = match thread.state {
-            State::Futex { .. } | State::Connect => -i64::from(libc::ETIMEDOUT),
-            State::Held if calls::receives(thread.registers.orig_rax as i64) => -i64::from(libc::EAGAIN),
-            State::Held if thread.registers.orig_rax as i64 == libc::SYS_rt_sigtimedwait => -i64::from(libc::EAGAIN),
-            State::Served(result) => {
+            ThreadState::Futex { .. } | ThreadState::Connect => -i64::from(libc::ETIMEDOUT),
+            ThreadState::Held if syscalls::receives(thread.registers.orig_rax as i64) => -i64::from(libc::EAGAIN),
+            ThreadState::Held if thread.registers.orig_rax as i64 == libc::SYS_rt_sigtimedwait => {
+                -i64::from(libc::EAGAIN)
+            }
+            ThreadState::Served(result) => {
                 self.end_sync(place);
                 result
             }
@@ -113,15 +115,18 @@ impl World {
         for place in 0..self.threads.len() {
             let thread = &self.threads[place];
             let node = &self.nodes[thread.node];
-            if !matches!(thread.state, State::Poll | State::Held) || node.paused || thread.seen == node.active {
+            if !matches!(thread.state, ThreadState::Poll | ThreadState::Held)
+                || node.paused
+                || thread.seen == node.active
+            {
                 continue;
             }
             let (state, call) = (thread.state, thread.registers.orig_rax as i64);
             self.threads[place].seen = self.nodes[self.threads[place].node].active;
             match state {
                 _ if self.looks_itself(place, call) => self.retry(place),
-                State::Poll if !waits::can_be_seen(call) || self.is_ready(place) => self.retry(place),
-                State::Held if self.is_ready(place) => self.wake(place),
+                ThreadState::Poll if !waits::can_be_seen(call) || self.is_ready(place) => self.retry(place),
+                ThreadState::Held if self.is_ready(place) => self.wake(place),
                 _ => continue,
             }
             return Some(place);
@@ -133,26 +138,26 @@ impl World {
     pub(super) fn run(&mut self, place: usize) -> io::Result<()> {
         self.effort.switches += 1;
         let turn = if self.options.shuffle {
-            1 + self.rng.below(u64::from(TURN)).min(self.rng.below(64)) as u32
+            1 + self.rng.below(u64::from(CALLS_PER_TURN)).min(self.rng.below(64)) as u32
         } else {
-            TURN
+            CALLS_PER_TURN
         };
         let thread = &mut self.threads[place];
         thread.left = turn;
         let node = thread.node;
         self.nodes[node].active += u64::from(!thread.again);
-        while self.threads[place].state == State::Ready && self.threads[place].left > 0 {
+        while self.threads[place].state == ThreadState::Ready && self.threads[place].left > 0 {
             let again = self.threads[place].again;
             self.step(place)?;
-            if again && self.threads[place].state == State::Ready {
+            if again && self.threads[place].state == ThreadState::Ready {
                 self.nodes[node].active += 1; // a look that found something
             }
         }
-        if self.threads[place].state == State::Ready {
+        if self.threads[place].state == ThreadState::Ready {
             self.turns += 1;
             self.threads[place].turn = self.turns;
             if self.options.shuffle && self.rng.below(4) == 0 {
-                self.threads[place].rests = self.clock.now() + self.rng.below(LONGEST_REST) as i64;
+                self.threads[place].rests = self.clock.now() + self.rng.below(MAX_PREEMPTION_NS) as i64;
             }
         }
         Ok(())
@@ -173,15 +178,15 @@ impl World {
             self.let_natives_rest();
         }
         match stop {
-            Stop::At(status) => self.stopped(place, status)?,
-            Stop::Asleep if self.sleeps_reading(place) => self.watch_closely(place)?,
-            Stop::Asleep => {
-                self.threads[place].state = State::Native;
+            StopReason::At(status) => self.stopped(place, status)?,
+            StopReason::Asleep if self.sleeps_reading(place) => self.watch_closely(place)?,
+            StopReason::Asleep => {
+                self.threads[place].state = ThreadState::Native;
                 self.natives += 1;
                 self.effort.native += 1;
-                self.trail.doubt(self.threads[place].node, Doubt::Slept, self.clock.now());
+                self.trail.doubt(self.threads[place].node, Nondeterminism::Slept, self.clock.now());
             }
-            Stop::Gone => self.gone(place, None),
+            StopReason::Gone => self.gone(place, None),
         }
         Ok(())
     }
@@ -191,25 +196,27 @@ impl World {
     ///
     /// # Errors
     /// If it does neither stop nor go on for a minute.
-    pub(crate) fn next_stop(&mut self, place: usize) -> io::Result<Stop> {
+    pub(crate) fn next_stop(&mut self, place: usize) -> io::Result<StopReason> {
         let tid = self.threads[place].tid;
         let (mut beats, mut computed) = (0, 0);
         loop {
             match kernel::wait(tid, false) {
-                Waited::Status(status) => return Ok(Stop::At(status)),
-                Waited::Gone => return Ok(Stop::Gone),
-                Waited::Nothing | Waited::Interrupted => beats += 1,
+                WaitResult::Status(status) => return Ok(StopReason::At(status)),
+                WaitResult::Gone => return Ok(StopReason::Gone),
+                WaitResult::Nothing | WaitResult::Interrupted => beats += 1,
             }
             match state_of(tid) {
                 // It ended just now: unless it is taken away its namespace never ends.
                 None | Some('Z' | 'X') => {
                     return Ok(match kernel::wait(tid, true) {
-                        Waited::Status(status) => Stop::At(status),
-                        _ => Stop::Gone,
+                        WaitResult::Status(status) => StopReason::At(status),
+                        _ => StopReason::Gone,
                     });
                 }
                 // What it waits for may be on its way from somebody whom the kernel has woken.
-                Some('S') if beats % 200 >= 2 && (beats > 1000 || !self.a_native_runs()) => return Ok(Stop::Asleep),
+                Some('S') if beats % 200 >= 2 && (beats > 1000 || !self.a_native_runs()) => {
+                    return Ok(StopReason::Asleep);
+                }
                 _ => {}
             }
             if (self.stop)() {
@@ -225,12 +232,12 @@ impl World {
                 kernel::interrupt(tid);
                 self.threads[place].forced += 1;
                 self.effort.forced += 1;
-                self.trail.doubt(self.threads[place].node, Doubt::Computed, self.clock.now());
+                self.trail.doubt(self.threads[place].node, Nondeterminism::Computed, self.clock.now());
             }
             if beats > 6000 {
                 let node = name(self.threads[place].node, self.options.nodes);
                 return Err(io::Error::other(format!(
-                    "a program on {node} has stood still for a minute inside a system call"
+                    "a program on {node} has been blocked in a system call for a minute"
                 )));
             }
         }
@@ -241,7 +248,7 @@ impl World {
     fn a_native_runs(&self) -> bool {
         let waits_for_child = |tid: i32| self.threads.iter().any(|thread| thread.lender == tid);
         let runs = |tid: i32| matches!(state_of(tid), Some('R' | 'D')) && !waits_for_child(tid);
-        self.natives > 0 && self.threads.iter().any(|thread| thread.state == State::Native && runs(thread.tid))
+        self.natives > 0 && self.threads.iter().any(|thread| thread.state == ThreadState::Native && runs(thread.tid))
     }
 
     /// Lets them come to rest. How far they got would depend on how busy the machine is, and so
@@ -266,9 +273,9 @@ impl World {
             libc::PTRACE_EVENT_SECCOMP => {
                 self.effort.calls += 1;
                 (self.threads[place].forced, self.threads[place].struck) = (0, 0);
-                self.spend(place, CALL);
+                self.spend(place, SYSCALL_COST_NS);
                 self.on_call(place)?;
-                return match self.options.power_cuts && self.threads[place].state == State::Ready {
+                return match self.options.power_cuts && self.threads[place].state == ThreadState::Ready {
                     true => self.change_disk(place),
                     false => Ok(()),
                 };
@@ -285,7 +292,7 @@ impl World {
             // call again, that takes longer and longer, or the run would last for ever.
             _ if self.threads[place].forced > 0 => {
                 let span = 10_000_000 << self.threads[place].forced.min(9);
-                self.block(place, State::Computes, self.clock.now() + span);
+                self.block(place, ThreadState::Computes, self.clock.now() + span);
                 return Ok(());
             }
             _ => {
@@ -326,27 +333,27 @@ impl World {
     /// sleep.
     pub(super) fn settle(&mut self) -> io::Result<bool> {
         for place in 0..self.threads.len() {
-            if self.threads[place].state != State::Native {
+            if self.threads[place].state != ThreadState::Native {
                 continue;
             }
             let tid = self.threads[place].tid;
             let start = std::time::Instant::now();
             let found = loop {
                 match kernel::wait(tid, true) {
-                    Waited::Status(status) => break Some(Stop::At(status)),
-                    Waited::Gone => break Some(Stop::Gone),
+                    WaitResult::Status(status) => break Some(StopReason::At(status)),
+                    WaitResult::Gone => break Some(StopReason::Gone),
                     _ => {}
                 }
                 match state_of(tid) {
                     Some('S' | 't') => break None,
-                    None | Some('Z') if start.elapsed() > Duration::from_millis(100) => break Some(Stop::Gone),
+                    None | Some('Z') if start.elapsed() > Duration::from_millis(100) => break Some(StopReason::Gone),
                     _ if start.elapsed() > Duration::from_secs(60) => break None,
                     _ => {}
                 }
             };
             let Some(found) = found else { continue };
             match found {
-                Stop::At(status) => {
+                StopReason::At(status) => {
                     self.natives -= 1;
                     self.wake(place);
                     self.stopped(place, status)?;
@@ -362,11 +369,11 @@ impl World {
     pub(crate) fn wake(&mut self, place: usize) {
         self.turns += 1;
         let thread = &mut self.threads[place];
-        (thread.state, thread.turn) = (State::Ready, self.turns);
+        (thread.state, thread.turn) = (ThreadState::Ready, self.turns);
     }
 
     /// A thread waits in the call that it is at.
-    pub(crate) fn block(&mut self, place: usize, state: State, due: i64) {
+    pub(crate) fn block(&mut self, place: usize, state: ThreadState, due: i64) {
         self.turns += 1;
         let thread = &mut self.threads[place];
         if let Some(registers) = kernel::registers(thread.tid) {
@@ -377,7 +384,7 @@ impl World {
 }
 
 /// How a thread stopped.
-pub(crate) enum Stop {
+pub(crate) enum StopReason {
     At(i32),
     /// It sleeps in the kernel.
     Asleep,

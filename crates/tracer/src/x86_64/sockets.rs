@@ -1,4 +1,5 @@
-//! Sockets of ours and of programs, and their addresses.
+//! Helpers for creating sockets, and for reading the addresses of the tracer's and the programs'
+//! sockets.
 
 use std::io;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, SocketAddrV4, SocketAddrV6};
@@ -91,16 +92,16 @@ pub(super) fn socket(kind: SocketType) -> io::Result<OwnedFd> {
     Ok(socket)
 }
 
-/// A place in a node's network where calls end until we have asked elsewhere: a listener whose
-/// queue is full, so that the kernel drops what knocks.
-pub(crate) struct Void {
+/// A listener with a full backlog, so that the kernel drops connection attempts to it. A `connect`
+/// waits here until the tracer has reached the other node.
+pub(crate) struct BlackHole {
     pub address: SocketAddrV4,
     pub(super) _listener: OwnedFd,
     pub(super) _filler: OwnedFd,
 }
 
-impl Void {
-    pub fn new() -> io::Result<Void> {
+impl BlackHole {
+    pub fn new() -> io::Result<BlackHole> {
         let address = SocketAddrV4::new(Ipv4Addr::new(10, 0, 1, 1), 1000);
         let (listener, filler) = (socket(SocketType::STREAM)?, socket(SocketType::STREAM)?);
         net::bind(&listener, &address)?;
@@ -109,6 +110,6 @@ impl Void {
             Ok(()) | Err(Errno::INPROGRESS) => {}
             Err(error) => return Err(error.into()),
         }
-        Ok(Void { address, _listener: listener, _filler: filler })
+        Ok(BlackHole { address, _listener: listener, _filler: filler })
     }
 }

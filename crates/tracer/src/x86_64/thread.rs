@@ -1,4 +1,4 @@
-//! A thread of a program, and what it waits for.
+//! The tracer's record of one traced thread and of what it is blocked on.
 
 use std::os::fd::OwnedFd;
 use std::rc::Rc;
@@ -10,7 +10,7 @@ pub const NEVER: i64 = i64::MAX;
 
 /// What a thread does.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum State {
+pub enum ThreadState {
     /// It can go on.
     Ready,
     /// It waits on a word of memory.
@@ -51,7 +51,7 @@ pub struct Thread {
     pub node: usize,
     /// Which program of the world it came from.
     pub root: usize,
-    pub state: State,
+    pub state: ThreadState,
     /// When its wait ends.
     pub due: i64,
     /// The registers at the call in which it waits.
@@ -86,7 +86,7 @@ pub struct Thread {
 impl Thread {
     /// Whether it waits for something of ours, so that a signal or a moment can end that.
     pub fn is_waiting(&self) -> bool {
-        !matches!(self.state, State::Ready | State::Native | State::Parked | State::Dead)
+        !matches!(self.state, ThreadState::Ready | ThreadState::Native | ThreadState::Parked | ThreadState::Dead)
     }
 
     /// A descriptor of ours for one of its process.

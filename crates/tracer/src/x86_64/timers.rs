@@ -1,4 +1,4 @@
-//! Timers of programs: descriptors that become readable, and alarms.
+//! Emulates `timerfd` timers and alarms on the virtual clock.
 
 use std::os::fd::{AsFd, OwnedFd};
 

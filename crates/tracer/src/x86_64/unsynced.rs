@@ -1,7 +1,8 @@
-//! What a power cut undoes: for every change that no sync has covered, what was there before.
+//! The undo log of a node's disk. For each change that has not been synced, it keeps the previous
+//! contents.
 //!
-//! Changes are undone from the last to the first, which leaves what was synced. Then those that the
-//! disk had written of its own accord are made again.
+//! A power cut undoes the changes in reverse order, which leaves the synced state. It then redoes
+//! those that the disk is taken to have written anyway.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fs::{File, Metadata, OpenOptions};
@@ -12,7 +13,7 @@ use std::rc::Rc;
 
 use base::Rng;
 
-use crate::Undone;
+use crate::PowerCutStats;
 
 /// A file or folder, whatever it is called.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -31,7 +32,7 @@ impl FileId {
 
 /// What a sync covers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Covered {
+pub enum SyncScope {
     /// This file, or the names in this folder.
     One(FileId),
     Everything,
@@ -39,16 +40,16 @@ pub enum Covered {
 
 /// A change to a disk, with what it takes to undo it.
 #[derive(Debug)]
-pub struct Change {
+pub struct DiskChange {
     number: u64,
     at: i64,
     /// A sync of any of these makes it durable.
     belongs: Vec<FileId>,
-    what: What,
+    what: ChangeKind,
 }
 
 #[derive(Debug)]
-enum What {
+enum ChangeKind {
     /// A part of a file had this content, and the file this size.
     Content { file: Rc<File>, offset: u64, length: u64, before: Vec<u8>, size: u64, resizes: bool },
     /// There was nothing by this name.
@@ -63,45 +64,45 @@ enum What {
 
 /// The changes to a disk that no sync has covered, the oldest first.
 #[derive(Debug)]
-pub struct Unsynced {
+pub struct UndoLog {
     /// Where removed files are kept: a folder on the same file system.
     kept: PathBuf,
-    changes: VecDeque<Change>,
+    changes: VecDeque<DiskChange>,
     next: u64,
     /// Open files that have changes.
     files: BTreeMap<FileId, Rc<File>>,
     /// How many bytes the changes hold.
     bytes: usize,
     /// Syncs under way, by thread, and the first change that each does not cover.
-    syncs: BTreeMap<i32, (Covered, u64)>,
+    syncs: BTreeMap<i32, (SyncScope, u64)>,
 }
 
 /// Linux writes back of its own accord what has been dirty for 30 s, and looks every 5 s.
-const WRITTEN_BACK: i64 = 35_000_000_000;
-/// It also does when memory is short, and we when we hold so many bytes or files.
-const MOST_BYTES: usize = 256 << 20;
-const MOST_FILES: usize = 256;
+const WRITEBACK_AGE_NS: i64 = 35_000_000_000;
+/// Linux also writes back under memory pressure. The log does so at this many bytes or files.
+const MAX_DIRTY_BYTES: usize = 256 << 20;
+const MAX_DIRTY_FILES: usize = 256;
 
-impl Unsynced {
+impl UndoLog {
     /// A disk on which everything is durable. `kept` is made when it is needed.
-    pub fn new(kept: PathBuf) -> Unsynced {
-        Unsynced { kept, changes: VecDeque::new(), next: 0, files: BTreeMap::new(), bytes: 0, syncs: BTreeMap::new() }
+    pub fn new(kept: PathBuf) -> UndoLog {
+        UndoLog { kept, changes: VecDeque::new(), next: 0, files: BTreeMap::new(), bytes: 0, syncs: BTreeMap::new() }
     }
 
-    fn change(&mut self, what: What, belongs: Vec<FileId>) -> Change {
+    fn change(&mut self, what: ChangeKind, belongs: Vec<FileId>) -> DiskChange {
         self.next += 1;
-        Change { number: self.next, at: 0, belongs, what }
+        DiskChange { number: self.next, at: 0, belongs, what }
     }
 
     /// Somebody is about to write so many bytes there. `path` leads to the file; without an offset,
     /// they come at its end.
-    pub fn before_write(&mut self, path: &Path, offset: Option<u64>, length: u64) -> Option<Change> {
+    pub fn before_write(&mut self, path: &Path, offset: Option<u64>, length: u64) -> Option<DiskChange> {
         let (file, id, size) = self.open(path)?;
         self.keep_content(file, id, size, (offset.unwrap_or(size), length), false)
     }
 
     /// Somebody is about to cut or extend a file, or to empty a part of it.
-    pub fn before_resize(&mut self, path: &Path, from: u64, length: u64) -> Option<Change> {
+    pub fn before_resize(&mut self, path: &Path, from: u64, length: u64) -> Option<DiskChange> {
         let (file, id, size) = self.open(path)?;
         self.keep_content(file, id, size, (from, length), true)
     }
@@ -113,10 +114,10 @@ impl Unsynced {
         size: u64,
         part: (u64, u64),
         resizes: bool,
-    ) -> Option<Change> {
+    ) -> Option<DiskChange> {
         let (offset, length) = part;
         let before = read_part(&file, offset, length).ok()?;
-        Some(self.change(What::Content { file, offset, length, before, size, resizes }, vec![id]))
+        Some(self.change(ChangeKind::Content { file, offset, length, before, size, resizes }, vec![id]))
     }
 
     fn open(&mut self, path: &Path) -> Option<(Rc<File>, FileId, u64)> {
@@ -130,28 +131,29 @@ impl Unsynced {
     }
 
     /// Somebody is about to make a file, a folder or a link by this name.
-    pub fn before_making(&mut self, path: PathBuf) -> Option<Change> {
+    pub fn before_making(&mut self, path: PathBuf) -> Option<DiskChange> {
         let new = std::fs::symlink_metadata(&path).is_err();
-        new.then(|| self.change(What::Made(path), Vec::new()))
+        new.then(|| self.change(ChangeKind::Made(path), Vec::new()))
     }
 
     /// Somebody is about to remove this.
-    pub fn before_removing(&mut self, path: PathBuf) -> Option<Change> {
+    pub fn before_removing(&mut self, path: PathBuf) -> Option<DiskChange> {
         let folder = std::fs::symlink_metadata(&path).ok()?.is_dir();
-        let change = self.change(if folder { What::RemovedFolder(path) } else { What::Removed(path) }, Vec::new());
+        let change =
+            self.change(if folder { ChangeKind::RemovedFolder(path) } else { ChangeKind::Removed(path) }, Vec::new());
         match &change.what {
-            What::Removed(path) => self.keep(path, change.number).then_some(change),
+            ChangeKind::Removed(path) => self.keep(path, change.number).then_some(change),
             _ => Some(change),
         }
     }
 
     /// Somebody is about to rename something, and may replace something else.
-    pub fn before_moving(&mut self, from: PathBuf, to: PathBuf) -> Option<Change> {
+    pub fn before_moving(&mut self, from: PathBuf, to: PathBuf) -> Option<DiskChange> {
         std::fs::symlink_metadata(&from).ok()?;
         let replaced = std::fs::symlink_metadata(&to).is_ok_and(|found| !found.is_dir());
-        let change = self.change(What::Moved { from, to, replaced }, Vec::new());
+        let change = self.change(ChangeKind::Moved { from, to, replaced }, Vec::new());
         match &change.what {
-            What::Moved { to, replaced: true, .. } => self.keep(to, change.number).then_some(change),
+            ChangeKind::Moved { to, replaced: true, .. } => self.keep(to, change.number).then_some(change),
             _ => Some(change),
         }
     }
@@ -166,10 +168,10 @@ impl Unsynced {
     }
 
     /// It was done, and `written` is what the call said.
-    pub fn done(&mut self, mut change: Change, now: i64, written: u64) {
+    pub fn done(&mut self, mut change: DiskChange, now: i64, written: u64) {
         change.at = now;
         match &mut change.what {
-            What::Content { file, length, before, resizes, .. } => {
+            ChangeKind::Content { file, length, before, resizes, .. } => {
                 if !*resizes {
                     *length = written.min(*length);
                     before.truncate(*length as usize);
@@ -177,28 +179,32 @@ impl Unsynced {
                 self.bytes += before.len();
                 self.files.entry(change.belongs[0]).or_insert_with(|| Rc::clone(file));
             }
-            What::Made(path) => change.belongs = [FileId::at(&*path), folder_of(path)].into_iter().flatten().collect(),
-            What::Removed(path) | What::RemovedFolder(path) => change.belongs = folder_of(path).into_iter().collect(),
-            What::Moved { from, to, .. } => {
+            ChangeKind::Made(path) => {
+                change.belongs = [FileId::at(&*path), folder_of(path)].into_iter().flatten().collect()
+            }
+            ChangeKind::Removed(path) | ChangeKind::RemovedFolder(path) => {
+                change.belongs = folder_of(path).into_iter().collect()
+            }
+            ChangeKind::Moved { from, to, .. } => {
                 change.belongs = [FileId::at(&*to), folder_of(from), folder_of(to)].into_iter().flatten().collect();
             }
         }
         self.changes.push_back(change);
         while let Some(first) = self.changes.front()
-            && (first.at < now - WRITTEN_BACK || self.bytes > MOST_BYTES || self.files.len() > MOST_FILES)
+            && (first.at < now - WRITEBACK_AGE_NS || self.bytes > MAX_DIRTY_BYTES || self.files.len() > MAX_DIRTY_FILES)
         {
             let number = first.number;
-            self.make_durable(Covered::Everything, number + 1);
+            self.make_durable(SyncScope::Everything, number + 1);
         }
     }
 
     /// It was not done.
-    pub fn not_done(&self, change: &Change) {
+    pub fn not_done(&self, change: &DiskChange) {
         let _ = std::fs::remove_file(self.beside(change.number));
     }
 
     /// A thread syncs what has been changed up to now.
-    pub fn begin_sync(&mut self, thread: i32, covered: Covered) {
+    pub fn begin_sync(&mut self, thread: i32, covered: SyncScope) {
         self.syncs.insert(thread, (covered, self.next + 1));
     }
 
@@ -211,23 +217,23 @@ impl Unsynced {
 
     /// What has been changed in this file up to now is durable.
     pub fn synced(&mut self, file: FileId) {
-        self.make_durable(Covered::One(file), self.next + 1);
+        self.make_durable(SyncScope::One(file), self.next + 1);
     }
 
-    fn make_durable(&mut self, covered: Covered, end: u64) {
-        let covers = |change: &Change| {
+    fn make_durable(&mut self, covered: SyncScope, end: u64) {
+        let covers = |change: &DiskChange| {
             change.number < end
                 && match covered {
-                    Covered::Everything => true,
-                    Covered::One(file) => change.belongs.contains(&file),
+                    SyncScope::Everything => true,
+                    SyncScope::One(file) => change.belongs.contains(&file),
                 }
         };
         let (durable, rest) = std::mem::take(&mut self.changes).into_iter().partition(covers);
         self.changes = rest;
-        let durable: VecDeque<Change> = durable;
+        let durable: VecDeque<DiskChange> = durable;
         for change in durable {
             match &change.what {
-                What::Content { before, .. } => self.bytes -= before.len(),
+                ChangeKind::Content { before, .. } => self.bytes -= before.len(),
                 _ => self.not_done(&change),
             }
         }
@@ -238,17 +244,17 @@ impl Unsynced {
     /// There is another disk in its place, or none.
     pub fn clear(&mut self) {
         let _ = std::fs::remove_dir_all(&self.kept);
-        let mut blank = Unsynced::new(std::mem::take(&mut self.kept));
+        let mut blank = UndoLog::new(std::mem::take(&mut self.kept));
         blank.next = self.next;
         *self = blank;
     }
 
     /// Power is lost. Nobody may use the disk any more.
-    pub fn cut_power(&mut self, rng: &mut Rng) -> Undone {
+    pub fn cut_power(&mut self, rng: &mut Rng) -> PowerCutStats {
         let changes = std::mem::take(&mut self.changes);
         let survive = survivors(&changes, rng);
-        let mut undone = Undone::default();
-        let mut after: Vec<Option<After>> = changes.iter().rev().map(|change| self.undo(change).ok()).collect();
+        let mut undone = PowerCutStats::default();
+        let mut after: Vec<Option<RedoData>> = changes.iter().rev().map(|change| self.undo(change).ok()).collect();
         for (change, survives) in changes.iter().zip(survive) {
             let after = after.pop().flatten();
             match (survives, after) {
@@ -256,7 +262,9 @@ impl Unsynced {
                     let _ = self.do_again(change, &after);
                     undone.survived += 1;
                 }
-                (false, Some(After { bytes, .. })) if matches!(change.what, What::Content { resizes: false, .. }) => {
+                (false, Some(RedoData { bytes, .. }))
+                    if matches!(change.what, ChangeKind::Content { resizes: false, .. }) =>
+                {
                     undone.writes += 1;
                     undone.bytes += bytes.len() as u64;
                 }
@@ -268,23 +276,23 @@ impl Unsynced {
         undone
     }
 
-    fn undo(&self, change: &Change) -> io::Result<After> {
+    fn undo(&self, change: &DiskChange) -> io::Result<RedoData> {
         let beside = self.beside(change.number);
-        let nothing = After { bytes: Vec::new(), size: 0 };
+        let nothing = RedoData { bytes: Vec::new(), size: 0 };
         match &change.what {
-            What::Content { file, offset, length, before, size, .. } => {
-                let after = After { bytes: read_part(file, *offset, *length)?, size: file.metadata()?.len() };
+            ChangeKind::Content { file, offset, length, before, size, .. } => {
+                let after = RedoData { bytes: read_part(file, *offset, *length)?, size: file.metadata()?.len() };
                 file.write_all_at(before, *offset)?;
                 file.set_len(*size)?;
                 return Ok(after);
             }
-            What::Made(path) => {
+            ChangeKind::Made(path) => {
                 std::fs::create_dir_all(&self.kept)?;
                 std::fs::rename(path, beside)?;
             }
-            What::Removed(path) => std::fs::rename(beside, path)?,
-            What::RemovedFolder(path) => std::fs::create_dir(path)?,
-            What::Moved { from, to, replaced } => {
+            ChangeKind::Removed(path) => std::fs::rename(beside, path)?,
+            ChangeKind::RemovedFolder(path) => std::fs::create_dir(path)?,
+            ChangeKind::Moved { from, to, replaced } => {
                 std::fs::rename(to, from)?;
                 if *replaced {
                     std::fs::rename(beside, to)?;
@@ -294,44 +302,44 @@ impl Unsynced {
         Ok(nothing)
     }
 
-    fn do_again(&self, change: &Change, after: &After) -> io::Result<()> {
+    fn do_again(&self, change: &DiskChange, after: &RedoData) -> io::Result<()> {
         let beside = self.beside(change.number);
         match &change.what {
-            What::Content { file, offset, resizes, .. } => {
+            ChangeKind::Content { file, offset, resizes, .. } => {
                 file.write_all_at(&after.bytes, *offset)?;
                 if *resizes { file.set_len(after.size) } else { Ok(()) }
             }
-            What::Made(path) => std::fs::rename(beside, path),
-            What::Removed(path) => std::fs::rename(path, beside),
-            What::RemovedFolder(path) => std::fs::remove_dir(path),
-            What::Moved { from, to, .. } => std::fs::rename(from, to),
+            ChangeKind::Made(path) => std::fs::rename(beside, path),
+            ChangeKind::Removed(path) => std::fs::rename(path, beside),
+            ChangeKind::RemovedFolder(path) => std::fs::remove_dir(path),
+            ChangeKind::Moved { from, to, .. } => std::fs::rename(from, to),
         }
     }
 }
 
-impl Drop for Unsynced {
+impl Drop for UndoLog {
     fn drop(&mut self) {
         let _ = std::fs::remove_dir_all(&self.kept);
     }
 }
 
-/// What a change had made of a file.
-struct After {
+/// The state of a file after a change.
+struct RedoData {
     bytes: Vec<u8>,
     size: u64,
 }
 
 /// Which changes survive a power cut: none, the first, or any. File systems keep names and sizes in
 /// order also when content is not, and what was written to a file that has never been is nowhere.
-fn survivors(changes: &VecDeque<Change>, rng: &mut Rng) -> Vec<bool> {
+fn survivors(changes: &VecDeque<DiskChange>, rng: &mut Rng) -> Vec<bool> {
     let all = changes.len() as u64;
     let ordered = if rng.below(3) == 0 { 0 } else { rng.below(all + 1) };
     if ordered == 0 || rng.chance(0.5) {
         return (0..all).map(|place| place < ordered).collect();
     }
     let mut lost = BTreeSet::new();
-    let mut survives = |(place, change): (u64, &Change)| {
-        let in_order = !matches!(change.what, What::Content { resizes: false, .. });
+    let mut survives = |(place, change): (u64, &DiskChange)| {
+        let in_order = !matches!(change.what, ChangeKind::Content { resizes: false, .. });
         let survives = match in_order {
             true => place < ordered,
             false => rng.chance(0.5) && !lost.contains(&change.belongs[0]),
@@ -365,14 +373,14 @@ mod tests {
     /// A folder whose changes are kept, as a program's calls would do them.
     struct Disk {
         folder: tempfile::TempDir,
-        unsynced: Unsynced,
+        unsynced: UndoLog,
     }
 
     impl Disk {
         fn new() -> Disk {
             let folder = tempfile::tempdir().expect("a folder");
             std::fs::create_dir(folder.path().join("data")).expect("another");
-            Disk { unsynced: Unsynced::new(folder.path().join("kept")), folder }
+            Disk { unsynced: UndoLog::new(folder.path().join("kept")), folder }
         }
 
         fn path(&self, name: &str) -> PathBuf {
@@ -411,7 +419,7 @@ mod tests {
         }
 
         fn sync(&mut self, name: &str) {
-            self.unsynced.begin_sync(1, Covered::One(FileId::at(self.path(name)).expect("it is there")));
+            self.unsynced.begin_sync(1, SyncScope::One(FileId::at(self.path(name)).expect("it is there")));
             self.unsynced.end_sync(1);
         }
 
@@ -429,7 +437,7 @@ mod tests {
             files.join(" ")
         }
 
-        fn cut(&mut self, seed: u64) -> Undone {
+        fn cut(&mut self, seed: u64) -> PowerCutStats {
             self.unsynced.cut_power(&mut Seed(seed).rng())
         }
     }
@@ -531,14 +539,17 @@ mod tests {
         disk.make("a");
         disk.sync("a");
         disk.write("a", 0, "one");
-        disk.unsynced.begin_sync(1, Covered::Everything);
+        disk.unsynced.begin_sync(1, SyncScope::Everything);
         disk.write("a", 3, "two");
         assert_eq!(disk.unsynced.changes.len(), 2);
         disk.unsynced.end_sync(1);
         assert_eq!(disk.unsynced.changes.len(), 1, "what came after it began is not covered");
         let seed = (0..100).find(|seed| survivors(&disk.unsynced.changes, &mut Seed(*seed).rng()) == [false]);
         let undone = disk.cut(seed.expect("one of them"));
-        assert_eq!((undone, disk.files().as_str()), (Undone { writes: 1, bytes: 3, ..Undone::default() }, "a=one"));
+        assert_eq!(
+            (undone, disk.files().as_str()),
+            (PowerCutStats { writes: 1, bytes: 3, ..PowerCutStats::default() }, "a=one")
+        );
         assert_eq!(disk.cut(1).to_string(), "nothing was undone, because all that it wrote was synced");
     }
 
@@ -547,7 +558,7 @@ mod tests {
         let mut disk = Disk::new();
         disk.make("a");
         let change = disk.unsynced.before_write(&disk.path("a"), None, 0).expect("it is a file");
-        disk.unsynced.done(change, WRITTEN_BACK + 1, 0);
+        disk.unsynced.done(change, WRITEBACK_AGE_NS + 1, 0);
         assert_eq!(disk.unsynced.changes.len(), 1);
     }
 }

@@ -1,5 +1,5 @@
-//! Calls that wait: for descriptors, for memory, for children and signals. They wait in our list,
-//! not in the kernel's.
+//! Emulates blocking system calls: waits for descriptors, futexes, children and signals. Threads
+//! block in the tracer's list instead of in the kernel.
 
 use std::io;
 use std::os::fd::AsFd;
@@ -7,16 +7,16 @@ use std::os::fd::AsFd;
 use rustix::event::PollFlags;
 use rustix::net::sockopt;
 
-use super::calls::read_time;
 use super::kernel::{self, Registers};
 use super::sockets::is_ready;
-use super::thread::{NEVER, State};
+use super::syscalls::read_time;
+use super::thread::{NEVER, ThreadState};
 use super::world::World;
 
 const MILLISECOND: i64 = 1_000_000;
-/// One that looks for something so often in a row without wanting to wait does wait a millisecond
-/// each time: it would never let time pass.
-const IMPATIENT: u32 = 50;
+/// After this many consecutive non-blocking polls, each further one takes a millisecond. Virtual
+/// time would otherwise never advance.
+const MAX_BUSY_POLLS: u32 = 50;
 
 fn is_epoll(call: i64) -> bool {
     matches!(call, libc::SYS_epoll_wait | libc::SYS_epoll_pwait)
@@ -31,8 +31,8 @@ pub fn can_be_seen(call: i64) -> bool {
     is_epoll(call) || is_select(call)
 }
 
-/// What a look at a waiting call found.
-enum Look {
+/// Whether a blocked call can proceed.
+enum Readiness {
     /// It would return at once.
     Ready,
     /// It would wait, at most so long.
@@ -45,26 +45,26 @@ impl World {
     /// Lets a call go if it would not wait; otherwise the thread waits in our list.
     pub(crate) fn wait_or_go(&mut self, place: usize, registers: &Registers) -> io::Result<()> {
         let look = self.look(place, registers);
-        if matches!(look, Look::Unknown) {
+        if matches!(look, Readiness::Unknown) {
             return self.poll_once(place, registers);
         }
         let now = self.clock.now();
         self.threads[place].again = false;
         let limit = match look {
-            Look::Ready | Look::Unknown => {
+            Readiness::Ready | Readiness::Unknown => {
                 self.threads[place].looks = 0;
                 return Ok(());
             }
-            Look::Waits(0) => {
+            Readiness::Waits(0) => {
                 self.threads[place].looks += 1;
-                if self.threads[place].looks < IMPATIENT {
+                if self.threads[place].looks < MAX_BUSY_POLLS {
                     return Ok(());
                 }
                 MILLISECOND
             }
-            Look::Waits(limit) => limit,
+            Readiness::Waits(limit) => limit,
         };
-        self.block(place, State::Held, now.saturating_add(limit));
+        self.block(place, ThreadState::Held, now.saturating_add(limit));
         self.threads[place].seen = self.nodes[self.threads[place].node].active;
         Ok(())
     }
@@ -72,7 +72,7 @@ impl World {
     /// Whether a thread that stands before its call can make it now.
     pub(crate) fn is_ready(&mut self, place: usize) -> bool {
         let registers = self.threads[place].registers;
-        !matches!(self.look(place, &registers), Look::Waits(_))
+        !matches!(self.look(place, &registers), Readiness::Waits(_))
     }
 
     /// Whether only the thread itself can see what it waits for. Signals that it reads from a
@@ -84,14 +84,14 @@ impl World {
         is_epoll(call) && node.reads_signals && thread.signals != node.signals
     }
 
-    fn look(&self, place: usize, registers: &Registers) -> Look {
+    fn look(&self, place: usize, registers: &Registers) -> Readiness {
         let tid = self.threads[place].tid;
         let Registers { rdi, rsi, rdx, r10, .. } = *registers;
         let millis = |value: u64| if (value as i32) < 0 { NEVER } else { value as i64 * MILLISECOND };
         let span = |at: u64| if at == 0 { NEVER } else { self.read_span(place, at).unwrap_or(0) };
         let grab = |fd: i32| self.threads[place].grab(fd);
         let limit = match registers.orig_rax as i64 {
-            call if self.looks_itself(place, call) => return Look::Unknown,
+            call if self.looks_itself(place, call) => return Readiness::Unknown,
             libc::SYS_epoll_wait | libc::SYS_epoll_pwait => millis(r10 & 0xffff_ffff),
             libc::SYS_epoll_pwait2 => span(r10),
             libc::SYS_poll | libc::SYS_ppoll => {
@@ -102,13 +102,13 @@ impl World {
             call if is_select(call) => return self.look_at_sets(place, registers),
             libc::SYS_rt_sigsuspend => {
                 let mask = kernel::read_words::<1>(tid, rdi).map_or(0, |[mask]| mask);
-                return if pending(tid) & !mask != 0 { Look::Ready } else { Look::Waits(NEVER) };
+                return if pending(tid) & !mask != 0 { Readiness::Ready } else { Readiness::Waits(NEVER) };
             }
             libc::SYS_rt_sigtimedwait => {
                 let wanted = kernel::read_words::<1>(tid, rdi).map_or(0, |[mask]| mask);
-                return if pending(tid) & wanted != 0 { Look::Ready } else { Look::Waits(span(rdx)) };
+                return if pending(tid) & wanted != 0 { Readiness::Ready } else { Readiness::Waits(span(rdx)) };
             }
-            libc::SYS_pause => return Look::Waits(NEVER),
+            libc::SYS_pause => return Readiness::Waits(NEVER),
             call => {
                 let flags = match call {
                     libc::SYS_recvfrom => r10,
@@ -116,59 +116,59 @@ impl World {
                     _ => 0,
                 };
                 if flags as i32 & libc::MSG_DONTWAIT != 0 {
-                    return Look::Ready;
+                    return Readiness::Ready;
                 }
-                let Some(file) = grab(rdi as i32) else { return Look::Ready };
+                let Some(file) = grab(rdi as i32) else { return Readiness::Ready };
                 if rustix::fs::fcntl_getfl(&file).is_ok_and(|flags| flags.contains(rustix::fs::OFlags::NONBLOCK))
                     || !is_ready(file.as_fd(), PollFlags::IN).is_empty()
                 {
-                    return Look::Ready;
+                    return Readiness::Ready;
                 }
                 let limit = sockopt::socket_timeout(&file, sockopt::Timeout::Recv).ok().flatten();
-                return Look::Waits(limit.map_or(NEVER, |limit| limit.as_nanos() as i64));
+                return Readiness::Waits(limit.map_or(NEVER, |limit| limit.as_nanos() as i64));
             }
         };
         match grab(rdi as i32) {
-            Some(epoll) if is_ready(epoll.as_fd(), PollFlags::IN).is_empty() => Look::Waits(limit),
-            _ => Look::Ready,
+            Some(epoll) if is_ready(epoll.as_fd(), PollFlags::IN).is_empty() => Readiness::Waits(limit),
+            _ => Readiness::Ready,
         }
     }
 
     /// poll(): one look at each descriptor.
-    fn look_at_list(&self, place: usize, at: u64, count: u64, limit: i64) -> Look {
+    fn look_at_list(&self, place: usize, at: u64, count: u64, limit: i64) -> Readiness {
         let tid = self.threads[place].tid;
         if count > 16 {
-            return Look::Unknown;
+            return Readiness::Unknown;
         }
         for entry in 0..count {
-            let Some([word]) = kernel::read_words::<1>(tid, at + 8 * entry) else { return Look::Unknown };
+            let Some([word]) = kernel::read_words::<1>(tid, at + 8 * entry) else { return Readiness::Unknown };
             let (fd, events) = (word as i32, PollFlags::from_bits_retain((word >> 32) as u16));
             if fd < 0 {
                 continue;
             }
             match self.threads[place].grab(fd) {
                 Some(file) if is_ready(file.as_fd(), events).is_empty() => {}
-                _ => return Look::Ready,
+                _ => return Readiness::Ready,
             }
         }
-        Look::Waits(limit)
+        Readiness::Waits(limit)
     }
 
     /// select(), whose sets were kept when the thread made the call.
-    fn look_at_sets(&self, place: usize, registers: &Registers) -> Look {
+    fn look_at_sets(&self, place: usize, registers: &Registers) -> Readiness {
         let thread = &self.threads[place];
         if registers.rdi > 1024 {
-            return Look::Unknown; // they were not kept
+            return Readiness::Unknown; // they were not kept
         }
         for (_, length, index) in sets_of(registers) {
             let events = [PollFlags::IN, PollFlags::OUT, PollFlags::PRI][index];
             let is_in = |fd: &usize| thread.sets[index][fd / 8] >> (fd % 8) & 1 == 1;
             let mut asked = (0..8 * length).filter(is_in);
             if asked.any(|fd| thread.grab(fd as i32).is_none_or(|file| !is_ready(file.as_fd(), events).is_empty())) {
-                return Look::Ready;
+                return Readiness::Ready;
             }
         }
-        Look::Waits(NEVER)
+        Readiness::Waits(NEVER)
     }
 
     /// Makes a waiting call once, with no time to wait. If it finds nothing, the thread waits in
@@ -181,7 +181,7 @@ impl World {
         self.keep_sets(place, registers);
         if limit == 0 {
             self.threads[place].looks += 1;
-            if self.threads[place].looks < IMPATIENT {
+            if self.threads[place].looks < MAX_BUSY_POLLS {
                 return Ok(());
             }
             limit = MILLISECOND;
@@ -204,7 +204,7 @@ impl World {
         let thread = &mut self.threads[place];
         thread.registers = *registers;
         if nothing {
-            (thread.state, thread.seen) = (State::Poll, self.nodes[thread.node].active);
+            (thread.state, thread.seen) = (ThreadState::Poll, self.nodes[thread.node].active);
         } else {
             thread.looks = 0;
             kernel::set_registers(tid, &Registers { rax: found as u64, ..*registers });
@@ -271,11 +271,11 @@ impl World {
         }
         registers.rip -= 2;
         registers.rax = registers.orig_rax;
-        if thread.state == State::Held {
+        if thread.state == ThreadState::Held {
             registers.orig_rax = u64::MAX; // it has not made the call yet, and skips it this time
         }
         kernel::set_registers(thread.tid, &registers);
-        (thread.again, thread.state, thread.seen) = (true, State::Ready, self.nodes[thread.node].active);
+        (thread.again, thread.state, thread.seen) = (true, ThreadState::Ready, self.nodes[thread.node].active);
     }
 
     /// Ends a thread's wait, with what its call returns.
@@ -283,7 +283,7 @@ impl World {
         let thread = &mut self.threads[place];
         let after = match thread.state {
             // It has made its call already.
-            State::Poll => Registers { rax: value as u64, ..thread.registers },
+            ThreadState::Poll => Registers { rax: value as u64, ..thread.registers },
             _ => Registers { orig_rax: u64::MAX, rax: value as u64, ..thread.registers },
         };
         thread.again = false;
@@ -311,7 +311,7 @@ impl World {
                     (_, Some(at)) => self.moment(node, at, operation & libc::FUTEX_CLOCK_REALTIME != 0),
                 };
                 let bits = if wait == libc::FUTEX_WAIT { u32::MAX } else { r9 as u32 };
-                self.block(place, State::Futex { address, value: found, bits, private }, due);
+                self.block(place, ThreadState::Futex { address, value: found, bits, private }, due);
             }
             wake @ (libc::FUTEX_WAKE | libc::FUTEX_WAKE_BITSET | libc::FUTEX_REQUEUE | libc::FUTEX_CMP_REQUEUE) => {
                 if wake == libc::FUTEX_CMP_REQUEUE && kernel::read_u32(tid, address) != Some(r9 as u32) {
@@ -325,7 +325,7 @@ impl World {
                         self.finish(waiter, 0);
                         woken += 1;
                     } else if requeue && moved < r10 as u32 {
-                        if let State::Futex { address, .. } = &mut self.threads[waiter].state {
+                        if let ThreadState::Futex { address, .. } = &mut self.threads[waiter].state {
                             *address = r8;
                         }
                         moved += 1;
@@ -343,7 +343,7 @@ impl World {
         let by = &self.threads[place];
         let waits = |place: &usize| {
             let thread = &self.threads[*place];
-            let State::Futex { address, bits, .. } = thread.state else { return false };
+            let ThreadState::Futex { address, bits, .. } = thread.state else { return false };
             let shares = thread.process == by.process || (!private && thread.node == by.node);
             address == at && bits & wanted != 0 && shares
         };
@@ -362,8 +362,8 @@ impl World {
                 continue;
             }
             let call = thread.registers.orig_rax as i64;
-            let suspended = thread.state == State::Held && call == libc::SYS_rt_sigsuspend;
-            let waited_for = thread.state == State::Held && call == libc::SYS_rt_sigtimedwait;
+            let suspended = thread.state == ThreadState::Held && call == libc::SYS_rt_sigsuspend;
+            let waited_for = thread.state == ThreadState::Held && call == libc::SYS_rt_sigtimedwait;
             let blocked = match suspended {
                 true => kernel::read_words::<1>(thread.tid, thread.registers.rdi).map_or(0, |[mask]| mask),
                 false => signals(thread.tid, "SigBlk"),
@@ -376,9 +376,9 @@ impl World {
                 }
             }
             match thread.state {
-                State::Held => self.wake(place), // its call sees the signal itself
-                State::Served(_) => {}           // a disk is waited for whatever comes
-                State::Computes => {}            // it is in no call
+                ThreadState::Held => self.wake(place), // its call sees the signal itself
+                ThreadState::Served(_) => {}           // a disk is waited for whatever comes
+                ThreadState::Computes => {}            // it is in no call
                 _ if matches!(call, libc::SYS_wait4 | libc::SYS_waitid) => {} // it looks again anyway
                 _ => self.finish(place, -i64::from(libc::EINTR)),
             }

@@ -1,5 +1,5 @@
-//! A world of nodes, and how time passes in it: one thread of one program runs at a time. When all
-//! wait, the clock goes on to the next moment at which something happens.
+//! [`World`], the tracer's main type. It holds the nodes, their programs and the virtual clock, and
+//! has the methods that start programs and inject faults.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ffi::OsString;
@@ -12,21 +12,24 @@ use fault::MachineRule;
 use rustix::thread::{CpuSet, sched_getaffinity, sched_setaffinity};
 
 use super::binds::binds;
-use super::boot::{Boot, Surroundings, become_ordinary, describe_machine};
-use super::clock::{Clock, START};
-use super::kernel::Metronome;
+use super::checkpoints::Checkpoints;
+use super::clock::{Clock, MONOTONIC_START};
+use super::kernel::WatchdogTimer;
 use super::network::Traffic;
-use super::power::CHANGES;
+use super::power::MUTATING_CALLS;
 use super::route;
-use super::sockets::Void;
-use super::thread::{State, Thread};
+use super::sockets::BlackHole;
+use super::spawn::{Sandbox, SpawnPlan, become_ordinary, describe_machine};
+use super::thread::{Thread, ThreadState};
 use super::timers::Timer;
-use super::trail::Trail;
-use super::unsynced::Unsynced;
-use crate::{Doubt, Effort, Event, Exit, HOME, Line, Mark, Options, Program, Running, Said, Struck, address, name};
+use super::unsynced::UndoLog;
+use crate::{
+    Checkpoint, ConnectionId, Event, Exit, HOME, LogLine, MachineFaultStats, Nondeterminism, Options, Program,
+    ProgramId, TracerStats, address, name,
+};
 
-/// A program and what came of it.
-pub(crate) struct Root {
+/// A started program and its exit status.
+pub(crate) struct RootProcess {
     /// Process 1 of its namespace. Killing it kills all others.
     pub init: i32,
     /// The process whose end is the end of the program: `init` or its child.
@@ -47,7 +50,7 @@ pub(crate) struct Root {
 /// A machine with a network of its own.
 pub(crate) struct Node {
     pub(super) network: OwnedFd,
-    pub void: Void,
+    pub void: BlackHole,
     pub(super) next_port: u16,
     pub paused: bool,
     /// Grows with everything that happens on it: who looked in vain looks again only then.
@@ -62,12 +65,12 @@ pub(crate) struct Node {
     pub(super) reads: u64,
     pub(super) starts: u64,
     /// What its rule has done since it is in force.
-    pub struck: Struck,
+    pub struck: MachineFaultStats,
     /// Whether its disk fails, and how many calls have failed because of that.
     pub disk_fails: bool,
     pub disk_errors: u64,
     /// What a power cut would undo on its disk.
-    pub unsynced: Unsynced,
+    pub unsynced: UndoLog,
 }
 
 /// Unmodified programs in virtual time. Only the thread that made it can use it.
@@ -77,7 +80,7 @@ pub struct World {
     pub(crate) rng: Rng,
     pub(crate) threads: Vec<Thread>,
     pub(crate) nodes: Vec<Node>,
-    pub(crate) roots: Vec<Root>,
+    pub(crate) roots: Vec<RootProcess>,
     pub(crate) traffic: Traffic,
     pub(crate) timers: Vec<Timer>,
     /// Processes under the strict filter.
@@ -88,23 +91,23 @@ pub struct World {
     /// The real time of the start.
     pub(crate) born: i64,
     pub(crate) events: VecDeque<Event>,
-    pub(crate) said: Vec<Said>,
+    pub(crate) said: Vec<LogLine>,
     pub(crate) natives: usize,
     /// Our environment, if programs start as [children](World::start_as_children).
     pub(super) inherited: Option<BTreeMap<OsString, OsString>>,
-    pub(crate) effort: Effort,
-    pub(crate) trail: Trail,
+    pub(crate) effort: TracerStats,
+    pub(crate) trail: Checkpoints,
     /// Whether somebody wants it to end.
     pub(super) stop: Box<dyn Fn() -> bool>,
     pub(super) turns: u64,
     pub(super) picks: u64,
     /// The cores that this thread could use before.
     pub(super) cores: CpuSet,
-    pub(super) _metronome: Metronome,
+    pub(super) _metronome: WatchdogTimer,
 }
 
-/// Their addresses differ in the last number, and the bench has one too.
-const MOST_NODES: usize = 250;
+/// Addresses differ only in their last byte, and the clients need one too.
+const MAX_NODES: usize = 250;
 
 /// The process ids of children. The step leaves room for the threads and children of each.
 const FIRST_PID: u32 = 1_000;
@@ -121,8 +124,8 @@ impl World {
     /// # Errors
     /// If the machine does not allow it.
     pub fn new(options: Options) -> io::Result<World> {
-        if options.nodes > MOST_NODES {
-            let text = format!("{} nodes are more than the {MOST_NODES} that have addresses", options.nodes);
+        if options.nodes > MAX_NODES {
+            let text = format!("{} nodes are more than the {MAX_NODES} that have addresses", options.nodes);
             return Err(io::Error::new(io::ErrorKind::InvalidInput, text));
         }
         become_ordinary()?;
@@ -149,13 +152,13 @@ impl World {
             said: Vec::new(),
             natives: 0,
             inherited: None,
-            effort: Effort::default(),
-            trail: Trail::new(places),
+            effort: TracerStats::default(),
+            trail: Checkpoints::new(places),
             stop: Box::new(|| false),
             turns: 0,
             picks: 0,
             cores,
-            _metronome: Metronome::start()?,
+            _metronome: WatchdogTimer::start()?,
             options,
         })
     }
@@ -169,7 +172,7 @@ impl World {
 
     /// The time since the start.
     pub fn now(&self) -> Time {
-        Time((self.clock.now() - START) as u64)
+        Time((self.clock.now() - MONOTONIC_START) as u64)
     }
 
     /// The place of the bench.
@@ -178,18 +181,18 @@ impl World {
     }
 
     /// How much work it was so far.
-    pub fn effort(&self) -> Effort {
-        Effort { bytes: self.traffic.moved, ..self.effort }
+    pub fn effort(&self) -> TracerStats {
+        TracerStats { bytes: self.traffic.moved, ..self.effort }
     }
 
     /// What every node had done by so many moments: how far apart these are, in nanoseconds, and a
     /// mark for each at which anything had happened. Two runs with the same marks are the same.
-    pub fn marks(&self) -> (u64, &[Mark]) {
+    pub fn marks(&self) -> (u64, &[Checkpoint]) {
         self.trail.marks()
     }
 
     /// The first reason to doubt that the run repeats: when, on which node, and what.
-    pub fn doubt(&self) -> Option<(Time, usize, Doubt)> {
+    pub fn doubt(&self) -> Option<(Time, usize, Nondeterminism)> {
         self.trail.doubt
     }
 
@@ -199,16 +202,16 @@ impl World {
     }
 
     /// The lines that programs wrote since this was last asked.
-    pub fn take_said(&mut self) -> Vec<Said> {
+    pub fn take_said(&mut self) -> Vec<LogLine> {
         std::mem::take(&mut self.said)
     }
 
     /// Starts a program on a node.
     ///
     /// # Errors
-    /// If it cannot be started at all: [`way_out`](super::way_out) has words for it. A program that
+    /// If it cannot be started at all: [`setup_hint`](super::setup_hint) explains it. A program that
     /// is not found ends with code 127.
-    pub fn start(&mut self, node: usize, program: &Program) -> io::Result<Running> {
+    pub fn start(&mut self, node: usize, program: &Program) -> io::Result<ProgramId> {
         let input: OwnedFd = std::fs::File::open("/dev/null")?.into();
         let log = open_log(&program.log)?;
         self.boot(node, program, [&input, &log, &log], &log)
@@ -218,7 +221,7 @@ impl World {
     ///
     /// # Errors
     /// As [`start`](World::start).
-    pub fn start_spoken_to(&mut self, node: usize, program: &Program) -> io::Result<(Running, Line)> {
+    pub fn start_spoken_to(&mut self, node: usize, program: &Program) -> io::Result<(ProgramId, ConnectionId)> {
         use rustix::net::{AddressFamily, SocketFlags, SocketType, socketpair};
         let log = open_log(&program.log)?;
         let (ours, theirs) = socketpair(AddressFamily::UNIX, SocketType::STREAM, SocketFlags::CLOEXEC, None)?;
@@ -232,7 +235,7 @@ impl World {
         program: &Program,
         files: [&OwnedFd; 3],
         log: &OwnedFd,
-    ) -> io::Result<Running> {
+    ) -> io::Result<ProgramId> {
         let folder = self.options.folder.clone();
         let host = name(node, self.options.nodes);
         let home = Path::new(HOME).join("nodes").join(&host);
@@ -240,17 +243,16 @@ impl World {
         let inherited = self.inherited.as_ref().unwrap_or(&nothing);
         let pid = self.inherited.is_some().then(|| FIRST_PID + self.roots.len() as u32 * PID_STEP % PID_RANGE);
         let binds = binds(&folder, &host, program, inherited)?;
-        let stops = if self.options.power_cuts { CHANGES } else { &[] };
-        let surroundings =
-            Surroundings { host: &host, about: &about(&folder)?, binds, home: &home, stops, inherited, pid };
-        let boot = Boot::new(program, &surroundings)?;
+        let stops = if self.options.power_cuts { MUTATING_CALLS } else { &[] };
+        let surroundings = Sandbox { host: &host, about: &about(&folder)?, binds, home: &home, stops, inherited, pid };
+        let boot = SpawnPlan::new(program, &surroundings)?;
         self.enter(node)?;
         let process = boot.start(files, self.clock.descriptor())?;
         self.nodes[node].starts += 1;
         let seed = self.options.seed.derive("program").nth(node as u64).nth(self.nodes[node].starts);
-        let running = Running(self.roots.len() as u32);
+        let running = ProgramId(self.roots.len() as u32);
         let log = rustix::fs::fstat(log)?.st_ino;
-        self.roots.push(Root {
+        self.roots.push(RootProcess {
             init: process,
             process,
             node,
@@ -263,15 +265,15 @@ impl World {
         });
         self.add(process, process, node, running.0 as usize);
         self.begin(running)?;
-        if let Some(trouble) = boot.trouble() {
+        if let Some(error) = boot.spawn_error() {
             self.events.retain(|event| *event != Event::Ended(running));
-            return Err(trouble);
+            return Err(error);
         }
         Ok(running)
     }
 
     /// Lets a new process go on until its program begins.
-    pub(super) fn begin(&mut self, running: Running) -> io::Result<()> {
+    pub(super) fn begin(&mut self, running: ProgramId) -> io::Result<()> {
         let root = running.0 as usize;
         let turn = self.clock.now();
         while let Some(thread) = self.find(self.roots[root].process).filter(|_| !self.roots[root].begun) {
@@ -282,14 +284,14 @@ impl World {
     }
 
     /// How a program ended, if it has.
-    pub fn exit(&self, running: Running) -> Option<Exit> {
+    pub fn exit(&self, running: ProgramId) -> Option<Exit> {
         self.roots[running.0 as usize].exit
     }
 
     /// How many of the processes that the program began are there.
-    pub fn processes(&self, running: Running) -> usize {
+    pub fn processes(&self, running: ProgramId) -> usize {
         let of = |thread: &&Thread| {
-            thread.root == running.0 as usize && !matches!(thread.state, State::Dead | State::Parked)
+            thread.root == running.0 as usize && !matches!(thread.state, ThreadState::Dead | ThreadState::Parked)
         };
         let mut processes: Vec<i32> = self.threads.iter().filter(of).map(|thread| thread.process).collect();
         processes.sort_unstable();
@@ -298,7 +300,7 @@ impl World {
     }
 
     /// Ends a program and all that it has started, at once. Returns how many processes there were.
-    pub fn kill(&mut self, running: Running) -> usize {
+    pub fn kill(&mut self, running: ProgramId) -> usize {
         let processes = self.processes(running);
         self.bury(running.0 as usize);
         processes
@@ -316,7 +318,7 @@ impl World {
 
     /// Replaces what is wrong with the machine under a node. Returns what the rule before has done,
     /// if it was one.
-    pub fn set_machine(&mut self, node: usize, rule: MachineRule) -> Option<Struck> {
+    pub fn set_machine(&mut self, node: usize, rule: MachineRule) -> Option<MachineFaultStats> {
         let machine = &mut self.nodes[node];
         let before = std::mem::replace(&mut machine.rule, rule);
         let mut struck = std::mem::take(&mut machine.struck);
@@ -335,7 +337,7 @@ impl World {
 
     /// Where a thread is in the list.
     pub(crate) fn find(&self, tid: i32) -> Option<usize> {
-        self.threads.iter().position(|thread| thread.tid == tid && thread.state != State::Dead)
+        self.threads.iter().position(|thread| thread.tid == tid && thread.state != ThreadState::Dead)
     }
 
     /// A thread's number, its process and its node.
@@ -370,7 +372,7 @@ impl Node {
         let network = route::make()?;
         Ok(Node {
             network,
-            void: Void::new()?,
+            void: BlackHole::new()?,
             next_port: 40_000,
             paused: false,
             active: 1,
@@ -379,10 +381,10 @@ impl Node {
             rule: MachineRule::CLEAR,
             reads: 0,
             starts: 0,
-            struck: Struck::default(),
+            struck: MachineFaultStats::default(),
             disk_fails: false,
             disk_errors: 0,
-            unsynced: Unsynced::new(unsynced),
+            unsynced: UndoLog::new(unsynced),
         })
     }
 }

@@ -1,4 +1,5 @@
-//! In place of a world on processors that it does not know: there is none, and this says so.
+//! A stub of `World` for CPU architectures other than x86-64. Creating one fails with an
+//! explanation.
 
 use std::convert::Infallible;
 use std::io;
@@ -7,10 +8,13 @@ use std::net::SocketAddrV4;
 use base::Time;
 use fault::{LinkRule, MachineRule};
 
-use crate::{Counts, Doubt, Effort, Event, Exit, Line, Mark, Options, Program, Running, Said, Struck, Undone};
+use crate::{
+    Checkpoint, ConnectionId, Event, Exit, LinkStats, LogLine, MachineFaultStats, Nondeterminism, Options,
+    PowerCutStats, Program, ProgramId, TracerStats,
+};
 
 /// Why there is no world.
-pub fn way_out(error: &io::Error) -> String {
+pub fn setup_hint(error: &io::Error) -> String {
     format!("programs cannot run in virtual time here: {error}")
 }
 
@@ -43,31 +47,31 @@ methods! {
     start_as_children(&mut Self);
     now(&Self) -> Time;
     bench(&Self) -> usize;
-    effort(&Self) -> Effort;
-    marks(&Self) -> (u64, &[Mark]);
-    doubt(&Self) -> Option<(Time, usize, Doubt)>;
+    effort(&Self) -> TracerStats;
+    marks(&Self) -> (u64, &[Checkpoint]);
+    doubt(&Self) -> Option<(Time, usize, Nondeterminism)>;
     take_event(&mut Self) -> Option<Event>;
-    take_said(&mut Self) -> Vec<Said>;
-    start(&mut Self, usize, &Program) -> io::Result<Running>;
-    start_spoken_to(&mut Self, usize, &Program) -> io::Result<(Running, Line)>;
-    exit(&Self, Running) -> Option<Exit>;
-    processes(&Self, Running) -> usize;
-    kill(&mut Self, Running) -> usize;
+    take_said(&mut Self) -> Vec<LogLine>;
+    start(&mut Self, usize, &Program) -> io::Result<ProgramId>;
+    start_spoken_to(&mut Self, usize, &Program) -> io::Result<(ProgramId, ConnectionId)>;
+    exit(&Self, ProgramId) -> Option<Exit>;
+    processes(&Self, ProgramId) -> usize;
+    kill(&mut Self, ProgramId) -> usize;
     pause(&mut Self, usize, bool);
     is_paused(&Self, usize) -> bool;
-    set_machine(&mut Self, usize, MachineRule) -> Option<Struck>;
+    set_machine(&mut Self, usize, MachineRule) -> Option<MachineFaultStats>;
     stop_when(&mut Self, impl Fn() -> bool + 'static);
     run_until(&mut Self, Time) -> io::Result<()>;
-    cut_power(&mut Self, usize) -> Undone;
+    cut_power(&mut Self, usize) -> PowerCutStats;
     new_disk(&mut Self, usize);
     fail_disk(&mut Self, usize, bool);
     disk_errors(&Self, usize) -> u64;
     set_link(&mut Self, usize, usize, LinkRule);
     break_connections(&mut Self, usize, usize);
-    counts(&Self, usize, usize) -> Counts;
-    call(&mut Self, SocketAddrV4) -> Line;
-    say(&mut Self, Line, &[u8]) -> bool;
-    hear(&mut Self, Line, &mut [u8]) -> io::Result<Option<usize>>;
-    is_over(&Self, Line) -> bool;
-    drop_line(&mut Self, Line);
+    counts(&Self, usize, usize) -> LinkStats;
+    call(&mut Self, SocketAddrV4) -> ConnectionId;
+    say(&mut Self, ConnectionId, &[u8]) -> bool;
+    hear(&mut Self, ConnectionId, &mut [u8]) -> io::Result<Option<usize>>;
+    is_over(&Self, ConnectionId) -> bool;
+    drop_line(&mut Self, ConnectionId);
 }

@@ -1,4 +1,5 @@
-//! Calls from one node to another: to the other side, and back.
+//! Emulates the TCP handshake between nodes: carries a `connect` to the other node, and its result
+//! back.
 
 use std::io;
 use std::net::{Ipv4Addr, SocketAddrV4};
@@ -9,10 +10,10 @@ use rustix::io::Errno;
 use rustix::net::{self, SocketFlags, SocketType, sockopt};
 
 use super::kernel::{self, Registers};
-use super::network::{Attempt, CALL_PATIENCE, Caller, End};
-use super::patience::Habits;
+use super::network::{CONNECT_TIMEOUT_NS, Caller, ConnectAttempt, Endpoint};
 use super::sockets::{bind, connect, is_ready, local_address, node_at, read_address, socket};
-use super::thread::State;
+use super::tcp_timeouts::SocketTimeouts;
+use super::thread::ThreadState;
 use super::world::World;
 use crate::{Event, address};
 
@@ -42,20 +43,20 @@ impl World {
         let Some(to) = node_at(*there.ip(), self.nodes.len()).filter(|to| *to != from) else { return false };
         let Ok(flags) = rustix::fs::fcntl_getfl(&socket) else { return false };
         let _ = rustix::io::ioctl_fionbio(&socket, true);
-        let limit = self.clock.now() + Habits::of(&socket).patience().min(CALL_PATIENCE);
+        let limit = self.clock.now() + SocketTimeouts::of(&socket).patience().min(CONNECT_TIMEOUT_NS);
         let begun = connect(&socket, self.nodes[from].void.address);
         let _ = rustix::fs::fcntl_setfl(&socket, flags);
         let inode = rustix::fs::fstat(&socket).map_or(0, |found| found.st_ino);
         match begun {
             Err(Errno::INPROGRESS) if !flags.contains(rustix::fs::OFlags::NONBLOCK) => {
-                self.block(thread, State::Connect, limit);
+                self.block(thread, ThreadState::Connect, limit);
             }
             begun => self.answer(thread, begun.map_or_else(|error| -i64::from(error.raw_os_error()), |()| 0)),
         }
         let caller = Caller::Program { tid, process, fd, inode };
         let at = self.clock.now() + self.passage(from, to).0;
         let me = SocketAddrV4::new(*address(from, 0).ip(), me.port());
-        self.traffic.attempts.push(Attempt {
+        self.traffic.attempts.push(ConnectAttempt {
             caller,
             from,
             to,
@@ -71,7 +72,7 @@ impl World {
     }
 
     /// The next step of a call.
-    pub(super) fn meet(&mut self, mut attempt: Attempt) {
+    pub(super) fn meet(&mut self, mut attempt: ConnectAttempt) {
         let now = self.clock.now();
         let (from, to) = if attempt.answered { (attempt.to, attempt.from) } else { (attempt.from, attempt.to) };
         if !self.arrives(from, to) {
@@ -99,7 +100,7 @@ impl World {
     }
 
     /// Calls from a socket of ours, in the network of the node that is called.
-    pub(super) fn knock(&mut self, attempt: &Attempt) -> Option<OwnedFd> {
+    pub(super) fn knock(&mut self, attempt: &ConnectAttempt) -> Option<OwnedFd> {
         self.enter(attempt.to).ok()?;
         let socket = socket(SocketType::STREAM).ok()?;
         net::bind(&socket, &attempt.me).ok()?;
@@ -108,11 +109,11 @@ impl World {
     }
 
     /// The answer is back where the call came from.
-    pub(super) fn arrive(&mut self, attempt: Attempt) {
-        let Attempt { caller, from, to, other, there, .. } = attempt;
+    pub(super) fn arrive(&mut self, attempt: ConnectAttempt) {
+        let ConnectAttempt { caller, from, to, other, there, .. } = attempt;
         match caller {
             Caller::Bench(line) => {
-                let joined = other.map(|other| self.join([End::Bench(line), End::Socket(other)], [from, to]));
+                let joined = other.map(|other| self.join([Endpoint::Bench(line), Endpoint::Socket(other)], [from, to]));
                 let event = if matches!(joined, Some(Ok(()))) { Event::Up(line) } else { Event::Refused(line) };
                 self.events.push_back(event);
             }
@@ -122,14 +123,16 @@ impl World {
                 let Some(caller) = socket else { return }; // it gave up
                 let joined = self.connect_here(&caller, from, there, other.is_some());
                 self.nodes[from].active += 1;
-                if let Some(thread) = self.find(tid).filter(|thread| self.threads[*thread].state == State::Connect) {
+                if let Some(thread) =
+                    self.find(tid).filter(|thread| self.threads[*thread].state == ThreadState::Connect)
+                {
                     // Who waits is told what became of it, and the socket does not tell it again.
                     let refused = other.is_none() && sockopt::socket_error(&caller).is_ok();
                     let why = if self.traffic.unanswered.remove(&inode) { libc::ETIMEDOUT } else { libc::ECONNREFUSED };
                     self.finish(thread, if refused { -i64::from(why) } else { 0 });
                 }
                 if let (Some(socket), Some(other)) = (joined, other) {
-                    let _ = self.join([End::Socket(socket), End::Socket(other)], [from, to]);
+                    let _ = self.join([Endpoint::Socket(socket), Endpoint::Socket(other)], [from, to]);
                 }
             }
         }

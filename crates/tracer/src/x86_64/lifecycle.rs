@@ -1,19 +1,19 @@
-//! Threads and processes begin and end.
+//! Tracks the creation and exit of traced threads and processes.
 
 use std::os::fd::OwnedFd;
 use std::rc::Rc;
 use std::time::Duration;
 
-use super::kernel::{self, Waited};
-use super::thread::{NEVER, State, Thread};
+use super::kernel::{self, WaitResult};
+use super::thread::{NEVER, Thread, ThreadState};
 use super::world::World;
-use crate::{Event, Exit, Running};
+use crate::{Event, Exit, ProgramId};
 
 impl World {
     /// A thread, process or program begins.
     pub(super) fn born(&mut self, place: usize, tid: i32, event: i32) {
         let mut beats = 0;
-        while kernel::wait(tid, false) == Waited::Interrupted && beats < 1000 {
+        while kernel::wait(tid, false) == WaitResult::Interrupted && beats < 1000 {
             beats += 1;
         }
         let Thread { process, node, root, tid: lender, .. } = self.threads[place];
@@ -25,11 +25,11 @@ impl World {
         if !self.roots[root].begun {
             // Process 1 has forked the program.
             self.roots[root].process = tid;
-            self.threads[place].state = State::Parked;
+            self.threads[place].state = ThreadState::Parked;
         }
         if event == libc::PTRACE_EVENT_VFORK {
             kernel::go_on(lender, 0);
-            self.threads[place].state = State::Native;
+            self.threads[place].state = ThreadState::Native;
             self.natives += 1;
             self.threads[child].lender = lender;
         }
@@ -46,7 +46,7 @@ impl World {
             lender: 0,
             node,
             root,
-            state: State::Ready,
+            state: ThreadState::Ready,
             due: NEVER,
             // SAFETY: registers are plain numbers.
             registers: unsafe { std::mem::zeroed() },
@@ -63,7 +63,7 @@ impl World {
             used: 0,
             sets: [[0; 128]; 3],
         };
-        match self.threads.iter().position(|thread| thread.state == State::Dead) {
+        match self.threads.iter().position(|thread| thread.state == ThreadState::Dead) {
             Some(place) => {
                 self.threads[place] = thread;
                 place
@@ -77,7 +77,7 @@ impl World {
 
     /// The threads of a process share one descriptor for it.
     pub(super) fn open_process(&self, tid: i32, process: i32) -> Option<Rc<OwnedFd>> {
-        let known = self.threads.iter().find(|thread| thread.process == process && thread.state != State::Dead);
+        let known = self.threads.iter().find(|thread| thread.process == process && thread.state != ThreadState::Dead);
         known
             .filter(|_| tid != process)
             .map_or_else(|| kernel::open_process(process).map(Rc::new), |thread| thread.opened.clone())
@@ -89,9 +89,9 @@ impl World {
         if lender == 0 {
             return;
         }
-        if let Some(lender) = self.find(lender).filter(|lender| self.threads[*lender].state == State::Native) {
+        if let Some(lender) = self.find(lender).filter(|lender| self.threads[*lender].state == ThreadState::Native) {
             let mut beats = 0;
-            while kernel::wait(self.threads[lender].tid, false) == Waited::Interrupted && beats < 1000 {
+            while kernel::wait(self.threads[lender].tid, false) == WaitResult::Interrupted && beats < 1000 {
                 beats += 1;
             }
             self.natives -= 1;
@@ -101,14 +101,14 @@ impl World {
 
     /// A thread has ended.
     pub(super) fn gone(&mut self, place: usize, status: Option<i32>) {
-        self.natives -= usize::from(self.threads[place].state == State::Native);
-        self.threads[place].state = State::Dead;
+        self.natives -= usize::from(self.threads[place].state == ThreadState::Native);
+        self.threads[place].state = ThreadState::Dead;
         self.repay(place);
         let Thread { tid, process, parent, node, root, .. } = self.threads[place];
         // The kernel clears a word that others wait on to see it end.
         for other in 0..self.threads.len() {
             let thread = &self.threads[other];
-            if let State::Futex { address, value, .. } = thread.state
+            if let ThreadState::Futex { address, value, .. } = thread.state
                 && thread.process == process
                 && kernel::read_u32(thread.tid, address).is_some_and(|found| found != value)
             {
@@ -136,7 +136,7 @@ impl World {
     pub(crate) fn over(&mut self, root: usize, exit: Exit) {
         if self.roots[root].exit.is_none() {
             self.roots[root].exit = Some(exit);
-            self.events.push_back(Event::Ended(Running(root as u32)));
+            self.events.push_back(Event::Ended(ProgramId(root as u32)));
         }
         self.bury(root);
     }
@@ -147,7 +147,7 @@ impl World {
             self.roots[root].exit = Some(Exit::Signal(libc::SIGKILL));
         }
         let init = self.roots[root].init;
-        let ours = |thread: &Thread| thread.root == root && thread.state != State::Dead;
+        let ours = |thread: &Thread| thread.root == root && thread.state != ThreadState::Dead;
         if !self.threads.iter().any(ours) {
             return;
         }
@@ -161,15 +161,15 @@ impl World {
                     continue;
                 }
                 match kernel::wait(self.threads[place].tid, true) {
-                    Waited::Status(status) if kernel::ended(status) => {}
-                    Waited::Gone => {}
+                    WaitResult::Status(status) if kernel::ended(status) => {}
+                    WaitResult::Gone => {}
                     _ => {
                         left = true;
                         continue;
                     }
                 }
-                self.natives -= usize::from(self.threads[place].state == State::Native);
-                self.threads[place].state = State::Dead;
+                self.natives -= usize::from(self.threads[place].state == ThreadState::Native);
+                self.threads[place].state = ThreadState::Dead;
             }
             if !left {
                 break;

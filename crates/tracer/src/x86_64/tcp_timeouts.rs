@@ -1,8 +1,8 @@
-//! How long connections outlive a broken link: what programs have set on their sockets, and what
-//! TCP does with it.
+//! Emulates TCP keepalive and `TCP_USER_TIMEOUT`, which decide how long a connection survives a
+//! partition.
 //!
-//! A side that gives up sees its connection reset where it would see `ETIMEDOUT`: the kernel ends a
-//! socket for that reason in real time only.
+//! A side that times out sees a connection reset instead of `ETIMEDOUT`, because the kernel only
+//! produces that error in real time.
 
 use std::os::fd::OwnedFd;
 use std::time::Duration;
@@ -10,14 +10,14 @@ use std::time::Duration;
 use rustix::net::sockopt;
 
 use super::kernel;
-use super::network::{End, PATIENCE, Wire};
+use super::network::{Endpoint, RETRANSMIT_TIMEOUT_NS, TcpConnection};
 use super::sockets::{local_address, remote_address};
-use super::thread::{NEVER, State};
+use super::thread::{NEVER, ThreadState};
 use super::world::World;
 
-/// How a socket deals with silence.
+/// The timeout and keepalive options of a socket.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Habits {
+pub struct SocketTimeouts {
     /// `TCP_USER_TIMEOUT`, in nanoseconds; 0: not set.
     pub timeout: i64,
     /// If it asks whether the other side is there: after so long without a word, then every so
@@ -25,16 +25,16 @@ pub struct Habits {
     pub asks: Option<(i64, i64, i64)>,
 }
 
-impl Habits {
+impl SocketTimeouts {
     /// Those of a program's socket.
-    pub fn of(socket: &OwnedFd) -> Habits {
+    pub fn of(socket: &OwnedFd) -> SocketTimeouts {
         let nanos = |span: Duration| span.as_nanos() as i64;
         let asks = || {
             let idle = nanos(sockopt::tcp_keepidle(socket).ok()?);
             let every = nanos(sockopt::tcp_keepintvl(socket).ok()?);
             Some((idle, every, i64::from(sockopt::tcp_keepcnt(socket).ok()?)))
         };
-        Habits {
+        SocketTimeouts {
             timeout: sockopt::tcp_user_timeout(socket).map_or(0, |millis| i64::from(millis) * 1_000_000),
             asks: asks().filter(|_| sockopt::socket_keepalive(socket).unwrap_or(false)),
         }
@@ -42,7 +42,7 @@ impl Habits {
 
     /// How long it waits for what it has sent to arrive.
     pub fn patience(&self) -> i64 {
-        if self.timeout > 0 { self.timeout } else { PATIENCE }
+        if self.timeout > 0 { self.timeout } else { RETRANSMIT_TIMEOUT_NS }
     }
 
     /// When an idle connection ends on which nothing arrives any more from `now` on. The last word
@@ -59,10 +59,13 @@ impl Habits {
 
 impl World {
     /// What the program has set on its end of a connection.
-    pub(crate) fn habits(&self, wire: usize, side: usize) -> Habits {
-        let Some(Wire { ends, nodes, .. }) = &self.traffic.wires[wire] else { return Habits::default() };
-        let End::Socket(ours) = &ends[side] else { return Habits::default() };
-        self.socket_opposite(nodes[side], ours).map_or_else(Habits::default, |socket| Habits::of(&socket))
+    pub(crate) fn socket_timeouts(&self, wire: usize, side: usize) -> SocketTimeouts {
+        let Some(TcpConnection { ends, nodes, .. }) = &self.traffic.wires[wire] else {
+            return SocketTimeouts::default();
+        };
+        let Endpoint::Socket(ours) = &ends[side] else { return SocketTimeouts::default() };
+        self.socket_opposite(nodes[side], ours)
+            .map_or_else(SocketTimeouts::default, |socket| SocketTimeouts::of(&socket))
     }
 
     /// The program's socket that is connected to one of ours. Whoever called or accepted: it is
@@ -72,7 +75,7 @@ impl World {
         let mut processes: Vec<i32> = self
             .threads
             .iter()
-            .filter(|thread| thread.node == node && thread.state != State::Dead)
+            .filter(|thread| thread.node == node && thread.state != ThreadState::Dead)
             .map(|thread| thread.process)
             .collect();
         processes.sort_unstable();
@@ -94,15 +97,15 @@ impl World {
         let now = self.clock.now();
         let cut = self.is_cut(from, to) || self.is_cut(to, from);
         for place in 0..self.traffic.wires.len() {
-            let between = |wire: &Wire| wire.nodes == [from, to] || wire.nodes == [to, from];
+            let between = |wire: &TcpConnection| wire.nodes == [from, to] || wire.nodes == [to, from];
             if !self.traffic.wires[place].as_ref().is_some_and(between) {
                 continue;
             }
-            let habits = [0, 1].map(|side| self.habits(place, side));
-            let Some(Wire { ends, flows, .. }) = &mut self.traffic.wires[place] else { continue };
+            let habits = [0, 1].map(|side| self.socket_timeouts(place, side));
+            let Some(TcpConnection { ends, flows, .. }) = &mut self.traffic.wires[place] else { continue };
             let last = flows[0].last.max(flows[1].last).min(now);
             for side in 0..2 {
-                let silent = habits[side].silent(last, now).filter(|_| cut || matches!(ends[1 - side], End::Gone));
+                let silent = habits[side].silent(last, now).filter(|_| cut || matches!(ends[1 - side], Endpoint::Gone));
                 flows[side].silent = silent.unwrap_or(0);
             }
         }
@@ -129,11 +132,11 @@ mod tests {
 
     #[test]
     fn an_idle_connection_ends_when_its_questions_are_not_answered() {
-        let asks = Habits { timeout: 0, asks: Some((10, 2, 3)) };
+        let asks = SocketTimeouts { timeout: 0, asks: Some((10, 2, 3)) };
         assert_eq!(asks.silent(0, 5), Some(16));
         assert_eq!(asks.silent(0, 25), Some(36), "it asked at 10 and at 20, and was answered");
-        assert_eq!(Habits { timeout: 11, ..asks }.silent(0, 5), Some(12), "it asks once at least");
-        assert_eq!(Habits { timeout: 15, ..asks }.silent(0, 5), Some(16));
-        assert_eq!(Habits::default().silent(0, 5), None);
+        assert_eq!(SocketTimeouts { timeout: 11, ..asks }.silent(0, 5), Some(12), "it asks once at least");
+        assert_eq!(SocketTimeouts { timeout: 15, ..asks }.silent(0, 5), Some(16));
+        assert_eq!(SocketTimeouts::default().silent(0, 5), None);
     }
 }

@@ -1,4 +1,5 @@
-//! Whether this machine allows a world: found out by making one.
+//! Checks whether this machine allows tracing in virtual time, by running a trivial program that
+//! way.
 
 use std::io;
 use std::path::Path;
@@ -12,7 +13,7 @@ use crate::{Exit, Options, Program, World};
 /// with it, as [`World::new`] does.
 ///
 /// # Errors
-/// The step that failed; [`way_out`](crate::way_out) has words for it.
+/// The step that failed; [`setup_hint`](crate::setup_hint) explains it.
 pub fn try_world(folder: &Path) -> io::Result<()> {
     let span = (Duration::from_millis(1), Duration::from_millis(1));
     let options = Options {

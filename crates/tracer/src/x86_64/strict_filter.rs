@@ -1,10 +1,11 @@
-//! Processes that wait in calls which do not stop them at first get a second filter.
+//! Installs a second, stricter seccomp filter in a process that is found blocking in a system call
+//! that the first filter lets through.
 
 use std::io;
 
-use super::calls::receives;
 use super::kernel::{self, Registers};
-use super::schedule::Stop;
+use super::schedule::StopReason;
+use super::syscalls::receives;
 use super::world::World;
 use super::{clock, filter};
 
@@ -24,8 +25,8 @@ impl World {
         let tid = self.threads[place].tid;
         kernel::interrupt(tid);
         match self.next_stop(place)? {
-            Stop::At(status) if !kernel::ended(status) => self.add_filter(place),
-            Stop::At(status) => self.stopped(place, status),
+            StopReason::At(status) if !kernel::ended(status) => self.add_filter(place),
+            StopReason::At(status) => self.stopped(place, status),
             _ => Ok(()),
         }
     }

@@ -1,4 +1,4 @@
-//! What happens at the calls that stop a program: most are answered here, in place of the kernel.
+//! Dispatches intercepted system calls. The tracer emulates most of them instead of the kernel.
 
 use std::io;
 
@@ -7,16 +7,16 @@ use fault::MachineRule;
 use super::clock;
 use super::filter::SYNCED;
 use super::kernel::{self, Registers};
-use super::power::CHANGES;
-use super::schedule::Stop;
-use super::thread::{NEVER, State};
+use super::power::MUTATING_CALLS;
+use super::schedule::StopReason;
+use super::thread::{NEVER, ThreadState};
 use super::world::World;
-use crate::{Exit, Said};
+use crate::{Exit, LogLine};
 
 const SECOND: i64 = 1_000_000_000;
 
-/// How much of what a program writes is kept with its time. All of it is in its log.
-const MOST_HEARD: usize = 16 << 20;
+/// How much of a program's output is kept with timestamps. Its log has all of it.
+const MAX_TIMED_OUTPUT_BYTES: usize = 16 << 20;
 
 /// Whether a call takes something from a descriptor, and says `EAGAIN` when its time is over.
 pub fn receives(call: i64) -> bool {
@@ -163,7 +163,7 @@ impl World {
             libc::SYS_wait4 | libc::SYS_waitid | libc::SYS_select | libc::SYS_pselect6 => {
                 return self.poll_once(place, &registers);
             }
-            call if CHANGES.contains(&call) => {}
+            call if MUTATING_CALLS.contains(&call) => {}
             _ => return self.wait_or_go(place, &registers),
         }
         Ok(())
@@ -175,10 +175,10 @@ impl World {
         let tid = self.threads[place].tid;
         kernel::go_on_to_call(tid, 0);
         match self.next_stop(place)? {
-            Stop::At(status) if !kernel::ended(status) => {
+            StopReason::At(status) if !kernel::ended(status) => {
                 return Ok(kernel::registers(tid).map(|after| after.rax as i64));
             }
-            Stop::At(status) => self.stopped(place, status)?,
+            StopReason::At(status) => self.stopped(place, status)?,
             _ => {}
         }
         Ok(None)
@@ -217,7 +217,7 @@ impl World {
 
     fn sleep(&mut self, place: usize, until: i64) {
         let least = self.clock.now() + self.options.shortest_sleep.as_nanos() as i64;
-        self.block(place, State::Sleep, until.max(least));
+        self.block(place, ThreadState::Sleep, until.max(least));
     }
 
     pub(crate) fn random(&mut self, place: usize, length: usize) -> Vec<u8> {
@@ -268,7 +268,7 @@ impl World {
                     let redirected = clock::redirect(tid, word(at + 8), node, || {
                         kernel::go_on(tid, 0);
                         match self.next_stop(place) {
-                            Ok(Stop::At(status)) => !kernel::ended(status),
+                            Ok(StopReason::At(status)) => !kernel::ended(status),
                             Ok(_) => false,
                             Err(error) => {
                                 failed = Some(error);
@@ -299,7 +299,7 @@ impl World {
         let (tid, _, node) = self.who(place);
         let root = self.threads[place].root;
         let log = rustix::fs::stat(format!("/proc/{tid}/fd/{fd}")).map_or(0, |found| found.st_ino);
-        if log != self.roots[root].log || self.roots[root].heard > MOST_HEARD {
+        if log != self.roots[root].log || self.roots[root].heard > MAX_TIMED_OUTPUT_BYTES {
             return;
         }
         self.roots[root].heard += parts.iter().map(|(_, length)| *length as usize).sum::<usize>();
@@ -316,7 +316,7 @@ impl World {
         let at = self.now();
         let lines = String::from_utf8_lossy(&whole)
             .lines()
-            .map(|text| Said { at, node, text: text.into() })
+            .map(|text| LogLine { at, node, text: text.into() })
             .collect::<Vec<_>>();
         self.said.extend(lines);
     }

@@ -1,5 +1,5 @@
-//! How a program starts: as an ordinary user, in namespaces of its own, with a filter that stops it
-//! where the tracer must know.
+//! Spawns a traced program: as an unprivileged user, in its own namespaces, and with the seccomp
+//! filter installed.
 
 use std::collections::BTreeMap;
 use std::ffi::{CString, OsStr, OsString};
@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 use libc::sock_filter;
 
 use super::clock::DESCRIPTOR;
-use super::refusal::Step;
+use super::setup_error::SetupStep;
 use super::{filter, kernel};
 use crate::Program;
 
@@ -27,12 +27,12 @@ pub fn become_ordinary() -> io::Result<()> {
     let (user, group) = (rustix::process::geteuid().as_raw(), rustix::process::getegid().as_raw());
     // SAFETY: takes a number. The kernel refuses it if there are other threads.
     if unsafe { libc::unshare(libc::CLONE_NEWUSER) } != 0 {
-        return Err(Step::User.refused(io::Error::last_os_error()));
+        return Err(SetupStep::User.refused(io::Error::last_os_error()));
     }
     std::fs::write("/proc/self/setgroups", "deny")
         .and_then(|()| std::fs::write("/proc/self/gid_map", format!("{USER} {group} 1")))
         .and_then(|()| std::fs::write("/proc/self/uid_map", format!("{USER} {user} 1")))
-        .map_err(|error| Step::Identity.refused(error))
+        .map_err(|error| SetupStep::Identity.refused(error))
 }
 
 /// What the files that say who and where one is tell the programs of a world.
@@ -47,9 +47,9 @@ pub fn describe_machine(folder: &Path, names: &[(String, String)]) -> io::Result
 /// One mount: what, where, which kind of file system, how.
 type Mount = (CString, CString, Option<CString>, libc::c_ulong);
 
-/// All that a new process needs between its birth and its program: prepared before, because it must
-/// not allocate.
-pub struct Boot {
+/// Everything that a child needs between `fork` and `exec`. It is prepared in advance, because the
+/// child must not allocate.
+pub struct SpawnPlan {
     program: CString,
     args: Vec<CString>,
     env: Vec<CString>,
@@ -61,25 +61,27 @@ pub struct Boot {
     last_pid: Option<String>,
     /// On which the process says why its program cannot begin: where to read it, and where it is
     /// written.
-    trouble: (OwnedFd, OwnedFd),
+    error_pipe: (OwnedFd, OwnedFd),
 }
 
-/// Where a new process finds its end of `trouble`. It closes when the program begins.
-const TROUBLE: i32 = DESCRIPTOR + 1;
+/// The child's end of the pipe on which it reports a failed step. It closes on `exec`.
+const ERROR_FD: i32 = DESCRIPTOR + 1;
 
-/// What the process says there, beside the error number: a step, or which of the mounts.
-const SEPARATE: i32 = -1;
-const FOLDER: i32 = -2;
-const FILTER: i32 = -3;
-const FORK: i32 = -4;
+/// The step that the child reports with the error number. Non-negative values are indices of
+/// mounts.
+const STEP_UNSHARE: i32 = -1;
+const STEP_CHDIR: i32 = -2;
+const STEP_SECCOMP: i32 = -3;
+const STEP_FORK: i32 = -4;
 
 fn text(value: impl AsRef<OsStr>) -> io::Result<CString> {
-    let invalid = |_| io::Error::new(io::ErrorKind::InvalidInput, "a word of a command has a null character in it");
+    let invalid =
+        |_| io::Error::new(io::ErrorKind::InvalidInput, "an argument of the command contains a null character");
     CString::new(value.as_ref().as_bytes()).map_err(invalid)
 }
 
-/// Where a program finds itself.
-pub struct Surroundings<'a> {
+/// The host name, mounts and filter with which a program starts.
+pub struct Sandbox<'a> {
     /// The name of its machine.
     pub host: &'a str,
     /// The folder with the files of `describe_machine`.
@@ -97,7 +99,7 @@ pub struct Surroundings<'a> {
 }
 
 /// The defaults, overridden by inherited variables, overridden by the program's own.
-fn environment(program: &Program, surroundings: &Surroundings<'_>) -> io::Result<Vec<CString>> {
+fn environment(program: &Program, surroundings: &Sandbox<'_>) -> io::Result<Vec<CString>> {
     let path = std::env::var_os("PATH").unwrap_or_else(|| "/usr/local/bin:/usr/bin:/bin".into());
     let defaults = [
         ("PATH", path.as_os_str()),
@@ -114,12 +116,12 @@ fn environment(program: &Program, surroundings: &Surroundings<'_>) -> io::Result
     variables.into_iter().map(|(name, value)| text([name, value].join(OsStr::new("=")))).collect()
 }
 
-impl Boot {
+impl SpawnPlan {
     /// Prepares it.
     ///
     /// # Errors
     /// If a word cannot be passed on.
-    pub fn new(program: &Program, surroundings: &Surroundings<'_>) -> io::Result<Boot> {
+    pub fn new(program: &Program, surroundings: &Sandbox<'_>) -> io::Result<SpawnPlan> {
         let bind = |from: &Path, to: &Path| -> io::Result<Mount> {
             Ok((text(from)?, text(to)?, None, libc::MS_BIND | libc::MS_REC))
         };
@@ -134,7 +136,7 @@ impl Boot {
             mounts.push(bind(from, to)?);
         }
         let words = std::iter::once(program.program.as_os_str()).chain(program.args.iter().map(OsStr::new));
-        Ok(Boot {
+        Ok(SpawnPlan {
             program: text(&program.program)?,
             args: words.map(text).collect::<io::Result<_>>()?,
             env: environment(program, surroundings)?,
@@ -143,7 +145,7 @@ impl Boot {
             mounts,
             filter: filter::first(surroundings.stops),
             last_pid: surroundings.pid.map(|pid| (pid - 1).to_string()),
-            trouble: rustix::pipe::pipe_with(rustix::pipe::PipeFlags::CLOEXEC | rustix::pipe::PipeFlags::NONBLOCK)?,
+            error_pipe: rustix::pipe::pipe_with(rustix::pipe::PipeFlags::CLOEXEC | rustix::pipe::PipeFlags::NONBLOCK)?,
         })
     }
 
@@ -168,19 +170,19 @@ impl Boot {
             unsafe { self.begin(files, wait.as_raw_fd(), clock, args.as_ptr(), env.as_ptr()) }
         }
         if pid < 0 {
-            return Err(Step::Process.refused(io::Error::last_os_error()));
+            return Err(SetupStep::Process.refused(io::Error::last_os_error()));
         }
-        let traced = kernel::seize(pid).map_err(|error| Step::Trace.refused(error)).and_then(|()| {
-            while kernel::wait(pid, false) == kernel::Waited::Interrupted {}
+        let traced = kernel::seize(pid).map_err(|error| SetupStep::Trace.refused(error)).and_then(|()| {
+            while kernel::wait(pid, false) == kernel::WaitResult::Interrupted {}
             // Its memory is still a copy of ours.
             if kernel::read_words::<1>(pid, (&raw const *self) as u64).is_none() || kernel::grab(pid, 0).is_none() {
-                return Err(Step::Look.refused(io::Error::last_os_error()));
+                return Err(SetupStep::Look.refused(io::Error::last_os_error()));
             }
             rustix::io::write(&go, b"x").map(drop).map_err(io::Error::from)
         });
         if let Err(error) = traced {
             kernel::signal(pid, libc::SIGKILL);
-            while kernel::wait(pid, false) == kernel::Waited::Interrupted {}
+            while kernel::wait(pid, false) == kernel::WaitResult::Interrupted {}
             return Err(error);
         }
         Ok(pid)
@@ -188,22 +190,22 @@ impl Boot {
 
     /// Why the program could not begin, once its process has ended without; none if the program
     /// itself is what cannot run.
-    pub fn trouble(&self) -> Option<io::Error> {
+    pub fn spawn_error(&self) -> Option<io::Error> {
         let mut told = [0; 8];
-        rustix::io::read(&self.trouble.0, &mut told).ok().filter(|length| *length == told.len())?;
+        rustix::io::read(&self.error_pipe.0, &mut told).ok().filter(|length| *length == told.len())?;
         let number = |at: usize| i32::from_ne_bytes([told[at], told[at + 1], told[at + 2], told[at + 3]]);
         let text = |text: &CString| text.to_string_lossy().into_owned();
         let step = match number(0) {
-            SEPARATE => Step::Separate,
-            FOLDER => Step::Folder(text(&self.dir)),
-            FILTER => Step::Filter,
-            FORK => Step::Process,
-            mount => Step::Mount(text(&self.mounts.get(mount as usize)?.1)),
+            STEP_UNSHARE => SetupStep::Separate,
+            STEP_CHDIR => SetupStep::Folder(text(&self.dir)),
+            STEP_SECCOMP => SetupStep::Filter,
+            STEP_FORK => SetupStep::Process,
+            mount => SetupStep::Mount(text(&self.mounts.get(mount as usize)?.1)),
         };
         Some(step.refused(io::Error::from_raw_os_error(number(4))))
     }
 
-    /// What the new process does until its program begins. If a step fails, it says so in `trouble`
+    /// What the new process does until its program begins. If a step fails, it says so in `error_pipe`
     /// and ends.
     ///
     /// # Safety
@@ -228,11 +230,11 @@ impl Boot {
                 libc::dup2(fd, at as i32);
             }
             libc::dup2(clock, DESCRIPTOR);
-            libc::dup3(self.trouble.1.as_raw_fd(), TROUBLE, libc::O_CLOEXEC);
+            libc::dup3(self.error_pipe.1.as_raw_fd(), ERROR_FD, libc::O_CLOEXEC);
             libc::syscall(libc::SYS_close_range, 3, DESCRIPTOR - 1, 0);
-            libc::syscall(libc::SYS_close_range, TROUBLE + 1, u32::MAX, 0);
+            libc::syscall(libc::SYS_close_range, ERROR_FD + 1, u32::MAX, 0);
             if libc::unshare(libc::CLONE_NEWNS | libc::CLONE_NEWUTS | libc::CLONE_NEWIPC) != 0 {
-                fail(SEPARATE);
+                fail(STEP_UNSHARE);
             }
             for (at, (what, place, kind, flags)) in self.mounts.iter().enumerate() {
                 let kind = kind.as_ref().map_or(std::ptr::null(), |kind| kind.as_ptr());
@@ -242,7 +244,7 @@ impl Boot {
             }
             libc::sethostname(self.host.as_ptr(), self.host.as_bytes().len());
             if libc::chdir(self.dir.as_ptr()) != 0 {
-                fail(FOLDER);
+                fail(STEP_CHDIR);
             }
             if let Some(last_pid) = &self.last_pid {
                 // A kernel without this file gives the program the id 2.
@@ -262,11 +264,11 @@ impl Boot {
             let filter = libc::sock_fprog { len: self.filter.len() as u16, filter: self.filter.as_ptr().cast_mut() };
             let flags = libc::SECCOMP_FILTER_FLAG_SPEC_ALLOW;
             if libc::syscall(libc::SYS_seccomp, libc::SECCOMP_SET_MODE_FILTER, flags, &raw const filter) != 0 {
-                fail(FILTER);
+                fail(STEP_SECCOMP);
             }
             // Process 1 only keeps the namespace alive: the tracer does not resume it after the fork.
             if self.last_pid.is_some() && libc::syscall(libc::SYS_clone, libc::SIGCHLD, 0, 0, 0, 0) != 0 {
-                fail(FORK);
+                fail(STEP_FORK);
             }
             libc::execve(self.program.as_ptr(), args, env);
             libc::_exit(if *libc::__errno_location() == libc::ENOENT { 127 } else { 126 })
@@ -282,7 +284,7 @@ unsafe fn fail(step: i32) -> ! {
     // SAFETY: system calls on two numbers.
     unsafe {
         let told = [step, *libc::__errno_location()];
-        libc::write(TROUBLE, told.as_ptr().cast(), 8);
+        libc::write(ERROR_FD, told.as_ptr().cast(), 8);
         libc::_exit(125)
     }
 }
