@@ -1,10 +1,10 @@
-//! What recording costs: processor time per operation of the engine's thread with and without a
-//! recorder, in turns.
+//! Benchmarks the cost of recording: the engine thread's CPU time per operation, alternately with
+//! and without a recorder.
 //!
 //! `cargo run --release -p assize-load --example recording [PROCESSES] [PAIRS] [DIR]`
 //!
-//! The server answers at once, on a thread of its own; the loop is closed, so that the engine does
-//! nothing but its work.
+//! The server responds immediately on its own thread, and the loop is closed, so the engine is
+//! never idle.
 
 #[path = "../tests/toy/mod.rs"]
 mod toy;

@@ -1,14 +1,14 @@
-//! One connection from a group to a node: what waits to be written, what was read, and how often it
-//! broke.
+//! One connection from a group of processes to a node: its write and read buffers, and its
+//! reconnection backoff.
 
 use std::time::Duration;
 
-use crate::wires::Wires;
+use crate::transport::Transport;
 
 /// A connection, in whatever state.
 #[derive(Debug)]
 pub(crate) struct Connection<End> {
-    pub(crate) state: State<End>,
+    pub(crate) state: ConnectionState<End>,
     /// Distinguishes the events of this end from those of its predecessors.
     pub(crate) generation: u32,
     /// What waits to be written: the bytes from `written` on.
@@ -27,7 +27,7 @@ pub(crate) struct Connection<End> {
 }
 
 #[derive(Debug, Default)]
-pub(crate) enum State<End> {
+pub(crate) enum ConnectionState<End> {
     /// Nobody has asked for it.
     #[default]
     Down,
@@ -39,7 +39,7 @@ pub(crate) enum State<End> {
 
 /// Whether the other side is still there.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Link {
+pub(crate) enum Liveness {
     Alive,
     Broken,
 }
@@ -47,7 +47,7 @@ pub(crate) enum Link {
 impl<End> Connection<End> {
     pub(crate) fn new() -> Self {
         Connection {
-            state: State::Down,
+            state: ConnectionState::Down,
             generation: 0,
             outgoing: Vec::new(),
             written: 0,
@@ -76,41 +76,41 @@ impl<End> Connection<End> {
     }
 
     /// A connecting connection became ready: it is connected or was refused.
-    pub(crate) fn connected(&mut self, wires: &mut impl Wires<End = End>) -> Link {
-        let State::Connecting(end) = std::mem::take(&mut self.state) else { return Link::Alive };
+    pub(crate) fn connected(&mut self, wires: &mut impl Transport<End = End>) -> Liveness {
+        let ConnectionState::Connecting(end) = std::mem::take(&mut self.state) else { return Liveness::Alive };
         if wires.is_up(&end) {
-            self.state = State::Up(end);
-            return Link::Alive;
+            self.state = ConnectionState::Up(end);
+            return Liveness::Alive;
         }
-        Link::Broken
+        Liveness::Broken
     }
 
     /// Writes what waits, as far as there is room for it.
-    pub(crate) fn flush(&mut self, wires: &mut impl Wires<End = End>) -> Link {
-        let State::Up(end) = &self.state else { return Link::Alive };
+    pub(crate) fn flush(&mut self, wires: &mut impl Transport<End = End>) -> Liveness {
+        let ConnectionState::Up(end) = &self.state else { return Liveness::Alive };
         while self.written < self.outgoing.len() {
             match wires.send(end, &self.outgoing[self.written..]) {
-                Ok(None | Some(0)) => return Link::Alive,
+                Ok(None | Some(0)) => return Liveness::Alive,
                 Ok(Some(count)) => {
                     (self.left, self.last_left) = (true, true);
                     self.written += count;
                 }
-                Err(_) => return Link::Broken,
+                Err(_) => return Liveness::Broken,
             }
         }
         self.outgoing.clear();
         self.written = 0;
-        Link::Alive
+        Liveness::Alive
     }
 
     /// Whether more waits to be written than there was room for.
     pub(crate) fn is_full(&self) -> bool {
-        matches!(self.state, State::Up(_)) && !self.outgoing.is_empty()
+        matches!(self.state, ConnectionState::Up(_)) && !self.outgoing.is_empty()
     }
 
     /// Reads once. `None`: nothing there now. `Some(0)`: the other side is gone.
-    pub(crate) fn read(&mut self, wires: &mut impl Wires<End = End>, buffer: &mut [u8]) -> Option<usize> {
-        let State::Up(end) = &self.state else { return None };
+    pub(crate) fn read(&mut self, wires: &mut impl Transport<End = End>, buffer: &mut [u8]) -> Option<usize> {
+        let ConnectionState::Up(end) = &self.state else { return None };
         match wires.receive(end, buffer) {
             Ok(count) => {
                 self.orderly = count == Some(0);
@@ -123,7 +123,7 @@ impl<End> Connection<End> {
     /// Closes this end and forgets everything on its way. Events that are queued for it no longer
     /// match.
     pub(crate) fn drop_end(&mut self) {
-        self.state = State::Down;
+        self.state = ConnectionState::Down;
         self.generation = self.generation.wrapping_add(1);
         self.outgoing.clear();
         self.written = 0;

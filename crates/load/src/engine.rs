@@ -1,4 +1,5 @@
-//! The event loop.
+//! The event loop of the load generator. It sends operations when they are due, collects responses,
+//! and records both.
 
 use std::io;
 use std::time::{Duration, Instant};
@@ -10,28 +11,28 @@ use measure::Histogram;
 use proto::Target;
 use workload::{Generator, Profile};
 
-use crate::machine::{Machine, Punctual};
+use crate::machine::{PriorityGuard, SchedulerStats};
 use crate::network::Network;
-use crate::options::{Asker, EngineOptions, TargetPolicy};
+use crate::options::{EngineOptions, Requester, TargetPolicy};
 use crate::pauses::Pauses;
-use crate::processes::{Processes, UnderWay};
+use crate::processes::{InFlight, Processes};
 use crate::report::{StageReport, TICK, Tick, per_second};
 use crate::shard::Shard;
 use crate::sockets::Sockets;
-use crate::source::{Ask, Source, What};
+use crate::source::{NextOperation, OperationOrigin, Source};
 use crate::stage::{Control, Stage, Work};
-use crate::wires::Wires;
+use crate::transport::Transport;
 
-mod ending;
+mod completion;
 mod waiting;
 
 /// Drives clients over connections, on the thread that calls [`run`](Engine::run): over the
-/// kernel's sockets, or over other [`Wires`].
+/// kernel's sockets, or over other [`Transport`].
 ///
 /// Catch-up policy: an operation that is due while every process is busy is queued and sent as soon
 /// as one is free, in order, up to its timeout; then it was never sent. A generator that was late
 /// sends at once what it owes.
-pub struct Engine<W: Wires = Sockets> {
+pub struct Engine<W: Transport = Sockets> {
     network: Network<W>,
     processes: Processes,
     recorder: Option<Recorder>,
@@ -60,7 +61,7 @@ pub struct Engine<W: Wires = Sockets> {
 
 type RunStage<W> = fn(&mut Engine<W>, Stage<'_>, Option<Time>, &[&Control], &mut OnTick<'_>) -> io::Result<StageReport>;
 
-/// Is told how it goes, with the latencies of the last window.
+/// Progress callback. It also receives the latencies of the last window.
 pub(crate) type OnTick<'t> = dyn FnMut(&Tick, &Histogram) + 't;
 
 impl Engine {
@@ -81,7 +82,7 @@ impl Engine {
     }
 }
 
-impl<W: Wires> Engine<W> {
+impl<W: Transport> Engine<W> {
     /// An engine over other connections than the kernel's, with their clock. Of the endpoints only
     /// their number matters: one per node.
     ///
@@ -163,12 +164,12 @@ impl<W: Wires> Engine<W> {
         // A closed loop keeps a core busy; only an open one sleeps between arrivals and must wake
         // on time.
         let open = matches!(stage.work, Work::Load { profile: Profile::Open(_), .. });
-        let _punctual = W::REAL.then(|| Punctual::new(open));
+        let _punctual = W::REAL.then(|| PriorityGuard::new(open));
         // A closed loop needs each answer at once, to ask again.
         self.network.note_arrivals(W::REAL && open);
-        let before = W::REAL.then(Machine::now);
+        let before = W::REAL.then(SchedulerStats::now);
         let start = start.unwrap_or_else(|| self.now());
-        let mut running = Running::new(self, stage, start)?;
+        let mut running = ActiveStage::new(self, stage, start)?;
         let outcome = running.run(controls, on_tick);
         let mut report = running.report;
         let mut source = running.source;
@@ -177,7 +178,7 @@ impl<W: Wires> Engine<W> {
             self.paused = source.take_pauses();
         }
         if let Some(before) = before {
-            report.machine = Machine::now().since(before);
+            report.machine = SchedulerStats::now().since(before);
         }
         outcome.map(|()| report)
     }
@@ -214,15 +215,15 @@ impl<W: Wires> Engine<W> {
     }
 }
 
-/// One stage under way.
-struct Running<'e, 's, W: Wires> {
+/// The state of the stage that is running.
+struct ActiveStage<'e, 's, W: Transport> {
     engine: &'e mut Engine<W>,
     source: Source<'s>,
     generator: Option<&'s mut dyn Generator>,
     phase: Phase,
     drain: Duration,
     report: StageReport,
-    window: Window,
+    window: TickWindow,
     /// What is read now cannot have been readable before.
     readable_since: Time,
     /// When it last woke up.
@@ -230,21 +231,21 @@ struct Running<'e, 's, W: Wires> {
 }
 
 /// What happened since the last tick.
-struct Window {
+struct TickWindow {
     since: Time,
     asked: u64,
     answered: u64,
     latency: Histogram,
 }
 
-impl Window {
+impl TickWindow {
     fn clear(&mut self, now: Time) {
         (self.since, self.asked, self.answered) = (now, 0, 0);
         self.latency.clear();
     }
 }
 
-impl<'e, 's, W: Wires> Running<'e, 's, W> {
+impl<'e, 's, W: Transport> ActiveStage<'e, 's, W> {
     fn new(engine: &'e mut Engine<W>, stage: Stage<'s>, start: Time) -> io::Result<Self> {
         let (base, count) = (engine.next_index, engine.processes.count());
         let (mut source, generator) = Source::of_shard(stage.work, start, base, count, engine.shard)?;
@@ -254,10 +255,10 @@ impl<'e, 's, W: Wires> Running<'e, 's, W> {
             source.resume(paused, start);
         }
         engine.answers = vec![None; source.length()];
-        let window = Window { since: start, asked: 0, answered: 0, latency: Histogram::new() };
+        let window = TickWindow { since: start, asked: 0, answered: 0, latency: Histogram::new() };
         let report = StageReport::new(stage.phase, start, source.length());
         let (phase, drain) = (stage.phase, stage.drain);
-        Ok(Running {
+        Ok(ActiveStage {
             engine,
             source,
             generator,
@@ -341,14 +342,14 @@ impl<'e, 's, W: Wires> Running<'e, 's, W> {
         self.engine.timeout.as_nanos() as u64
     }
 
-    fn ask(&mut self, ask: Ask) -> io::Result<()> {
+    fn ask(&mut self, ask: NextOperation) -> io::Result<()> {
         let (invocation, target, place) = match ask.what {
-            What::Scheduled(index) | What::Again(index) => {
+            OperationOrigin::Scheduled(index) | OperationOrigin::Again(index) => {
                 let invocation = self.invocation(index, ask.process);
                 let target = self.target(index, ask.process, u64::from(invocation.request.key));
                 (invocation, target, None)
             }
-            What::Listed { place, request, target } => {
+            OperationOrigin::Listed { place, request, target } => {
                 (self.source.listed(place).unwrap_or_else(|| request.into()), target, Some(place))
             }
         };
@@ -357,7 +358,7 @@ impl<'e, 's, W: Wires> Running<'e, 's, W> {
         let (group, id, free_since) = (process.group, process.id, process.free_since);
         let token = engine.processes.token(ask.process);
         let sent = engine.network.now();
-        let scheduled = matches!(ask.what, What::Scheduled(_));
+        let scheduled = matches!(ask.what, OperationOrigin::Scheduled(_));
         let due = if scheduled { ask.ready } else { sent };
         let written = engine.network.invoke(group, sent, token, &invocation, target);
         let node = written.unwrap_or(asked_node(target));
@@ -367,7 +368,7 @@ impl<'e, 's, W: Wires> Running<'e, 's, W> {
         let listens = self.generator.as_ref().is_some_and(|generator| generator.listens());
         let asked = listens.then(|| Box::new(invocation));
         let balanced = (place.is_none() && engine.balancer.is_some()).then(|| asked_node(target));
-        let under_way = UnderWay { due, sent, slot, place, asked, balanced };
+        let under_way = InFlight { due, sent, slot, place, asked, balanced };
         engine.processes.begin(ask.process, under_way, sent + engine.timeout);
         engine.network.carry_out(group, sent)?;
         let could = free_since.max(ask.ready);
@@ -395,13 +396,13 @@ impl<'e, 's, W: Wires> Running<'e, 's, W> {
             let node = NodeId(chosen as u16);
             return if engine.redirects { Target::Node(node) } else { Target::Only(node) };
         }
-        let asker = Asker { index, process: process.number, turn: process.turn };
+        let asker = Requester { index, process: process.number, turn: process.turn };
         engine.target.target(engine.seed, asker, engine.nodes, engine.redirects)
     }
 
     fn check_recorder(&self) -> io::Result<()> {
         if let Some(failure) = self.engine.network.failure() {
-            return Err(io::Error::other(format!("no client program has answered anything: {failure}")));
+            return Err(io::Error::other(format!("no client program has responded: {failure}")));
         }
         match self.engine.recorder.as_ref().and_then(Recorder::failure) {
             Some(failure) => Err(io::Error::new(failure.kind(), format!("operations were not recorded: {failure}"))),

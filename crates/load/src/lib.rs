@@ -1,36 +1,41 @@
-//! The load engine: asks operations of a system at the times a profile wants, and writes down what
-//! came of them.
+//! The load generator. It sends operations to a system at the times that a load profile specifies,
+//! and records their outcomes and latencies.
 //!
-//! - [`Engine`]: one thread, one event loop; lives through warm-up, load, settle and final reads.
-//! - [`EngineTeam`]: several of them, each on a thread of its own, that ask as one would.
-//! - [`EngineOptions`]: endpoints, clients, processes, connections, timeout, which node to ask.
-//! - [`Programs`]: programs that are spoken to over their standard input and output, in place of
+//! - [`Engine`]: one thread with one event loop. It runs warm-up, load, settle and final reads.
+//! - [`EngineTeam`]: several engines on their own threads, which together send what one would.
+//! - [`EngineOptions`]: endpoints, clients, processes, connections, the timeout, and the choice of
+//!   node.
+//! - [`Programs`]: client programs that are driven over standard input and output instead of
 //!   sockets.
 //! - [`Settings`]: the `[client]` section of a plan.
-//! - [`Stage`]: what is asked next; [`StageReport`]: what came of it; [`Tick`]: how it is going.
-//! - [`Source`]: which operation is asked when, without clock or sockets: the simulated world asks
-//!   the same.
+//! - [`Stage`], [`StageReport`], [`Tick`]: one part of a run, its results, and its progress.
+//! - [`Source`]: which operation is sent when. It uses no clock or sockets, so the simulator shares
+//!   it.
 //! - [`Control`]: stops a stage from another thread.
-//! - [`Wires`]: the connections and the clock below an engine; [`Sockets`]: the kernel's.
-//! - [`Solo`]: one client on its own, for an operator.
+//! - [`Transport`]: the connections and the clock that an engine uses. [`Sockets`] is the real one.
+//! - [`AdminClient`]: a single client for admin operations.
 //!
-//! # Three times
+//! # Three timestamps
 //!
-//! An operation is *due* by the profile, *sent* when it is handed to the client (read before the
-//! write call) and *done* when its answer has come: in an open loop when the kernel took it in, if
-//! it says so, else when it has been read (read after the read call). Latency is done - due.
-//! `sent - due` has two parts: the wait for a free process, which is the system's doing and counts,
-//! and the rest, which is this generator's lateness; when that is not small beside the reported
-//! latency, the figures are untrusted.
+//! An operation is *due* at the time that the profile specifies. It is *sent* when it is handed to
+//! the client, just before the write call. It is *done* when its response arrives: at the kernel's
+//! receive timestamp in an open loop if there is one, and otherwise just after the read call.
 //!
-//! # Waiting without waking late
+//! Latency is `done - due`, which avoids coordinated omission. `sent - due` has two parts. The wait
+//! for a free process is caused by the system under test, and counts. The rest is the generator's
+//! own lateness. If that is not small compared with the latency, the results are marked as
+//! untrusted.
 //!
-//! Arrivals are a pure function of their index, so nothing accumulates and nothing is shared, not
-//! even between threads. The loop sleeps until the nanosecond of the next arrival with a timer
-//! slack of 1 ns (the default slack of 50 µs would be the median lateness), and may spin the last
-//! stretch where a core can be spared. A waking costs more than a request: where the kernel notes
-//! when answers come, they are read at the next arrival.
+//! # Precise pacing
+//!
+//! Arrival times are a pure function of their index, so errors do not accumulate and threads share
+//! nothing. The loop sleeps until the next arrival with a timer slack of 1 ns, because the default
+//! of 50 µs would become the median lateness. It may spin for the last stretch if a core is free. A
+//! wake-up costs more than a request, so responses that the kernel timestamps are read at the next
+//! arrival.
 
+mod admin_client;
+mod compat;
 mod connection;
 mod engine;
 mod machine;
@@ -43,26 +48,27 @@ mod report;
 mod settings;
 mod shard;
 mod sockets;
-mod solo;
 mod source;
 mod stage;
 mod team;
 mod timers;
 mod timestamps;
 mod tls;
-mod wires;
+mod transport;
 
+pub use admin_client::AdminClient;
+#[doc(hidden)]
+pub use compat::*;
 pub use engine::Engine;
-pub use machine::Machine;
-pub use options::{Asker, EngineOptions, Spin, TargetPolicy};
+pub use machine::SchedulerStats;
+pub use options::{EngineOptions, Requester, Spin, TargetPolicy};
 pub use program::Programs;
-pub use report::{Counts, StageReport, TICK, Tick, is_answered};
+pub use report::{OutcomeCounts, StageReport, TICK, Tick, is_answered};
 pub use settings::{CLIENT, Settings};
 pub use shard::Shard;
 pub use sockets::{Socket, Sockets};
-pub use solo::Solo;
-pub use source::{Ask, Source, What};
+pub use source::{NextOperation, OperationOrigin, Source};
 pub use stage::{Control, Limit, Stage, Work};
 pub use team::EngineTeam;
 pub use tls::{Authorities, Session, Tls};
-pub use wires::{Dialled, Ready, Wires};
+pub use transport::{DialResult, Readiness, Transport};

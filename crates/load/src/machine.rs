@@ -1,4 +1,5 @@
-//! What the machine did to the generator: for the explanation of an untrusted run.
+//! Raises the engine thread's scheduling priority, and measures its CPU time, run-queue wait and
+//! steal time to explain untrusted results.
 
 use std::fmt;
 use std::fs;
@@ -9,9 +10,9 @@ use base::units::show_duration;
 use rustix::process;
 use rustix::thread;
 
-/// What the kernel says of the engine's thread and of the machine, over a span of time.
+/// The kernel's scheduling statistics for the engine's thread and the machine, over an interval.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Machine {
+pub struct SchedulerStats {
     /// Processor time of the engine's thread.
     pub cpu: Duration,
     /// How long the thread was ready to run but had no processor.
@@ -23,19 +24,19 @@ pub struct Machine {
     pub stolen: Duration,
 }
 
-impl Machine {
+impl SchedulerStats {
     /// The counters since the thread and the machine started. Zero where `/proc` does not say.
-    pub(crate) fn now() -> Machine {
+    pub(crate) fn now() -> SchedulerStats {
         let sched = fs::read_to_string("/proc/thread-self/schedstat").unwrap_or_default();
         let mut numbers = sched.split_whitespace().filter_map(|word| word.parse::<u64>().ok());
         let mut nanos = || Duration::from_nanos(numbers.next().unwrap_or(0));
         let (cpu, run_queue) = (nanos(), nanos());
-        Machine { cpu, run_queue, slices: numbers.next().unwrap_or(0), stolen: stolen() }
+        SchedulerStats { cpu, run_queue, slices: numbers.next().unwrap_or(0), stolen: stolen() }
     }
 
     /// What happened since `earlier`.
-    pub(crate) fn since(self, earlier: Machine) -> Machine {
-        Machine {
+    pub(crate) fn since(self, earlier: SchedulerStats) -> SchedulerStats {
+        SchedulerStats {
             cpu: self.cpu.saturating_sub(earlier.cpu),
             run_queue: self.run_queue.saturating_sub(earlier.run_queue),
             slices: self.slices.saturating_sub(earlier.slices),
@@ -45,8 +46,8 @@ impl Machine {
 
     /// The same of two threads at the same time: what was stolen, was stolen from the whole
     /// machine.
-    pub(crate) fn beside(self, other: Machine) -> Machine {
-        Machine {
+    pub(crate) fn beside(self, other: SchedulerStats) -> SchedulerStats {
+        SchedulerStats {
             cpu: self.cpu + other.cpu,
             run_queue: self.run_queue + other.run_queue,
             slices: self.slices + other.slices,
@@ -60,7 +61,7 @@ impl Machine {
     }
 }
 
-impl fmt::Display for Machine {
+impl fmt::Display for SchedulerStats {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(
             f,
@@ -79,18 +80,19 @@ fn stolen() -> Duration {
     Duration::from_millis(10 * ticks.unwrap_or(0))
 }
 
-/// How urgent the engine's thread is while a stage runs. Best effort: raising needs a privilege.
-const URGENT: i32 = -10;
+/// The nice value of the engine's thread during a stage. It is best effort, because it needs a
+/// privilege.
+const STAGE_NICENESS: i32 = -10;
 
-/// Makes the calling thread wake on time; undone when dropped, so that what the thread starts later
-/// is not favoured.
-pub(crate) struct Punctual {
+/// Makes the calling thread wake up on time. Dropping it restores the settings, so that threads
+/// started later do not inherit them.
+pub(crate) struct PriorityGuard {
     slack: Option<NonZeroU64>,
     priority: Option<i32>,
     real_time: bool,
 }
 
-impl Punctual {
+impl PriorityGuard {
     /// With `real_time`, and where it is permitted (root, `CAP_SYS_NICE`), the thread runs before
     /// all ordinary ones (`SCHED_FIFO`): right for a generator that sleeps most of the time, wrong
     /// for one that would starve what it measures.
@@ -98,13 +100,14 @@ impl Punctual {
         let slack = thread::current_timer_slack().ok().and_then(NonZeroU64::new);
         let _ = thread::set_current_timer_slack(NonZeroU64::new(1));
         let before = process::getpriority_process(None).ok();
-        let priority = before.filter(|&nice| nice > URGENT && process::setpriority_process(None, URGENT).is_ok());
+        let priority =
+            before.filter(|&nice| nice > STAGE_NICENESS && process::setpriority_process(None, STAGE_NICENESS).is_ok());
         let real_time = real_time && schedule(libc::SCHED_FIFO | libc::SCHED_RESET_ON_FORK, 1);
-        Punctual { slack, priority, real_time }
+        PriorityGuard { slack, priority, real_time }
     }
 }
 
-impl Drop for Punctual {
+impl Drop for PriorityGuard {
     fn drop(&mut self) {
         let _ = thread::set_current_timer_slack(self.slack);
         if self.real_time {

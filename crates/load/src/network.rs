@@ -1,24 +1,24 @@
-//! Clients and their connections: carries out what the clients want done and hands back what they
-//! complete.
+//! Connects sans-IO clients to their connections. It performs the clients' effects and collects the
+//! operations that they complete.
 
 use std::collections::VecDeque;
 use std::io;
 use std::time::Duration;
 
 use base::{NodeId, Time};
-use history::{Action, Answer, Invocation};
-use proto::client::{Client, Effect, Effects, End};
+use history::{AdminAction, Answer, Invocation};
+use proto::client::{Client, ConnectionEnd, Effect, Effects};
 use proto::{Target, TimerId, Token};
 
-use crate::connection::{Connection, Link, State};
+use crate::connection::{Connection, ConnectionState, Liveness};
 use crate::timers::Timers;
-use crate::wires::{Dialled, Ready, Wires};
+use crate::transport::{DialResult, Readiness, Transport};
 
-mod unread;
+mod deferred_reads;
 
 /// An operation that a client completed.
 #[derive(Clone, Debug)]
-pub(crate) struct Completed {
+pub(crate) struct ClientCompletion {
     pub(crate) token: Token,
     pub(crate) answer: Answer,
     /// When the answer came, if the kernel noted it; else read after the read call that brought it.
@@ -37,11 +37,11 @@ enum Timer {
     Connect(u32),
 }
 
-/// Most bytes read at once.
-const READ: usize = 64 << 10;
+/// The maximum number of bytes per read.
+const READ_BUFFER_BYTES: usize = 64 << 10;
 
 /// The groups, each a client with a connection to each node that it speaks to.
-pub(crate) struct Network<W: Wires> {
+pub(crate) struct Network<W: Transport> {
     wires: W,
     nodes: usize,
     connect_timeout: Duration,
@@ -58,7 +58,7 @@ pub(crate) struct Network<W: Wires> {
     /// within a call to them.
     losses: VecDeque<(u32, u32)>,
     /// What the last wait found ready.
-    ready: Vec<Ready>,
+    ready: Vec<Readiness>,
     scratch: Box<[u8]>,
     /// Whether it is wanted to be noted when bytes come, and whether it was when bytes last came.
     notes_arrivals: bool,
@@ -66,10 +66,10 @@ pub(crate) struct Network<W: Wires> {
     /// Until when answers should be read at once.
     prompt_until: Time,
     /// What was completed since the engine last looked.
-    pub(crate) completed: Vec<Completed>,
+    pub(crate) completed: Vec<ClientCompletion>,
 }
 
-impl<W: Wires> Network<W> {
+impl<W: Transport> Network<W> {
     /// So many nodes, and the clients that speak to them. None is dialled yet.
     pub(crate) fn new(wires: W, nodes: usize, clients: Vec<Box<dyn Client>>, connect_timeout: Duration) -> Network<W> {
         let count = clients.len() * nodes;
@@ -84,7 +84,7 @@ impl<W: Wires> Network<W> {
             dirty: Vec::new(),
             losses: VecDeque::new(),
             ready: Vec::new(),
-            scratch: vec![0; READ].into_boxed_slice(),
+            scratch: vec![0; READ_BUFFER_BYTES].into_boxed_slice(),
             notes_arrivals: false,
             is_noted: false,
             prompt_until: Time::ZERO,
@@ -121,7 +121,7 @@ impl<W: Wires> Network<W> {
         group: u32,
         now: Time,
         token: Token,
-        action: Action,
+        action: AdminAction,
         target: Target,
     ) -> io::Result<()> {
         self.clients[group as usize].administer(now, token, action, target, &mut self.effects);
@@ -148,7 +148,7 @@ impl<W: Wires> Network<W> {
                 Effect::Answer(token, answer) => self.complete(token, *answer, now),
                 Effect::SetTimer(timer, after) => self.timers.set(Timer::Client(group, timer), now + after),
                 Effect::CancelTimer(timer) => self.timers.cancel(Timer::Client(group, timer)),
-                _ => return Err(io::Error::other("this engine does not know what the client wants done")),
+                _ => return Err(io::Error::other("this engine does not support an effect that the client requested")),
             }
         }
         wishes.clear();
@@ -157,7 +157,7 @@ impl<W: Wires> Network<W> {
     }
 
     fn complete(&mut self, token: Token, answer: Answer, done: Time) {
-        self.completed.push(Completed { token, answer, done, is_noted: false });
+        self.completed.push(ClientCompletion { token, answer, done, is_noted: false });
     }
 
     /// Writes what waits and tells the clients what broke, until neither is left.
@@ -190,7 +190,7 @@ impl<W: Wires> Network<W> {
         if u64::from(self.connections[connection as usize].generation) != ready.data >> 32 {
             return Ok(());
         }
-        if matches!(self.connections[connection as usize].state, State::Connecting(_)) {
+        if matches!(self.connections[connection as usize].state, ConnectionState::Connecting(_)) {
             self.connected(connection);
         }
         if ready.readable || ready.gone {
@@ -234,19 +234,19 @@ impl<W: Wires> Network<W> {
         let link = &mut self.connections[connection as usize];
         link.push(bytes);
         match link.state {
-            State::Up(_) => {
+            ConnectionState::Up(_) => {
                 if self.dirty.last() != Some(&connection) {
                     self.dirty.push(connection);
                 }
                 Ok(())
             }
-            State::Down if link.back_off().is_zero() => self.dial(connection, now),
-            State::Down => {
-                link.state = State::Waiting;
+            ConnectionState::Down if link.back_off().is_zero() => self.dial(connection, now),
+            ConnectionState::Down => {
+                link.state = ConnectionState::Waiting;
                 self.timers.set(Timer::Dial(connection), now + link.back_off());
                 Ok(())
             }
-            State::Waiting | State::Connecting(_) => Ok(()),
+            ConnectionState::Waiting | ConnectionState::Connecting(_) => Ok(()),
         }
     }
 
@@ -255,22 +255,22 @@ impl<W: Wires> Network<W> {
         let link = &mut self.connections[connection as usize];
         let data = u64::from(link.generation) << 32 | u64::from(connection);
         let dialled = self.wires.dial(group, node, data)?;
-        if let Dialled::Connecting(end) | Dialled::Up(end) = &dialled
+        if let DialResult::Connecting(end) | DialResult::Up(end) = &dialled
             && self.notes_arrivals
         {
             self.wires.note_arrivals(end, true);
         }
         match dialled {
-            Dialled::Connecting(end) => {
-                link.state = State::Connecting(end);
+            DialResult::Connecting(end) => {
+                link.state = ConnectionState::Connecting(end);
                 self.timers.set(Timer::Connect(connection), now + self.connect_timeout);
             }
-            Dialled::Up(end) => {
-                link.state = State::Up(end);
+            DialResult::Up(end) => {
+                link.state = ConnectionState::Up(end);
                 self.dirty.push(connection);
             }
-            Dialled::Refused => {
-                link.state = State::Down;
+            DialResult::Refused => {
+                link.state = ConnectionState::Down;
                 self.broke(connection);
             }
         }
@@ -281,8 +281,8 @@ impl<W: Wires> Network<W> {
         self.timers.cancel(Timer::Connect(connection));
         let link = &mut self.connections[connection as usize];
         match link.connected(&mut self.wires) {
-            Link::Alive => self.dirty.push(connection),
-            Link::Broken => self.broke(connection),
+            Liveness::Alive => self.dirty.push(connection),
+            Liveness::Broken => self.broke(connection),
         }
     }
 
@@ -294,7 +294,7 @@ impl<W: Wires> Network<W> {
         if link.is_full() {
             self.be_prompt();
         }
-        if flushed == Link::Broken {
+        if flushed == Liveness::Broken {
             let broken = (connection, self.connections[connection as usize].generation);
             self.read(connection, true)?;
             self.losses.push_back(broken);
@@ -361,7 +361,8 @@ impl<W: Wires> Network<W> {
         let link = &mut self.connections[connection as usize];
         link.failed();
         let rest = std::mem::take(&mut link.incoming);
-        let end = End { unsent: !link.left, last_unsent: !link.last_left, orderly: link.orderly, rest: &rest };
+        let end =
+            ConnectionEnd { unsent: !link.left, last_unsent: !link.last_left, orderly: link.orderly, rest: &rest };
         self.close(connection);
         let (group, node) = self.ends(connection);
         let now = self.wires.now();

@@ -1,3 +1,6 @@
+//! The options of a load engine, their validation, and the policies that choose a node for each
+//! operation.
+
 use std::io;
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -7,11 +10,11 @@ use base::{NodeId, Seed, mix};
 use proto::Target;
 use proto::client::Client;
 
-use crate::processes::MOST_PROCESSES;
+use crate::processes::MAX_PROCESSES;
 use crate::program::Programs;
 use crate::shard::Shard;
 
-/// What an [`Engine`](crate::Engine) is made with.
+/// The configuration of an [`Engine`](crate::Engine).
 pub struct EngineOptions {
     /// Where the nodes listen, in order of their ids.
     pub endpoints: Vec<SocketAddr>,
@@ -77,8 +80,8 @@ impl EngineOptions {
         if self.endpoints.is_empty() || self.endpoints.len() > usize::from(u16::MAX) {
             return invalid("the engine needs endpoints, one per node".into());
         }
-        if !(1..=MOST_PROCESSES).contains(&self.processes) {
-            return invalid(format!("`processes` must be between 1 and {MOST_PROCESSES}"));
+        if !(1..=MAX_PROCESSES).contains(&self.processes) {
+            return invalid(format!("`processes` must be between 1 and {MAX_PROCESSES}"));
         }
         let share = |count: usize| shard.share(count as u64) as usize;
         let processes = share(self.processes);
@@ -93,7 +96,7 @@ impl EngineOptions {
         if groups < needed {
             let whose = if shard.of > 1 { " of a thread" } else { "" };
             return invalid(format!(
-                "{processes} processes{whose} need at least {needed} connections: this client has at most {each} under way on one"
+                "{processes} processes{whose} need at least {needed} connections: this client allows at most {each} in flight per connection"
             ));
         }
         let mut clients = vec![first];
@@ -126,9 +129,9 @@ impl TargetPolicy {
     ];
 }
 
-/// Who asks, as far as the choice of a node depends on it.
+/// The properties of the sending process that the choice of a node depends on.
 #[derive(Clone, Copy, Debug)]
-pub struct Asker {
+pub struct Requester {
     /// Index of the operation.
     pub index: u64,
     /// The process.
@@ -140,7 +143,7 @@ pub struct Asker {
 impl TargetPolicy {
     /// Which of so many nodes an operation is sent to first. `redirects`: whether the client may go
     /// on to another.
-    pub fn target(self, seed: Seed, asker: Asker, nodes: usize, redirects: bool) -> Target {
+    pub fn target(self, seed: Seed, asker: Requester, nodes: usize, redirects: bool) -> Target {
         let turn = match self {
             TargetPolicy::Any => mix(seed.0, asker.index),
             TargetPolicy::Fixed => u64::from(asker.process),

@@ -1,10 +1,10 @@
-//! Processes that go on by themselves after a pause: users between two steps of a scenario.
+//! A timer queue for think time: processes that pause between two steps of a scenario.
 
 use std::collections::BTreeSet;
 
 use base::Time;
 
-/// When each goes on, and with which index.
+/// When each paused process resumes, and with which operation index.
 #[derive(Debug, Default)]
 pub(crate) struct Pauses(BTreeSet<(Time, u32, u64)>);
 

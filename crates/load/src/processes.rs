@@ -1,3 +1,6 @@
+//! Tracks the logical client processes: their ids, which are free, and the operation that each has
+//! in flight.
+
 use std::collections::VecDeque;
 
 use base::{NodeId, ProcessId, Time};
@@ -6,7 +9,7 @@ use proto::Token;
 
 use crate::shard::Shard;
 
-/// The logical processes: who asks, under which id, and what each has under way.
+/// The logical processes of one engine.
 pub(crate) struct Processes {
     all: Vec<Process>,
     shard: Shard,
@@ -33,12 +36,12 @@ pub(crate) struct Process {
     pub(crate) free_since: Time,
     /// Which node it asks, under a rotating policy.
     pub(crate) turn: u64,
-    operation: Option<UnderWay>,
+    operation: Option<InFlight>,
 }
 
-/// An operation under way.
+/// An operation in flight.
 #[derive(Clone, Debug)]
-pub(crate) struct UnderWay {
+pub(crate) struct InFlight {
     pub(crate) due: Time,
     pub(crate) sent: Time,
     /// Its record, if the run is recorded.
@@ -53,8 +56,8 @@ pub(crate) struct UnderWay {
 
 /// A token is the process's place in the low bits and its generation above.
 const PLACE_BITS: u32 = 20;
-/// Most processes of one engine.
-pub(crate) const MOST_PROCESSES: usize = 1 << PLACE_BITS;
+/// The maximum number of processes per engine.
+pub(crate) const MAX_PROCESSES: usize = 1 << PLACE_BITS;
 
 impl Processes {
     /// The engine's own of `total` processes, over so many groups of connections.
@@ -87,7 +90,7 @@ impl Processes {
     }
 
     /// The process has this under way until `deadline`.
-    pub(crate) fn begin(&mut self, place: u32, operation: UnderWay, deadline: Time) {
+    pub(crate) fn begin(&mut self, place: u32, operation: InFlight, deadline: Time) {
         self.deadlines.push_back((deadline, self.token(place)));
         self.all[place as usize].operation = Some(operation);
         self.under_way += 1;
@@ -96,7 +99,7 @@ impl Processes {
     /// The operation of this name is over. `None` if it already was. `renamed`: its outcome is
     /// unknown, so the process goes on under a new id; `turned`: the process should ask another
     /// node next.
-    pub(crate) fn end(&mut self, token: Token, now: Time, renamed: bool, turned: bool) -> Option<(u32, UnderWay)> {
+    pub(crate) fn end(&mut self, token: Token, now: Time, renamed: bool, turned: bool) -> Option<(u32, InFlight)> {
         let place = place_of(token);
         if token != self.token(place) {
             return None;
@@ -145,5 +148,5 @@ impl Processes {
 
 /// The process that has the operation.
 pub(crate) fn place_of(token: Token) -> u32 {
-    token.0 & (MOST_PROCESSES as u32 - 1)
+    token.0 & (MAX_PROCESSES as u32 - 1)
 }

@@ -1,12 +1,12 @@
-//! Programs as connections: what a client writes goes to the standard input of a program of its
-//! own, and what the program prints comes back.
+//! Runs external client programs as connections. Requests go to a program's standard input, and
+//! responses come from its standard output.
 //!
-//! Each program is started when its client first writes to it, and again when it has ended. It has
-//! one end of a pair of sockets as input and output, the engine the other, so that it is one
-//! connection among others. What it says on standard error goes to a log.
+//! A program is started on the first write, and again after it exits. Its input and output are one
+//! end of a socket pair, so the engine treats it like any other connection. Its standard error goes
+//! to a log.
 //!
-//! A thread of its own starts them: the engine must not wait for it, and its priority is not
-//! theirs.
+//! A separate thread spawns the programs, so that the engine does not block and they do not inherit
+//! its priority.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -27,22 +27,22 @@ pub type MakeCommand = Box<dyn Fn(u32, NodeId) -> Command + Send>;
 /// The programs of an engine.
 pub struct Programs {
     make: MakeCommand,
-    starter: Option<Starter>,
+    starter: Option<Spawner>,
     /// How the first of them ended that had answered nothing, while none had.
     failure: Arc<Mutex<Option<String>>>,
     answered: bool,
 }
 
-struct Starter {
-    requests: Sender<(Place, Command)>,
+struct Spawner {
+    requests: Sender<(ProgramKey, Command)>,
     thread: JoinHandle<()>,
 }
 
-/// Whose program it is: group and node.
-type Place = (u32, u16);
+/// The group and the node that a program serves.
+type ProgramKey = (u32, u16);
 
-/// How often it is looked whether a program has ended.
-const LOOK: Duration = Duration::from_millis(50);
+/// How often to check whether a program has exited.
+const EXIT_POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 impl Programs {
     /// Programs that these commands start.
@@ -61,7 +61,7 @@ impl Programs {
         let starter = match &self.starter {
             Some(starter) => starter,
             // Made here and not before: it belongs to the network namespace of the engine's thread.
-            None => self.starter.insert(Starter::new(Arc::clone(&self.failure))?),
+            None => self.starter.insert(Spawner::new(Arc::clone(&self.failure))?),
         };
         let gone = |_| io::Error::other("the thread that starts client programs has ended");
         starter.requests.send(((group, node.0), command)).map_err(gone)?;
@@ -82,31 +82,31 @@ impl Programs {
 
 impl Drop for Programs {
     fn drop(&mut self) {
-        if let Some(Starter { requests, thread }) = self.starter.take() {
+        if let Some(Spawner { requests, thread }) = self.starter.take() {
             drop(requests);
             let _ = thread.join();
         }
     }
 }
 
-impl Starter {
-    fn new(failure: Arc<Mutex<Option<String>>>) -> io::Result<Starter> {
+impl Spawner {
+    fn new(failure: Arc<Mutex<Option<String>>>) -> io::Result<Spawner> {
         let (requests, inbox) = mpsc::channel();
         let run = move || {
             let _ = rustix::process::setpriority_process(None, 0);
             run(&inbox, &failure);
         };
         let thread = std::thread::Builder::new().name("client-programs".into()).spawn(run)?;
-        Ok(Starter { requests, thread })
+        Ok(Spawner { requests, thread })
     }
 }
 
 /// Starts what is asked for, and looks after it until nobody asks any more.
-fn run(inbox: &Receiver<(Place, Command)>, failure: &Mutex<Option<String>>) {
-    let mut running: BTreeMap<Place, Child> = BTreeMap::new();
+fn run(inbox: &Receiver<(ProgramKey, Command)>, failure: &Mutex<Option<String>>) {
+    let mut running: BTreeMap<ProgramKey, Child> = BTreeMap::new();
     let fail = |text: String| _ = failure.lock().unwrap_or_else(PoisonError::into_inner).get_or_insert(text);
     loop {
-        match inbox.recv_timeout(LOOK) {
+        match inbox.recv_timeout(EXIT_POLL_INTERVAL) {
             Ok((place, command)) => {
                 // The one before may hang over what it was asked.
                 if let Some(child) = running.remove(&place) {

@@ -1,3 +1,6 @@
+//! The progress reports and final results of a stage: counts, rates, latencies, and whether they
+//! can be trusted.
+
 use std::fmt;
 use std::time::Duration;
 
@@ -5,11 +8,11 @@ use base::Time;
 use history::{Completion, ErrorKind, Outcome, Phase};
 use measure::{Histogram, Latency, Trust, lateness};
 
-use crate::machine::Machine;
+use crate::machine::SchedulerStats;
 
-/// How many operations ended how.
+/// The number of operations with each outcome.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Counts {
+pub struct OutcomeCounts {
     /// They happened.
     pub ok: u64,
     /// They certainly did not happen.
@@ -24,7 +27,7 @@ pub struct Counts {
     errors: [u64; ErrorKind::ALL.len()],
 }
 
-impl Counts {
+impl OutcomeCounts {
     /// Everything that was asked and is over.
     pub fn total(&self) -> u64 {
         self.ok + self.fail + self.info + self.never_sent
@@ -37,7 +40,7 @@ impl Counts {
     }
 
     /// Adds what others counted.
-    pub fn merge(&mut self, other: &Counts) {
+    pub fn merge(&mut self, other: &OutcomeCounts) {
         self.ok += other.ok;
         self.fail += other.fail;
         self.info += other.info;
@@ -66,7 +69,7 @@ pub fn is_answered(completion: &Completion) -> bool {
     completion.is_answer()
 }
 
-/// How a stage is going: every [`TICK`].
+/// A progress report, emitted every [`TICK`].
 #[derive(Clone, Debug)]
 pub struct Tick {
     /// The part of the run.
@@ -86,7 +89,7 @@ pub struct Tick {
     /// 99th percentile of the same.
     pub p99: Option<Latency>,
     /// How everything since the stage began ended.
-    pub counts: Counts,
+    pub counts: OutcomeCounts,
     /// Operations under way.
     pub in_flight: usize,
     /// Operations due that wait for a process.
@@ -96,7 +99,7 @@ pub struct Tick {
 /// Time between two ticks.
 pub const TICK: Duration = Duration::from_millis(250);
 
-/// What came of a stage.
+/// The results of a stage.
 #[derive(Clone, Debug)]
 pub struct StageReport {
     /// The part of the run.
@@ -110,7 +113,7 @@ pub struct StageReport {
     /// Operations that were due. In a closed loop and in a list: that were sent.
     pub asked: u64,
     /// How they ended.
-    pub counts: Counts,
+    pub counts: OutcomeCounts,
     /// Answered before asking ended.
     pub answered_in_time: u64,
     /// done - due of what was answered; everything else is infinite. In a closed loop the same as
@@ -132,7 +135,7 @@ pub struct StageReport {
     /// load.
     pub answers: Vec<Option<Completion>>,
     /// What the machine did to the engine's thread.
-    pub machine: Machine,
+    pub machine: SchedulerStats,
 }
 
 impl StageReport {
@@ -143,7 +146,7 @@ impl StageReport {
             ended: started,
             drained: started,
             asked: 0,
-            counts: Counts::default(),
+            counts: OutcomeCounts::default(),
             answered_in_time: 0,
             latency: Histogram::new(),
             service: Histogram::new(),
@@ -152,7 +155,7 @@ impl StageReport {
             read_lag: Histogram::new(),
             most_queued: 0,
             answers: vec![None; listed],
-            machine: Machine::default(),
+            machine: SchedulerStats::default(),
         }
     }
 
@@ -203,7 +206,7 @@ impl StageReport {
                     lag => format!("for {lag}"),
                 };
                 Trust::Late(format!(
-                    "the load generator was busy: answers may have lain unread {lag} at the 99th percentile; {}",
+                    "the load generator was busy: responses may have waited unread for {lag} at the 99th percentile; {}",
                     self.machine
                 ))
             }

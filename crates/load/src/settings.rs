@@ -1,3 +1,5 @@
+//! Reads the `[client]` section of a plan, and documents it for the reference pages.
+
 use std::time::Duration;
 
 use balance::Rule;
@@ -35,7 +37,7 @@ pub const CLIENT: Section = Section {
     when: None,
     about: "How many clients there are, and how they connect.",
     fields: &[
-        field("processes", "a whole number", "20", "Most operations in flight at once: each process has one."),
+        field("processes", "a whole number", "20", "The maximum number of operations in flight: each process has one."),
         field(
             "connections",
             "a whole number",
@@ -53,7 +55,7 @@ pub const CLIENT: Section = Section {
             "target",
             "`leader`, `any`, `fixed` or `rotating`",
             "\"leader\"; \"any\" for your own system",
-            "Which node is asked first: the leader as far as known, a random one, process i node i, or the same until it fails.",
+            "Which node gets an operation first: the last known leader, a random one, process i node i, or the same until it fails.",
         ),
         field(
             "balance",
@@ -65,7 +67,7 @@ pub const CLIENT: Section = Section {
             "redirects",
             "`true` or `false`",
             "true",
-            "Whether an operation goes on to another node when the asked one cannot be reached, or sends it there (status 307 or 308, or 301 or 302 of a read). With `leader` it always does.",
+            "Whether an operation moves to another node when the first one is unreachable or redirects it (status 307 or 308, or 301 or 302 of a read). With `leader` it always does.",
         ),
         field(
             "spin",
@@ -77,13 +79,13 @@ pub const CLIENT: Section = Section {
             "threads",
             "a whole number",
             "1",
-            "How many threads ask, each with its share of processes, connections and operations. One sends some 100 000 operations a second; more take processors from nodes on the same machine. In virtual time there is one.",
+            "How many threads send operations, each with its share of processes, connections and operations. One sends some 100 000 operations a second; more take processors from nodes on the same machine. In virtual time there is one.",
         ),
     ],
 };
 
-/// Far more than help; each has a writer of its own in the history.
-const MOST_THREADS: usize = 1024;
+/// Far more than is useful. Each thread has its own writer in the history.
+const MAX_THREADS: usize = 1024;
 
 impl Settings {
     /// Reads a `[client]` section. `None` when something is wrong; the section has been told.
@@ -100,17 +102,17 @@ impl Settings {
             threads: section.or("threads", 1),
         };
         let wrong = [
-            ("processes", settings.processes == 0 || settings.processes > crate::processes::MOST_PROCESSES),
+            ("processes", settings.processes == 0 || settings.processes > crate::processes::MAX_PROCESSES),
             ("connections", settings.connections == Some(0)),
             ("timeout", settings.timeout.is_zero()),
             ("connect_timeout", settings.connect_timeout.is_zero()),
-            ("threads", !(1..=MOST_THREADS).contains(&settings.threads)),
+            ("threads", !(1..=MAX_THREADS).contains(&settings.threads)),
         ];
         for (key, _) in wrong.iter().filter(|(_, is_wrong)| *is_wrong) {
             section.error(
                 key,
                 format!("`client.{key}` is out of range"),
-                "choose more than nothing, and at most a million processes or a thousand threads",
+                "choose a value above zero, and at most a million processes or a thousand threads",
             );
         }
         wrong.iter().all(|(_, is_wrong)| !is_wrong).then_some(settings)

@@ -1,5 +1,5 @@
-//! How operations and processes are dealt out to engines that run side by side, without a word
-//! between them.
+//! Divides operations and processes among parallel engines by index, so that the engines need not
+//! communicate.
 
 /// The part of one engine: every `of`-th operation and process, from `first` on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -1,5 +1,5 @@
-//! The kernel's connections and its clock: TCP sockets, or client programs, and an epoll to wait
-//! for them.
+//! The real [`Transport`]: TCP or TLS sockets or client programs, waited for with epoll, and the
+//! system's clock.
 
 use std::io;
 use std::mem::MaybeUninit;
@@ -16,14 +16,14 @@ use rustix::net::{self, AddressFamily, RecvFlags, SendFlags, SocketFlags, Socket
 use crate::program::Programs;
 use crate::timestamps::{self, ReceiveClock};
 use crate::tls::{Session, Tls};
-use crate::wires::{Dialled, Ready, Wires};
+use crate::transport::{DialResult, Readiness, Transport};
 
 /// Edge-triggered and registered once for both directions: no further call per request.
 const INTEREST: EventFlags = EventFlags::IN.union(EventFlags::OUT).union(EventFlags::RDHUP).union(EventFlags::ET);
-/// What tells that the other side is gone.
-const GONE: EventFlags = EventFlags::RDHUP.union(EventFlags::HUP).union(EventFlags::ERR);
-/// Most events taken from the kernel at once.
-const EVENTS: usize = 256;
+/// The events that mean that the peer has closed the connection.
+const HANGUP_EVENTS: EventFlags = EventFlags::RDHUP.union(EventFlags::HUP).union(EventFlags::ERR);
+/// The maximum number of events per call to epoll.
+const MAX_EVENTS: usize = 256;
 
 /// The connections of a real run.
 pub struct Sockets {
@@ -88,7 +88,7 @@ impl Sockets {
     }
 }
 
-impl Wires for Sockets {
+impl Transport for Sockets {
     type End = Socket;
 
     const REAL: bool = true;
@@ -98,11 +98,11 @@ impl Wires for Sockets {
         time_since(self.epoch)
     }
 
-    fn dial(&mut self, group: u32, node: NodeId, data: u64) -> io::Result<Dialled<Socket>> {
+    fn dial(&mut self, group: u32, node: NodeId, data: u64) -> io::Result<DialResult<Socket>> {
         if let Some(programs) = &mut self.programs {
             let socket = programs.dial(group, node)?;
             self.watch(&socket, data)?;
-            return Ok(Dialled::Up(Socket::Plain(socket)));
+            return Ok(DialResult::Up(Socket::Plain(socket)));
         }
         let address = self.endpoints[node.index()];
         let family = if address.is_ipv4() { AddressFamily::INET } else { AddressFamily::INET6 };
@@ -112,10 +112,10 @@ impl Wires for Sockets {
         let silence_ms = u32::try_from(self.silence.as_millis()).unwrap_or(u32::MAX).max(1);
         net::sockopt::set_tcp_user_timeout(&socket, silence_ms)?;
         if !matches!(net::connect(&socket, &address), Ok(()) | Err(Errno::INPROGRESS)) {
-            return Ok(Dialled::Refused);
+            return Ok(DialResult::Refused);
         }
         self.watch(&socket, data)?;
-        Ok(Dialled::Connecting(match &self.tls {
+        Ok(DialResult::Connecting(match &self.tls {
             None => Socket::Plain(socket),
             Some(tls) => Socket::Secure(Box::new(tls.session(node.index(), socket)?)),
         }))
@@ -167,9 +167,9 @@ impl Wires for Sockets {
         }
     }
 
-    fn wait(&mut self, wait: Duration, ready: &mut Vec<Ready>) -> io::Result<()> {
+    fn wait(&mut self, wait: Duration, ready: &mut Vec<Readiness>) -> io::Result<()> {
         let timeout = Timespec { tv_sec: wait.as_secs() as i64, tv_nsec: i64::from(wait.subsec_nanos()) };
-        let mut events = [MaybeUninit::<Event>::uninit(); EVENTS];
+        let mut events = [MaybeUninit::<Event>::uninit(); MAX_EVENTS];
         match epoll::wait(&self.epoll, &mut events, Some(&timeout)) {
             Ok((events, _)) => {
                 ready.extend(events.iter().map(|event| ready_of(event.data.u64(), event.flags)));
@@ -215,11 +215,11 @@ fn time_since(epoch: Instant) -> Time {
     Time(epoch.elapsed().as_nanos() as u64)
 }
 
-fn ready_of(data: u64, flags: EventFlags) -> Ready {
-    Ready {
+fn ready_of(data: u64, flags: EventFlags) -> Readiness {
+    Readiness {
         data,
         readable: flags.contains(EventFlags::IN),
         writable: flags.contains(EventFlags::OUT),
-        gone: flags.intersects(GONE),
+        gone: flags.intersects(HANGUP_EVENTS),
     }
 }

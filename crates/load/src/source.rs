@@ -1,4 +1,5 @@
-//! Where operations come from: a schedule, processes that ask again, or a list.
+//! Decides which operation is sent next and by which process, for an open loop, a closed loop or a
+//! fixed list.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::io;
@@ -15,23 +16,23 @@ use crate::stage::{Limit, Work};
 
 mod list;
 
-pub use list::List;
-use list::Listed;
+use list::ListEntries;
+pub use list::ListSource;
 
-/// What is to be asked next, by whom.
+/// The next operation to send, and the process that sends it.
 #[derive(Clone, Copy, Debug)]
-pub struct Ask {
+pub struct NextOperation {
     /// The process.
     pub process: u32,
     /// When it should have been sent.
     pub ready: Time,
     /// What it is.
-    pub what: What,
+    pub what: OperationOrigin,
 }
 
 /// Where an operation comes from.
 #[derive(Clone, Copy, Debug)]
-pub enum What {
+pub enum OperationOrigin {
     /// The operation of this index, due by the schedule.
     Scheduled(u64),
     /// The operation of this index; a closed loop has no due time.
@@ -47,19 +48,19 @@ pub enum What {
     },
 }
 
-/// The source of one stage. Pure: whoever drives it says what time it is, so that real and
-/// simulated runs ask the same.
+/// The source of one stage's operations. It is pure and takes the time as an argument, so real and
+/// simulated runs send the same operations.
 pub enum Source<'a> {
     /// A schedule.
-    Open(Open),
+    Open(OpenLoop),
     /// Processes in a closed loop.
-    Closed(Closed),
+    Closed(ClosedLoop),
     /// A list.
-    List(List<'a>),
+    List(ListSource<'a>),
 }
 
-/// A schedule and the queue in front of the processes.
-pub struct Open {
+/// An arrival schedule, and the queue of operations that wait for a free process.
+pub struct OpenLoop {
     cursor: Cursor,
     start: Time,
     end: Time,
@@ -79,8 +80,8 @@ pub struct Open {
     pauses: Pauses,
 }
 
-/// Processes that ask again when they have been answered.
-pub struct Closed {
+/// Processes that send their next operation when the previous one completes.
+pub struct ClosedLoop {
     think: Duration,
     base: u64,
     shard: Shard,
@@ -93,9 +94,9 @@ pub struct Closed {
     pauses: Pauses,
 }
 
-/// What a load is limited to.
+/// The limits of a load in time and in operations.
 #[derive(Clone, Copy)]
-struct Span {
+struct LoadBounds {
     start: Time,
     end: Time,
     /// Most operations of this engine.
@@ -104,12 +105,12 @@ struct Span {
     shard: Shard,
 }
 
-impl Open {
-    fn new(mut cursor: Cursor, span: Span, processes: usize) -> Self {
-        let Span { start, end, most, base, shard } = span;
+impl OpenLoop {
+    fn new(mut cursor: Cursor, span: LoadBounds, processes: usize) -> Self {
+        let LoadBounds { start, end, most, base, shard } = span;
         let next = cursor.due(shard.nth(0)).map(|after| start + after);
         let free = (0..processes as u32).collect();
-        Open {
+        OpenLoop {
             cursor,
             start,
             end,
@@ -149,15 +150,15 @@ impl Open {
     }
 }
 
-impl Closed {
-    fn new(processes: usize, think: Duration, span: Span) -> Self {
-        let Span { start, end, most, base, shard } = span;
+impl ClosedLoop {
+    fn new(processes: usize, think: Duration, span: LoadBounds) -> Self {
+        let LoadBounds { start, end, most, base, shard } = span;
         let thinking = (0..processes as u32).map(|process| (start, process)).collect();
-        Closed { think, base, shard, asked: 0, most, end, thinking, pauses: Pauses::default() }
+        ClosedLoop { think, base, shard, asked: 0, most, end, thinking, pauses: Pauses::default() }
     }
 }
 
-impl Closed {
+impl ClosedLoop {
     /// Nearly always all think for the same time, so that the last comes last.
     fn think(&mut self, until: Time, process: u32) {
         let place = match self.thinking.back() {
@@ -200,12 +201,12 @@ impl<'a> Source<'a> {
     ) -> io::Result<(Source<'a>, Option<&'a mut dyn Generator>)> {
         let (profile, generator, limit) = match work {
             Work::List { requests, within } => {
-                let listed = Listed::Requests(requests);
-                return Ok((Source::List(List::new(listed, start, start + within, processes)), None));
+                let listed = ListEntries::Requests(requests);
+                return Ok((Source::List(ListSource::new(listed, start, start + within, processes)), None));
             }
             Work::Invocations { invocations, within } => {
-                let listed = Listed::Invocations(invocations);
-                return Ok((Source::List(List::new(listed, start, start + within, processes)), None));
+                let listed = ListEntries::Invocations(invocations);
+                return Ok((Source::List(ListSource::new(listed, start, start + within, processes)), None));
             }
             Work::Load { profile, generator, limit } => (profile, generator, limit),
         };
@@ -213,15 +214,15 @@ impl<'a> Source<'a> {
             Limit::Time(span) => (start + span, u64::MAX),
             Limit::Operations(most) => (Time::MAX, shard.share(most)),
         };
-        let span = Span { start, end, most, base, shard };
+        let span = LoadBounds { start, end, most, base, shard };
         let source = match profile {
-            Profile::Open(arrivals) => Source::Open(Open::new(Cursor::new(arrivals.clone()), span, processes)),
+            Profile::Open(arrivals) => Source::Open(OpenLoop::new(Cursor::new(arrivals.clone()), span, processes)),
             &Profile::Closed { processes: wanted, .. } if shard.share(wanted as u64) > processes as u64 => {
                 let message = format!("a closed loop of {wanted} processes, but the engine has {processes}");
                 return Err(io::Error::new(io::ErrorKind::InvalidInput, message));
             }
             &Profile::Closed { processes, think } => {
-                Source::Closed(Closed::new(shard.share(processes as u64) as usize, think, span))
+                Source::Closed(ClosedLoop::new(shard.share(processes as u64) as usize, think, span))
             }
         };
         Ok((source, Some(generator)))
@@ -250,17 +251,17 @@ impl Source<'_> {
     }
 
     /// The next operation that can be asked now.
-    pub fn take(&mut self, now: Time) -> Option<Ask> {
+    pub fn take(&mut self, now: Time) -> Option<NextOperation> {
         let end = self.end();
         if let Some((ready, process, index)) = self.pauses().and_then(|pauses| pauses.take(now, end)) {
-            return Some(Ask { process, ready, what: What::Again(index) });
+            return Some(NextOperation { process, ready, what: OperationOrigin::Again(index) });
         }
         match self {
             Source::Open(open) => {
                 let process = *open.free.front()?;
                 let (index, due) = open.queue.pop_front()?;
                 open.free.pop_front();
-                Some(Ask { process, ready: due, what: What::Scheduled(index) })
+                Some(NextOperation { process, ready: due, what: OperationOrigin::Scheduled(index) })
             }
             Source::Closed(closed) => {
                 let &(ready, process) = closed.thinking.front()?;
@@ -270,14 +271,14 @@ impl Source<'_> {
                 closed.thinking.pop_front();
                 let index = closed.base + closed.shard.nth(closed.asked);
                 closed.asked += 1;
-                Some(Ask { process, ready, what: What::Again(index) })
+                Some(NextOperation { process, ready, what: OperationOrigin::Again(index) })
             }
             Source::List(list) => {
                 let (request, target) = list.listed.get(list.asked).filter(|_| now < list.end)?;
                 let (ready, process) = list.free.pop_front()?;
                 list.asked += 1;
                 let place = list.asked as u32 - 1;
-                Some(Ask { process, ready, what: What::Listed { place, request, target } })
+                Some(NextOperation { process, ready, what: OperationOrigin::Listed { place, request, target } })
             }
         }
     }
@@ -286,8 +287,8 @@ impl Source<'_> {
     pub fn listed(&self, place: u32) -> Option<Invocation> {
         let Source::List(list) = self else { return None };
         match list.listed {
-            Listed::Requests(all) => all.get(place as usize).map(|(request, _)| (*request).into()),
-            Listed::Invocations(all) => all.get(place as usize).map(|(asked, _)| asked.clone()),
+            ListEntries::Requests(all) => all.get(place as usize).map(|(request, _)| (*request).into()),
+            ListEntries::Invocations(all) => all.get(place as usize).map(|(asked, _)| asked.clone()),
         }
     }
 

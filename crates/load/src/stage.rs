@@ -1,3 +1,5 @@
+//! Describes one stage of a run (its operations and its limit), and lets another thread stop it.
+
 use std::sync::atomic::{AtomicU8, Ordering};
 use std::time::Duration;
 
@@ -5,7 +7,7 @@ use history::{Invocation, Phase, Request};
 use proto::Target;
 use workload::{Generator, Profile};
 
-/// One part of a run: what is asked, and for how long.
+/// One part of a run: which operations are sent, and for how long.
 pub struct Stage<'a> {
     /// The part of the run, as the history records it.
     pub phase: Phase,
@@ -16,7 +18,7 @@ pub struct Stage<'a> {
     pub drain: Duration,
 }
 
-/// What a stage asks.
+/// The operations of a stage.
 #[non_exhaustive]
 pub enum Work<'a> {
     /// A workload at a load profile.
@@ -44,7 +46,7 @@ pub enum Work<'a> {
     },
 }
 
-/// When a stage stops asking.
+/// When a stage stops sending.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Limit {
     /// After this time.
@@ -60,7 +62,7 @@ pub struct Control {
 }
 
 /// The longest that the engine sleeps, and so the longest that it takes to notice a [`Control`].
-pub(crate) const REACTION: Duration = Duration::from_millis(50);
+pub(crate) const MAX_SLEEP: Duration = Duration::from_millis(50);
 
 const STOP: u8 = 1;
 const ABORT: u8 = 2;

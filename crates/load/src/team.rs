@@ -1,8 +1,8 @@
-//! Several engines, each on a thread of its own.
+//! Runs several load engines in parallel, each on its own thread.
 //!
-//! They share nothing while they ask. Which operations, processes and connections are whose follows
-//! from their numbers ([`Shard`]), so that a schedule needs no lock; each has a recorder and
-//! histograms of its own, and what they measured is put together when a stage ends.
+//! The engines share nothing during a stage. Operations, processes and connections are divided by
+//! index ([`Shard`]), so the schedule needs no lock. Each engine has its own recorder and
+//! histograms, which are merged when the stage ends.
 
 use std::io;
 use std::iter;
@@ -23,7 +23,7 @@ use crate::sockets::Sockets;
 use crate::stage::{Control, Stage, Work};
 use crate::tls::Tls;
 
-/// Engines that ask together, as one [`Engine`] would.
+/// Several engines that together send what one [`Engine`] would.
 ///
 /// With one thread it is that engine. With several, a load needs a generator for each
 /// ([`Generator::shards`](workload::Generator::shards)); lists are asked by the first alone.
@@ -32,8 +32,8 @@ pub struct EngineTeam {
     engines: Vec<Engine>,
 }
 
-/// Threads take so long to get ready, at most: nothing is due earlier.
-const START: Duration = Duration::from_millis(2);
+/// The time that threads get to start. No operation is due earlier.
+const START_DELAY: Duration = Duration::from_millis(2);
 
 impl EngineTeam {
     /// Engines that have dialled nobody yet: as many as there are recorders, `None` for one whose
@@ -73,7 +73,7 @@ impl EngineTeam {
             Work::Load { profile, generator, limit } if self.engines.len() > 1 => {
                 let generators = generator.shards();
                 if generators.len() < self.engines.len() {
-                    let text = "this workload cannot be asked by several threads: choose `client.threads = 1`";
+                    let text = "this workload cannot be split across threads: choose `client.threads = 1`";
                     return Err(io::Error::new(io::ErrorKind::InvalidInput, text));
                 }
                 let stages = generators.iter_mut().map(|generator| {
@@ -92,7 +92,7 @@ impl EngineTeam {
         control: &Control,
         mut on_tick: impl FnMut(&Tick),
     ) -> io::Result<StageReport> {
-        let together = &Together { start: self.now() + START, control, halt: Control::new() };
+        let together = &SharedStage { start: self.now() + START_DELAY, control, halt: Control::new() };
         let windows: Vec<Window> = self.engines[1..].iter().map(|_| Window::default()).collect();
         let mut parts = self.engines.iter_mut().zip(stages);
         let (first, stage) = parts.next().expect("a team has an engine");
@@ -148,16 +148,16 @@ impl EngineTeam {
 type Window = Mutex<Option<(Tick, Histogram)>>;
 
 /// What the engines of a stage have in common.
-struct Together<'c> {
+struct SharedStage<'c> {
     start: Time,
     control: &'c Control,
     /// Ends all engines when one fails.
     halt: Control,
 }
 
-impl Together<'_> {
+impl SharedStage<'_> {
     fn run(&self, engine: &mut Engine, stage: Stage<'_>, on_tick: &mut OnTick<'_>) -> io::Result<StageReport> {
-        let _alarm = Alarm(&self.halt);
+        let _alarm = PanicGuard(&self.halt);
         let done = engine.run_from(stage, self.start, &[self.control, &self.halt], on_tick);
         done.inspect_err(|_| self.halt.abort())
     }
@@ -171,9 +171,9 @@ impl Together<'_> {
 }
 
 /// Ends all engines when one panics: the others would go on to the end of the stage.
-struct Alarm<'c>(&'c Control);
+struct PanicGuard<'c>(&'c Control);
 
-impl Drop for Alarm<'_> {
+impl Drop for PanicGuard<'_> {
     fn drop(&mut self) {
         if thread::panicking() {
             self.0.abort();

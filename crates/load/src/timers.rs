@@ -1,3 +1,5 @@
+//! A priority queue of deadlines that can be set, moved and cancelled by key.
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use base::Time;

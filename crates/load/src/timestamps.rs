@@ -1,11 +1,11 @@
-//! When answers came: the kernel can note it for each packet, so that nobody has to wake up for an
-//! answer to know its time.
+//! Uses the kernel's receive timestamps as completion times, so that the engine need not wake up
+//! for each response.
 //!
-//! Its timestamps are on the wall clock. They are put on the run's clock by the distance between
-//! the two, read each time that the engine looks for answers. Where the distance has jumped since
-//! the last look, somebody has set the wall clock, and no timestamp of that look is believed. An
-//! answer must never seem to have come earlier than it did: its operation would then be held to
-//! have ended before others began. So of the last two distances the one counts that makes it later.
+//! The timestamps are wall-clock times. They are converted to the run's clock with the offset
+//! between the two clocks, which is measured at every poll. If the offset has jumped, the wall
+//! clock was set, and the timestamps of that poll are ignored. A response must never appear earlier
+//! than it arrived, or its operation could wrongly seem to precede others. Of the last two offsets,
+//! the one that gives the later time is therefore used.
 
 use std::io;
 use std::mem;
@@ -25,9 +25,9 @@ pub(crate) struct ReceiveClock {
     is_steady: bool,
 }
 
-/// More than a clock that is being adjusted drifts between two looks, and more than reading both
-/// clocks takes.
-const JUMP: u64 = 50_000;
+/// More than an adjusted clock drifts between two polls, and more than it takes to read both
+/// clocks.
+const CLOCK_JUMP_NS: u64 = 50_000;
 
 impl ReceiveClock {
     /// Reads both clocks. The wall clock comes first: an interruption between the two makes answers
@@ -35,7 +35,7 @@ impl ReceiveClock {
     pub(crate) fn look(&mut self, now: impl FnOnce() -> Time) {
         let wall = clock_gettime(ClockId::Realtime);
         let distance = nanos(wall.tv_sec, wall.tv_nsec) - now().0 as i64;
-        self.is_steady = distance.abs_diff(self.distance) < JUMP;
+        self.is_steady = distance.abs_diff(self.distance) < CLOCK_JUMP_NS;
         (self.before, self.distance) = (self.distance, distance);
     }
 
@@ -62,7 +62,7 @@ pub(crate) fn note_arrivals(socket: &OwnedFd, wanted: bool) {
 }
 
 /// Room for one timestamp, aligned as control messages are.
-type Control = [u64; 8];
+type ControlBuffer = [u64; 8];
 
 /// Reads once, as `recv` does; and when the last of the bytes came, if the kernel has noted it.
 pub(crate) fn receive(
@@ -70,12 +70,12 @@ pub(crate) fn receive(
     buffer: &mut [u8],
     clock: &ReceiveClock,
 ) -> Result<(usize, Option<Time>), Errno> {
-    let mut control: Control = [0; 8];
+    let mut control: ControlBuffer = [0; 8];
     let mut bytes = libc::iovec { iov_base: buffer.as_mut_ptr().cast(), iov_len: buffer.len() };
     // SAFETY: all zeros is a valid message header: it points nowhere.
     let mut message: libc::msghdr = unsafe { mem::zeroed() };
     (message.msg_iov, message.msg_iovlen) = (&raw mut bytes, 1);
-    (message.msg_control, message.msg_controllen) = (control.as_mut_ptr().cast(), size_of::<Control>() as _);
+    (message.msg_control, message.msg_controllen) = (control.as_mut_ptr().cast(), size_of::<ControlBuffer>() as _);
     // SAFETY: the header points to `buffer` and `control` with their lengths, which live until the
     // call returns.
     let count = unsafe { libc::recvmsg(socket.as_raw_fd(), &raw mut message, libc::MSG_DONTWAIT) };
@@ -116,7 +116,7 @@ mod tests {
             clock.look(|| now(0));
             clock.time(stamp)
         });
-        assert!(seen.is_some_and(|seen| seen.0.abs_diff(1_000_000) < JUMP), "{seen:?}");
+        assert!(seen.is_some_and(|seen| seen.0.abs_diff(1_000_000) < CLOCK_JUMP_NS), "{seen:?}");
         clock.look(|| now(1_000_000));
         assert_eq!(clock.time(stamp), None);
     }

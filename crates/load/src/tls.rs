@@ -1,4 +1,4 @@
-//! Connections over TLS, for `https://`.
+//! Non-blocking TLS connections for `https://` targets, built on rustls.
 
 use std::cell::{Cell, RefCell};
 use std::io::{self, Read, Write};
@@ -18,7 +18,7 @@ use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::{ClientConfig, ClientConnection, DigitallySignedStruct, RootCertStore, SignatureScheme};
 
-/// Whose certificates are believed.
+/// Which certificates are trusted.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum Authorities {
     /// Those of this machine.
@@ -30,7 +30,7 @@ pub enum Authorities {
     Anybody,
 }
 
-/// How nodes are spoken to over TLS.
+/// The TLS configuration for connecting to nodes.
 #[derive(Clone, Debug)]
 pub struct Tls {
     config: Arc<ClientConfig>,
@@ -48,7 +48,7 @@ impl Tls {
         let builder = ClientConfig::builder_with_provider(Arc::new(provider()));
         let builder = builder.with_safe_default_protocol_versions().map_err(io::Error::other)?;
         let algorithms = provider().signature_verification_algorithms;
-        let believing = |named, usual| Arc::new(Believer { named, usual, algorithms });
+        let believing = |named, usual| Arc::new(CertificateVerifier { named, usual, algorithms });
         let builder = match authorities {
             Authorities::Anybody => builder.dangerous().with_custom_certificate_verifier(believing(Vec::new(), None)),
             Authorities::System => {
@@ -70,7 +70,7 @@ impl Tls {
         };
         let name = |host: &String| {
             let name = host.rsplit_once(':').map_or(host.as_str(), |(name, _)| name).trim_matches(['[', ']']);
-            ServerName::try_from(name.to_string()).map_err(|_| invalid(format!("`{host}` is no name of a server")))
+            ServerName::try_from(name.to_string()).map_err(|_| invalid(format!("`{host}` is not a valid server name")))
         };
         let names = hosts.iter().map(name).collect::<io::Result<_>>()?;
         Ok(Tls { config: Arc::new(builder.with_no_client_auth()), names })
@@ -116,16 +116,16 @@ pub struct Session {
     owed: Cell<usize>,
 }
 
-/// A socket as the standard library's traits want it.
-struct Plain<'s>(&'s OwnedFd);
+/// Adapts a socket to `Read` and `Write`.
+struct SocketIo<'s>(&'s OwnedFd);
 
-impl Read for Plain<'_> {
+impl Read for SocketIo<'_> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         Ok(rustix::net::recv(self.0, buffer, RecvFlags::DONTWAIT)?.0)
     }
 }
 
-impl Write for Plain<'_> {
+impl Write for SocketIo<'_> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         Ok(rustix::net::send(self.0, bytes, SendFlags::NOSIGNAL | SendFlags::DONTWAIT)?)
     }
@@ -135,11 +135,11 @@ impl Write for Plain<'_> {
     }
 }
 
-/// Most that is made into one record.
-const RECORD: usize = 16 << 10;
+/// The largest plaintext of one TLS record.
+const MAX_RECORD_BYTES: usize = 16 << 10;
 
 impl Session {
-    /// As [`Wires::send`](crate::Wires::send).
+    /// As [`Transport::send`](crate::Transport::send).
     pub(crate) fn send(&self, bytes: &[u8]) -> io::Result<Option<usize>> {
         let connection = &mut *self.connection.borrow_mut();
         if !self.flush(connection)? {
@@ -148,7 +148,7 @@ impl Session {
         if self.owed.get() > 0 {
             return Ok(Some(self.owed.take()));
         }
-        let taken = connection.writer().write(&bytes[..bytes.len().min(RECORD)])?;
+        let taken = connection.writer().write(&bytes[..bytes.len().min(MAX_RECORD_BYTES)])?;
         if self.flush(connection)? {
             return Ok(Some(taken));
         }
@@ -156,7 +156,7 @@ impl Session {
         Ok(None)
     }
 
-    /// As [`Wires::receive`](crate::Wires::receive). A short answer means that there is no more:
+    /// As [`Transport::receive`](crate::Transport::receive). A short answer means that there is no more:
     /// the buffer is filled as far as it can be.
     pub(crate) fn receive(&self, buffer: &mut [u8]) -> io::Result<Option<usize>> {
         let connection = &mut *self.connection.borrow_mut();
@@ -172,7 +172,7 @@ impl Session {
             if length == buffer.len() {
                 return Ok(Some(length));
             }
-            match connection.read_tls(&mut Plain(&self.socket)) {
+            match connection.read_tls(&mut SocketIo(&self.socket)) {
                 Ok(_) => {}
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => return Ok((length > 0).then_some(length)),
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => continue,
@@ -193,7 +193,7 @@ impl Session {
     /// Sends what is ready to leave; whether all of it has left.
     fn flush(&self, connection: &mut ClientConnection) -> io::Result<bool> {
         while connection.wants_write() {
-            match connection.write_tls(&mut Plain(&self.socket)) {
+            match connection.write_tls(&mut SocketIo(&self.socket)) {
                 Ok(_) => {}
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => return Ok(false),
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
@@ -209,17 +209,17 @@ impl Session {
     }
 }
 
-/// Believes the certificates that the user names, also those that servers have signed themselves,
-/// and whomever they vouch for; or everybody, if the user says so.
+/// Trusts the certificates that the user names, including self-signed ones, and those that they
+/// signed. It trusts every certificate if the user asks for that.
 #[derive(Debug)]
-struct Believer {
+struct CertificateVerifier {
     named: Vec<CertificateDer<'static>>,
     /// None: everybody is believed.
     usual: Option<Arc<WebPkiServerVerifier>>,
     algorithms: WebPkiSupportedAlgorithms,
 }
 
-impl ServerCertVerifier for Believer {
+impl ServerCertVerifier for CertificateVerifier {
     fn verify_server_cert(
         &self,
         end_entity: &CertificateDer<'_>,

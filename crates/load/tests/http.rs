@@ -1,11 +1,12 @@
-//! Load on servers that speak HTTP in all the ways that are allowed, and in some that are not.
+//! Tests load against servers that use every permitted form of HTTP response, and some forbidden
+//! ones.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use base::Seed;
 use history::{Completion, Outcome, Phase, Request};
-use load::{Control, Counts, Engine, EngineOptions, Limit, Stage, Work};
+use load::{Control, Engine, EngineOptions, Limit, OutcomeCounts, Stage, Work};
 use proto::Target;
 use system::http_client::HttpClient;
 use system::http_template::{TemplateExchange, Templates};
@@ -18,9 +19,9 @@ get = { request = 'GET /{key}', missing = [404] }
 put = { request = 'PUT /{key}', body = '{value}' }";
 
 /// An answer's bytes for a status and a body.
-type Speak = fn(&Asked, u16, &str) -> (String, Then);
+type Responder = fn(&Asked, u16, &str) -> (String, Then);
 
-fn engine(speak: Speak) -> (Server, Engine) {
+fn engine(speak: Responder) -> (Server, Engine) {
     let store = Store::default();
     let server = Server::start(move |asked| {
         let (status, body) = store.carry_out(asked);
@@ -41,7 +42,7 @@ fn engine(speak: Speak) -> (Server, Engine) {
 }
 
 /// Reads and writes in a closed loop, as fast as the server answers.
-fn load(speak: Speak, reads: f64) -> Counts {
+fn load(speak: Responder, reads: f64) -> OutcomeCounts {
     let (_server, mut engine) = engine(speak);
     let mut generator = Register::new(Seed(1), &Options { keys: 5, reads, ..Options::default() });
     let profile = Profile::closed(4);
@@ -51,7 +52,7 @@ fn load(speak: Speak, reads: f64) -> Counts {
 }
 
 /// Each request on its own, one after the other.
-fn ask(speak: Speak, requests: &[Request]) -> Vec<Completion> {
+fn ask(speak: Responder, requests: &[Request]) -> Vec<Completion> {
     let (_server, mut engine) = engine(speak);
     let mut answers = Vec::new();
     for request in requests {
@@ -110,7 +111,7 @@ fn close_after_three(asked: &Asked, status: u16, body: &str) -> (String, Then) {
 
 #[test]
 fn nothing_is_lost_however_a_server_ends_its_answers() {
-    let ways: [(&str, Speak); 8] = [
+    let ways: [(&str, Responder); 8] = [
         ("HTTP/1.1", plain),
         ("HTTP/1.0", one_dot_zero),
         ("HTTP/1.0 with keep-alive", one_dot_zero_kept),
@@ -128,7 +129,7 @@ fn nothing_is_lost_however_a_server_ends_its_answers() {
 
 #[test]
 fn values_come_back_as_they_were_written() {
-    for speak in [plain, one_dot_zero, until_close, chunked] as [Speak; 4] {
+    for speak in [plain, one_dot_zero, until_close, chunked] as [Responder; 4] {
         let answers = ask(speak, &[Request::write(1, 42), Request::read(1), Request::read(2)]);
         assert!(answers.iter().all(|answer| answer.outcome == Outcome::Ok), "{answers:?}");
         assert_eq!((answers[1].result, answers[2].result), (42, history::NIL));
@@ -137,7 +138,7 @@ fn values_come_back_as_they_were_written() {
 
 #[test]
 fn reads_go_on_when_a_server_closes_without_a_word() {
-    for speak in [silent_close, close_after_three] as [Speak; 2] {
+    for speak in [silent_close, close_after_three] as [Responder; 2] {
         let counts = load(speak, 1.0);
         assert_eq!((counts.ok, counts.fail, counts.info), (400, 0, 0), "{counts:?}");
     }
@@ -154,7 +155,7 @@ fn writes_are_kept_off_connections_that_are_about_to_close() {
 
 #[test]
 fn an_answer_that_breaks_off_is_not_ok() {
-    let ways: [Speak; 4] = [
+    let ways: [Responder; 4] = [
         |_, _, _| ("HTTP/1.1 200 X\r\nContent-Length: 9\r\n\r\n4".into(), Then::Close),
         |_, _, _| ("HTTP/1.1 200 X\r\nTransfer-Encoding: chunked\r\n\r\n1\r\n4\r\n".into(), Then::Close),
         |_, _, _| ("HTTP/1.1 200 X\r\nContent-Le".into(), Then::Close),

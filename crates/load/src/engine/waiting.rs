@@ -1,31 +1,32 @@
-//! How a stage waits: for the next arrival, for answers, or for both.
+//! Decides how long the engine sleeps: until the next operation is due, until a response arrives,
+//! or either.
 //!
-//! To wake up costs more than to send and to read. Where the kernel notes when answers come, an
-//! open loop therefore sleeps until the next operation is due, whatever is answered meanwhile: one
-//! waking an operation in place of two.
+//! Waking up costs more than sending and reading. If the kernel timestamps responses, an open loop
+//! therefore sleeps until the next operation is due, even if responses arrive. That is one wake-up
+//! per operation instead of two.
 
 use std::io;
 use std::time::Duration;
 
 use base::Time;
 
-use super::Running;
+use super::ActiveStage;
 use crate::report::TICK;
-use crate::stage::REACTION;
-use crate::wires::Wires;
+use crate::stage::MAX_SLEEP;
+use crate::transport::Transport;
 
-/// How long a virtual clock goes on when there is more to do at once: otherwise processes whose
-/// client refuses everything without a message would ask for ever at the same instant.
-const INSTANT: Duration = Duration::from_micros(10);
+/// How far a virtual clock advances when there is more to do immediately. Without it, a client that
+/// rejects every operation locally would loop for ever at one instant.
+const MIN_VIRTUAL_STEP: Duration = Duration::from_micros(10);
 
-/// How long answers may lie unread. Below a thousand operations a second it hardly matters what a
-/// waking costs.
-const MOST_UNREAD: Duration = Duration::from_millis(1);
+/// How long responses may stay unread. Below a thousand operations per second, the cost of waking
+/// up hardly matters.
+const MAX_READ_DELAY: Duration = Duration::from_millis(1);
 
-/// To fall asleep and wake up takes longer than this: meanwhile answers are read.
-const LEAST_SLEEP: Duration = Duration::from_micros(5);
+/// Sleeping and waking up takes longer than this, so shorter gaps are spent reading responses.
+const MIN_SLEEP: Duration = Duration::from_micros(5);
 
-impl<W: Wires> Running<'_, '_, W> {
+impl<W: Transport> ActiveStage<'_, '_, W> {
     /// When something is to be done even if nobody answers.
     pub(super) fn next_wake(&mut self, now: Time) -> Time {
         let engine = &mut *self.engine;
@@ -33,7 +34,7 @@ impl<W: Wires> Running<'_, '_, W> {
         let expiry = self.source.oldest().map(|due| due + engine.timeout);
         let timers = [self.source.next(), engine.processes.next_deadline(), engine.network.next_timer(), expiry, end];
         let first = timers.into_iter().flatten().min().unwrap_or(Time::MAX);
-        first.min(now + REACTION).min(self.window.since + TICK)
+        first.min(now + MAX_SLEEP).min(self.window.since + TICK)
     }
 
     /// Waits until `wake`, or until something can be read. Returns the number of events.
@@ -51,7 +52,7 @@ impl<W: Wires> Running<'_, '_, W> {
 
     /// Whether nothing is to be done before the next arrival, whatever is answered.
     fn can_sleep_through(&self, now: Time, wake: Time) -> bool {
-        let is_near = wake > now && wake.since(now) <= MOST_UNREAD;
+        let is_near = wake > now && wake.since(now) <= MAX_READ_DELAY;
         W::REAL && is_near && self.source.next() == Some(wake) && self.engine.network.can_leave_unread(now)
     }
 
@@ -60,7 +61,7 @@ impl<W: Wires> Running<'_, '_, W> {
     fn sleep_through(&mut self, now: Time, wake: Time) -> io::Result<usize> {
         let spin = self.engine.spin;
         let sleep = wake.since(now).saturating_sub(spin);
-        if sleep >= LEAST_SLEEP {
+        if sleep >= MIN_SLEEP {
             std::thread::sleep(sleep);
         }
         while !spin.is_zero() && self.engine.network.now() < wake {
@@ -76,7 +77,7 @@ impl<W: Wires> Running<'_, '_, W> {
     /// Sleeps until `wake` or until something can be read. Returns the number of events.
     fn sleep(&mut self, now: Time, wake: Time) -> io::Result<usize> {
         let spin = if self.source.next() == Some(wake) { self.engine.spin } else { Duration::ZERO };
-        let wait = if !W::REAL && wake <= now { INSTANT } else { wake.since(now).saturating_sub(spin) };
+        let wait = if !W::REAL && wake <= now { MIN_VIRTUAL_STEP } else { wake.since(now).saturating_sub(spin) };
         let events = self.engine.network.wait(wait)?;
         if events > 0 || spin.is_zero() {
             return Ok(events);

@@ -1,4 +1,5 @@
-//! A toy system: answers lines after scripted times, and the client that speaks to it.
+//! A toy line-based server with scripted response times, and its client.
+
 #![allow(dead_code, missing_docs)]
 
 use std::cmp::Reverse;
@@ -11,7 +12,7 @@ use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 use base::{NodeId, Time};
-use history::{Action, Completion, ErrorKind, NIL, Request};
+use history::{AdminAction, Completion, ErrorKind, NIL, Request};
 use proto::client::{Client, Effects};
 use proto::{Target, Token};
 
@@ -45,7 +46,7 @@ impl Client for ToyClient {
         });
     }
 
-    fn administer(&mut self, now: Time, token: Token, _action: Action, target: Target, effects: &mut Effects) {
+    fn administer(&mut self, now: Time, token: Token, _action: AdminAction, target: Target, effects: &mut Effects) {
         self.invoke(now, token, &Request::write(0, 1), target, effects);
     }
 

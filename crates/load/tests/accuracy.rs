@@ -1,5 +1,5 @@
-//! The engine measures what is true: a server whose service times are known, and a generator that
-//! is starved on purpose.
+//! Tests the accuracy of measurements, against a server with known service times and with a
+//! generator that is deliberately starved of CPU.
 
 mod toy;
 

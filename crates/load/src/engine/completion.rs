@@ -1,4 +1,4 @@
-//! How operations end: answered, given up, or never sent.
+//! Completes and records operations that got a response, timed out, or were never sent.
 
 use std::io;
 use std::time::Duration;
@@ -8,13 +8,13 @@ use history::{Claim, Completion, Datum, ErrorKind, Outcome};
 use proto::Token;
 use workload::Rest;
 
-use super::Running;
-use crate::network::Completed;
+use super::ActiveStage;
+use crate::network::ClientCompletion;
 use crate::processes::place_of;
 use crate::report::is_answered;
-use crate::wires::Wires;
+use crate::transport::Transport;
 
-impl<W: Wires> Running<'_, '_, W> {
+impl<W: Transport> ActiveStage<'_, '_, W> {
     /// Takes in what the clients completed.
     pub(super) fn collect(&mut self) {
         let mut completed = std::mem::take(&mut self.engine.network.completed);
@@ -24,8 +24,8 @@ impl<W: Wires> Running<'_, '_, W> {
         self.engine.network.completed = completed;
     }
 
-    fn end(&mut self, completed: Completed) {
-        let Completed { token, mut answer, done, is_noted } = completed;
+    fn end(&mut self, completed: ClientCompletion) {
+        let ClientCompletion { token, mut answer, done, is_noted } = completed;
         let completion = answer.completion;
         let answered = is_answered(&completion);
         let unknown = completion.outcome == Outcome::Info;
@@ -94,7 +94,7 @@ impl<W: Wires> Running<'_, '_, W> {
 
     pub(super) fn abandon(&mut self, token: Token, now: Time, error: ErrorKind) -> io::Result<()> {
         let group = self.engine.processes.get(place_of(token)).group;
-        self.end(Completed { token, answer: Completion::info(error).into(), done: now, is_noted: false });
+        self.end(ClientCompletion { token, answer: Completion::info(error).into(), done: now, is_noted: false });
         self.engine.network.abandon(group, now, token)
     }
 

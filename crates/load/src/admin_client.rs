@@ -1,18 +1,18 @@
-//! A client on its own: for an operator, who asks for one thing at a time beside the load.
+//! A single client that sends admin operations one at a time, alongside the load.
 
 use std::io;
 use std::time::Duration;
 
 use base::Time;
-use history::{Action, Completion};
+use history::{AdminAction, Completion};
 use proto::client::Client;
 use proto::{Target, Token};
 
 use crate::network::Network;
-use crate::wires::Wires;
+use crate::transport::Transport;
 
-/// One client with its connections and timers. It never waits: whoever drives it calls
-/// [`poll`](Solo::poll) until the answer is there.
+/// One client with its connections and timers. It never blocks: call [`poll`](AdminClient::poll)
+/// until the response arrives.
 ///
 /// ```no_run
 /// # use load::{Solo, Wires};
@@ -25,25 +25,25 @@ use crate::wires::Wires;
 /// # Ok(())
 /// # }
 /// ```
-pub struct Solo<W: Wires> {
+pub struct AdminClient<W: Transport> {
     network: Network<W>,
 }
 
 /// The client's group: there is no other.
 const GROUP: u32 = 0;
 
-impl<W: Wires> Solo<W> {
+impl<W: Transport> AdminClient<W> {
     /// A client of so many nodes that has dialled none yet. A connection may take `connect_timeout`
     /// to be made.
-    pub fn new(client: Box<dyn Client>, nodes: usize, wires: W, connect_timeout: Duration) -> Solo<W> {
-        Solo { network: Network::new(wires, nodes, vec![client], connect_timeout) }
+    pub fn new(client: Box<dyn Client>, nodes: usize, wires: W, connect_timeout: Duration) -> AdminClient<W> {
+        AdminClient { network: Network::new(wires, nodes, vec![client], connect_timeout) }
     }
 
     /// Asks for something.
     ///
     /// # Errors
-    /// What [`Wires`] say when nothing can be dialled any more.
-    pub fn administer(&mut self, token: Token, action: Action, target: Target) -> io::Result<()> {
+    /// What [`Transport`] say when nothing can be dialled any more.
+    pub fn administer(&mut self, token: Token, action: AdminAction, target: Target) -> io::Result<()> {
         let now = self.network.now();
         self.network.administer(GROUP, now, token, action, target)?;
         self.network.settle()
@@ -54,7 +54,7 @@ impl<W: Wires> Solo<W> {
     /// action.
     ///
     /// # Errors
-    /// As [`administer`](Solo::administer).
+    /// As [`administer`](AdminClient::administer).
     pub fn poll(&mut self) -> io::Result<Option<(Token, Completion)>> {
         for event in 0..self.network.wait(Duration::ZERO)? {
             self.network.handle(event)?;
@@ -68,7 +68,7 @@ impl<W: Wires> Solo<W> {
     /// Gives up on what was asked: it is never returned.
     ///
     /// # Errors
-    /// As [`administer`](Solo::administer).
+    /// As [`administer`](AdminClient::administer).
     pub fn abandon(&mut self, token: Token) -> io::Result<()> {
         self.network.abandon(GROUP, self.network.now(), token)?;
         self.network.settle()?;
@@ -76,7 +76,7 @@ impl<W: Wires> Solo<W> {
         Ok(())
     }
 
-    /// When [`poll`](Solo::poll) has something to do though nothing comes.
+    /// When [`poll`](AdminClient::poll) has something to do though nothing comes.
     pub fn next_timer(&self) -> Option<Time> {
         if self.network.completed.is_empty() { self.network.next_timer() } else { Some(self.network.now()) }
     }

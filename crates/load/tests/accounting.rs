@@ -1,5 +1,5 @@
-//! Every operation is accounted for, whatever becomes of it, and the history says the same as the
-//! figures.
+//! Tests that every operation is accounted for whatever its outcome, and that the history agrees
+//! with the statistics.
 
 mod toy;
 

@@ -1,4 +1,5 @@
-//! Whether answers may lie unread for a moment, so that nobody wakes up for each.
+//! Decides whether responses may stay unread for a moment, so that the engine need not wake up for
+//! each one.
 
 use std::io;
 use std::time::Duration;
@@ -7,19 +8,19 @@ use base::Time;
 use proto::client::Effect;
 
 use super::{Network, Timer};
-use crate::connection::State;
-use crate::wires::Wires;
+use crate::connection::ConnectionState;
+use crate::transport::Transport;
 
-/// How long answers are read at once after one to which a client or a user had more to say: it may
-/// be following a leader, or asking in several steps.
-const PROMPT: Duration = Duration::from_secs(1);
+/// After a response that led to another request, responses are read immediately for this long. The
+/// client may be following a redirect or running a multi-step operation.
+const EAGER_READ_PERIOD: Duration = Duration::from_secs(1);
 
-impl<W: Wires> Network<W> {
+impl<W: Transport> Network<W> {
     /// Has it noted when answers come, or not any more.
     pub(crate) fn note_arrivals(&mut self, wanted: bool) {
         (self.notes_arrivals, self.is_noted) = (wanted, false);
         for link in &self.connections {
-            if let State::Connecting(end) | State::Up(end) = &link.state {
+            if let ConnectionState::Connecting(end) | ConnectionState::Up(end) = &link.state {
                 self.wires.note_arrivals(end, wanted);
             }
         }
@@ -33,7 +34,7 @@ impl<W: Wires> Network<W> {
 
     /// From now on and for a while, answers are read at once.
     pub(crate) fn be_prompt(&mut self) {
-        self.prompt_until = self.wires.now() + PROMPT;
+        self.prompt_until = self.wires.now() + EAGER_READ_PERIOD;
     }
 
     /// Does what a client wants done that has just heard something.

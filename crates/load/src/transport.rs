@@ -1,16 +1,16 @@
-//! What the load engine asks of the connections below it, and of the clock: the kernel's in a real
-//! run, anybody's in virtual time.
+//! The [`Transport`] trait: the connections and the clock that the load engine uses. They are the
+//! kernel's in a real run, and emulated in virtual time.
 
 use std::io;
 use std::time::Duration;
 
 use base::{NodeId, Time};
 
-/// What connections are made of, and whose time it is.
+/// The connections and the clock below an engine.
 ///
-/// Implement it to drive an [`Engine`](crate::Engine) or a [`Solo`](crate::Solo) over connections
+/// Implement it to drive an [`Engine`](crate::Engine) or a [`AdminClient`](crate::AdminClient) over connections
 /// of your own. [`Sockets`](crate::Sockets) are the kernel's.
-pub trait Wires {
+pub trait Transport {
     /// One end of a connection; dropping it closes the connection.
     type End;
 
@@ -18,15 +18,15 @@ pub trait Wires {
     /// the machine does to it.
     const REAL: bool;
 
-    /// The run's clock. A virtual one moves only in [`wait`](Wires::wait).
+    /// The run's clock. A virtual one moves only in [`wait`](Transport::wait).
     fn now(&self) -> Time;
 
-    /// Starts to connect a group's client to a node. What is [`Ready`] later carries `data`.
+    /// Starts to connect a group's client to a node. What is [`Readiness`] later carries `data`.
     ///
     /// # Errors
     /// What no other attempt would mend, such as too many open files. It ends the stage; a node
-    /// that is down is [`Dialled::Refused`].
-    fn dial(&mut self, group: u32, node: NodeId, data: u64) -> io::Result<Dialled<Self::End>>;
+    /// that is down is [`DialResult::Refused`].
+    fn dial(&mut self, group: u32, node: NodeId, data: u64) -> io::Result<DialResult<Self::End>>;
 
     /// Whether an end that was connecting and became ready is connected.
     fn is_up(&mut self, end: &Self::End) -> bool;
@@ -52,19 +52,19 @@ pub trait Wires {
     ///
     /// # Errors
     /// Nothing can be waited for any more. It ends the stage.
-    fn wait(&mut self, wait: Duration, ready: &mut Vec<Ready>) -> io::Result<()>;
+    fn wait(&mut self, wait: Duration, ready: &mut Vec<Readiness>) -> io::Result<()>;
 
     /// From now on, notes when bytes come for this end, or not any more: then
-    /// [`arrived`](Wires::arrived) says it. Asked of all ends alike.
+    /// [`arrived`](Transport::arrived) says it. Asked of all ends alike.
     fn note_arrivals(&mut self, _end: &Self::End, _wanted: bool) {}
 
-    /// When the last of the bytes came that [`receive`](Wires::receive) has just read, if that was
+    /// When the last of the bytes came that [`receive`](Transport::receive) has just read, if that was
     /// noted.
     fn arrived(&self) -> Option<Time> {
         None
     }
 
-    /// Something was answered at all: what [`failure`](Wires::failure) may depend on.
+    /// Something was answered at all: what [`failure`](Transport::failure) may depend on.
     fn answered(&mut self) {}
 
     /// Why nobody answers, if nobody ever did and it is known.
@@ -73,9 +73,9 @@ pub trait Wires {
     }
 }
 
-/// What came of [`dial`](Wires::dial).
+/// The result of [`dial`](Transport::dial).
 #[derive(Debug)]
-pub enum Dialled<End> {
+pub enum DialResult<End> {
     /// It will be ready when it is connected or refused.
     Connecting(End),
     /// Connected at once.
@@ -84,9 +84,9 @@ pub enum Dialled<End> {
     Refused,
 }
 
-/// An end for which there is something to do.
+/// A connection that is ready for I/O.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Ready {
+pub struct Readiness {
     /// What the end was dialled with.
     pub data: u64,
     /// Bytes can be read.

@@ -1,4 +1,4 @@
-//! The engine over connections and a clock that are not the kernel's.
+//! Tests the engine with an in-memory transport and a virtual clock.
 
 mod toy;
 
@@ -11,9 +11,10 @@ use std::time::{Duration, Instant};
 
 use balance::Rule;
 use base::{NodeId, Time};
-use history::{Action, ClockDomain, Completion, ErrorKind, History, NIL, Operation, Phase, Recorder};
+use history::{AdminAction, ClockDomain, Completion, ErrorKind, History, NIL, Operation, Phase, Recorder};
 use load::{
-    Control, Dialled, Engine, EngineOptions, Limit, Machine, Ready, Solo, Stage, StageReport, TargetPolicy, Wires, Work,
+    AdminClient, Control, DialResult, Engine, EngineOptions, Limit, Readiness, SchedulerStats, Stage, StageReport,
+    TargetPolicy, Transport, Work,
 };
 use measure::Latency;
 use proto::{Target, Token};
@@ -28,7 +29,7 @@ const fn ms(n: u64) -> Duration {
 const DIAL: Duration = ms(3);
 
 /// The toy server in memory: what it has to say, and when.
-struct Memory {
+struct MemoryTransport {
     now: Time,
     script: fn(u64) -> Reply,
     /// What happens next, in order: to which connection, and what it brings. `None`: the server
@@ -42,12 +43,20 @@ struct Memory {
 }
 
 #[derive(Clone)]
-struct Fake(Rc<RefCell<Memory>>);
+struct Fake(Rc<RefCell<MemoryTransport>>);
 
 impl Fake {
     fn new(script: fn(u64) -> Reply) -> Fake {
         let (coming, inbox, ended, ready) = Default::default();
-        Fake(Rc::new(RefCell::new(Memory { now: Time::ZERO, script, coming, happened: 0, inbox, ended, ready })))
+        Fake(Rc::new(RefCell::new(MemoryTransport {
+            now: Time::ZERO,
+            script,
+            coming,
+            happened: 0,
+            inbox,
+            ended,
+            ready,
+        })))
     }
 
     /// Lets time pass until something happens, at most that long.
@@ -67,14 +76,14 @@ impl Fake {
     }
 }
 
-impl Memory {
+impl MemoryTransport {
     fn later(&mut self, after: Duration, connection: u64, what: Option<String>) {
         self.happened += 1;
         self.coming.insert((self.now + after, self.happened), (connection, what));
     }
 }
 
-impl Wires for Fake {
+impl Transport for Fake {
     type End = u64;
 
     const REAL: bool = false;
@@ -83,9 +92,9 @@ impl Wires for Fake {
         self.0.borrow().now
     }
 
-    fn dial(&mut self, _group: u32, _node: NodeId, data: u64) -> io::Result<Dialled<u64>> {
+    fn dial(&mut self, _group: u32, _node: NodeId, data: u64) -> io::Result<DialResult<u64>> {
         self.0.borrow_mut().later(DIAL, data, Some(String::new()));
-        Ok(Dialled::Connecting(data))
+        Ok(DialResult::Connecting(data))
     }
 
     fn is_up(&mut self, _end: &u64) -> bool {
@@ -112,10 +121,10 @@ impl Wires for Fake {
         Ok((!text.is_empty() || memory.ended.contains(end)).then_some(text.len()))
     }
 
-    fn wait(&mut self, wait: Duration, ready: &mut Vec<Ready>) -> io::Result<()> {
+    fn wait(&mut self, wait: Duration, ready: &mut Vec<Readiness>) -> io::Result<()> {
         self.pass(wait);
         let memory = &mut *self.0.borrow_mut();
-        let told = |&data| Ready { data, readable: true, writable: true, gone: memory.ended.contains(&data) };
+        let told = |&data| Readiness { data, readable: true, writable: true, gone: memory.ended.contains(&data) };
         ready.extend(memory.ready.iter().map(told));
         memory.ready.clear();
         Ok(())
@@ -130,7 +139,7 @@ fn options(nodes: Vec<SocketAddr>, processes: usize) -> EngineOptions {
 
 /// Runs one stage with the engine that `make` makes of a recorder. Returns the report and the
 /// history.
-fn history<W: Wires>(
+fn history<W: Transport>(
     make: impl FnOnce(Recorder) -> io::Result<Engine<W>>,
     profile: &Profile,
     count: u64,
@@ -159,7 +168,7 @@ fn in_virtual_time_latencies_are_exact_and_histories_repeat() {
         history(|recorder| Engine::over(fake, options(nodes(), 64), recorder), &Profile::constant(2_000.0), 5_000)
     };
     let (report, operations) = run();
-    assert_eq!((report.counts.ok, report.machine), (5_000, Machine::default()), "{report}");
+    assert_eq!((report.counts.ok, report.machine), (5_000, SchedulerStats::default()), "{report}");
     let none = Some(Latency::Nanos(0));
     assert_eq!((report.lateness.max(), report.read_lag.max()), (none, none), "{report}");
     for operation in &operations {
@@ -212,8 +221,8 @@ fn equal_nodes_share_the_load_and_their_queues_decide() {
 
 #[test]
 fn a_client_that_refuses_everything_does_not_stop_a_virtual_clock() {
-    struct Refuses;
-    impl proto::client::Client for Refuses {
+    struct RejectingClient;
+    impl proto::client::Client for RejectingClient {
         fn invoke(
             &mut self,
             _now: Time,
@@ -230,7 +239,7 @@ fn a_client_that_refuses_everything_does_not_stop_a_virtual_clock() {
         }
         fn lost(&mut self, _now: Time, _node: NodeId, _unsent: bool, _effects: &mut proto::client::Effects) {}
     }
-    let options = EngineOptions::new(nodes(), |_| Box::new(Refuses));
+    let options = EngineOptions::new(nodes(), |_| Box::new(RejectingClient));
     let mut engine = Engine::over(Fake::new(|_| Reply::Never), options, None).unwrap();
     let work = Work::Load { profile: &Profile::closed(2), generator: &mut Writes, limit: Limit::Time(ms(10)) };
     let report = engine.run(Stage { phase: Phase::Load, work, drain: ms(1) }, &Control::new(), |_| {}).unwrap();
@@ -240,8 +249,9 @@ fn a_client_that_refuses_everything_does_not_stop_a_virtual_clock() {
 #[test]
 fn a_client_on_its_own_asks_and_never_waits() {
     let fake = Fake::new(|_| Reply::After(ms(2)));
-    let mut solo = Solo::new(Box::new(ToyClient::new(1)), 1, fake.clone(), ms(100));
-    let ask = |solo: &mut Solo<Fake>, token| solo.administer(token, Action::Compact, Target::Leader).unwrap();
+    let mut solo = AdminClient::new(Box::new(ToyClient::new(1)), 1, fake.clone(), ms(100));
+    let ask =
+        |solo: &mut AdminClient<Fake>, token| solo.administer(token, AdminAction::Compact, Target::Leader).unwrap();
     ask(&mut solo, Token(1));
     assert_eq!(
         (solo.poll().unwrap(), solo.next_timer()),
