@@ -1,11 +1,13 @@
-//! What the host costs: `cargo run --release -p assize-host --example host_bench [log|echo|put]...`
+//! Benchmarks the real runtime: `cargo run --release -p assize-host --example host_bench
+//! [log|echo|put]...`
 //!
 //! - `log`: groups of 300-byte records made durable one after the other;
 //! - `echo`: one node, 64 closed-loop clients, 256 bytes there and back, no disk;
 //! - `put`: three nodes (processes), 64 closed-loop clients, 256-byte values, acknowledged when
 //!   durable on a majority.
 //!
-//! CPU is that of the nodes, user and system; the load is one thread of this process.
+//! The CPU time is that of the nodes, user and system. One thread of this process generates the
+//! load.
 
 #[path = "../tests/toy/mod.rs"]
 mod toy;
@@ -17,11 +19,11 @@ use std::time::{Duration, Instant};
 
 use base::{Bytes, NodeId};
 use host::log::{Batch, Log, LogOptions};
-use host::{Observed, Options};
+use host::{NodeStatus, Options};
 use proto::DiskWrite;
 use proto::wire::{self, FrameKind};
 use rustix::event::epoll::{self, CreateFlags, EventData, EventFlags};
-use toy::{Caller, Toy};
+use toy::{TestClient, Toy};
 
 const CLIENTS: usize = 64;
 const SPAN: Duration = Duration::from_secs(3);
@@ -103,7 +105,7 @@ fn cluster(what: &str, nodes: usize, first: u8) {
     let (mut spans, elapsed) = load(addrs[0], first, SPAN);
     let after: Vec<_> = addrs.iter().map(|addr| host::probe(*addr, SPAN).unwrap()).collect();
     let count = spans.len() as f64;
-    let used = |of: fn(&Observed) -> u64| {
+    let used = |of: fn(&NodeStatus) -> u64| {
         let each = before.iter().zip(&after).map(|(before, after)| of(after) - of(before));
         each.sum::<u64>() as f64 / count
     };
@@ -127,7 +129,7 @@ fn load(addr: SocketAddr, first: u8, span: Duration) -> (Vec<Duration>, Duration
     let mut request = Vec::new();
     wire::put_frame(&mut request, FrameKind::Message, &[first; 256]);
     let poll = epoll::create(CreateFlags::CLOEXEC).unwrap();
-    let mut callers: Vec<_> = (0..CLIENTS).map(|_| Caller::dial(addr)).collect();
+    let mut callers: Vec<_> = (0..CLIENTS).map(|_| TestClient::dial(addr)).collect();
     let mut arrived = vec![0usize; CLIENTS];
     let mut asked = vec![Instant::now(); CLIENTS];
     let answer = if first == b'e' { request.len() } else { wire::HEADER + 2 };

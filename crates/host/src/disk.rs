@@ -1,9 +1,9 @@
-//! The disk of a node: group commit on a thread of its own, so that the loop goes on while the disk
-//! writes.
+//! Group commit for a node's writes. A separate thread syncs, so that the event loop keeps running
+//! meanwhile.
 //!
-//! The loop gathers the writes of one round of inputs and hands them over. The thread takes
-//! everything that was handed over since it last looked, makes it durable with one sync, and wakes
-//! the loop. While it syncs, the next group gathers.
+//! The loop collects the writes of one round of inputs and submits them. The thread takes
+//! everything submitted since its last sync, makes it durable with one sync, and wakes the loop.
+//! The next group accumulates during the sync.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
@@ -18,11 +18,10 @@ use rustix::fd::{AsFd, BorrowedFd, OwnedFd};
 
 use crate::log::{Batch, Log, LogCounters};
 
-/// Bytes handed over and not yet durable at which the loop waits for the disk: memory must not grow
-/// without bound.
-const BACKLOG: usize = 64 << 20;
+/// With this many bytes submitted but not durable, the loop waits for the disk. This bounds memory.
+const MAX_UNSYNCED_BYTES: usize = 64 << 20;
 
-/// What becomes of writes.
+/// Whether and how writes are made durable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Disk {
     /// Each group of writes is synced at once.
@@ -36,8 +35,8 @@ pub enum Disk {
     },
 }
 
-/// The loop's side.
-pub(crate) struct Writer {
+/// The event loop's handle on the disk thread.
+pub(crate) struct DiskWriter {
     mode: Disk,
     /// The writes of this round.
     gathered: Batch,
@@ -47,12 +46,12 @@ pub(crate) struct Writer {
     told: Barrier,
     /// When a volatile disk syncs next.
     sync_at: Option<Time>,
-    shared: Arc<Shared>,
+    shared: Arc<SyncChannel>,
     thread: Option<JoinHandle<()>>,
 }
 
-struct Shared {
-    state: Mutex<State>,
+struct SyncChannel {
+    state: Mutex<SyncState>,
     work: Condvar,
     /// Signalled after each sync, and on failure.
     done: OwnedFd,
@@ -60,7 +59,7 @@ struct Shared {
 }
 
 #[derive(Default)]
-struct State {
+struct SyncState {
     handed: Batch,
     written: Barrier,
     /// Bytes that the thread is making durable now.
@@ -72,10 +71,10 @@ struct State {
     closing: bool,
 }
 
-impl Writer {
+impl DiskWriter {
     /// Starts the thread that owns `log`.
     pub fn start(log: Log, mode: Disk) -> io::Result<Self> {
-        let shared = Arc::new(Shared {
+        let shared = Arc::new(SyncChannel {
             state: Mutex::default(),
             work: Condvar::new(),
             done: eventfd(0, EventfdFlags::NONBLOCK | EventfdFlags::CLOEXEC)?,
@@ -83,7 +82,7 @@ impl Writer {
         });
         let theirs = Arc::clone(&shared);
         let thread = std::thread::Builder::new().name("disk".into()).spawn(move || theirs.serve(log))?;
-        Ok(Writer {
+        Ok(DiskWriter {
             mode,
             gathered: Batch::new(),
             written: Barrier::NONE,
@@ -154,7 +153,7 @@ impl Writer {
 
     fn hand_over(&mut self) {
         let mut state = self.shared.lock();
-        while state.handed.size() + state.syncing > BACKLOG && state.failed.is_none() {
+        while state.handed.size() + state.syncing > MAX_UNSYNCED_BYTES && state.failed.is_none() {
             state.waiting = true;
             state = self.shared.work.wait(state).unwrap_or_else(PoisonError::into_inner);
         }
@@ -169,7 +168,7 @@ impl Writer {
 }
 
 /// A node that is stopped in order keeps all it wrote; only a kill loses.
-impl Drop for Writer {
+impl Drop for DiskWriter {
     fn drop(&mut self) {
         if !std::thread::panicking() {
             self.hand_over();
@@ -182,8 +181,8 @@ impl Drop for Writer {
     }
 }
 
-impl Shared {
-    fn lock(&self) -> MutexGuard<'_, State> {
+impl SyncChannel {
+    fn lock(&self) -> MutexGuard<'_, SyncState> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 

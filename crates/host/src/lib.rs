@@ -1,20 +1,20 @@
-//! The real runtime of an actor: TCP, durable log, files.
+//! Runs an actor as a real node, with TCP connections, a durable log and the system's clocks.
 //!
-//! A node is one process (or thread) that runs one [`Actor`](proto::Actor) whose messages are
-//! bytes, see [`Wired`](proto::Wired). It keeps the contract of the actor with real sockets, a real
-//! disk and real clocks.
+//! A node is one process or thread that runs one [`Actor`](proto::Actor) whose messages are bytes
+//! (see [`EncodedActor`](proto::EncodedActor)). The same actor also runs in the simulator.
 //!
 //! - [`serve`], [`Options`], [`HostError`]: run a node.
 //! - [`Disk`], [`Limits`], [`Stop`]: its settings.
-//! - [`log`]: the durable log: checksummed batches, group commit, recovery.
-//! - [`probe`], [`Observed`]: see a node from outside; [`probe_request`], [`read_observation`]: the
-//!   same without a socket.
+//! - [`log`]: the durable log, with checksummed batches, group commit and recovery.
+//! - [`probe`], [`NodeStatus`]: query a node's status. [`probe_request`] and [`read_observation`]
+//!   do the same without a socket.
 //!
-//! Inside: `node` is the loop, `net` the sockets, `disk` the thread that syncs, `timers` the
-//! timers.
+//! Internally, `node` is the event loop, `net` has the sockets, `disk` the sync thread, and
+//! `timers` the timers.
 
 #![forbid(unsafe_code)]
 
+mod compat;
 mod disk;
 pub mod log;
 mod net;
@@ -24,8 +24,10 @@ mod serve;
 mod stop;
 mod timers;
 
+#[doc(hidden)]
+pub use compat::*;
 pub use disk::Disk;
 pub use net::Limits;
-pub use probe::{Observed, lie_request, probe, probe_request, read_observation};
+pub use probe::{NodeStatus, lie_request, probe, probe_request, read_observation};
 pub use serve::{HostError, Options, serve, serve_on};
 pub use stop::{Stop, Stopper, exit_on_panic};

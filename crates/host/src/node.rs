@@ -1,9 +1,10 @@
-//! The loop of a node.
+//! The event loop of a node.
 //!
-//! One round: wait for sockets, timers or the disk; tell the actor what became durable, what
-//! arrived and what is due; tell it that the batch ended; hand its writes to the disk; write its
-//! messages. What waits for a barrier is queued in order and released when the disk has come that
-//! far; what does not wait leaves at the end of the round, while the disk writes.
+//! Each round waits for sockets, timers or the disk. It then gives the actor the completed syncs,
+//! the received messages, the expired timers and the end of the batch, submits the actor's writes,
+//! and sends its messages. A message that waits for a barrier is queued in order until the disk
+//! reaches that barrier. Other messages leave at the end of the round, while the disk is still
+//! writing.
 
 use std::collections::VecDeque;
 use std::io::Write;
@@ -12,10 +13,10 @@ use std::time::{Instant, SystemTime, UNIX_EPOCH};
 use base::{Bytes, NodeId, Rng, Time};
 use proto::{Actor, Address, Barrier, Context, Input, Now, Out, Output, RecoveredState};
 
-use crate::disk::Writer;
-use crate::log::Opened;
-use crate::net::{Arrival, Net};
-use crate::probe::Observed;
+use crate::disk::DiskWriter;
+use crate::log::LogRecovery;
+use crate::net::{Net, NetEvent};
+use crate::probe::NodeStatus;
 use crate::serve::{HostError, Options};
 use crate::timers::Timers;
 
@@ -26,28 +27,28 @@ pub(crate) struct Node {
     now: Now,
     rng: Rng,
     net: Net,
-    disk: Writer,
+    disk: DiskWriter,
     timers: Timers,
     /// Messages that wait for a barrier. Barriers never fall along the queue.
-    waiting: VecDeque<(Barrier, Address, Said)>,
+    waiting: VecDeque<(Barrier, Address, OutgoingMessage)>,
     /// Messages to itself, for the next round.
-    own: VecDeque<Said>,
+    own: VecDeque<OutgoingMessage>,
     halted: Option<String>,
     rounds: u64,
     received: u64,
 }
 
 /// A message on its way out.
-enum Said {
+enum OutgoingMessage {
     Honestly(Bytes),
     /// By a liar.
     Lied(Bytes),
 }
 
-type Hosted = Box<dyn Actor<Message = Bytes>>;
+type HostedActor = Box<dyn Actor<Message = Bytes>>;
 
 impl Node {
-    pub fn new(options: Options, net: Net, disk: Writer) -> Self {
+    pub fn new(options: Options, net: Net, disk: DiskWriter) -> Self {
         Node {
             rng: options.seed.derive("actor").nth(options.me.0.into()).rng(),
             options,
@@ -65,9 +66,9 @@ impl Node {
     }
 
     /// Boots the actor and serves it to the end.
-    pub fn run<B>(mut self, opened: Opened, boot: B) -> Result<(), HostError>
+    pub fn run<B>(mut self, opened: LogRecovery, boot: B) -> Result<(), HostError>
     where
-        B: FnOnce(NodeId, RecoveredState, &mut Context<'_, Bytes>) -> Hosted,
+        B: FnOnce(NodeId, RecoveredState, &mut Context<'_, Bytes>) -> HostedActor,
     {
         self.now = self.read_clocks();
         self.tell_of_recovery(&opened);
@@ -91,7 +92,7 @@ impl Node {
     }
 
     /// Waits for something to do.
-    fn wait(&mut self, arrivals: &mut Vec<Arrival>) -> Result<(), HostError> {
+    fn wait(&mut self, arrivals: &mut Vec<NetEvent>) -> Result<(), HostError> {
         let busy = !arrivals.is_empty() || !self.own.is_empty();
         let until = [self.timers.next(), self.disk.deadline()].into_iter().flatten().min();
         let until = if busy { Some(Time::ZERO) } else { until };
@@ -106,21 +107,21 @@ impl Node {
     /// Hands everything that happened to the actor. False: the node is to stop.
     fn round(
         &mut self,
-        actor: &mut Hosted,
+        actor: &mut HostedActor,
         out: &mut Out<Bytes>,
-        arrivals: &mut Vec<Arrival>,
+        arrivals: &mut Vec<NetEvent>,
     ) -> Result<bool, HostError> {
         let mut stepped = self.disk_news(actor, out)?;
         let own = self.own.len();
         for arrival in arrivals.drain(..) {
             match arrival {
-                Arrival::Input(input) => {
+                NetEvent::Input(input) => {
                     self.received += 1;
                     self.step(actor, out, input);
                     stepped = true;
                 }
-                Arrival::Probe(from) => self.answer_probe(actor, from),
-                Arrival::Stop => return Ok(false),
+                NetEvent::Probe(from) => self.answer_probe(actor, from),
+                NetEvent::Stop => return Ok(false),
             }
         }
         for _ in 0..own {
@@ -128,8 +129,8 @@ impl Node {
             self.received += 1;
             let from = Address::Node(self.options.me);
             let input = match message {
-                Said::Honestly(message) => Input::Message { from, message },
-                Said::Lied(message) => Input::Lied { from, message },
+                OutgoingMessage::Honestly(message) => Input::Message { from, message },
+                OutgoingMessage::Lied(message) => Input::Lied { from, message },
             };
             self.step(actor, out, input);
             stepped = true;
@@ -142,13 +143,13 @@ impl Node {
     }
 
     /// Starts the disk and the sockets on what the round has made.
-    fn end_round(&mut self, arrivals: &mut Vec<Arrival>) {
+    fn end_round(&mut self, arrivals: &mut Vec<NetEvent>) {
         self.disk.submit(self.now.monotonic);
         self.net.flush(self.now.monotonic, arrivals);
     }
 
     /// Releases what waited for the disk.
-    fn disk_news(&mut self, actor: &mut Hosted, out: &mut Out<Bytes>) -> Result<bool, HostError> {
+    fn disk_news(&mut self, actor: &mut HostedActor, out: &mut Out<Bytes>) -> Result<bool, HostError> {
         match self.disk.poll() {
             Ok(None) => Ok(false),
             Ok(Some(durable)) => {
@@ -170,7 +171,7 @@ impl Node {
 
     /// Fires what is due, at most as many timers as are set: one that is set to zero again waits
     /// for the next round.
-    fn fire_timers(&mut self, actor: &mut Hosted, out: &mut Out<Bytes>) -> bool {
+    fn fire_timers(&mut self, actor: &mut HostedActor, out: &mut Out<Bytes>) -> bool {
         let mut fired = false;
         for _ in 0..self.timers.len() {
             let Some(timer) = self.timers.pop(self.now.monotonic) else { break };
@@ -180,7 +181,7 @@ impl Node {
         fired
     }
 
-    fn step(&mut self, actor: &mut Hosted, out: &mut Out<Bytes>, input: Input<Bytes>) {
+    fn step(&mut self, actor: &mut HostedActor, out: &mut Out<Bytes>, input: Input<Bytes>) {
         actor.step(&mut Context { now: self.now, rng: &mut self.rng, out }, input);
         self.perform(out);
     }
@@ -188,9 +189,11 @@ impl Node {
     fn perform(&mut self, out: &mut Out<Bytes>) {
         for output in out.drain() {
             match output {
-                Output::Send { to, message, after } => self.deliver_after(after, to, Said::Honestly(message)),
+                Output::Send { to, message, after } => {
+                    self.deliver_after(after, to, OutgoingMessage::Honestly(message))
+                }
                 Output::Lie { to, message, after } | Output::Noise { to, bytes: message, after } => {
-                    self.deliver_after(after, to, Said::Lied(message));
+                    self.deliver_after(after, to, OutgoingMessage::Lied(message));
                 }
                 Output::Write { write, barrier } => self.disk.push(&write, barrier),
                 Output::Append { records, barrier } => self.disk.append(&records, barrier),
@@ -205,7 +208,7 @@ impl Node {
         }
     }
 
-    fn deliver_after(&mut self, after: Barrier, to: Address, message: Said) {
+    fn deliver_after(&mut self, after: Barrier, to: Address, message: OutgoingMessage) {
         if after == Barrier::NONE || after <= self.disk.durable() {
             self.deliver(to, message);
         } else {
@@ -216,26 +219,26 @@ impl Node {
         }
     }
 
-    fn deliver(&mut self, to: Address, message: Said) {
+    fn deliver(&mut self, to: Address, message: OutgoingMessage) {
         if to == Address::Node(self.options.me) {
             return self.own.push_back(message);
         }
         match message {
-            Said::Honestly(message) => self.net.send(to, &message),
-            Said::Lied(message) => self.net.send_lied(to, &message),
+            OutgoingMessage::Honestly(message) => self.net.send(to, &message),
+            OutgoingMessage::Lied(message) => self.net.send_lied(to, &message),
         }
     }
 
-    fn answer_probe(&mut self, actor: &Hosted, to: Address) {
+    fn answer_probe(&mut self, actor: &HostedActor, to: Address) {
         let json = serde_json::to_vec(&self.observe(actor)).expect("an observation is plain data");
         self.net.answer_probe(to, &json);
     }
 
-    fn observe(&self, actor: &Hosted) -> Observed {
+    fn observe(&self, actor: &HostedActor) -> NodeStatus {
         let seen = actor.observe();
         let disk = self.disk.counters();
         let cpu = rustix::time::clock_gettime(rustix::time::ClockId::ProcessCPUTime);
-        Observed {
+        NodeStatus {
             node: self.options.me.to_string(),
             role: seen.role.to_owned(),
             epoch: seen.epoch,
@@ -253,7 +256,7 @@ impl Node {
         }
     }
 
-    fn tell_of_recovery(&mut self, opened: &Opened) {
+    fn tell_of_recovery(&mut self, opened: &LogRecovery) {
         let disk = &opened.recovered;
         let what = if disk.is_empty() {
             "boot: empty disk".into()

@@ -1,4 +1,4 @@
-//! What an operator sees of a node from outside, and how to ask for it.
+//! Queries a running node for its status and its runtime counters.
 
 use std::collections::BTreeMap;
 use std::io::{self, Read, Write};
@@ -9,10 +9,10 @@ use base::ByzantineModes;
 use proto::wire::{self, FrameKind, Hello};
 use serde::{Deserialize, Serialize};
 
-/// A node as seen from outside: what its actor says of itself, and what its runtime has counted
-/// since the process started.
+/// The status of a node: what its actor reports, and what its runtime has counted since the process
+/// started.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Observed {
+pub struct NodeStatus {
     /// The node: `n1`.
     pub node: String,
     /// Its role in the protocol's words: `leader`.
@@ -65,7 +65,7 @@ pub fn lie_request(lies: ByzantineModes) -> Vec<u8> {
 ///
 /// # Errors
 /// What is wrong with the bytes.
-pub fn read_observation(mut bytes: &[u8]) -> io::Result<Option<Observed>> {
+pub fn read_observation(mut bytes: &[u8]) -> io::Result<Option<NodeStatus>> {
     while let Some(size) = wire::frame_size(bytes).map_err(nonsense)? {
         let (frame, rest) = bytes.split_at(size);
         match wire::open_frame(&base::Bytes::copy_from_slice(frame)).map_err(nonsense)? {
@@ -78,7 +78,7 @@ pub fn read_observation(mut bytes: &[u8]) -> io::Result<Option<Observed>> {
 }
 
 /// Asks the node at `addr` for its observation. Blocks for at most `timeout`.
-pub fn probe(addr: SocketAddr, timeout: Duration) -> io::Result<Observed> {
+pub fn probe(addr: SocketAddr, timeout: Duration) -> io::Result<NodeStatus> {
     let deadline = Instant::now() + timeout;
     let mut stream = TcpStream::connect_timeout(&addr, timeout)?;
     stream.set_nodelay(true)?;
@@ -112,7 +112,7 @@ mod tests {
 
     #[test]
     fn an_observation_is_read_past_greetings_and_only_once_it_is_whole() {
-        let seen = Observed { node: "n1".into(), role: "leader".into(), epoch: 3, ..Observed::default() };
+        let seen = NodeStatus { node: "n1".into(), role: "leader".into(), epoch: 3, ..NodeStatus::default() };
         let mut bytes = Vec::new();
         wire::put_frame(&mut bytes, FrameKind::Message, b"welcome");
         wire::put_frame(&mut bytes, FrameKind::Observation, &serde_json::to_vec(&seen).unwrap());

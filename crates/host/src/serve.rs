@@ -1,4 +1,4 @@
-//! The public face of a node: what it is given, and what can go wrong.
+//! The entry point for running a node, with its options and errors.
 
 use std::fmt;
 use std::fs::File;
@@ -11,13 +11,13 @@ use base::{Bytes, NodeId, Seed};
 use proto::{Actor, Context, RecoveredState};
 use rustix::fs::FlockOperation;
 
-use crate::disk::{Disk, Writer};
+use crate::disk::{Disk, DiskWriter};
 use crate::log::{Log, LogError, LogOptions};
 use crate::net::{Limits, Net};
 use crate::node::Node;
 use crate::stop::Stop;
 
-/// What a node is given.
+/// The configuration of a node.
 pub struct Options {
     /// Which node it is.
     pub me: NodeId,
@@ -117,7 +117,7 @@ where
 {
     let _held = occupy(&options.dir)?;
     let (log, opened) = Log::open(&options.dir, options.log).map_err(HostError::Log)?;
-    let disk = Writer::start(log, options.disk).map_err(HostError::os("start the disk thread"))?;
+    let disk = DiskWriter::start(log, options.disk).map_err(HostError::os("start the disk thread"))?;
     let rng = options.seed.derive("host").nth(options.me.0.into()).rng();
     let net = Net::new(listener, &options, rng).map_err(HostError::os("set up the sockets"))?;
     watch(&net, &disk, &options)?;
@@ -174,7 +174,7 @@ fn listen(addr: SocketAddr) -> io::Result<TcpListener> {
     TcpListener::bind(addr)
 }
 
-fn watch(net: &Net, disk: &Writer, options: &Options) -> Result<(), HostError> {
+fn watch(net: &Net, disk: &DiskWriter, options: &Options) -> Result<(), HostError> {
     net.wake_on(disk.news()).map_err(HostError::os("watch the disk thread"))?;
     if let Some(stop) = &options.stop {
         net.stop_on(stop.fd()).map_err(HostError::os("watch for the stop"))?;

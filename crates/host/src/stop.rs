@@ -1,4 +1,4 @@
-//! How a node is asked to stop.
+//! Stops a node gracefully, on a signal or when a handle is dropped.
 
 use std::io;
 use std::os::fd::{AsFd, BorrowedFd};

@@ -1,4 +1,4 @@
-//! The timers of one actor.
+//! Keeps the timers of one actor in a short list.
 
 use base::Time;
 use proto::TimerId;

@@ -1,4 +1,4 @@
-//! Nodes over real sockets and disks.
+//! Tests nodes with real sockets and disks.
 
 mod toy;
 
@@ -12,34 +12,34 @@ use std::time::{Duration, Instant};
 use base::NodeId;
 use host::{Disk, HostError, Options, Stop};
 use proto::wire::FrameKind;
-use toy::{Caller, Cluster, Toy};
+use toy::{Cluster, TestClient, Toy};
 
-const PATIENCE: Duration = Duration::from_secs(10);
+const TIMEOUT: Duration = Duration::from_secs(10);
 
 fn wait_for(what: &str, mut condition: impl FnMut() -> bool) {
     let start = Instant::now();
     while !condition() {
-        assert!(start.elapsed() < PATIENCE, "{what} did not come to pass");
+        assert!(start.elapsed() < TIMEOUT, "{what} did not come to pass");
         std::thread::sleep(Duration::from_millis(5));
     }
 }
 
 fn values(addr: SocketAddr) -> Option<u64> {
-    host::probe(addr, PATIENCE).ok()?.gauges.get("values").copied()
+    host::probe(addr, TIMEOUT).ok()?.gauges.get("values").copied()
 }
 
 #[test]
 fn a_client_is_answered_in_order() {
     let root = tempfile::tempdir().unwrap();
     let cluster = Cluster::start(root.path(), 1);
-    let mut caller = Caller::dial(cluster.addrs[0]);
+    let mut caller = TestClient::dial(cluster.addrs[0]);
     (0..1000).for_each(|i| caller.say(format!("e{i}").as_bytes()));
     for i in 0..1000 {
         assert_eq!(caller.hear(), format!("e{i}").as_bytes());
     }
     // Larger than any buffer of ours or of the kernel.
     let big = vec![b'e'; 9 << 20];
-    let mut writer = Caller::dial(cluster.addrs[0]);
+    let mut writer = TestClient::dial(cluster.addrs[0]);
     let mut half = writer.stream.try_clone().unwrap();
     std::thread::scope(|scope| {
         scope.spawn(|| {
@@ -57,16 +57,16 @@ fn values_are_replicated_and_survive_a_restart() {
     let root = tempfile::tempdir().unwrap();
     for life in 0..3u64 {
         let cluster = Cluster::start(root.path(), 3);
-        let mut caller = Caller::dial(cluster.addrs[0]);
+        let mut caller = TestClient::dial(cluster.addrs[0]);
         for i in 0..100 {
             assert_eq!(caller.ask(format!("value {i}").as_bytes()), b"ok");
         }
         for addr in &cluster.addrs {
             wait_for("replication", || values(*addr) == Some((life + 1) * 100));
         }
-        let syncs: u64 = cluster.addrs.iter().map(|addr| host::probe(*addr, PATIENCE).unwrap().fsyncs).sum();
+        let syncs: u64 = cluster.addrs.iter().map(|addr| host::probe(*addr, TIMEOUT).unwrap().fsyncs).sum();
         assert!(syncs >= 200, "a value at a time needs two syncs each, and there were {syncs}");
-        let seen = host::probe(cluster.addrs[0], PATIENCE).unwrap();
+        let seen = host::probe(cluster.addrs[0], TIMEOUT).unwrap();
         assert_eq!((seen.node.as_str(), seen.role.as_str(), seen.epoch), ("n1", "primary", 1));
         assert!(seen.appended_bytes > 0 && seen.cpu_us > 0 && seen.received > 100, "{seen:?}");
         assert!(seen.malformed == 0 && seen.clients >= 2, "the caller and the probe: {seen:?}");
@@ -78,12 +78,12 @@ fn values_are_replicated_and_survive_a_restart() {
 fn many_writes_share_a_sync() {
     let root = tempfile::tempdir().unwrap();
     let cluster = Cluster::start(root.path(), 3);
-    let mut callers: Vec<_> = (0..32).map(|_| Caller::dial(cluster.addrs[0])).collect();
+    let mut callers: Vec<_> = (0..32).map(|_| TestClient::dial(cluster.addrs[0])).collect();
     for _ in 0..20 {
         callers.iter_mut().for_each(|caller| caller.say(b"value"));
         callers.iter_mut().for_each(|caller| assert_eq!(caller.hear(), b"ok"));
     }
-    let seen = host::probe(cluster.addrs[0], PATIENCE).unwrap();
+    let seen = host::probe(cluster.addrs[0], TIMEOUT).unwrap();
     assert!(seen.fsyncs < 640 / 2, "{} syncs for 640 values", seen.fsyncs);
     cluster.stop_all();
 }
@@ -92,11 +92,11 @@ fn many_writes_share_a_sync() {
 fn a_peer_that_comes_back_is_dialled_again() {
     let root = tempfile::tempdir().unwrap();
     let mut cluster = Cluster::start(root.path(), 3);
-    let mut caller = Caller::dial(cluster.addrs[0]);
+    let mut caller = TestClient::dial(cluster.addrs[0]);
     assert_eq!(caller.ask(b"one"), b"ok");
     cluster.stop(1).unwrap();
     assert_eq!(caller.ask(b"two"), b"ok", "a majority is enough");
-    let lost = || host::probe(cluster.addrs[0], PATIENCE).unwrap().gauges["lost"];
+    let lost = || host::probe(cluster.addrs[0], TIMEOUT).unwrap().gauges["lost"];
     wait_for("news of the loss", || lost() >= 1);
     let listener = TcpListener::bind(cluster.addrs[1]).unwrap();
     cluster.start_node(root.path(), 1, listener);
@@ -110,7 +110,7 @@ fn a_peer_that_comes_back_is_dialled_again() {
 fn nonsense_closes_its_connection_and_no_other() {
     let root = tempfile::tempdir().unwrap();
     let cluster = Cluster::start(root.path(), 1);
-    let mut good = Caller::dial(cluster.addrs[0]);
+    let mut good = TestClient::dial(cluster.addrs[0]);
     let nonsense: [&[u8]; 6] = [
         b"GET / HTTP/1.1\r\n\r\n",
         &[0, 0, 0, 0, 0],
@@ -120,7 +120,7 @@ fn nonsense_closes_its_connection_and_no_other() {
         &[1, 0, 0, 0, 4],                                   // an observation
     ];
     for bytes in nonsense {
-        let mut bad = Caller::dial(cluster.addrs[0]);
+        let mut bad = TestClient::dial(cluster.addrs[0]);
         bad.stream.write_all(bytes).unwrap();
         assert_eq!(bad.try_hear(), None, "{bytes:?} must close the connection");
     }
@@ -128,7 +128,7 @@ fn nonsense_closes_its_connection_and_no_other() {
     mute.write_all(&[2, 0, 0, 0, 2, b'e']).unwrap();
     assert_eq!(std::io::Read::read(&mut mute, &mut [0; 9]).unwrap_or(0), 0, "a message before hello");
     assert_eq!(good.ask(b"echo"), b"echo");
-    assert_eq!(host::probe(cluster.addrs[0], PATIENCE).unwrap().malformed, 7);
+    assert_eq!(host::probe(cluster.addrs[0], TIMEOUT).unwrap().malformed, 7);
     cluster.stop_all();
 }
 
@@ -136,17 +136,17 @@ fn nonsense_closes_its_connection_and_no_other() {
 fn a_client_that_does_not_read_is_not_read_and_harms_no_other() {
     let root = tempfile::tempdir().unwrap();
     let cluster = Cluster::start(root.path(), 1);
-    let mut deaf = Caller::dial(cluster.addrs[0]);
+    let mut deaf = TestClient::dial(cluster.addrs[0]);
     deaf.stream.set_write_timeout(Some(Duration::from_millis(300))).unwrap();
     let mut frame = Vec::new();
     proto::wire::put_frame(&mut frame, FrameKind::Message, &[b'e'; 60_000]);
     let taken = (0..2000).take_while(|_| deaf.stream.write_all(&frame).is_ok()).count();
     assert!(taken < 600, "{taken} requests of 60 kB were taken from a client that reads no answer");
-    let mut good = Caller::dial(cluster.addrs[0]);
+    let mut good = TestClient::dial(cluster.addrs[0]);
     assert_eq!(good.ask(b"echo"), b"echo");
-    assert_eq!(host::probe(cluster.addrs[0], PATIENCE).unwrap().clients, 3, "it is kept waiting, not closed");
+    assert_eq!(host::probe(cluster.addrs[0], TIMEOUT).unwrap().clients, 3, "it is kept waiting, not closed");
     drop(deaf);
-    wait_for("the deaf client to be forgotten", || host::probe(cluster.addrs[0], PATIENCE).unwrap().clients == 2);
+    wait_for("the deaf client to be forgotten", || host::probe(cluster.addrs[0], TIMEOUT).unwrap().clients == 2);
     cluster.stop_all();
 }
 
@@ -162,8 +162,8 @@ fn a_start_that_cannot_succeed_says_what_to_do() {
     let root = tempfile::tempdir().unwrap();
     let mut cluster = Cluster::start(root.path(), 1);
     let addr = cluster.addrs[0].to_string();
-    assert_eq!(Caller::dial(cluster.addrs[0]).ask(b"value"), b"ok");
-    assert_eq!(Caller::dial(cluster.addrs[0]).ask(b"value"), b"ok");
+    assert_eq!(TestClient::dial(cluster.addrs[0]).ask(b"value"), b"ok");
+    assert_eq!(TestClient::dial(cluster.addrs[0]).ask(b"value"), b"ok");
 
     let error = start_alone(&root.path().join("other"), &addr);
     assert!(error.is_transient() && error.to_string().contains("in use"), "{error}");
@@ -188,7 +188,7 @@ fn a_start_that_cannot_succeed_says_what_to_do() {
 fn a_node_whose_disk_fails_stops_and_says_so() {
     let root = tempfile::tempdir().unwrap();
     let mut cluster = Cluster::start(root.path(), 1);
-    let mut caller = Caller::dial(cluster.addrs[0]);
+    let mut caller = TestClient::dial(cluster.addrs[0]);
     assert_eq!(caller.ask(b"value"), b"ok");
     std::fs::remove_dir_all(root.path().join("n1")).unwrap();
     // The next segment cannot be made.
@@ -206,7 +206,7 @@ fn a_node_whose_disk_fails_stops_and_says_so() {
 fn an_actor_that_halts_stops_its_node() {
     let root = tempfile::tempdir().unwrap();
     let mut cluster = Cluster::start(root.path(), 1);
-    Caller::dial(cluster.addrs[0]).say(b"x");
+    TestClient::dial(cluster.addrs[0]).say(b"x");
     let (_stopper, thread) = cluster.nodes[0].take().unwrap();
     let error = thread.join().unwrap().expect_err("it halted");
     assert_eq!(error.to_string(), "stopped by the protocol: asked to");
@@ -216,13 +216,13 @@ fn an_actor_that_halts_stops_its_node() {
 fn messages_to_a_peer_that_is_away_are_bounded_and_counted() {
     let root = tempfile::tempdir().unwrap();
     let mut cluster = Cluster::start(root.path(), 3);
-    let mut caller = Caller::dial(cluster.addrs[0]);
+    let mut caller = TestClient::dial(cluster.addrs[0]);
     assert_eq!(caller.ask(b"first"), b"ok");
     cluster.stop(2).unwrap();
     for _ in 0..40 {
         assert_eq!(caller.ask(&[b'v'; 20_000]), b"ok");
     }
-    let dropped = host::probe(cluster.addrs[0], PATIENCE).unwrap().dropped;
+    let dropped = host::probe(cluster.addrs[0], TIMEOUT).unwrap().dropped;
     assert!(dropped > 0, "800 kB were sent to a peer that is away");
     let listener = TcpListener::bind(cluster.addrs[2]).unwrap();
     cluster.start_node(root.path(), 2, listener);
@@ -274,7 +274,7 @@ fn what_was_acknowledged_survives_a_kill() {
     let dir = tempfile::tempdir().unwrap();
     for life in 0..5 {
         let mut node = spawn(dir.path(), "durable");
-        let mut caller = Caller::dial(node.addr);
+        let mut caller = TestClient::dial(node.addr);
         wait_for("the values of earlier lives", || values(node.addr).is_some_and(|kept| kept >= life * 50));
         for _ in 0..50 {
             assert_eq!(caller.ask(b"value"), b"ok");
@@ -288,7 +288,7 @@ fn what_was_acknowledged_survives_a_kill() {
 fn a_volatile_disk_loses_what_was_not_synced_and_acknowledges_none_of_it() {
     let dir = tempfile::tempdir().unwrap();
     let mut node = spawn(dir.path(), "400ms");
-    let mut caller = Caller::dial(node.addr);
+    let mut caller = TestClient::dial(node.addr);
     let start = Instant::now();
     assert_eq!(caller.ask(b"kept"), b"ok");
     assert!(start.elapsed() >= Duration::from_millis(390), "the acknowledgement waits for the sync");
@@ -300,7 +300,7 @@ fn a_volatile_disk_loses_what_was_not_synced_and_acknowledges_none_of_it() {
 
     let mut node = spawn(dir.path(), "1h");
     assert_eq!(values(node.addr), Some(1), "exactly what was synced");
-    let mut caller = Caller::dial(node.addr);
+    let mut caller = TestClient::dial(node.addr);
     caller.say(b"kept by an orderly stop");
     assert_eq!(caller.ask(b"echo"), b"echo", "what is sent now waits for no disk");
     assert_eq!(values(node.addr), Some(2));

@@ -1,8 +1,8 @@
-//! The bytes of a log: segments, batches, records.
+//! The on-disk format of a node's log: segments, batches and records.
 //!
-//! A *segment* is a file of fixed size: a header, then batches, then zeros. A *batch* is what one
-//! sync makes durable; it is whole or it does not count. A *record* is one [`DiskWrite`] (or a
-//! checkpoint) inside a batch.
+//! A *segment* is a file of fixed size with a header, then batches, then zeros. A *batch* is what
+//! one sync makes durable, and it is atomic. A *record* is one [`DiskWrite`] or a checkpoint inside
+//! a batch.
 //!
 //! ```text
 //! segment  magic:8 version:4 crc:4 salt:8 number:8 sequence:8 zeros     64 bytes; sequence is that of its first batch
@@ -10,9 +10,9 @@
 //! record   kind:1 length:4 payload[length]                              kind 0 fills the end of a body
 //! ```
 //!
-//! All numbers are little endian. Every byte of a header and of a body is under a checksum (CRC-32,
-//! IEEE). The salt is drawn once for a log and goes into each batch's checksum, so bytes of another
-//! log (or a value that looks like a batch) are none.
+//! All numbers are little endian. A checksum (CRC-32, IEEE) covers every byte of each header and
+//! body. Each log has a random salt that is part of every batch's checksum, so neither bytes from
+//! another log nor a value that looks like a batch can be mistaken for one.
 
 use proto::DiskWrite;
 

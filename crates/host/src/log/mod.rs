@@ -1,9 +1,9 @@
-//! The durable log of a node: what its actor appends, truncates, discards and puts, in one sequence
-//! of checksummed batches.
+//! The write-ahead log of a node. It stores the actor's appends, truncations, discards and blobs as
+//! one sequence of checksummed batches.
 //!
-//! Named blobs ride in the log, so one sync makes a whole batch durable whatever is in it. The log
-//! lives in segment files; each opens with a checkpoint (the log's bounds and all blobs), so a
-//! segment whose records are all discarded can be freed.
+//! Named blobs are stored in the log too, so one sync makes a whole batch durable. The log consists
+//! of segment files. Each starts with a checkpoint (the log's bounds and all blobs), so a segment
+//! can be deleted once all its records are discarded.
 //!
 //! ```
 //! # let dir = tempfile::tempdir().unwrap();
@@ -32,10 +32,12 @@ use std::path::{Path, PathBuf};
 use base::Bytes;
 use proto::{DiskWrite, RecoveredState};
 
+#[doc(hidden)]
+pub use crate::compat::log::*;
 pub use format::Batch;
 use format::{BATCH_HEADER, Record, SEGMENT_HEADER, SegmentHeader};
 use recover::Replay;
-use segment::Spare;
+use segment::NextSegment;
 
 /// A log that is open for writing.
 ///
@@ -59,7 +61,7 @@ pub struct Log {
     first: u64,
     next: u64,
     blobs: BTreeMap<String, Bytes>,
-    spare: Spare,
+    spare: NextSegment,
     counters: LogCounters,
 }
 
@@ -78,9 +80,9 @@ impl Default for LogOptions {
     }
 }
 
-/// What was found when a log was opened.
+/// What was recovered when a log was opened.
 #[derive(Clone, Debug, Default)]
-pub struct Opened {
+pub struct LogRecovery {
     /// What the disk kept, for the boot.
     pub recovered: RecoveredState,
     /// Bytes of a batch that a crash tore and that were cut; 0 if the tail was clean.
@@ -124,14 +126,14 @@ pub enum LogError {
 impl Log {
     /// Opens or creates the log in `dir`. Reads it whole: O(size). Only one process may have it
     /// open.
-    pub fn open(dir: &Path, options: LogOptions) -> Result<(Log, Opened), LogError> {
+    pub fn open(dir: &Path, options: LogOptions) -> Result<(Log, LogRecovery), LogError> {
         std::fs::create_dir_all(dir).map_err(|e| LogError::io(dir, "create", e))?;
         segment::remove_unfinished(dir).map_err(|e| LogError::io(dir, "tidy", e))?;
         match Replay::read(dir)? {
-            None => Ok((Log::create(dir, options)?, Opened::default())),
+            None => Ok((Log::create(dir, options)?, LogRecovery::default())),
             Some(mut replay) => {
                 let log = Log::resume(dir, options, &replay)?;
-                Ok((log, Opened { torn_bytes: replay.torn, recovered: replay.recovered() }))
+                Ok((log, LogRecovery { torn_bytes: replay.torn, recovered: replay.recovered() }))
             }
         }
     }
@@ -166,7 +168,7 @@ impl Log {
     }
 
     fn create(dir: &Path, options: LogOptions) -> Result<Log, LogError> {
-        let mut spare = Spare::new(dir);
+        let mut spare = NextSegment::new(dir);
         let io = |e| LogError::io(dir, "make a segment in", e);
         let file = spare.take(options.segment_size).map_err(io)?;
         let mut log = Log {
@@ -210,7 +212,7 @@ impl Log {
             first: replay.first,
             next: replay.next(),
             blobs: replay.blobs.clone(),
-            spare: Spare::new(dir),
+            spare: NextSegment::new(dir),
             counters: LogCounters::default(),
         })
     }

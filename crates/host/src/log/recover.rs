@@ -1,9 +1,9 @@
-//! Reading a log back: replay what is whole, cut what a crash tore, refuse what is corrupt.
+//! Recovers a log at startup: replays intact batches, cuts off a torn tail, and refuses a corrupt
+//! log.
 //!
-//! At most one batch is being written at any moment, and the next is begun only after it is
-//! durable. So a batch that fails its checksum is a torn tail exactly when no later batch exists;
-//! with a later one, it had been durable and has rotted. What this cannot tell: rot in the very
-//! last batch looks like a torn tail and is cut.
+//! At most one batch is being written at a time, and the next starts only after it is durable. A
+//! batch with a bad checksum is therefore a torn tail if no later batch exists, and corruption
+//! otherwise. Corruption of the very last batch cannot be told from a torn tail, and is cut off.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::fs::{self, File};
@@ -121,7 +121,7 @@ impl Replay {
         }
         for record in Records::new(&body) {
             let bad = |what: &str| LogError::corrupt(path, offset, format!("batch {}: {what}", header.sequence));
-            self.record(record.map_err(|()| bad("a record of no known kind"))?, &body).map_err(bad)?;
+            self.record(record.map_err(|()| bad("a record of unknown kind"))?, &body).map_err(bad)?;
         }
         self.sequence += 1;
         Ok(Some(BATCH_HEADER + header.length))

@@ -1,4 +1,4 @@
-//! Segment files: names, creation ahead of need, and removal.
+//! Names, preallocates and removes the segment files of a log.
 
 use std::fs::{self, File, OpenOptions};
 use std::io;
@@ -10,10 +10,10 @@ use rustix::io::{Errno, IoSlice, ReadWriteFlags};
 
 /// A segment under construction has this name: what a crash leaves of it is removed at the next
 /// open.
-const UNFINISHED: &str = "log-next.tmp";
+const TEMP_NAME: &str = "log-next.tmp";
 
 /// Segments of at most this size are made at once: a thread would cost more.
-const SMALL: u64 = 1 << 20;
+const MAX_INLINE_CREATE_BYTES: u64 = 1 << 20;
 
 pub(super) fn path(dir: &Path, number: u64) -> PathBuf {
     dir.join(format!("log-{number:010}.seg"))
@@ -33,27 +33,27 @@ pub(super) fn list(dir: &Path) -> io::Result<Vec<u64>> {
 
 /// Removes what a crash left of a segment under construction.
 pub(super) fn remove_unfinished(dir: &Path) -> io::Result<()> {
-    match fs::remove_file(dir.join(UNFINISHED)) {
+    match fs::remove_file(dir.join(TEMP_NAME)) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
         _ => Ok(()),
     }
 }
 
 /// The segment that will be needed next, made by a thread of its own while the current one fills.
-pub(super) struct Spare {
+pub(super) struct NextSegment {
     dir: PathBuf,
     making: Option<JoinHandle<io::Result<File>>>,
 }
 
-impl Spare {
+impl NextSegment {
     pub fn new(dir: &Path) -> Self {
-        Spare { dir: dir.to_owned(), making: None }
+        NextSegment { dir: dir.to_owned(), making: None }
     }
 
     /// Starts making it, unless that has begun.
     pub fn prepare(&mut self, capacity: u64) {
-        if self.making.is_none() && capacity > SMALL {
-            let path = self.dir.join(UNFINISHED);
+        if self.making.is_none() && capacity > MAX_INLINE_CREATE_BYTES {
+            let path = self.dir.join(TEMP_NAME);
             self.making = Some(std::thread::spawn(move || blank(&path, capacity)));
         }
     }
@@ -61,22 +61,22 @@ impl Spare {
     /// The blank file, of at least `capacity` bytes; waits for the thread that makes it.
     pub fn take(&mut self, capacity: u64) -> io::Result<File> {
         if let Some(making) = self.making.take() {
-            let file = making.join().map_err(|_| io::Error::other("the thread that makes segments panicked"))??;
+            let file = making.join().map_err(|_| io::Error::other("the thread that creates segments panicked"))??;
             if file.metadata()?.len() >= capacity {
                 return Ok(file);
             }
         }
-        blank(&self.dir.join(UNFINISHED), capacity)
+        blank(&self.dir.join(TEMP_NAME), capacity)
     }
 
     /// Gives the file that was taken its final name, durably.
     pub fn publish(&self, number: u64) -> io::Result<()> {
-        fs::rename(self.dir.join(UNFINISHED), path(&self.dir, number))?;
+        fs::rename(self.dir.join(TEMP_NAME), path(&self.dir, number))?;
         Ok(rustix::fs::fsync(File::open(&self.dir)?)?)
     }
 }
 
-impl Drop for Spare {
+impl Drop for NextSegment {
     fn drop(&mut self) {
         if let Some(making) = self.making.take() {
             let _ = making.join();

@@ -1,5 +1,5 @@
-//! The log against a model: reopening gives what was committed, whatever a crash or rot did to the
-//! files.
+//! Tests the log against a model: after any crash or corruption, reopening returns what was
+//! committed or reports the damage.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -155,7 +155,7 @@ fn specimen(seed: u64) -> (Vec<u8>, Vec<Model>) {
 }
 
 /// Opens a log that consists of one segment with these bytes.
-fn open_bytes(bytes: &[u8]) -> Result<Opened, LogError> {
+fn open_bytes(bytes: &[u8]) -> Result<LogRecovery, LogError> {
     let dir = scratch();
     fs::write(segment::path(dir.path(), 0), bytes).unwrap();
     let first = Log::open(dir.path(), SMALL).map(|(_, opened)| opened)?;

@@ -1,4 +1,4 @@
-//! Connections that peers and clients dialled.
+//! Handles the inbound connections of a node, from peers and from clients.
 
 use std::io;
 
@@ -11,10 +11,10 @@ use rustix::io::Errno;
 use rustix::net::{SocketFlags, sockopt};
 
 use super::buffer::{Inbox, Outbox};
-use super::{Arrival, Net, PATIENCE, SCRATCH, Token, add};
+use super::{EpollToken, Net, NetEvent, READ_BUFFER_BYTES, SLOW_CLIENT_FACTOR, add};
 
-/// One of them.
-pub(super) struct Accepted {
+/// One inbound connection.
+pub(super) struct InboundConnection {
     socket: OwnedFd,
     who: Option<Address>,
     /// The address it gets if it says that it is a client.
@@ -26,25 +26,25 @@ pub(super) struct Accepted {
     interest: EventFlags,
 }
 
-impl Accepted {
+impl InboundConnection {
     pub fn is_client(&self) -> bool {
         matches!(self.who, Some(Address::Client(_)))
     }
 
     /// What a frame means, given who sent it.
-    fn arrival(who: &mut Option<Address>, number: u32, home: Home, frame: Frame) -> Step {
+    fn arrival(who: &mut Option<Address>, number: u32, home: ClusterIdentity, frame: Frame) -> Step {
         match (frame, *who) {
             (Frame::Usual(FrameKind::Hello, payload), None) => {
                 *who = Some(home.admits(number, &payload)?);
                 Ok(None)
             }
             (Frame::Usual(FrameKind::Message, message), Some(from)) => {
-                Ok(Some(Arrival::Input(Input::Message { from, message })))
+                Ok(Some(NetEvent::Input(Input::Message { from, message })))
             }
-            (Frame::Usual(FrameKind::Probe, _), Some(from @ Address::Client(_))) => Ok(Some(Arrival::Probe(from))),
-            (Frame::Lie(lies), Some(Address::Client(_))) => Ok(Some(Arrival::Input(Input::Lie(lies)))),
+            (Frame::Usual(FrameKind::Probe, _), Some(from @ Address::Client(_))) => Ok(Some(NetEvent::Probe(from))),
+            (Frame::Lie(lies), Some(Address::Client(_))) => Ok(Some(NetEvent::Input(Input::Lie(lies)))),
             (Frame::Lied(message), Some(from @ Address::Node(_))) => {
-                Ok(Some(Arrival::Input(Input::Lied { from, message })))
+                Ok(Some(NetEvent::Input(Input::Lied { from, message })))
             }
             (Frame::Usual(kind, _), who) => Err(DecodeError(format!("unexpected {kind:?} frame from {who:?}"))),
             (_, who) => Err(DecodeError(format!("unexpected frame from {who:?}"))),
@@ -52,14 +52,14 @@ impl Accepted {
     }
 }
 
-/// What a node must know to take up a peer.
+/// What a node needs to validate a peer's hello.
 #[derive(Clone, Copy)]
-struct Home {
+struct ClusterIdentity {
     nodes: usize,
     cluster: u64,
 }
 
-impl Home {
+impl ClusterIdentity {
     /// Who says this hello. A node of another cluster, whose peer had this port before, is turned
     /// away.
     fn admits(self, number: u32, hello: &[u8]) -> Result<Address, DecodeError> {
@@ -67,17 +67,17 @@ impl Home {
         match Hello::decode(who)? {
             Hello::Client => Ok(Address::Client(number)),
             Hello::Node(node) if node.index() >= self.nodes => {
-                Err(DecodeError(format!("hello of {node}, which the cluster has not")))
+                Err(DecodeError(format!("hello from {node}, which is not in the cluster")))
             }
             Hello::Node(_) if cluster != self.cluster.to_le_bytes() => {
-                Err(DecodeError("hello of a node of another cluster".into()))
+                Err(DecodeError("hello from a node of another cluster".into()))
             }
             Hello::Node(node) => Ok(Address::Node(node)),
         }
     }
 }
 
-type Step = Result<Option<Arrival>, DecodeError>;
+type Step = Result<Option<NetEvent>, DecodeError>;
 
 impl Net {
     pub(super) fn accept(&mut self) -> io::Result<()> {
@@ -99,7 +99,7 @@ impl Net {
         (found.number == number && found.is_client()).then_some(place)
     }
 
-    pub(super) fn accepted_ready(&mut self, place: usize, flags: EventFlags, arrivals: &mut Vec<Arrival>) {
+    pub(super) fn accepted_ready(&mut self, place: usize, flags: EventFlags, arrivals: &mut Vec<NetEvent>) {
         if flags.contains(EventFlags::OUT) {
             self.flush_accepted(place, arrivals);
         }
@@ -114,12 +114,12 @@ impl Net {
         }
     }
 
-    pub(super) fn flush_accepted(&mut self, place: usize, arrivals: &mut Vec<Arrival>) {
+    pub(super) fn flush_accepted(&mut self, place: usize, arrivals: &mut Vec<NetEvent>) {
         let Some(connection) = &mut self.accepted[place] else { return };
         connection.dirty = false;
         let written = connection.outbox.flush(&connection.socket);
         let waiting = connection.outbox.waiting();
-        let patient = waiting <= self.limits.client_bytes * PATIENCE;
+        let patient = waiting <= self.limits.client_bytes * SLOW_CLIENT_FACTOR;
         if written.is_err() || !patient || self.set_interest(place, waiting).is_err() {
             self.close(place, arrivals);
         }
@@ -134,7 +134,7 @@ impl Net {
         interest.set(EventFlags::IN, read);
         interest.set(EventFlags::OUT, waiting > 0);
         if interest != connection.interest {
-            epoll::modify(&self.epoll, &connection.socket, Token::Accepted(place).into(), interest)?;
+            epoll::modify(&self.epoll, &connection.socket, EpollToken::Accepted(place).into(), interest)?;
             connection.interest = interest;
         }
         Ok(())
@@ -153,8 +153,8 @@ impl Net {
                 self.accepted.len() - 1
             }
         };
-        add(&self.epoll, &socket, Token::Accepted(place), EventFlags::IN)?;
-        self.accepted[place] = Some(Accepted {
+        add(&self.epoll, &socket, EpollToken::Accepted(place), EventFlags::IN)?;
+        self.accepted[place] = Some(InboundConnection {
             socket,
             who: None,
             number: u32::from(self.generations[place]) << 16 | place as u32,
@@ -166,19 +166,19 @@ impl Net {
         Ok(())
     }
 
-    fn read_accepted(&mut self, place: usize, arrivals: &mut Vec<Arrival>) {
+    fn read_accepted(&mut self, place: usize, arrivals: &mut Vec<NetEvent>) {
         let Some(connection) = &mut self.accepted[place] else { return };
         let greeted = connection.who.is_some();
-        let arrived = match rustix::io::read(&connection.socket, &mut self.scratch[..SCRATCH]) {
+        let arrived = match rustix::io::read(&connection.socket, &mut self.scratch[..READ_BUFFER_BYTES]) {
             Ok(0) => return self.close(place, arrivals),
             Ok(size) => size,
             Err(Errno::AGAIN | Errno::INTR) => return,
             Err(_) => return self.close(place, arrivals),
         };
-        let Accepted { inbox, who, number, .. } = connection;
-        let home = Home { nodes: self.peers.len(), cluster: self.cluster };
+        let InboundConnection { inbox, who, number, .. } = connection;
+        let home = ClusterIdentity { nodes: self.peers.len(), cluster: self.cluster };
         let outcome = inbox.take(&self.scratch[..arrived], |frame| {
-            arrivals.extend(Accepted::arrival(who, *number, home, frame)?);
+            arrivals.extend(InboundConnection::arrival(who, *number, home, frame)?);
             Ok(())
         });
         let who = *who;
@@ -194,7 +194,7 @@ impl Net {
 
     /// A peer that dialled anew has given up its earlier connection; what is left in it is older
     /// than what comes now.
-    fn supersede(&mut self, node: NodeId, newer: usize, arrivals: &mut Vec<Arrival>) {
+    fn supersede(&mut self, node: NodeId, newer: usize, arrivals: &mut Vec<NetEvent>) {
         for place in (0..self.accepted.len()).filter(|place| *place != newer) {
             if self.accepted[place].as_ref().is_some_and(|c| c.who == Some(Address::Node(node))) {
                 self.close(place, arrivals);
@@ -202,13 +202,13 @@ impl Net {
         }
     }
 
-    fn close(&mut self, place: usize, arrivals: &mut Vec<Arrival>) {
+    fn close(&mut self, place: usize, arrivals: &mut Vec<NetEvent>) {
         let Some(mut connection) = self.accepted[place].take() else { return };
         self.counters.dropped += connection.outbox.clear();
         self.generations[place] = self.generations[place].wrapping_add(1);
         self.free.push(place as u16);
         if let Some(peer @ Address::Client(_)) = connection.who {
-            arrivals.push(Arrival::Input(Input::Lost { peer, unsent: false }));
+            arrivals.push(NetEvent::Input(Input::Lost { peer, unsent: false }));
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Bytes on their way in and out of one connection.
+//! The read and write buffers of one connection, which assemble and split frames.
 
 use std::io;
 

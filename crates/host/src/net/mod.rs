@@ -1,9 +1,9 @@
-//! The sockets of a node: one epoll set, everything nonblocking.
+//! The non-blocking sockets of a node, in one epoll set.
 //!
-//! A node dials each peer and keeps that connection for its own messages to it, one way; it redials
-//! when it breaks. Peers and clients dial the node; the first frame says who they are.
-//! [`Net::poll`] turns readiness into [`Arrival`]s, [`Net::send`] only fills buffers, and
-//! [`Net::flush`] writes each buffer that was filled with one call.
+//! A node connects to each peer, uses that connection only for its own messages, and reconnects
+//! when it breaks. On inbound connections, the first frame identifies the peer or client.
+//! [`Net::poll`] turns readiness into [`NetEvent`]s, [`Net::send`] only fills buffers, and
+//! [`Net::flush`] writes each filled buffer with one call.
 
 mod accepted;
 mod buffer;
@@ -23,11 +23,11 @@ use rustix::io::Errno;
 
 use crate::serve::Options;
 
-use accepted::Accepted;
+use accepted::InboundConnection;
 use buffer::Outbox;
 use peer::Peer;
 
-/// How much a node holds for others.
+/// Limits on a node's buffers and connections.
 #[derive(Clone, Copy, Debug)]
 pub struct Limits {
     /// Bytes that wait for one peer; beyond it the oldest messages are dropped. For a peer that is
@@ -48,7 +48,7 @@ impl Default for Limits {
 
 /// Something that came from outside.
 #[derive(Debug)]
-pub(crate) enum Arrival {
+pub(crate) enum NetEvent {
     /// For the actor.
     Input(Input<Bytes>),
     /// A client asks for an observation.
@@ -71,12 +71,12 @@ pub(crate) struct Net {
     events: Vec<epoll::Event>,
     listener: TcpListener,
     peers: Vec<Peer>,
-    accepted: Vec<Option<Accepted>>,
+    accepted: Vec<Option<InboundConnection>>,
     free: Vec<u16>,
     /// How often each place in `accepted` was used, so that a late answer finds no other client.
     generations: Vec<u16>,
     /// Whose buffers were filled since the last flush.
-    dirty: Vec<Token>,
+    dirty: Vec<EpollToken>,
     scratch: Box<[u8]>,
     limits: Limits,
     cluster: u64,
@@ -84,9 +84,9 @@ pub(crate) struct Net {
     pub counters: NetCounters,
 }
 
-/// What an epoll event speaks of.
+/// The source of an epoll event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Token {
+enum EpollToken {
     Listener,
     /// Only wakes the loop.
     Wake,
@@ -97,17 +97,17 @@ enum Token {
 }
 
 /// Events taken at once; the rest waits for the next round.
-const EVENTS: usize = 256;
+const MAX_EVENTS: usize = 256;
 
 /// Bytes read at once from a connection.
-const SCRATCH: usize = 256 << 10;
+const READ_BUFFER_BYTES: usize = 256 << 10;
 
 /// A client that does not read is closed when this many times its limit waits for it.
-const PATIENCE: usize = 64;
+const SLOW_CLIENT_FACTOR: usize = 64;
 
-/// Bytes that wait for a peer that is away, at most: what was meant for it long ago is no news when
-/// it is back.
-const AWAY: usize = 256 << 10;
+/// The most that is buffered for a disconnected peer. Older messages would be stale by the time it
+/// returns.
+const MAX_DISCONNECTED_BYTES: usize = 256 << 10;
 
 impl Net {
     /// Takes the listening socket and starts to dial. The node does not dial itself.
@@ -115,17 +115,17 @@ impl Net {
         let Options { me, cluster, ref peers, limits, .. } = *options;
         listener.set_nonblocking(true)?;
         let epoll = epoll::create(CreateFlags::CLOEXEC)?;
-        add(&epoll, &listener, Token::Listener, EventFlags::IN)?;
+        add(&epoll, &listener, EpollToken::Listener, EventFlags::IN)?;
         Ok(Net {
             epoll,
-            events: Vec::with_capacity(EVENTS),
+            events: Vec::with_capacity(MAX_EVENTS),
             listener,
             peers: NodeId::all(peers.len()).map(|id| Peer::new(me, cluster, id, peers[id.index()])).collect(),
             accepted: Vec::new(),
             free: Vec::new(),
             generations: Vec::new(),
             dirty: Vec::new(),
-            scratch: vec![0; SCRATCH].into_boxed_slice(),
+            scratch: vec![0; READ_BUFFER_BYTES].into_boxed_slice(),
             limits,
             cluster,
             rng,
@@ -135,22 +135,22 @@ impl Net {
 
     /// Wakes [`poll`](Self::poll) whenever `fd` becomes readable, without reading it.
     pub fn wake_on(&self, fd: impl AsFd) -> io::Result<()> {
-        add(&self.epoll, fd, Token::Wake, EventFlags::IN | EventFlags::ET)
+        add(&self.epoll, fd, EpollToken::Wake, EventFlags::IN | EventFlags::ET)
     }
 
-    /// Arrives as [`Arrival::Stop`] when `fd` becomes readable or is closed.
+    /// Arrives as [`NetEvent::Stop`] when `fd` becomes readable or is closed.
     pub fn stop_on(&self, fd: impl AsFd) -> io::Result<()> {
-        add(&self.epoll, fd, Token::Stop, EventFlags::IN)
+        add(&self.epoll, fd, EpollToken::Stop, EventFlags::IN)
     }
 
-    /// Arrives as [`Arrival::Stop`] at the end of standard input, which must be a pipe, a socket or
+    /// Arrives as [`NetEvent::Stop`] at the end of standard input, which must be a pipe, a socket or
     /// a terminal.
     pub fn stop_on_stdin_eof(&self) -> io::Result<()> {
-        add(&self.epoll, io::stdin(), Token::Stdin, EventFlags::IN)
+        add(&self.epoll, io::stdin(), EpollToken::Stdin, EventFlags::IN)
     }
 
     /// Waits until something happens or for `timeout`; appends what arrived.
-    pub fn poll(&mut self, now: Time, until: Option<Time>, arrivals: &mut Vec<Arrival>) -> io::Result<()> {
+    pub fn poll(&mut self, now: Time, until: Option<Time>, arrivals: &mut Vec<NetEvent>) -> io::Result<()> {
         let redial = self.peers.iter().filter_map(Peer::deadline).min();
         let until = [until, redial].into_iter().flatten().min();
         let timeout = until.map(|at| timespec(at.since(now)));
@@ -161,14 +161,14 @@ impl Net {
         }
         let mut events = std::mem::take(&mut self.events);
         for event in &events {
-            let (token, flags) = (Token::from(event.data.u64()), event.flags);
+            let (token, flags) = (EpollToken::from(event.data.u64()), event.flags);
             match token {
-                Token::Listener => self.accept()?,
-                Token::Wake => {}
-                Token::Stop => arrivals.push(Arrival::Stop),
-                Token::Stdin => self.read_stdin(arrivals),
-                Token::Peer(place) => self.peer_ready(now, place, arrivals),
-                Token::Accepted(place) => self.accepted_ready(place, flags, arrivals),
+                EpollToken::Listener => self.accept()?,
+                EpollToken::Wake => {}
+                EpollToken::Stop => arrivals.push(NetEvent::Stop),
+                EpollToken::Stdin => self.read_stdin(arrivals),
+                EpollToken::Peer(place) => self.peer_ready(now, place, arrivals),
+                EpollToken::Accepted(place) => self.accepted_ready(place, flags, arrivals),
             }
         }
         events.clear();
@@ -180,7 +180,7 @@ impl Net {
     pub fn dial(&mut self, now: Time) {
         for place in 0..self.peers.len() {
             if self.peers[place].deadline().is_some_and(|at| at <= now) {
-                self.peers[place].dial(now, &self.epoll, Token::Peer(place), &mut self.rng);
+                self.peers[place].dial(now, &self.epoll, EpollToken::Peer(place), &mut self.rng);
             }
         }
     }
@@ -201,12 +201,12 @@ impl Net {
     }
 
     /// Writes what was queued, as far as the sockets take it.
-    pub fn flush(&mut self, now: Time, arrivals: &mut Vec<Arrival>) {
+    pub fn flush(&mut self, now: Time, arrivals: &mut Vec<NetEvent>) {
         let mut dirty = std::mem::take(&mut self.dirty);
         for token in dirty.drain(..) {
             match token {
-                Token::Peer(place) => self.flush_peer(now, place, arrivals),
-                Token::Accepted(place) => self.flush_accepted(place, arrivals),
+                EpollToken::Peer(place) => self.flush_peer(now, place, arrivals),
+                EpollToken::Accepted(place) => self.flush_accepted(place, arrivals),
                 _ => {}
             }
         }
@@ -227,16 +227,20 @@ impl Net {
         let (token, outbox, is_dirty) = match to {
             Address::Node(node) => match self.peers.get_mut(node.index()) {
                 Some(peer) => {
-                    let limit = if peer.is_up() { self.limits.peer_bytes } else { self.limits.peer_bytes.min(AWAY) };
+                    let limit = if peer.is_up() {
+                        self.limits.peer_bytes
+                    } else {
+                        self.limits.peer_bytes.min(MAX_DISCONNECTED_BYTES)
+                    };
                     self.counters.dropped += peer.outbox.make_room(payload, limit);
-                    (Token::Peer(node.index()), &mut peer.outbox, &mut peer.dirty)
+                    (EpollToken::Peer(node.index()), &mut peer.outbox, &mut peer.dirty)
                 }
                 None => return self.counters.dropped += 1,
             },
             Address::Client(number) => match self.client(number) {
                 Some(place) => {
                     let connection = self.accepted[place].as_mut().expect("a client that was found");
-                    (Token::Accepted(place), &mut connection.outbox, &mut connection.dirty)
+                    (EpollToken::Accepted(place), &mut connection.outbox, &mut connection.dirty)
                 }
                 None => return self.counters.dropped += 1,
             },
@@ -247,70 +251,70 @@ impl Net {
         }
     }
 
-    fn peer_ready(&mut self, now: Time, place: usize, arrivals: &mut Vec<Arrival>) {
+    fn peer_ready(&mut self, now: Time, place: usize, arrivals: &mut Vec<NetEvent>) {
         let peer = &mut self.peers[place];
-        match peer.ready(now, &self.epoll, Token::Peer(place)) {
+        match peer.ready(now, &self.epoll, EpollToken::Peer(place)) {
             Ok(()) => self.flush_peer(now, place, arrivals),
             Err(_) => self.lose_peer(now, place, arrivals),
         }
     }
 
-    fn flush_peer(&mut self, now: Time, place: usize, arrivals: &mut Vec<Arrival>) {
+    fn flush_peer(&mut self, now: Time, place: usize, arrivals: &mut Vec<NetEvent>) {
         let peer = &mut self.peers[place];
         peer.dirty = false;
-        if peer.flush(&self.epoll, Token::Peer(place)).is_err() {
+        if peer.flush(&self.epoll, EpollToken::Peer(place)).is_err() {
             self.lose_peer(now, place, arrivals);
         }
     }
 
-    fn lose_peer(&mut self, now: Time, place: usize, arrivals: &mut Vec<Arrival>) {
+    fn lose_peer(&mut self, now: Time, place: usize, arrivals: &mut Vec<NetEvent>) {
         let peer = &mut self.peers[place];
         let (was_up, unsent) = (peer.is_up(), !peer.wrote);
         if was_up {
             self.counters.dropped += peer.outbox.clear();
             let peer = Address::Node(NodeId(place as u16));
-            arrivals.push(Arrival::Input(Input::Lost { peer, unsent }));
+            arrivals.push(NetEvent::Input(Input::Lost { peer, unsent }));
         }
         self.peers[place].hang_up(now, &mut self.rng);
     }
 
-    fn read_stdin(&mut self, arrivals: &mut Vec<Arrival>) {
+    fn read_stdin(&mut self, arrivals: &mut Vec<NetEvent>) {
         let mut ignored = [0; 512];
         if matches!(rustix::io::read(io::stdin(), &mut ignored), Ok(0) | Err(_)) {
-            arrivals.push(Arrival::Stop);
+            arrivals.push(NetEvent::Stop);
         }
     }
 }
 
-impl From<u64> for Token {
+impl From<u64> for EpollToken {
     fn from(data: u64) -> Self {
         let place = data as u32 as usize;
         match data >> 32 {
-            0 => Token::Listener,
-            1 => Token::Wake,
-            2 => Token::Stop,
-            3 => Token::Stdin,
-            4 => Token::Peer(place),
-            _ => Token::Accepted(place),
+            0 => EpollToken::Listener,
+            1 => EpollToken::Wake,
+            2 => EpollToken::Stop,
+            3 => EpollToken::Stdin,
+            4 => EpollToken::Peer(place),
+            _ => EpollToken::Accepted(place),
         }
     }
 }
 
-impl From<Token> for EventData {
-    fn from(token: Token) -> Self {
+impl From<EpollToken> for EventData {
+    fn from(token: EpollToken) -> Self {
         let (kind, place) = match token {
-            Token::Listener => (0, 0),
-            Token::Wake => (1, 0),
-            Token::Stop => (2, 0),
-            Token::Stdin => (3, 0),
-            Token::Peer(place) => (4, place),
-            Token::Accepted(place) => (5, place),
+            EpollToken::Listener => (0, 0),
+            EpollToken::Wake => (1, 0),
+            EpollToken::Stop => (2, 0),
+            EpollToken::Stdin => (3, 0),
+            EpollToken::Peer(place) => (4, place),
+            EpollToken::Accepted(place) => (5, place),
         };
         EventData::new_u64(kind << 32 | place as u64)
     }
 }
 
-fn add(epoll: &OwnedFd, fd: impl AsFd, token: Token, interest: EventFlags) -> io::Result<()> {
+fn add(epoll: &OwnedFd, fd: impl AsFd, token: EpollToken, interest: EventFlags) -> io::Result<()> {
     Ok(epoll::add(epoll, fd, token.into(), interest)?)
 }
 

@@ -1,4 +1,4 @@
-//! The connection that a node dials to one peer, for its own messages to it.
+//! The outbound connection from a node to one peer, with reconnection and backoff.
 
 use std::io;
 use std::net::SocketAddr;
@@ -12,26 +12,25 @@ use rustix::io::Errno;
 use rustix::net::{AddressFamily, SendFlags, SocketFlags, SocketType, sockopt};
 
 use super::buffer::Outbox;
-use super::{Token, add};
+use super::{EpollToken, add};
 
-/// The first wait before dialling again, and the longest. Short, because peers restart while a run
-/// measures how long that takes; doubled, because a dead one need not be asked a thousand times a
-/// second.
-const FIRST_WAIT: Duration = Duration::from_millis(5);
-const LONGEST_WAIT: Duration = Duration::from_millis(100);
+/// The initial reconnection delay, which doubles up to the next constant. It is short because runs
+/// measure how long a restart takes.
+const MIN_BACKOFF: Duration = Duration::from_millis(5);
+const MAX_BACKOFF: Duration = Duration::from_millis(100);
 
 /// How long a dial may take: a partition may swallow it.
-const DIAL_TIME: Duration = Duration::from_millis(500);
+const CONNECT_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// Unacknowledged bytes break a connection after this long, so that it is dialled anew soon after a
 /// partition heals instead of when TCP's own back-off (which doubles up to minutes) tries again.
-const UNACKNOWLEDGED: Duration = Duration::from_secs(2);
+const TCP_USER_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// One peer.
 pub(super) struct Peer {
     addr: SocketAddr,
     hello: [u8; 11],
-    link: Link,
+    link: PeerState,
     wait: Duration,
     pub outbox: Outbox,
     /// Whether it is in the list of those to flush.
@@ -40,7 +39,7 @@ pub(super) struct Peer {
     pub wrote: bool,
 }
 
-enum Link {
+enum PeerState {
     /// The node itself.
     Never,
     Down {
@@ -60,12 +59,12 @@ enum Link {
 
 impl Peer {
     pub fn new(me: NodeId, cluster: u64, id: NodeId, addr: SocketAddr) -> Self {
-        let link = if me == id { Link::Never } else { Link::Down { redial: Time::ZERO } };
+        let link = if me == id { PeerState::Never } else { PeerState::Down { redial: Time::ZERO } };
         Peer {
             addr,
             hello: greeting(me, cluster),
             link,
-            wait: FIRST_WAIT,
+            wait: MIN_BACKOFF,
             outbox: Outbox::default(),
             dirty: false,
             wrote: false,
@@ -73,27 +72,27 @@ impl Peer {
     }
 
     pub fn is_up(&self) -> bool {
-        matches!(self.link, Link::Up { .. })
+        matches!(self.link, PeerState::Up { .. })
     }
 
     /// When [`dial`](Self::dial) must be called.
     pub fn deadline(&self) -> Option<Time> {
         match self.link {
-            Link::Down { redial } => Some(redial),
-            Link::Dialling { give_up, .. } => Some(give_up),
-            Link::Never | Link::Up { .. } => None,
+            PeerState::Down { redial } => Some(redial),
+            PeerState::Dialling { give_up, .. } => Some(give_up),
+            PeerState::Never | PeerState::Up { .. } => None,
         }
     }
 
     /// Dials, or gives up on a dial that takes too long.
-    pub fn dial(&mut self, now: Time, epoll: &OwnedFd, token: Token, rng: &mut Rng) {
+    pub fn dial(&mut self, now: Time, epoll: &OwnedFd, token: EpollToken, rng: &mut Rng) {
         match self.link {
-            Link::Down { .. } => match self.try_dial(epoll, token) {
-                Ok(socket) => self.link = Link::Dialling { socket, give_up: now + DIAL_TIME },
+            PeerState::Down { .. } => match self.try_dial(epoll, token) {
+                Ok(socket) => self.link = PeerState::Dialling { socket, give_up: now + CONNECT_TIMEOUT },
                 Err(_) => self.hang_up(now, rng),
             },
-            Link::Dialling { .. } => self.hang_up(now, rng),
-            Link::Never | Link::Up { .. } => {}
+            PeerState::Dialling { .. } => self.hang_up(now, rng),
+            PeerState::Never | PeerState::Up { .. } => {}
         }
     }
 
@@ -102,31 +101,31 @@ impl Peer {
     /// last counts as a dial that failed: a relay takes every dial, whether the peer behind it is
     /// there or not.
     pub fn hang_up(&mut self, now: Time, rng: &mut Rng) {
-        if matches!(self.link, Link::Up { since, .. } if now.since(since) >= LONGEST_WAIT) {
-            self.wait = FIRST_WAIT;
+        if matches!(self.link, PeerState::Up { since, .. } if now.since(since) >= MAX_BACKOFF) {
+            self.wait = MIN_BACKOFF;
         }
         let wait = rng.duration(self.wait * 3 / 4..=self.wait * 5 / 4);
-        self.wait = (self.wait * 2).min(LONGEST_WAIT);
-        self.link = Link::Down { redial: now + wait };
+        self.wait = (self.wait * 2).min(MAX_BACKOFF);
+        self.link = PeerState::Down { redial: now + wait };
         self.wrote = false;
     }
 
     /// The socket has something to say: the dial is through, there is room, or it broke. An error
     /// means hang up.
-    pub fn ready(&mut self, now: Time, epoll: &OwnedFd, token: Token) -> io::Result<()> {
-        match std::mem::replace(&mut self.link, Link::Never) {
-            Link::Dialling { socket, give_up } => {
+    pub fn ready(&mut self, now: Time, epoll: &OwnedFd, token: EpollToken) -> io::Result<()> {
+        match std::mem::replace(&mut self.link, PeerState::Never) {
+            PeerState::Dialling { socket, give_up } => {
                 let outcome = self.greet(&socket, epoll, token);
                 self.link = if outcome.is_ok() {
-                    Link::Up { socket, since: now, blocked: false }
+                    PeerState::Up { socket, since: now, blocked: false }
                 } else {
-                    Link::Dialling { socket, give_up }
+                    PeerState::Dialling { socket, give_up }
                 };
                 outcome
             }
-            Link::Up { socket, since, blocked } => {
+            PeerState::Up { socket, since, blocked } => {
                 let outcome = still_open(&socket);
-                self.link = Link::Up { socket, since, blocked };
+                self.link = PeerState::Up { socket, since, blocked };
                 outcome
             }
             link => {
@@ -137,8 +136,8 @@ impl Peer {
     }
 
     /// Writes what waits, if the connection is up. An error means hang up.
-    pub fn flush(&mut self, epoll: &OwnedFd, token: Token) -> io::Result<()> {
-        let Link::Up { socket, blocked, .. } = &mut self.link else { return Ok(()) };
+    pub fn flush(&mut self, epoll: &OwnedFd, token: EpollToken) -> io::Result<()> {
+        let PeerState::Up { socket, blocked, .. } = &mut self.link else { return Ok(()) };
         if self.outbox.waiting() == 0 && !*blocked {
             return Ok(());
         }
@@ -152,12 +151,12 @@ impl Peer {
         Ok(())
     }
 
-    fn try_dial(&self, epoll: &OwnedFd, token: Token) -> io::Result<OwnedFd> {
+    fn try_dial(&self, epoll: &OwnedFd, token: EpollToken) -> io::Result<OwnedFd> {
         let family = if self.addr.is_ipv4() { AddressFamily::INET } else { AddressFamily::INET6 };
         let flags = SocketFlags::NONBLOCK | SocketFlags::CLOEXEC;
         let socket = rustix::net::socket_with(family, SocketType::STREAM, flags, None)?;
         sockopt::set_tcp_nodelay(&socket, true)?;
-        sockopt::set_tcp_user_timeout(&socket, UNACKNOWLEDGED.as_millis() as u32)?;
+        sockopt::set_tcp_user_timeout(&socket, TCP_USER_TIMEOUT.as_millis() as u32)?;
         match rustix::net::connect(&socket, &self.addr) {
             Ok(()) | Err(Errno::INPROGRESS) => {}
             Err(error) => return Err(error.into()),
@@ -167,7 +166,7 @@ impl Peer {
     }
 
     /// The dial came to an end: says hello if it went well.
-    fn greet(&self, socket: &OwnedFd, epoll: &OwnedFd, token: Token) -> io::Result<()> {
+    fn greet(&self, socket: &OwnedFd, epoll: &OwnedFd, token: EpollToken) -> io::Result<()> {
         sockopt::socket_error(socket)??;
         // A dial to a port of the ephemeral range where nobody listens can, by chance, meet itself,
         // and would then keep the port from the node that it belongs to.

@@ -1,9 +1,10 @@
-//! A toy for the host's tests and benchmark: node 1 orders values, every node keeps them, a
-//! majority acknowledges.
+//! A toy primary-backup protocol for the runtime's tests and benchmark. Node 1 orders values, every
+//! node stores them, and a majority must acknowledge.
 //!
-//! Not a consensus protocol: the primary never changes. It uses the contract the way one would:
-//! entries leave at the end of a batch while the own disk still writes, acknowledgements wait for
-//! the disk.
+//! It is not consensus, because the primary never changes. It uses the runtime as a real protocol
+//! would: entries are sent at the end of a batch while the primary's disk is still writing, and
+//! acknowledgements wait for the disk.
+
 #![allow(dead_code, reason = "each user needs a part of it")]
 
 use std::collections::{BTreeMap, VecDeque};
@@ -160,12 +161,12 @@ impl Actor for Toy {
 }
 
 /// What stops a node, and how it ended.
-pub type Running = (Stopper, JoinHandle<Result<(), HostError>>);
+pub type NodeHandle = (Stopper, JoinHandle<Result<(), HostError>>);
 
 /// Nodes of this process, each on a thread.
 pub struct Cluster {
     pub addrs: Vec<SocketAddr>,
-    pub nodes: Vec<Option<Running>>,
+    pub nodes: Vec<Option<NodeHandle>>,
 }
 
 impl Cluster {
@@ -218,17 +219,17 @@ pub fn options(node: usize, addrs: Vec<SocketAddr>, dir: &Path, stop: Stop) -> O
 }
 
 /// A client that speaks frames, one at a time or many at once.
-pub struct Caller {
+pub struct TestClient {
     pub stream: TcpStream,
     bytes: Vec<u8>,
 }
 
-impl Caller {
+impl TestClient {
     pub fn dial(addr: SocketAddr) -> Self {
         let stream = TcpStream::connect(addr).unwrap();
         stream.set_nodelay(true).unwrap();
         stream.set_read_timeout(Some(Duration::from_secs(10))).unwrap();
-        let mut caller = Caller { stream, bytes: Vec::new() };
+        let mut caller = TestClient { stream, bytes: Vec::new() };
         caller.frame(FrameKind::Hello, &Hello::Client.encode());
         caller
     }

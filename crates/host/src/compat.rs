@@ -1,0 +1,7 @@
+//! Released names, kept so that existing programs compile.
+
+pub use crate::NodeStatus as Observed;
+
+pub(crate) mod log {
+    pub use crate::log::LogRecovery as Opened;
+}
