@@ -1,16 +1,18 @@
-//! Gossip measured in the simulated world: how a rumour spreads, how soon a death is known, and how
-//! often somebody is held for dead who is not.
+//! Measures gossip protocols in the simulator: how fast a rumour spreads, how soon a crash is
+//! detected, and how often a live member is declared dead.
 //!
-//! - [`Epidemic`]: one rumour, from one member to all, and who told whom.
-//! - [`expected()`]: how many would know by the theory of epidemics.
-//! - [`Detection`]: deaths, and what it costs to find them.
-//! - [`Mistakes`]: deaths that were none.
-//! - [`WatchedWorld`]: the members that these look at, ours or those of another implementation.
+//! - [`Epidemic`]: spreads one rumour from one member to all, and records who informed whom.
+//! - [`expected()`]: the number of informed members that epidemic theory predicts.
+//! - [`Detection`]: the time and traffic needed to detect crashes.
+//! - [`FalsePositives`]: live members that were declared dead.
+//! - [`WatchedWorld`]: the cluster that is measured, built from the `gossip` crate or another
+//!   implementation.
 
 #![forbid(unsafe_code)]
 
-mod deaths;
-mod watched;
+mod compat;
+mod failure_detection;
+mod observer;
 
 use std::time::Duration;
 
@@ -20,26 +22,28 @@ use history::{Function, Invocation};
 use proto::Target;
 use sim::{Network, Options};
 
-pub use deaths::{Detection, Mistakes};
-pub use watched::{Note, Notes, WatchedWorld};
+#[doc(hidden)]
+pub use compat::*;
+pub use failure_detection::{Detection, FalsePositives};
+pub use observer::{EventLog, MemberEvent, WatchedWorld};
 
 /// The ways in which members spread rumours, with their names.
-pub const WAYS: [(&str, Way); 3] = Spread::ALL;
+pub const SPREAD_MODES: [(&str, SpreadMode); 3] = Spread::ALL;
 
 /// A way to spread rumours.
-pub type Way = Spread;
+pub type SpreadMode = Spread;
 
 /// The length of a round: many times as long as a message takes, so that rounds are those of the
 /// theory.
 const ROUND: Duration = Duration::from_millis(100);
-/// Nobody is waited for longer.
-const ROUNDS: u32 = 200;
+/// The longest that an experiment waits.
+const MAX_ROUNDS: u32 = 200;
 /// Long enough that nothing else is said meanwhile.
 const NEVER: Duration = Duration::from_secs(86_400);
 
 /// How a rumour reached a member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Heard {
+pub struct Infection {
     /// How long after the first.
     pub after: Duration,
     /// In which round; 0 of the first.
@@ -52,7 +56,7 @@ pub struct Heard {
 #[derive(Clone, Debug)]
 pub struct Epidemic {
     /// By member; `None` if it never heard.
-    pub heard: Vec<Option<Heard>>,
+    pub heard: Vec<Option<Infection>>,
     /// How many messages were sent until all knew.
     pub messages: u64,
 }
@@ -62,7 +66,7 @@ impl Epidemic {
     ///
     /// # Errors
     /// What is wrong with the number of members.
-    pub fn run(members: usize, way: Way, loss: f64, seed: u64) -> Result<Epidemic, String> {
+    pub fn run(members: usize, way: SpreadMode, loss: f64, seed: u64) -> Result<Epidemic, String> {
         let settings = Settings {
             joined: true,
             spread: way,
@@ -85,16 +89,16 @@ impl Epidemic {
         world.run_until(ROUND, |world| !world.is_waiting(client)).map_err(broken)?;
         let (began, before) = (world.now(), world.messages());
         let mut heard = vec![None; members];
-        heard[0] = Some(Heard { after: Duration::ZERO, round: 0, from: first });
+        heard[0] = Some(Infection { after: Duration::ZERO, round: 0, from: first });
         let (mut left, mut rounds) = (members - 1, 0);
-        while left > 0 && rounds < ROUNDS {
+        while left > 0 && rounds < MAX_ROUNDS {
             world.run_for(ROUND).map_err(broken)?;
             rounds += 1;
             for (at, node, note) in notes.take() {
-                let Note::Heard(from) = note else { continue };
+                let MemberEvent::Heard(from) = note else { continue };
                 let after = at.since(began);
                 let round = (after.as_secs_f64() / ROUND.as_secs_f64()).round().max(1.0) as u32;
-                left -= usize::from(heard[node.index()].replace(Heard { after, round, from }).is_none());
+                left -= usize::from(heard[node.index()].replace(Infection { after, round, from }).is_none());
             }
         }
         Ok(Epidemic { heard, messages: world.messages() - before })
@@ -109,18 +113,18 @@ impl Epidemic {
 
     /// In which round the last member heard; `None` if one never did.
     pub fn rounds(&self) -> Option<u32> {
-        self.heard.iter().copied().collect::<Option<Vec<Heard>>>()?.iter().map(|heard| heard.round).max()
+        self.heard.iter().copied().collect::<Option<Vec<Infection>>>()?.iter().map(|heard| heard.round).max()
     }
 }
 
 /// How many of `members` know after each round, on average, until less than half a member is left
 /// out. With a share *s* that does not know, *s²* do not after a round in which all ask, and *s
 /// e^(s - 1)* after one in which all that know tell (Demers et al., PODC 1987, 1.3).
-pub fn expected(members: usize, way: Way) -> Vec<f64> {
+pub fn expected(members: usize, way: SpreadMode) -> Vec<f64> {
     let all = members as f64;
     let mut ignorant = 1.0 - 1.0 / all;
     let mut knew = vec![1.0];
-    while ignorant * all >= 0.5 && knew.len() <= ROUNDS as usize {
+    while ignorant * all >= 0.5 && knew.len() <= MAX_ROUNDS as usize {
         let told = (ignorant - 1.0).exp();
         ignorant *= match way {
             Spread::Push => told,
@@ -152,7 +156,7 @@ mod tests {
 
     #[test]
     fn a_rumour_spreads_as_theory_says() {
-        for (name, way) in WAYS {
+        for (name, way) in SPREAD_MODES {
             let epidemic = Epidemic::run(500, way, 0.0, 1).expect("it spreads");
             let (rounds, expected) = (epidemic.rounds().expect("all know"), expected(500, way).len() as u32 - 1);
             assert!(rounds.abs_diff(expected) <= 4, "{name}: {rounds} rounds, expected {expected}");

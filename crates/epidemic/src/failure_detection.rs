@@ -1,4 +1,5 @@
-//! Deaths: how soon they are found, and which were none.
+//! Measures a gossip failure detector: how soon crashes are detected, and how often live members
+//! are declared dead.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -9,15 +10,16 @@ use gossip::Settings;
 use proto::Address;
 use sim::{Violation, World};
 
+use super::observer::{MemberEvent, WatchedWorld};
 use super::quiet;
-use super::watched::{Note, WatchedWorld};
 
 /// How long members go on before anything happens, in periods.
-const BEFORE: u32 = 5;
-/// Nobody is waited for longer, in periods.
-const PATIENCE: u32 = 300;
+const WARMUP_PERIODS: u32 = 5;
+/// The longest that an experiment waits, in protocol periods.
+const MAX_PERIODS: u32 = 300;
 
-/// Members die at once, at some instant between two probes, and the others find out.
+/// An experiment in which members crash simultaneously, between two probes, and the others detect
+/// it.
 #[derive(Clone, Debug)]
 pub struct Detection {
     /// For each of the dead: after how many periods a first member found that it does not answer.
@@ -61,25 +63,26 @@ impl Detection {
         let members = world.servers();
         let dead = dead.min(members.saturating_sub(2));
         let told = |violation: Violation| violation.to_string();
-        world.run_for(period * BEFORE).map_err(told)?;
+        world.run_for(period * WARMUP_PERIODS).map_err(told)?;
         world.weigh_messages();
         let before = Traffic::of(&world);
-        world.run_for(period * BEFORE).map_err(told)?;
-        let (load, bytes) = before.until(&world, members, BEFORE);
+        world.run_for(period * WARMUP_PERIODS).map_err(told)?;
+        let (load, bytes) = before.until(&world, members, WARMUP_PERIODS);
         notes.take();
         let (began, before) = (world.now(), Traffic::of(&world));
         let victims: Vec<NodeId> = (0..dead).map(|place| NodeId((place * members / dead) as u16)).collect();
         victims.iter().for_each(|victim| world.crash(*victim));
-        let mut deaths = Deaths { victims, began, period, others: members - dead, ..Deaths::default() };
+        let mut deaths =
+            DetectionProgress { victims, began, period, others: members - dead, ..DetectionProgress::default() };
         let mut periods = 0;
-        while periods < PATIENCE && deaths.known.len() < dead {
+        while periods < MAX_PERIODS && deaths.known.len() < dead {
             world.run_for(period).map_err(told)?;
             periods += 1;
             notes.take().into_iter().for_each(|(at, _, note)| deaths.hear(at, note));
             tell(periods, deaths.known.len());
         }
         let busy = before.until(&world, members - dead, periods);
-        let Deaths { suspected, known, .. } = deaths;
+        let DetectionProgress { suspected, known, .. } = deaths;
         let (suspected, known) = (suspected.into_values().collect(), known.into_values().collect());
         Ok(Detection { suspected, known, load, bytes, busy })
     }
@@ -105,9 +108,9 @@ impl Traffic {
     }
 }
 
-/// Who died, and who knows.
+/// Which members crashed, and which others know.
 #[derive(Default)]
-struct Deaths {
+struct DetectionProgress {
     victims: Vec<NodeId>,
     began: Time,
     period: Duration,
@@ -121,12 +124,14 @@ struct Deaths {
     known: BTreeMap<NodeId, f64>,
 }
 
-impl Deaths {
-    fn hear(&mut self, at: Time, note: Note) {
+impl DetectionProgress {
+    fn hear(&mut self, at: Time, note: MemberEvent) {
         let periods = at.since(self.began).as_secs_f64() / self.period.as_secs_f64();
         match note {
-            Note::Accused(node) if self.victims.contains(&node) => _ = self.suspected.entry(node).or_insert(periods),
-            Note::Dead(node) if self.victims.contains(&node) => {
+            MemberEvent::Accused(node) if self.victims.contains(&node) => {
+                _ = self.suspected.entry(node).or_insert(periods)
+            }
+            MemberEvent::Dead(node) if self.victims.contains(&node) => {
                 let count = self.knowing.entry(node).or_default();
                 *count += 1;
                 if *count == self.others {
@@ -138,9 +143,9 @@ impl Deaths {
     }
 }
 
-/// Nobody dies, but messages are lost, and some members are slow.
+/// An experiment in which no member crashes, but messages are lost and some members are slow.
 #[derive(Clone, Copy, Debug)]
-pub struct Mistakes {
+pub struct FalsePositives {
     /// The share of messages that are lost.
     pub loss: f64,
     /// How many members take in late what they are sent.
@@ -149,11 +154,11 @@ pub struct Mistakes {
     pub lifeguard: bool,
 }
 
-/// How late slow members take in what they are sent: longer than an accused member has to object if
-/// nobody minds who accuses it.
-const LATE: Duration = Duration::from_secs(3);
+/// How late slow members process their messages. It exceeds the time that a suspected member has to
+/// refute, unless the accuser is taken into account.
+const SLOW_MEMBER_DELAY: Duration = Duration::from_secs(3);
 
-impl Mistakes {
+impl FalsePositives {
     /// How often a member that is not slow was accused, and how often one was held for dead, by
     /// somebody who found it so itself, while so many periods went by.
     ///
@@ -175,7 +180,7 @@ impl Mistakes {
         let mut slow: Vec<NodeId> = NodeId::all(members).collect();
         Seed(seed).derive("slow").rng().shuffle(&mut slow);
         slow.truncate(self.slow);
-        let late = LinkRule { delay: LATE, ..LinkRule::CLEAR };
+        let late = LinkRule { delay: SLOW_MEMBER_DELAY, ..LinkRule::CLEAR };
         for (from, to) in slow.iter().flat_map(|to| NodeId::all(members).map(move |from| (from, *to))) {
             world.set_link(Address::Node(from), Address::Node(to), late);
         }
@@ -184,8 +189,8 @@ impl Mistakes {
         let (mut accused, mut buried) = (0, 0);
         for (_, _, note) in notes.take() {
             match note {
-                Note::Accused(node) if !slow.contains(&node) => accused += 1,
-                Note::Buried(node) if !slow.contains(&node) => buried += 1,
+                MemberEvent::Accused(node) if !slow.contains(&node) => accused += 1,
+                MemberEvent::Buried(node) if !slow.contains(&node) => buried += 1,
                 _ => {}
             }
         }
@@ -212,7 +217,8 @@ mod tests {
 
     #[test]
     fn slow_members_take_others_for_dead_unless_they_mind_their_health() {
-        let count = |lifeguard| Mistakes { loss: 0.0, slow: 5, lifeguard }.count(50, 300, 1).expect("it is counted").1;
+        let count =
+            |lifeguard| FalsePositives { loss: 0.0, slow: 5, lifeguard }.count(50, 300, 1).expect("it is counted").1;
         let (with, without) = (count(true), count(false));
         assert!(with * 4 <= without && without > 0, "{with} and {without}");
     }

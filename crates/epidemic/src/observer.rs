@@ -1,4 +1,5 @@
-//! Gossip under the eyes of somebody who notes what members hear and hold of each other.
+//! Instruments a simulated gossip cluster, to log when members hear a rumour and when they suspect
+//! each other or declare each other dead.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -10,7 +11,7 @@ use sim::{Options, World};
 
 /// What a member did.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Note {
+pub enum MemberEvent {
     /// Heard something new from this one.
     Heard(NodeId),
     /// Found that this one does not answer.
@@ -21,33 +22,32 @@ pub enum Note {
     Buried(NodeId),
 }
 
-/// What was noted since it was last taken, in order of time.
+/// The events since the log was last drained, in time order.
 #[derive(Clone, Debug, Default)]
-pub struct Notes(Arc<Mutex<Vec<(Time, NodeId, Note)>>>);
+pub struct EventLog(Arc<Mutex<Vec<(Time, NodeId, MemberEvent)>>>);
 
-impl Notes {
+impl EventLog {
     /// All of them, once.
-    pub fn take(&self) -> Vec<(Time, NodeId, Note)> {
+    pub fn take(&self) -> Vec<(Time, NodeId, MemberEvent)> {
         std::mem::take(&mut *self.all())
     }
 
     /// Notes what a member did.
-    pub fn add(&self, at: Time, member: NodeId, note: Note) {
+    pub fn add(&self, at: Time, member: NodeId, note: MemberEvent) {
         self.all().push((at, member, note));
     }
 
-    fn all(&self) -> MutexGuard<'_, Vec<(Time, NodeId, Note)>> {
+    fn all(&self) -> MutexGuard<'_, Vec<(Time, NodeId, MemberEvent)>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-/// Members that are watched. They need not be ours: whoever adds the [`Note`]s can have their own
-/// measured.
+/// An instrumented gossip cluster. Any implementation can be measured if it logs [`MemberEvent`]s.
 pub struct WatchedWorld {
     /// Where they live.
     pub world: World,
     /// What they did.
-    pub notes: Notes,
+    pub notes: EventLog,
     /// How often a member probes another.
     pub period: Duration,
 }
@@ -58,25 +58,25 @@ impl WatchedWorld {
     /// # Errors
     /// What is wrong with the settings.
     pub fn new(settings: Settings, options: Options) -> Result<WatchedWorld, String> {
-        let (members, period, notes) = (settings.nodes, settings.period, Notes::default());
-        if !(2..=MOST).contains(&members) {
-            return Err(format!("{members} members; choose 2 to {MOST}"));
+        let (members, period, notes) = (settings.nodes, settings.period, EventLog::default());
+        if !(2..=MAX_MEMBERS).contains(&members) {
+            return Err(format!("{members} members; choose 2 to {MAX_MEMBERS}"));
         }
-        let watched = Watched { gossip: Gossip::new(settings), notes: notes.clone() };
+        let watched = ObservedGossip { gossip: Gossip::new(settings), notes: notes.clone() };
         Ok(WatchedWorld { world: World::new(watched, members, options), notes, period })
     }
 }
 
 /// The views of more members than this take more memory than most machines have: four bytes for
 /// each pair.
-const MOST: usize = 20_000;
+const MAX_MEMBERS: usize = 20_000;
 
-struct Watched {
+struct ObservedGossip {
     gossip: Gossip,
-    notes: Notes,
+    notes: EventLog,
 }
 
-impl Protocol for Watched {
+impl Protocol for ObservedGossip {
     type Message = gossip::Message;
     type Server = Server;
     type Client = gossip::Client;
@@ -90,14 +90,14 @@ impl Protocol for Watched {
     }
 
     fn oracles(&self) -> Vec<Box<dyn Oracle<Server>>> {
-        vec![Box::new(Watcher(self.notes.clone()))]
+        vec![Box::new(Observer(self.notes.clone()))]
     }
 }
 
-/// An oracle that has no objections.
-struct Watcher(Notes);
+/// An oracle that only logs events and never fails.
+struct Observer(EventLog);
 
-impl Oracle<Server> for Watcher {
+impl Oracle<Server> for Observer {
     fn name(&self) -> &'static str {
         "watcher"
     }
@@ -105,10 +105,10 @@ impl Oracle<Server> for Watcher {
     fn after_step(&mut self, at: Time, node: NodeId, server: &Server) -> Result<(), String> {
         for event in server.events() {
             let note = match event {
-                Event::Merged { by, before, after, .. } if after != before => Note::Heard(*by),
-                Event::Accused { node, .. } => Note::Accused(*node),
-                Event::Buried { node, .. } => Note::Buried(*node),
-                Event::Changed { node, after, .. } if after.is(Condition::Dead) => Note::Dead(*node),
+                Event::Merged { by, before, after, .. } if after != before => MemberEvent::Heard(*by),
+                Event::Accused { node, .. } => MemberEvent::Accused(*node),
+                Event::Buried { node, .. } => MemberEvent::Buried(*node),
+                Event::Changed { node, after, .. } if after.is(Condition::Dead) => MemberEvent::Dead(*node),
                 _ => continue,
             };
             self.0.all().push((at, node, note));

@@ -1,0 +1,6 @@
+//! Released names, kept so that existing programs compile.
+
+pub use crate::{
+    EventLog as Notes, FalsePositives as Mistakes, Infection as Heard, MemberEvent as Note, SPREAD_MODES as WAYS,
+    SpreadMode as Way,
+};
