@@ -1,11 +1,10 @@
-//! An allocator for programs that fill large arrays once and throw them away, as checkers do: what
-//! such a program waits for is the kernel, which hands out memory 4 KiB at a time, a microsecond or
-//! so each, and zeroes it. [`HugePages`] asks it for 2 MiB at a time, and for less of it, because
-//! it keeps some of what was freed (`kept`).
+//! A global allocator for programs that fill large arrays once and discard them, as checkers do.
 //!
+//! Such programs are limited by page faults: the kernel maps and zeroes 4 KiB at a time, at about a
+//! microsecond each. [`HugePages`] requests 2 MiB pages instead, and reuses freed blocks (`cache`).
 //! Small requests go to the system's allocator.
 
-mod kept;
+mod cache;
 
 use std::alloc::{GlobalAlloc, Layout, System};
 use std::ffi::c_void;
@@ -15,7 +14,7 @@ use rustix::mm::{self, Advice, MapFlags, MremapFlags, ProtFlags};
 
 /// What the kernel maps at once (on x86-64 and most of aarch64; where it maps something else, it
 /// ignores the advice or follows it later).
-const HUGE: usize = 2 << 20;
+const HUGE_PAGE_BYTES: usize = 2 << 20;
 
 /// The system's allocator, but requests of 2 MiB and more are mapped so that huge pages fit, which
 /// the kernel is asked for (`madvise(2)`, `MADV_HUGEPAGE`; it may decline). They grow by moving
@@ -33,7 +32,7 @@ unsafe impl GlobalAlloc for HugePages {
     #[inline]
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
         if is_large(layout) {
-            let kept = kept::take(whole_pages(layout.size()));
+            let kept = cache::take(whole_pages(layout.size()));
             return if kept.is_null() { map(layout.size()) } else { kept };
         }
         // SAFETY: the caller's promises are those of `System`.
@@ -67,7 +66,7 @@ unsafe impl GlobalAlloc for HugePages {
         if is_large(layout) {
             // SAFETY: the layout says that `old` is a mapping of ours of that size, and the caller
             // that nobody uses it any more.
-            unsafe { kept::put(old, whole_pages(layout.size())) };
+            unsafe { cache::put(old, whole_pages(layout.size())) };
         } else {
             // SAFETY: the caller's promises are those of `System`.
             unsafe { System.dealloc(old, layout) };
@@ -79,7 +78,7 @@ impl HugePages {
     /// Keeps at most so many bytes of what is freed, from now on; 0: whatever is large goes back to
     /// the kernel at once.
     pub fn keep(most: usize) {
-        kept::keep(most);
+        cache::keep(most);
     }
 
     /// Grows a small block to a large one, or the other way round.
@@ -104,13 +103,13 @@ impl HugePages {
 
 #[inline]
 fn is_large(layout: Layout) -> bool {
-    layout.size() >= HUGE && layout.align() <= HUGE
+    layout.size() >= HUGE_PAGE_BYTES && layout.align() <= HUGE_PAGE_BYTES
 }
 
 /// In huge pages, so that any part of a block can be used as another one.
 fn whole_pages(size: usize) -> usize {
     // No layout is longer than `isize::MAX`.
-    size.next_multiple_of(HUGE)
+    size.next_multiple_of(HUGE_PAGE_BYTES)
 }
 
 /// New memory, zeroed, where huge pages fit; null if there is none.
@@ -128,18 +127,18 @@ fn map(size: usize) -> *mut u8 {
 /// A mapping of `size` bytes, in whole pages, that begins where a huge page may; null if there is
 /// no room.
 fn reserve(size: usize) -> *mut u8 {
-    let (room, access) = (size + HUGE, ProtFlags::READ | ProtFlags::WRITE);
+    let (room, access) = (size + HUGE_PAGE_BYTES, ProtFlags::READ | ProtFlags::WRITE);
     // SAFETY: the kernel chooses a place where nothing is.
     let Ok(begin) = (unsafe { mm::mmap_anonymous(null_mut(), room, access, MapFlags::PRIVATE) }) else {
         return null_mut();
     };
     let begin: *mut u8 = begin.cast();
-    let before = begin.align_offset(HUGE);
+    let before = begin.align_offset(HUGE_PAGE_BYTES);
     // SAFETY: these are the two ends of what was mapped just now, which nobody knows of.
     unsafe {
         let block = begin.add(before);
         unmap(begin, before);
-        unmap(block.add(size), HUGE - before);
+        unmap(block.add(size), HUGE_PAGE_BYTES - before);
         block
     }
 }

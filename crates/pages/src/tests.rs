@@ -1,10 +1,24 @@
+//! Tests that the allocator keeps contents when blocks are resized, zeroes and aligns large blocks,
+//! and fails cleanly.
+
 use super::*;
 
 /// What is written to a block stays when it grows and shrinks, below and beyond the size at which
 /// pages are asked for.
 #[test]
 fn contents_stay_when_a_block_grows_and_shrinks() {
-    let sizes = [1 << 10, HUGE - 1, HUGE, HUGE + 1, 3 * HUGE + 4097, 40 * HUGE, 5 * HUGE - 3, HUGE, HUGE - 1, 100];
+    let sizes = [
+        1 << 10,
+        HUGE_PAGE_BYTES - 1,
+        HUGE_PAGE_BYTES,
+        HUGE_PAGE_BYTES + 1,
+        3 * HUGE_PAGE_BYTES + 4097,
+        40 * HUGE_PAGE_BYTES,
+        5 * HUGE_PAGE_BYTES - 3,
+        HUGE_PAGE_BYTES,
+        HUGE_PAGE_BYTES - 1,
+        100,
+    ];
     let layout = |size| Layout::from_size_align(size, 8).expect("a layout");
     // SAFETY: the block is used within its size only, with the layout that it has at the time.
     unsafe {
@@ -26,13 +40,13 @@ fn contents_stay_when_a_block_grows_and_shrinks() {
 
 #[test]
 fn large_blocks_begin_zeroed_where_a_huge_page_may() {
-    let layout = Layout::from_size_align(3 * HUGE + 5, 64).expect("a layout");
+    let layout = Layout::from_size_align(3 * HUGE_PAGE_BYTES + 5, 64).expect("a layout");
     // The second time a block is kept that is not.
     for _ in 0..2 {
         // SAFETY: the block is used within its size and freed with its layout.
         unsafe {
             let block = HugePages.alloc_zeroed(layout);
-            assert_eq!(block.align_offset(HUGE), 0);
+            assert_eq!(block.align_offset(HUGE_PAGE_BYTES), 0);
             assert!((0..layout.size()).all(|at| *block.add(at) == 0));
             block.write_bytes(1, layout.size());
             HugePages.dealloc(block, layout);
@@ -42,7 +56,7 @@ fn large_blocks_begin_zeroed_where_a_huge_page_may() {
 
 #[test]
 fn what_does_not_fit_is_refused_and_what_was_there_stays() {
-    let (layout, impossible) = (Layout::from_size_align(HUGE, 8).expect("a layout"), 1 << 60);
+    let (layout, impossible) = (Layout::from_size_align(HUGE_PAGE_BYTES, 8).expect("a layout"), 1 << 60);
     // SAFETY: the block is used within its size and freed with its layout, which a refused request
     // leaves as it was.
     unsafe {

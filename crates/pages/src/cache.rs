@@ -1,5 +1,5 @@
-//! Large blocks that were freed, for the next who wants one: the kernel zeroes what it maps anew,
-//! and that takes as long as filling it.
+//! Caches large freed blocks for reuse. The kernel zeroes newly mapped memory, which takes as long
+//! as filling it.
 
 use std::ptr::null_mut;
 use std::sync::Mutex;
@@ -8,25 +8,25 @@ use rustix::mm::{self, Advice};
 
 use super::unmap;
 
-/// Most bytes that are kept at first: what a check of some million operations fills.
-const MOST: usize = 256 << 20;
+/// The default size of the cache: about what checking a few million operations needs.
+const DEFAULT_CACHE_BYTES: usize = 256 << 20;
 
-/// Most blocks that are kept.
-const PLACES: usize = 16;
+/// The maximum number of cached blocks.
+const MAX_BLOCKS: usize = 16;
 
-struct Kept {
+struct BlockCache {
     /// Mappings that nobody uses, the oldest first: addresses, and sizes in whole huge pages. Free
     /// places come last and have no size.
-    blocks: [(usize, usize); PLACES],
+    blocks: [(usize, usize); MAX_BLOCKS],
     /// Most bytes of them all.
     most: usize,
 }
 
-static KEPT: Mutex<Kept> = Mutex::new(Kept { blocks: [(0, 0); PLACES], most: MOST });
+static CACHE: Mutex<BlockCache> = Mutex::new(BlockCache { blocks: [(0, 0); MAX_BLOCKS], most: DEFAULT_CACHE_BYTES });
 
 /// From now on keeps so many bytes at most. What is more goes back to the kernel.
 pub(super) fn keep(most: usize) {
-    if let Ok(mut kept) = KEPT.lock() {
+    if let Ok(mut kept) = CACHE.lock() {
         kept.most = most;
         kept.make_room(0);
     }
@@ -35,7 +35,7 @@ pub(super) fn keep(most: usize) {
 /// A block of this size, in whole huge pages, with anything in it; null if none as large is kept.
 pub(super) fn take(size: usize) -> *mut u8 {
     // Who finds another thread here need not wait: the kernel has more.
-    KEPT.try_lock().map_or(null_mut(), |mut kept| kept.take(size))
+    CACHE.try_lock().map_or(null_mut(), |mut kept| kept.take(size))
 }
 
 /// Keeps a block, or gives it back to the kernel.
@@ -43,7 +43,7 @@ pub(super) fn take(size: usize) -> *mut u8 {
 /// # Safety
 /// It is a mapping of ours of this size, in whole huge pages, that nobody uses any more.
 pub(super) unsafe fn put(block: *mut u8, size: usize) {
-    match KEPT.try_lock() {
+    match CACHE.try_lock() {
         // SAFETY: says the caller.
         Ok(mut kept) if size <= kept.most => unsafe { kept.put(block, size) },
         // SAFETY: says the caller.
@@ -51,10 +51,10 @@ pub(super) unsafe fn put(block: *mut u8, size: usize) {
     }
 }
 
-impl Kept {
+impl BlockCache {
     /// The beginning of the smallest block that is large enough.
     fn take(&mut self, size: usize) -> *mut u8 {
-        let large_enough = (0..PLACES).filter(|&at| self.blocks[at].1 >= size);
+        let large_enough = (0..MAX_BLOCKS).filter(|&at| self.blocks[at].1 >= size);
         let Some(at) = large_enough.min_by_key(|&at| self.blocks[at].1) else { return null_mut() };
         let (block, had) = self.blocks[at];
         if had > size {
@@ -84,8 +84,8 @@ impl Kept {
     /// Gives the oldest blocks back until there is a place for one of this size, or until none is
     /// left.
     fn make_room(&mut self, size: usize) {
-        let bytes = |kept: &Kept| kept.blocks.iter().map(|(_, size)| size).sum::<usize>();
-        while self.blocks[0].1 > 0 && (self.blocks[PLACES - 1].1 > 0 || bytes(self) + size > self.most) {
+        let bytes = |kept: &BlockCache| kept.blocks.iter().map(|(_, size)| size).sum::<usize>();
+        while self.blocks[0].1 > 0 && (self.blocks[MAX_BLOCKS - 1].1 > 0 || bytes(self) + size > self.most) {
             let (oldest, size) = self.remove(0);
             // SAFETY: nobody uses what is kept.
             unsafe { unmap(oldest as *mut u8, size) };
@@ -95,31 +95,31 @@ impl Kept {
 
 #[cfg(test)]
 mod tests {
-    use super::super::{HUGE, map};
+    use super::super::{HUGE_PAGE_BYTES, map};
     use super::*;
 
     #[test]
     fn what_is_kept_is_used_again_in_parts_and_never_more_than_allowed() {
-        let mut kept = Kept { blocks: [(0, 0); PLACES], most: 8 * HUGE };
-        let sizes = |kept: &Kept| -> Vec<usize> {
-            kept.blocks.iter().map(|(_, size)| size / HUGE).take_while(|size| *size > 0).collect()
+        let mut kept = BlockCache { blocks: [(0, 0); MAX_BLOCKS], most: 8 * HUGE_PAGE_BYTES };
+        let sizes = |kept: &BlockCache| -> Vec<usize> {
+            kept.blocks.iter().map(|(_, size)| size / HUGE_PAGE_BYTES).take_while(|size| *size > 0).collect()
         };
-        let put = |kept: &mut Kept, pages: usize| {
-            let block = map(pages * HUGE);
+        let put = |kept: &mut BlockCache, pages: usize| {
+            let block = map(pages * HUGE_PAGE_BYTES);
             // SAFETY: the mapping was made just now, and is given up.
-            unsafe { kept.put(block, pages * HUGE) };
+            unsafe { kept.put(block, pages * HUGE_PAGE_BYTES) };
             block
         };
         let (large, small) = (put(&mut kept, 5), put(&mut kept, 2));
-        assert_eq!(kept.take(2 * HUGE), small);
-        assert_eq!(kept.take(2 * HUGE), large);
-        assert_eq!(kept.take(4 * HUGE), null_mut());
-        assert_eq!(kept.take(HUGE), large.wrapping_add(2 * HUGE));
+        assert_eq!(kept.take(2 * HUGE_PAGE_BYTES), small);
+        assert_eq!(kept.take(2 * HUGE_PAGE_BYTES), large);
+        assert_eq!(kept.take(4 * HUGE_PAGE_BYTES), null_mut());
+        assert_eq!(kept.take(HUGE_PAGE_BYTES), large.wrapping_add(2 * HUGE_PAGE_BYTES));
         assert_eq!(sizes(&kept), [2]);
         put(&mut kept, 4);
         put(&mut kept, 3);
         assert_eq!(sizes(&kept), [4, 3]);
-        kept.make_room(8 * HUGE);
+        kept.make_room(8 * HUGE_PAGE_BYTES);
         assert_eq!(sizes(&kept), []);
     }
 }
