@@ -1,5 +1,5 @@
-//! Transactions to verdict, history in memory, one thread:
-//! `cargo bench -p assize-bench --bench txn`.
+//! Benchmarks the isolation checkers on in-memory histories, on one thread: `cargo bench -p
+//! assize-bench --bench txn`.
 
 use std::time::Duration;
 

@@ -1,43 +1,45 @@
-//! Nanoseconds per operation of the checkers, best of several: a quick look where `cargo bench`
-//! takes minutes. CPU time of one thread, wall time of two while they have a core each. With a
-//! number as argument, only the history of that number, on one thread: to be profiled.
+//! Prints the checkers' nanoseconds per operation, best of several runs. It is a quick alternative
+//! to `cargo bench`.
+//!
+//! It reports CPU time for one thread, and wall time for two threads if each has a core. A numeric
+//! argument selects a single history on one thread, for profiling.
 
 use std::time::Instant;
 
-use bench::{Kind, Large, LargeObject, Usage, on_two_cores};
+use bench::{LargeObject, LargeRegister, ObjectKind, Usage, on_two_cores};
 use check::{LINEARIZABLE, Object, Options, check, check_object};
 
 fn main() {
     let only: Option<usize> = std::env::args().nth(1).and_then(|number| number.parse().ok());
     let wanted = |number: &usize| only.is_none_or(|only| only == *number);
-    let register = Large::REGISTER;
+    let register = LargeRegister::REGISTER;
     let registers = [
         register,
-        Large { pending: 0.01, ..register },
-        Large { keys: 1000, processes: 50, ..register },
-        Large { keys: 10, processes: 50, ..register },
-        Large { cas: 0.3, ..register },
-        Large { cas: 1.0, ..register },
-        Large { cas: 0.45, failing: 0.7, ..register },
-        Large { cas: 0.45, failing: 0.7, racing: true, ..register },
+        LargeRegister { pending: 0.01, ..register },
+        LargeRegister { keys: 1000, processes: 50, ..register },
+        LargeRegister { keys: 10, processes: 50, ..register },
+        LargeRegister { cas: 0.3, ..register },
+        LargeRegister { cas: 1.0, ..register },
+        LargeRegister { cas: 0.45, failing: 0.7, ..register },
+        LargeRegister { cas: 0.45, failing: 0.7, racing: true, ..register },
     ];
     for (_, large) in registers.iter().enumerate().filter(|(number, _)| wanted(number)) {
         let history = large.history();
-        tell(&format!("{large:?}"), history.len(), only.is_some(), |options| {
+        report(&format!("{large:?}"), history.len(), only.is_some(), |options| {
             assert_eq!(check(&history, &LINEARIZABLE, options).verdict.name(), "valid");
         });
     }
     let objects = [
-        ("fifo-queue", LargeObject::million(Kind::Queue)),
-        ("fifo-queue", LargeObject { pending: 0.01, ..LargeObject::million(Kind::Queue) }),
-        ("fifo-queue", LargeObject { keys: 100, ..LargeObject::million(Kind::Queue) }),
-        ("linearizable-set", LargeObject::million(Kind::Set)),
-        ("linearizable-counter", LargeObject::million(Kind::Counter)),
-        ("owned-mutex", LargeObject::million(Kind::Lock)),
+        ("fifo-queue", LargeObject::million(ObjectKind::Queue)),
+        ("fifo-queue", LargeObject { pending: 0.01, ..LargeObject::million(ObjectKind::Queue) }),
+        ("fifo-queue", LargeObject { keys: 100, ..LargeObject::million(ObjectKind::Queue) }),
+        ("linearizable-set", LargeObject::million(ObjectKind::Set)),
+        ("linearizable-counter", LargeObject::million(ObjectKind::Counter)),
+        ("owned-mutex", LargeObject::million(ObjectKind::Lock)),
     ];
     for (_, (name, large)) in objects.iter().enumerate().filter(|(number, _)| wanted(&(registers.len() + number))) {
         let (history, object) = (large.history(), Object::find(name).expect("the object is in the registry"));
-        tell(&format!("{name} {large:?}"), history.len(), only.is_some(), |options| {
+        report(&format!("{name} {large:?}"), history.len(), only.is_some(), |options| {
             assert_eq!(check_object(&history, object, options).verdict.name(), "valid");
         });
     }
@@ -46,7 +48,7 @@ fn main() {
     }
 }
 
-fn tell(name: &str, operations: usize, alone: bool, judge: impl Fn(&Options)) {
+fn report(name: &str, operations: usize, alone: bool, judge: impl Fn(&Options)) {
     let of = |threads| Options { threads, ..Options::default() };
     let one = Usage::least(10, || judge(&of(1)));
     let per = |seconds: f64| seconds * 1e9 / operations as f64;
@@ -61,9 +63,11 @@ fn tell(name: &str, operations: usize, alone: bool, judge: impl Fn(&Options)) {
 /// A stale read in the middle of a million operations: how long until it is found, made minimal and
 /// told.
 fn planted() {
-    for large in
-        [Large::REGISTER, Large { keys: 1000, processes: 50, ..Large::REGISTER }, Large { cas: 0.3, ..Large::REGISTER }]
-    {
+    for large in [
+        LargeRegister::REGISTER,
+        LargeRegister { keys: 1000, processes: 50, ..LargeRegister::REGISTER },
+        LargeRegister { cas: 0.3, ..LargeRegister::REGISTER },
+    ] {
         let mut operations: Vec<_> = large.history().iter().collect();
         let reads: Vec<usize> =
             (0..operations.len()).filter(|&i| operations[i].request.function == history::Function::Read).collect();

@@ -3,7 +3,7 @@
 //!
 //! `growth FILE.svg [largest]`: ten million transactions need 8 GB.
 
-use bench::{Kind, Large, LargeObject, LargeTxn, Usage};
+use bench::{LargeObject, LargeRegister, LargeTxn, ObjectKind, Usage};
 use check::txn::{check_transactions, register, weak};
 use check::{LINEARIZABLE, Object, Options, check, check_object};
 use draw::{Axis, Chart, Svg};
@@ -22,9 +22,11 @@ fn main() -> std::io::Result<()> {
         [10_000, 100_000, 1_000_000, 10_000_000].into_iter().filter(|size| *size <= largest).collect();
     type Cost = fn(u64) -> f64;
     let costs: [(&str, Cost); 7] = [
-        ("register", |n| registers(Large { operations: n, ..Large::REGISTER })),
-        ("kv, 1000 keys", |n| registers(Large { operations: n, keys: 1000, processes: 50, ..Large::REGISTER })),
-        ("cas, 30 %", |n| registers(Large { operations: n, cas: 0.3, ..Large::REGISTER })),
+        ("register", |n| registers(LargeRegister { operations: n, ..LargeRegister::REGISTER })),
+        ("kv, 1000 keys", |n| {
+            registers(LargeRegister { operations: n, keys: 1000, processes: 50, ..LargeRegister::REGISTER })
+        }),
+        ("cas, 30 %", |n| registers(LargeRegister { operations: n, cas: 0.3, ..LargeRegister::REGISTER })),
         ("queue", queue),
         ("list-append, strict serializable", |n| every_level(LargeTxn { transactions: n, ..LargeTxn::LISTS })),
         ("rw-register, causal", causal),
@@ -49,13 +51,13 @@ fn cost(operations: u64, work: impl FnMut()) -> f64 {
     Usage::least(times, work).cpu * 1e9 / operations as f64
 }
 
-fn registers(large: Large) -> f64 {
+fn registers(large: LargeRegister) -> f64 {
     let history = large.history();
     cost(large.operations, || assert_eq!(check(&history, &LINEARIZABLE, &Options::default()).verdict.name(), "valid"))
 }
 
 fn queue(operations: u64) -> f64 {
-    let history = LargeObject { operations, ..LargeObject::million(Kind::Queue) }.history();
+    let history = LargeObject { operations, ..LargeObject::million(ObjectKind::Queue) }.history();
     let object = Object::find("fifo-queue").expect("the object is in the registry");
     cost(operations, || assert_eq!(check_object(&history, object, &Options::default()).verdict.name(), "valid"))
 }

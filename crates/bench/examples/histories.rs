@@ -1,5 +1,5 @@
-//! Writes histories of a million operations as Jepsen would, to measure what a user waits for: from
-//! a file to its verdict.
+//! Writes histories of a million operations in Jepsen's format, for measuring the time from file to
+//! verdict.
 //!
 //! ```text
 //! cargo run --release -p assize-bench --example histories DIR
@@ -8,7 +8,7 @@
 
 use std::path::PathBuf;
 
-use bench::{Kind, Large, LargeObject, LargeTxn, edn_of_objects, edn_of_registers, edn_of_transactions};
+use bench::{LargeObject, LargeRegister, LargeTxn, ObjectKind, edn_of_objects, edn_of_registers, edn_of_transactions};
 
 fn main() {
     let folder = PathBuf::from(std::env::args().nth(1).expect("a folder"));
@@ -16,12 +16,18 @@ fn main() {
     let write = |name: &str, text: String| {
         std::fs::write(folder.join(name), text).expect("the file can be written");
     };
-    write("register.edn", edn_of_registers(&Large::REGISTER.history()));
-    write("kv.edn", edn_of_registers(&Large { keys: 1000, processes: 50, ..Large::REGISTER }.history()));
-    write("cas.edn", edn_of_registers(&Large { cas: 0.3, ..Large::REGISTER }.history()));
-    for (name, kind) in
-        [("queue.edn", Kind::Queue), ("set.edn", Kind::Set), ("counter.edn", Kind::Counter), ("lock.edn", Kind::Lock)]
-    {
+    write("register.edn", edn_of_registers(&LargeRegister::REGISTER.history()));
+    write(
+        "kv.edn",
+        edn_of_registers(&LargeRegister { keys: 1000, processes: 50, ..LargeRegister::REGISTER }.history()),
+    );
+    write("cas.edn", edn_of_registers(&LargeRegister { cas: 0.3, ..LargeRegister::REGISTER }.history()));
+    for (name, kind) in [
+        ("queue.edn", ObjectKind::Queue),
+        ("set.edn", ObjectKind::Set),
+        ("counter.edn", ObjectKind::Counter),
+        ("lock.edn", ObjectKind::Lock),
+    ] {
         write(name, edn_of_objects(&LargeObject::million(kind).history()));
     }
     write("list-append.edn", edn_of_transactions(&LargeTxn::LISTS.history()));

@@ -1,21 +1,23 @@
-//! Nanoseconds of processor time per operation for every model of registers: on a history that
-//! keeps all of them, and on one that is sequentially consistent but not linearizable, so that the
-//! cheap way out is closed; then what checking the verdict again adds. `cargo run --release -p
-//! assize-bench --example models_cost`.
+//! Prints the CPU time per operation of every register consistency model, and of verifying the
+//! verdict.
+//!
+//! It uses a history that satisfies all models, and one that is sequentially consistent but not
+//! linearizable, which defeats the fast path. Run it with `cargo run --release -p assize-bench
+//! --example models_cost`.
 
-use bench::{Large, Stale};
+use bench::{LargeRegister, StaleReads};
 use check::{MODELS, Options, check};
 use history::History;
 
 fn main() {
-    let stale = Stale { operations: 1_000_000, processes: 20, keys: 1000, pending: 0.0 };
+    let stale = StaleReads { operations: 1_000_000, processes: 20, keys: 1000, pending: 0.0 };
     let cases = [
-        ("linearizable, 20 processes, 1 key", Large::REGISTER.history()),
-        ("stale, 20 processes, 1 key", Stale { keys: 1, ..stale }.history()),
+        ("linearizable, 20 processes, 1 key", LargeRegister::REGISTER.history()),
+        ("stale, 20 processes, 1 key", StaleReads { keys: 1, ..stale }.history()),
         ("stale, 20 processes, 1000 keys", stale.history()),
-        ("stale, 20 processes, 1000 keys, 1 % unknown", Stale { pending: 0.01, ..stale }.history()),
-        ("stale, 100 000 operations, 20 processes, 1000 keys", Stale { operations: 100_000, ..stale }.history()),
-        ("stale, 5 processes, 1000 keys", Stale { processes: 5, ..stale }.history()),
+        ("stale, 20 processes, 1000 keys, 1 % unknown", StaleReads { pending: 0.01, ..stale }.history()),
+        ("stale, 100 000 operations, 20 processes, 1000 keys", StaleReads { operations: 100_000, ..stale }.history()),
+        ("stale, 5 processes, 1000 keys", StaleReads { processes: 5, ..stale }.history()),
     ];
     for (name, history) in cases {
         println!("{name}");

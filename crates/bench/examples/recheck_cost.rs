@@ -1,9 +1,12 @@
-//! What it costs to check a verdict again by the definitions: CPU time of a million operations, one
-//! thread, best of several; beside it that of the check, and of reading the history from Jepsen's
-//! EDN, which a user waits for too. With a word as argument, only what has it in its name.
+//! Compares the CPU time of verifying a verdict with that of the check itself and of parsing the
+//! history from EDN.
+//!
+//! It uses a million operations and one thread, and prints the best of several runs. An argument
+//! selects the cases whose name contains it.
 
 use bench::{
-    Kind, Large, LargeObject, LargeTxn, Snapshots, Usage, edn_of_objects, edn_of_registers, edn_of_transactions,
+    LargeObject, LargeRegister, LargeTxn, ObjectKind, Snapshots, Usage, edn_of_objects, edn_of_registers,
+    edn_of_transactions,
 };
 use check::txn::check_transactions_with;
 use check::{LINEARIZABLE, Object, Options, check, check_object};
@@ -13,14 +16,14 @@ use history::import::{self, Format};
 fn main() {
     let only = std::env::args().nth(1).unwrap_or_default();
     let wanted = |name: &str| name.contains(&only);
-    let register = Large::REGISTER;
+    let register = LargeRegister::REGISTER;
     let registers = [
         ("register", register),
-        ("register, 1 % unknown", Large { pending: 0.01, ..register }),
-        ("kv, 1000 keys", Large { keys: 1000, processes: 50, ..register }),
-        ("cas, 30 %", Large { cas: 0.3, ..register }),
-        ("cas, 45 %, 70 % failing", Large { cas: 0.45, failing: 0.7, ..register }),
-        ("the same, after races", Large { cas: 0.45, failing: 0.7, racing: true, ..register }),
+        ("register, 1 % unknown", LargeRegister { pending: 0.01, ..register }),
+        ("kv, 1000 keys", LargeRegister { keys: 1000, processes: 50, ..register }),
+        ("cas, 30 %", LargeRegister { cas: 0.3, ..register }),
+        ("cas, 45 %, 70 % failing", LargeRegister { cas: 0.45, failing: 0.7, ..register }),
+        ("the same, after races", LargeRegister { cas: 0.45, failing: 0.7, racing: true, ..register }),
     ];
     for (name, large) in registers.into_iter().filter(|(name, _)| wanted(name)) {
         let history = large.history();
@@ -28,18 +31,18 @@ fn main() {
             let registers = history::register::from_events(events);
             registers.expect("registers").len()
         });
-        tell(name, history.len(), read, |options| {
+        report(name, history.len(), read, |options| {
             assert_eq!(check(&history, &LINEARIZABLE, options).verdict.name(), "valid");
         });
     }
-    let queue = LargeObject::million(Kind::Queue);
+    let queue = LargeObject::million(ObjectKind::Queue);
     let objects = [
         ("fifo-queue", "fifo-queue", queue),
         ("fifo-queue", "fifo-queue, 1 % unknown", LargeObject { pending: 0.01, ..queue }),
         ("fifo-queue", "100 fifo-queues", LargeObject { keys: 100, ..queue }),
-        ("linearizable-set", "linearizable-set", LargeObject::million(Kind::Set)),
-        ("linearizable-counter", "linearizable-counter", LargeObject::million(Kind::Counter)),
-        ("owned-mutex", "owned-mutex", LargeObject::million(Kind::Lock)),
+        ("linearizable-set", "linearizable-set", LargeObject::million(ObjectKind::Set)),
+        ("linearizable-counter", "linearizable-counter", LargeObject::million(ObjectKind::Counter)),
+        ("owned-mutex", "owned-mutex", LargeObject::million(ObjectKind::Lock)),
     ];
     for (object, name, large) in objects.into_iter().filter(|(_, name, _)| wanted(name)) {
         let history = large.history();
@@ -48,7 +51,7 @@ fn main() {
             objects.expect("an object").len()
         });
         let checker = Object::find(object).expect("the object is in the registry");
-        tell(name, history.len(), read, |options| {
+        report(name, history.len(), read, |options| {
             assert_eq!(check_object(&history, checker, options).verdict.name(), "valid");
         });
     }
@@ -66,7 +69,7 @@ fn main() {
             let transactions = history::txn::from_events(events, name.starts_with("list-append"));
             transactions.expect("transactions").len()
         });
-        tell(name, history.len(), read, |options| {
+        report(name, history.len(), read, |options| {
             let report = check_transactions_with(&history, options);
             assert_eq!(report.verdict("read-committed").name(), "valid");
         });
@@ -82,7 +85,7 @@ fn reading(text: &str, columns: impl Fn(&Events) -> usize) -> f64 {
     Usage::least(3, read).cpu
 }
 
-fn tell(name: &str, operations: usize, read: f64, judge: impl Fn(&Options)) {
+fn report(name: &str, operations: usize, read: f64, judge: impl Fn(&Options)) {
     let best = |recheck: bool| {
         let options = Options { recheck, ..Options::default() };
         Usage::least(7, || judge(&options)).cpu

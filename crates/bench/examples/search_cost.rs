@@ -1,8 +1,9 @@
-//! What the exact search needs where values repeat: seconds, and how it ended.
+//! Measures the exact linearizability search on histories with repeated values, and prints the time
+//! and the verdict.
 
 use std::time::Instant;
 
-use bench::{Hard, Kind, LargeObject};
+use bench::{LargeObject, ObjectKind, RepeatedValues};
 use check::{LINEARIZABLE, Object, Options, check, check_object};
 
 fn main() {
@@ -15,13 +16,13 @@ fn main() {
 }
 
 fn registers(seed: u64, asked: &dyn Fn(&str) -> bool) {
-    let base = Hard { seed, ..Hard::REGISTER };
+    let base = RepeatedValues { seed, ..RepeatedValues::REGISTER };
     let cases = [
         ("register 0-4", base),
-        ("register 0-4, 5 % unknown", Hard { pending: 0.05, ..base }),
-        ("cas register 0-4, 35 % failing", Hard { cas: 0.45, ..base }),
-        ("cas register 0-4, nearly all cas", Hard { cas: 0.9, ..base }),
-        ("cas register 0-99", Hard { cas: 0.4, values: 100, ..base }),
+        ("register 0-4, 5 % unknown", RepeatedValues { pending: 0.05, ..base }),
+        ("cas register 0-4, 35 % failing", RepeatedValues { cas: 0.45, ..base }),
+        ("cas register 0-4, nearly all cas", RepeatedValues { cas: 0.9, ..base }),
+        ("cas register 0-99", RepeatedValues { cas: 0.4, values: 100, ..base }),
     ];
     for (name, hard) in cases.into_iter().filter(|(name, _)| asked(name)) {
         let history = hard.history();
@@ -55,20 +56,20 @@ fn objects(seed: u64, asked: &dyn Fn(&str) -> bool) {
     let base = |kind| LargeObject { operations: 10_000, pending: 0.01, seed, ..LargeObject::million(kind) };
     let repeated = |kind| LargeObject { values: 5, ..base(kind) };
     let cases = [
-        ("queue, unknown dequeues and empties", "fifo-queue", base(Kind::Queue)),
-        ("queue, values 0-4", "fifo-queue", repeated(Kind::Queue)),
-        ("stack", "stack", base(Kind::Stack)),
-        ("stack, values 0-4", "stack", repeated(Kind::Stack)),
-        ("priority queue", "priority-queue", base(Kind::PriorityQueue)),
-        ("priority queue, values 0-4", "priority-queue", repeated(Kind::PriorityQueue)),
-        ("set", "linearizable-set", base(Kind::Set)),
-        ("set, elements 0-4", "linearizable-set", repeated(Kind::Set)),
-        ("growing set", "linearizable-set", LargeObject { operations: 3_000, ..base(Kind::GrowingSet) }),
-        ("counter of ones", "linearizable-counter", base(Kind::Counter)),
-        ("counter", "linearizable-counter", base(Kind::Amounts)),
-        ("lock", "mutex", base(Kind::Lock)),
-        ("owned lock", "owned-mutex", base(Kind::Lock)),
-        ("semaphore", "semaphore", base(Kind::Lock)),
+        ("queue, unknown dequeues and empties", "fifo-queue", base(ObjectKind::Queue)),
+        ("queue, values 0-4", "fifo-queue", repeated(ObjectKind::Queue)),
+        ("stack", "stack", base(ObjectKind::Stack)),
+        ("stack, values 0-4", "stack", repeated(ObjectKind::Stack)),
+        ("priority queue", "priority-queue", base(ObjectKind::PriorityQueue)),
+        ("priority queue, values 0-4", "priority-queue", repeated(ObjectKind::PriorityQueue)),
+        ("set", "linearizable-set", base(ObjectKind::Set)),
+        ("set, elements 0-4", "linearizable-set", repeated(ObjectKind::Set)),
+        ("growing set", "linearizable-set", LargeObject { operations: 3_000, ..base(ObjectKind::GrowingSet) }),
+        ("counter of ones", "linearizable-counter", base(ObjectKind::Counter)),
+        ("counter", "linearizable-counter", base(ObjectKind::Amounts)),
+        ("lock", "mutex", base(ObjectKind::Lock)),
+        ("owned lock", "owned-mutex", base(ObjectKind::Lock)),
+        ("semaphore", "semaphore", base(ObjectKind::Lock)),
     ];
     for (name, object, large) in cases.into_iter().filter(|(name, ..)| asked(name)) {
         let history = large.history();

@@ -1,10 +1,9 @@
-//! What it costs to check registers while they are used: nanoseconds of processor time per
-//! operation, and the memory that this takes.
+//! Measures the CPU time per operation and the memory of the streaming register checker.
 //!
 //! `cargo run --release -p assize-bench --example stream_cost [OPERATIONS] [KEYS] [PROCESSES]`
 //!
-//! A closed loop of processes writes and reads registers; each operation is made, told and
-//! forgotten. Making them is measured alone first and subtracted.
+//! A closed loop of processes writes and reads registers. Each operation is generated, passed to
+//! the checker and dropped. The cost of generating is measured first and subtracted.
 
 use base::{Rng, Seed};
 use check::stream::Registers;

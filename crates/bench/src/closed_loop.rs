@@ -1,3 +1,6 @@
+//! Generates the timing of a closed loop of processes, from which the synthetic histories are
+//! built.
+
 use std::collections::BTreeSet;
 
 use base::{NodeId, ProcessId, Rng, Time};

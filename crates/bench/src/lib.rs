@@ -1,8 +1,10 @@
-//! What benchmarks run on: large histories, made in memory; and what they measure with.
+//! Support for the checker benchmarks: generators of large in-memory histories, and measurement of
+//! CPU time and memory.
 
 mod closed_loop;
-mod hard;
+mod compat;
 mod objects;
+mod repeated_values;
 mod snapshots;
 mod stale;
 mod text;
@@ -10,10 +12,12 @@ mod txn;
 mod usage;
 
 pub use closed_loop::{ClosedLoop, Turn};
-pub use hard::Hard;
-pub use objects::{Kind, LargeObject};
+#[doc(hidden)]
+pub use compat::*;
+pub use objects::{LargeObject, ObjectKind};
+pub use repeated_values::RepeatedValues;
 pub use snapshots::Snapshots;
-pub use stale::Stale;
+pub use stale::StaleReads;
 pub use text::{edn_of_objects, edn_of_registers, edn_of_transactions};
 pub use txn::LargeTxn;
 pub use usage::{Usage, on_two_cores};
@@ -21,9 +25,9 @@ pub use usage::{Usage, on_two_cores};
 use base::{Rng, Seed};
 use history::{Completion, ErrorKind, History, NIL, Request};
 
-/// What a large history is made of.
+/// The parameters of a large register history.
 #[derive(Clone, Copy, Debug)]
-pub struct Large {
+pub struct LargeRegister {
     /// Operations.
     pub operations: u64,
     /// Processes in a closed loop, busy four fifths of the time.
@@ -41,10 +45,17 @@ pub struct Large {
     pub pending: f64,
 }
 
-impl Large {
+impl LargeRegister {
     /// The million operations of twenty processes on one register.
-    pub const REGISTER: Large =
-        Large { operations: 1_000_000, processes: 20, keys: 1, cas: 0.0, failing: 0.0, racing: false, pending: 0.0 };
+    pub const REGISTER: LargeRegister = LargeRegister {
+        operations: 1_000_000,
+        processes: 20,
+        keys: 1,
+        cas: 0.0,
+        failing: 0.0,
+        racing: false,
+        pending: 0.0,
+    };
 
     /// A linearizable history: operations take effect in order, at an instant inside their
     /// intervals.

@@ -1,3 +1,5 @@
+//! Generates large linearizable histories of queues, stacks, sets, counters and locks.
+
 use std::collections::BTreeMap;
 
 use base::{Rng, Seed};
@@ -8,7 +10,7 @@ use crate::ClosedLoop;
 
 /// A kind of object.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Kind {
+pub enum ObjectKind {
     /// First in, first out.
     Queue,
     /// Last in, first out.
@@ -31,7 +33,7 @@ pub enum Kind {
 #[derive(Clone, Copy, Debug)]
 pub struct LargeObject {
     /// Of what.
-    pub kind: Kind,
+    pub kind: ObjectKind,
     /// Operations.
     pub operations: u64,
     /// Processes in a closed loop, busy four fifths of the time.
@@ -48,7 +50,7 @@ pub struct LargeObject {
 
 impl LargeObject {
     /// A million operations of twenty processes on one object, every value new.
-    pub const fn million(kind: Kind) -> LargeObject {
+    pub const fn million(kind: ObjectKind) -> LargeObject {
         LargeObject { kind, operations: 1_000_000, processes: 20, keys: 1, pending: 0.0, values: 0, seed: 1 }
     }
 
@@ -65,7 +67,7 @@ impl LargeObject {
             call.key = key;
             let lost = rng.chance(self.pending);
             // A lock that nobody knows to hold would stay taken for ever.
-            let happens = !lost || (self.kind != Kind::Lock && rng.chance(0.5));
+            let happens = !lost || (self.kind != ObjectKind::Lock && rng.chance(0.5));
             let value = if self.values > 0 { rng.below(self.values) as i64 } else { number };
             let list = self.ask(&mut rng, &mut call, value, &mut contents[key as usize], happens);
             if lost {
@@ -90,20 +92,20 @@ impl LargeObject {
         let mut after = contents.clone_if(!happens);
         let contents = after.as_mut().unwrap_or(contents);
         match self.kind {
-            Kind::Queue | Kind::PriorityQueue => {
+            ObjectKind::Queue | ObjectKind::PriorityQueue => {
                 (call.action, call.argument) =
                     if mutates { (ObjectAction::Enqueue, value) } else { (ObjectAction::Dequeue, NOTHING) };
                 call.result = match (mutates, self.kind) {
-                    (true, kind) => contents.put(value, kind == Kind::PriorityQueue),
+                    (true, kind) => contents.put(value, kind == ObjectKind::PriorityQueue),
                     (false, _) => contents.take_first(),
                 };
             }
-            Kind::Stack => {
+            ObjectKind::Stack => {
                 (call.action, call.argument) =
                     if mutates { (ObjectAction::Push, value) } else { (ObjectAction::Pop, NOTHING) };
                 call.result = if mutates { contents.put(value, false) } else { contents.take_last() };
             }
-            Kind::Set => {
+            ObjectKind::Set => {
                 call.argument = if self.values > 0 { value } else { (value - 1) / 4 };
                 call.action = *rng.pick(&[
                     ObjectAction::Add,
@@ -118,7 +120,7 @@ impl LargeObject {
                     _ => call.result = i64::from(has),
                 }
             }
-            Kind::GrowingSet => {
+            ObjectKind::GrowingSet => {
                 // Reads get rarer, because they get longer.
                 if rng.below(contents.counts.len() as u64 + 2) == 0 {
                     list = contents.counts.keys().copied().collect();
@@ -127,16 +129,16 @@ impl LargeObject {
                     contents.counts.insert(value, 1);
                 }
             }
-            Kind::Counter | Kind::Amounts => {
+            ObjectKind::Counter | ObjectKind::Amounts => {
                 if mutates {
-                    let amount = if self.kind == Kind::Counter { 1 } else { rng.within(1..=9) as i64 - 4 };
+                    let amount = if self.kind == ObjectKind::Counter { 1 } else { rng.within(1..=9) as i64 - 4 };
                     (call.action, call.argument) = (ObjectAction::Add, amount);
                     contents.sum += amount;
                 } else {
                     call.result = contents.sum;
                 }
             }
-            Kind::Lock => match contents.holder {
+            ObjectKind::Lock => match contents.holder {
                 None => (call.action, contents.holder) = (ObjectAction::Acquire, Some(call.process)),
                 Some(holder) if holder == call.process => {
                     (call.action, contents.holder) = (ObjectAction::Release, None);

@@ -1,3 +1,5 @@
+//! Generates transaction histories that satisfy snapshot isolation but are not serializable.
+
 use base::{Rng, Seed, Time};
 use history::Outcome;
 use history::txn::{Builder, Transactions};
@@ -30,7 +32,7 @@ impl Snapshots {
     pub fn history(self) -> Transactions {
         let mut rng = Rng::new(Seed(1).derive("snapshots"));
         let mut builder = Builder::new(true);
-        let mut live: Vec<Live> = (0..self.keys).map(|key| Live::new(builder.key(&key.to_string()))).collect();
+        let mut live: Vec<LiveKey> = (0..self.keys).map(|key| LiveKey::new(builder.key(&key.to_string()))).collect();
         let mut next = self.keys;
         for at in 0..self.transactions {
             let instant = at * 100 + 10_000;
@@ -58,7 +60,7 @@ impl Snapshots {
             builder.end(instant + rng.below(90), Time(instant + 900), Outcome::Ok);
             for slot in live.iter_mut().filter(|slot| slot.versions.len() >= 32) {
                 if self.lists {
-                    *slot = Live::new(builder.key(&next.to_string()));
+                    *slot = LiveKey::new(builder.key(&next.to_string()));
                     next += 1;
                 } else {
                     slot.versions.drain(..16);
@@ -69,7 +71,7 @@ impl Snapshots {
     }
 
     /// Of what was committed before a snapshot, and the transaction's own.
-    fn read(self, builder: &mut Builder, live: &Live, (own, snapshot): (u64, u64)) {
+    fn read(self, builder: &mut Builder, live: &LiveKey, (own, snapshot): (u64, u64)) {
         let seen = live.versions.iter().filter(|(at, _)| *at < snapshot || *at == own);
         let versions: Vec<u32> = seen.map(|(_, version)| *version).collect();
         if self.lists {
@@ -81,14 +83,14 @@ impl Snapshots {
 }
 
 /// A key and its versions, each with the number of its commit.
-struct Live {
+struct LiveKey {
     key: u32,
     versions: Vec<(u64, u32)>,
 }
 
-impl Live {
-    fn new(key: u32) -> Live {
-        Live { key, versions: Vec::new() }
+impl LiveKey {
+    fn new(key: u32) -> LiveKey {
+        LiveKey { key, versions: Vec::new() }
     }
 
     /// The commits after which nobody wrote to the key.

@@ -1,10 +1,13 @@
+//! Generates register histories with stale reads, which are sequentially consistent but not
+//! linearizable.
+
 use base::{NodeId, ProcessId, Rng, Seed, Time};
 use history::{Completion, ErrorKind, History, NIL, Operation, Phase, Request};
 
 /// A large history of processes that each read a prefix of one log of writes, some way behind:
 /// sequentially consistent, but not linearizable.
 #[derive(Clone, Copy, Debug)]
-pub struct Stale {
+pub struct StaleReads {
     /// Operations, half of them reads.
     pub operations: u64,
     /// Processes at a time.
@@ -16,7 +19,7 @@ pub struct Stale {
     pub pending: f64,
 }
 
-impl Stale {
+impl StaleReads {
     /// The history; values count up from 1.
     pub fn history(self) -> History {
         let mut rng = Rng::new(Seed(1).derive("stale history"));

@@ -1,3 +1,5 @@
+//! Renders generated histories as Jepsen's EDN, for benchmarks that include parsing.
+
 use std::fmt::Write as _;
 
 use history::object::{Call, NOTHING, ObjectAction, Objects};

@@ -1,3 +1,5 @@
+//! Generates large strict serializable histories of list-append and register transactions.
+
 use base::{Rng, Seed, Time};
 use history::Outcome;
 use history::txn::{Builder, Transactions};

@@ -1,3 +1,5 @@
+//! Generates register histories whose values repeat, so that checking them needs a search.
+
 use base::{Rng, Seed};
 use history::{Completion, ErrorKind, History, NIL, Request};
 
@@ -6,7 +8,7 @@ use crate::ClosedLoop;
 /// Registers whose values are written again and again, so that only a search can tell what a read
 /// saw.
 #[derive(Clone, Copy, Debug)]
-pub struct Hard {
+pub struct RepeatedValues {
     /// Operations.
     pub operations: u64,
     /// Processes in a closed loop, busy four fifths of the time.
@@ -21,10 +23,11 @@ pub struct Hard {
     pub seed: u64,
 }
 
-impl Hard {
+impl RepeatedValues {
     /// Ten thousand operations of twenty processes on one register with the values 0 to 4, one in a
     /// hundred without an answer.
-    pub const REGISTER: Hard = Hard { operations: 10_000, processes: 20, values: 5, cas: 0.0, pending: 0.01, seed: 1 };
+    pub const REGISTER: RepeatedValues =
+        RepeatedValues { operations: 10_000, processes: 20, values: 5, cas: 0.0, pending: 0.01, seed: 1 };
 
     /// A linearizable history.
     pub fn history(self) -> History {
