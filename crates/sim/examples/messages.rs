@@ -1,14 +1,15 @@
-//! Messages per CPU-second, on three fixed workloads, without a protocol worth the name:
+//! Benchmarks the simulator's messages per CPU-second, with a trivial echo protocol and three
+//! workloads:
 //!
-//! - *mesh*: 5 nodes; every node sends 16 bytes to each of the 4 others every 10 simulated ms; the
-//!   receiver echoes them at once;
-//! - *window*: 4 nodes keep 16 requests of 16 bytes under way to the fifth, which echoes each;
+//! - *mesh*: each of 5 nodes sends 16 bytes to each other node every 10 simulated ms, and the
+//!   receiver echoes them;
+//! - *window*: 4 nodes each keep 16 requests of 16 bytes in flight to a fifth, which echoes them;
 //! - *big*: mesh with 200 nodes.
 //!
-//! Latency is 1 to 10 ms, uniform; no loss; then again with every decision recorded and coverage
-//! noted. First comes what this machine makes of the same in a bare loop: a binary heap, a random
-//! number a message, nothing else. Prints the median of five runs of about ten million messages,
-//! and the range: the kernel tells the time of a thread in steps of some milliseconds.
+//! Latency is uniform from 1 to 10 ms, without loss. Each workload runs again with decisions and
+//! coverage recorded. The baseline is a bare loop with a binary heap and one random number per
+//! message. It prints the median and the range of five runs of about ten million messages, because
+//! the kernel reports thread time in steps of a few milliseconds.
 //!
 //! ```text
 //! cargo run --release -p assize-sim --example messages [NAME]

@@ -1,13 +1,13 @@
-//! Where every random decision of a world comes from, so that a run can be recorded, replayed,
+//! The source of every random decision in a simulation, so that a run can be recorded, replayed,
 //! mutated and shrunk.
 //!
-//! A decision is `choose(stream, n)`: a number below `n`. Streams are separate (one a participant
-//! and purpose), so that an edit to one does not shift the decisions of another. 0 is always the
-//! dullest choice: shortest latency, no loss, no crash.
+//! A decision is `choose(stream, n)`, which returns a number below `n`. Each participant and
+//! purpose has its own stream, so editing one stream does not shift the decisions of another. 0 is
+//! always the least eventful choice: the shortest latency, no loss, no crash.
 
 use base::{Rng, Seed};
 
-/// Which sequence of decisions one belongs to.
+/// Identifies one sequence of decisions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Stream(u32);
 
@@ -37,7 +37,8 @@ impl Stream {
     }
 }
 
-/// The decisions of one run, enough to repeat it: a seed for what is not written down, and what is.
+/// The decisions of one run, sufficient to repeat it: the recorded choices, and a seed for the
+/// rest.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Recording {
     seed: Seed,
@@ -91,15 +92,15 @@ impl Recording {
 #[derive(Clone)]
 pub(crate) struct Choices {
     seed: Seed,
-    tapes: Vec<Tape>,
+    tapes: Vec<StreamState>,
     recording: bool,
     replay: Option<Recording>,
 }
 
-/// One stream, in one line of the cache.
+/// The state of one stream. It fits into a cache line.
 #[derive(Clone)]
 #[repr(align(64))]
-struct Tape {
+struct StreamState {
     rng: Rng,
     /// What was decided, if that is recorded.
     written: Vec<u32>,
@@ -188,14 +189,18 @@ impl Choices {
         for index in self.tapes.len()..=stream.0 as usize {
             let replay = self.replay.as_mut().and_then(|r| r.streams.get_mut(index)).map(std::mem::take);
             let rng = self.seed.nth(index as u64).rng();
-            self.tapes.push(Tape { rng, written: Vec::new(), replay: replay.map(|replay| Box::new(Replay(replay))) });
+            self.tapes.push(StreamState {
+                rng,
+                written: Vec::new(),
+                replay: replay.map(|replay| Box::new(Replay(replay))),
+            });
         }
     }
 }
 
 /// Decisions of one stream, one after another.
 pub(crate) struct Draws<'a> {
-    tape: &'a mut Tape,
+    tape: &'a mut StreamState,
     recording: bool,
 }
 
@@ -240,7 +245,7 @@ impl Draws<'_> {
     }
 }
 
-impl Tape {
+impl StreamState {
     #[inline]
     fn write(&mut self, drawn: u32) -> u32 {
         let choice = if self.replay.is_some() { self.repeat(drawn) } else { drawn };

@@ -1,8 +1,8 @@
-//! The part of a world that knows no protocol: time, queue, network, disks, clocks, operations,
-//! trace.
+//! The protocol-independent part of the simulator: time, the event queue, network, disks, clocks,
+//! operations and the trace.
 //!
-//! Compiled once. It handles slot numbers; the messages themselves stay with the
-//! [`Troupe`](crate::troupe::Troupe).
+//! It is not generic, so it is compiled once. It refers to messages by slot number; the typed
+//! messages are kept by [`Actors`](crate::actors::Actors).
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -12,21 +12,21 @@ use base::{NodeId, Seed, Time};
 use history::Completion;
 use proto::{Address, Barrier, Now, Observation, TimerId, Token};
 
-use crate::act::Act;
+use crate::actors::DynActors;
+use crate::byzantine::TamperedMessages;
 use crate::choices::{Choices, Stream};
-use crate::disk::{Disk, Platter};
-use crate::event::{Event, Packed, Who};
-use crate::faults::Storm;
-use crate::lies::Rumours;
-use crate::network::{Fate, Links, Network, between};
+use crate::disk::{Disk, DiskState};
+use crate::event::{Event, PackedEvent, ParticipantId};
+use crate::faults::FaultScheduler;
+use crate::network::{Delivery, Links, Network, between};
 use crate::operations::Operations;
 use crate::queue::{Queue, Ties};
+use crate::sim_fault::SimFault;
 use crate::trace::{Trace, Transcript};
-use crate::trigger::Looks;
-use crate::troupe::Cast;
+use crate::trigger::LastObservation;
 use crate::world::World;
 
-/// How a world behaves where no fault says otherwise.
+/// The behaviour of a simulated world in the absence of faults.
 #[derive(Clone, Debug)]
 pub struct Options {
     /// What the run is repeated from.
@@ -88,7 +88,7 @@ impl Default for Options {
     }
 }
 
-/// A broken promise: what stops a run.
+/// A violated invariant. It stops the run.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Violation {
     /// The property: `election-safety`.
@@ -112,7 +112,7 @@ impl std::fmt::Display for Violation {
 
 impl std::error::Error for Violation {}
 
-/// The clock of one node against true time.
+/// The offset and drift of one node's clock.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Clock {
     /// How far the wall clock is ahead, in nanoseconds; negative when behind.
@@ -131,11 +131,11 @@ pub struct Clocks {
     pub drift_ppm: u32,
 }
 
-/// A server or client, as the world sees it. What every message and timer asks for comes first, in
-/// one line of the cache.
+/// The simulator's state for one server or client. The fields that every message and timer needs
+/// come first, in one cache line.
 #[derive(Clone, Debug, Default)]
 #[repr(C, align(64))]
-pub(crate) struct Person {
+pub(crate) struct Participant {
     pub(crate) up: bool,
     pub(crate) paused: bool,
     /// Counts boots.
@@ -154,14 +154,14 @@ pub(crate) struct Person {
     timers: Vec<TimerState>,
     /// What arrived while it could not take it.
     pub(crate) held: VecDeque<Event>,
-    pub(crate) waiting: VecDeque<Waiting>,
-    pub(crate) disk: Platter,
+    pub(crate) waiting: VecDeque<DeferredOutput>,
+    pub(crate) disk: DiskState,
     pub(crate) seen: Observation,
-    pub(crate) looks: Looks,
+    pub(crate) looks: LastObservation,
     pub(crate) halted: Option<String>,
 }
 
-impl Person {
+impl Participant {
     /// How far drift has brought its clocks ahead of true time, ns.
     #[inline]
     fn ahead(&self, now: Time) -> i64 {
@@ -173,17 +173,17 @@ impl Person {
     }
 }
 
-/// An answer that waits for the disk.
+/// An output that waits for a disk sync.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Waiting {
-    Send { after: Barrier, to: Who, kind: &'static str, mail: u32 },
+pub(crate) enum DeferredOutput {
+    Send { after: Barrier, to: ParticipantId, kind: &'static str, mail: u32 },
     Complete { after: Barrier, token: Token, completion: Completion },
 }
 
-impl Waiting {
+impl DeferredOutput {
     fn after(&self) -> Barrier {
         match self {
-            Waiting::Send { after, .. } | Waiting::Complete { after, .. } => *after,
+            DeferredOutput::Send { after, .. } | DeferredOutput::Complete { after, .. } => *after,
         }
     }
 }
@@ -201,7 +201,7 @@ struct TimerState {
 
 /// What the network did with a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Posted {
+pub(crate) enum SendOutcome {
     /// It is in the queue.
     Sent,
     /// It is in the queue; a copy of it is to arrive then, too.
@@ -211,18 +211,18 @@ pub(crate) enum Posted {
 }
 
 #[derive(Clone)]
-pub(crate) struct Core {
+pub(crate) struct SimCore {
     pub(crate) now: Time,
     pub(crate) servers: usize,
     pub(crate) options: Options,
     pub(crate) queue: Queue,
     pub(crate) choices: Choices,
     pub(crate) links: Links,
-    pub(crate) people: Vec<Person>,
+    pub(crate) people: Vec<Participant>,
     pub(crate) operations: Operations,
     pub(crate) trace: Trace,
-    pub(crate) storm: Storm,
-    pub(crate) rumours: Rumours,
+    pub(crate) storm: FaultScheduler,
+    pub(crate) rumours: TamperedMessages,
     pub(crate) violation: Option<Violation>,
     pub(crate) messages: u64,
     /// How many bytes messages have had so far, if they are weighed.
@@ -237,10 +237,10 @@ pub(crate) struct Core {
     pub(crate) names_processes: bool,
 }
 
-impl Core {
+impl SimCore {
     pub(crate) fn new(servers: usize, options: Options, mut choices: Choices) -> Self {
         let ties = if options.fifo_ties { Ties::Fifo } else { Ties::Seeded(choices.choose(Stream::TIES, u32::MAX)) };
-        let mut core = Core {
+        let mut core = SimCore {
             now: Time::ZERO,
             servers,
             queue: Queue::new(ties),
@@ -249,8 +249,8 @@ impl Core {
             people: Vec::new(),
             operations: Operations::default(),
             trace: Trace::new(options.transcript, options.coverage),
-            storm: Storm::default(),
-            rumours: Rumours::default(),
+            storm: FaultScheduler::default(),
+            rumours: TamperedMessages::default(),
             violation: None,
             messages: 0,
             bytes: None,
@@ -277,14 +277,14 @@ impl Core {
     }
 
     /// Makes room for one more participant. It is down.
-    pub(crate) fn add_person(&mut self) -> Who {
-        self.people.push(Person::default());
+    pub(crate) fn add_person(&mut self) -> ParticipantId {
+        self.people.push(Participant::default());
         self.links.make_room(self.people.len());
-        Who(self.people.len() as u16 - 1)
+        ParticipantId(self.people.len() as u16 - 1)
     }
 
     /// Starts the clocks of a participant's next life and gives the seed of its random stream.
-    pub(crate) fn begin_life(&mut self, who: Who) -> Seed {
+    pub(crate) fn begin_life(&mut self, who: ParticipantId) -> Seed {
         let person = &mut self.people[who.index()];
         person.up = true;
         person.life += 1;
@@ -297,17 +297,17 @@ impl Core {
 
     /// Whether a participant can take an input now.
     #[inline]
-    pub(crate) fn is_ready(&self, who: Who) -> bool {
+    pub(crate) fn is_ready(&self, who: ParticipantId) -> bool {
         let person = &self.people[who.index()];
         person.up && !person.paused && person.busy_until <= self.now
     }
 
-    pub(crate) fn address(&self, who: Who) -> Address {
+    pub(crate) fn address(&self, who: ParticipantId) -> Address {
         who.address(self.servers)
     }
 
     /// What a participant is called in words: a client by its present process, if that is wanted.
-    pub(crate) fn name(&self, who: Who) -> String {
+    pub(crate) fn name(&self, who: ParticipantId) -> String {
         match self.address(who) {
             Address::Client(client) if self.names_processes => self.operations.process(client).to_string(),
             address => address.to_string(),
@@ -316,7 +316,7 @@ impl Core {
 
     /// What the clocks of a participant show.
     #[inline]
-    pub(crate) fn clocks(&self, who: Who) -> Now {
+    pub(crate) fn clocks(&self, who: ParticipantId) -> Now {
         let person = &self.people[who.index()];
         let ahead = person.ahead(self.now);
         let since_boot = Time(self.now.0 - person.booted.0);
@@ -328,7 +328,7 @@ impl Core {
 
     /// Sets the clock of a participant. What drift has gained so far stays: a clock runs on from
     /// where it is.
-    pub(crate) fn set_clock(&mut self, who: Who, clock: Clock) {
+    pub(crate) fn set_clock(&mut self, who: ParticipantId, clock: Clock) {
         let now = self.now;
         let person = &mut self.people[who.index()];
         person.ahead_then = person.ahead(now);
@@ -337,7 +337,7 @@ impl Core {
 
     /// Looks at what it takes to hand something to a participant and to send what it answers.
     #[inline]
-    pub(crate) fn touch(&self, who: Who) -> u64 {
+    pub(crate) fn touch(&self, who: ParticipantId) -> u64 {
         self.people[who.index()].busy_until.0 ^ self.choices.touch(Stream::network(who.0))
     }
 
@@ -345,35 +345,41 @@ impl Core {
 
     /// Sends a message to somebody who is there: decides its fate and queues it.
     #[inline(always)]
-    pub(crate) fn post(&mut self, from: Who, to: Who, kind: &'static str, mail: u32) -> Posted {
+    pub(crate) fn post(
+        &mut self,
+        from: ParticipantId,
+        to: ParticipantId,
+        kind: &'static str,
+        mail: u32,
+    ) -> SendOutcome {
         self.messages += 1;
         self.toil(from);
         if self.storm.has_triggers() {
             self.links.note_kind(from, kind);
             if self.says(from, to, kind) {
-                return Posted::Dropped("cut short");
+                return SendOutcome::Dropped("cut short");
             }
         }
         let leaves = self.now.max(self.people[from.index()].busy_until);
         match self.links.fate(&self.options.network, &mut self.choices, from, to, kind, leaves) {
-            Fate::Arrives(at) => {
+            Delivery::Arrives(at) => {
                 self.leaves(from, to);
-                self.queue.push_packed(at, Packed::delivery(from, to, mail));
-                Posted::Sent
+                self.queue.push_packed(at, PackedEvent::delivery(from, to, mail));
+                SendOutcome::Sent
             }
-            Fate::Twice(first, second) => {
+            Delivery::Twice(first, second) => {
                 self.leaves(from, to);
                 self.queue.push(first, Event::Deliver { from, to, mail });
-                Posted::Twice(second)
+                SendOutcome::Twice(second)
             }
-            Fate::Lost => Posted::Dropped("lost"),
-            Fate::Cut => Posted::Dropped("dropped"),
+            Delivery::Lost => SendOutcome::Dropped("lost"),
+            Delivery::Cut => SendOutcome::Dropped("dropped"),
         }
     }
 
     /// Counts what keeps a run going.
     #[inline]
-    fn toil(&mut self, who: Who) {
+    fn toil(&mut self, who: ParticipantId) {
         self.toil.0 = self.toil.0.wrapping_sub(1);
         if self.toil.0 == 0 {
             self.look_at_toil(who);
@@ -381,19 +387,19 @@ impl Core {
     }
 
     #[cold]
-    fn look_at_toil(&mut self, who: Who) {
+    fn look_at_toil(&mut self, who: ParticipantId) {
         let ((most, span), took) = (self.options.livelock, self.now.since(self.toil.1));
         self.toil = (most, self.now);
         self.end_if_late(who);
         if most > 0 && took < span {
             let took = base::units::show_duration(took);
-            self.violate("livelock", who, format!("{most} messages and timers within {took}, and no end of it"));
+            self.violate("livelock", who, format!("{most} messages and timers within {took}, with no end in sight"));
         }
     }
 
     /// Ends the run if nobody waits for it any more.
     #[cold]
-    pub(crate) fn end_if_late(&mut self, who: Who) {
+    pub(crate) fn end_if_late(&mut self, who: ParticipantId) {
         if self.is_late.as_ref().is_some_and(|is_late| is_late()) {
             self.violate(World::CUT_SHORT, who, "nobody waits for the end".to_string());
         }
@@ -401,7 +407,7 @@ impl Core {
 
     /// A message is under way: its sender may want to know whether it was.
     #[inline]
-    pub(crate) fn leaves(&mut self, from: Who, to: Who) {
+    pub(crate) fn leaves(&mut self, from: ParticipantId, to: ParticipantId) {
         if self.options.connections {
             self.links.leaves(from, to);
         }
@@ -409,7 +415,7 @@ impl Core {
 
     /// Holds an answer until its barrier: behind those of the same barrier, and before those of
     /// later ones.
-    pub(crate) fn wait(&mut self, who: Who, answer: Waiting) {
+    pub(crate) fn wait(&mut self, who: ParticipantId, answer: DeferredOutput) {
         let waiting = &mut self.people[who.index()].waiting;
         if waiting.back().is_none_or(|last| last.after() <= answer.after()) {
             return waiting.push_back(answer);
@@ -419,14 +425,14 @@ impl Core {
     }
 
     /// The next answer whose barrier has come.
-    pub(crate) fn next_released(&mut self, who: Who) -> Option<Waiting> {
+    pub(crate) fn next_released(&mut self, who: ParticipantId) -> Option<DeferredOutput> {
         let person = &mut self.people[who.index()];
         // They are in order of barriers: the first is the next.
         if person.waiting.front()?.after() <= person.durable { person.waiting.pop_front() } else { None }
     }
 
     /// Begins a sync of what a step wrote, unless one is under way.
-    pub(crate) fn sync(&mut self, who: Who) {
+    pub(crate) fn sync(&mut self, who: ParticipantId) {
         let person = &mut self.people[who.index()];
         if !person.disk.start_sync() {
             return;
@@ -444,7 +450,7 @@ impl Core {
         }
     }
 
-    pub(crate) fn set_timer(&mut self, who: Who, timer: TimerId, after: Duration) {
+    pub(crate) fn set_timer(&mut self, who: ParticipantId, timer: TimerId, after: Duration) {
         self.toil(who);
         let person = &mut self.people[who.index()];
         let drift = person.clock.drift_ppm;
@@ -462,12 +468,12 @@ impl Core {
     }
 
     /// When a timer will fire, if it is set.
-    pub(crate) fn timer_due(&self, who: Who, timer: TimerId) -> Option<Time> {
+    pub(crate) fn timer_due(&self, who: ParticipantId, timer: TimerId) -> Option<Time> {
         self.people.get(who.index())?.timers.iter().find(|state| state.timer == timer)?.due
     }
 
     /// Queues anew what timers are set, in a world whose queue was emptied.
-    pub(crate) fn queue_timers(&mut self, who: Who) {
+    pub(crate) fn queue_timers(&mut self, who: ParticipantId) {
         for place in 0..self.people[who.index()].timers.len() {
             let state = &mut self.people[who.index()].timers[place];
             let due = state.due.map(|due| due.max(self.now));
@@ -478,20 +484,20 @@ impl Core {
     }
 
     /// Lets a timer that is set fire no sooner than then.
-    pub(crate) fn delay_timer(&mut self, who: Who, timer: TimerId, until: Time) {
+    pub(crate) fn delay_timer(&mut self, who: ParticipantId, timer: TimerId, until: Time) {
         let state = find(&mut self.people[who.index()].timers, timer);
         if state.due.is_some_and(|due| due < until) {
             state.due = Some(until);
         }
     }
 
-    pub(crate) fn cancel_timer(&mut self, who: Who, timer: TimerId) {
+    pub(crate) fn cancel_timer(&mut self, who: ParticipantId, timer: TimerId) {
         find(&mut self.people[who.index()].timers, timer).due = None;
     }
 
     /// Whether a timer whose event has come is to fire. If it was moved, its event is queued again.
     #[inline]
-    pub(crate) fn timer_fires(&mut self, who: Who, timer: TimerId, queued: Time) -> bool {
+    pub(crate) fn timer_fires(&mut self, who: ParticipantId, timer: TimerId, queued: Time) -> bool {
         let state = find(&mut self.people[who.index()].timers, timer);
         if state.queued != Some(queued) {
             return false; // the timer was moved earlier, or belonged to an earlier life
@@ -509,27 +515,27 @@ impl Core {
     }
 
     /// The time of a timer has come: it fires, unless a fault lets it tie with another server's.
-    fn fires_now(&mut self, who: Who, timer: TimerId) -> bool {
+    fn fires_now(&mut self, who: ParticipantId, timer: TimerId) -> bool {
         let until = if self.storm.has_triggers() && who.index() < self.servers { self.tie(who, timer) } else { None };
         let state = find(&mut self.people[who.index()].timers, timer);
         state.due = until;
         let Some(until) = until else { return true };
         state.queued = Some(until);
         self.queue.push(until, Event::Timer { who, timer });
-        self.storm.done.push((Time(self.now.0 - 1), Act::Late(who.0, timer.0, until.0)));
+        self.storm.done.push((Time(self.now.0 - 1), SimFault::Late(who.0, timer.0, until.0)));
         false
     }
 
     /// Whether a timer whose event waited (pause, service time) is to fire now that its participant
     /// is back.
-    pub(crate) fn late_timer_fires(&mut self, who: Who, timer: TimerId) -> bool {
+    pub(crate) fn late_timer_fires(&mut self, who: ParticipantId, timer: TimerId) -> bool {
         match find(&mut self.people[who.index()].timers, timer).queued {
             Some(queued) if queued <= self.now => self.timer_fires(who, timer, queued),
             _ => false, // it was set anew in the meantime, and has an event of its own
         }
     }
 
-    pub(crate) fn busy(&mut self, who: Who, span: Duration) {
+    pub(crate) fn busy(&mut self, who: ParticipantId, span: Duration) {
         let person = &mut self.people[who.index()];
         person.busy_until = self.now.max(person.busy_until) + span;
         self.queue.push(person.busy_until, Event::Wake { who });
@@ -551,7 +557,7 @@ impl Core {
     }
 
     /// An actor cannot go on. The world stops its node when the step is over.
-    pub(crate) fn halt(&mut self, who: Who, reason: String) {
+    pub(crate) fn halt(&mut self, who: ParticipantId, reason: String) {
         self.people[who.index()].halted = Some(reason);
         self.halting = true;
     }
@@ -560,7 +566,7 @@ impl Core {
 
     /// Power is lost: memory, timers and what waited are gone; the disk keeps what it must and what
     /// the choices say. Messages that only the dead knew are given back to `cast`.
-    pub(crate) fn crash(&mut self, who: Who, cast: &mut dyn Cast) {
+    pub(crate) fn crash(&mut self, who: ParticipantId, cast: &mut dyn DynActors) {
         let person = &mut self.people[who.index()];
         let unsynced = person.disk.unsynced();
         let lost = person.disk.crash(self.options.disk.unsynced, &mut self.choices, Stream::disk(who.0));
@@ -568,10 +574,10 @@ impl Core {
         person.paused = false;
         person.busy_until = Time::ZERO;
         person.seen = Observation::default();
-        person.looks = Looks::default();
+        person.looks = LastObservation::default();
         person.timers.clear();
         for answer in person.waiting.drain(..) {
-            if let Waiting::Send { mail, .. } = answer {
+            if let DeferredOutput::Send { mail, .. } = answer {
                 cast.free(mail);
             }
         }
@@ -592,11 +598,11 @@ impl Core {
     }
 
     /// Whoever has a connection to `who` hears that it broke, unless a cut keeps the news away.
-    fn break_connections(&mut self, who: Who) {
+    fn break_connections(&mut self, who: ParticipantId) {
         if !self.options.connections {
             return;
         }
-        for peer in (0..self.people.len() as u16).map(Who).filter(|peer| *peer != who) {
+        for peer in (0..self.people.len() as u16).map(ParticipantId).filter(|peer| *peer != who) {
             let open = self.links.set_open(peer, who, false) | self.links.set_open(who, peer, false);
             if open && !self.links.is_cut(who, peer) {
                 self.notify_lost(peer, who, false);
@@ -605,20 +611,20 @@ impl Core {
     }
 
     /// Tells `who`, a little later, that its connection to `peer` is lost.
-    pub(crate) fn notify_lost(&mut self, who: Who, peer: Who, unsent: bool) {
+    pub(crate) fn notify_lost(&mut self, who: ParticipantId, peer: ParticipantId, unsent: bool) {
         let after = self.options.network.latency.0;
         self.queue.push(self.now + after, Event::Lost { who, peer, unsent });
     }
 
     /// A message came to a server that is down: the sender's kernel is refused.
-    pub(crate) fn refuse(&mut self, from: Who, to: Who) {
+    pub(crate) fn refuse(&mut self, from: ParticipantId, to: ParticipantId) {
         if self.options.connections && !self.links.is_cut(to, from) {
             let unsent = self.links.close(from, to);
             self.notify_lost(from, to, unsent);
         }
     }
 
-    pub(crate) fn violate(&mut self, oracle: &str, who: Who, sentence: String) {
+    pub(crate) fn violate(&mut self, oracle: &str, who: ParticipantId, sentence: String) {
         if self.violation.is_none() {
             let (at, seed) = (self.now, self.options.seed);
             self.violation = Some(Violation { oracle: oracle.to_owned(), at, node: NodeId(who.0), sentence, seed });

@@ -1,15 +1,15 @@
-//! The disk of one participant: a durable log and named blobs, and the writes that no sync has
-//! covered yet.
+//! The simulated disk of one participant: a durable log, named blobs, and the writes that are not
+//! yet synced.
 //!
-//! Syncs are group commits, as in the real runtime: one at a time, each covering every write that
-//! was there when it began. A crash keeps what was synced and, by [`Unsynced`], some of the rest.
+//! Syncs are group commits, as in the real runtime: one runs at a time, and it covers every write
+//! made before it started. A crash keeps the synced writes and, depending on [`CrashRetention`],
+//! some of the others.
 //!
-//! **Checksums.** Every record and blob is under one, so what a crash tore or mangled is found at
-//! the next boot. Nothing that waited for it was said, so it is cut and the actor hears nothing of
-//! it: for the log, it and all that follows; for a blob, the new content. What had been *synced*
-//! and fails its checksum (bit rot) is another matter: the actor has promised things on the
-//! strength of it. Then the server does not boot at all, as a node of the real runtime does not:
-//! see [`proto::RecoveredState`].
+//! **Checksums.** Every record and blob has a checksum, so a torn or corrupted write is detected at
+//! the next boot. No output depended on an unsynced write, so it is dropped silently: for the log,
+//! that record and all later ones; for a blob, the new content. If *synced* data fails its checksum
+//! (bit rot), the actor may have made promises based on it. The server then refuses to boot, as in
+//! the real runtime: see [`proto::RecoveredState`].
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
@@ -25,19 +25,19 @@ pub struct Disk {
     /// How long a sync takes: uniform between the two.
     pub sync: (Duration, Duration),
     /// What a crash leaves of the writes that were not synced.
-    pub unsynced: Unsynced,
+    pub unsynced: CrashRetention,
 }
 
 impl Default for Disk {
     /// A solid-state disk: syncs of 0.2 to 2 ms; a crash leaves any prefix of what was not synced.
     fn default() -> Self {
-        Disk { sync: (Duration::from_micros(200), Duration::from_millis(2)), unsynced: Unsynced::Prefix }
+        Disk { sync: (Duration::from_micros(200), Duration::from_millis(2)), unsynced: CrashRetention::Prefix }
     }
 }
 
-/// What a crash leaves of the writes that were not synced.
+/// Which unsynced writes survive a crash.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Unsynced {
+pub enum CrashRetention {
     /// Nothing: they were all in a cache that lost power.
     Lost,
     /// A random prefix in the order of writing (file systems may have written back some of it). The
@@ -50,9 +50,9 @@ pub enum Unsynced {
     Any,
 }
 
-/// What a disk holds.
+/// The contents of a disk.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Platter {
+pub(crate) struct DiskState {
     first_index: u64,
     log: VecDeque<Bytes>,
     blobs: BTreeMap<String, Bytes>,
@@ -62,12 +62,12 @@ pub(crate) struct Platter {
     /// How many of `unsynced` the sync that is under way covers. Invariant: at most one sync is
     /// under way.
     syncing: Option<usize>,
-    health: Health,
+    health: DiskFaults,
 }
 
-/// What is wrong with a disk.
+/// The faults that currently affect a disk.
 #[derive(Clone, Debug, Default)]
-struct Health {
+struct DiskFaults {
     /// So many times slower; 0 is usual.
     slower: u32,
     /// The next sync fails.
@@ -84,7 +84,7 @@ struct Health {
     rotten: (BTreeSet<u64>, BTreeSet<String>),
 }
 
-impl Platter {
+impl DiskState {
     /// Queues a write of this life.
     pub(crate) fn write(&mut self, write: DiskWrite) {
         self.unsynced.push_back(write);
@@ -138,16 +138,16 @@ impl Platter {
 
     /// Power is lost: what was synced stays, of the rest what the choices say. Returns how many
     /// writes were lost.
-    pub(crate) fn crash(&mut self, unsynced: Unsynced, choices: &mut Choices, stream: Stream) -> usize {
+    pub(crate) fn crash(&mut self, unsynced: CrashRetention, choices: &mut Choices, stream: Stream) -> usize {
         let before = self.unsynced.len();
         let kept = match unsynced {
             // A uniform choice alone would spare a single write every other time.
-            Unsynced::Prefix if choices.choose(stream, 2) == 1 => {
+            CrashRetention::Prefix if choices.choose(stream, 2) == 1 => {
                 let kept = choices.choose(stream, before as u32 + 1) as usize;
                 (0..kept).for_each(|_| self.persist_first());
                 kept
             }
-            Unsynced::Any if choices.choose(stream, 2) == 1 => self.scatter(choices, stream),
+            CrashRetention::Any if choices.choose(stream, 2) == 1 => self.scatter(choices, stream),
             _ => 0,
         };
         self.unsynced.clear();
@@ -176,7 +176,10 @@ impl Platter {
     /// Everything is gone, as on a new disk.
     pub(crate) fn wipe(&mut self) {
         let (slower, full) = (self.health.slower, self.health.full);
-        *self = Platter { health: Health { slower, full, replaced: true, ..Health::default() }, ..Platter::default() };
+        *self = DiskState {
+            health: DiskFaults { slower, full, replaced: true, ..DiskFaults::default() },
+            ..DiskState::default()
+        };
     }
 
     /// What a boot finds.
@@ -301,17 +304,17 @@ mod tests {
 
     use super::*;
 
-    fn append(platter: &mut Platter, text: &'static str) {
+    fn append(platter: &mut DiskState, text: &'static str) {
         platter.write(DiskWrite::Append(Bytes::from_static(text.as_bytes())));
     }
 
-    fn recovered(platter: &Platter) -> RecoveredState {
+    fn recovered(platter: &DiskState) -> RecoveredState {
         platter.recovered().expect("nothing is rotten")
     }
 
     /// A disk that has synced these records and a blob.
-    fn synced(records: &[&'static str]) -> Platter {
-        let mut platter = Platter::default();
+    fn synced(records: &[&'static str]) -> DiskState {
+        let mut platter = DiskState::default();
         records.iter().for_each(|text| append(&mut platter, text));
         platter.write(DiskWrite::Put { name: "vote".into(), bytes: Bytes::from_static(b"n1") });
         platter.start_sync();
@@ -321,13 +324,13 @@ mod tests {
 
     #[test]
     fn a_sync_covers_what_was_written_before_it_began() {
-        let mut platter = Platter::default();
+        let mut platter = DiskState::default();
         append(&mut platter, "a");
         assert!(platter.start_sync());
         append(&mut platter, "b");
         assert!(!platter.start_sync(), "one sync at a time");
         assert_eq!(platter.finish_sync(), Ok(Barrier(1)));
-        platter.crash(Unsynced::Lost, &mut Choices::new(Seed(0), false), Stream::disk(0));
+        platter.crash(CrashRetention::Lost, &mut Choices::new(Seed(0), false), Stream::disk(0));
         assert_eq!(recovered(&platter).log, vec![Bytes::from_static(b"a")]);
     }
 
@@ -335,9 +338,9 @@ mod tests {
     fn a_crash_leaves_every_prefix_by_some_seed() {
         let mut seen = BTreeSet::new();
         for seed in 0..50 {
-            let mut platter = Platter::default();
+            let mut platter = DiskState::default();
             ["a", "b", "c"].into_iter().for_each(|text| append(&mut platter, text));
-            let lost = platter.crash(Unsynced::Prefix, &mut Choices::new(Seed(seed), false), Stream::disk(0));
+            let lost = platter.crash(CrashRetention::Prefix, &mut Choices::new(Seed(seed), false), Stream::disk(0));
             let log = recovered(&platter).log;
             assert_eq!(log.len() + lost, 3);
             assert_eq!(log, [b"a", b"b", b"c"][..log.len()].iter().map(|b| Bytes::from_static(*b)).collect::<Vec<_>>());
@@ -348,7 +351,7 @@ mod tests {
 
     #[test]
     fn truncate_and_discard_keep_indices() {
-        let mut platter = Platter::default();
+        let mut platter = DiskState::default();
         ["0", "1", "2", "3"].into_iter().for_each(|text| append(&mut platter, text));
         platter.write(DiskWrite::Discard { before: 2 });
         platter.write(DiskWrite::Truncate { from: 3 });
@@ -364,11 +367,11 @@ mod tests {
     fn a_cache_in_disorder_keeps_any_blob_and_a_prefix_of_the_log() {
         let mut seen = BTreeSet::new();
         for seed in 0..200 {
-            let mut platter = Platter::default();
+            let mut platter = DiskState::default();
             append(&mut platter, "a");
             platter.write(DiskWrite::Put { name: "vote".into(), bytes: Bytes::from_static(b"n1") });
             append(&mut platter, "b");
-            let lost = platter.crash(Unsynced::Any, &mut Choices::new(Seed(seed), false), Stream::disk(0));
+            let lost = platter.crash(CrashRetention::Any, &mut Choices::new(Seed(seed), false), Stream::disk(0));
             let disk = recovered(&platter);
             assert_eq!(disk.log.len() + disk.blobs.len() + lost, 3);
             assert_eq!(
@@ -395,7 +398,7 @@ mod tests {
             assert_eq!(platter.error(), if full { "no space left on device" } else { "input/output error" });
             append(&mut platter, "c");
             assert!(!platter.start_sync());
-            platter.crash(Unsynced::Lost, &mut Choices::new(Seed(0), false), Stream::disk(0));
+            platter.crash(CrashRetention::Lost, &mut Choices::new(Seed(0), false), Stream::disk(0));
             assert_eq!(recovered(&platter).log, vec![Bytes::from_static(b"a")]);
             append(&mut platter, "d");
             assert!(platter.start_sync());

@@ -1,35 +1,38 @@
-//! Hunting: many short runs of a whole cluster, each under conditions of its own, and the shortest
-//! story of one that fails.
+//! Seed search: runs many short simulations of a cluster under random conditions, and shrinks a
+//! failing one to a minimal counterexample.
 //!
-//! - [`Case`]: everything that one run is made of, as plain data; [`Case::draw`] makes one of a
-//!   seed.
-//! - [`Specimen`]: a protocol as the hunt sees it: how to build a world of it, and who judges the
+//! - [`Case`]: all inputs of one run, as plain data. [`Case::draw`] generates one from a seed.
+//! - [`SearchSubject`]: the protocol under test: how to build a world of it, and how to check its
 //!   history.
-//! - [`Case::run`]: one run in two phases (storm, then calm), and what it showed: a [`Run`].
-//! - [`Guide`]: where to look next, by what the runs have shown.
-//! - [`hunt`]: runs on one thread until one fails.
-//! - [`shrink`]: the smallest case, by deletion, that still fails in the same way; in the end a
+//! - [`Case::run`]: one [`Run`] in two phases, first with faults (`storm`) and then without
+//!   (`calm`).
+//! - [`Guide`]: chooses the next runs based on coverage.
+//! - [`search_seeds`]: runs on one thread until a run fails.
+//! - [`shrink`]: reduces a failing case to the smallest that fails in the same way, finally as a
 //!   list of [`Steps`].
-//! - [`diagram`]: such a list, drawn.
+//! - [`diagram`]: draws such a list.
 //!
-//! Conditions are drawn as a *swarm* (Groce et al., "Swarm Testing", ISSTA 2012): each run leaves
-//! most kinds of fault out, so that the few that stay can do what the others would prevent.
+//! Conditions are drawn as in swarm testing (Groce et al., "Swarm Testing", ISSTA 2012): each run
+//! omits most kinds of faults, so that the remaining ones can reach states that the others would
+//! prevent.
 
 mod case;
 mod diagram;
 mod guide;
-mod hunt;
 mod reduce;
 mod run;
+mod seed_search;
 mod shrink;
 mod steps;
 mod swarm;
 
+#[doc(hidden)]
+pub use crate::compat::explore::*;
 pub use case::{Case, Faults, Fork, Scope};
 pub use diagram::diagram;
-pub use guide::{Done, Guide, Job};
-pub use hunt::{Hunted, hunt};
-pub use run::{Figures, Finding, Judgement, Run, Specimen};
-pub use shrink::{Shrunk, shrink};
-pub use steps::{Steps, Told};
+pub use guide::{Guide, Job, JobResult};
+pub use run::{Finding, HistoryVerdict, Run, RunStats, SearchSubject};
+pub use seed_search::{SearchResult, search_seeds};
+pub use shrink::{ShrinkResult, shrink};
+pub use steps::{StepTrace, Steps};
 pub use swarm::Level;

@@ -1,26 +1,26 @@
-//! Faults by the clock and by what a node does, and the two-phase trial: safety under faults, then
-//! progress without.
+//! The random fault scheduler of a simulation, and the two-phase run that checks safety under
+//! faults and then progress without them.
 
 use std::time::Duration;
 
 use base::{NodeId, Seed, Time};
 use serde::{Deserialize, Serialize};
 
-use crate::act::{Act, Pairs};
 use crate::choices::Stream;
-use crate::core::{Core, Violation};
-use crate::event::{Event, Who};
+use crate::core::{SimCore, Violation};
+use crate::event::{Event, ParticipantId};
 use crate::network::between;
+use crate::sim_fault::{Pairs, SimFault};
 use crate::trace::Transcript;
-use crate::trigger::{Blow, Moment, Parted, Trigger, Usurped, focus_of};
+use crate::trigger::{StaleServerPlan, Trigger, TriggerEffect, TriggerEvent, TriggeredPartition, focus_of};
 use crate::world::World;
 
 /// Mean time between faults of a kind, and how long one lasts (from, to). A mean of zero means
 /// never.
 pub type Rate = (Duration, (Duration, Duration));
 
-/// Which faults strike, how often and for how long. What the protocol does not promise to survive
-/// is left out ([`World::permits`]).
+/// Which faults are injected, how often and for how long. Faults that the protocol does not claim
+/// to tolerate are omitted ([`World::permits`]).
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct FaultMix {
     /// Crashes, and how long a node stays down.
@@ -101,32 +101,32 @@ impl FaultMix {
     fn set_trigger_after_write(&mut self, sync: Duration) {
         if self.crash_after_write > 0.0 {
             let (chance, delay, lasts) = (self.crash_after_write, sync * 2, self.crash.1);
-            let (when, what) = (Moment::Wrote, Blow::Crash);
+            let (when, what) = (TriggerEvent::Wrote, TriggerEffect::Crash);
             self.triggers.push(Trigger { when, focus: 0, rare: false, what, chance, delay, lasts });
         }
     }
 
-    fn of(&self, kind: Kind) -> Rate {
+    fn of(&self, kind: RandomFaultKind) -> Rate {
         match kind {
-            Kind::Crash => self.crash,
-            Kind::Partition => self.partition,
-            Kind::Pause => self.pause,
-            Kind::Drift => self.drift,
-            Kind::Jump => self.jump,
-            Kind::SlowLink => self.slow_link,
-            Kind::FlakyLink => self.flaky_link,
-            Kind::Replay => self.replay,
-            Kind::SlowDisk => self.slow_disk,
-            Kind::FailDisk => self.fail_disk,
-            Kind::FillDisk => self.fill_disk,
-            Kind::Wipe => self.wipe,
-            Kind::Rot => self.rot,
+            RandomFaultKind::Crash => self.crash,
+            RandomFaultKind::Partition => self.partition,
+            RandomFaultKind::Pause => self.pause,
+            RandomFaultKind::Drift => self.drift,
+            RandomFaultKind::Jump => self.jump,
+            RandomFaultKind::SlowLink => self.slow_link,
+            RandomFaultKind::FlakyLink => self.flaky_link,
+            RandomFaultKind::Replay => self.replay,
+            RandomFaultKind::SlowDisk => self.slow_disk,
+            RandomFaultKind::FailDisk => self.fail_disk,
+            RandomFaultKind::FillDisk => self.fill_disk,
+            RandomFaultKind::Wipe => self.wipe,
+            RandomFaultKind::Rot => self.rot,
         }
     }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Kind {
+enum RandomFaultKind {
     Crash,
     Partition,
     Pause,
@@ -142,68 +142,68 @@ enum Kind {
     Rot,
 }
 
-const KINDS: [Kind; 13] = [
-    Kind::Crash,
-    Kind::Partition,
-    Kind::Pause,
-    Kind::Drift,
-    Kind::Jump,
-    Kind::SlowLink,
-    Kind::FlakyLink,
-    Kind::Replay,
-    Kind::SlowDisk,
-    Kind::FailDisk,
-    Kind::FillDisk,
-    Kind::Wipe,
-    Kind::Rot,
+const KINDS: [RandomFaultKind; 13] = [
+    RandomFaultKind::Crash,
+    RandomFaultKind::Partition,
+    RandomFaultKind::Pause,
+    RandomFaultKind::Drift,
+    RandomFaultKind::Jump,
+    RandomFaultKind::SlowLink,
+    RandomFaultKind::FlakyLink,
+    RandomFaultKind::Replay,
+    RandomFaultKind::SlowDisk,
+    RandomFaultKind::FailDisk,
+    RandomFaultKind::FillDisk,
+    RandomFaultKind::Wipe,
+    RandomFaultKind::Rot,
 ];
 
-/// A fault, and what ends it if it does not end by itself.
-type Strike = (Act, Option<Act>);
+/// A fault, and the action that heals it unless it ends by itself.
+type FaultAndHeal = (SimFault, Option<SimFault>);
 
-/// How much faster the clocks of a spell run, in millionths.
-const FAST: i32 = 2_000_000;
+/// The drift of clocks that run fast, in parts per million.
+const FAST_CLOCK_PPM: i32 = 2_000_000;
 /// How far a wall clock jumps, at most: 10 s.
-const FAR: u64 = 10_000_000_000;
+const MAX_CLOCK_JUMP_NS: u64 = 10_000_000_000;
 
-/// The faults that are in force, and those to come.
+/// The active faults and the scheduled ones.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Storm {
+pub(crate) struct FaultScheduler {
     mix: Option<FaultMix>,
     /// Those of the mix: every step asks whether there are any.
     triggers: Vec<Trigger>,
     /// Counts storms: what an earlier one queued is void.
     round: u32,
     /// What undoes each fault so far.
-    pub(crate) reliefs: Vec<Act>,
+    pub(crate) reliefs: Vec<SimFault>,
     /// What was done so far, and when.
-    pub(crate) done: Vec<(Time, Act)>,
+    pub(crate) done: Vec<(Time, SimFault)>,
     /// What a scripted storm does.
-    script: Vec<Act>,
+    script: Vec<SimFault>,
     /// Which messages are held back: of whom, and of which kind.
-    pub(crate) holds: Vec<(Who, String)>,
+    pub(crate) holds: Vec<(ParticipantId, String)>,
     /// Those that were.
     pub(crate) held: Vec<Event>,
-    /// The server that hears of the past ([`Blow::Usurp`]), if one does.
-    pub(crate) usurped: Usurped,
+    /// The server that hears of the past ([`TriggerEffect::Usurp`]), if one does.
+    pub(crate) usurped: StaleServerPlan,
     /// Links on which nothing arrives that is under way.
     pub(crate) severed: Pairs,
-    /// How the servers last fell apart ([`Blow::Regroup`], [`Blow::Schism`]).
-    pub(crate) parted: Parted,
+    /// How the servers last fell apart ([`TriggerEffect::Regroup`], [`TriggerEffect::Schism`]).
+    pub(crate) parted: TriggeredPartition,
     /// Who cannot say anything more at this instant.
-    pub(crate) choked: Option<(Who, Time)>,
+    pub(crate) choked: Option<(ParticipantId, Time)>,
     /// How often moments of a look were, by a hash of it.
     looks: Vec<u32>,
     /// By trigger: the looks that its moments had, in the order in which they first were.
     known: Vec<Vec<u64>>,
 }
 
-/// So many looks are told apart.
-const LOOKS: usize = 1024;
-/// The first so many of a trigger are numbered in order, the others by a hash.
-const NUMBERED: usize = 24;
+/// How many event signatures are distinguished.
+const MAX_SIGNATURES: usize = 1024;
+/// A trigger numbers this many signatures in order of appearance, and the others by a hash.
+const ORDERED_SIGNATURES: usize = 24;
 
-impl Storm {
+impl FaultScheduler {
     /// Whether servers are watched.
     #[inline]
     pub(crate) fn has_triggers(&self) -> bool {
@@ -218,8 +218,8 @@ impl Storm {
 
     /// Counts one more moment of a look, and says the how manieth it is.
     pub(crate) fn count_look(&mut self, look: u64) -> u32 {
-        self.looks.resize(LOOKS, 0);
-        let count = &mut self.looks[look as usize % LOOKS];
+        self.looks.resize(MAX_SIGNATURES, 0);
+        let count = &mut self.looks[look as usize % MAX_SIGNATURES];
         *count += 1;
         *count
     }
@@ -231,14 +231,14 @@ impl Storm {
         }
         let known = &mut self.known[trigger];
         let place = known.iter().position(|other| *other == look);
-        match place.or_else(|| (known.len() < NUMBERED).then(|| known.push(look)).map(|()| known.len() - 1)) {
+        match place.or_else(|| (known.len() < ORDERED_SIGNATURES).then(|| known.push(look)).map(|()| known.len() - 1)) {
             Some(place) => (place % 8) as u8 + 1,
             None => focus_of(look),
         }
     }
 
     /// The event of a trigger that went off.
-    pub(crate) fn trip(&self, who: Who, trigger: usize) -> Event {
+    pub(crate) fn trip(&self, who: ParticipantId, trigger: usize) -> Event {
         Event::Trip { who, trigger: trigger as u8, round: self.round }
     }
 
@@ -248,9 +248,9 @@ impl Storm {
     }
 }
 
-/// A run in two phases: faults for a while, then none and a demand for progress.
+/// A run in two phases: faults for a while, then no faults and a check for progress.
 #[derive(Clone, Debug)]
-pub struct Trial {
+pub struct TwoPhaseRun {
     /// What strikes in the first phase.
     pub faults: FaultMix,
     /// How long it lasts.
@@ -260,7 +260,7 @@ pub struct Trial {
     pub progress_within: Duration,
 }
 
-/// Why a trial failed.
+/// Why a two-phase run failed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Failure {
     /// A promise was broken.
@@ -299,7 +299,7 @@ impl From<Violation> for Failure {
 impl World {
     /// Runs a trial. The world must have driven clients ([`World::drive`]), whose load must outlast
     /// it.
-    pub fn trial(&mut self, trial: &Trial) -> Result<(), Failure> {
+    pub fn trial(&mut self, trial: &TwoPhaseRun) -> Result<(), Failure> {
         self.begin_storm(trial.faults.clone());
         self.run_for(trial.storm)?;
         self.calm();
@@ -322,7 +322,7 @@ impl World {
     }
 
     /// Does each of these things at its time: a storm that was written down.
-    pub fn play_storm(&mut self, acts: &[(Time, Act)]) {
+    pub fn play_storm(&mut self, acts: &[(Time, SimFault)]) {
         for (at, act) in acts {
             let index = self.core.storm.script.len() as u32;
             self.core.storm.script.push(act.clone());
@@ -331,7 +331,7 @@ impl World {
     }
 
     /// What the storm has done so far, in a form that [`play_storm`](Self::play_storm) does again.
-    pub fn storm_so_far(&self) -> &[(Time, Act)] {
+    pub fn storm_so_far(&self) -> &[(Time, SimFault)] {
         &self.core.storm.done
     }
 
@@ -342,18 +342,18 @@ impl World {
         (storm.mix, storm.round) = (None, storm.round + 1);
         storm.triggers.clear();
         storm.reliefs.clear();
-        storm.usurped = Usurped::default();
-        storm.parted = Parted::default();
+        storm.usurped = StaleServerPlan::default();
+        storm.parted = TriggeredPartition::default();
         storm.script.clear();
         self.heal();
         for node in NodeId::all(self.core.servers) {
-            self.release_held(Who(node.0));
-            self.perform(Act::Drift(node.0, 0));
+            self.release_held(ParticipantId(node.0));
+            self.perform(SimFault::Drift(node.0, 0));
             self.slow_disk(node, 1);
             self.core.people[node.index()].disk.spare_next();
-            self.perform(Act::FreeDisk(node.0));
+            self.perform(SimFault::FreeDisk(node.0));
             self.resume(node);
-            self.perform(Act::Restart(node.0));
+            self.perform(SimFault::Restart(node.0));
         }
     }
 
@@ -390,13 +390,13 @@ impl World {
         self.schedule_strike(kind);
     }
 
-    fn schedule_relief(&mut self, relief: Act, kind: Kind) {
+    fn schedule_relief(&mut self, relief: SimFault, kind: RandomFaultKind) {
         let Some(mix) = &self.core.storm.mix else { return };
         self.relieve(relief, mix.of(kind).1);
     }
 
     /// Ends a fault when it has lasted.
-    pub(crate) fn relieve(&mut self, relief: Act, (least, most): (Duration, Duration)) {
+    pub(crate) fn relieve(&mut self, relief: SimFault, (least, most): (Duration, Duration)) {
         let lasts = between(&mut self.core.choices, Stream::FAULTS, least.as_nanos() as u64, most.as_nanos() as u64);
         let (fault, round) = (self.core.storm.reliefs.len() as u32, self.core.storm.round);
         self.core.storm.reliefs.push(relief);
@@ -417,41 +417,45 @@ impl World {
         }
     }
 
-    fn choose_strike(&mut self, kind: Kind) -> Option<Strike> {
-        if kind == Kind::Partition {
+    fn choose_strike(&mut self, kind: RandomFaultKind) -> Option<FaultAndHeal> {
+        if kind == RandomFaultKind::Partition {
             return self.choose_cut();
         }
         let node = self.victim();
         let NodeId(n) = node;
-        let fast = self.bearable_drift(FAST);
+        let fast = self.bearable_drift(FAST_CLOCK_PPM);
         let mut draw = |least: u64, most: u64| between(&mut self.core.choices, Stream::FAULTS, least, most);
         match kind {
-            Kind::Crash => self.may_crash(node).then_some((Act::Crash(n), Some(Act::Restart(n)))),
-            Kind::Pause => self.is_up(node).then_some((Act::Pause(n), Some(Act::Resume(n)))),
-            Kind::Drift => Some((Act::Drift(n, fast), Some(Act::Drift(n, 0)))),
-            Kind::Jump => Some((Act::Jump(n, draw(0, 2 * FAR) as i64 - FAR as i64), None)),
-            Kind::SlowLink => {
+            RandomFaultKind::Crash => self.may_crash(node).then_some((SimFault::Crash(n), Some(SimFault::Restart(n)))),
+            RandomFaultKind::Pause => self.is_up(node).then_some((SimFault::Pause(n), Some(SimFault::Resume(n)))),
+            RandomFaultKind::Drift => Some((SimFault::Drift(n, fast), Some(SimFault::Drift(n, 0)))),
+            RandomFaultKind::Jump => {
+                Some((SimFault::Jump(n, draw(0, 2 * MAX_CLOCK_JUMP_NS) as i64 - MAX_CLOCK_JUMP_NS as i64), None))
+            }
+            RandomFaultKind::SlowLink => {
                 let delay = Duration::from_millis(draw(5, 500));
                 let links = self.links_of_one(node);
-                Some((Act::Delay(links.clone(), delay, delay / 2), Some(Act::Mend(links))))
+                Some((SimFault::Delay(links.clone(), delay, delay / 2), Some(SimFault::Mend(links))))
             }
-            Kind::FlakyLink => {
+            RandomFaultKind::FlakyLink => {
                 let ppm = draw(50_000, 600_000) as u32;
                 let links = self.links_of_one(node);
-                Some((Act::Lose(links.clone(), ppm), Some(Act::Mend(links))))
+                Some((SimFault::Lose(links.clone(), ppm), Some(SimFault::Mend(links))))
             }
-            Kind::Replay => Some((Act::Replay(draw(0, 1 << 16) as u32), None)),
-            Kind::SlowDisk => Some((Act::SlowDisk(n, draw(2, 40) as u32), Some(Act::SlowDisk(n, 1)))),
-            Kind::FailDisk => Some((Act::FailDisk(n), Some(Act::Restart(n)))),
-            Kind::FillDisk => Some((Act::FillDisk(n), Some(Act::FreeDisk(n)))),
-            Kind::Wipe if draw(0, 2) == 0 => Some((Act::Wipe(n), Some(Act::Restart(n)))),
-            Kind::Wipe => Some((Act::Replace(n), None)),
-            Kind::Rot => {
-                let act = Act::Rot(n, draw(0, 1 << 16) as u32);
-                let replace = Some(Act::Replace(n)).filter(|replace| self.permits(replace));
+            RandomFaultKind::Replay => Some((SimFault::Replay(draw(0, 1 << 16) as u32), None)),
+            RandomFaultKind::SlowDisk => {
+                Some((SimFault::SlowDisk(n, draw(2, 40) as u32), Some(SimFault::SlowDisk(n, 1))))
+            }
+            RandomFaultKind::FailDisk => Some((SimFault::FailDisk(n), Some(SimFault::Restart(n)))),
+            RandomFaultKind::FillDisk => Some((SimFault::FillDisk(n), Some(SimFault::FreeDisk(n)))),
+            RandomFaultKind::Wipe if draw(0, 2) == 0 => Some((SimFault::Wipe(n), Some(SimFault::Restart(n)))),
+            RandomFaultKind::Wipe => Some((SimFault::Replace(n), None)),
+            RandomFaultKind::Rot => {
+                let act = SimFault::Rot(n, draw(0, 1 << 16) as u32);
+                let replace = Some(SimFault::Replace(n)).filter(|replace| self.permits(replace));
                 Some((act, replace))
             }
-            Kind::Partition => None,
+            RandomFaultKind::Partition => None,
         }
     }
 
@@ -464,12 +468,12 @@ impl World {
     }
 
     /// One node alone, a random split, or one direction of either; or a single link.
-    fn choose_cut(&mut self) -> Option<Strike> {
+    fn choose_cut(&mut self) -> Option<FaultAndHeal> {
         let (shape, victim) = (self.core.choices.choose(Stream::FAULTS, 5), self.victim());
         if shape == 4 {
             let other = self.other_than(victim);
             let cut = vec![(victim.0, other.0), (other.0, victim.0)];
-            return Some((Act::Cut(cut.clone()), Some(Act::Mend(cut))));
+            return Some((SimFault::Cut(cut.clone()), Some(SimFault::Mend(cut))));
         }
         let all: Vec<NodeId> = NodeId::all(self.core.servers).collect();
         let (inside, outside): (Vec<NodeId>, Vec<NodeId>) = match shape {
@@ -478,7 +482,7 @@ impl World {
         };
         let out: Pairs = inside.iter().flat_map(|a| outside.iter().map(move |b| (a.0, b.0))).collect();
         let cut = directions(out, shape.saturating_sub(1));
-        (!cut.is_empty()).then(|| (Act::Cut(cut.clone()), Some(Act::Mend(cut))))
+        (!cut.is_empty()).then(|| (SimFault::Cut(cut.clone()), Some(SimFault::Mend(cut))))
     }
 
     /// Another server; itself if there is none.
@@ -498,8 +502,8 @@ impl World {
     }
 }
 
-impl Core {
-    pub(crate) fn tell_dropped(&mut self, from: Who, to: Who, told: &str, why: &str) {
+impl SimCore {
+    pub(crate) fn tell_dropped(&mut self, from: ParticipantId, to: ParticipantId, told: &str, why: &str) {
         if self.trace.tells(Transcript::Story) {
             let text = format!("{} ⇥ {}  {told}  ({why})", self.name(from), self.name(to));
             self.trace.say(self.now, text);

@@ -1,65 +1,67 @@
-//! The simulated world: servers and clients of one protocol in one thread, in virtual time, on a
-//! network, disks and clocks that fail on command. One seed is one exact run.
+//! A deterministic simulator. It runs the servers and clients of one protocol on one thread in
+//! virtual time, with a network, disks and clocks that fail on command. A seed determines the whole
+//! run.
 //!
-//! - [`World`]: the cluster and what can be done to it. [`Options`]: how it behaves.
-//! - [`Network`], [`Disk`], [`Clock`]: what surrounds the participants.
-//! - [`Act`]: one thing that befalls it, as data.
-//! - [`Trigger`]: what befalls a server when it does something.
-//! - [`FaultMix`], [`Trial`]: random faults, and the run in two phases (safety under faults, then
-//!   progress without).
-//! - [`Dialogue`]: clients that ask any object.
-//! - [`Recording`]: the decisions of a run, from which it can be repeated.
-//! - [`story`]: a transcript as people want to read it.
-//! - [`explore`]: many runs under conditions of their own, and the smallest story of one that
-//!   fails.
-//! - [`exhaust`]: every state of a small scope, by searching instead of drawing.
-//! - [`script`]: scenarios written as commands, answered with what happened.
+//! - [`World`]: the simulated cluster and the operations on it. [`Options`] configures it.
+//! - [`Network`], [`Disk`], [`Clock`]: the environment of the participants.
+//! - [`SimFault`]: one fault action, as data.
+//! - [`Trigger`]: a fault that is injected when a server does something specific.
+//! - [`FaultMix`], [`TwoPhaseRun`]: random faults, and a run that checks safety under faults and
+//!   then progress without them.
+//! - [`OperationGenerator`]: client operations on any object.
+//! - [`Recording`]: the random decisions of a run, from which it can be replayed.
+//! - [`condense`]: shortens a transcript for reading.
+//! - [`explore`]: seed search with shrinking of counterexamples.
+//! - [`exhaust`]: exhaustive model checking of small scopes.
+//! - [`script`]: scenario tests written as commands and their expected transcripts.
 //!
-//! Inside, one `core` that knows no protocol (queue, links, disks, clocks, operations, trace) and a
-//! small generic `troupe` (actors, messages under way, oracles) behind a trait that speaks of slot
-//! numbers: a new protocol compiles one `step`.
+//! Internally, `core` (queue, links, disks, clocks, operations, trace) knows no protocol. The small
+//! generic module `actors` (actors, messages in flight, oracles) sits behind a trait that uses slot
+//! numbers, so a new protocol compiles only one `step`.
 
 #![forbid(unsafe_code)]
 
-mod act;
+mod actors;
+mod byzantine;
 mod choices;
 mod compat;
+mod condense;
 mod core;
-mod dialogue;
 mod disk;
 mod event;
 pub mod exhaust;
 pub mod explore;
 mod faults;
-mod lies;
+mod generator;
 mod network;
 mod operations;
 mod panics;
 mod per_link;
 mod queue;
 pub mod script;
+mod sim_fault;
 mod slab;
 mod steps;
-mod story;
 mod trace;
 mod trigger;
-mod troupe;
 mod world;
 
 #[cfg(test)]
 mod tests;
 
-pub use act::{Act, Pairs};
 pub use choices::Recording;
+#[doc(hidden)]
+pub use compat::*;
+pub use condense::{MAX_CONDENSED_LINES, condense};
 pub use core::{Clock, Clocks, Options, Violation};
-pub use dialogue::{Dialogue, Exchange};
-pub use disk::{Disk, Unsynced};
-pub use faults::{Failure, FaultMix, Rate, Trial};
-pub use network::{Late, Network, Regions};
-pub use steps::{Aim, Ask, Stage, Step};
-pub use story::{LONGEST, story};
-pub use trace::{Line, Transcript};
-pub use trigger::{Blow, Moment, Trigger};
+pub use disk::{CrashRetention, Disk};
+pub use faults::{Failure, FaultMix, Rate, TwoPhaseRun};
+pub use generator::{Exchange, OperationGenerator};
+pub use network::{Network, Regions, SlowMessageKinds};
+pub use sim_fault::{Pairs, SimFault};
+pub use steps::{OperationSpec, Step, TargetSpec, TimedStep};
+pub use trace::{Transcript, TranscriptLine};
+pub use trigger::{Trigger, TriggerEffect, TriggerEvent};
 pub use world::World;
 
 /// Builds the world of one configured cluster; `None` if it cannot be simulated.

@@ -1,4 +1,4 @@
-//! The network between participants: latency with a tail, loss, duplication, and rules for single
+//! The simulated network: latency with a long tail, loss, duplication, and fault rules for single
 //! links.
 
 use std::time::Duration;
@@ -8,9 +8,9 @@ use fault::LinkRule;
 use serde::{Deserialize, Serialize};
 
 use crate::choices::{Choices, Draws, Stream};
-use crate::event::Who;
+use crate::event::ParticipantId;
 use crate::per_link::PerLink;
-use crate::trigger::{Words, focus_of, is_same};
+use crate::trigger::{StrInterner, focus_of, is_same};
 
 /// How the network behaves where no rule says otherwise. Messages on a link overtake each other
 /// unless `fifo`, and those under way when their receiver crashes reach its next life: stronger
@@ -29,18 +29,18 @@ pub struct Network {
     /// Whether the messages of a link arrive in the order in which they were sent.
     pub fifo: bool,
     /// The share of messages between servers that the network remembers, to bring one again much
-    /// later ([`Act::Replay`](crate::Act::Replay)).
+    /// later ([`SimFault::Replay`](crate::SimFault::Replay)).
     pub remembered: f64,
     /// Where participants are, if not all in one place.
     pub regions: Option<Regions>,
     /// Which messages between servers come late, beside those of the tail.
-    pub late: Option<Late>,
+    pub late: Option<SlowMessageKinds>,
 }
 
-/// Some kinds of messages come late, all others on time: what a server hears is then as it was, of
-/// one thing, and as it is, of others.
+/// Delays some kinds of messages and not others, so that a server has stale information about one
+/// thing and current information about the rest.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
-pub struct Late {
+pub struct SlowMessageKinds {
     /// Which of eight groups of kinds, from 1.
     pub focus: u8,
     /// The share of them.
@@ -60,9 +60,9 @@ pub struct Regions {
 }
 
 impl Regions {
-    fn detour(self, servers: usize, from: Who, to: Who) -> Duration {
+    fn detour(self, servers: usize, from: ParticipantId, to: ParticipantId) -> Duration {
         let count = usize::from(self.count.max(1));
-        let region = |who: Who| who.index().checked_sub(servers).unwrap_or(who.index()) % count;
+        let region = |who: ParticipantId| who.index().checked_sub(servers).unwrap_or(who.index()) % count;
         let steps = region(from).abs_diff(region(to));
         self.apart * steps.min(count - steps) as u32
     }
@@ -97,7 +97,7 @@ impl Default for Network {
 
 /// What becomes of a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Fate {
+pub(crate) enum Delivery {
     /// It arrives then.
     Arrives(Time),
     /// It arrives at both times.
@@ -129,25 +129,25 @@ pub(crate) struct Links {
     rules: Vec<LinkRule>,
     in_force: usize,
     /// The kinds of messages that are dropped on a link. For scripts.
-    filters: Vec<(Who, Who, String)>,
+    filters: Vec<(ParticipantId, ParticipantId, String)>,
     /// When the last message of a link arrives, if order is kept.
     last: PerLink<Time>,
     connections: PerLink<Connection>,
     /// How many messages rules have dropped and delayed.
     bitten: PerLink<(u64, u64)>,
     /// Messages of the past, by slot in the troupe's keeping; the oldest is overwritten.
-    memory: Vec<(Who, Who, u32)>,
+    memory: Vec<(ParticipantId, ParticipantId, u32)>,
     /// How many messages were ever put there.
     memorised: usize,
     /// The kinds of messages between servers, as they came up.
     kinds: Vec<&'static str>,
     /// The numbers of all kinds of messages.
-    pub(crate) words: Words,
+    pub(crate) words: StrInterner,
 }
 
 /// How many messages a network remembers at once: a few seconds of a small cluster, at a share of
 /// one in twenty.
-const MEMORY: usize = 64;
+const REPLAY_BUFFER_LEN: usize = 64;
 
 impl Links {
     /// The links of a world with so many servers.
@@ -170,7 +170,7 @@ impl Links {
     }
 
     /// Puts a rule in force on one direction of a link, or lifts it.
-    pub(crate) fn set(&mut self, from: Who, to: Who, rule: Option<LinkRule>) {
+    pub(crate) fn set(&mut self, from: ParticipantId, to: ParticipantId, rule: Option<LinkRule>) {
         let index = match rule {
             None => 0,
             Some(rule) => {
@@ -188,7 +188,7 @@ impl Links {
     }
 
     /// Drops messages of a kind on one direction of a link.
-    pub(crate) fn filter(&mut self, from: Who, to: Who, kind: &str) {
+    pub(crate) fn filter(&mut self, from: ParticipantId, to: ParticipantId, kind: &str) {
         self.filters.push((from, to, kind.to_owned()));
     }
 
@@ -200,24 +200,24 @@ impl Links {
     }
 
     /// How many messages rules have dropped and delayed on one direction of a link.
-    pub(crate) fn bitten(&self, from: Who, to: Who) -> (u64, u64) {
+    pub(crate) fn bitten(&self, from: ParticipantId, to: ParticipantId) -> (u64, u64) {
         self.bitten.get(from, to)
     }
 
     /// Whether nothing sent by `from` reaches `to`.
-    pub(crate) fn is_cut(&self, from: Who, to: Who) -> bool {
+    pub(crate) fn is_cut(&self, from: ParticipantId, to: ParticipantId) -> bool {
         self.rule(from, to).is_some_and(|rule| rule.cut)
     }
 
     /// Whether the network keeps a copy of a message that leaves.
     #[inline]
-    pub(crate) fn keeps(&self, net: &Network, choices: &mut Choices, from: Who, to: Who) -> bool {
+    pub(crate) fn keeps(&self, net: &Network, choices: &mut Choices, from: ParticipantId, to: ParticipantId) -> bool {
         self.is_between_servers(from, to) && choices.flip(Stream::network(from.0), net.remembered)
     }
 
     /// Keeps a copy. Returns the slot of the one that is forgotten for it.
-    pub(crate) fn memorise(&mut self, from: Who, to: Who, mail: u32) -> Option<u32> {
-        let place = self.memorised % MEMORY;
+    pub(crate) fn memorise(&mut self, from: ParticipantId, to: ParticipantId, mail: u32) -> Option<u32> {
+        let place = self.memorised % REPLAY_BUFFER_LEN;
         self.memorised += 1;
         match self.memory.get_mut(place) {
             Some(old) => Some(std::mem::replace(old, (from, to, mail)).2),
@@ -229,12 +229,12 @@ impl Links {
     }
 
     /// A message of the past, counted round.
-    pub(crate) fn remembered(&self, which: u32) -> Option<(Who, Who, u32)> {
+    pub(crate) fn remembered(&self, which: u32) -> Option<(ParticipantId, ParticipantId, u32)> {
         self.memory.get(which as usize % self.memory.len().max(1)).copied()
     }
 
     /// A message of the past for this participant, if there is one: as good as any that was drawn.
-    pub(crate) fn remembered_for(&self, who: Who, which: u32) -> u32 {
+    pub(crate) fn remembered_for(&self, who: ParticipantId, which: u32) -> u32 {
         let count = self.memory.len() as u32;
         let all = (0..count).map(|step| which.wrapping_add(step));
         all.into_iter().find(|place| self.memory[(*place % count) as usize].1 == who).unwrap_or(which)
@@ -242,7 +242,7 @@ impl Links {
 
     /// Notes that there are messages of this kind between servers.
     #[inline]
-    pub(crate) fn note_kind(&mut self, from: Who, kind: &'static str) {
+    pub(crate) fn note_kind(&mut self, from: ParticipantId, kind: &'static str) {
         if from.index() < self.servers && !self.kinds.iter().any(|known| is_same(known, kind)) {
             self.kinds.push(kind);
         }
@@ -259,38 +259,38 @@ impl Links {
     }
 
     #[inline]
-    fn is_between_servers(&self, from: Who, to: Who) -> bool {
+    fn is_between_servers(&self, from: ParticipantId, to: ParticipantId) -> bool {
         from.index().max(to.index()) < self.servers
     }
 
     /// A message leaves.
     #[inline]
-    pub(crate) fn leaves(&mut self, from: Who, to: Who) {
+    pub(crate) fn leaves(&mut self, from: ParticipantId, to: ParticipantId) {
         self.connections.at(from, to).under_way += 1;
     }
 
     /// A message arrives, whoever takes it.
     #[inline]
-    pub(crate) fn arrives(&mut self, from: Who, to: Who) {
+    pub(crate) fn arrives(&mut self, from: ParticipantId, to: ParticipantId) {
         let count = &mut self.connections.at(from, to).under_way;
         *count = count.saturating_sub(1);
     }
 
     /// Closes a link, and says whether nothing sent over it since it was last closed was delivered,
     /// or can still be.
-    pub(crate) fn close(&mut self, from: Who, to: Who) -> bool {
+    pub(crate) fn close(&mut self, from: ParticipantId, to: ParticipantId) -> bool {
         let unused = self.is_unused(from, to);
         self.set_open(from, to, false);
         unused
     }
 
     /// Whether nothing has passed since the link was last closed, and nothing is under way.
-    pub(crate) fn is_unused(&self, from: Who, to: Who) -> bool {
+    pub(crate) fn is_unused(&self, from: ParticipantId, to: ParticipantId) -> bool {
         self.connections.get(from, to) == Connection::default()
     }
 
     /// Says that a message passed, and whether it is the first since the link was lost.
-    pub(crate) fn set_open(&mut self, from: Who, to: Who, open: bool) -> bool {
+    pub(crate) fn set_open(&mut self, from: ParticipantId, to: ParticipantId, open: bool) -> bool {
         let before = self.connections.get(from, to).is_open;
         if before != open {
             self.connections.at(from, to).is_open = open;
@@ -304,11 +304,11 @@ impl Links {
         &mut self,
         net: &Network,
         choices: &mut Choices,
-        from: Who,
-        to: Who,
+        from: ParticipantId,
+        to: ParticipantId,
         kind: &'static str,
         at: Time,
-    ) -> Fate {
+    ) -> Delivery {
         let mut draws = choices.draws(Stream::network(from.0));
         let mut at = at;
         if self.in_force > 0 || !self.filters.is_empty() {
@@ -318,7 +318,7 @@ impl Links {
             }
         }
         if draws.flip(net.loss) {
-            return Fate::Lost;
+            return Delivery::Lost;
         }
         if let Some(late) = net.late {
             at += self.lateness(late, &mut draws, from, to, kind);
@@ -327,34 +327,47 @@ impl Links {
         if self.is_between_servers(from, to) && draws.flip(net.duplicate) {
             return self.arrives_again(first, net, &mut draws, from, to, at);
         }
-        Fate::Arrives(first)
+        Delivery::Arrives(first)
     }
 
     /// How much longer a message takes by the rules of its link, if they let it pass.
     #[inline(never)]
-    fn obey(&mut self, draws: &mut Draws<'_>, from: Who, to: Who, kind: &'static str) -> Result<Duration, Fate> {
+    fn obey(
+        &mut self,
+        draws: &mut Draws<'_>,
+        from: ParticipantId,
+        to: ParticipantId,
+        kind: &'static str,
+    ) -> Result<Duration, Delivery> {
         let mut after = Duration::ZERO;
         if let Some(rule) = self.rule(from, to) {
             let bitten = self.bitten.at(from, to);
             if rule.cut {
                 bitten.0 += 1;
-                return Err(Fate::Cut);
+                return Err(Delivery::Cut);
             }
             // The rule is the one that relays of the real testbed obey, so it draws from a
             // generator of its own.
             let mut rng = Rng::new(Seed(u64::from(draws.choose(u32::MAX))));
             let fault::Delivery::Deliver { after: delay } = rule.fate(&mut rng) else {
                 bitten.0 += 1;
-                return Err(Fate::Lost);
+                return Err(Delivery::Lost);
             };
             bitten.1 += u64::from(!delay.is_zero());
             after = delay;
         }
-        if self.is_filtered(from, to, kind) { Err(Fate::Cut) } else { Ok(after) }
+        if self.is_filtered(from, to, kind) { Err(Delivery::Cut) } else { Ok(after) }
     }
 
     #[inline(never)]
-    fn lateness(&mut self, late: Late, draws: &mut Draws<'_>, from: Who, to: Who, kind: &'static str) -> Duration {
+    fn lateness(
+        &mut self,
+        late: SlowMessageKinds,
+        draws: &mut Draws<'_>,
+        from: ParticipantId,
+        to: ParticipantId,
+        kind: &'static str,
+    ) -> Duration {
         let comes_late = self.is_between_servers(from, to)
             && focus_of(self.words.number(kind)) == late.focus
             && draws.flip(late.share);
@@ -363,7 +376,14 @@ impl Links {
 
     /// When a message arrives. Part of whoever calls it, but for what few networks have.
     #[inline(always)]
-    fn arrival(&mut self, net: &Network, draws: &mut Draws<'_>, from: Who, to: Who, at: Time) -> Time {
+    fn arrival(
+        &mut self,
+        net: &Network,
+        draws: &mut Draws<'_>,
+        from: ParticipantId,
+        to: ParticipantId,
+        at: Time,
+    ) -> Time {
         let (least, most) = (nanos(net.latency.0), nanos(net.latency.1));
         let latency = match draws.flip(net.tail.0) {
             true => draws.between(most, nanos(net.tail.1).max(most)),
@@ -375,7 +395,7 @@ impl Links {
 
     /// The way between regions, and behind what was sent before.
     #[inline(never)]
-    fn travel(&mut self, net: &Network, from: Who, to: Who, mut at: Time) -> Time {
+    fn travel(&mut self, net: &Network, from: ParticipantId, to: ParticipantId, mut at: Time) -> Time {
         if let Some(regions) = net.regions {
             at += regions.detour(self.servers, from, to);
         }
@@ -393,21 +413,21 @@ impl Links {
         first: Time,
         net: &Network,
         draws: &mut Draws<'_>,
-        from: Who,
-        to: Who,
+        from: ParticipantId,
+        to: ParticipantId,
         at: Time,
-    ) -> Fate {
-        Fate::Twice(first, self.arrival(net, draws, from, to, at))
+    ) -> Delivery {
+        Delivery::Twice(first, self.arrival(net, draws, from, to, at))
     }
 
-    fn rule(&self, from: Who, to: Who) -> Option<LinkRule> {
+    fn rule(&self, from: ParticipantId, to: ParticipantId) -> Option<LinkRule> {
         match self.by_link.get(from, to) {
             0 => None,
             index => Some(self.rules[usize::from(index) - 1]),
         }
     }
 
-    fn is_filtered(&self, from: Who, to: Who, kind: &str) -> bool {
+    fn is_filtered(&self, from: ParticipantId, to: ParticipantId, kind: &str) -> bool {
         self.filters.iter().any(|(a, b, k)| (*a, *b) == (from, to) && k == kind)
     }
 }

@@ -1,4 +1,4 @@
-//! The operations of a run: who asked what, when, and what came of it; and who asks next.
+//! Records the history of a simulated run, and chooses the next operation of each client.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::rc::Rc;
@@ -11,15 +11,15 @@ use history::{
 };
 use proto::{Address, Target, Token};
 
-use crate::dialogue::{Exchange, Talk};
+use crate::generator::{ActiveGenerator, Exchange};
 
 /// Where driven clients get their next operation from: a function of its index. `None` ends the
 /// load.
 pub(crate) type Source = Rc<dyn Fn(u64) -> Option<(Request, Target)>>;
 
-/// A client that asks for what operators ask for.
+/// A client that sends admin operations.
 #[derive(Clone)]
-struct Operator {
+struct AdminClient {
     client: u32,
     think: (Duration, Duration),
     /// What it asks for, the last first.
@@ -28,25 +28,25 @@ struct Operator {
 
 #[derive(Clone, Default)]
 pub(crate) struct Operations {
-    all: Vec<Entry>,
-    clients: Vec<Client>,
+    all: Vec<OperationEntry>,
+    clients: Vec<ClientState>,
     processes: u32,
     source: Option<Source>,
     /// What driven clients ask instead, if they ask other objects than registers.
-    talk: Option<Talk>,
+    talk: Option<ActiveGenerator>,
     asked: u64,
     /// Operations that have ended, if somebody wants to know.
     ended: Option<VecDeque<Token>>,
     think: (Duration, Duration),
     phase: Phase,
-    operators: Vec<Operator>,
+    operators: Vec<AdminClient>,
     /// By token, what was asked of other objects than registers, and what was answered that is no
     /// number.
     beyond: BTreeMap<u32, (Invocation, Datum)>,
 }
 
 #[derive(Clone)]
-struct Entry {
+struct OperationEntry {
     operation: Operation,
     target: Target,
     /// What an operator asked; the request means nothing then.
@@ -56,7 +56,7 @@ struct Entry {
 }
 
 #[derive(Clone)]
-struct Client {
+struct ClientState {
     process: ProcessId,
     driven: bool,
     /// The operation under way.
@@ -69,7 +69,7 @@ impl Operations {
     /// Adds a client, which is a new logical process.
     pub(crate) fn add_client(&mut self) -> u32 {
         let process = self.next_process();
-        self.clients.push(Client { process, driven: false, open: None, ok_sent: None });
+        self.clients.push(ClientState { process, driven: false, open: None, ok_sent: None });
         self.clients.len() as u32 - 1
     }
 
@@ -119,7 +119,7 @@ impl Operations {
             completion,
             phase,
         };
-        self.all.push(Entry { operation, target, action, client, open: true });
+        self.all.push(OperationEntry { operation, target, action, client, open: true });
         token
     }
 
@@ -155,7 +155,7 @@ impl Operations {
 
     /// What an operation asks, and of whom.
     pub(crate) fn asked(&self, token: Token) -> (Request, Target) {
-        let Entry { operation, target, .. } = &self.all[token.0 as usize];
+        let OperationEntry { operation, target, .. } = &self.all[token.0 as usize];
         (operation.request, *target)
     }
 
@@ -180,7 +180,8 @@ impl Operations {
         if completion.outcome == Outcome::Ok {
             state.ok_sent = Some(sent);
         }
-        if let Some(Talk { dialogue, .. }) = self.talk.as_ref().filter(|_| self.clients[client as usize].driven)
+        if let Some(ActiveGenerator { dialogue, .. }) =
+            self.talk.as_ref().filter(|_| self.clients[client as usize].driven)
             && let (Some(asked), Some(answer)) = (self.beyond(token), self.answer(token))
         {
             dialogue.borrow_mut().heard(client, asked, &answer);
@@ -212,13 +213,13 @@ impl Operations {
     }
 
     /// Lets these clients ask what a dialogue says, one operation after another.
-    pub(crate) fn converse(&mut self, clients: &[u32], think: (Duration, Duration), talk: Talk) {
+    pub(crate) fn converse(&mut self, clients: &[u32], think: (Duration, Duration), talk: ActiveGenerator) {
         clients.iter().for_each(|client| self.clients[*client as usize].driven = true);
         (self.think, self.talk) = (think, Some(talk));
     }
 
     /// The dialogue of the driven clients, if they have one.
-    pub(crate) fn talk(&self) -> Option<&Talk> {
+    pub(crate) fn talk(&self) -> Option<&ActiveGenerator> {
         self.talk.as_ref()
     }
 
@@ -273,7 +274,7 @@ impl Operations {
         mut actions: Vec<(AdminAction, Target)>,
     ) {
         actions.reverse();
-        self.operators.push(Operator { client, think, actions });
+        self.operators.push(AdminClient { client, think, actions });
     }
 
     /// The next action, if this client is an operator.
@@ -320,7 +321,7 @@ impl Operations {
 
     /// Driven clients that have had no `ok` for an operation invoked at or after `since`.
     pub(crate) fn without_progress(&self, since: Time) -> Vec<u32> {
-        let stuck = |client: &Client| client.driven && client.ok_sent.is_none_or(|sent| sent < since);
+        let stuck = |client: &ClientState| client.driven && client.ok_sent.is_none_or(|sent| sent < since);
         (0..self.clients.len() as u32).filter(|&index| stuck(&self.clients[index as usize])).collect()
     }
 
@@ -331,7 +332,7 @@ impl Operations {
 
     /// All actions of operators, likewise.
     pub(crate) fn admin_history(&self) -> Vec<AdminOperation> {
-        let told = |entry: &Entry| {
+        let told = |entry: &OperationEntry| {
             let Operation { sent, done, completion, .. } = entry.operation;
             Some(AdminOperation { action: entry.action?, sent, done, completion })
         };
@@ -349,7 +350,7 @@ impl Operations {
 
     /// Who asked: by its process, or its place.
     fn asker(&self, token: Token, by_process: bool) -> String {
-        let Entry { operation, client, .. } = &self.all[token.0 as usize];
+        let OperationEntry { operation, client, .. } = &self.all[token.0 as usize];
         if by_process { operation.process.to_string() } else { Address::Client(*client).to_string() }
     }
 
@@ -363,7 +364,7 @@ impl Operations {
 
     pub(crate) fn told_completion(&self, token: Token, by_process: bool) -> String {
         let (entry, asker) = (&self.all[token.0 as usize], self.asker(token, by_process));
-        let (Entry { operation, .. }, request) = (entry, told(entry));
+        let (OperationEntry { operation, .. }, request) = (entry, told(entry));
         let Completion { outcome, result, error } = operation.completion;
         if let (Some(asked), Some(answer)) = (self.beyond(token), self.answer(token)) {
             let (function, asked) = (asked.request.function, asked.value());
@@ -389,7 +390,7 @@ impl Operations {
     }
 }
 
-fn told(entry: &Entry) -> String {
+fn told(entry: &OperationEntry) -> String {
     entry.action.map_or_else(|| told_request(&entry.operation.request), |action| action.to_string())
 }
 

@@ -1,5 +1,5 @@
-//! A panic in a step is a finding like any other: it is caught, told with its message and place,
-//! and the run ends with a violation.
+//! Catches a panic in an actor's step, and turns it into a violation with the panic's message and
+//! location.
 
 use std::cell::{Cell, RefCell};
 use std::panic::{AssertUnwindSafe, PanicHookInfo, catch_unwind, set_hook, take_hook};
@@ -12,17 +12,17 @@ thread_local! {
     /// Whether an actor takes a step on this thread: then nobody but the world hears of its panic.
     static IN_STEP: Cell<bool> = const { Cell::new(false) };
     /// Where the last panic in a step was.
-    static PLACE: RefCell<String> = const { RefCell::new(String::new()) };
+    static LAST_LOCATION: RefCell<String> = const { RefCell::new(String::new()) };
 }
 
 /// Keeps quiet what panics in steps: a hunt may see thousands of them while it looks for the
 /// shortest story. All other panics are told as before. The first world of a process does it.
-pub(crate) fn hush() {
+pub(crate) fn install_hook() {
     static ONCE: Once = Once::new();
     ONCE.call_once(|| {
         let usual = take_hook();
         set_hook(Box::new(move |panic| match IN_STEP.get() {
-            true => PLACE.set(place(panic)),
+            true => LAST_LOCATION.set(place(panic)),
             false => usual(panic),
         }));
     });
@@ -45,7 +45,7 @@ pub(crate) fn catch<R>(step: impl FnOnce() -> R) -> Result<R, String> {
     outcome.map_err(|payload| {
         let text = payload.downcast_ref::<String>().map(String::as_str);
         let text = text.or_else(|| payload.downcast_ref::<&str>().copied()).unwrap_or("it says nothing");
-        match PLACE.take() {
+        match LAST_LOCATION.take() {
             place if place.is_empty() => text.to_owned(),
             place => format!("{text} ({place})"),
         }

@@ -1,13 +1,13 @@
-//! Something for each link: a table of all pairs while participants are few, and of many only what
-//! was ever set.
+//! A map from directed links to values. It is a dense table for small clusters, and sparse for
+//! large ones.
 
 use base::StableMap;
 
-use crate::event::Who;
+use crate::event::ParticipantId;
 
-/// Up to so many participants have a table of all pairs: it is found without a search, and of the
-/// largest 16 bytes a link take 4 MB.
-const FEW: usize = 512;
+/// Up to this many participants, all pairs are kept in a table. At 16 bytes per link it takes at
+/// most 4 MB.
+const MAX_DENSE_PARTICIPANTS: usize = 512;
 
 /// A value for each directed link. Those that were never set have the default.
 #[derive(Clone, Debug, Default)]
@@ -26,24 +26,24 @@ impl<T: Copy + Default + PartialEq> PerLink<T> {
         let old = std::mem::replace(&mut self.width, width);
         let values = std::mem::take(&mut self.all);
         for (place, value) in values.into_iter().enumerate().filter(|(_, value)| *value != T::default()) {
-            *self.at(Who((place / old) as u16), Who((place % old) as u16)) = value;
+            *self.at(ParticipantId((place / old) as u16), ParticipantId((place % old) as u16)) = value;
         }
     }
 
     /// The value of a link.
     #[inline]
-    pub(crate) fn get(&self, from: Who, to: Who) -> T {
+    pub(crate) fn get(&self, from: ParticipantId, to: ParticipantId) -> T {
         match self.all.get(from.index() * self.width + to.index()) {
             Some(value) => *value,
-            None if self.width <= FEW => T::default(),
+            None if self.width <= MAX_DENSE_PARTICIPANTS => T::default(),
             None => self.some.get(&name(from, to)).copied().unwrap_or_default(),
         }
     }
 
     /// The same, to be changed. Of a link that was never set this takes memory.
     #[inline]
-    pub(crate) fn at(&mut self, from: Who, to: Who) -> &mut T {
-        if self.width > FEW {
+    pub(crate) fn at(&mut self, from: ParticipantId, to: ParticipantId) -> &mut T {
+        if self.width > MAX_DENSE_PARTICIPANTS {
             return self.some.entry(name(from, to));
         }
         if self.all.is_empty() {
@@ -59,7 +59,7 @@ impl<T: Copy + Default + PartialEq> PerLink<T> {
     }
 }
 
-fn name(from: Who, to: Who) -> u64 {
+fn name(from: ParticipantId, to: ParticipantId) -> u64 {
     u64::from(from.0) << 16 | u64::from(to.0)
 }
 
@@ -71,15 +71,19 @@ mod tests {
     fn links_keep_their_values_when_participants_become_many() {
         let mut links = PerLink::default();
         links.resize(3);
-        assert_eq!(links.get(Who(2), Who(1)), 0);
-        *links.at(Who(2), Who(1)) = 7;
-        for width in [5, FEW, FEW + 1, 60_000] {
+        assert_eq!(links.get(ParticipantId(2), ParticipantId(1)), 0);
+        *links.at(ParticipantId(2), ParticipantId(1)) = 7;
+        for width in [5, MAX_DENSE_PARTICIPANTS, MAX_DENSE_PARTICIPANTS + 1, 60_000] {
             links.resize(width);
-            *links.at(Who(1), Who(2)) += 1;
-            assert_eq!([links.get(Who(2), Who(1)), links.get(Who(1), Who(1))], [7, 0], "{width}");
+            *links.at(ParticipantId(1), ParticipantId(2)) += 1;
+            assert_eq!(
+                [links.get(ParticipantId(2), ParticipantId(1)), links.get(ParticipantId(1), ParticipantId(1))],
+                [7, 0],
+                "{width}"
+            );
         }
-        assert_eq!(links.get(Who(1), Who(2)), 4);
+        assert_eq!(links.get(ParticipantId(1), ParticipantId(2)), 4);
         links.clear();
-        assert_eq!(links.get(Who(1), Who(2)), 0);
+        assert_eq!(links.get(ParticipantId(1), ParticipantId(2)), 0);
     }
 }

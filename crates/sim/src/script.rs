@@ -1,9 +1,10 @@
-//! Scenarios written as commands, answered with what happened: how protocols are tested.
+//! Runs scenario scripts: commands that drive a simulation, each followed by the expected
+//! transcript. The reference protocols are tested this way.
 //!
-//! A script is a text of blocks. A block is commands, a line `----`, and the answer, which ends at
-//! an empty line. The world lives through the whole script. `#` starts a comment. [`run`] plays a
-//! script and gives it back with the answers as they are now, so a test compares two texts
-//! (`testkit::script::check` does, for a folder, and rewrites the files under `UPDATE_EXPECT=1`).
+//! A script consists of blocks. A block has commands, a line `----`, and the output, which ends at
+//! an empty line. One world lives through the whole script, and `#` starts a comment. [`run`]
+//! executes a script and returns it with the actual outputs, so a test compares two texts.
+//! `testkit::script::check` does that for a folder, and rewrites the files under `UPDATE_EXPECT=1`.
 //!
 //! ```text
 //! # A leader that lost its quorum must not answer reads.
@@ -43,6 +44,8 @@
 //! `leader` may stand for a server: the one that leads now. An answer to a wrong command is
 //! `error: ...`.
 
+#[doc(hidden)]
+pub use crate::compat::script::*;
 use std::collections::BTreeMap;
 use std::fmt::Write;
 use std::time::Duration;
@@ -53,16 +56,16 @@ use fault::LinkRule;
 use history::{AdminAction, Request};
 use proto::{Address, Parameters, Target};
 
-use crate::act::Act;
 use crate::core::Options;
-use crate::disk::Unsynced;
+use crate::disk::CrashRetention;
 use crate::network::Regions;
-use crate::trace::{Line, Transcript};
+use crate::sim_fault::SimFault;
+use crate::trace::{Transcript, TranscriptLine};
 use crate::world::World;
 
-/// What a `cluster` command asks for.
+/// The arguments of a `cluster` command.
 #[derive(Clone, Debug)]
-pub struct Cluster {
+pub struct ClusterSpec {
     /// How many servers.
     pub nodes: usize,
     /// How the world behaves.
@@ -73,9 +76,9 @@ pub struct Cluster {
 
 /// Plays a script in worlds that `build` makes, and gives it back with the answers as they are now.
 /// An error of `build` (a parameter that the protocol does not know) becomes the command's answer.
-pub fn run(script: &str, build: impl Fn(&Cluster) -> Result<World, String>) -> String {
+pub fn run(script: &str, build: impl Fn(&ClusterSpec) -> Result<World, String>) -> String {
     let mut player =
-        Player { build: &build, world: None, keys: BTreeMap::new(), clients: 0, times: true, violated: false };
+        Interpreter { build: &build, world: None, keys: BTreeMap::new(), clients: 0, times: true, violated: false };
     let mut text = String::new();
     let mut answer = String::new();
     let mut in_answer = false;
@@ -106,8 +109,8 @@ pub fn run(script: &str, build: impl Fn(&Cluster) -> Result<World, String>) -> S
     text
 }
 
-struct Player<'a> {
-    build: &'a dyn Fn(&Cluster) -> Result<World, String>,
+struct Interpreter<'a> {
+    build: &'a dyn Fn(&ClusterSpec) -> Result<World, String>,
     world: Option<World>,
     /// Names of keys, numbered as they come.
     keys: BTreeMap<String, u32>,
@@ -117,7 +120,7 @@ struct Player<'a> {
     violated: bool,
 }
 
-impl Player<'_> {
+impl Interpreter<'_> {
     fn answer(&mut self, line: &str, answer: &mut String) {
         let command = line.split('#').next().unwrap_or_default().trim();
         if command.is_empty() {
@@ -139,7 +142,7 @@ impl Player<'_> {
         }
     }
 
-    fn tell(&self, line: &Line, answer: &mut String) {
+    fn tell(&self, line: &TranscriptLine, answer: &mut String) {
         let text = self.with_key_names(&line.text);
         let _ = match self.times {
             true => writeln!(answer, "{:>6}ms  {text}", line.at.0 / 1_000_000),
@@ -177,7 +180,7 @@ impl Player<'_> {
                 self.befall(verb, &words)?
             }
             "slow-disk" | "rot" | "drift" | "jump" => self.befall_by(verb, &words)?,
-            "replay" => self.world()?.act(Act::Replay(number(rest)? as u32)),
+            "replay" => self.world()?.act(SimFault::Replay(number(rest)? as u32)),
             "delay" | "lose" => self.disturb(verb, &words)?,
             "partition" => self.partition(rest)?,
             "cut" | "mend" => {
@@ -207,7 +210,7 @@ impl Player<'_> {
 
     fn cluster(&mut self, words: &[&str]) -> Result<(), String> {
         let options = Options { transcript: Transcript::Story, ..Options::default() };
-        let mut cluster = Cluster { nodes: 3, options, parameters: Parameters::new() };
+        let mut cluster = ClusterSpec { nodes: 3, options, parameters: Parameters::new() };
         let mut leader = None;
         for word in words {
             let (name, value) =
@@ -229,7 +232,7 @@ impl Player<'_> {
 
     /// A world that `leader` leads. No protocol can be told who shall lead; but some seed elects
     /// it.
-    fn with_leader(&self, cluster: &Cluster, leader: NodeId) -> Result<World, String> {
+    fn with_leader(&self, cluster: &ClusterSpec, leader: NodeId) -> Result<World, String> {
         let mut cluster = cluster.clone();
         for _ in 0..1000 {
             let mut world = (self.build)(&cluster)?;
@@ -265,7 +268,7 @@ impl Player<'_> {
     }
 
     fn run(&mut self, words: &[&str]) -> Result<(), String> {
-        const LIMIT: Duration = Duration::from_secs(10);
+        const MAX_RUN_UNTIL: Duration = Duration::from_secs(10);
         let world = self.world()?;
         let told = |result: Result<bool, crate::Violation>, what: &str| match result {
             Ok(true) => Ok(()),
@@ -273,11 +276,11 @@ impl Player<'_> {
             Err(_) => Err(format!("stopped by the violation before {what}")),
         };
         match words {
-            ["until", "idle"] => told(world.run_until(LIMIT, |world| world.under_way() == 0), "idle"),
-            ["until", "leader"] => told(world.run_until(LIMIT, |world| world.leader().is_some()), "a leader"),
+            ["until", "idle"] => told(world.run_until(MAX_RUN_UNTIL, |world| world.under_way() == 0), "idle"),
+            ["until", "leader"] => told(world.run_until(MAX_RUN_UNTIL, |world| world.leader().is_some()), "a leader"),
             ["until", "leader", node] => {
                 let node: NodeId = node.parse()?;
-                told(world.run_until(LIMIT, |world| world.leader() == Some(node)), "that leader")
+                told(world.run_until(MAX_RUN_UNTIL, |world| world.leader() == Some(node)), "that leader")
             }
             [span] => told(world.run_for(parse_duration(span)?).map(|()| true), "its time"),
             _ => Err("write it like `run 500ms`, `run until leader` or `run until idle`".into()),
@@ -345,15 +348,15 @@ impl Player<'_> {
         for word in words {
             let NodeId(node) = self.node(word)?;
             self.world()?.act(match verb {
-                "crash" => Act::Crash(node),
-                "restart" => Act::Restart(node),
-                "pause" => Act::Pause(node),
-                "resume" => Act::Resume(node),
-                "wipe" => Act::Wipe(node),
-                "replace" => Act::Replace(node),
-                "fail-disk" => Act::FailDisk(node),
-                "fill-disk" => Act::FillDisk(node),
-                _ => Act::FreeDisk(node),
+                "crash" => SimFault::Crash(node),
+                "restart" => SimFault::Restart(node),
+                "pause" => SimFault::Pause(node),
+                "resume" => SimFault::Resume(node),
+                "wipe" => SimFault::Wipe(node),
+                "replace" => SimFault::Replace(node),
+                "fail-disk" => SimFault::FailDisk(node),
+                "fill-disk" => SimFault::FillDisk(node),
+                _ => SimFault::FreeDisk(node),
             });
         }
         Ok(())
@@ -363,12 +366,12 @@ impl Player<'_> {
         let [node, amount] = words else { return Err(format!("write it like `{verb} n1 AMOUNT`")) };
         let NodeId(node) = self.node(node)?;
         let act = match verb {
-            "slow-disk" => Act::SlowDisk(node, number(amount)? as u32),
-            "rot" => Act::Rot(node, number(amount)? as u32),
-            "drift" => Act::Drift(node, (parse_share(amount)? * 1e6) as i32),
+            "slow-disk" => SimFault::SlowDisk(node, number(amount)? as u32),
+            "rot" => SimFault::Rot(node, number(amount)? as u32),
+            "drift" => SimFault::Drift(node, (parse_share(amount)? * 1e6) as i32),
             _ => {
                 let nanos = parse_duration(amount.trim_start_matches('-'))?.as_nanos() as i64;
-                Act::Jump(node, if amount.starts_with('-') { -nanos } else { nanos })
+                SimFault::Jump(node, if amount.starts_with('-') { -nanos } else { nanos })
             }
         };
         self.world()?.act(act);
@@ -379,8 +382,8 @@ impl Player<'_> {
         let [from, "->", to, amount] = words else { return Err(format!("write it like `{verb} n1 -> n2 AMOUNT`")) };
         let links = vec![(self.node(from)?.0, self.node(to)?.0)];
         let act = match verb {
-            "delay" => Act::Delay(links, parse_duration(amount)?, Duration::ZERO),
-            _ => Act::Lose(links, (parse_share(amount)? * 1e6) as u32),
+            "delay" => SimFault::Delay(links, parse_duration(amount)?, Duration::ZERO),
+            _ => SimFault::Lose(links, (parse_share(amount)? * 1e6) as u32),
         };
         self.world()?.act(act);
         Ok(())
@@ -440,7 +443,7 @@ impl Player<'_> {
     }
 }
 
-impl Cluster {
+impl ClusterSpec {
     fn set(&mut self, name: &str, value: &str) -> Result<(), String> {
         let options = &mut self.options;
         match name {
@@ -467,11 +470,11 @@ fn parse_range(text: &str) -> Result<(Duration, Duration), String> {
     Ok((parse_duration(least)?, parse_duration(most)?))
 }
 
-fn parse_unsynced(text: &str) -> Result<Unsynced, String> {
+fn parse_unsynced(text: &str) -> Result<CrashRetention, String> {
     match text {
-        "lost" => Ok(Unsynced::Lost),
-        "prefix" => Ok(Unsynced::Prefix),
-        "any" => Ok(Unsynced::Any),
+        "lost" => Ok(CrashRetention::Lost),
+        "prefix" => Ok(CrashRetention::Prefix),
+        "any" => Ok(CrashRetention::Any),
         _ => Err(format!("`{text}` is not one of lost, prefix, any")),
     }
 }

@@ -1,6 +1,7 @@
-//! Values by slot number: flat memory, slots used again, nothing allocated once it has grown.
+//! A slab allocator: values are addressed by slot number and slots are reused, so it stops
+//! allocating once it has grown.
 
-use crate::event::FEW;
+use crate::event::MAX_28_BITS;
 
 /// A list with holes. A slot number stays valid until its value is removed.
 #[derive(Clone, Debug)]
@@ -32,7 +33,7 @@ impl<T> Slab<T> {
 
     #[cold]
     fn grow(&mut self, number: u64, value: T) -> u32 {
-        assert!(self.slots.len() < FEW as usize, "more messages are under way than events can number");
+        assert!(self.slots.len() < MAX_28_BITS as usize, "more messages are under way than events can number");
         self.slots.push((number, Some(value)));
         self.slots.len() as u32 - 1
     }

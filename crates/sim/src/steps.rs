@@ -1,14 +1,13 @@
-//! A run as the list of what happened to its participants, and the playing of such a list.
+//! Records a run as the list of inputs that its participants handled, and replays such a list.
 //!
-//! Whatever the network, the disks and the clocks do, an actor notices only the inputs that it is
-//! handed and their order. So a run is written down as [`Step`]s, one an input, and any part of the
-//! list is a run as well: one in which the rest did not happen *yet*. Messages left out are under
-//! way, timers late, processes slow. A system without bounds on time allows all of that, which is
-//! why a promise that breaks in a part of a run is broken, and why single messages can be deleted
-//! from a failing run.
+//! Whatever the network, disks and clocks do, an actor observes only its inputs and their order. A
+//! run can therefore be recorded as one [`Step`] per input, and any subsequence is also a valid
+//! run, in which the omitted steps have not happened *yet*: messages are still in flight, timers
+//! are late, processes are slow. An asynchronous system must tolerate all of that. So a violation
+//! in a subsequence is a real one, and the shrinker may delete single messages from a failing run.
 //!
-//! A message is named by the step that sent it and its place among what that step sent: deleting
-//! other steps does not rename it.
+//! A message is identified by the step that sent it and its position among that step's outputs, so
+//! deleting other steps does not change its identity.
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
@@ -19,14 +18,14 @@ use history::{AdminAction, Function, Request};
 use proto::{Target, TimerId};
 use serde::{Deserialize, Serialize};
 
-use crate::act::Act;
 use crate::choices::Stream;
-use crate::event::{Event, Who};
+use crate::event::{Event, ParticipantId};
+use crate::sim_fault::SimFault;
 use crate::trace::Transcript;
 use crate::world::World;
 
-/// One input of a participant, or one thing that befalls a server. Participants are numbered
-/// servers first, then clients.
+/// One input of a participant, or one fault of a server. Participants are numbered servers first,
+/// then clients.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Step {
@@ -43,18 +42,18 @@ pub enum Step {
     /// nothing got through.
     Lost(u16, u16, bool),
     /// A client is asked for an operation.
-    Invoke(u32, Ask),
+    Invoke(u32, OperationSpec),
     /// A client is asked for what an operator asks for, in words; and whom it is to ask.
-    Administer(u32, String, Aim),
+    Administer(u32, String, TargetSpec),
     /// The time of a client's operation is over.
     GiveUp(u32),
     /// Something befalls a server; with what the disk and the server's random stream were dealt.
-    Act(Act, Vec<u32>, Vec<u32>),
+    Act(SimFault, Vec<u32>, Vec<u32>),
 }
 
-/// A step of a run.
+/// A step with its id and its time.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Stage {
+pub struct TimedStep {
     /// Names it, for the messages that it sends.
     pub id: u32,
     /// Not before this instant (ns).
@@ -67,21 +66,21 @@ pub struct Stage {
     pub more: bool,
 }
 
-/// An operation and whom to ask, as plain data.
+/// An operation and its target, as plain data.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Ask {
+pub struct OperationSpec {
     function: u8,
     key: u32,
     argument: u64,
     expected: u64,
     size: u32,
-    aim: Aim,
+    aim: TargetSpec,
 }
 
-/// Whom a client asks: [`Target`] as plain data.
+/// A [`Target`] as plain data.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum Aim {
+pub enum TargetSpec {
     /// Whoever leads.
     Leader,
     /// This server first.
@@ -90,37 +89,37 @@ pub enum Aim {
     Only(u16),
 }
 
-impl Aim {
-    fn at(target: Target) -> Aim {
+impl TargetSpec {
+    fn at(target: Target) -> TargetSpec {
         match target {
-            Target::Leader => Aim::Leader,
-            Target::Node(node) => Aim::Node(node.0),
-            Target::Only(node) => Aim::Only(node.0),
+            Target::Leader => TargetSpec::Leader,
+            Target::Node(node) => TargetSpec::Node(node.0),
+            Target::Only(node) => TargetSpec::Only(node.0),
         }
     }
 
     fn target(self) -> Target {
         match self {
-            Aim::Leader => Target::Leader,
-            Aim::Node(node) => Target::Node(NodeId(node)),
-            Aim::Only(node) => Target::Only(NodeId(node)),
+            TargetSpec::Leader => Target::Leader,
+            TargetSpec::Node(node) => Target::Node(NodeId(node)),
+            TargetSpec::Only(node) => Target::Only(NodeId(node)),
         }
     }
 }
 
-impl Ask {
-    fn new(request: &Request, target: Target) -> Ask {
+impl OperationSpec {
+    fn new(request: &Request, target: Target) -> OperationSpec {
         let Request { function, key, argument, expected, size } = *request;
-        Ask { function: function as u8, key, argument, expected, size, aim: Aim::at(target) }
+        OperationSpec { function: function as u8, key, argument, expected, size, aim: TargetSpec::at(target) }
     }
 
     /// Asks this server first.
     pub(crate) fn aim_at(&mut self, node: u16) {
-        self.aim = Aim::Node(node);
+        self.aim = TargetSpec::Node(node);
     }
 
     fn parts(&self) -> Option<(Request, Target)> {
-        let Ask { key, argument, expected, size, .. } = *self;
+        let OperationSpec { key, argument, expected, size, .. } = *self;
         let function = Function::from_code(self.function)?;
         Some((Request { function, key, argument, expected, size }, self.aim.target()))
     }
@@ -136,10 +135,10 @@ pub fn sender_of(message: u64) -> u32 {
     (message >> 16) as u32
 }
 
-/// The steps so far, if they are written down.
+/// The steps so far, if they are being recorded.
 #[derive(Clone, Default)]
-pub(crate) struct Log {
-    pub(crate) stages: Option<Vec<Stage>>,
+pub(crate) struct StepLog {
+    pub(crate) stages: Option<Vec<TimedStep>>,
     /// Whether this world plays such a list: then nothing happens that is not in it.
     pub(crate) played: bool,
     /// Whether further inputs wait behind the one whose step comes next.
@@ -153,7 +152,7 @@ impl World {
     }
 
     /// The steps so far.
-    pub(crate) fn take_steps(&mut self) -> Vec<Stage> {
+    pub(crate) fn take_steps(&mut self) -> Vec<TimedStep> {
         self.log.stages.take().unwrap_or_default()
     }
 
@@ -172,24 +171,24 @@ impl World {
         let more = std::mem::take(&mut self.log.more);
         let Some(stages) = &mut self.log.stages else { return };
         let id = stages.len() as u32 + 1;
-        stages.push(Stage { id, at, step, more });
+        stages.push(TimedStep { id, at, step, more });
         self.cast.number_messages(first_message(id));
     }
 
     /// An operation that a client is about to be asked for.
     pub(crate) fn note_invocation(&mut self, client: u32, request: &Request, target: Target) {
         self.log.more = false;
-        self.note(|_| Step::Invoke(client, Ask::new(request, target)));
+        self.note(|_| Step::Invoke(client, OperationSpec::new(request, target)));
     }
 
     /// An action that a client is about to be asked for.
     pub(crate) fn note_action(&mut self, client: u32, action: AdminAction, target: Target) {
         self.log.more = false;
-        self.note(|_| Step::Administer(client, action.to_string(), Aim::at(target)));
+        self.note(|_| Step::Administer(client, action.to_string(), TargetSpec::at(target)));
     }
 
     /// Does something to a server, and writes it down as a step if its actor can notice.
-    pub(crate) fn perform(&mut self, act: Act) {
+    pub(crate) fn perform(&mut self, act: SimFault) {
         let noticed = act.server().filter(|node| act.is_noticed() && !self.is_in_vain(&act, NodeId(*node)));
         let (Some(node), true) = (noticed, self.log.stages.is_some()) else { return self.act_out(act) };
         let streams = [Stream::disk(node), Stream::boot(node)];
@@ -198,7 +197,7 @@ impl World {
         let place = self.log.stages.as_ref().map_or(0, Vec::len);
         self.act_out(act);
         let [disk, boot] = [0, 1].map(|i| self.core.choices.since(streams[i], before[i]));
-        if let Some(Stage { step: Step::Act(_, d, b), .. }) =
+        if let Some(TimedStep { step: Step::Act(_, d, b), .. }) =
             self.log.stages.as_mut().and_then(|stages| stages.get_mut(place.wrapping_sub(1)))
         {
             (*d, *b) = (disk, boot);
@@ -206,20 +205,20 @@ impl World {
     }
 }
 
-/// A lost connection of which `who` has yet to hear.
-struct Lost {
-    who: Who,
-    peer: Who,
+/// A lost connection that `who` has not been notified of yet.
+struct LostConnection {
+    who: ParticipantId,
+    peer: ParticipantId,
     /// Whether nothing got through, unless something under way does.
     unsent: bool,
     under_way: Vec<u64>,
 }
 
-/// A world in which only what is asked for happens.
-pub(crate) struct Puppet {
+/// The state of a world that executes only the given steps.
+pub(crate) struct StepReplay {
     pub(crate) world: World,
     /// What was sent, by name; it may arrive any number of times.
-    sent: BTreeMap<u64, (Who, Who, u32)>,
+    sent: BTreeMap<u64, (ParticipantId, ParticipantId, u32)>,
     /// What has never arrived: from whom, to whom, of which kind.
     fresh: BTreeMap<(u16, u16, &'static str), BTreeSet<u64>>,
     /// Whether any message like the one that a step names will do.
@@ -229,25 +228,26 @@ pub(crate) struct Puppet {
     /// Whether the batch goes on after the present step.
     more: bool,
     /// Who has yet to hear of which lost connection.
-    lost: Vec<Lost>,
+    lost: Vec<LostConnection>,
     /// Servers whose disks take their time; all others' are done at once.
     slow: Vec<u16>,
 }
 
-impl Puppet {
+impl StepReplay {
     /// Takes over a world whose servers have booted, and adds so many clients.
-    pub(crate) fn new(mut world: World, clients: u32, slow: &[u16], loose: bool, tick: Duration) -> Puppet {
+    pub(crate) fn new(mut world: World, clients: u32, slow: &[u16], loose: bool, tick: Duration) -> StepReplay {
         (0..clients).for_each(|_| _ = world.add_client());
         world.log.played = true;
         let (sent, fresh) = (BTreeMap::new(), BTreeMap::new());
-        let mut puppet = Puppet { world, sent, fresh, loose, tick, more: false, lost: Vec::new(), slow: slow.to_vec() };
+        let mut puppet =
+            StepReplay { world, sent, fresh, loose, tick, more: false, lost: Vec::new(), slow: slow.to_vec() };
         puppet.gather();
         puppet.world.take_transcript(); // that everybody boots
         puppet
     }
 
     /// Takes a step, if it can be taken, and says whether it could.
-    pub(crate) fn take(&mut self, stage: &Stage) -> bool {
+    pub(crate) fn take(&mut self, stage: &TimedStep) -> bool {
         self.world.cast.number_messages(first_message(stage.id));
         self.world.core.now = (self.world.core.now + self.tick).max(Time(stage.at));
         self.more = stage.more;
@@ -259,17 +259,19 @@ impl Puppet {
     fn try_take(&mut self, step: &Step) -> bool {
         let world = &mut self.world;
         match step {
-            Step::Deliver(message, from, to, kind) => match self.find(*message, Who(*from), Who(*to), kind) {
-                Some(message) => self.deliver(message),
-                None => false,
-            },
-            Step::Timer(who, timer) => self.fire(Who(*who), TimerId(*timer)),
-            Step::Sync(who, told) => self.sync(Who(*who), *told),
+            Step::Deliver(message, from, to, kind) => {
+                match self.find(*message, ParticipantId(*from), ParticipantId(*to), kind) {
+                    Some(message) => self.deliver(message),
+                    None => false,
+                }
+            }
+            Step::Timer(who, timer) => self.fire(ParticipantId(*who), TimerId(*timer)),
+            Step::Sync(who, told) => self.sync(ParticipantId(*who), *told),
             Step::Told(who) => {
                 let waits = world.core.people.get_mut(usize::from(*who)).and_then(|person| person.held.pop_front());
                 waits.map(|news| world.handle(news, self.more)).is_some()
             }
-            Step::Lost(who, peer, unsent) => self.lose(Who(*who), Who(*peer), *unsent),
+            Step::Lost(who, peer, unsent) => self.lose(ParticipantId(*who), ParticipantId(*peer), *unsent),
             Step::Invoke(client, ask) => match ask.parts() {
                 Some((request, target)) => world.invoke(*client, request, target).is_some(),
                 None => false,
@@ -285,7 +287,7 @@ impl Puppet {
 
     /// The message of this name; or, if names do not matter, the first like it that has not
     /// arrived.
-    fn find(&self, message: u64, from: Who, to: Who, kind: &str) -> Option<u64> {
+    fn find(&self, message: u64, from: ParticipantId, to: ParticipantId, kind: &str) -> Option<u64> {
         let sent = self.sent.get(&message);
         if !self.loose {
             return sent.map(|_| message);
@@ -318,7 +320,7 @@ impl Puppet {
         }
     }
 
-    fn fire(&mut self, who: Who, timer: TimerId) -> bool {
+    fn fire(&mut self, who: ParticipantId, timer: TimerId) -> bool {
         let core = &mut self.world.core;
         let Some(due) = core.timer_due(who, timer).filter(|_| core.people[who.index()].up) else { return false };
         core.now = core.now.max(due);
@@ -330,7 +332,7 @@ impl Puppet {
         true
     }
 
-    fn sync(&mut self, who: Who, told: bool) -> bool {
+    fn sync(&mut self, who: ParticipantId, told: bool) -> bool {
         let Some(person) = self.world.core.people.get_mut(who.index()) else { return false };
         if !person.up || !person.disk.is_syncing() {
             return false;
@@ -347,7 +349,7 @@ impl Puppet {
         true
     }
 
-    fn lose(&mut self, who: Who, peer: Who, unsent: bool) -> bool {
+    fn lose(&mut self, who: ParticipantId, peer: ParticipantId, unsent: bool) -> bool {
         let Some(place) = self.lost.iter().position(|lost| (lost.who, lost.peer) == (who, peer)) else { return false };
         let lost = self.lost.remove(place);
         let unsent = lost.unsent && unsent;
@@ -367,10 +369,10 @@ impl Puppet {
         up
     }
 
-    fn note_lost(&mut self, who: Who, peer: Who, unsent: bool) {
-        let of_link = |&(from, to, _): &(Who, Who, u32)| (from, to) == (who, peer);
+    fn note_lost(&mut self, who: ParticipantId, peer: ParticipantId, unsent: bool) {
+        let of_link = |&(from, to, _): &(ParticipantId, ParticipantId, u32)| (from, to) == (who, peer);
         let under_way = self.sent.iter().filter(|(_, sent)| of_link(sent)).map(|(name, _)| *name).collect();
-        self.lost.push(Lost { who, peer, unsent, under_way });
+        self.lost.push(LostConnection { who, peer, unsent, under_way });
     }
 
     fn give_up(&mut self, client: u32) -> bool {
@@ -381,7 +383,7 @@ impl Puppet {
         true
     }
 
-    fn act(&mut self, act: &Act, disk: &[u32], boot: &[u32]) -> bool {
+    fn act(&mut self, act: &SimFault, disk: &[u32], boot: &[u32]) -> bool {
         let Some(node) = act.server().filter(|node| usize::from(*node) < self.world.servers()) else { return false };
         if self.world.is_in_vain(act, NodeId(node)) || !self.world.permits(act) {
             return false;
@@ -415,7 +417,7 @@ impl Puppet {
     /// The name of the message that a step will deliver, from whom to whom it goes, and its kind.
     pub(crate) fn message(&self, step: &Step) -> Option<(u64, u16, u16, &'static str)> {
         let Step::Deliver(message, from, to, kind) = step else { return None };
-        let name = self.find(*message, Who(*from), Who(*to), kind)?;
+        let name = self.find(*message, ParticipantId(*from), ParticipantId(*to), kind)?;
         let &(from, to, mail) = self.sent.get(&name)?;
         Some((name, from.0, to.0, self.world.cast.kind(mail)))
     }
@@ -423,10 +425,10 @@ impl Puppet {
     /// The world, which goes on by itself from here: timers that are due fire, disks sync,
     /// processes hear what they have yet to hear. What is under way is lost.
     pub(crate) fn release(self) -> World {
-        let Puppet { mut world, .. } = self;
+        let StepReplay { mut world, .. } = self;
         world.log.played = false;
         let now = world.core.now;
-        for who in (0..world.core.people.len() as u16).map(Who) {
+        for who in (0..world.core.people.len() as u16).map(ParticipantId) {
             world.core.queue_timers(who);
             let person = &world.core.people[who.index()];
             let (life, syncs) = (person.life, person.up && person.disk.is_syncing());
@@ -451,23 +453,23 @@ impl Puppet {
 
 impl World {
     /// Whether an act changes nothing.
-    fn is_in_vain(&self, act: &Act, node: NodeId) -> bool {
+    fn is_in_vain(&self, act: &SimFault, node: NodeId) -> bool {
         match act {
-            Act::Restart(_) => self.is_up(node) && !self.core.people[node.index()].disk.is_about_to_fail(),
-            Act::Crash(_) | Act::CrashBetween(..) => !self.is_up(node),
+            SimFault::Restart(_) => self.is_up(node) && !self.core.people[node.index()].disk.is_about_to_fail(),
+            SimFault::Crash(_) | SimFault::CrashBetween(..) => !self.is_up(node),
             _ => false,
         }
     }
 
     /// What is peculiar to steps.
-    fn tell_step(&mut self, who: Who, what: &str) {
+    fn tell_step(&mut self, who: ParticipantId, what: &str) {
         if self.core.trace.tells(Transcript::Kinds) {
             self.tell(format!("{}: {what}", self.core.name(who)));
         }
     }
 
     /// The step that a message's arrival is.
-    pub(crate) fn delivery(&self, from: Who, to: Who, mail: u32) -> Step {
+    pub(crate) fn delivery(&self, from: ParticipantId, to: ParticipantId, mail: u32) -> Step {
         Step::Deliver(self.cast.number_of(mail), from.0, to.0, self.cast.kind(mail).into())
     }
 }

@@ -1,4 +1,5 @@
-//! What happened: a rolling hash of every event, and on request a transcript for people.
+//! Traces a simulated run: a rolling hash of all events, coverage data and, on request, a readable
+//! transcript.
 
 use std::fmt;
 
@@ -10,21 +11,21 @@ pub(crate) struct Trace {
     hash: Fingerprint,
     pub(crate) events: u64,
     level: Transcript,
-    lines: Vec<Line>,
-    covered: Option<Box<Covered>>,
+    lines: Vec<TranscriptLine>,
+    covered: Option<Box<EdgeCoverage>>,
     /// Rare paths that were taken, a bit each.
     marks: u64,
 }
 
 /// Which of 2^16 edges were seen, each once.
 #[derive(Clone, Debug)]
-struct Covered {
+struct EdgeCoverage {
     bits: [u64; 1024],
     /// With the time of the first time (ns).
     edges: Vec<(u16, u64)>,
 }
 
-/// How much of a run is told in words.
+/// The level of detail of a transcript.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Transcript {
     /// Nothing: the fast way.
@@ -40,14 +41,14 @@ pub enum Transcript {
 
 /// One line of a transcript.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Line {
+pub struct TranscriptLine {
     /// When, in simulated time.
     pub at: Time,
     /// What happened.
     pub text: String,
 }
 
-impl fmt::Display for Line {
+impl fmt::Display for TranscriptLine {
     /// Milliseconds with microsecond digits, then what happened: `1204.017  n1 crashed`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{:>10.3}  {}", self.at.0 as f64 / 1e6, self.text)
@@ -56,7 +57,7 @@ impl fmt::Display for Line {
 
 impl Trace {
     pub(crate) fn new(level: Transcript, coverage: bool) -> Self {
-        let covered = coverage.then(|| Box::new(Covered { bits: [0; 1024], edges: Vec::new() }));
+        let covered = coverage.then(|| Box::new(EdgeCoverage { bits: [0; 1024], edges: Vec::new() }));
         Trace { hash: Fingerprint::new(), events: 0, level, lines: Vec::new(), covered, marks: 0 }
     }
 
@@ -116,10 +117,10 @@ impl Trace {
     }
 
     pub(crate) fn say(&mut self, at: Time, text: String) {
-        self.lines.push(Line { at, text });
+        self.lines.push(TranscriptLine { at, text });
     }
 
-    pub(crate) fn take_lines(&mut self) -> Vec<Line> {
+    pub(crate) fn take_lines(&mut self) -> Vec<TranscriptLine> {
         std::mem::take(&mut self.lines)
     }
 }

@@ -1,13 +1,13 @@
-//! Faults placed by what an actor does, not by the clock.
+//! Injects faults in reaction to what an actor does, instead of at random times.
 //!
-//! Two rare things that must coincide (a crash, and a window of a few milliseconds after one write
-//! of one server) hardly ever do when both are placed by the clock. A [`Trigger`] makes the
-//! coincidence one event with a probability of its own: *when* an actor does something, *what*
-//! befalls it. What an actor does is read from outside, from the inputs it takes, the writes it
-//! makes and what it shows ([`proto::Actor::standing`], [`proto::Actor::features`]), so that a
-//! trigger knows no protocol.
+//! Some bugs need two rare things to coincide, such as a crash within a few milliseconds after one
+//! particular write. Randomly timed faults hardly ever achieve that. A [`Trigger`] makes the
+//! coincidence a single event with its own probability: *when* an actor does something, *what*
+//! fault hits it. Triggers are independent of the protocol, because they observe only an actor's
+//! inputs, its writes and its reported state ([`proto::Actor::standing`],
+//! [`proto::Actor::features`]).
 //!
-//! What a trigger does is an [`Act`] at an instant like any other, so a script of acts repeats it
+//! A trigger's effect is an ordinary [`SimFault`] at an instant, so a fault script reproduces it
 //! without the trigger.
 
 use std::ops::Range;
@@ -17,18 +17,18 @@ use base::{NodeId, Time, mix};
 use proto::TimerId;
 use serde::{Deserialize, Serialize};
 
-use crate::act::{Act, Pairs};
 use crate::choices::Stream;
-use crate::core::{Core, Person};
-use crate::event::Who;
+use crate::core::{Participant, SimCore};
+use crate::event::ParticipantId;
 use crate::network::between;
+use crate::sim_fault::{Pairs, SimFault};
 use crate::world::World;
 
-/// What befalls a server when it does something.
+/// A fault that hits a server when it does something specific.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Trigger {
     /// What it does.
-    pub when: Moment,
+    pub when: TriggerEvent,
     /// Of eight looks that such moments have (which role was taken, which message came, ...), in
     /// the order in which they first were, the one that counts, from 1; 0 for all.
     pub focus: u8,
@@ -37,7 +37,7 @@ pub struct Trigger {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub rare: bool,
     /// What befalls it.
-    pub what: Blow,
+    pub what: TriggerEffect,
     /// With which probability.
     pub chance: f64,
     /// At once in half of the cases; up to so much later in the others.
@@ -46,10 +46,10 @@ pub struct Trigger {
     pub lasts: (Duration, Duration),
 }
 
-/// Something that an actor does.
+/// An action of a server that can fire a trigger.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum Moment {
+pub enum TriggerEvent {
     /// It wrote something durable: its messages that need not wait are out, the write is not on
     /// disk.
     Wrote,
@@ -73,10 +73,10 @@ pub enum Moment {
     Said,
 }
 
-/// What befalls a server.
+/// The fault that a trigger injects.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum Blow {
+pub enum TriggerEffect {
     /// It crashes.
     Crash,
     /// It crashes, and of its unsynced writes just the first ones reach the disk.
@@ -127,24 +127,24 @@ pub enum Blow {
 }
 
 /// How much faster the clocks of the others run, in millionths.
-const FAST: i32 = 2_000_000;
+const FAST_CLOCK_PPM: i32 = 2_000_000;
 
 /// How many old messages come at once.
-const ECHO: u32 = 8;
+const REPLAY_BURST: u32 = 8;
 
-/// So many times as long a slow disk takes.
-const SLOW: u32 = 8;
+/// The factor by which a disk is slowed.
+const DISK_SLOWDOWN: u32 = 8;
 
-/// So many times of a look are rare.
-const RARE: u32 = 3;
+/// An event signature counts as rare for this many occurrences.
+const RARE_OCCURRENCES: u32 = 3;
 
-/// After so many acts of a storm, triggers strike no more: one that is set on what a server does
-/// when it comes up, and fells all servers for microseconds, would strike for ever.
-const TIRED: usize = 10_000;
+/// Triggers stop firing after this many faults. One that fires at boot and crashes all servers
+/// briefly would otherwise fire for ever.
+const MAX_TRIGGERED_FAULTS: usize = 10_000;
 
-/// How servers fell apart.
+/// The partition that a trigger has created.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Parted {
+pub(crate) struct TriggeredPartition {
     /// The links that were cut.
     links: Pairs,
     /// Which of the storm's reliefs mends them.
@@ -153,9 +153,9 @@ pub(crate) struct Parted {
     alone: Option<u16>,
 }
 
-/// A server that hears of the past: what was planned for it.
+/// The faults that are planned for a server that is fed delayed messages.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Usurped {
+pub(crate) struct StaleServerPlan {
     /// Which of the storm's reliefs.
     plan: Range<usize>,
     /// The links on which it hears.
@@ -166,9 +166,9 @@ pub(crate) struct Usurped {
     over: Time,
 }
 
-/// What a server showed after its last step, to see what changes.
+/// What a server reported after its last step, for detecting changes.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Looks {
+pub(crate) struct LastObservation {
     features: u64,
     /// Role and epoch.
     standing: (&'static str, u64),
@@ -176,7 +176,7 @@ pub(crate) struct Looks {
 
 /// A server's step, as seen from outside.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Seen {
+pub(crate) struct ObservedStep {
     /// Stands for the kind of input.
     pub(crate) input: u32,
     /// The abstract state after it.
@@ -185,7 +185,7 @@ pub(crate) struct Seen {
     pub(crate) writes: u32,
 }
 
-impl Core {
+impl SimCore {
     /// Whether anybody wants to know what servers do.
     #[inline]
     pub(crate) fn watches(&self) -> bool {
@@ -193,7 +193,12 @@ impl Core {
     }
 
     /// A server took a step.
-    pub(crate) fn watch(&mut self, who: Who, seen: Seen, standing: impl FnOnce() -> (&'static str, u64)) {
+    pub(crate) fn watch(
+        &mut self,
+        who: ParticipantId,
+        seen: ObservedStep,
+        standing: impl FnOnce() -> (&'static str, u64),
+    ) {
         let looks = &mut self.people[who.index()].looks;
         let before = std::mem::replace(&mut looks.features, seen.features);
         let edge = mix(mix(u64::from(seen.input), before), seen.features);
@@ -208,20 +213,20 @@ impl Core {
         if !self.storm.has_triggers() {
             return;
         }
-        self.moment(who, Moment::Step, edge);
-        self.moment(who, Moment::Heard, u64::from(seen.input));
+        self.moment(who, TriggerEvent::Step, edge);
+        self.moment(who, TriggerEvent::Heard, u64::from(seen.input));
         if seen.writes > 0 {
-            self.moment(who, Moment::Wrote, u64::from(seen.input));
+            self.moment(who, TriggerEvent::Wrote, u64::from(seen.input));
         }
         if seen.writes > 1 {
-            self.moment(who, Moment::WroteMore, u64::from(seen.input));
+            self.moment(who, TriggerEvent::WroteMore, u64::from(seen.input));
         }
         if turned {
-            self.moment(who, Moment::Turned, mix(before, seen.features));
+            self.moment(who, TriggerEvent::Turned, mix(before, seen.features));
         }
     }
 
-    fn look_for_epoch(&mut self, who: Who, now: (&'static str, u64)) {
+    fn look_for_epoch(&mut self, who: ParticipantId, now: (&'static str, u64)) {
         let looks = &mut self.people[who.index()].looks;
         let (role, epoch) = std::mem::replace(&mut looks.standing, now);
         let same_role = is_same(role, now.0);
@@ -230,11 +235,11 @@ impl Core {
                 let shape = self.shape();
                 self.trace.covers(shape, self.now);
             }
-            self.moment(who, Moment::Epoch, mix(word(role), word(now.0)));
+            self.moment(who, TriggerEvent::Epoch, mix(word(role), word(now.0)));
         }
-        let like = |other: &&Person| is_same(other.looks.standing.0, now.0) && other.looks.standing.1 >= now.1;
+        let like = |other: &&Participant| is_same(other.looks.standing.0, now.0) && other.looks.standing.1 >= now.1;
         if !same_role && self.people[..self.servers].iter().filter(like).count() == 1 {
-            self.moment(who, Moment::Alone, word(now.0));
+            self.moment(who, TriggerEvent::Alone, word(now.0));
         }
     }
 
@@ -243,7 +248,7 @@ impl Core {
     fn shape(&self) -> u64 {
         let servers = &self.people[..self.servers];
         let latest = servers.iter().map(|server| server.looks.standing.1).max().unwrap_or(0);
-        let of_one = |server: &Person| {
+        let of_one = |server: &Participant| {
             let (role, epoch) = server.looks.standing;
             let age = latest - epoch;
             mix(word(role), age.min(2) << 1 | u64::from(server.up))
@@ -253,20 +258,20 @@ impl Core {
 
     /// A server sends a message to another. Says whether it cannot finish.
     #[inline]
-    pub(crate) fn says(&mut self, from: Who, to: Who, kind: &'static str) -> bool {
-        let listens = self.storm.triggers().iter().any(|trigger| trigger.when == Moment::Said);
+    pub(crate) fn says(&mut self, from: ParticipantId, to: ParticipantId, kind: &'static str) -> bool {
+        let listens = self.storm.triggers().iter().any(|trigger| trigger.when == TriggerEvent::Said);
         if listens && from.index().max(to.index()) < self.servers {
             let look = self.links.words.number(kind);
-            self.moment(from, Moment::Said, look);
+            self.moment(from, TriggerEvent::Said, look);
         }
         self.storm.choked == Some((from, self.now))
     }
 
     /// Something happened that triggers may be set on.
-    fn moment(&mut self, who: Who, when: Moment, look: u64) {
+    fn moment(&mut self, who: ParticipantId, when: TriggerEvent, look: u64) {
         for index in 0..self.storm.triggers().len() {
             if let Some(mut after) = self.pull(index, when, look) {
-                if when == Moment::Said && self.storm.triggers()[index].what == Blow::Choke {
+                if when == TriggerEvent::Said && self.storm.triggers()[index].what == TriggerEffect::Choke {
                     (self.storm.choked, after) = (Some((who, self.now)), Duration::ZERO);
                 }
                 // A nanosecond later: acts happen between events, and a script must find the same
@@ -277,7 +282,7 @@ impl Core {
     }
 
     /// Whether a trigger goes off, and how long after the moment it strikes.
-    fn pull(&mut self, index: usize, when: Moment, look: u64) -> Option<Duration> {
+    fn pull(&mut self, index: usize, when: TriggerEvent, look: u64) -> Option<Duration> {
         let trigger = self.storm.triggers().get(index)?;
         let &Trigger { focus, rare, delay, mut chance, .. } = trigger;
         if trigger.when != when || (focus > 0 && self.storm.number_of_look(index, look) != focus) {
@@ -285,7 +290,7 @@ impl Core {
         }
         if rare {
             let before = self.storm.count_look(mix(look, index as u64));
-            chance *= f64::from(RARE) / f64::from(RARE.max(before));
+            chance *= f64::from(RARE_OCCURRENCES) / f64::from(RARE_OCCURRENCES.max(before));
         }
         if !self.choices.flip(Stream::FAULTS, chance) {
             return None;
@@ -297,9 +302,9 @@ impl Core {
 
     /// A sync of so many writes has begun and will end then: a crash just before that is one after
     /// the writes and before the news.
-    pub(crate) fn moment_of_sync(&mut self, who: Who, ends: Time) {
+    pub(crate) fn moment_of_sync(&mut self, who: ParticipantId, ends: Time) {
         for index in 0..self.storm.triggers().len() {
-            if ends > self.now && self.pull(index, Moment::Synced, 0).is_some() {
+            if ends > self.now && self.pull(index, TriggerEvent::Synced, 0).is_some() {
                 self.queue.push(Time(ends.0 - 1), self.storm.trip(who, index));
             }
         }
@@ -307,11 +312,12 @@ impl Core {
 
     /// A timer is about to fire: until when it is held so that it ties with another server's, if it
     /// is.
-    pub(crate) fn tie(&mut self, who: Who, timer: TimerId) -> Option<Time> {
-        let index = self.storm.triggers().iter().position(|trigger| trigger.when == Moment::Timer)?;
+    pub(crate) fn tie(&mut self, who: ParticipantId, timer: TimerId) -> Option<Time> {
+        let index = self.storm.triggers().iter().position(|trigger| trigger.when == TriggerEvent::Timer)?;
         let within = self.storm.triggers()[index].lasts.1;
-        self.pull(index, Moment::Timer, u64::from(timer.0))?;
-        let others = (0..self.servers as u16).map(Who).filter(|other| *other != who && self.people[other.index()].up);
+        self.pull(index, TriggerEvent::Timer, u64::from(timer.0))?;
+        let others =
+            (0..self.servers as u16).map(ParticipantId).filter(|other| *other != who && self.people[other.index()].up);
         let dues: Vec<Time> = others.filter_map(|other| self.timer_due(other, timer)).collect();
         let later = dues.into_iter().filter(|due| *due > self.now && *due <= self.now + within);
         let later: Vec<Time> = later.collect();
@@ -321,17 +327,17 @@ impl Core {
 
 impl World {
     /// A trigger that went off strikes.
-    pub(crate) fn trip(&mut self, who: Who, trigger: u8) {
+    pub(crate) fn trip(&mut self, who: ParticipantId, trigger: u8) {
         let Some(Trigger { what, lasts, .. }) = self.core.storm.triggers().get(usize::from(trigger)).cloned() else {
             return;
         };
-        if !self.is_up(NodeId(who.0)) || self.core.storm.done.len() > TIRED {
+        if !self.is_up(NodeId(who.0)) || self.core.storm.done.len() > MAX_TRIGGERED_FAULTS {
             return;
         }
         match what {
-            Blow::Usurp => return self.usurp(who.0, lasts),
-            Blow::Regroup => return self.regroup(who.0, lasts),
-            Blow::Schism => return self.schism(who.0, lasts),
+            TriggerEffect::Usurp => return self.usurp(who.0, lasts),
+            TriggerEffect::Regroup => return self.regroup(who.0, lasts),
+            TriggerEffect::Schism => return self.schism(who.0, lasts),
             _ => {}
         }
         for (act, relief) in self.blow(who, what) {
@@ -351,8 +357,8 @@ impl World {
             return;
         }
         if now < begun.cut {
-            begun.plan.for_each(|place| self.core.storm.reliefs[place] = Act::Mend(Vec::new()));
-            self.act(Act::Mend(begun.delayed));
+            begun.plan.for_each(|place| self.core.storm.reliefs[place] = SimFault::Mend(Vec::new()));
+            self.act(SimFault::Mend(begun.delayed));
         }
         let first = self.core.storm.reliefs.len();
         let step = Duration::from_millis(20 << self.core.choices.choose(Stream::FAULTS, 3));
@@ -361,77 +367,90 @@ impl World {
         let (to, from): (Pairs, Pairs) = others.map(|other| ((node, other), (other, node))).unzip();
         for late in 1..=steps {
             let after = step * (late - 1);
-            self.relieve(Act::Delay(from.clone(), step * late, Duration::ZERO), (after, after));
+            self.relieve(SimFault::Delay(from.clone(), step * late, Duration::ZERO), (after, after));
         }
         let used_to_it = step * (steps + 1);
-        self.relieve(Act::Cut(to.clone()), (used_to_it, used_to_it));
+        self.relieve(SimFault::Cut(to.clone()), (used_to_it, used_to_it));
         // It lasts until all that was under way has come.
         let ends = used_to_it + step * steps;
-        self.act(Act::Drift(node, 0));
+        self.act(SimFault::Drift(node, 0));
         for (act, relief) in self.outrun(node) {
             self.relieve(act, (used_to_it, used_to_it));
             relief.into_iter().for_each(|relief| self.relieve(relief, (ends + least, ends + most)));
         }
-        self.relieve(Act::Mend(from.clone()), (ends + least, ends + most));
-        self.relieve(Act::Mend(to), (ends + least, ends + most));
+        self.relieve(SimFault::Mend(from.clone()), (ends + least, ends + most));
+        self.relieve(SimFault::Mend(to), (ends + least, ends + most));
         let plan = first..self.core.storm.reliefs.len();
-        self.core.storm.usurped = Usurped { plan, delayed: from, cut: now + used_to_it, over: now + ends + most };
+        self.core.storm.usurped =
+            StaleServerPlan { plan, delayed: from, cut: now + used_to_it, over: now + ends + most };
     }
 
     /// What a blow comes to: acts, and what ends each.
-    fn blow(&mut self, who: Who, what: Blow) -> Vec<(Act, Option<Act>)> {
+    fn blow(&mut self, who: ParticipantId, what: TriggerEffect) -> Vec<(SimFault, Option<SimFault>)> {
         let node = who.0;
         match what {
-            Blow::Crash | Blow::CrashBetween | Blow::Choke if !self.may_crash(NodeId(node)) => Vec::new(),
-            Blow::Crash | Blow::Choke => vec![(Act::Crash(node), Some(Act::Restart(node)))],
-            Blow::SlowDisk => vec![(Act::SlowDisk(node, SLOW), Some(Act::SlowDisk(node, 1)))],
-            Blow::CrashBetween => {
+            TriggerEffect::Crash | TriggerEffect::CrashBetween | TriggerEffect::Choke
+                if !self.may_crash(NodeId(node)) =>
+            {
+                Vec::new()
+            }
+            TriggerEffect::Crash | TriggerEffect::Choke => vec![(SimFault::Crash(node), Some(SimFault::Restart(node)))],
+            TriggerEffect::SlowDisk => {
+                vec![(SimFault::SlowDisk(node, DISK_SLOWDOWN), Some(SimFault::SlowDisk(node, 1)))]
+            }
+            TriggerEffect::CrashBetween => {
                 let unsynced = self.core.people[who.index()].disk.unsynced() as u32;
                 let kept = self.core.choices.choose(Stream::FAULTS, unsynced + 1);
-                vec![(Act::CrashBetween(node, kept), Some(Act::Restart(node)))]
+                vec![(SimFault::CrashBetween(node, kept), Some(SimFault::Restart(node)))]
             }
-            Blow::Pause => vec![(Act::Pause(node), Some(Act::Resume(node)))],
-            Blow::Isolate => {
+            TriggerEffect::Pause => vec![(SimFault::Pause(node), Some(SimFault::Resume(node)))],
+            TriggerEffect::Isolate => {
                 let links = self.links_of_one(NodeId(node));
-                vec![(Act::Cut(links.clone()), Some(Act::Mend(links)))]
+                vec![(SimFault::Cut(links.clone()), Some(SimFault::Mend(links)))]
             }
-            Blow::Part => {
+            TriggerEffect::Part => {
                 let other = self.other_than(NodeId(node));
                 let links = vec![(node, other.0), (other.0, node)];
-                vec![(Act::Cut(links.clone()), Some(Act::Mend(links)))]
+                vec![(SimFault::Cut(links.clone()), Some(SimFault::Mend(links)))]
             }
-            Blow::Deafen => self.deafen(node),
-            Blow::Outrun => self.outrun(node),
-            Blow::Usurp | Blow::Regroup | Blow::Schism => Vec::new(), // go by what was before
-            Blow::CrashOther => {
+            TriggerEffect::Deafen => self.deafen(node),
+            TriggerEffect::Outrun => self.outrun(node),
+            TriggerEffect::Usurp | TriggerEffect::Regroup | TriggerEffect::Schism => Vec::new(), // go by what was before
+            TriggerEffect::CrashOther => {
                 let others = NodeId::all(self.core.servers).filter(|other| other.0 != node && self.may_crash(*other));
                 let others: Vec<NodeId> = others.collect();
                 let which = self.core.choices.choose(Stream::FAULTS, others.len() as u32) as usize;
-                others.get(which).map(|other| (Act::Crash(other.0), Some(Act::Restart(other.0)))).into_iter().collect()
+                others
+                    .get(which)
+                    .map(|other| (SimFault::Crash(other.0), Some(SimFault::Restart(other.0))))
+                    .into_iter()
+                    .collect()
             }
-            Blow::CrashAll => {
-                let crash = |node: NodeId| (Act::Crash(node.0), Some(Act::Restart(node.0)));
+            TriggerEffect::CrashAll => {
+                let crash = |node: NodeId| (SimFault::Crash(node.0), Some(SimFault::Restart(node.0)));
                 NodeId::all(self.core.servers).filter(|node| self.is_up(*node)).map(crash).collect()
             }
-            Blow::Ask => vec![(Act::Ask(node), None)],
-            Blow::Administer => vec![(Act::Administer(node), None)],
-            Blow::Tie => Vec::new(), // strikes before the timer fires, not after
-            Blow::Replay => {
+            TriggerEffect::Ask => vec![(SimFault::Ask(node), None)],
+            TriggerEffect::Administer => vec![(SimFault::Administer(node), None)],
+            TriggerEffect::Tie => Vec::new(), // strikes before the timer fires, not after
+            TriggerEffect::Replay => {
                 let which = self.core.choices.choose(Stream::FAULTS, 1 << 16);
-                vec![(Act::Replay(self.core.links.remembered_for(who, which)), None)]
+                vec![(SimFault::Replay(self.core.links.remembered_for(who, which)), None)]
             }
-            Blow::Echo => {
+            TriggerEffect::Echo => {
                 let first = self.core.choices.choose(Stream::FAULTS, 1 << 16);
-                let which = |place| self.core.links.remembered_for(who, first + ECHO * place);
-                (0..ECHO).map(which).map(|which| (Act::Replay(which), None)).collect()
+                let which = |place| self.core.links.remembered_for(who, first + REPLAY_BURST * place);
+                (0..REPLAY_BURST).map(which).map(|which| (SimFault::Replay(which), None)).collect()
             }
-            Blow::Hold => {
+            TriggerEffect::Hold => {
                 let kinds = self.core.links.kinds().len() as u32;
                 let kind = self.core.choices.choose(Stream::FAULTS, kinds) as usize;
                 let kind = self.core.links.kinds().get(kind).map(|kind| (*kind).to_owned());
-                kind.map(|kind| (Act::Hold(node, kind), Some(Act::Release(node)))).into_iter().collect()
+                kind.map(|kind| (SimFault::Hold(node, kind), Some(SimFault::Release(node)))).into_iter().collect()
             }
-            Blow::Release => NodeId::all(self.core.servers).map(|node| (Act::Release(node.0), None)).collect(),
+            TriggerEffect::Release => {
+                NodeId::all(self.core.servers).map(|node| (SimFault::Release(node.0), None)).collect()
+            }
         }
     }
 
@@ -472,28 +491,32 @@ impl World {
         let cut: Pairs = others.flat_map(|b| side.iter().flat_map(move |a| [(*a, b), (b, *a)])).collect();
         let before = std::mem::take(&mut self.core.storm.parted);
         if !before.links.is_empty() {
-            self.core.storm.reliefs[before.relief] = Act::Mend(Vec::new());
-            self.act(Act::Mend(before.links));
+            self.core.storm.reliefs[before.relief] = SimFault::Mend(Vec::new());
+            self.act(SimFault::Mend(before.links));
         }
-        self.act(if severs { Act::Sever(cut.clone()) } else { Act::Cut(cut.clone()) });
-        self.core.storm.parted = Parted { links: cut.clone(), relief: self.core.storm.reliefs.len(), alone: None };
-        self.relieve(Act::Mend(cut), lasts);
+        self.act(if severs { SimFault::Sever(cut.clone()) } else { SimFault::Cut(cut.clone()) });
+        self.core.storm.parted =
+            TriggeredPartition { links: cut.clone(), relief: self.core.storm.reliefs.len(), alone: None };
+        self.relieve(SimFault::Mend(cut), lasts);
     }
 
     /// The clocks of all others run fast, as far as the protocol must bear.
-    fn outrun(&self, node: u16) -> Vec<(Act, Option<Act>)> {
-        let fast = self.bearable_drift(FAST);
+    fn outrun(&self, node: u16) -> Vec<(SimFault, Option<SimFault>)> {
+        let fast = self.bearable_drift(FAST_CLOCK_PPM);
         let others = NodeId::all(self.core.servers).filter(|other| other.0 != node);
-        others.map(|other| (Act::Drift(other.0, fast), Some(Act::Drift(other.0, 0)))).collect()
+        others.map(|other| (SimFault::Drift(other.0, fast), Some(SimFault::Drift(other.0, 0)))).collect()
     }
 
     /// What it says goes nowhere, what is said to it comes late, some of it later than the rest: it
     /// goes on believing what was true.
-    fn deafen(&mut self, node: u16) -> Vec<(Act, Option<Act>)> {
+    fn deafen(&mut self, node: u16) -> Vec<(SimFault, Option<SimFault>)> {
         let late = Duration::from_millis(25 << self.core.choices.choose(Stream::FAULTS, 5));
         let others = NodeId::all(self.core.servers).map(|other| other.0).filter(|other| *other != node);
         let (to, from): (Pairs, Pairs) = others.map(|other| ((node, other), (other, node))).unzip();
-        vec![(Act::Delay(from.clone(), late, late), Some(Act::Mend(from))), (Act::Cut(to.clone()), Some(Act::Mend(to)))]
+        vec![
+            (SimFault::Delay(from.clone(), late, late), Some(SimFault::Mend(from))),
+            (SimFault::Cut(to.clone()), Some(SimFault::Mend(to))),
+        ]
     }
 }
 
@@ -514,12 +537,12 @@ fn word(text: &str) -> u64 {
     text.bytes().fold(0, |sum, byte| mix(sum, u64::from(byte)))
 }
 
-/// The numbers of words that come again and again, as the kinds of messages do. A word of the
-/// program is found by its place in memory.
+/// Numbers frequently used static strings, such as message kinds. A string is looked up by its
+/// address.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Words(Vec<(&'static str, u64)>);
+pub(crate) struct StrInterner(Vec<(&'static str, u64)>);
 
-impl Words {
+impl StrInterner {
     #[inline]
     pub(crate) fn number(&mut self, text: &'static str) -> u64 {
         match self.0.iter().find(|(known, _)| std::ptr::eq(*known, text)) {

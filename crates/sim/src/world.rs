@@ -1,4 +1,5 @@
-//! The simulated world: servers and clients of one protocol, and everything around them.
+//! [`World`], the simulator's main type. It runs a cluster in virtual time, and has the methods
+//! that invoke operations, inject faults and inspect servers.
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -10,26 +11,27 @@ use fault::{FaultAction, LinkRule, MachineRule};
 use history::{AdminAction, AdminOperation, Answer, Completion, ErrorKind, Invocation, Operation, Phase, Request};
 use proto::{Address, Barrier, Observation, Protocol, Target, Token};
 
-use crate::act::Act;
+use crate::actors::{ActorEvent, Actors, DynActors};
 use crate::choices::{Choices, Recording};
-use crate::core::{Clock, Core, Options, Posted, Violation, Waiting};
-use crate::dialogue::{Dialogue, Exchange, Talk};
-use crate::event::{Event, Who};
-use crate::steps::{Log, Step};
-use crate::trace::{Line, Transcript};
-use crate::troupe::{Cast, Cue, Troupe};
+use crate::core::{Clock, DeferredOutput, Options, SendOutcome, SimCore, Violation};
+use crate::event::{Event, ParticipantId};
+use crate::generator::{ActiveGenerator, Exchange, OperationGenerator};
+use crate::sim_fault::SimFault;
+use crate::steps::{Step, StepLog};
+use crate::trace::{Transcript, TranscriptLine};
 
-/// An operator's action may take so many times as long as an operation: servers have to catch up.
-const PATIENCE_OF_OPERATORS: u32 = 4;
+/// An admin operation may take this many times as long as a client operation, because servers have
+/// to catch up.
+const ADMIN_TIMEOUT_FACTOR: u32 = 4;
 
 /// A whole cluster in one thread, in virtual time. The same seed gives the same run, byte for byte.
 ///
 /// Nothing happens between calls: [`run_for`](Self::run_for) lets time pass, the other methods act
 /// at the present instant. A run stops at the first [`Violation`] and goes no further.
 pub struct World {
-    pub(crate) core: Core,
-    pub(crate) cast: Box<dyn Cast>,
-    pub(crate) log: Log,
+    pub(crate) core: SimCore,
+    pub(crate) cast: Box<dyn DynActors>,
+    pub(crate) log: StepLog,
 }
 
 impl World {
@@ -48,8 +50,8 @@ impl World {
     }
 
     fn with_choices<P: Protocol>(protocol: P, servers: usize, options: Options, choices: Choices) -> World {
-        let core = Core::new(servers, options, choices);
-        let mut world = World { core, cast: Box::new(Troupe::new(protocol, servers)), log: Log::default() };
+        let core = SimCore::new(servers, options, choices);
+        let mut world = World { core, cast: Box::new(Actors::new(protocol, servers)), log: StepLog::default() };
         NodeId::all(servers).for_each(|node| world.restart(node));
         world
     }
@@ -167,7 +169,7 @@ impl World {
 
     /// The actor of a server that is up; `None` also when `P` is not the world's protocol.
     pub fn server<P: Protocol>(&self, node: NodeId) -> Option<&P::Server> {
-        self.cast.as_any().downcast_ref::<Troupe<P>>()?.server(node)
+        self.cast.as_any().downcast_ref::<Actors<P>>()?.server(node)
     }
 
     /// Why a server stopped by itself ([`proto::Output::Halt`]), if it did since its last boot.
@@ -178,7 +180,7 @@ impl World {
     /// Cuts the power of a server. Nothing happens to one that is down.
     pub fn crash(&mut self, node: NodeId) {
         if self.is_up(node) {
-            let who = Who(node.0);
+            let who = ParticipantId(node.0);
             self.core.crash(who, &mut *self.cast);
             self.cast.crash(&self.core, who);
         }
@@ -189,7 +191,7 @@ impl World {
         if self.is_up(node) {
             return;
         }
-        let who = Who(node.0);
+        let who = ParticipantId(node.0);
         if self.core.people[who.index()].life > 0 {
             self.tell(format!("{node} restarts"));
         }
@@ -225,7 +227,7 @@ impl World {
     pub fn resume(&mut self, node: NodeId) {
         if std::mem::replace(&mut self.core.people[node.index()].paused, false) {
             self.tell(format!("{node} goes on"));
-            self.take_held(Who(node.0));
+            self.take_held(ParticipantId(node.0));
         }
     }
 
@@ -233,7 +235,7 @@ impl World {
     /// set keep their time.
     pub fn set_clock(&mut self, node: NodeId, clock: Clock) {
         let drift_ppm = clock.drift_ppm.max(-900_000);
-        self.core.set_clock(Who(node.0), Clock { drift_ppm, ..clock });
+        self.core.set_clock(ParticipantId(node.0), Clock { drift_ppm, ..clock });
     }
 
     // Links.
@@ -291,7 +293,7 @@ impl World {
     /// Puts a rule on one direction of a link, in place of the one before; [`LinkRule::CLEAR`]
     /// lifts it.
     pub fn set_link(&mut self, from: Address, to: Address, rule: LinkRule) {
-        let (from, to) = (Who::at(from, self.core.servers), Who::at(to, self.core.servers));
+        let (from, to) = (ParticipantId::at(from, self.core.servers), ParticipantId::at(to, self.core.servers));
         self.core.links.set(from, to, (!rule.is_clear()).then_some(rule));
         self.tell(format!("{} -> {}: {rule}", self.core.name(from), self.core.name(to)));
     }
@@ -299,13 +301,13 @@ impl World {
     /// How many messages the rules on one direction of a link have dropped so far, and how many
     /// delayed.
     pub fn bitten(&self, from: NodeId, to: NodeId) -> (u64, u64) {
-        self.core.links.bitten(Who(from.0), Who(to.0))
+        self.core.links.bitten(ParticipantId(from.0), ParticipantId(to.0))
     }
 
     /// Drops the messages of one kind ([`proto::Message::kind`]) on one direction of a link, until
     /// healed.
     pub fn drop_kind(&mut self, from: Address, to: Address, kind: &str) {
-        let (from, to) = (Who::at(from, self.core.servers), Who::at(to, self.core.servers));
+        let (from, to) = (ParticipantId::at(from, self.core.servers), ParticipantId::at(to, self.core.servers));
         self.core.links.filter(from, to, kind);
     }
 
@@ -315,8 +317,8 @@ impl World {
         for (i, group) in groups.iter().enumerate() {
             for other in groups.iter().skip(i + 1) {
                 for (a, b) in group.iter().flat_map(|a| other.iter().map(move |b| (*a, *b))) {
-                    self.core.links.set(Who(a.0), Who(b.0), Some(LinkRule::CUT));
-                    self.core.links.set(Who(b.0), Who(a.0), Some(LinkRule::CUT));
+                    self.core.links.set(ParticipantId(a.0), ParticipantId(b.0), Some(LinkRule::CUT));
+                    self.core.links.set(ParticipantId(b.0), ParticipantId(a.0), Some(LinkRule::CUT));
                 }
             }
         }
@@ -347,7 +349,7 @@ impl World {
     /// Asks a client to do an operation. `None` if it has one under way, or there is no such
     /// client.
     pub fn invoke(&mut self, client: u32, request: Request, target: Target) -> Option<Token> {
-        let who = Who::at(Address::Client(client), self.core.servers);
+        let who = ParticipantId::at(Address::Client(client), self.core.servers);
         if who.index() >= self.core.people.len() || self.core.operations.is_open(client) {
             return None;
         }
@@ -359,7 +361,7 @@ impl World {
         let deadline = self.core.now + self.core.options.operation_timeout;
         self.core.queue.push(deadline, Event::Deadline { operation: token.0 });
         self.note_invocation(client, &request, target);
-        self.cast.step(&mut self.core, who, Cue::Invoke(token), false);
+        self.cast.step(&mut self.core, who, ActorEvent::Invoke(token), false);
         Some(token)
     }
 
@@ -380,7 +382,7 @@ impl World {
     /// Asks a client to do what an operator asks for. `None` if it has something under way, or
     /// there is no such client.
     pub fn administer(&mut self, client: u32, action: AdminAction, target: Target) -> Option<Token> {
-        let who = Who::at(Address::Client(client), self.core.servers);
+        let who = ParticipantId::at(Address::Client(client), self.core.servers);
         if who.index() >= self.core.people.len() || self.core.operations.is_open(client) {
             return None;
         }
@@ -389,10 +391,10 @@ impl World {
             let text = self.core.operations.told_invocation(token, self.core.names_processes);
             self.tell(text);
         }
-        let deadline = self.core.now + self.core.options.operation_timeout * PATIENCE_OF_OPERATORS;
+        let deadline = self.core.now + self.core.options.operation_timeout * ADMIN_TIMEOUT_FACTOR;
         self.core.queue.push(deadline, Event::Deadline { operation: token.0 });
         self.note_action(client, action, target);
-        self.cast.step(&mut self.core, who, Cue::Invoke(token), false);
+        self.cast.step(&mut self.core, who, ActorEvent::Invoke(token), false);
         Some(token)
     }
 
@@ -450,11 +452,12 @@ impl World {
         &mut self,
         clients: usize,
         think: (Duration, Duration),
-        dialogue: Box<dyn Dialogue>,
+        dialogue: Box<dyn OperationGenerator>,
         targets: impl Fn(u64) -> Target + 'static,
     ) {
         let clients: Vec<u32> = (0..clients).map(|_| self.add_client()).collect();
-        let talk = Talk { dialogue: Rc::new(RefCell::new(dialogue)), targets: Rc::new(targets), is_over: false };
+        let talk =
+            ActiveGenerator { dialogue: Rc::new(RefCell::new(dialogue)), targets: Rc::new(targets), is_over: false };
         self.core.operations.converse(&clients, think, talk);
         clients.iter().for_each(|&client| self.core.queue.push(self.core.now, Event::Think { client }));
     }
@@ -546,7 +549,7 @@ impl World {
     }
 
     /// The lines told since the last call.
-    pub fn take_transcript(&mut self) -> Vec<Line> {
+    pub fn take_transcript(&mut self) -> Vec<TranscriptLine> {
         self.core.trace.take_lines()
     }
 
@@ -569,7 +572,7 @@ impl World {
 
     /// A copy of this world as it stands, which goes on as this one would. `None` if an actor or an
     /// oracle cannot be copied ([`proto::Actor::fork`], [`proto::Oracle::fork`]), or clients have a
-    /// [`Dialogue`].
+    /// [`OperationGenerator`].
     pub fn copy(&self) -> Option<World> {
         if self.core.operations.talk().is_some() {
             return None;
@@ -592,7 +595,7 @@ impl World {
         self.core.now = at;
         if self.core.queue.dawns() {
             self.cast.warm(&self.core);
-            self.core.end_if_late(Who(0));
+            self.core.end_if_late(ParticipantId(0));
         }
         match packed.as_delivery() {
             Some((from, to, mail)) => self.arrive(from, to, mail),
@@ -603,7 +606,7 @@ impl World {
 
     /// A message comes.
     #[inline]
-    fn arrive(&mut self, from: Who, to: Who, mail: u32) {
+    fn arrive(&mut self, from: ParticipantId, to: ParticipantId, mail: u32) {
         let event = Event::Deliver { from, to, mail };
         self.core.trace.event(self.core.now, event.words());
         if !self.core.storm.holds.is_empty() && self.is_held_back(from, mail) {
@@ -630,14 +633,14 @@ impl World {
     }
 
     /// Whether a fault keeps a message that has come.
-    fn is_held_back(&self, from: Who, mail: u32) -> bool {
+    fn is_held_back(&self, from: ParticipantId, mail: u32) -> bool {
         let kind = self.cast.kind(mail);
         self.core.storm.holds.iter().any(|(sender, held)| *sender == from && held == kind)
     }
 
     /// An input for someone who cannot take it now: it waits, or is lost on the dead.
     #[inline(never)]
-    pub(crate) fn put_off(&mut self, who: Who, event: Event) {
+    pub(crate) fn put_off(&mut self, who: ParticipantId, event: Event) {
         if self.core.people[who.index()].up {
             return self.core.people[who.index()].held.push_back(event);
         }
@@ -651,7 +654,7 @@ impl World {
 
     /// Hands a message over.
     #[inline(always)]
-    fn deliver(&mut self, from: Who, to: Who, mail: u32, more: bool) {
+    fn deliver(&mut self, from: ParticipantId, to: ParticipantId, mail: u32, more: bool) {
         self.log.more = more;
         if self.core.options.connections {
             self.core.links.set_open(from, to, true);
@@ -678,19 +681,19 @@ impl World {
             Event::Synced { who, life } => self.synced(who, life),
             Event::Durable { who, barrier, life } if self.core.people[who.index()].life == life => {
                 self.note_durable(who, barrier);
-                self.cue(who, Cue::Durable(barrier), more);
+                self.cue(who, ActorEvent::Durable(barrier), more);
             }
             Event::DiskFailed { who, life } if self.core.people[who.index()].life == life => {
                 let error = self.core.people[who.index()].disk.error();
                 self.tell(format!("{}: disk failed: {error}", self.core.name(who)));
-                self.cue(who, Cue::DiskFailed(error), more);
+                self.cue(who, ActorEvent::DiskFailed(error), more);
             }
             Event::Durable { .. } | Event::DiskFailed { .. } => {}
             Event::Lost { who, peer, unsent } => {
                 // What was sent since the connection broke went over the next one, and may arrive.
                 let unsent = unsent && self.core.links.is_unused(who, peer);
                 self.note(|_| Step::Lost(who.0, peer.0, unsent));
-                self.cue(who, Cue::Lost { peer, unsent }, more);
+                self.cue(who, ActorEvent::Lost { peer, unsent }, more);
             }
             Event::Wake { who } => self.take_held(who),
             Event::Deadline { operation } => self.deadline(Token(operation)),
@@ -704,15 +707,15 @@ impl World {
     }
 
     #[inline]
-    pub(crate) fn fire(&mut self, who: Who, timer: proto::TimerId, more: bool) {
+    pub(crate) fn fire(&mut self, who: ParticipantId, timer: proto::TimerId, more: bool) {
         self.tell_fully(who, || format!("timer {}", timer.0));
         self.log.more = more;
         self.note(|_| Step::Timer(who.0, timer.0));
-        self.cue(who, Cue::Timer(timer), more);
+        self.cue(who, ActorEvent::Timer(timer), more);
     }
 
     #[inline]
-    fn cue(&mut self, who: Who, cue: Cue, more: bool) {
+    fn cue(&mut self, who: ParticipantId, cue: ActorEvent, more: bool) {
         self.cast.step(&mut self.core, who, cue, more);
         if self.core.halting {
             self.stop_if_halted(who);
@@ -720,19 +723,19 @@ impl World {
     }
 
     #[cold]
-    fn stop_if_halted(&mut self, who: Who) {
+    fn stop_if_halted(&mut self, who: ParticipantId) {
         if std::mem::take(&mut self.core.halting) && who.index() < self.core.servers {
             let reason = self.core.people[who.index()].halted.as_deref().unwrap_or_default();
             let text = format!("{} stops: {reason}", self.core.name(who));
             self.tell(text);
             if !self.log.played {
-                self.perform(Act::Crash(who.0));
+                self.perform(SimFault::Crash(who.0));
             }
         }
     }
 
     /// The disk goes on while its node's process is paused; only the news waits.
-    pub(crate) fn synced(&mut self, who: Who, life: u32) {
+    pub(crate) fn synced(&mut self, who: ParticipantId, life: u32) {
         let person = &self.core.people[who.index()];
         if person.life != life || !person.up {
             return;
@@ -746,7 +749,7 @@ impl World {
             Ok(barrier) if self.core.is_ready(who) => {
                 self.note_durable(who, barrier);
                 if self.cast.heeds_disk(&self.core, who) {
-                    self.cue(who, Cue::Durable(barrier), false);
+                    self.cue(who, ActorEvent::Durable(barrier), false);
                 }
             }
             Ok(barrier) => self.put_off(who, Event::Durable { who, barrier, life }),
@@ -756,24 +759,24 @@ impl World {
     }
 
     /// What waited for the disk goes out.
-    fn note_durable(&mut self, who: Who, barrier: Barrier) {
+    fn note_durable(&mut self, who: ParticipantId, barrier: Barrier) {
         self.tell_fully(who, || format!("durable up to write {}", barrier.0));
         self.core.people[who.index()].durable = barrier;
         self.release(who);
     }
 
     /// Sends and completes what waited for the disk.
-    fn release(&mut self, who: Who) {
+    fn release(&mut self, who: ParticipantId) {
         while let Some(answer) = self.core.next_released(who) {
             match answer {
-                Waiting::Complete { token, completion, .. } => self.core.complete(token, completion),
-                Waiting::Send { to, kind, mail, .. } => match self.post(who, to, kind, mail) {
-                    Posted::Sent => {}
-                    Posted::Twice(at) => {
+                DeferredOutput::Complete { token, completion, .. } => self.core.complete(token, completion),
+                DeferredOutput::Send { to, kind, mail, .. } => match self.post(who, to, kind, mail) {
+                    SendOutcome::Sent => {}
+                    SendOutcome::Twice(at) => {
                         let mail = self.cast.copy(mail);
                         self.core.queue.push(at, Event::Deliver { from: who, to, mail });
                     }
-                    Posted::Dropped(why) => {
+                    SendOutcome::Dropped(why) => {
                         if self.core.trace.tells(Transcript::Story) {
                             let told = self.cast.describe(mail, self.core.trace.tells(Transcript::Full));
                             self.core.tell_dropped(who, to, &told, why);
@@ -787,7 +790,7 @@ impl World {
 
     /// Sends a message that waited for the disk. Only now may the network remember it: what a crash
     /// keeps from being sent was never said.
-    fn post(&mut self, from: Who, to: Who, kind: &'static str, mail: u32) -> Posted {
+    fn post(&mut self, from: ParticipantId, to: ParticipantId, kind: &'static str, mail: u32) -> SendOutcome {
         if self.core.links.keeps(&self.core.options.network, &mut self.core.choices, from, to) {
             let copy = self.cast.copy(mail);
             if let Some(forgotten) = self.core.links.memorise(from, to, copy) {
@@ -799,7 +802,7 @@ impl World {
 
     /// Hands over what waited, one input after another, until the participant is busy again or
     /// nothing waits.
-    fn take_held(&mut self, who: Who) {
+    fn take_held(&mut self, who: ParticipantId) {
         while self.core.is_ready(who)
             && let Some(event) = self.core.people[who.index()].held.pop_front()
         {
@@ -816,7 +819,7 @@ impl World {
         }
     }
 
-    fn late_timer(&mut self, who: Who, timer: proto::TimerId, more: bool) {
+    fn late_timer(&mut self, who: ParticipantId, timer: proto::TimerId, more: bool) {
         if self.core.late_timer_fires(who, timer) {
             self.fire(who, timer, more);
         }
@@ -824,10 +827,10 @@ impl World {
 
     pub(crate) fn deadline(&mut self, token: Token) {
         let Some(client) = self.core.operations.client_of_open(token) else { return };
-        let who = Who::at(Address::Client(client), self.core.servers);
+        let who = ParticipantId::at(Address::Client(client), self.core.servers);
         self.note(|_| Step::GiveUp(client));
         self.core.complete(token, Completion::info(ErrorKind::Timeout));
-        self.cue(who, Cue::Abandon(token), false);
+        self.cue(who, ActorEvent::Abandon(token), false);
     }
 
     fn think(&mut self, client: u32) {
@@ -850,7 +853,7 @@ impl World {
         }
     }
 
-    fn tell_fully(&mut self, who: Who, text: impl FnOnce() -> String) {
+    fn tell_fully(&mut self, who: ParticipantId, text: impl FnOnce() -> String) {
         if self.core.trace.tells(Transcript::Full) {
             let text = format!("{}: {}", self.core.name(who), text());
             self.core.trace.say(self.core.now, text);
@@ -858,7 +861,7 @@ impl World {
     }
 
     #[cold]
-    fn tell_message(&mut self, from: Who, to: Who, mail: u32, note: &str) {
+    fn tell_message(&mut self, from: ParticipantId, to: ParticipantId, mail: u32, note: &str) {
         if self.core.trace.tells(Transcript::Story) {
             let told = self.cast.describe(mail, self.core.trace.tells(Transcript::Full));
             let (from, to) = (self.core.name(from), self.core.name(to));

@@ -6,7 +6,7 @@
 
 mod member;
 
-use epidemic::{Detection, Mistakes, Notes, WatchedWorld, quiet};
+use epidemic::{Detection, FalsePositives, EventLog, WatchedWorld, quiet};
 use gossip::Settings;
 use member::FocaCluster;
 
@@ -22,7 +22,7 @@ type Peer = (&'static str, fn(usize) -> WatchedWorld);
 
 const PEERS: [Peer; 3] = [
     ("foca", |members| {
-        let notes = Notes::default();
+        let notes = EventLog::default();
         let cluster = FocaCluster { members, notes: notes.clone() };
         let world = sim::World::new(cluster, members, quiet(SEED));
         WatchedWorld { world, notes, period: Settings::new(members).period }
@@ -70,7 +70,7 @@ fn main() -> Result<(), String> {
         println!("{trouble}");
         for (name, world) in PEERS {
             // Whether members mind their health is a matter of their world.
-            let mistakes = Mistakes { loss, slow, lifeguard: false };
+            let mistakes = FalsePositives { loss, slow, lifeguard: false };
             let (accused, buried) = mistakes.count_among(world(FEW), PERIODS, SEED)?;
             println!("{name:>18} {accused:>9} {buried:>5}");
         }

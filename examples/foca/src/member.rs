@@ -6,7 +6,7 @@ use std::num::{NonZeroU32, NonZeroUsize};
 use std::time::Duration;
 
 use base::{Bytes, NodeId};
-use epidemic::{Note, Notes};
+use epidemic::{MemberEvent, EventLog};
 use foca::{
     Config, Foca, Identity, Member, NoCustomBroadcast, Notification, PeriodicParams, PostcardCodec, Runtime, Timer,
 };
@@ -42,7 +42,7 @@ impl Identity for Name {
 pub struct FocaCluster {
     pub members: usize,
     /// Where it is noted whom they accuse and hold for dead.
-    pub notes: Notes,
+    pub notes: EventLog,
 }
 
 impl FocaCluster {
@@ -134,7 +134,7 @@ impl Actor for FocaMember {
 /// What a member keeps of the world beside foca.
 struct Outside {
     me: NodeId,
-    notes: Notes,
+    notes: EventLog,
     /// What it wants to be woken for.
     timers: BTreeMap<u32, Timer<Name>>,
 }
@@ -155,7 +155,7 @@ struct Present<'a, 'b> {
 
 impl Present<'_, '_> {
     /// Nobody's clock drifts here, and all started at once: a member's time is that of the world.
-    fn note(&self, note: Note) {
+    fn note(&self, note: MemberEvent) {
         self.outside.notes.add(self.ctx.now.monotonic, self.outside.me, note);
     }
 }
@@ -163,9 +163,9 @@ impl Present<'_, '_> {
 impl Runtime<Name> for Present<'_, '_> {
     fn notify(&mut self, notification: Notification<'_, Name>) {
         if let Notification::MemberDown(member) = notification {
-            self.note(Note::Dead(NodeId(member.node)));
+            self.note(MemberEvent::Dead(NodeId(member.node)));
             if self.accused == Some(*member) {
-                self.note(Note::Buried(NodeId(member.node)));
+                self.note(MemberEvent::Buried(NodeId(member.node)));
             }
         }
     }
@@ -176,7 +176,7 @@ impl Runtime<Name> for Present<'_, '_> {
 
     fn submit_after(&mut self, event: Timer<Name>, after: Duration) {
         if let Timer::ChangeSuspectToDown { member_id, .. } = &event {
-            self.note(Note::Accused(NodeId(member_id.node)));
+            self.note(MemberEvent::Accused(NodeId(member_id.node)));
         }
         // The world looks for a timer among all that were ever set, so numbers are used again.
         let timers = &mut self.outside.timers;

@@ -14,7 +14,7 @@ use std::process::ExitCode;
 use raft_rs_in_the_world::specimen::RaftRsSpecimen;
 use serde_json::json;
 use sim::Transcript;
-use sim::explore::{Case, Run, Scope, hunt, shrink};
+use sim::explore::{Case, Run, Scope, search_seeds, shrink};
 
 /// Events of further runs that the search for the shortest story may take: a few seconds.
 const SHRINKING: u64 = 4_000_000;
@@ -44,7 +44,7 @@ fn command() -> Result<bool, String> {
         None => Ok(usual),
     };
     let (seconds, seed) = (number("--seconds", 60)? as f64, number("--seed", 1)?);
-    let hunted = hunt(&RaftRsSpecimen, &Scope::default(), seed, &mut |_| cpu_seconds() < seconds)?;
+    let hunted = search_seeds(&RaftRsSpecimen, &Scope::default(), seed, &mut |_| cpu_seconds() < seconds)?;
     if arguments.iter().any(|word| word == "--json") {
         let found = hunted.found.as_ref().map(|(_, finding)| json!({ "by": finding.by, "sentence": finding.sentence }));
         println!(

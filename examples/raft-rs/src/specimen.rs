@@ -5,7 +5,7 @@ use base::{NodeId, NodeSet, Rng};
 use check::Verdict;
 use history::{AdminAction, History, Operation};
 use proto::{Parameters, Target};
-use sim::explore::{Case, Finding, Judgement, Specimen};
+use sim::explore::{Case, Finding, HistoryVerdict, SearchSubject};
 use sim::{Options, World};
 
 use crate::RaftRs;
@@ -13,7 +13,7 @@ use crate::settings::Settings;
 
 pub struct RaftRsSpecimen;
 
-impl Specimen for RaftRsSpecimen {
+impl SearchSubject for RaftRsSpecimen {
     fn world(&self, case: &Case, options: Options) -> Result<World, String> {
         let settings = Settings::parse(&case.parameters, case.nodes)?;
         Ok(World::new(RaftRs { nodes: case.nodes, settings }, case.nodes, options))
@@ -42,14 +42,14 @@ impl Specimen for RaftRsSpecimen {
         (0..most).map(&mut action).collect()
     }
 
-    fn judge(&self, operations: &[Operation]) -> Judgement {
+    fn judge(&self, operations: &[Operation]) -> HistoryVerdict {
         let history = History::from_operations(operations.to_vec());
         let options = check::Options { budget: 50_000, ..check::Options::default() };
         let report = check::check(&history, &check::LINEARIZABLE, &options);
         match report.verdict {
-            Verdict::Valid => Judgement::Holds,
-            Verdict::Unknown { .. } => Judgement::Undecided,
-            Verdict::Invalid => Judgement::Broken(Finding {
+            Verdict::Valid => HistoryVerdict::Holds,
+            Verdict::Unknown { .. } => HistoryVerdict::Undecided,
+            Verdict::Invalid => HistoryVerdict::Broken(Finding {
                 by: check::LINEARIZABLE.name.into(),
                 sentence: report.anomalies.first().map_or(String::new(), |anomaly| anomaly.story.join(" ")),
             }),

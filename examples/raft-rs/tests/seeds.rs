@@ -4,11 +4,11 @@ use std::time::Duration;
 
 use raft_rs_in_the_world::specimen::RaftRsSpecimen;
 use sim::Transcript;
-use sim::explore::{Case, Scope, hunt};
+use sim::explore::{Case, Scope, search_seeds};
 
 #[test]
 fn a_short_hunt_finds_nothing() {
-    let hunted = hunt(&RaftRsSpecimen, &Scope::default(), 1, &mut |hunted| hunted.runs < 100).expect("right settings");
+    let hunted = search_seeds(&RaftRsSpecimen, &Scope::default(), 1, &mut |hunted| hunted.runs < 100).expect("right settings");
     assert_eq!((hunted.found, hunted.undecided), (None, 0));
 }
 

@@ -9,7 +9,7 @@ use base::{Rng, Seed};
 use history::{Answer, Datum, Function, Invocation, Outcome};
 use locks::{ALL_MARKS, Locks, PlantedBug, Settings};
 use proto::Target;
-use sim::{Dialogue, Failure, FaultMix, Network, Options, Trial, World};
+use sim::{Failure, FaultMix, Network, OperationGenerator, Options, TwoPhaseRun, World};
 
 fn ms(millis: u64) -> Duration {
     Duration::from_millis(millis)
@@ -32,7 +32,7 @@ impl Processes {
     }
 }
 
-impl Dialogue for Processes {
+impl OperationGenerator for Processes {
     fn next(&mut self, index: u64, client: u32) -> Invocation {
         let (name, mut rng) = (self.name(client), Rng::new(Seed(self.seed).nth(index)));
         let ask = |function, key, value: Datum| Invocation::new("guarded-file", function, key, value);
@@ -94,7 +94,7 @@ fn trial(seed: u64, bug: Option<PlantedBug>, faults: FaultMix) -> (Option<Failur
     let mut world = World::new(Locks::new(settings(seed, bug)), 3, options);
     let (held, lives) = Default::default();
     world.converse(6, (ms(0), ms(20)), Box::new(Processes { seed, held, lives }), |_| Target::Leader);
-    let failure = world.trial(&Trial { faults, storm: ms(5_000), progress_within: ms(8_000) }).err();
+    let failure = world.trial(&TwoPhaseRun { faults, storm: ms(5_000), progress_within: ms(8_000) }).err();
     let mut outcomes = BTreeMap::new();
     world.history().iter().for_each(|op| *outcomes.entry(op.completion.outcome).or_default() += 1);
     (failure, outcomes, world.marks())

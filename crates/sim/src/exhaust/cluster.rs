@@ -1,4 +1,5 @@
-//! A cluster as a model: what can happen next in a state, and the state after it.
+//! Presents the actors of a protocol as a [`Model`]: it lists the steps that are enabled in a
+//! state, and computes their successors.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -7,34 +8,34 @@ use base::{Fingerprint, mix};
 use history::Completion;
 use proto::{Address, Protocol, TimerId};
 
-use super::history::{End, Entry, History};
-use super::intern::{Interner, Plain};
-use super::model::{Broken, Model};
-use super::players::{Change, Cue, Facts, Header, Players, Troupe};
+use super::history::{Entry, History, OperationStatus};
+use super::intern::{IdentityState, Interner};
+use super::model::{Model, PropertyViolation};
+use super::participants::{ActorEvent, DynParticipants, MessageInfo, ParticipantInfo, Participants, Transition};
+use super::render;
 use super::scope::{Invocations, Network, Scope};
-use super::tell;
-use crate::event::Who;
+use crate::event::ParticipantId;
 
 /// The participants of a protocol within a [`Scope`], to be [searched](super::search).
 ///
 /// Properties: the protocol's [oracles](proto::Oracle) after every step, with all they remember;
 /// and that the clients' operations are linearizable, if the scope asks for that.
 pub struct Cluster {
-    pub(super) players: Box<dyn Players>,
+    pub(super) players: Box<dyn DynParticipants>,
     pub(super) scope: Scope,
-    histories: Interner<Judged>,
+    histories: Interner<CheckedHistory>,
     unchecked: Vec<&'static str>,
 }
 
 /// The operations so far, and whether they are linearizable.
-struct Judged {
+struct CheckedHistory {
     history: History,
     hash: u64,
     linearizable: bool,
 }
 
-/// A state of a cluster: numbers of what is kept once.
-pub struct State {
+/// A state of a cluster, as indices of interned values.
+pub struct ClusterState {
     /// The sum of the parts' hashes, each mixed with its place: changes with a part, not with the
     /// whole.
     sum: u64,
@@ -42,14 +43,14 @@ pub struct State {
     /// under way.
     pub(super) words: Box<[u32]>,
     /// What led here, to the one who met this state first.
-    pub(super) arrival: Option<Arrival>,
+    pub(super) arrival: Option<LastStep>,
 }
 
-/// The last thing that happened, to whom, and what they and the oracles were before it.
+/// The step that led to a state, with the participant's and the oracles' states before it.
 #[derive(Clone, Copy)]
-pub(super) struct Arrival {
+pub(super) struct LastStep {
     pub(super) who: u16,
-    pub(super) cue: Cue,
+    pub(super) cue: ActorEvent,
     pub(super) local: u32,
     pub(super) memory: u32,
 }
@@ -61,32 +62,32 @@ const LOCALS: usize = 3;
 
 /// Something that may happen in a state.
 #[derive(Clone, Copy, Debug)]
-pub enum Step {
+pub enum ClusterStep {
     /// It happens to a participant.
-    Cue(Happening),
+    Cue(ParticipantEvent),
     /// A message is lost, by its place.
     Lose(u32),
 }
 
-/// What happens to which participant.
+/// An event and the participant that handles it.
 #[derive(Clone, Copy, Debug)]
-pub struct Happening {
+pub struct ParticipantEvent {
     pub(super) who: usize,
-    pub(super) cue: Cue,
+    pub(super) cue: ActorEvent,
 }
 
-/// What may still go wrong, as bytes of one word.
+/// How many faults of each kind remain, as the bytes of one word.
 #[derive(Clone, Copy)]
-struct Left {
+struct FaultBudget {
     crashes: u8,
     timeouts: u8,
     abandons: u8,
 }
 
-impl Left {
-    fn of(word: u32) -> Left {
+impl FaultBudget {
+    fn of(word: u32) -> FaultBudget {
         let [crashes, timeouts, abandons, _] = word.to_le_bytes();
-        Left { crashes, timeouts, abandons }
+        FaultBudget { crashes, timeouts, abandons }
     }
 
     fn word(self) -> u32 {
@@ -94,24 +95,24 @@ impl Left {
     }
 }
 
-/// What a worker remembers: what participants, histories and oracles do with what happens to them.
+/// A worker's caches of the transitions of participants, histories and oracles.
 #[derive(Default)]
 pub struct Scratch {
-    changes: HashMap<u64, Arc<Change>, Plain>,
-    histories: HashMap<u64, u32, Plain>,
-    memories: HashMap<u64, u32, Plain>,
+    changes: HashMap<u64, Arc<Transition>, IdentityState>,
+    histories: HashMap<u64, u32, IdentityState>,
+    memories: HashMap<u64, u32, IdentityState>,
 }
 
-/// So many changes are remembered at most.
-const REMEMBERED: usize = 1 << 16;
+/// The size limit of the transition cache.
+const MAX_CACHED_TRANSITIONS: usize = 1 << 16;
 
 impl Scratch {
     /// The oracles' memory after something happened to a participant.
-    pub(super) fn remember(&mut self, cluster: &Cluster, memory: u32, who: usize, local: u32, cue: Cue) -> u32 {
+    pub(super) fn remember(&mut self, cluster: &Cluster, memory: u32, who: usize, local: u32, cue: ActorEvent) -> u32 {
         if who >= cluster.scope.servers {
             return memory;
         }
-        if self.memories.len() >= REMEMBERED {
+        if self.memories.len() >= MAX_CACHED_TRANSITIONS {
             self.memories.clear();
         }
         let key = mix(cue.word(), u64::from(memory) << 32 | u64::from(local));
@@ -135,13 +136,13 @@ impl Cluster {
         if scope.servers + scope.clients.len() > 64 || scope.clients.iter().map(Vec::len).sum::<usize>() > 64 {
             return Err("a scope of more than 64 participants or operations".into());
         }
-        let (troupe, unchecked) = Troupe::new(protocol, scope.clone());
+        let (troupe, unchecked) = Participants::new(protocol, scope.clone());
         for who in 0..scope.servers + scope.clients.len() {
-            let up = troupe.step(who, troupe.unborn(who), Cue::Restart).next;
+            let up = troupe.step(who, troupe.unborn(who), ActorEvent::Restart).next;
             let facts = troupe.facts(up);
             if !facts.halted && (!facts.up || !troupe.suits(up)) {
-                let who = Who(who as u16).address(scope.servers);
-                return Err(format!("{who} does not say its state: its actor lacks `fork` or `fingerprint`"));
+                let who = ParticipantId(who as u16).address(scope.servers);
+                return Err(format!("{who} does not expose its state: its actor lacks `fork` or `fingerprint`"));
             }
         }
         Ok(Cluster { players: Box::new(troupe), scope, histories: Interner::new(), unchecked })
@@ -159,40 +160,40 @@ impl Cluster {
         [locals, mail, memories, self.histories.len()]
     }
 
-    pub(super) fn local(&self, state: &State, who: usize) -> u32 {
+    pub(super) fn local(&self, state: &ClusterState, who: usize) -> u32 {
         state.words[LOCALS + who]
     }
 
-    pub(super) fn history(&self, state: &State) -> &History {
+    pub(super) fn history(&self, state: &ClusterState) -> &History {
         &self.histories.get(state.words[HISTORY]).history
     }
 
     pub(super) fn address(&self, who: usize) -> Address {
-        Who(who as u16).address(self.scope.servers)
+        ParticipantId(who as u16).address(self.scope.servers)
     }
 
     fn people(&self) -> usize {
         self.scope.servers + self.scope.clients.len()
     }
 
-    fn mail<'a>(&self, state: &'a State) -> &'a [u32] {
+    fn mail<'a>(&self, state: &'a ClusterState) -> &'a [u32] {
         &state.words[LOCALS + self.people()..]
     }
 
-    pub(super) fn mail_at(&self, state: &State, place: u32) -> u32 {
+    pub(super) fn mail_at(&self, state: &ClusterState, place: u32) -> u32 {
         self.mail(state)[place as usize]
     }
 
-    fn facts(&self, state: &State, who: usize) -> &Facts {
+    fn facts(&self, state: &ClusterState, who: usize) -> &ParticipantInfo {
         self.players.facts(self.local(state, who))
     }
 
     // What can happen.
 
-    fn deliveries(&self, state: &State, found: &mut dyn FnMut(Step)) {
+    fn deliveries(&self, state: &ClusterState, found: &mut dyn FnMut(ClusterStep)) {
         let mail = self.mail(state);
         for (place, &number) in mail.iter().enumerate() {
-            let Header { from, to, .. } = self.players.header(number);
+            let MessageInfo { from, to, .. } = self.players.header(number);
             let (from, to) = (usize::from(from), usize::from(to));
             let first = match place.checked_sub(1).map(|before| mail[before]) {
                 None => true,
@@ -206,58 +207,60 @@ impl Cluster {
                 continue;
             }
             if self.scope.network == Network::OrderedLossy {
-                found(Step::Lose(place as u32));
+                found(ClusterStep::Lose(place as u32));
             }
             if self.facts(state, to).up {
-                found(Step::Cue(Happening { who: to, cue: Cue::Deliver(number) }));
+                found(ClusterStep::Cue(ParticipantEvent { who: to, cue: ActorEvent::Deliver(number) }));
             }
         }
     }
 
-    fn timeouts(&self, state: &State, found: &mut dyn FnMut(Step)) {
-        let left = Left::of(state.words[LEFT]);
+    fn timeouts(&self, state: &ClusterState, found: &mut dyn FnMut(ClusterStep)) {
+        let left = FaultBudget::of(state.words[LEFT]);
         if self.scope.timeouts.is_some() && left.timeouts == 0 {
             return;
         }
         for who in 0..self.people() {
             let timers = self.facts(state, who).timers.iter();
-            timers.for_each(|timer: &TimerId| found(Step::Cue(Happening { who, cue: Cue::Timer(*timer) })));
+            timers.for_each(|timer: &TimerId| {
+                found(ClusterStep::Cue(ParticipantEvent { who, cue: ActorEvent::Timer(*timer) }))
+            });
         }
     }
 
-    fn requests(&self, state: &State, found: &mut dyn FnMut(Step)) {
-        let (history, left) = (self.history(state), Left::of(state.words[LEFT]));
+    fn requests(&self, state: &ClusterState, found: &mut dyn FnMut(ClusterStep)) {
+        let (history, left) = (self.history(state), FaultBudget::of(state.words[LEFT]));
         for (client, asks) in self.scope.clients.iter().enumerate() {
             let who = self.scope.servers + client;
             if let Some(operation) = history.next(client, asks) {
-                found(Step::Cue(Happening { who, cue: Cue::Invoke(operation) }));
+                found(ClusterStep::Cue(ParticipantEvent { who, cue: ActorEvent::Invoke(operation) }));
             }
-            let open = history.clients[client].last().is_some_and(|entry| entry.end == End::Open);
+            let open = history.clients[client].last().is_some_and(|entry| entry.end == OperationStatus::Open);
             if left.abandons > 0 && open {
                 let operation = history.clients[client].len() as u32 - 1;
-                found(Step::Cue(Happening { who, cue: Cue::Abandon(operation) }));
+                found(ClusterStep::Cue(ParticipantEvent { who, cue: ActorEvent::Abandon(operation) }));
             }
         }
     }
 
-    fn accidents(&self, state: &State, found: &mut dyn FnMut(Step)) {
-        let left = Left::of(state.words[LEFT]);
+    fn accidents(&self, state: &ClusterState, found: &mut dyn FnMut(ClusterStep)) {
+        let left = FaultBudget::of(state.words[LEFT]);
         for who in 0..self.scope.servers {
             let facts = self.facts(state, who);
-            let mut happens = |cue| found(Step::Cue(Happening { who, cue }));
+            let mut happens = |cue| found(ClusterStep::Cue(ParticipantEvent { who, cue }));
             if !facts.up && !facts.halted {
-                happens(Cue::Restart);
+                happens(ActorEvent::Restart);
             }
             if facts.unsynced > 0 {
-                happens(Cue::Sync);
+                happens(ActorEvent::Sync);
             }
             if facts.up && left.crashes > 0 {
-                (0..=facts.unsynced).for_each(|kept| happens(Cue::Crash(kept as u8)));
+                (0..=facts.unsynced).for_each(|kept| happens(ActorEvent::Crash(kept as u8)));
             }
         }
     }
 
-    fn steps(&self, state: &State, found: &mut dyn FnMut(Step)) {
+    fn steps(&self, state: &ClusterState, found: &mut dyn FnMut(ClusterStep)) {
         self.deliveries(state, found);
         self.timeouts(state, found);
         self.requests(state, found);
@@ -267,51 +270,56 @@ impl Cluster {
     // What comes of it.
 
     /// The state after `step`; `None` if nothing came of it, or it leads out of the scope.
-    fn after(&self, scratch: &mut Scratch, state: &State, step: Step) -> Option<State> {
-        let mut next = Draft { cluster: self, scratch, sum: state.sum, words: state.words.to_vec() };
+    fn after(&self, scratch: &mut Scratch, state: &ClusterState, step: ClusterStep) -> Option<ClusterState> {
+        let mut next = StateBuilder { cluster: self, scratch, sum: state.sum, words: state.words.to_vec() };
         match step {
-            Step::Lose(place) => _ = next.take_mail(place as usize),
-            Step::Cue(Happening { who, cue }) => {
+            ClusterStep::Lose(place) => _ = next.take_mail(place as usize),
+            ClusterStep::Cue(ParticipantEvent { who, cue }) => {
                 if !next.happens(who, cue)? {
                     return None;
                 }
             }
         }
         let mut after = next.finish();
-        if let Step::Cue(Happening { who, cue }) = step {
+        if let ClusterStep::Cue(ParticipantEvent { who, cue }) = step {
             let (local, memory) = (self.local(state, who), state.words[MEMORY]);
-            after.arrival = Some(Arrival { who: who as u16, cue, local, memory });
+            after.arrival = Some(LastStep { who: who as u16, cue, local, memory });
         }
         Some(after)
     }
 }
 
 impl Model for Cluster {
-    type State = State;
-    type Step = Step;
+    type State = ClusterState;
+    type Step = ClusterStep;
     type Scratch = Scratch;
 
-    fn initial(&self) -> Vec<State> {
+    fn initial(&self) -> Vec<ClusterState> {
         let history = History::new(self.scope.clients.len());
         let Scope { crashes, timeouts, abandons, .. } = self.scope;
-        let left = Left { crashes, timeouts: timeouts.unwrap_or(0), abandons };
+        let left = FaultBudget { crashes, timeouts: timeouts.unwrap_or(0), abandons };
         let mut words = vec![self.judge(history), self.players.innocence(), left.word()];
         words.extend((0..self.people()).map(|who| self.players.unborn(who)));
         let mut scratch = Scratch::default();
-        let mut draft = Draft { cluster: self, scratch: &mut scratch, sum: 0, words };
+        let mut draft = StateBuilder { cluster: self, scratch: &mut scratch, sum: 0, words };
         draft.sum = draft.whole_sum();
-        (0..self.people()).for_each(|who| _ = draft.happens(who, Cue::Restart));
+        (0..self.people()).for_each(|who| _ = draft.happens(who, ActorEvent::Restart));
         if self.scope.invocations == Invocations::AtOnce {
             (0..self.scope.clients.len()).for_each(|client| draft.invoke_next(client));
         }
         vec![draft.finish()]
     }
 
-    fn expand(&self, scratch: &mut Scratch, state: &State, found: &mut Vec<(Step, State)>) {
+    fn expand(&self, scratch: &mut Scratch, state: &ClusterState, found: &mut Vec<(ClusterStep, ClusterState)>) {
         self.steps(state, &mut |step| found.extend(self.after(scratch, state, step).map(|after| (step, after))));
     }
 
-    fn expand_reduced(&self, scratch: &mut Scratch, state: &State, found: &mut Vec<(Step, State)>) {
+    fn expand_reduced(
+        &self,
+        scratch: &mut Scratch,
+        state: &ClusterState,
+        found: &mut Vec<(ClusterStep, ClusterState)>,
+    ) {
         self.steps(state, &mut |step| {
             if !self.is_met_elsewhere(scratch, state, step) {
                 found.extend(self.after(scratch, state, step).map(|after| (step, after)));
@@ -319,20 +327,20 @@ impl Model for Cluster {
         });
     }
 
-    fn fingerprint(&self, state: &State) -> u64 {
+    fn fingerprint(&self, state: &ClusterState) -> u64 {
         mix(state.sum, 0)
     }
 
-    fn check(&self, state: &State) -> Option<Broken> {
+    fn check(&self, state: &ClusterState) -> Option<PropertyViolation> {
         if let (_, Some(broken)) = self.players.memory(state.words[MEMORY]) {
             return Some(broken.clone());
         }
         let judged = self.histories.get(state.words[HISTORY]);
-        (!judged.linearizable).then(|| Broken {
+        (!judged.linearizable).then(|| PropertyViolation {
             property: "linearizable".into(),
             sentence: format!(
                 "no order of the operations explains what they returned: {}",
-                tell::operations(self, &judged.history)
+                render::operations(self, &judged.history)
             ),
         })
     }
@@ -341,22 +349,22 @@ impl Model for Cluster {
         &["an operation is ok", "every operation is ok", "nothing is under way"]
     }
 
-    fn marks(&self, state: &State) -> u64 {
+    fn marks(&self, state: &ClusterState) -> u64 {
         let history = self.history(state);
-        let is_ok = |entry: &Entry| matches!(entry.end, End::Ok(_));
+        let is_ok = |entry: &Entry| matches!(entry.end, OperationStatus::Ok(_));
         let any = history.clients.iter().flatten().any(is_ok);
         let mut clients = self.scope.clients.iter().zip(&history.clients);
         let all = clients.all(|(asks, entries)| asks.len() == entries.len() && entries.iter().all(is_ok));
         u64::from(any) | u64::from(all) << 1 | u64::from(self.mail(state).is_empty()) << 2
     }
 
-    fn bytes(&self, state: &State) -> usize {
+    fn bytes(&self, state: &ClusterState) -> usize {
         // The allocator rounds up to sixteen bytes behind a header of eight.
-        size_of::<State>() + (state.words.len() * 4 + 8).next_multiple_of(16)
+        size_of::<ClusterState>() + (state.words.len() * 4 + 8).next_multiple_of(16)
     }
 
-    fn tell(&self, before: &State, step: Step, after: &State) -> Vec<String> {
-        tell::step(self, before, step, after)
+    fn tell(&self, before: &ClusterState, step: ClusterStep, after: &ClusterState) -> Vec<String> {
+        render::step(self, before, step, after)
     }
 }
 
@@ -366,29 +374,29 @@ impl Cluster {
         let hash = Fingerprint::of(&history);
         self.histories.number(hash, || {
             let linearizable = !self.scope.linearizable || history.is_linearizable(&self.scope.clients);
-            Judged { history, hash, linearizable }
+            CheckedHistory { history, hash, linearizable }
         })
     }
 }
 
-/// A state in the making.
-struct Draft<'a> {
+/// A successor state under construction.
+struct StateBuilder<'a> {
     cluster: &'a Cluster,
     scratch: &'a mut Scratch,
     sum: u64,
     words: Vec<u32>,
 }
 
-impl Draft<'_> {
+impl StateBuilder<'_> {
     /// Something happens to a participant. `Some(false)`: nothing came of it. `None`: it leads out
     /// of the scope.
-    fn happens(&mut self, who: usize, cue: Cue) -> Option<bool> {
+    fn happens(&mut self, who: usize, cue: ActorEvent) -> Option<bool> {
         let cluster = self.cluster;
         let local = self.words[LOCALS + who];
         let change = self.change(who, local, cue);
         let ordered = cluster.scope.network.is_ordered();
-        let counts = matches!(cue, Cue::Invoke(_) | Cue::Abandon(_) | Cue::Crash(_));
-        let consumes = ordered && matches!(cue, Cue::Deliver(_));
+        let counts = matches!(cue, ActorEvent::Invoke(_) | ActorEvent::Abandon(_) | ActorEvent::Crash(_));
+        let consumes = ordered && matches!(cue, ActorEvent::Deliver(_));
         if !(change.is_something || counts || consumes) {
             return Some(false); // a message that is ignored might as well arrive later
         }
@@ -407,20 +415,20 @@ impl Draft<'_> {
     }
 
     /// What a cue uses up.
-    fn pay(&mut self, who: usize, cue: Cue) {
+    fn pay(&mut self, who: usize, cue: ActorEvent) {
         let cluster = self.cluster;
-        let mut left = Left::of(self.words[LEFT]);
+        let mut left = FaultBudget::of(self.words[LEFT]);
         match cue {
-            Cue::Deliver(mail) if cluster.scope.network != Network::Repeating => {
+            ActorEvent::Deliver(mail) if cluster.scope.network != Network::Repeating => {
                 let place = self.mail().iter().position(|other| *other == mail);
                 place.into_iter().for_each(|place| _ = self.take_mail(place));
             }
-            Cue::Timer(_) => left.timeouts = left.timeouts.saturating_sub(1),
-            Cue::Crash(_) => left.crashes -= 1,
-            Cue::Invoke(_) => self.record(mix(1, who as u64), |history, recorded| {
+            ActorEvent::Timer(_) => left.timeouts = left.timeouts.saturating_sub(1),
+            ActorEvent::Crash(_) => left.crashes -= 1,
+            ActorEvent::Invoke(_) => self.record(mix(1, who as u64), |history, recorded| {
                 history.invoke(who - cluster.scope.servers, recorded);
             }),
-            Cue::Abandon(operation) => {
+            ActorEvent::Abandon(operation) => {
                 left.abandons -= 1;
                 self.complete(who, operation, &Completion::info(history::ErrorKind::Timeout));
             }
@@ -442,7 +450,7 @@ impl Draft<'_> {
         let cluster = self.cluster;
         let history = &cluster.histories.get(self.words[HISTORY]).history;
         if let Some(operation) = history.next(client, &cluster.scope.clients[client]) {
-            self.happens(cluster.scope.servers + client, Cue::Invoke(operation));
+            self.happens(cluster.scope.servers + client, ActorEvent::Invoke(operation));
         }
     }
 
@@ -458,9 +466,9 @@ impl Draft<'_> {
         self.put(HISTORY, after);
     }
 
-    fn change(&mut self, who: usize, local: u32, cue: Cue) -> Arc<Change> {
+    fn change(&mut self, who: usize, local: u32, cue: ActorEvent) -> Arc<Transition> {
         let changes = &mut self.scratch.changes;
-        if changes.len() >= REMEMBERED {
+        if changes.len() >= MAX_CACHED_TRANSITIONS {
             changes.clear();
         }
         let key = mix(cue.word(), u64::from(local));
@@ -552,7 +560,7 @@ impl Draft<'_> {
         link.enumerate().fold(0, |sum: u64, (place, other)| sum.wrapping_add(mix(other.hash, place as u64 + 1000)))
     }
 
-    fn finish(self) -> State {
-        State { sum: self.sum, words: self.words.into_boxed_slice(), arrival: None }
+    fn finish(self) -> ClusterState {
+        ClusterState { sum: self.sum, words: self.words.into_boxed_slice(), arrival: None }
     }
 }

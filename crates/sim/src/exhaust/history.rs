@@ -1,8 +1,8 @@
-//! The operations of the clients as part of a state, and whether they are linearizable so far.
+//! The clients' history as part of a model checker's state, with a brute-force check that it is
+//! linearizable so far.
 //!
-//! Kept is what linearizability can see: which operations were over when another began, and what
-//! each returned. Order of events that says nothing about that is forgotten, so that histories
-//! which differ in it alone are one.
+//! It keeps only what linearizability depends on: which operations completed before each one was
+//! invoked, and what each returned. Histories that differ only in other event orders are equal.
 
 use std::collections::BTreeSet;
 
@@ -21,12 +21,12 @@ pub(super) struct Entry {
     /// By client, how many of its first operations include every one that was `ok` before this
     /// began.
     seen: Vec<u8>,
-    pub(super) end: End,
+    pub(super) end: OperationStatus,
 }
 
 /// How an operation ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub(super) enum End {
+pub(super) enum OperationStatus {
     /// It has not. It may have happened.
     Open,
     /// `info`: it may happen at any time.
@@ -45,27 +45,28 @@ impl History {
     /// The next operation of a client that has none under way, if it has one left.
     pub(super) fn next(&self, client: usize, asks: &[(Request, Target)]) -> Option<u32> {
         let entries = &self.clients[client];
-        let idle = entries.last().is_none_or(|entry| entry.end != End::Open);
+        let idle = entries.last().is_none_or(|entry| entry.end != OperationStatus::Open);
         (idle && entries.len() < asks.len()).then_some(entries.len() as u32)
     }
 
     /// A client begins its next operation. Without `recorded`, only that is kept.
     pub(super) fn invoke(&mut self, client: usize, recorded: bool) {
-        let last_ok = |entries: &Vec<Entry>| entries.iter().rposition(|entry| matches!(entry.end, End::Ok(_)));
+        let last_ok =
+            |entries: &Vec<Entry>| entries.iter().rposition(|entry| matches!(entry.end, OperationStatus::Ok(_)));
         let seen = |entries: &Vec<Entry>| last_ok(entries).map_or(0, |place| place as u8 + 1);
         let seen = if recorded { self.clients.iter().map(seen).collect() } else { Vec::new() };
-        self.clients[client].push(Entry { seen, end: End::Open });
+        self.clients[client].push(Entry { seen, end: OperationStatus::Open });
     }
 
     /// An operation ends, unless it has ended before.
     pub(super) fn complete(&mut self, client: usize, operation: u32, completion: &Completion, recorded: bool) {
         let Some(entry) = self.clients[client].get_mut(operation as usize) else { return };
-        if entry.end == End::Open {
+        if entry.end == OperationStatus::Open {
             entry.end = match completion.outcome {
-                Outcome::Ok if recorded => End::Ok(completion.result),
-                Outcome::Ok => End::Ok(NIL),
-                Outcome::Fail => End::Failed,
-                Outcome::Info => End::Unknown,
+                Outcome::Ok if recorded => OperationStatus::Ok(completion.result),
+                Outcome::Ok => OperationStatus::Ok(NIL),
+                Outcome::Fail => OperationStatus::Failed,
+                Outcome::Info => OperationStatus::Unknown,
             };
         }
     }
@@ -75,35 +76,35 @@ impl History {
     /// allows.
     pub(super) fn is_linearizable(&self, asks: &[Vec<(Request, Target)>]) -> bool {
         let keys: BTreeSet<u32> = asks.iter().flatten().map(|(request, _)| request.key).collect();
-        keys.into_iter().all(|key| Puzzle::new(self, asks, key).is_solvable())
+        keys.into_iter().all(|key| KeyHistory::new(self, asks, key).is_solvable())
     }
 }
 
-/// The operations of one key, to be put in order.
-struct Puzzle {
-    operations: Vec<(Request, End)>,
+/// The operations on one key, for which a linearization is sought.
+struct KeyHistory {
+    operations: Vec<(Request, OperationStatus)>,
     /// By operation, the ones that must come before.
     before: Vec<u64>,
     /// The ones that must be in the order.
     needed: u64,
 }
 
-impl Puzzle {
+impl KeyHistory {
     fn new(history: &History, asks: &[Vec<(Request, Target)>], key: u32) -> Self {
         let mut places = Vec::new();
-        let mut puzzle = Puzzle { operations: Vec::new(), before: Vec::new(), needed: 0 };
+        let mut puzzle = KeyHistory { operations: Vec::new(), before: Vec::new(), needed: 0 };
         for (client, entries) in history.clients.iter().enumerate() {
             for (place, entry) in entries.iter().enumerate() {
                 let request = asks[client][place].0;
-                if request.key == key && entry.end != End::Failed {
-                    puzzle.needed |= u64::from(matches!(entry.end, End::Ok(_))) << places.len();
+                if request.key == key && entry.end != OperationStatus::Failed {
+                    puzzle.needed |= u64::from(matches!(entry.end, OperationStatus::Ok(_))) << places.len();
                     puzzle.operations.push((request, entry.end));
                     places.push((client, place, entry));
                 }
             }
         }
         let precedes = |(client, place, entry): &(usize, usize, &Entry), later: &Entry| {
-            matches!(entry.end, End::Ok(_)) && *place < usize::from(later.seen[*client])
+            matches!(entry.end, OperationStatus::Ok(_)) && *place < usize::from(later.seen[*client])
         };
         let mask = |later: &Entry| {
             let set = places.iter().enumerate().filter(|(_, earlier)| precedes(earlier, later));
@@ -136,10 +137,10 @@ impl Puzzle {
     fn apply(&self, index: usize, value: u64) -> Option<u64> {
         let (request, end) = self.operations[index];
         match (request.function, end) {
-            (Function::Read, End::Ok(result)) => (result == value).then_some(value),
+            (Function::Read, OperationStatus::Ok(result)) => (result == value).then_some(value),
             (Function::Read, _) => Some(value),
             (Function::Write, _) => Some(request.argument),
-            (_, End::Ok(_)) => (value == request.expected).then_some(request.argument),
+            (_, OperationStatus::Ok(_)) => (value == request.expected).then_some(request.argument),
             (_, _) => Some(if value == request.expected { request.argument } else { value }),
         }
     }

@@ -1,4 +1,5 @@
-//! Things that are kept once and named by a number: participants, messages, histories.
+//! A concurrent interner that stores each participant state, message and history once and
+//! identifies it by a number.
 
 use std::collections::HashMap;
 use std::hash::{BuildHasherDefault, Hasher};
@@ -6,7 +7,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Mutex, OnceLock, PoisonError};
 
 /// Length of the first chunk; each further one is twice as long.
-const FIRST: u32 = 64;
+const FIRST_CHUNK_LEN: u32 = 64;
 const CHUNKS: usize = 26;
 const SHARDS: usize = 16;
 
@@ -14,7 +15,7 @@ const SHARDS: usize = 16;
 ///
 /// Values with equal hashes are taken to be equal: see the module's note on collisions.
 pub(super) struct Interner<T> {
-    numbers: Vec<Mutex<HashMap<u64, u32, Plain>>>,
+    numbers: Vec<Mutex<HashMap<u64, u32, IdentityState>>>,
     chunks: [OnceLock<Box<[OnceLock<T>]>>; CHUNKS],
     next: AtomicU32,
 }
@@ -35,7 +36,7 @@ impl<T> Interner<T> {
         *numbers.entry(hash).or_insert_with(|| {
             let number = self.next.fetch_add(1, Ordering::Relaxed);
             let (chunk, place) = locate(number);
-            let empty = || (0..FIRST << chunk).map(|_| OnceLock::new()).collect();
+            let empty = || (0..FIRST_CHUNK_LEN << chunk).map(|_| OnceLock::new()).collect();
             // A number is given once, so nothing was at this place.
             _ = self.chunks[chunk].get_or_init(empty)[place].set(make());
             number
@@ -57,19 +58,19 @@ impl<T> Interner<T> {
 
 #[inline]
 fn locate(number: u32) -> (usize, usize) {
-    let place = number + FIRST;
-    let chunk = place.ilog2() - FIRST.ilog2();
-    (chunk as usize, (place - (FIRST << chunk)) as usize)
+    let place = number + FIRST_CHUNK_LEN;
+    let chunk = place.ilog2() - FIRST_CHUNK_LEN.ilog2();
+    (chunk as usize, (place - (FIRST_CHUNK_LEN << chunk)) as usize)
 }
 
-/// For keys that are well-mixed hashes already.
-pub(super) type Plain = BuildHasherDefault<Last>;
+/// The hasher for keys that are already well-mixed hashes.
+pub(super) type IdentityState = BuildHasherDefault<IdentityHasher>;
 
-/// The last word that was written.
+/// Returns the last word that was written.
 #[derive(Default)]
-pub(super) struct Last(u64);
+pub(super) struct IdentityHasher(u64);
 
-impl Hasher for Last {
+impl Hasher for IdentityHasher {
     fn finish(&self) -> u64 {
         self.0
     }

@@ -1,49 +1,50 @@
-//! Exhaustive search: every state that a small scope can reach, not the ones that a seed happened
-//! to visit.
+//! An explicit-state model checker. It visits every state that a small scope can reach, instead of
+//! those that a seed happens to visit.
 //!
-//! - [`Model`]: anything with states and steps. [`search`]: all of its states, breadth- or
+//! - [`Model`]: anything with states and steps. [`search`] visits all its states, breadth- or
 //!   depth-first, on several threads.
-//! - [`Cluster`]: the actors of a protocol as a model, within a [`Scope`]: so many servers and
-//!   operations, so many crashes and timeouts, on a network that reorders, repeats or loses.
-//! - [`ladder`]: small scopes that suit any protocol of registers, and [`climb`], which tries one
-//!   after the other.
-//! - [`Report`]: how many states there are, whether that was all, and the [`Counterexample`] if a
-//!   property is broken.
+//! - [`Cluster`]: the actors of a protocol as a model. A [`Scope`] bounds the servers, operations,
+//!   crashes and timeouts, and says whether the network reorders, duplicates or loses messages.
+//! - [`preset_scopes`]: small scopes that suit any register protocol. [`search_presets`] tries them
+//!   in turn.
+//! - [`Report`]: the number of states, whether the search was complete, and a [`Counterexample`] if
+//!   a property is violated.
 //!
-//! What is kept of a state that was expanded is sixteen bytes: its fingerprint and its parent's, in
-//! a `store`. A counterexample is told by executing the path again. Two of n states have the same
-//! fingerprint with a probability of about n² / 2⁶⁵ (10 million states: 1 in 370 000), and then
-//! what lies behind the second may be missed: [`Report::collision`] says how likely that was.
+//! Only sixteen bytes of an expanded state are stored: its fingerprint and its parent's. A
+//! counterexample is produced by executing its path again. Two of n states collide with a
+//! probability of about n² / 2⁶⁵ (1 in 370 000 for 10 million states), and the successors of the
+//! second may then be missed. [`Report::collision`] gives that probability.
 //!
-//! The participants of a cluster are in few states of their own, however many states they make
-//! together. So each is kept once, and a state of the cluster is a list of numbers (COLLAPSE, as in
-//! G. Holzmann, *State Compression in SPIN*, 1997); what a participant does with an input is
-//! computed once, too, and remembered.
+//! Each participant has few local states, however many global states they form together. Local
+//! states are therefore interned, and a cluster state is a list of numbers (COLLAPSE, as in G.
+//! Holzmann, *State Compression in SPIN*, 1997). A participant's reaction to an input is computed
+//! once and cached.
 //!
-//! Of the orders in which the same things can happen only those are left out that cannot matter: a
-//! message that its recipient would ignore stays under way, since it might as well arrive later, or
-//! never. No step is independent for good: whoever takes one may still be sent something by
-//! anybody. So every state is visited, but where two steps led to the same in both orders, one
-//! order is enough (`reduce`). States that are alike but for the names of servers count as many.
+//! Only interleavings that cannot matter are skipped. A message that its recipient would ignore
+//! stays in flight, since it could as well arrive later or never. No step is permanently
+//! independent, because any participant may still be sent a message. So every state is visited, but
+//! where two steps commute, only one order is explored (`reduce`). There is no symmetry reduction:
+//! states that differ only in server names count separately.
 //!
-//! Only safety is decided: a state in which nothing goes on any more can be asked for, endless
-//! rounds cannot.
+//! Only safety properties are checked. Deadlocks can be found, but livelocks cannot.
 
-mod body;
 mod cluster;
+mod environment;
 mod history;
 mod intern;
-mod ladder;
 mod model;
-mod players;
+mod participants;
+mod presets;
 mod reduce;
+mod render;
 mod scope;
 mod search;
 mod store;
-mod tell;
 
+#[doc(hidden)]
+pub use crate::compat::exhaust::*;
 pub use cluster::Cluster;
-pub use ladder::{climb, ladder};
-pub use model::{Broken, Counterexample, Limits, Model, Order, Report, Stopped};
+pub use model::{Counterexample, Limits, Model, Order, PropertyViolation, Report, StopReason};
+pub use presets::{preset_scopes, search_presets};
 pub use scope::{Disk, Invocations, Network, Scope};
 pub use search::search;

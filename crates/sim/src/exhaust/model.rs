@@ -1,4 +1,4 @@
-//! What is searched, within which limits, and what came of it.
+//! The interface of the model checker: the [`Model`] trait, the limits of a search, and its report.
 
 use std::fmt;
 
@@ -36,7 +36,7 @@ pub trait Model: Sync {
     fn fingerprint(&self, state: &Self::State) -> u64;
 
     /// The property that is broken in `state`, if one is. Asked once for each state.
-    fn check(&self, state: &Self::State) -> Option<Broken>;
+    fn check(&self, state: &Self::State) -> Option<PropertyViolation>;
 
     /// Names of the situations that some state should reach, at most 64.
     fn sometimes(&self) -> &[&'static str] {
@@ -57,16 +57,16 @@ pub trait Model: Sync {
     fn tell(&self, before: &Self::State, step: Self::Step, after: &Self::State) -> Vec<String>;
 }
 
-/// A broken property.
+/// A violated property.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Broken {
+pub struct PropertyViolation {
     /// Its name: `agreement`, `linearizable`.
     pub property: String,
     /// What is wrong, in one sentence.
     pub sentence: String,
 }
 
-impl fmt::Display for Broken {
+impl fmt::Display for PropertyViolation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}: {}", self.property, self.sentence)
     }
@@ -109,7 +109,7 @@ impl Default for Limits {
 
 /// Why a search did not see every state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Stopped {
+pub enum StopReason {
     /// It found a broken property.
     Broken,
     /// [`Limits::depth`].
@@ -131,7 +131,7 @@ pub struct Report {
     /// Steps to the farthest state (from where it was first seen).
     pub depth: u32,
     /// Why there may be more states; `None`: there are none.
-    pub stopped: Option<Stopped>,
+    pub stopped: Option<StopReason>,
     /// Bytes of fingerprints and frontier at their largest.
     pub bytes: u64,
     /// The situations of [`Model::sometimes`] that were reached.
@@ -154,11 +154,11 @@ impl Report {
     }
 }
 
-/// A broken property, and how it came about.
+/// A violated property and the steps that lead to it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Counterexample {
     /// What is broken.
-    pub broken: Broken,
+    pub broken: PropertyViolation,
     /// How many steps lead there.
     pub steps: usize,
     /// What happened, in words.

@@ -1,11 +1,12 @@
-//! How small the world is that is searched to its end.
+//! The bounds of an exhaustive search: the number of servers, operations and faults, and the
+//! behaviour of the network and the disks.
 
 use std::time::Duration;
 
 use history::Request;
 use proto::Target;
 
-/// What there is and what may happen, and how often.
+/// The participants of a search, and how many faults of each kind may occur.
 #[derive(Clone, Debug)]
 pub struct Scope {
     /// Number of servers.

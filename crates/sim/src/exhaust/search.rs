@@ -1,18 +1,18 @@
-//! The search: states are expanded in batches, and what they lead to goes through the store shard
-//! by shard.
+//! The parallel breadth-first and depth-first search. Workers expand states in batches, and insert
+//! the successors into the store one shard at a time.
 
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 use std::sync::{Mutex, PoisonError};
 
-use super::model::{Counterexample, Limits, Model, Order, Report, Stopped};
-use super::store::{Inserted, ROOT, SHARDS, Store};
+use super::model::{Counterexample, Limits, Model, Order, Report, StopReason};
+use super::store::{InsertOutcome, ROOT, SHARDS, Store};
 
 /// A state to be expanded: its fingerprint, and how many steps led to it.
 type Item<S> = (u64, u32, S);
 
-/// So many candidates go through the store at a time.
+/// How many successors are inserted into the store at a time.
 const BATCH: usize = 8192;
-/// So many states are handed to a worker at a time.
+/// How many states a worker takes at a time.
 const CHUNK: usize = 512;
 
 /// Visits every state of `model` within `limits`, and stops early where a property is broken.
@@ -73,10 +73,10 @@ impl<'a, M: Model> Search<'a, M> {
     /// Whether the search is to stop now. Breadth first, a broken property ends it with its level.
     fn is_over(&self) -> bool {
         let stop = self.stop.load(Ordering::Relaxed);
-        stop != 0 && (stop != Stopped::Broken as u32 + 1 || self.limits.order == Order::Depth)
+        stop != 0 && (stop != StopReason::Broken as u32 + 1 || self.limits.order == Order::Depth)
     }
 
-    fn stop(&self, why: Stopped) {
+    fn stop(&self, why: StopReason) {
         _ = self.stop.compare_exchange(0, why as u32 + 1, Ordering::Relaxed, Ordering::Relaxed);
     }
 
@@ -85,17 +85,17 @@ impl<'a, M: Model> Search<'a, M> {
         if broken.is_none_or(|nearest| (level, fingerprint) < nearest) {
             *broken = Some((level, fingerprint));
         }
-        self.stop(Stopped::Broken);
+        self.stop(StopReason::Broken);
     }
 
     fn weigh(&self) {
         let bytes = self.store.bytes() + self.frontier.load(Ordering::Relaxed);
         self.most_bytes.fetch_max(bytes, Ordering::Relaxed);
         if bytes > self.limits.bytes {
-            self.stop(Stopped::Bytes);
+            self.stop(StopReason::Bytes);
         }
         if self.unique.load(Ordering::Relaxed) > self.limits.states {
-            self.stop(Stopped::States);
+            self.stop(StopReason::States);
         }
     }
 
@@ -103,10 +103,10 @@ impl<'a, M: Model> Search<'a, M> {
         self.weigh();
         let broken = *self.broken.lock().unwrap_or_else(PoisonError::into_inner);
         let stopped = match self.stop.load(Ordering::Relaxed) {
-            _ if broken.is_some() => Some(Stopped::Broken),
-            stop if stop == Stopped::States as u32 + 1 => Some(Stopped::States),
-            stop if stop == Stopped::Bytes as u32 + 1 => Some(Stopped::Bytes),
-            _ if self.cut.load(Ordering::Relaxed) != 0 => Some(Stopped::Depth),
+            _ if broken.is_some() => Some(StopReason::Broken),
+            stop if stop == StopReason::States as u32 + 1 => Some(StopReason::States),
+            stop if stop == StopReason::Bytes as u32 + 1 => Some(StopReason::Bytes),
+            _ if self.cut.load(Ordering::Relaxed) != 0 => Some(StopReason::Depth),
             _ => None,
         };
         let marks = self.marks.load(Ordering::Relaxed);
@@ -212,7 +212,7 @@ impl<'s, 'a, M: Model> Worker<'s, 'a, M> {
             locked.warm(&mut group.iter().map(|&at| self.candidates[at as usize].0));
             for &at in group {
                 let (fingerprint, parent, level, state) = &mut self.candidates[at as usize];
-                if locked.insert(*fingerprint, *parent, *level, nearer) == Inserted::Seen {
+                if locked.insert(*fingerprint, *parent, *level, nearer) == InsertOutcome::Seen {
                     *state = None;
                 }
             }

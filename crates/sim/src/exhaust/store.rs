@@ -1,5 +1,5 @@
-//! The states that were seen: sixteen bytes each in open addressing, in shards that grow one by one
-//! and are locked one by one.
+//! The set of visited states: sixteen bytes each, in open-addressing shards that grow and are
+//! locked independently.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
@@ -26,9 +26,9 @@ pub(super) struct Shard {
     used: usize,
 }
 
-/// What came of an insertion.
+/// The result of an insertion.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Inserted {
+pub(super) enum InsertOutcome {
     /// It is new.
     New,
     /// It was there, reached in more steps (only if asked).
@@ -79,7 +79,7 @@ impl Shard {
     ///
     /// Of the parents on one level the smallest stays, so that paths do not depend on which worker
     /// came first. With `nearer`, a state that is reached in fewer steps than before is said to be.
-    pub(super) fn insert(&mut self, fingerprint: u64, parent: u64, level: u32, nearer: bool) -> Inserted {
+    pub(super) fn insert(&mut self, fingerprint: u64, parent: u64, level: u32, nearer: bool) -> InsertOutcome {
         let fingerprint = fingerprint.max(1);
         let link = parent & !LEVEL | u64::from(level).min(LEVEL);
         let slot = self.probe(fingerprint);
@@ -90,16 +90,16 @@ impl Shard {
             if self.used * 8 > self.slots.len() * 7 {
                 self.grow();
             }
-            return Inserted::New;
+            return InsertOutcome::New;
         }
         if nearer && link & LEVEL < old & LEVEL {
             self.slots[slot].1 = link;
-            return Inserted::Nearer;
+            return InsertOutcome::Nearer;
         }
         if !nearer && link & LEVEL == old & LEVEL && old & LEVEL < LEVEL && link < old && old & !LEVEL != ROOT {
             self.slots[slot].1 = link;
         }
-        Inserted::Seen
+        InsertOutcome::Seen
     }
 
     /// Looks at where these fingerprints will be sought: loads that do not depend on each other
@@ -160,8 +160,8 @@ mod tests {
         for n in 0..100_000 {
             let parent = if n == 0 { ROOT } else { print(n / 3) };
             let mut shard = store.lock(Store::shard_of(print(n)));
-            assert_eq!(shard.insert(print(n), parent, 1, false), Inserted::New);
-            assert_eq!(shard.insert(print(n), parent, 1, false), Inserted::Seen);
+            assert_eq!(shard.insert(print(n), parent, 1, false), InsertOutcome::New);
+            assert_eq!(shard.insert(print(n), parent, 1, false), InsertOutcome::Seen);
         }
         assert_eq!(store.len(), 100_000);
         assert!(store.bytes() <= 100_000 * 16 * 8 / 3, "{} bytes", store.bytes());
@@ -173,12 +173,12 @@ mod tests {
     fn the_smallest_parent_of_a_level_stays_and_nearer_ones_are_told() {
         let store = Store::new();
         let insert = |parent, level, nearer| store.lock(0).insert(77, parent, level, nearer);
-        assert_eq!(insert(5 << 20, 3, false), Inserted::New);
+        assert_eq!(insert(5 << 20, 3, false), InsertOutcome::New);
         insert(4 << 20, 3, false);
         insert(3 << 20, 4, false);
         assert_eq!(store.lock(0).find(77), Some((77, 4 << 20 | 3)));
-        assert_eq!(insert(9 << 20, 2, true), Inserted::Nearer);
-        assert_eq!(insert(1 << 20, 2, true), Inserted::Seen);
+        assert_eq!(insert(9 << 20, 2, true), InsertOutcome::Nearer);
+        assert_eq!(insert(1 << 20, 2, true), InsertOutcome::Seen);
         assert_eq!(store.lock(0).find(77), Some((77, 9 << 20 | 2)));
     }
 }

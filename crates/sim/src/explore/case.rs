@@ -1,4 +1,5 @@
-//! What one run is made of, and how it is drawn from a seed.
+//! The inputs of one simulated run (cluster size, network, workload, faults), and how they are
+//! generated from a seed.
 
 use std::time::Duration;
 
@@ -7,17 +8,17 @@ use history::{AdminAction, Request};
 use proto::{Parameters, Target};
 use serde::{Deserialize, Serialize};
 
-use crate::act::Act;
 use crate::core::Options;
-use crate::disk::{Disk, Unsynced};
-use crate::explore::run::Specimen;
+use crate::disk::{CrashRetention, Disk};
+use crate::explore::run::SearchSubject;
 use crate::explore::steps::Steps;
 use crate::explore::swarm::{Level, draw_triggers, stage};
 use crate::faults::FaultMix;
-use crate::network::{Late, Network};
-use crate::trigger::Blow;
+use crate::network::{Network, SlowMessageKinds};
+use crate::sim_fault::SimFault;
+use crate::trigger::TriggerEffect;
 
-/// What every case of a hunt has in common.
+/// The settings that all cases of a seed search share.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Scope {
     /// Sizes of cluster to draw from.
@@ -45,7 +46,7 @@ impl Default for Scope {
     }
 }
 
-/// Everything that one run is made of, but for the protocol's code. Equal cases give equal runs.
+/// All inputs of one run, apart from the protocol's code. Equal cases give equal runs.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Case {
     /// For all that is not written down here.
@@ -70,7 +71,7 @@ pub struct Case {
     pub duplicate: f64,
     /// Kinds of messages between servers that come late, if some do.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub late: Option<Late>,
+    pub late: Option<SlowMessageKinds>,
     /// Least and most time of a sync.
     pub sync: (Duration, Duration),
     /// Whether a crash loses all that was not synced, instead of some of it.
@@ -90,7 +91,7 @@ pub struct Case {
     pub operator: Duration,
 }
 
-/// Another future of the same past.
+/// A point at which a run continues with different random choices.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Fork {
     /// When it begins (ns).
@@ -102,14 +103,14 @@ pub struct Fork {
     pub anew: bool,
 }
 
-/// What strikes in a run.
+/// The source of a run's faults.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Faults {
     /// At random, as often as this says.
     Drawn(Box<FaultMix>),
     /// These things, at these instants (ns).
-    Script(Vec<(u64, Act)>),
+    Script(Vec<(u64, SimFault)>),
     /// Just these inputs of participants, in this order.
     Steps(Steps),
 }
@@ -117,8 +118,8 @@ pub enum Faults {
 /// Many times what the busiest of correct runs do.
 const LIVELOCK: (u32, Duration) = (200_000, Duration::from_millis(100));
 
-/// So many things an operator may ask for, at most.
-const ACTIONS: usize = 400;
+/// The maximum number of admin operations in a run.
+const MAX_ADMIN_ACTIONS: usize = 400;
 
 fn ms(millis: u64) -> Duration {
     Duration::from_millis(millis)
@@ -127,7 +128,7 @@ fn ms(millis: u64) -> Duration {
 impl Case {
     /// The case of a seed. Kinds of fault are left out by the toss of a coin each; how rough the
     /// rest is varies over more than an order of magnitude.
-    pub fn draw(seed: u64, scope: &Scope, specimen: &dyn Specimen) -> Case {
+    pub fn draw(seed: u64, scope: &Scope, specimen: &dyn SearchSubject) -> Case {
         let mut rng = Seed(seed).nth(0xca5e).rng();
         let rng = &mut rng;
         let nodes = pick(rng, &scope.nodes);
@@ -185,9 +186,8 @@ impl Case {
 
     /// Now and then somebody changes the cluster meanwhile, if the protocol has such a thing.
     /// Servers are not lost for good then: of few members each may be needed.
-    fn with_operator(mut self, rng: &mut Rng, specimen: &dyn Specimen) -> Case {
-        let wanted =
-            matches!(&self.faults, Faults::Drawn(mix) if mix.triggers.iter().any(|t| t.what == Blow::Administer));
+    fn with_operator(mut self, rng: &mut Rng, specimen: &dyn SearchSubject) -> Case {
+        let wanted = matches!(&self.faults, Faults::Drawn(mix) if mix.triggers.iter().any(|t| t.what == TriggerEffect::Administer));
         if (rng.chance(0.5) || wanted) && !specimen.actions(rng, self.nodes, 1).is_empty() {
             // Who is asked at a certain moment must find somebody who has time.
             self.operator = if wanted {
@@ -203,10 +203,10 @@ impl Case {
     }
 
     /// What each of so many operators asks for while the storm lasts: things of the same kinds.
-    pub(super) fn actions(&self, specimen: &dyn Specimen, operators: usize) -> Vec<Vec<(AdminAction, Target)>> {
+    pub(super) fn actions(&self, specimen: &dyn SearchSubject, operators: usize) -> Vec<Vec<(AdminAction, Target)>> {
         let mut rng = Seed(self.seed).derive("operator").rng();
-        let actions = specimen.actions(&mut rng, self.nodes, operators * ACTIONS);
-        actions.chunks(ACTIONS).map(<[_]>::to_vec).collect()
+        let actions = specimen.actions(&mut rng, self.nodes, operators * MAX_ADMIN_ACTIONS);
+        actions.chunks(MAX_ADMIN_ACTIONS).map(<[_]>::to_vec).collect()
     }
 
     /// What a fork that begins anew goes on with: another mix of faults, on another network.
@@ -235,7 +235,7 @@ impl Case {
 
     /// How the world of the case behaves.
     pub(super) fn options(&self) -> Options {
-        let unsynced = if self.lose_unsynced { Unsynced::Lost } else { Unsynced::Any };
+        let unsynced = if self.lose_unsynced { CrashRetention::Lost } else { CrashRetention::Any };
         let Case { latency, tail, loss, duplicate, late, .. } = *self;
         Options {
             seed: Seed(self.seed),
@@ -274,7 +274,7 @@ impl Case {
     }
 
     /// The script, with its instants.
-    pub(super) fn script(&self) -> Option<Vec<(Time, Act)>> {
+    pub(super) fn script(&self) -> Option<Vec<(Time, SimFault)>> {
         match &self.faults {
             Faults::Drawn(_) | Faults::Steps(_) => None,
             Faults::Script(acts) => Some(acts.iter().map(|(at, act)| (Time(*at), act.clone())).collect()),
@@ -298,7 +298,7 @@ fn draw_network(rng: &mut Rng) -> Network {
         duplicate: pick(rng, &[0.0, 0.01, 0.2]),
         ..remembering()
     };
-    let late = Late {
+    let late = SlowMessageKinds {
         focus: rng.within(1..=8) as u8,
         share: pick(rng, &[0.1, 0.5, 1.0]),
         most: pick(rng, &[ms(20), ms(100), ms(500), ms(2_000)]),

@@ -5,9 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use draw::{Svg, shorten};
 
-use crate::act::Act;
 use crate::explore::run::Run;
-use crate::explore::steps::Told;
+use crate::explore::steps::StepTrace;
+use crate::sim_fault::SimFault;
 use crate::steps::{Step, sender_of};
 
 /// The distance between two lanes, in pixels.
@@ -47,15 +47,15 @@ const STYLE: &str = "svg{font-size:12px}.lane{stroke:#b8c0cc;stroke-width:1.5}.t
 
 /// Drops the steps in which a timer fired to no effect and then fired again. Libraries that count
 /// ticks have hundreds of them.
-fn without_idle_timers(steps: &[Told]) -> Vec<Told> {
+fn without_idle_timers(steps: &[StepTrace]) -> Vec<StepTrace> {
     let senders: BTreeSet<u32> = steps.iter().filter_map(|step| step.message).map(|it| sender_of(it.0)).collect();
     let fires_again = |index: usize, who: u16| {
-        let own = |step: &&Told| {
+        let own = |step: &&StepTrace| {
             matches!(step.stage.step, Step::Timer(of, _) if of == who) || step.message.is_some_and(|it| it.2 == who)
         };
         steps[index + 1..].iter().find(own).is_some_and(|next| next.stage.step == steps[index].stage.step)
     };
-    let is_idle = |index: usize, step: &Told| match step.stage.step {
+    let is_idle = |index: usize, step: &StepTrace| match step.stage.step {
         Step::Timer(who, _) => step.lines.len() < 2 && !senders.contains(&step.stage.id) && fires_again(index, who),
         _ => false,
     };
@@ -71,7 +71,7 @@ struct Lanes {
 }
 
 impl Lanes {
-    fn new(servers: usize, steps: &[Told]) -> Lanes {
+    fn new(servers: usize, steps: &[StepTrace]) -> Lanes {
         let present: BTreeSet<u16> = steps.iter().flat_map(|step| participants(servers, step)).collect();
         let mut names: BTreeMap<u16, Vec<String>> = BTreeMap::new();
         for step in steps {
@@ -97,7 +97,7 @@ impl Lanes {
 }
 
 /// The participants that a step involves. For a message, the receiver is last.
-fn participants(servers: usize, step: &Told) -> Vec<u16> {
+fn participants(servers: usize, step: &StepTrace) -> Vec<u16> {
     match (&step.stage.step, step.message) {
         (_, Some((_, from, to, _))) => vec![from, to],
         (Step::Invoke(client, _) | Step::Administer(client, ..) | Step::GiveUp(client), _) => {
@@ -114,7 +114,7 @@ fn row_y(row: usize) -> f64 {
 }
 
 /// Draws a bar for each operation, from its invocation to its completion or to the end of the run.
-fn draw_operations(svg: &mut Svg, lanes: &Lanes, steps: &[Told]) {
+fn draw_operations(svg: &mut Svg, lanes: &Lanes, steps: &[StepTrace]) {
     for (row, step) in steps.iter().enumerate() {
         let (Step::Invoke(client, _) | Step::Administer(client, ..)) = step.stage.step else { continue };
         let rows = steps[row..].iter().take_while(|later| !later.completed.contains(&client)).count();
@@ -123,7 +123,7 @@ fn draw_operations(svg: &mut Svg, lanes: &Lanes, steps: &[Told]) {
     }
 }
 
-fn draw_step(svg: &mut Svg, lanes: &Lanes, rows: &BTreeMap<u32, usize>, y: f64, step: &Told) {
+fn draw_step(svg: &mut Svg, lanes: &Lanes, rows: &BTreeMap<u32, usize>, y: f64, step: &StepTrace) {
     svg.text("time end", (MARGIN - 4.0, y + 4.0), &format!("{:.1} ms", step.at as f64 / 1e6));
     let Some(who) = participants(lanes.servers, step).last().copied() else { return };
     let x = lanes.x(who);
@@ -133,8 +133,10 @@ fn draw_step(svg: &mut Svg, lanes: &Lanes, rows: &BTreeMap<u32, usize>, y: f64, 
             svg.arrow("message", start, (x, y));
             svg.text("kind middle", ((start.0 + 3.0 * x) / 4.0, (start.1 + 3.0 * y) / 4.0 - 5.0), &kind)
         }
-        (Step::Act(Act::Crash(_) | Act::CrashBetween(..) | Act::Wipe(_), ..), _) => svg.cross("crash", (x, y), 14.0),
-        (Step::Act(Act::Restart(_) | Act::Replace(_), ..), _) => svg.circle("boot", (x, y), 6.0),
+        (Step::Act(SimFault::Crash(_) | SimFault::CrashBetween(..) | SimFault::Wipe(_), ..), _) => {
+            svg.cross("crash", (x, y), 14.0)
+        }
+        (Step::Act(SimFault::Restart(_) | SimFault::Replace(_), ..), _) => svg.circle("boot", (x, y), 6.0),
         _ => svg.circle("", (x, y), 3.0),
     };
     svg.text("note", (x + 10.0, y + 4.0), &shorten(&note(step), 60));
@@ -142,7 +144,7 @@ fn draw_step(svg: &mut Svg, lanes: &Lanes, rows: &BTreeMap<u32, usize>, y: f64, 
 
 /// The log line that gives the effect of a step, without the participant's name, which its lane
 /// already shows.
-fn note(step: &Told) -> String {
+fn note(step: &StepTrace) -> String {
     let lines = || step.lines.iter().map(|line| line.text.as_str());
     let text = lines().rfind(|text| !text.contains(" → n") && !text.contains(" → c") || text.contains("ok "));
     let text = text.unwrap_or_default();

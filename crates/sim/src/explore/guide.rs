@@ -1,10 +1,11 @@
-//! Where a hunt looks next, by what its runs have shown.
+//! Coverage guidance for the seed search: it decides which runs to try next.
 //!
-//! Every run says which edges between abstract states its servers went over, and when first
-//! ([`World::coverage`](crate::World::coverage)). An edge that few runs went over leads to a rare
-//! state. As much work as goes into new runs goes into other futures of such states: the run is
-//! repeated up to that instant, and from there copies of the world go on, each with draws of its
-//! own; some under other faults, since what leads to a state may keep from what should follow.
+//! Each run reports which transitions between abstract states its servers took, and when each first
+//! occurred ([`World::coverage`](crate::World::coverage)). A transition that few runs took leads to
+//! a rare state. Half of the effort goes into new runs, and half into continuations ("futures") of
+//! rare states: the run is replayed up to that instant, and copies of the world continue with
+//! different random choices. Some continue under different faults, because the faults that lead to
+//! a state may prevent what should follow it.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -12,25 +13,25 @@ use std::time::Duration;
 use base::{Rng, Seed};
 
 use crate::explore::case::{Case, Faults, Fork, Scope, pick};
-use crate::explore::run::{Figures, Run, Specimen};
+use crate::explore::run::{Run, RunStats, SearchSubject};
 use crate::explore::swarm::Level;
 use crate::trace::Transcript;
 
 /// How many rare states are kept.
-const KEPT: usize = 256;
+const MAX_RARE_STATES: usize = 256;
 /// How many futures of one are tried at a time.
 const FUTURES: u64 = 12;
 /// How long a future is.
 const SPANS: [Duration; 3] = [Duration::from_millis(400), Duration::from_millis(1_000), Duration::from_millis(2_500)];
-/// Most forks on the way to a state.
-const FORKS: usize = 4;
+/// The maximum number of forks on the path to a state.
+const MAX_FORKS: usize = 4;
 
-/// What the runs of a hunt have shown.
+/// The coverage that a seed search has collected.
 #[derive(Clone, Debug, Default)]
 pub struct Guide {
     runs: u64,
     /// By edge: how many runs went over it. A list: every run goes over hundreds of them.
-    seen: Seen,
+    seen: EdgeStats,
     /// By edge: a case that goes over it, when, and how often futures of it were tried.
     rare: BTreeMap<u16, (Case, u64, u64)>,
     /// Events in new runs, and in futures of rare states.
@@ -44,15 +45,15 @@ pub struct Job {
     futures: Vec<Case>,
 }
 
-/// A run of a job.
+/// The result of one run of a job.
 #[derive(Clone, Debug)]
-pub struct Done {
+pub struct JobResult {
     /// What was run.
     pub case: Case,
     /// What it showed.
     pub run: Run,
     /// What it took, less what another run of the job took already.
-    pub figures: Figures,
+    pub figures: RunStats,
     /// Whether it is a whole run, and not one more future of another.
     pub whole: bool,
 }
@@ -62,28 +63,32 @@ impl Job {
     ///
     /// # Errors
     /// What is wrong with the case's parameters.
-    pub fn run(&self, specimen: &dyn Specimen) -> Result<Vec<Done>, String> {
+    pub fn run(&self, specimen: &dyn SearchSubject) -> Result<Vec<JobResult>, String> {
         if self.futures.is_empty() {
             let run = self.case.run(specimen, Transcript::Off)?;
-            return Ok(vec![Done { case: self.case.clone(), figures: run.figures(), run, whole: true }]);
+            return Ok(vec![JobResult { case: self.case.clone(), figures: run.figures(), run, whole: true }]);
         }
         let runs = self.case.run_futures(&self.futures, specimen)?;
-        let done =
-            |(case, (run, figures)): (&Case, (Run, Figures))| Done { case: case.clone(), run, figures, whole: false };
+        let done = |(case, (run, figures)): (&Case, (Run, RunStats))| JobResult {
+            case: case.clone(),
+            run,
+            figures,
+            whole: false,
+        };
         Ok(self.futures.iter().zip(runs).map(done).collect())
     }
 }
 
 #[derive(Clone, Debug)]
-struct Seen(Vec<u64>);
+struct EdgeStats(Vec<u64>);
 
-impl Default for Seen {
+impl Default for EdgeStats {
     fn default() -> Self {
-        Seen(vec![0; 1 << 16])
+        EdgeStats(vec![0; 1 << 16])
     }
 }
 
-impl Seen {
+impl EdgeStats {
     fn runs(&self, edge: u16) -> u64 {
         self.0[usize::from(edge)]
     }
@@ -91,7 +96,7 @@ impl Seen {
 
 impl Guide {
     /// What to run for a seed: a case that is drawn, or futures of a rare state.
-    pub fn job(&mut self, seed: u64, scope: &Scope, specimen: &dyn Specimen) -> Job {
+    pub fn job(&mut self, seed: u64, scope: &Scope, specimen: &dyn SearchSubject) -> Job {
         let rng = &mut Seed(seed).nth(0xf0_4c).rng();
         let turn = scope.level == Level::Guided && self.spent.1 < self.spent.0;
         // Now and then a new run all the same: what comes in one round must not be all of one kind.
@@ -118,8 +123,8 @@ impl Guide {
     }
 
     /// Takes note of a run.
-    pub fn learn(&mut self, done: &Done) {
-        let Done { case, run, figures, whole } = done;
+    pub fn learn(&mut self, done: &JobResult) {
+        let JobResult { case, run, figures, whole } = done;
         self.runs += 1;
         match whole {
             true => self.spent.0 += figures.events,
@@ -128,7 +133,7 @@ impl Guide {
         for (edge, _) in &run.coverage {
             self.seen.0[usize::from(*edge)] += 1;
         }
-        if !matches!(case.faults, Faults::Drawn(_)) || case.forks.len() >= FORKS {
+        if !matches!(case.faults, Faults::Drawn(_)) || case.forks.len() >= MAX_FORKS {
             return;
         }
         let last_fork = case.forks.last().map_or(0, |fork| fork.at);
@@ -138,7 +143,7 @@ impl Guide {
                 self.rare.insert(*edge, (case.clone(), *at, 0));
             }
         }
-        if self.runs.is_multiple_of(64) || self.rare.len() > 2 * KEPT {
+        if self.runs.is_multiple_of(64) || self.rare.len() > 2 * MAX_RARE_STATES {
             self.forget();
         }
     }
@@ -152,7 +157,7 @@ impl Guide {
     fn forget(&mut self) {
         let (seen, runs) = (&self.seen, self.runs);
         self.rare.retain(|edge, (_, _, tried)| seen.runs(*edge) * 20 <= runs + 100 && *tried < 8);
-        while self.rare.len() > KEPT {
+        while self.rare.len() > MAX_RARE_STATES {
             let commonest = self.rare.keys().max_by_key(|edge| seen.runs(**edge)).copied();
             commonest.map(|edge| self.rare.remove(&edge));
         }

@@ -1,37 +1,37 @@
-//! From a failing run to the few steps of it that matter.
+//! Shrinks a failing run to the few steps that cause the failure.
 //!
-//! The run is written down as steps ([`Steps`]) and steps are deleted while the rest still fails:
-//! whole groups first, then halves, quarters and so on, down to single ones (delta debugging:
-//! Zeller & Hildebrandt 2002). A deleted message never arrives, a deleted timer never fires, and
-//! what depends on them falls away by itself.
+//! The run is recorded as [`Steps`], and steps are deleted as long as the rest still fails: first
+//! whole groups, then halves, quarters and so on, down to single steps (delta debugging: Zeller &
+//! Hildebrandt 2002). A deleted message never arrives and a deleted timer never fires, so the steps
+//! that depend on them disappear too.
 
 use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use crate::actors::PROGRESS;
 use crate::explore::case::{Case, Faults};
 use crate::explore::run::Run;
 use crate::explore::shrink::Shrinker;
-use crate::explore::steps::{Steps, Told};
-use crate::steps::{Stage, Step};
-use crate::troupe::PROGRESS;
+use crate::explore::steps::{StepTrace, Steps};
+use crate::steps::{Step, TimedStep};
 
 /// Passes over single steps: each deletion may make another possible.
 const PASSES: usize = 4;
 
-/// A story of so few steps is short enough.
-const ENOUGH: usize = 20;
+/// A counterexample of this many steps is short enough.
+const SHORT_ENOUGH_STEPS: usize = 20;
 
-/// Steps of the shortest end of a run that is tried alone.
-const END: usize = 64;
+/// The length of the shortest suffix of a run that is tried on its own.
+const MIN_SUFFIX_STEPS: usize = 64;
 
-/// With so few steps left, pairs of them are deleted.
-const FEW: usize = 80;
+/// With at most this many steps left, pairs of steps are deleted too.
+const MAX_STEPS_FOR_PAIRS: usize = 80;
 
 impl Shrinker<'_> {
     /// The steps of the case that matter; then, with what is left to spend, those of other runs
     /// under the same conditions, if one of these is told in fewer. None if no steps fail.
-    pub(super) fn shortest_story(&mut self, case: &Case) -> Result<Option<Case>, String> {
+    pub(super) fn shortest_counterexample(&mut self, case: &Case) -> Result<Option<Case>, String> {
         // Steps speak of registers. Clients who ask for anything else are left out, if that goes.
         let alone;
         let case = match self.specimen.dialogue(case) {
@@ -46,7 +46,7 @@ impl Shrinker<'_> {
         // Without steps there are faults to be deleted.
         let reserve = if best.is_some() { 0 } else { self.left / 2 };
         let mut seed = case.seed;
-        while self.left > reserve && best.as_ref().is_none_or(|best| stages(best).len() > ENOUGH) {
+        while self.left > reserve && best.as_ref().is_none_or(|best| stages(best).len() > SHORT_ENOUGH_STEPS) {
             seed = seed.wrapping_add(1);
             let other = Case { seed, ..case.clone() };
             if self.fails(&other)?.is_none() {
@@ -111,7 +111,7 @@ impl Shrinker<'_> {
     /// The last steps alone, or with as many of the first, in which somebody comes into office: as
     /// few as fail. What lies between is seldom why.
     fn only_the_ends(&mut self, best: &mut Case) -> Result<(), String> {
-        let mut size = END;
+        let mut size = MIN_SUFFIX_STEPS;
         while 2 * size < stages(best).len() {
             for first in [0, size] {
                 let ends = |steps: &mut Steps| {
@@ -213,7 +213,7 @@ impl Shrinker<'_> {
     /// why it fails.
     fn delete_kinds(&mut self, best: &mut Case) -> Result<(), String> {
         for look in [everywhere, of_one] {
-            let kinds: BTreeSet<Look> = stages(best).iter().filter_map(|stage| look(&stage.step)).collect();
+            let kinds: BTreeSet<StepSignature> = stages(best).iter().filter_map(|stage| look(&stage.step)).collect();
             for kind in kinds {
                 self.try_steps(best, |steps| steps.stages.retain(|stage| look(&stage.step).as_ref() != Some(&kind)))?;
             }
@@ -250,7 +250,7 @@ impl Shrinker<'_> {
     /// and its answer.
     fn delete_pairs(&mut self, best: &mut Case) -> Result<(), String> {
         let mut first = 0;
-        while first < stages(best).len() && stages(best).len() <= FEW {
+        while first < stages(best).len() && stages(best).len() <= MAX_STEPS_FOR_PAIRS {
             let mut second = first + 1;
             while second < stages(best).len() && self.left > 0 {
                 if !self.try_steps(best, |steps| remove(&mut steps.stages, &[first, second]))? {
@@ -263,7 +263,7 @@ impl Shrinker<'_> {
     }
 }
 
-fn stages(case: &Case) -> &[Stage] {
+fn stages(case: &Case) -> &[TimedStep] {
     match &case.faults {
         Faults::Steps(steps) => &steps.stages,
         _ => &[],
@@ -271,7 +271,7 @@ fn stages(case: &Case) -> &[Stage] {
 }
 
 /// Removes the stages at these places, which are in order.
-fn remove(stages: &mut Vec<Stage>, places: &[usize]) {
+fn remove(stages: &mut Vec<TimedStep>, places: &[usize]) {
     let (mut place, mut gone) = (0, places.iter().peekable());
     stages.retain(|_| {
         let goes = gone.next_if(|gone| **gone == place).is_some();
@@ -294,20 +294,19 @@ fn keep(case: &mut Case, run: &Run) {
 }
 
 /// A step as it was taken: with the message that came.
-fn taken(told: &Told) -> Stage {
+fn taken(told: &StepTrace) -> TimedStep {
     let step = match (&told.stage.step, told.message) {
         (Step::Deliver(..), Some((name, from, to, kind))) => Step::Deliver(name, from, to, kind.into()),
         (step, _) => step.clone(),
     };
-    Stage { step, ..told.stage.clone() }
+    TimedStep { step, ..told.stage.clone() }
 }
 
-/// What a step is like: of what sort it is, what kind of message or which timer, from whom, to
-/// whom.
-type Look = (u8, Cow<'static, str>, u32, u16, u16);
+/// The kind of a step, its message kind or timer, its sender and its recipient.
+type StepSignature = (u8, Cow<'static, str>, u32, u16, u16);
 
 /// What a step is like, wherever it happens.
-fn everywhere(step: &Step) -> Option<Look> {
+fn everywhere(step: &Step) -> Option<StepSignature> {
     let (sort, kind, timer) = match step {
         Step::Deliver(.., kind) => (0, kind.clone(), 0),
         Step::Timer(_, timer) => (1, Cow::Borrowed(""), *timer),
@@ -320,7 +319,7 @@ fn everywhere(step: &Step) -> Option<Look> {
 }
 
 /// What it is like, and whose it is.
-fn of_one(step: &Step) -> Option<Look> {
+fn of_one(step: &Step) -> Option<StepSignature> {
     let (sort, kind, timer, ..) = everywhere(step)?;
     match step {
         Step::Deliver(_, from, to, _) => Some((sort, kind, timer, *from, *to)),
@@ -330,11 +329,11 @@ fn of_one(step: &Step) -> Option<Look> {
     }
 }
 
-fn is_of_clients(stage: &Stage, clients: &[u32]) -> bool {
+fn is_of_clients(stage: &TimedStep, clients: &[u32]) -> bool {
     matches!(stage.step, Step::Invoke(of, _) | Step::Administer(of, ..) | Step::GiveUp(of) if clients.contains(&of))
 }
 
-fn is_of_server(stage: &Stage, node: u16) -> bool {
+fn is_of_server(stage: &TimedStep, node: u16) -> bool {
     match &stage.step {
         Step::Timer(who, _) | Step::Sync(who, _) | Step::Told(who) | Step::Lost(who, ..) => *who == node,
         Step::Act(act, ..) => act.server() == Some(node),

@@ -1,4 +1,4 @@
-//! One run of a case, and what it showed.
+//! Executes one case of a seed search, and checks its invariants, its progress and its history.
 
 use std::time::Duration;
 
@@ -6,20 +6,20 @@ use base::{NodeId, Rng, Seed};
 use history::{AdminAction, Operation, Outcome, Phase, Request};
 use proto::{Parameters, Target};
 
-use crate::act::Act;
+use crate::actors::PROGRESS;
+use crate::condense::condense;
 use crate::core::{Options, Violation};
-use crate::dialogue::{Dialogue, Exchange};
 use crate::explore::case::{Case, Faults, Fork};
-use crate::explore::steps::Told;
+use crate::explore::steps::StepTrace;
 use crate::faults::Failure;
+use crate::generator::{Exchange, OperationGenerator};
 use crate::network::Network;
-use crate::story::story;
-use crate::trace::{Line, Transcript};
-use crate::troupe::PROGRESS;
+use crate::sim_fault::SimFault;
+use crate::trace::{Transcript, TranscriptLine};
 use crate::world::World;
 
-/// A protocol as the hunt sees it.
-pub trait Specimen {
+/// The protocol under test in a seed search.
+pub trait SearchSubject {
     /// A world of the case's servers, booted.
     ///
     /// # Errors
@@ -51,28 +51,28 @@ pub trait Specimen {
     }
 
     /// What clients ask in such a run, if it is more than registers.
-    fn dialogue(&self, _case: &Case) -> Option<Box<dyn Dialogue>> {
+    fn dialogue(&self, _case: &Case) -> Option<Box<dyn OperationGenerator>> {
         None
     }
 
     /// Whether that object allows what clients saw of it.
-    fn judge_exchanges(&self, _exchanges: &[Exchange]) -> Judgement {
-        Judgement::Undecided
+    fn judge_exchanges(&self, _exchanges: &[Exchange]) -> HistoryVerdict {
+        HistoryVerdict::Undecided
     }
 
     /// Whether what clients saw is what the protocol promises. Quick: one history in some hundred
     /// thousand may stay undecided.
-    fn judge(&self, history: &[Operation]) -> Judgement;
+    fn judge(&self, history: &[Operation]) -> HistoryVerdict;
 
     /// The same with the patience that such a history needs.
-    fn judge_patiently(&self, history: &[Operation]) -> Judgement {
+    fn judge_patiently(&self, history: &[Operation]) -> HistoryVerdict {
         self.judge(history)
     }
 }
 
-/// What a model says of what clients saw.
+/// The result of checking the clients' history against a model.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Judgement {
+pub enum HistoryVerdict {
     /// It allows it.
     Holds,
     /// It does not allow it, and why.
@@ -81,13 +81,13 @@ pub enum Judgement {
     Undecided,
 }
 
-/// How long the answer to a last operation may take, how often it is asked, and the pause in
-/// between.
-const LAST_ANSWER: Duration = Duration::from_secs(2);
-const LAST_TRIES: u32 = 10;
-const LAST_PAUSE: Duration = Duration::from_millis(300);
+/// The timeout of a final operation. The next two constants are the number of attempts and the
+/// pause between them.
+const FINAL_OP_TIMEOUT: Duration = Duration::from_secs(2);
+const FINAL_OP_ATTEMPTS: u32 = 10;
+const FINAL_OP_BACKOFF: Duration = Duration::from_millis(300);
 
-/// What a run showed.
+/// The result of one run.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Run {
     /// Events that happened.
@@ -105,21 +105,21 @@ pub struct Run {
     /// What clients saw, if nothing went wrong and nobody knows whether they may see that.
     pub undecided: Option<Vec<Operation>>,
     /// What the storm did, with its instants (ns).
-    pub acts: Vec<(u64, Act)>,
-    /// The story, if it was asked for: as [`story`](crate::story()) tells it, unless all of it was
+    pub acts: Vec<(u64, SimFault)>,
+    /// The story, if it was asked for: as [`condense`](crate::story()) tells it, unless all of it was
     /// wanted ([`Transcript::Full`]).
-    pub story: Vec<Line>,
+    pub story: Vec<TranscriptLine>,
     /// The steps that were taken, if the case consists of steps.
-    pub steps: Vec<Told>,
+    pub steps: Vec<StepTrace>,
     /// Edges between abstract states that servers went over: [`World::coverage`].
     pub coverage: Vec<(u16, u64)>,
-    /// Rare paths that were taken, a bit for each of [`Specimen::marks`].
+    /// Rare paths that were taken, a bit for each of [`SearchSubject::marks`].
     pub marks: u64,
 }
 
-/// What it took.
+/// The size of a run.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Figures {
+pub struct RunStats {
     /// Events that happened.
     pub events: u64,
     /// Messages that were sent.
@@ -130,7 +130,7 @@ pub struct Figures {
     pub simulated: Duration,
 }
 
-/// Something that must not happen.
+/// A failure that a run found.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Finding {
     /// The oracle or model that says so; `progress` if clients are left without answers.
@@ -141,9 +141,9 @@ pub struct Finding {
 
 impl Run {
     /// What it took, from the beginning.
-    pub fn figures(&self) -> Figures {
+    pub fn figures(&self) -> RunStats {
         let Run { events, messages, operations, simulated, .. } = *self;
-        Figures { events, messages, operations, simulated }
+        RunStats { events, messages, operations, simulated }
     }
 
     /// The figures of a world.
@@ -168,14 +168,14 @@ impl Case {
     ///
     /// # Errors
     /// What is wrong with its parameters.
-    pub fn run(&self, specimen: &dyn Specimen, transcript: Transcript) -> Result<Run, String> {
+    pub fn run(&self, specimen: &dyn SearchSubject, transcript: Transcript) -> Result<Run, String> {
         if let Faults::Steps(steps) = &self.faults {
             return self.run_steps(steps, specimen, transcript);
         }
         let mut world = specimen.world(self, Options { transcript, ..self.options() })?;
         world.name_processes();
         let finding = self.go(&mut world, specimen);
-        Ok(judged(world, finding, specimen))
+        Ok(checked(world, finding, specimen))
     }
 
     /// Runs cases that have this case's past, and each its own last fork at the same instant: the
@@ -184,7 +184,7 @@ impl Case {
     ///
     /// # Errors
     /// What is wrong with its parameters.
-    pub fn run_futures(&self, futures: &[Case], specimen: &dyn Specimen) -> Result<Vec<(Run, Figures)>, String> {
+    pub fn run_futures(&self, futures: &[Case], specimen: &dyn SearchSubject) -> Result<Vec<(Run, RunStats)>, String> {
         let Some(at) = futures.first().and_then(|future| future.forks.last()).map(|fork| fork.at) else {
             return Ok(Vec::new());
         };
@@ -198,9 +198,9 @@ impl Case {
                 Some(mut world) => {
                     let fork = future.forks.len() - 1;
                     let finding = future.endure(&mut world, &future.forks[fork..], specimen);
-                    (judged(world, finding, specimen), if runs.is_empty() { Figures::default() } else { shared })
+                    (checked(world, finding, specimen), if runs.is_empty() { RunStats::default() } else { shared })
                 }
-                None => (future.run(specimen, Transcript::Off)?, Figures::default()),
+                None => (future.run(specimen, Transcript::Off)?, RunStats::default()),
             };
             let figures = run.figures().minus(shared);
             runs.push((run, figures));
@@ -209,13 +209,13 @@ impl Case {
     }
 
     /// Load and both phases, without judgement on what clients saw.
-    pub(super) fn go(&self, world: &mut World, specimen: &dyn Specimen) -> Option<Finding> {
+    pub(super) fn go(&self, world: &mut World, specimen: &dyn SearchSubject) -> Option<Finding> {
         self.begin(world, specimen);
         self.endure(world, &self.forks, specimen)
     }
 
     /// Everybody begins to ask, and faults to strike.
-    fn begin(&self, world: &mut World, specimen: &dyn Specimen) {
+    fn begin(&self, world: &mut World, specimen: &dyn SearchSubject) {
         let (seed, nodes, keys) = (self.seed, self.nodes, self.keys);
         let operation = move |index| Case::operation(seed, nodes, keys, index);
         let think = (Duration::ZERO, self.think);
@@ -238,11 +238,11 @@ impl Case {
 
     /// Both phases, from before these forks on. What they break is found by oracles, or by an
     /// operation that waits in vain.
-    fn endure(&self, world: &mut World, forks: &[Fork], specimen: &dyn Specimen) -> Option<Finding> {
+    fn endure(&self, world: &mut World, forks: &[Fork], specimen: &dyn SearchSubject) -> Option<Finding> {
         let storm = self.branch(world, forks).and_then(|()| reach(world, self.storm.as_nanos() as u64));
         let outcome = storm.map_err(Failure::from).and_then(|()| match self.calm.is_zero() {
             true => Ok(()),
-            false => self.ask_everyone(world),
+            false => self.probe_every_server(world),
         });
         broken_by(outcome.and_then(|()| Ok(self.ask_last(world, specimen.lags())?)))
     }
@@ -264,8 +264,8 @@ impl Case {
     /// With servers, clocks and network well again and nobody else asking, every server must do a
     /// write within the time. More cannot be demanded of all protocols: rivals may keep each other
     /// from it (Fischer, Lynch & Paterson 1985).
-    pub(super) fn ask_everyone(&self, world: &mut World) -> Result<(), Failure> {
-        quieten(world)?;
+    pub(super) fn probe_every_server(&self, world: &mut World) -> Result<(), Failure> {
+        remove_faults(world)?;
         // A server that lost what it promised to keep stays down: nobody can ask it for anything.
         for node in NodeId::all(self.nodes).filter(|node| world.is_up(*node)).collect::<Vec<_>>() {
             let (client, end) = (world.add_client(), world.now() + self.calm);
@@ -293,7 +293,7 @@ impl Case {
         if last.is_empty() {
             return Ok(());
         }
-        quieten(world)?;
+        remove_faults(world)?;
         let mut targets = vec![Target::Leader];
         if lags {
             world.rest()?;
@@ -305,15 +305,15 @@ impl Case {
             let mut tries = 0;
             loop {
                 let token = world.invoke_any(client, asked, target);
-                world.run_until(LAST_ANSWER, |world| !world.is_waiting(client))?;
+                world.run_until(FINAL_OP_TIMEOUT, |world| !world.is_waiting(client))?;
                 let outcome = token.and_then(|token| world.operation(token)).map(|done| done.completion.outcome);
                 tries += 1;
                 match outcome {
                     Some(Outcome::Ok) => break,
                     // It may have happened, and must not happen twice.
                     Some(Outcome::Info) if asked.request.function.is_mutation() => break,
-                    _ if tries == LAST_TRIES => return Ok(()),
-                    _ => world.run_for(LAST_PAUSE)?,
+                    _ if tries == FINAL_OP_ATTEMPTS => return Ok(()),
+                    _ => world.run_for(FINAL_OP_BACKOFF)?,
                 }
             }
         }
@@ -322,7 +322,7 @@ impl Case {
 }
 
 /// Servers, clocks and network are well again, and nobody asks.
-fn quieten(world: &mut World) -> Result<(), Violation> {
+fn remove_faults(world: &mut World) -> Result<(), Violation> {
     let ms = Duration::from_millis;
     world.calm();
     *world.network_mut() = Network { latency: (ms(1), ms(2)), ..Network::reliable() };
@@ -330,9 +330,9 @@ fn quieten(world: &mut World) -> Result<(), Violation> {
     world.run_until(ms(1_000), |world| world.under_way() == 0).map(drop)
 }
 
-impl Figures {
-    fn minus(self, past: Figures) -> Figures {
-        Figures {
+impl RunStats {
+    fn minus(self, past: RunStats) -> RunStats {
+        RunStats {
             events: self.events - past.events,
             messages: self.messages - past.messages,
             operations: self.operations - past.operations,
@@ -351,8 +351,8 @@ pub(super) fn broken_by(outcome: Result<(), Failure>) -> Option<Finding> {
         Err(Failure::Stuck { waited, .. }) => {
             let waited = base::units::show_duration(waited);
             let sentence = format!(
-                "all was well again, and a server that was asked for a write did not see to it within {waited}: \
-                 it must do it, pass it on or tell the client whom to ask"
+                "after all faults were healed, a server did not handle a write within {waited}: \
+                 it must apply it, forward it or redirect the client"
             );
             Some(Finding { by: PROGRESS.into(), sentence })
         }
@@ -366,19 +366,19 @@ fn reach(world: &mut World, at: u64) -> Result<(), Violation> {
 }
 
 /// A run that is over, with judgement on what clients saw.
-pub(super) fn judged(mut world: World, finding: Option<Finding>, specimen: &dyn Specimen) -> Run {
-    let (finding, undecided) = judge(&world, finding, specimen);
+pub(super) fn checked(mut world: World, finding: Option<Finding>, specimen: &dyn SearchSubject) -> Run {
+    let (finding, undecided) = check_history(&world, finding, specimen);
     let lines = world.take_transcript();
-    let story = if world.core.trace.tells(Transcript::Full) { lines } else { story(lines) };
+    let story = if world.core.trace.tells(Transcript::Full) { lines } else { condense(lines) };
     Run { finding, undecided, story, ..Run::of(&world) }
 }
 
 /// What an oracle found, or else what the model says of what clients saw; with the latter, if that
 /// is undecided.
-fn judge(
+fn check_history(
     world: &World,
     finding: Option<Finding>,
-    specimen: &dyn Specimen,
+    specimen: &dyn SearchSubject,
 ) -> (Option<Finding>, Option<Vec<Operation>>) {
     if finding.is_some() {
         return (finding, None);
@@ -386,8 +386,8 @@ fn judge(
     let (history, exchanges) = (world.history(), world.exchanges());
     let judgement = if exchanges.is_empty() { specimen.judge(&history) } else { specimen.judge_exchanges(&exchanges) };
     match judgement {
-        Judgement::Holds => (None, None),
-        Judgement::Broken(finding) => (Some(finding), None),
-        Judgement::Undecided => (None, Some(history)),
+        HistoryVerdict::Holds => (None, None),
+        HistoryVerdict::Broken(finding) => (Some(finding), None),
+        HistoryVerdict::Undecided => (None, Some(history)),
     }
 }

@@ -1,24 +1,26 @@
-//! From a run that fails to the smallest that fails in the same way.
+//! Shrinks a failing case to the smallest one that fails in the same way, in three steps.
 //!
-//! Three steps. First *sooner*: other seeds under the same conditions, in runs half as long, and
-//! half of that. Then *simpler conditions*: without loss, tails, kinds of fault, with fewer
-//! servers, clients and keys; a change of conditions shifts everything, so that each is tried with
-//! several seeds. Then the faults of that run are written down, and *single faults* deleted (delta
-//! debugging: Zeller & Hildebrandt 2002), each with its relief; the rest of the run stays as it is,
-//! because every participant draws from a stream of its own.
+//! 1. *Fail sooner*: try other seeds under the same conditions, in runs of half the length, then a
+//!    quarter, and so on.
+//! 2. *Simplify the conditions*: remove loss, latency tails and kinds of faults, and use fewer
+//!    servers, clients and keys. Such a change shifts every later decision, so each is tried with
+//!    several seeds.
+//! 3. *Delete single faults*, each with the action that heals it (delta debugging: Zeller &
+//!    Hildebrandt 2002). The rest of the run is unaffected, because every participant has its own
+//!    random stream.
 
 use std::time::Duration;
 
-use crate::act::Act;
+use crate::actors::PROGRESS;
 use crate::explore::case::{Case, Faults};
-use crate::explore::run::{Finding, Run, Specimen};
+use crate::explore::run::{Finding, Run, SearchSubject};
 use crate::faults::FaultMix;
+use crate::sim_fault::SimFault;
 use crate::trace::Transcript;
-use crate::troupe::PROGRESS;
 
 /// The smallest failing case that was found.
 #[derive(Clone, Debug)]
-pub struct Shrunk {
+pub struct ShrinkResult {
     /// The case.
     pub case: Case,
     /// Its run, with the story.
@@ -28,7 +30,7 @@ pub struct Shrunk {
 }
 
 /// A run that fails within this time is short enough.
-const SHORTEST: Duration = Duration::from_millis(300);
+const SHORT_ENOUGH: Duration = Duration::from_millis(300);
 
 /// Seeds that are tried for each simpler condition.
 const SEEDS: u64 = 4;
@@ -42,10 +44,10 @@ const SEEDS: u64 = 4;
 pub fn shrink(
     case: &Case,
     finding: &Finding,
-    specimen: &dyn Specimen,
+    specimen: &dyn SearchSubject,
     events: u64,
     stop: &dyn Fn() -> bool,
-) -> Result<Shrunk, String> {
+) -> Result<ShrinkResult, String> {
     // Conditions are only the way to fewer steps: most of the time is for these.
     let mut shrinker = Shrinker { by: &finding.by, specimen, stop, left: events / 2, longest: u64::MAX, tries: 0 };
     let mut best = case.clone();
@@ -53,7 +55,7 @@ pub fn shrink(
     shrinker.sooner(&mut best)?;
     shrinker.simplify(&mut best)?;
     shrinker.left += if stop() { 0 } else { events / 2 };
-    match shrinker.shortest_story(&best)? {
+    match shrinker.shortest_counterexample(&best)? {
         Some(steps) => best = steps,
         None => {
             shrinker.write_down(&mut best)?;
@@ -61,12 +63,12 @@ pub fn shrink(
         }
     }
     let run = best.run(specimen, Transcript::Kinds)?;
-    Ok(Shrunk { case: best, run, tries: shrinker.tries })
+    Ok(ShrinkResult { case: best, run, tries: shrinker.tries })
 }
 
 pub(super) struct Shrinker<'a> {
     pub(super) by: &'a str,
-    pub(super) specimen: &'a dyn Specimen,
+    pub(super) specimen: &'a dyn SearchSubject,
     /// Whether somebody wants an end.
     stop: &'a dyn Fn() -> bool,
     /// Events that may still be spent.
@@ -102,7 +104,7 @@ impl Shrinker<'_> {
         let enough = self.left / 2;
         self.cut_short(best)?;
         let mut fails_at = best.run(self.specimen, Transcript::Off)?.simulated.min(best.storm);
-        while fails_at > SHORTEST {
+        while fails_at > SHORT_ENOUGH {
             // What struck when it failed may be what a fork brought.
             let conditions =
                 best.conditions().map(|conditions| Case { storm: fails_at / 2, calm: Duration::ZERO, ..conditions });
@@ -123,7 +125,7 @@ impl Shrinker<'_> {
     pub(super) fn cut_short(&mut self, best: &mut Case) -> Result<(), String> {
         let first = best.forks.last().map_or(Duration::ZERO, |fork| Duration::from_nanos(fork.at));
         let mut step = best.storm.saturating_sub(first) / 2;
-        while step > SHORTEST / 2 {
+        while step > SHORT_ENOUGH / 2 {
             let shorter = Case { storm: best.storm.saturating_sub(step), calm: Duration::ZERO, ..best.clone() };
             if let Some(run) = self.fails(&shorter)? {
                 (self.longest, *best) = (run.events, shorter);
@@ -137,7 +139,7 @@ impl Shrinker<'_> {
     fn simplify(&mut self, best: &mut Case) -> Result<(), String> {
         loop {
             let mut simpler = false;
-            for simplify in SIMPLER {
+            for simplify in SIMPLIFICATIONS {
                 let mut candidate = best.clone();
                 simplify(&mut candidate);
                 if candidate != *best
@@ -223,7 +225,7 @@ fn cost(case: &Case, run: &Run) -> u64 {
 }
 
 /// Changes that make a case simpler to understand.
-const SIMPLER: &[fn(&mut Case)] = &[
+const SIMPLIFICATIONS: &[fn(&mut Case)] = &[
     |case| edit(case, |mix| mix.partition = FaultMix::none().partition),
     |case| edit(case, |mix| mix.crash = FaultMix::none().crash),
     |case| edit(case, |mix| mix.crash_after_write = 0.0),
@@ -258,10 +260,10 @@ fn edit(case: &mut Case, change: impl FnOnce(&mut FaultMix)) {
 }
 
 /// A fault and what undoes it.
-type Fault = Vec<(u64, Act)>;
+type Fault = Vec<(u64, SimFault)>;
 
 /// Acts by fault: each with its relief, so that they are deleted together.
-fn pairs(acts: &[(u64, Act)]) -> Vec<Fault> {
+fn pairs(acts: &[(u64, SimFault)]) -> Vec<Fault> {
     let mut faults: Vec<Fault> = Vec::new();
     for (at, act) in acts {
         let open = |fault: &&mut Fault| fault.len() == 1 && act.undoes(&fault[0].1);
@@ -273,8 +275,8 @@ fn pairs(acts: &[(u64, Act)]) -> Vec<Fault> {
     faults
 }
 
-fn flat(faults: &[Fault]) -> Vec<(u64, Act)> {
-    let mut acts: Vec<(u64, Act)> = faults.concat();
+fn flat(faults: &[Fault]) -> Vec<(u64, SimFault)> {
+    let mut acts: Vec<(u64, SimFault)> = faults.concat();
     acts.sort_by_key(|(at, _)| *at);
     acts
 }

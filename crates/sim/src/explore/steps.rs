@@ -1,21 +1,21 @@
-//! A case as the steps of its participants: written down from a run, and played again.
+//! Converts a case to an explicit list of its participants' steps, and replays such a list.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+use crate::condense::condense;
 use crate::core::Options;
 use crate::disk::Disk;
 use crate::explore::case::{Case, Faults};
-use crate::explore::run::{Finding, Run, Specimen, broken_by, judged};
+use crate::explore::run::{Finding, Run, SearchSubject, broken_by, checked};
 use crate::network::Network;
-use crate::steps::{Puppet, Stage, Step};
-use crate::story::story;
-use crate::trace::{Line, Transcript};
+use crate::steps::{Step, StepReplay, TimedStep};
+use crate::trace::{Transcript, TranscriptLine};
 use crate::world::World;
 
-/// What happens, and nothing else does.
+/// An explicit schedule: only these steps happen.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Steps {
     /// Servers whose syncs are steps of their own; all others' disks are done at once.
@@ -26,20 +26,20 @@ pub struct Steps {
     /// How long a step takes at least, so that what follows it is later.
     pub tick: Duration,
     /// What happens, in order.
-    pub stages: Vec<Stage>,
+    pub stages: Vec<TimedStep>,
 }
 
-/// A step that was taken, and what came of it.
+/// A step that was executed, with its effects.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Told {
+pub struct StepTrace {
     /// The step.
-    pub stage: Stage,
+    pub stage: TimedStep,
     /// When it was taken (ns).
     pub at: u64,
     /// For a message: its name, from whom, to whom, by place; and its kind.
     pub message: Option<(u64, u16, u16, &'static str)>,
     /// What it is in words, if that was asked for.
-    pub lines: Vec<Line>,
+    pub lines: Vec<TranscriptLine>,
     /// Clients whose operation it completed.
     pub completed: Vec<u32>,
 }
@@ -50,7 +50,7 @@ impl Case {
     ///
     /// # Errors
     /// What is wrong with its parameters.
-    pub(crate) fn in_steps(&self, specimen: &dyn Specimen) -> Result<Case, String> {
+    pub(crate) fn in_steps(&self, specimen: &dyn SearchSubject) -> Result<Case, String> {
         let mut world = specimen.world(self, Options { record: true, ..self.options() })?;
         world.log_steps();
         self.go(&mut world, specimen);
@@ -68,12 +68,12 @@ impl Case {
     pub(super) fn run_steps(
         &self,
         steps: &Steps,
-        specimen: &dyn Specimen,
+        specimen: &dyn SearchSubject,
         transcript: Transcript,
     ) -> Result<Run, String> {
         let mut world = specimen.world(self, self.still(transcript))?;
         world.name_processes();
-        let mut puppet = Puppet::new(world, steps.clients(), &steps.slow, steps.loose, steps.tick);
+        let mut puppet = StepReplay::new(world, steps.clients(), &steps.slow, steps.loose, steps.tick);
         let mut taken = Vec::new();
         for stage in &steps.stages {
             let message = puppet.message(&stage.step);
@@ -81,13 +81,13 @@ impl Case {
             if puppet.take(stage) {
                 let completed = waiting.into_iter().filter(|client| !puppet.world.is_waiting(*client)).collect();
                 let (at, lines) = (puppet.world.now().0, puppet.world.take_transcript());
-                taken.push(Told { stage: stage.clone(), at, message, lines, completed });
+                taken.push(StepTrace { stage: stage.clone(), at, message, lines, completed });
             }
             if puppet.world.violation().is_some() {
                 break;
             }
         }
-        let mut lines: Vec<Line> = taken.iter().flat_map(|told| told.lines.clone()).collect();
+        let mut lines: Vec<TranscriptLine> = taken.iter().flat_map(|told| told.lines.clone()).collect();
         let (world, finding) = match broken(&puppet.world) {
             None if !self.calm.is_zero() => {
                 let mut world = puppet.release();
@@ -96,14 +96,14 @@ impl Case {
                     // would be thousands.
                     world.set_transcript(transcript.min(Transcript::Story));
                 }
-                let finding = broken_by(self.ask_everyone(&mut world));
+                let finding = broken_by(self.probe_every_server(&mut world));
                 lines.extend(world.take_transcript());
                 (world, finding)
             }
             finding => (puppet.world, finding),
         };
-        let story = if transcript == Transcript::Full { lines } else { story(lines) };
-        Ok(Run { story, steps: taken, ..judged(world, finding, specimen) })
+        let story = if transcript == Transcript::Full { lines } else { condense(lines) };
+        Ok(Run { story, steps: taken, ..checked(world, finding, specimen) })
     }
 
     /// A world in which nothing happens by itself.

@@ -1,4 +1,4 @@
-//! Which triggers a case gets.
+//! Chooses the random set of fault triggers for each case of a seed search.
 
 use std::time::Duration;
 
@@ -6,9 +6,9 @@ use base::Rng;
 
 use crate::explore::case::{Case, Faults, pick};
 use crate::faults::FaultMix;
-use crate::trigger::{Blow, Moment, Trigger};
+use crate::trigger::{Trigger, TriggerEffect, TriggerEvent};
 
-/// How clever a hunt is: each level has what those before it have.
+/// Which search techniques are enabled. Each level includes those before it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Level {
     /// Every kind of fault now and then, by the clock, in every run.
@@ -40,62 +40,62 @@ impl Level {
     }
 }
 
-/// Moments, and what can befall a server at each.
-const PAIRS: &[(Moment, &[Blow])] = &[
-    (Moment::Wrote, &[Blow::Crash, Blow::Crash, Blow::Pause, Blow::Isolate]),
-    (Moment::WroteMore, &[Blow::CrashBetween, Blow::CrashBetween, Blow::Crash]),
-    (Moment::Synced, &[Blow::CrashBetween, Blow::Crash, Blow::Pause]),
-    (Moment::Turned, ANY),
-    (Moment::Epoch, EPOCH),
-    (Moment::Epoch, EPOCH),
-    (Moment::Alone, EPOCH),
-    (Moment::Alone, EPOCH),
-    (Moment::Timer, &[Blow::Tie]),
-    (Moment::Timer, &[Blow::Tie]),
-    (Moment::Step, ANY),
-    (Moment::Heard, ANY),
-    (Moment::Said, ANY),
-    (Moment::Said, &[Blow::Crash, Blow::Choke, Blow::Choke]),
+/// Trigger events, and the effects that suit each.
+const EFFECTS_BY_EVENT: &[(TriggerEvent, &[TriggerEffect])] = &[
+    (TriggerEvent::Wrote, &[TriggerEffect::Crash, TriggerEffect::Crash, TriggerEffect::Pause, TriggerEffect::Isolate]),
+    (TriggerEvent::WroteMore, &[TriggerEffect::CrashBetween, TriggerEffect::CrashBetween, TriggerEffect::Crash]),
+    (TriggerEvent::Synced, &[TriggerEffect::CrashBetween, TriggerEffect::Crash, TriggerEffect::Pause]),
+    (TriggerEvent::Turned, ANY_EFFECTS),
+    (TriggerEvent::Epoch, EPOCH_EFFECTS),
+    (TriggerEvent::Epoch, EPOCH_EFFECTS),
+    (TriggerEvent::Alone, EPOCH_EFFECTS),
+    (TriggerEvent::Alone, EPOCH_EFFECTS),
+    (TriggerEvent::Timer, &[TriggerEffect::Tie]),
+    (TriggerEvent::Timer, &[TriggerEffect::Tie]),
+    (TriggerEvent::Step, ANY_EFFECTS),
+    (TriggerEvent::Heard, ANY_EFFECTS),
+    (TriggerEvent::Said, ANY_EFFECTS),
+    (TriggerEvent::Said, &[TriggerEffect::Crash, TriggerEffect::Choke, TriggerEffect::Choke]),
 ];
 
-const ANY: &[Blow] = &[
-    Blow::Crash,
-    Blow::Crash,
-    Blow::CrashOther,
-    Blow::SlowDisk,
-    Blow::Pause,
-    Blow::Isolate,
-    Blow::Part,
-    Blow::Regroup,
-    Blow::Deafen,
-    Blow::Usurp,
-    Blow::Hold,
-    Blow::Release,
-    Blow::Replay,
-    Blow::Administer,
+const ANY_EFFECTS: &[TriggerEffect] = &[
+    TriggerEffect::Crash,
+    TriggerEffect::Crash,
+    TriggerEffect::CrashOther,
+    TriggerEffect::SlowDisk,
+    TriggerEffect::Pause,
+    TriggerEffect::Isolate,
+    TriggerEffect::Part,
+    TriggerEffect::Regroup,
+    TriggerEffect::Deafen,
+    TriggerEffect::Usurp,
+    TriggerEffect::Hold,
+    TriggerEffect::Release,
+    TriggerEffect::Replay,
+    TriggerEffect::Administer,
 ];
 
-const EPOCH: &[Blow] = &[
-    Blow::Crash,
-    Blow::Pause,
-    Blow::Isolate,
-    Blow::Isolate,
-    Blow::Part,
-    Blow::Part,
-    Blow::Regroup,
-    Blow::Schism,
-    Blow::Deafen,
-    Blow::Outrun,
-    Blow::Usurp,
-    Blow::Usurp,
-    Blow::CrashOther,
-    Blow::CrashAll,
-    Blow::Hold,
-    Blow::Release,
-    Blow::Replay,
-    Blow::Echo,
-    Blow::Ask,
-    Blow::Administer,
+const EPOCH_EFFECTS: &[TriggerEffect] = &[
+    TriggerEffect::Crash,
+    TriggerEffect::Pause,
+    TriggerEffect::Isolate,
+    TriggerEffect::Isolate,
+    TriggerEffect::Part,
+    TriggerEffect::Part,
+    TriggerEffect::Regroup,
+    TriggerEffect::Schism,
+    TriggerEffect::Deafen,
+    TriggerEffect::Outrun,
+    TriggerEffect::Usurp,
+    TriggerEffect::Usurp,
+    TriggerEffect::CrashOther,
+    TriggerEffect::CrashAll,
+    TriggerEffect::Hold,
+    TriggerEffect::Release,
+    TriggerEffect::Replay,
+    TriggerEffect::Echo,
+    TriggerEffect::Ask,
+    TriggerEffect::Administer,
 ];
 
 /// None in a third of the cases, a few in the others: each pair of a moment and a blow is rare, so
@@ -105,65 +105,74 @@ pub(super) fn draw_triggers(rng: &mut Rng) -> Vec<Trigger> {
     (0..count).map(|_| draw_trigger(rng)).collect()
 }
 
-/// What parts a server from others, or keeps it from knowing.
-const APART: &[Blow] = &[
-    Blow::Isolate,
-    Blow::Isolate,
-    Blow::Part,
-    Blow::Regroup,
-    Blow::Schism,
-    Blow::Deafen,
-    Blow::Usurp,
-    Blow::Pause,
-    Blow::Crash,
-    Blow::SlowDisk,
+/// Effects that separate a server from the others, or keep information from it.
+const ISOLATING_EFFECTS: &[TriggerEffect] = &[
+    TriggerEffect::Isolate,
+    TriggerEffect::Isolate,
+    TriggerEffect::Part,
+    TriggerEffect::Regroup,
+    TriggerEffect::Schism,
+    TriggerEffect::Deafen,
+    TriggerEffect::Usurp,
+    TriggerEffect::Pause,
+    TriggerEffect::Crash,
+    TriggerEffect::SlowDisk,
 ];
 
-/// What happens meanwhile.
-const MEANWHILE: &[Blow] = &[
-    Blow::Administer,
-    Blow::Administer,
-    Blow::Ask,
-    Blow::Crash,
-    Blow::CrashOther,
-    Blow::Outrun,
-    Blow::Hold,
-    Blow::Release,
-    Blow::Echo,
+/// Effects that are applied while another lasts.
+const CONCURRENT_EFFECTS: &[TriggerEffect] = &[
+    TriggerEffect::Administer,
+    TriggerEffect::Administer,
+    TriggerEffect::Ask,
+    TriggerEffect::Crash,
+    TriggerEffect::CrashOther,
+    TriggerEffect::Outrun,
+    TriggerEffect::Hold,
+    TriggerEffect::Release,
+    TriggerEffect::Echo,
 ];
 
-/// Blows that belong together: each would be rare by itself, and all of them in one run never seen.
-const SCENES: &[&[(Moment, Blow)]] = &[
+/// Triggers that are drawn together. Each is rare, so independent draws would never combine them.
+const TRIGGER_COMBINATIONS: &[&[(TriggerEvent, TriggerEffect)]] = &[
     // Whoever comes into office stands alone or with a few others, and is asked for something
     // before it has heard from them.
-    &[(Moment::Alone, Blow::Regroup), (Moment::Alone, Blow::Ask)],
+    &[(TriggerEvent::Alone, TriggerEffect::Regroup), (TriggerEvent::Alone, TriggerEffect::Ask)],
     // One who comes into office is cut off with what it has begun; the next one has some of the
     // others, and the first has the rest.
-    &[(Moment::Alone, Blow::Schism), (Moment::Alone, Blow::Administer)],
-    &[(Moment::Alone, Blow::Schism), (Moment::Alone, Blow::Administer)],
+    &[(TriggerEvent::Alone, TriggerEffect::Schism), (TriggerEvent::Alone, TriggerEffect::Administer)],
+    &[(TriggerEvent::Alone, TriggerEffect::Schism), (TriggerEvent::Alone, TriggerEffect::Administer)],
     // Whoever is in office goes on hearing of the past.
-    &[(Moment::Alone, Blow::Usurp)],
+    &[(TriggerEvent::Alone, TriggerEffect::Usurp)],
     // What is seldom said is said, and whoever said it hears no more.
-    &[(Moment::Said, Blow::Isolate)],
+    &[(TriggerEvent::Said, TriggerEffect::Isolate)],
     // Who says something dies of it, and is back at once; what it meant to write down then is not.
-    &[(Moment::Said, Blow::Crash)],
+    &[(TriggerEvent::Said, TriggerEffect::Crash)],
     // The same, while several ask at the same instant.
-    &[(Moment::Said, Blow::Crash), (Moment::Timer, Blow::Tie)],
+    &[(TriggerEvent::Said, TriggerEffect::Crash), (TriggerEvent::Timer, TriggerEffect::Tie)],
     // Who says something dies in the middle of the sentence.
-    &[(Moment::Said, Blow::Choke)],
+    &[(TriggerEvent::Said, TriggerEffect::Choke)],
     // Writes take long, and whoever made them dies in the middle of a sentence.
-    &[(Moment::Said, Blow::SlowDisk), (Moment::Said, Blow::Choke)],
+    &[(TriggerEvent::Said, TriggerEffect::SlowDisk), (TriggerEvent::Said, TriggerEffect::Choke)],
 ];
 
 /// A scene that is known to lead somewhere, or two blows at one moment: a stage is set, and
 /// something happens on it.
-fn draw_scene(rng: &mut Rng) -> Vec<Trigger> {
-    let place = rng.below(SCENES.len() as u64 + 1) as usize;
-    let known = SCENES.get(place).map(|scene| scene.to_vec());
+fn draw_combination(rng: &mut Rng) -> Vec<Trigger> {
+    let place = rng.below(TRIGGER_COMBINATIONS.len() as u64 + 1) as usize;
+    let known = TRIGGER_COMBINATIONS.get(place).map(|scene| scene.to_vec());
     let scene = known.unwrap_or_else(|| {
-        let when =
-            pick(rng, &[Moment::Alone, Moment::Alone, Moment::Epoch, Moment::Said, Moment::Heard, Moment::Turned]);
-        [APART, MEANWHILE].map(|blows| (when, pick(rng, blows))).to_vec()
+        let when = pick(
+            rng,
+            &[
+                TriggerEvent::Alone,
+                TriggerEvent::Alone,
+                TriggerEvent::Epoch,
+                TriggerEvent::Said,
+                TriggerEvent::Heard,
+                TriggerEvent::Turned,
+            ],
+        );
+        [ISOLATING_EFFECTS, CONCURRENT_EFFECTS].map(|blows| (when, pick(rng, blows))).to_vec()
     });
     let (chance, role) = (pick(rng, &[0.3, 1.0, 1.0]), pick(rng, ROLES));
     // Of what is not an office: seldom what happens all the time, or now and then one look of
@@ -171,12 +180,12 @@ fn draw_scene(rng: &mut Rng) -> Vec<Trigger> {
     let (rare, one) = (rng.chance(0.6), rng.within(1..=8) as u8);
     let trigger = |(when, what)| {
         let (mut delay, lasts) = (pick(rng, DELAYS), draw_span(rng, what));
-        if what == Blow::Schism {
+        if what == TriggerEffect::Schism {
             delay = Duration::ZERO; // before anybody hears of the new one
         }
         let (focus, rare, chance) = match when {
-            Moment::Alone => (role, false, chance),
-            Moment::Timer => (0, true, chance),
+            TriggerEvent::Alone => (role, false, chance),
+            TriggerEvent::Timer => (0, true, chance),
             _ if rare => (0, true, chance),
             _ => (one, false, chance * 0.1),
         };
@@ -189,7 +198,7 @@ fn draw_scene(rng: &mut Rng) -> Vec<Trigger> {
 pub(super) fn stage(rng: &mut Rng, mix: &mut FaultMix) -> bool {
     let staged = rng.chance(0.5);
     if staged {
-        mix.triggers = draw_scene(rng);
+        mix.triggers = draw_combination(rng);
         if rng.chance(0.6) {
             *mix = FaultMix { triggers: std::mem::take(&mut mix.triggers), ..FaultMix::none() };
         }
@@ -202,22 +211,22 @@ const fn ms(millis: u64) -> Duration {
 }
 
 fn draw_trigger(rng: &mut Rng) -> Trigger {
-    let (when, blows) = pick(rng, PAIRS);
+    let (when, blows) = pick(rng, EFFECTS_BY_EVENT);
     // The commoner the moment, the rarer the blow.
     let chances: &[f64] = match when {
-        Moment::Step | Moment::Heard | Moment::Said => &[0.002, 0.01, 0.03],
-        Moment::Wrote | Moment::Synced | Moment::Turned => &[0.01, 0.05, 0.2],
-        Moment::WroteMore | Moment::Epoch | Moment::Timer => &[0.05, 0.2, 0.6],
-        Moment::Alone => &[0.2, 0.6, 1.0],
+        TriggerEvent::Step | TriggerEvent::Heard | TriggerEvent::Said => &[0.002, 0.01, 0.03],
+        TriggerEvent::Wrote | TriggerEvent::Synced | TriggerEvent::Turned => &[0.01, 0.05, 0.2],
+        TriggerEvent::WroteMore | TriggerEvent::Epoch | TriggerEvent::Timer => &[0.05, 0.2, 0.6],
+        TriggerEvent::Alone => &[0.2, 0.6, 1.0],
     };
     let what = pick(rng, blows);
     let lasts = draw_span(rng, what);
-    let all_alike = matches!(when, Moment::Timer | Moment::Synced);
+    let all_alike = matches!(when, TriggerEvent::Timer | TriggerEvent::Synced);
     let (focus, rare) = match rng.below(4) {
         _ if all_alike => (0, false),
         0 => (0, true),
         1 => (0, false),
-        _ if when == Moment::Alone => (pick(rng, ROLES), false),
+        _ if when == TriggerEvent::Alone => (pick(rng, ROLES), false),
         _ => (rng.within(1..=8) as u8, false),
     };
     let chance = match pick(rng, chances) {
@@ -234,13 +243,16 @@ const ROLES: &[u8] = &[0, 2, 3, 3, 3];
 const DELAYS: &[Duration] = &[ms(0), ms(2), ms(20), ms(100)];
 
 /// How long what befalls a server lasts.
-fn draw_span(rng: &mut Rng, what: Blow) -> (Duration, Duration) {
-    if what == Blow::Schism {
+fn draw_span(rng: &mut Rng, what: TriggerEffect) -> (Duration, Duration) {
+    if what == TriggerEffect::Schism {
         // Long enough for an election on either side.
         return pick(rng, &[(ms(300), ms(1_000)), (ms(500), ms(2_500))]);
     }
     let mut spans = vec![(ms(1), ms(10)), (ms(20), ms(200)), (ms(100), ms(800)), (ms(500), ms(2_500))];
-    if matches!(what, Blow::Crash | Blow::CrashBetween | Blow::CrashAll | Blow::Choke) {
+    if matches!(
+        what,
+        TriggerEffect::Crash | TriggerEffect::CrashBetween | TriggerEffect::CrashAll | TriggerEffect::Choke
+    ) {
         // Back before any message has missed it: all that is lost is what it should have written
         // down.
         spans.extend([(ms(0), Duration::from_micros(10)), (ms(0), ms(1)), (ms(0), ms(1))]);

@@ -1,50 +1,52 @@
-//! What will happen, in order of time.
+//! The simulator's event queue, ordered by time.
 //!
-//! As long as that is little, what comes soon lies on a [`Pile`], and what comes later (timers,
-//! deadlines) in a sorted list, mostly in the order in which it was queued. A cluster of a few
-//! servers never has more. Where many hundreds are under way at once, [`Wheels`] take over until
-//! they are few again.
+//! While there are few events, those that are due soon are in a [`LadderQueue`], and later ones
+//! (timers, deadlines) are in a sorted list, to which they are mostly appended. That suffices for a
+//! cluster of a few servers. With many hundreds of pending events, [`TimerWheels`] take over until
+//! the number drops again.
 //!
-//! Simultaneous events are ordered by a seeded number: one order a seed, every order by some seed.
+//! Simultaneous events are ordered by a seeded number, so each seed gives one order and every order
+//! is possible.
 
-mod pile;
+mod ladder;
 mod wheels;
 
 use std::collections::VecDeque;
 
 use base::{Time, mix};
 
-use crate::event::{Event, Packed, Who};
-use crate::queue::pile::{Entry, Pile};
-use crate::queue::wheels::Wheels;
+use crate::event::{Event, PackedEvent, ParticipantId};
+use crate::queue::ladder::{Entry, LadderQueue};
+use crate::queue::wheels::TimerWheels;
 
-/// Soon is within 2^27 ns of the epoch, about 134 ms: longer than most messages travel.
-const SOON: u64 = 1 << 27;
-/// More than so many events that come soon, or later, are a crowd.
-const MANY: (usize, usize) = (512, 4_096);
-/// So few are none.
-const FEW: usize = 64;
+/// Events within 2^27 ns (about 134 ms) of the epoch count as near. That is longer than most
+/// messages take.
+const NEAR_HORIZON_NS: u64 = 1 << 27;
+/// With more near or far events than this, the timer wheels are used.
+const WHEELS_ABOVE: (usize, usize) = (512, 4_096);
+/// Below this many events, the timer wheels are not used.
+const WHEELS_BELOW: usize = 64;
 
-/// An event that comes later.
+/// An event beyond the near horizon.
 #[derive(Clone, Copy, Debug)]
-struct Later {
+struct FarEvent {
     at: Time,
-    event: Packed,
+    event: PackedEvent,
     order: u32,
 }
 
-/// Invariant: if there is a crowd, everything is in it.
+/// Invariant: while the timer wheels are in use, they hold all events.
 #[derive(Clone)]
 pub(crate) struct Queue {
     /// What happens from the epoch on and before the horizon. A key is the time since the epoch,
     /// then the tie.
-    soon: Pile,
+    soon: LadderQueue,
     /// What happens from the horizon on; the next is the first.
-    later: VecDeque<Later>,
+    later: VecDeque<FarEvent>,
     epoch: Time,
     horizon: Time,
     /// With the number of events in it.
-    crowd: Option<(Box<Wheels>, usize)>,
+    crowd: Option<(Box<TimerWheels>, usize)>,
     ties: Ties,
     pushed: u32,
 }
@@ -61,7 +63,7 @@ pub(crate) enum Ties {
 impl Queue {
     pub(crate) fn new(ties: Ties) -> Self {
         Queue {
-            soon: Pile::new(),
+            soon: LadderQueue::new(),
             later: VecDeque::new(),
             epoch: Time::ZERO,
             horizon: Time::ZERO,
@@ -79,7 +81,7 @@ impl Queue {
     /// The same for an event in one word: in a register, where a value of several fields would go
     /// through memory.
     #[inline(always)]
-    pub(crate) fn push_packed(&mut self, at: Time, event: Packed) {
+    pub(crate) fn push_packed(&mut self, at: Time, event: PackedEvent) {
         let order = match self.ties {
             Ties::Fifo => self.pushed,
             Ties::Seeded(seed) => mix(u64::from(seed), u64::from(self.pushed)) as u32,
@@ -94,7 +96,7 @@ impl Queue {
         }
     }
 
-    fn insert(&mut self, at: Time, order: u32, event: Packed) {
+    fn insert(&mut self, at: Time, order: u32, event: PackedEvent) {
         if at < self.epoch {
             self.go_back();
         }
@@ -103,16 +105,16 @@ impl Queue {
             self.soon.push(Entry { key, event });
         } else {
             let place = self.later.partition_point(|other| (other.at, other.order) <= (at, order));
-            self.later.insert(place, Later { at, event, order });
+            self.later.insert(place, FarEvent { at, event, order });
         }
-        if self.soon.len() > MANY.0 || self.later.len() > MANY.1 {
+        if self.soon.len() > WHEELS_ABOVE.0 || self.later.len() > WHEELS_ABOVE.1 {
             self.gather();
         }
     }
 
     /// The next event, if it happens at `end` or before.
     #[inline]
-    pub(crate) fn pop_until(&mut self, end: Time) -> Option<(Time, Packed)> {
+    pub(crate) fn pop_until(&mut self, end: Time) -> Option<(Time, PackedEvent)> {
         if self.crowd.is_some() {
             return self.pop_of_crowd(end);
         }
@@ -129,9 +131,9 @@ impl Queue {
     #[inline(never)]
     fn move_horizon(&mut self, end: Time) -> Option<Entry> {
         let first = self.later.front().filter(|first| first.at <= end)?;
-        (self.epoch, self.horizon) = (first.at, Time(first.at.0.saturating_add(SOON)));
+        (self.epoch, self.horizon) = (first.at, Time(first.at.0.saturating_add(NEAR_HORIZON_NS)));
         let count = self.later.partition_point(|entry| entry.at < self.horizon);
-        let soon = |Later { at, event, order }| Entry { key: (at.0 - self.epoch.0) << 32 | u64::from(order), event };
+        let soon = |FarEvent { at, event, order }| Entry { key: (at.0 - self.epoch.0) << 32 | u64::from(order), event };
         self.soon.begin(self.later.drain(..count).map(soon));
         self.soon.next()
     }
@@ -140,16 +142,16 @@ impl Queue {
     #[cold]
     fn go_back(&mut self) {
         for Entry { key, event } in self.soon.take().into_iter().rev() {
-            self.later.push_front(Later { at: Time(self.epoch.0 + (key >> 32)), event, order: key as u32 });
+            self.later.push_front(FarEvent { at: Time(self.epoch.0 + (key >> 32)), event, order: key as u32 });
         }
         (self.epoch, self.horizon) = (Time::ZERO, Time::ZERO);
     }
 
-    fn pop_of_crowd(&mut self, end: Time) -> Option<(Time, Packed)> {
+    fn pop_of_crowd(&mut self, end: Time) -> Option<(Time, PackedEvent)> {
         let (wheels, count) = self.crowd.as_mut()?;
         let (at, _, event) = wheels.pop_until(end)?;
         *count -= 1;
-        if *count <= FEW {
+        if *count <= WHEELS_BELOW {
             self.disperse();
         }
         Some((at, event))
@@ -160,9 +162,9 @@ impl Queue {
     fn gather(&mut self) {
         self.go_back();
         let later = std::mem::take(&mut self.later);
-        let mut wheels = Box::new(Wheels::new(later.front().map_or(Time::ZERO, |first| first.at)));
+        let mut wheels = Box::new(TimerWheels::new(later.front().map_or(Time::ZERO, |first| first.at)));
         let count = later.len();
-        later.into_iter().for_each(|Later { at, event, order }| wheels.push(at, order, event));
+        later.into_iter().for_each(|FarEvent { at, event, order }| wheels.push(at, order, event));
         self.crowd = Some((wheels, count));
     }
 
@@ -171,7 +173,7 @@ impl Queue {
     fn disperse(&mut self) {
         let Some((mut wheels, _)) = self.crowd.take() else { return };
         while let Some((at, order, event)) = wheels.pop_until(Time::MAX) {
-            self.later.push_back(Later { at, event, order });
+            self.later.push_back(FarEvent { at, event, order });
         }
     }
 
@@ -183,7 +185,7 @@ impl Queue {
 
     /// The messages of the page at hand: from whom, to whom, which.
     #[inline]
-    pub(crate) fn arrivals(&self) -> impl Iterator<Item = (Who, Who, u32)> + '_ {
+    pub(crate) fn arrivals(&self) -> impl Iterator<Item = (ParticipantId, ParticipantId, u32)> + '_ {
         self.crowd.iter().flat_map(|(wheels, _)| wheels.arrivals())
     }
 }
@@ -204,7 +206,7 @@ mod tests {
                 // Grow, hold, then empty the queue; now and then something happens at once.
                 if round % 3 != 2 && round < 15_000 {
                     let at = now + if rng.chance(0.1) { 0 } else { rng.below(spread) };
-                    queue.push(Time(at), Event::Wake { who: Who(0) });
+                    queue.push(Time(at), Event::Wake { who: ParticipantId(0) });
                     *waiting.entry(at).or_default() += 1;
                     continue;
                 }
@@ -222,14 +224,14 @@ mod tests {
 
     #[test]
     fn what_is_queued_for_the_past_of_the_queue_comes_first() {
-        for others in [0, 2 * MANY.1] {
+        for others in [0, 2 * WHEELS_ABOVE.1] {
             let mut queue = Queue::new(Ties::Fifo);
             let mut times = [9_000_000_000, 9_000_000_001, 9_000_300_000, 9_100_000_000, 99_000_000_000];
             let late = std::iter::repeat_n(99_000_000_001, others);
-            times.into_iter().chain(late).for_each(|at| queue.push(Time(at), Event::Wake { who: Who(0) }));
+            times.into_iter().chain(late).for_each(|at| queue.push(Time(at), Event::Wake { who: ParticipantId(0) }));
             assert_eq!(queue.pop_until(Time::MAX).map(|(at, _)| at), Some(Time(times[0])));
             times[0] = 4_000_000_000;
-            queue.push(Time(times[0]), Event::Wake { who: Who(0) });
+            queue.push(Time(times[0]), Event::Wake { who: ParticipantId(0) });
             let order = std::iter::from_fn(|| queue.pop_until(Time::MAX).map(|(at, _)| at.0));
             assert_eq!(order.take(times.len()).collect::<Vec<_>>(), times);
         }
@@ -241,7 +243,8 @@ mod tests {
         let (mut now, mut pushed, mut waiting) = (0, 0, std::collections::BTreeMap::<(u64, u32), u64>::new());
         let mut crowds = 0;
         for round in 0..40_000u32 {
-            let (most, was_crowd) = (if round / 5_000 % 2 == 0 { 20 } else { 4 * MANY.0 }, queue.crowd.is_some());
+            let (most, was_crowd) =
+                (if round / 5_000 % 2 == 0 { 20 } else { 4 * WHEELS_ABOVE.0 }, queue.crowd.is_some());
             while waiting.len() < most {
                 let span = if rng.chance(0.2) { 2_000 } else { 40 };
                 let at = now + rng.below(span) * 1_000_000;
@@ -253,7 +256,7 @@ mod tests {
             for _ in 0..=rng.below(2) {
                 let ((at, _), event) = waiting.pop_first().expect("there are some");
                 now = at;
-                assert_eq!(queue.pop_until(Time::MAX), Some((Time(at), Packed(event))));
+                assert_eq!(queue.pop_until(Time::MAX), Some((Time(at), PackedEvent(event))));
             }
             crowds += u32::from(queue.crowd.is_some() != was_crowd);
         }
@@ -264,7 +267,7 @@ mod tests {
     fn ties_are_explored_or_kept_in_order() {
         let order = |ties| {
             let mut queue = Queue::new(ties);
-            (0..4).for_each(|who| queue.push(Time(7), Event::Wake { who: Who(who) }));
+            (0..4).for_each(|who| queue.push(Time(7), Event::Wake { who: ParticipantId(who) }));
             std::iter::from_fn(|| queue.pop_until(Time::MAX).map(|(_, event)| event.unpack()))
                 .map(|e| format!("{e:?}"))
                 .collect::<Vec<_>>()

@@ -1,20 +1,20 @@
-//! Many events in order of time: three wheels of 128 slots, each slot as long as the wheel below it
-//! goes round.
+//! Hierarchical timer wheels for large numbers of events: three wheels of 128 slots, where one slot
+//! spans a full turn of the wheel below.
 //!
-//! A *page* is 2^11 ns. The lowest wheel has a slot for each of the next 128 pages, the next one
-//! for stretches of 128 pages (0.26 ms; all of it 34 ms, longer than most messages travel), the
-//! third for stretches of those (all of it 4.3 s). Later things wait in a heap. What lies in a slot
-//! is in no order; when its time comes it is spread over the slots of the wheel below, and only the
-//! page at hand is sorted. So an event is written a few times at the end of a list and never looked
-//! for, whatever the number of events that are queued: with 40 000 of them, memory is what costs
-//! ("Hashed and Hierarchical Timing Wheels", Varghese & Lauck, SOSP 1987, scheme 7).
+//! A *page* is 2^11 ns. The lowest wheel has one slot for each of the next 128 pages. The second
+//! has slots of 128 pages (0.26 ms each, 34 ms in all, longer than most messages take), and the
+//! third covers 4.3 s. Later events wait in a heap. A slot is unsorted; when it is due, its events
+//! are spread over the wheel below, and only the current page is sorted. An event is thus appended
+//! a few times and never searched for, however many are queued. With 40 000 events, memory access
+//! dominates the cost ("Hashed and Hierarchical Timing Wheels", Varghese & Lauck, SOSP 1987, scheme
+//! 7).
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 
 use base::Time;
 
-use crate::event::{Packed, Who};
+use crate::event::{PackedEvent, ParticipantId};
 
 /// Length of a page: 2^11 ns, about 2 us. With 40 000 messages under way for 10 ms at most, some 16
 /// arrive on a page.
@@ -23,10 +23,10 @@ const PAGE: u32 = 11;
 const SLOTS: u32 = 7;
 const WHEELS: usize = 3;
 
-/// Up to so many events, a stretch of 128 pages is as good as one page.
-const FEW: usize = 8;
+/// A slot of 128 pages with at most this many events is treated as one page.
+const MAX_UNSPREAD_EVENTS: usize = 8;
 /// From so many events on, a page is worth preparing for.
-const CROWD: usize = 6;
+const BUSY_PAGE_EVENTS: usize = 6;
 
 /// An event and its place in the order. 16 bytes: four of them are in a line of the cache.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -34,14 +34,14 @@ struct Entry {
     /// The low half of the time, then the tie. What is compared lies within 2^18 ns, so that the
     /// high half is the same.
     key: u64,
-    event: Packed,
+    event: PackedEvent,
 }
 
 /// Invariant: `now` holds everything up to the page `today`. Everything else is later; a wheel
 /// holds what is in none below it and within 128 of its stretches from the one of `today` on; `far`
 /// what is in none.
 #[derive(Clone)]
-pub(super) struct Wheels {
+pub(super) struct TimerWheels {
     today: u64,
     /// The next event is the last one.
     now: Vec<Entry>,
@@ -49,7 +49,7 @@ pub(super) struct Wheels {
     far: BinaryHeap<Reverse<(Time, Entry)>>,
     /// Memory of slots that were emptied: the last one used is still in the cache.
     spare: Vec<Vec<Entry>>,
-    /// Whether a page with many events has begun since [`Wheels::dawns`] was last asked.
+    /// Whether a page with many events has begun since [`TimerWheels::dawns`] was last asked.
     dawned: bool,
 }
 
@@ -60,10 +60,10 @@ struct Wheel {
     busy: u128,
 }
 
-impl Wheels {
+impl TimerWheels {
     /// Nothing, from this instant on.
     pub(super) fn new(now: Time) -> Self {
-        Wheels {
+        TimerWheels {
             today: now.0 >> PAGE,
             now: Vec::new(),
             wheels: std::array::from_fn(|_| Wheel { slots: std::array::from_fn(|_| Vec::new()), busy: 0 }),
@@ -75,7 +75,7 @@ impl Wheels {
 
     /// Puts in what will happen at `at`; `order` says in which order with others of that instant.
     #[inline]
-    pub(super) fn push(&mut self, at: Time, order: u32, event: Packed) {
+    pub(super) fn push(&mut self, at: Time, order: u32, event: PackedEvent) {
         self.place(at, Entry { key: at.0 << 32 | u64::from(order), event });
     }
 
@@ -104,7 +104,7 @@ impl Wheels {
 
     /// The next event, if it happens at `end` or before; and its order.
     #[inline]
-    pub(super) fn pop_until(&mut self, end: Time) -> Option<(Time, u32, Packed)> {
+    pub(super) fn pop_until(&mut self, end: Time) -> Option<(Time, u32, PackedEvent)> {
         if self.now.is_empty() {
             self.turn_page(end);
         }
@@ -132,7 +132,7 @@ impl Wheels {
 
     /// The messages that arrive today: from whom, to whom, which.
     #[inline]
-    pub(super) fn arrivals(&self) -> impl Iterator<Item = (Who, Who, u32)> + '_ {
+    pub(super) fn arrivals(&self) -> impl Iterator<Item = (ParticipantId, ParticipantId, u32)> + '_ {
         self.now.iter().filter_map(|entry| entry.event.as_delivery())
     }
 
@@ -155,7 +155,7 @@ impl Wheels {
             if starts[2] == next {
                 self.spread(2);
             } else if starts[1] == next {
-                let few = self.wheels[1].slots[slot_of(next >> SLOTS)].len() <= FEW;
+                let few = self.wheels[1].slots[slot_of(next >> SLOTS)].len() <= MAX_UNSPREAD_EVENTS;
                 if few && starts[0] > next | ((1 << SLOTS) - 1) {
                     // Sparse: the whole stretch is one page.
                     self.today = next | ((1 << SLOTS) - 1);
@@ -174,7 +174,7 @@ impl Wheels {
     fn begin(&mut self, wheel: usize, stretch: u64) {
         self.wheels[wheel].swap(slot_of(stretch), &mut self.now);
         self.take_far();
-        self.dawned = self.now.len() >= CROWD;
+        self.dawned = self.now.len() >= BUSY_PAGE_EVENTS;
     }
 
     /// Takes what lies far out and has come near, and puts today in order.

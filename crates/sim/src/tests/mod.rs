@@ -1,4 +1,5 @@
-//! The world on trial, with toy protocols.
+//! Tests of the simulator with toy protocols: determinism, and that it detects safety and liveness
+//! failures.
 
 mod panics;
 mod probe;
@@ -27,7 +28,7 @@ fn options(seed: u64) -> Options {
     Options {
         seed: Seed(seed),
         network: Network { remembered: 0.05, ..Network::lossy() },
-        disk: Disk { unsynced: Unsynced::Any, ..Disk::default() },
+        disk: Disk { unsynced: CrashRetention::Any, ..Disk::default() },
         clocks: Clocks { ahead: ms(500), drift_ppm: 1_000 },
         codec_share: 0.1,
         hash_messages: true,
@@ -61,7 +62,7 @@ fn trial(world: &mut World) -> Result<(), Failure> {
         rot: (ms(1000), lasts),
         ..FaultMix::rough()
     };
-    world.trial(&Trial { faults, storm: ms(10_000), progress_within: ms(3000) })
+    world.trial(&TwoPhaseRun { faults, storm: ms(10_000), progress_within: ms(3000) })
 }
 
 /// A run as a stranger could compare it: hash, events, operations, recorded decisions.
@@ -129,7 +130,7 @@ fn faults_at_random_are_of_every_kind_that_the_protocol_survives() {
     for seed in 0..5 {
         let mut world = World::new(Store::default(), 3, options(seed));
         trial(&mut world).unwrap_or_else(|failure| panic!("{failure}"));
-        let name = |act: &Act| format!("{act:?}").split('(').next().unwrap_or_default().to_owned();
+        let name = |act: &SimFault| format!("{act:?}").split('(').next().unwrap_or_default().to_owned();
         seen.extend(world.storm_so_far().iter().map(|(_, act)| name(act)));
     }
     let seen: Vec<&str> = seen.iter().map(String::as_str).collect();
@@ -161,7 +162,8 @@ fn a_store_that_nobody_can_reach_makes_no_progress() {
     load(&mut world);
     let faults = FaultMix::none();
     world.network_mut().loss = 1.0;
-    let failure = world.trial(&Trial { faults, storm: ms(100), progress_within: ms(2000) }).expect_err("all is lost");
+    let failure =
+        world.trial(&TwoPhaseRun { faults, storm: ms(100), progress_within: ms(2000) }).expect_err("all is lost");
     expect!["no progress: 3 clients got no `ok` in 2.00 s without faults (seed 1)"].assert_eq(&failure.to_string());
 }
 

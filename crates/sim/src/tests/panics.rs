@@ -1,4 +1,4 @@
-//! A panic in a step is a finding.
+//! Tests that a panic in an actor is reported, reproduced and shrunk like any other violation.
 
 use base::{Bytes, NodeId};
 use expect_test::expect;
@@ -6,11 +6,10 @@ use proto::{Address, Context, Input, TimerId};
 
 use super::ms;
 use super::probe::{Script, world};
-use crate::explore::{Case, Finding, Judgement, Scope, Specimen, hunt, shrink};
+use crate::explore::{Case, Finding, HistoryVerdict, Scope, SearchSubject, search_seeds, shrink};
 use crate::{Options, Transcript, World};
 
-/// Everybody tells the next one a number, again and again, and who hears a 3 does not know what to
-/// say.
+/// Each server repeatedly sends a number to the next one, and a server that receives 3 panics.
 const COUNTS: Script = |me, ctx, input| {
     let next = Address::Node(NodeId(1 - me.0));
     let tell = |ctx: &mut Context<'_, Bytes>, number: u8| ctx.out.send(next, vec![number].into());
@@ -27,13 +26,13 @@ const COUNTS: Script = |me, ctx, input| {
 
 struct Counters;
 
-impl Specimen for Counters {
+impl SearchSubject for Counters {
     fn world(&self, _case: &Case, options: Options) -> Result<World, String> {
         Ok(world(COUNTS, options))
     }
 
-    fn judge(&self, _history: &[history::Operation]) -> Judgement {
-        Judgement::Holds
+    fn judge(&self, _history: &[history::Operation]) -> HistoryVerdict {
+        HistoryVerdict::Holds
     }
 }
 
@@ -58,7 +57,7 @@ fn a_panic_takes_down_its_server_alone_if_the_run_goes_on() {
 #[test]
 fn a_panic_is_hunted_and_shrunk_like_any_finding() {
     let scope = Scope { nodes: vec![2], calm: ms(0), storm: ms(500), ..Scope::default() };
-    let hunted = hunt(&Counters, &scope, 1, &mut |hunted| hunted.runs < 20).expect("it runs");
+    let hunted = search_seeds(&Counters, &scope, 1, &mut |hunted| hunted.runs < 20).expect("it runs");
     let (case, Finding { by, sentence }) = hunted.found.expect("somebody panics");
     assert_eq!(by, "panic");
     let shrunk = shrink(&case, &Finding { by, sentence }, &Counters, 200_000, &|| false).expect("it runs");

@@ -1,4 +1,4 @@
-//! A toy that writes down what it is handed: the world's promises, one at a time.
+//! Tests each guarantee of the simulator, with a toy protocol that logs its inputs.
 
 use std::time::Duration;
 
@@ -107,7 +107,7 @@ fn a_server_chokes_on_what_it_says_and_nothing_of_it_arrives() {
         Some(Input::Timer(_)) => ["a", "b", "c"].into_iter().for_each(|text| say(ctx, N2, text)),
         _ => {}
     };
-    let (when, what, span) = (Moment::Said, Blow::Choke, (ms(20), ms(20)));
+    let (when, what, span) = (TriggerEvent::Said, TriggerEffect::Choke, (ms(20), ms(20)));
     let choke = Trigger { when, focus: 0, rare: false, what, chance: 1.0, delay: ms(5), lasts: span };
     let mut world = world(script, steady());
     world.begin_storm(FaultMix { triggers: vec![choke], ..FaultMix::none() });
@@ -127,13 +127,14 @@ fn a_schism_sets_two_servers_against_each_other() {
         _ => {}
     };
     let lasts = (ms(100), ms(100));
-    let (when, what) = (Moment::Said, Blow::Schism);
+    let (when, what) = (TriggerEvent::Said, TriggerEffect::Schism);
     let schism = Trigger { when, focus: 0, rare: false, what, chance: 1.0, delay: ms(0), lasts };
     let mut world = World::new(Probe(script), 4, steady());
     world.begin_storm(FaultMix { triggers: vec![schism], ..FaultMix::none() });
     world.run_for(ms(300)).expect("a probe has no oracles");
-    let acts: Vec<Act> = world.storm_so_far().iter().map(|(_, act)| act.clone()).collect();
-    let [Act::Sever(alone), Act::Mend(mended), Act::Sever(sides), .., Act::Mend(last)] = &acts[..] else {
+    let acts: Vec<SimFault> = world.storm_so_far().iter().map(|(_, act)| act.clone()).collect();
+    let [SimFault::Sever(alone), SimFault::Mend(mended), SimFault::Sever(sides), .., SimFault::Mend(last)] = &acts[..]
+    else {
         panic!("{acts:?}")
     };
     assert!(alone.len() == 6 && alone.iter().all(|(from, to)| [*from, *to].contains(&0)), "{alone:?}");
@@ -279,17 +280,17 @@ fn a_cut_lets_arrive_what_is_under_way_and_who_severs_a_link_does_not() {
         Some(Input::Timer(_)) => say(ctx, N2, "after"),
         _ => {}
     };
-    let heard = |act: Act| {
+    let heard = |act: SimFault| {
         let mut world = world(script, steady());
         world.run_for(ms(2)).expect("fine");
         world.act(act);
         world.run_for(ms(10)).expect("fine");
-        world.act(Act::Mend(vec![(0, 1)]));
+        world.act(SimFault::Mend(vec![(0, 1)]));
         world.run_for(ms(20)).expect("fine");
         ["before", "after"].map(|text| log(&world, N2).contains(text))
     };
-    assert_eq!(heard(Act::Cut(vec![(0, 1)])), [true, true]);
-    assert_eq!(heard(Act::Sever(vec![(0, 1)])), [false, true]);
+    assert_eq!(heard(SimFault::Cut(vec![(0, 1)])), [true, true]);
+    assert_eq!(heard(SimFault::Sever(vec![(0, 1)])), [false, true]);
 }
 
 #[test]
@@ -395,8 +396,8 @@ fn an_old_message_comes_again_in_the_life_of_a_new_machine() {
     let network = Network { remembered: 1.0, ..steady().network };
     let mut world = world(script, Options { network, ..steady() });
     world.run_for(ms(1000)).expect("fine");
-    world.act(Act::Replace(N2.0));
-    world.act(Act::Replay(7));
+    world.act(SimFault::Replace(N2.0));
+    world.act(SimFault::Replay(7));
     check(&mut world, ms(50), N2, expect![[r#"0ms n1 b"old""#]]);
     assert_eq!(world.messages_under_way(), 0);
 }
@@ -412,9 +413,9 @@ fn a_failed_sync_is_told_and_nothing_that_waits_for_it_is_said() {
         _ => {}
     };
     let mut world = world(script, Options { disk: Disk { sync: (ms(1), ms(1)), ..Disk::default() }, ..steady() });
-    world.act(Act::SlowDisk(N1.0, 20));
+    world.act(SimFault::SlowDisk(N1.0, 20));
     world.run_for(ms(60)).expect("fine");
-    world.act(Act::FillDisk(N1.0));
+    world.act(SimFault::FillDisk(N1.0));
     check(
         &mut world,
         ms(140),
@@ -464,7 +465,7 @@ fn a_clock_jumps_both_ways_and_never_below_zero() {
     let mut world = world(script, steady());
     for jump in [5_000_000_000, -3_000_000_000, -9_000_000_000] {
         world.run_for(ms(50)).expect("fine");
-        world.act(Act::Jump(N1.0, jump));
+        world.act(SimFault::Jump(N1.0, jump));
         world.run_for(ms(50)).expect("fine");
     }
     let told: Vec<String> =

@@ -1,10 +1,10 @@
-//! Runs written down as steps, and played again.
+//! Tests that runs can be recorded as steps, replayed and shrunk.
 
 use base::Rng;
 use history::Operation;
 
-use crate::explore::{Case, Faults, Finding, Judgement, Scope, Specimen, Steps, shrink};
-use crate::{Act, Options, Step, Transcript, World};
+use crate::explore::{Case, Faults, Finding, HistoryVerdict, Scope, SearchSubject, Steps, shrink};
+use crate::{Options, SimFault, Step, Transcript, World};
 
 use super::store::Store;
 
@@ -13,7 +13,7 @@ struct Toy {
     hasty: bool,
 }
 
-impl Specimen for Toy {
+impl SearchSubject for Toy {
     fn world(&self, case: &Case, options: Options) -> Result<World, String> {
         Ok(World::new(Store { hasty: self.hasty }, case.nodes, options))
     }
@@ -22,8 +22,8 @@ impl Specimen for Toy {
         proto::Parameters::new()
     }
 
-    fn judge(&self, _history: &[Operation]) -> Judgement {
-        Judgement::Holds
+    fn judge(&self, _history: &[Operation]) -> HistoryVerdict {
+        HistoryVerdict::Holds
     }
 }
 
@@ -39,13 +39,13 @@ fn steps(case: &Case) -> &Steps {
 /// A server that answers every greeting by two.
 struct Chatter;
 
-impl Specimen for Chatter {
+impl SearchSubject for Chatter {
     fn world(&self, case: &Case, options: Options) -> Result<World, String> {
         Ok(super::probe::chatter(case.nodes, options))
     }
 
-    fn judge(&self, _history: &[Operation]) -> Judgement {
-        Judgement::Holds
+    fn judge(&self, _history: &[Operation]) -> HistoryVerdict {
+        HistoryVerdict::Holds
     }
 }
 
@@ -105,7 +105,11 @@ fn a_find_is_cut_to_the_steps_that_matter() {
     let stages = &steps(&shrunk.case).stages;
     // A write, its arrival, the crash that forgets it, and the boot that shows it.
     assert!((3..=6).contains(&stages.len()), "{stages:?}");
-    assert!(stages.iter().any(|stage| matches!(&stage.step, Step::Act(Act::Crash(_) | Act::CrashBetween(..), ..))));
+    assert!(
+        stages
+            .iter()
+            .any(|stage| matches!(&stage.step, Step::Act(SimFault::Crash(_) | SimFault::CrashBetween(..), ..)))
+    );
     assert_eq!(shrunk.run.finding.map(|finding| finding.by), Some(finding.by));
     let text = shrunk.run.story.iter().map(|line| line.text.as_str()).collect::<Vec<_>>().join("\n");
     assert!(text.contains("crashes") && text.contains("restarts"), "{text}");

@@ -1,5 +1,5 @@
-//! A toy: one server keeps registers in its log, the others stand by for faults to hit. Its clients
-//! ask the first server.
+//! A toy protocol for tests. The first server keeps registers in its log and serves all clients;
+//! the others only serve as targets for faults.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -174,19 +174,19 @@ impl Protocol for Store {
     }
 
     fn oracles(&self) -> Vec<Box<dyn Oracle<Server>>> {
-        vec![Box::new(NothingForgotten::default())]
+        vec![Box::new(DurabilityOracle::default())]
     }
 }
 
-/// What a server answered it still knows after a crash.
+/// Checks that a server still has every write that it acknowledged after a crash.
 #[derive(Default)]
-struct NothingForgotten {
+struct DurabilityOracle {
     /// By node: records at its boot, and records that it has answered for in all lives.
     nodes: BTreeMap<NodeId, (u64, u64)>,
     booting: BTreeMap<NodeId, bool>,
 }
 
-impl Oracle<Server> for NothingForgotten {
+impl Oracle<Server> for DurabilityOracle {
     fn name(&self) -> &'static str {
         "nothing-forgotten"
     }

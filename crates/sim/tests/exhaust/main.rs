@@ -1,5 +1,5 @@
-//! Exhaustive search: state spaces whose size others have counted, and the same result whatever the
-//! order and the number of threads.
+//! Tests the model checker: it must find the same number of states as stateright, in any search
+//! order and with any number of threads.
 
 mod paxos;
 mod two_phase;

@@ -1,10 +1,9 @@
-//! Single-decree Paxos as in the example `paxos` of stateright, message for message: servers that
-//! propose once, and clients that put a value and then get it. Here they are actors of our own
-//! contract.
+//! Single-decree Paxos, ported message for message from stateright's `paxos` example to assize's
+//! actors. Servers propose once, and clients put a value and then get it.
 //!
-//! A server proposes for the first client that asks it and for no other; it answers a get once it
-//! knows of a decision, and is silent before. So not every operation ends, and what is never
-//! answered is part of the state space.
+//! A server proposes only for the first client that contacts it. It answers a get once it knows the
+//! decision, and is silent before. Operations that never complete are therefore part of the state
+//! space.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{Hash, Hasher};

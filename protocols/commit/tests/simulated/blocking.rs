@@ -7,7 +7,7 @@ use crate::common::{ask_transactions, judge_transactions, ms, world};
 use base::{NodeId, Seed};
 use check::Verdict;
 use commit::{Commitment, Settings};
-use sim::{Failure, FaultMix, Network, Options, Trial, Violation, World};
+use sim::{Failure, FaultMix, Network, Options, TwoPhaseRun, Violation, World};
 
 /// How long the first node is down.
 const DOWN: Duration = Duration::from_secs(5);
@@ -60,7 +60,7 @@ fn three_phase_commit_is_right_if_servers_only_die() {
     for seed in 0..40 {
         let mut world = busy(three_phase(4), seed);
         let faults = FaultMix { crash: (ms(1_500), (ms(1_500), ms(3_000))), most_down: 1, ..FaultMix::none() };
-        let trial = Trial { faults, storm: ms(10_000), progress_within: ms(4_000) };
+        let trial = TwoPhaseRun { faults, storm: ms(10_000), progress_within: ms(4_000) };
         world.trial(&trial).unwrap_or_else(|failure| panic!("seed {seed}: {failure}"));
         let report = judge_transactions(&world);
         assert_eq!(report.verdict, Verdict::Valid, "seed {seed}: {:#?}", report.anomalies);
@@ -72,7 +72,7 @@ fn three_phase_commit_breaks_under_a_partition() {
     let broken = |seed: &u64| {
         let mut world = busy(three_phase(4), *seed);
         let faults = FaultMix { partition: (ms(1_000), (ms(1_000), ms(2_000))), ..FaultMix::none() };
-        let failure = world.trial(&Trial { faults, storm: ms(10_000), progress_within: ms(4_000) });
+        let failure = world.trial(&TwoPhaseRun { faults, storm: ms(10_000), progress_within: ms(4_000) });
         matches!(failure, Err(Failure::Unsafe(violation)) if violation.oracle == "agreement")
     };
     let broken = (0..20).filter(broken).count();
@@ -80,7 +80,7 @@ fn three_phase_commit_breaks_under_a_partition() {
     // Two-phase commit waits instead.
     let mut world = busy(Settings::new(4), 0);
     let faults = FaultMix { partition: (ms(1_000), (ms(1_000), ms(2_000))), ..FaultMix::none() };
-    world.trial(&Trial { faults, storm: ms(10_000), progress_within: ms(4_000) }).expect("nothing is broken");
+    world.trial(&TwoPhaseRun { faults, storm: ms(10_000), progress_within: ms(4_000) }).expect("nothing is broken");
     assert_eq!(judge_transactions(&world).verdict, Verdict::Valid);
 }
 
@@ -89,7 +89,7 @@ fn three_phase_commit_breaks_under_a_partition() {
 fn replicated_coordinators_need_no_good_network() {
     let mut world = busy(Settings { coordinators: 3, ..Settings::new(4) }, 1);
     *world.network_mut() = Network::lossy();
-    let trial = Trial { faults: FaultMix::rough(), storm: ms(10_000), progress_within: ms(4_000) };
+    let trial = TwoPhaseRun { faults: FaultMix::rough(), storm: ms(10_000), progress_within: ms(4_000) };
     world.trial(&trial).expect("nothing is broken");
     assert_eq!(judge_transactions(&world).verdict, Verdict::Valid);
 }

@@ -4,7 +4,7 @@
 use crate::common::{all_caught, ask_transactions, judge, judge_transactions, load, lossy, ms, settings, world};
 use check::Verdict;
 use commit::{PlantedBug, Settings};
-use sim::{Failure, FaultMix, Network, Options, Trial};
+use sim::{Failure, FaultMix, Network, Options, TwoPhaseRun};
 
 /// What caught the bug with this seed: the name of an oracle or a model.
 fn catch(bug: PlantedBug, seed: u64) -> Option<String> {
@@ -19,7 +19,7 @@ fn catch(bug: PlantedBug, seed: u64) -> Option<String> {
         Some(_) => ask_transactions(&mut world, 8, 3, seed),
         None => world.drive(5, (ms(0), ms(10)), load(seed, nodes, 2)),
     }
-    match world.trial(&Trial { faults, storm: ms(10_000), progress_within: ms(1) }) {
+    match world.trial(&TwoPhaseRun { faults, storm: ms(10_000), progress_within: ms(1) }) {
         Err(Failure::Unsafe(violation)) => Some(violation.oracle),
         _ if workload.is_some() => {
             let is_broken = judge_transactions(&world).verdict == Verdict::Invalid;

@@ -9,7 +9,7 @@ use commit::{CommitKv, Settings};
 use history::import::{self, Format};
 use history::{Answer, Datum, Function, Invocation, Outcome};
 use proto::Target;
-use sim::{Dialogue, Exchange, Options, World};
+use sim::{Exchange, OperationGenerator, Options, World};
 
 pub use worlds::*;
 
@@ -29,7 +29,7 @@ pub struct Appends {
     pub keys: u64,
 }
 
-impl Dialogue for Appends {
+impl OperationGenerator for Appends {
     fn next(&mut self, index: u64, _client: u32) -> Invocation {
         let mut rng = Rng::new(Seed(self.seed).nth(index));
         let mut step = |part: u64| -> Datum {

@@ -4,7 +4,7 @@
 
 use crate::common::{all_caught, ask, lossy, ms, world};
 use gossip::{PlantedBug, Settings};
-use sim::{Failure, FaultMix, Network, Options, Trial};
+use sim::{Failure, FaultMix, Network, Options, TwoPhaseRun};
 
 /// What caught the bug with this seed.
 fn catch(bug: PlantedBug, seed: u64) -> Option<String> {
@@ -13,7 +13,8 @@ fn catch(bug: PlantedBug, seed: u64) -> Option<String> {
     let network = Network { tail: (0.05, ms(100)), loss: 0.1, ..Network::lossy() };
     let mut world = world(settings, Options { network, ..lossy(seed) });
     ask(&mut world, 5, seed);
-    let failure = world.trial(&Trial { faults: FaultMix::rough(), storm: ms(10_000), progress_within: ms(4_000) });
+    let failure =
+        world.trial(&TwoPhaseRun { faults: FaultMix::rough(), storm: ms(10_000), progress_within: ms(4_000) });
     *world.network_mut() = Network::reliable();
     world.stop_load();
     match failure {

@@ -8,7 +8,7 @@ use base::{NodeId, Rng, Seed};
 use gossip::{Gossip, Server, Settings};
 use history::{Answer, Datum, Function, Invocation, Outcome};
 use proto::Target;
-use sim::{Dialogue, Exchange, Options, World};
+use sim::{Exchange, OperationGenerator, Options, World};
 
 pub use worlds::*;
 
@@ -25,7 +25,7 @@ pub fn member(world: &World, node: NodeId) -> &Server {
 /// Additions to a counter, a set and a register, and reads of them.
 struct Load(u64);
 
-impl Dialogue for Load {
+impl OperationGenerator for Load {
     fn next(&mut self, index: u64, _client: u32) -> Invocation {
         let mut rng = Rng::new(Seed(self.0).nth(index));
         match rng.below(8) {

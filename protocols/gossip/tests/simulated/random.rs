@@ -7,7 +7,7 @@ use crate::common::{added, ask, bad_disks, lossy, member, ms, read, repeats, wor
 use base::NodeId;
 use gossip::{MARKS, Settings, Spread};
 use history::Outcome;
-use sim::{FaultMix, Network, Trial};
+use sim::{FaultMix, Network, TwoPhaseRun};
 
 fn settings(seed: u64, nodes: usize) -> Settings {
     let spread = Spread::ALL[(seed % 3) as usize].1;
@@ -23,7 +23,7 @@ fn run(seed: u64, nodes: usize) -> u64 {
         0 => FaultMix { replay: (ms(300), (ms(0), ms(0))), ..FaultMix::rough() },
         _ => bad_disks(),
     };
-    let trial = Trial { faults, storm: ms(6_000), progress_within: ms(4_000) };
+    let trial = TwoPhaseRun { faults, storm: ms(6_000), progress_within: ms(4_000) };
     world.trial(&trial).unwrap_or_else(|failure| panic!("{nodes} nodes, seed {seed}: {failure}"));
     *world.network_mut() = Network::reliable();
     world.stop_load();

@@ -6,7 +6,7 @@ use std::time::Duration;
 use crate::common::{all_caught, judge, load, lossy, ms, world};
 use check::Verdict;
 use paxos::{PlantedBug, Settings};
-use sim::{Failure, FaultMix, Network, Options, Trial};
+use sim::{Failure, FaultMix, Network, Options, TwoPhaseRun};
 
 /// Where a bug is hunted: the cluster, what strikes, and on which network and disks.
 struct Hunt {
@@ -94,7 +94,7 @@ fn catch(bug: PlantedBug, seed: u64) -> Option<String> {
     let nodes = settings.nodes;
     let mut world = world(settings, options);
     world.drive(clients, (ms(0), ms(10)), load(seed, nodes, keys));
-    match world.trial(&Trial { faults, storm: ms(10_000), progress_within: ms(1) }) {
+    match world.trial(&TwoPhaseRun { faults, storm: ms(10_000), progress_within: ms(1) }) {
         Err(Failure::Unsafe(violation)) => Some(violation.oracle),
         _ => matches!(judge(&world).verdict, Verdict::Invalid).then(|| "linearizable".into()),
     }

@@ -7,7 +7,7 @@ use base::NodeId;
 use history::Request;
 use paxos::{PaxosRegister, PlantedBug, Settings};
 use proto::Target;
-use sim::exhaust::{Cluster, Disk, Limits, Report, Scope, ladder, search};
+use sim::exhaust::{Cluster, Disk, Limits, Report, Scope, preset_scopes, search};
 
 fn only(node: u16) -> Target {
     Target::Only(NodeId(node))
@@ -49,7 +49,7 @@ fn small_clusters_keep_their_promises_in_every_state() {
 
 #[test]
 fn small_scopes_find_these_bugs() {
-    let scopes: BTreeMap<&str, Scope> = ladder().into_iter().collect();
+    let scopes: BTreeMap<&str, Scope> = preset_scopes().into_iter().collect();
     for (bug, scope, property, steps) in [
         (PlantedBug::AcceptsBelowPromise, "rivals", "agreement", 12),
         (PlantedBug::AcceptDoesNotPromise, "rivals", "accepted-within-promise", 5),

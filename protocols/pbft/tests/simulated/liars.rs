@@ -5,7 +5,7 @@ use crate::common::{judge, load, lossy, ms, settings, world};
 use base::{ByzantineMode, ByzantineModes, NodeId};
 use check::Verdict;
 use proto::Target;
-use sim::{FaultMix, Trial};
+use sim::{FaultMix, TwoPhaseRun};
 
 /// How often somebody acted on a lie.
 fn run(seed: u64, lies: ByzantineModes) -> u64 {
@@ -17,7 +17,7 @@ fn run(seed: u64, lies: ByzantineModes) -> u64 {
     world.lie(liar, lies);
     // A server that restarts is honest, so this one does not.
     let faults = FaultMix { crash: (ms(0), (ms(0), ms(0))), crash_after_write: 0.0, ..FaultMix::rough() };
-    let trial = Trial { faults, storm: ms(4_000), progress_within: ms(8_000) };
+    let trial = TwoPhaseRun { faults, storm: ms(4_000), progress_within: ms(8_000) };
     world.trial(&trial).unwrap_or_else(|failure| panic!("{lies} by {liar}, seed {seed}: {failure}"));
     let report = judge(&world);
     assert_eq!(report.verdict, Verdict::Valid, "{lies} by {liar}, seed {seed}: {:#?}", report.anomalies);

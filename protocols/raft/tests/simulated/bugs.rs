@@ -11,7 +11,7 @@ use history::{AdminAction, Request};
 use proto::kv::Kv;
 use proto::{Address, Context, Protocol, RecoveredState, Target};
 use raft::{Client, Message, PlantedBug, RaftKv, Replica, Settings};
-use sim::{Clock, Disk, Failure, FaultMix, Network, Options, Trial, Unsynced, Violation, World};
+use sim::{Clock, CrashRetention, Disk, Failure, FaultMix, Network, Options, TwoPhaseRun, Violation, World};
 
 /// Where a bug is hunted: the cluster, what strikes, and on which network, disks and clocks.
 struct Hunt {
@@ -211,7 +211,7 @@ fn catch_with(bug: PlantedBug, planted: Option<PlantedBug>, seed: u64) -> Option
         let _ = (0..10).try_for_each(|_| change_twice(&mut world));
     }
     let storm = ms(if cut_off { 1_500 } else { 10_000 });
-    match world.trial(&Trial { faults, storm, progress_within: ms(if progress { 5_000 } else { 1 }) }) {
+    match world.trial(&TwoPhaseRun { faults, storm, progress_within: ms(if progress { 5_000 } else { 1 }) }) {
         Err(Failure::Unsafe(violation)) => Some(violation.oracle),
         Err(Failure::Stuck { .. }) if progress => Some("progress".into()),
         _ => matches!(judge(&world).verdict, Verdict::Invalid).then(|| "linearizable".into()),
@@ -314,7 +314,7 @@ fn is_invalid(bug: Option<PlantedBug>, seed: u64) -> bool {
     // A network that is faster than the disks, as on loopback: what is not synced is acknowledged
     // meanwhile.
     let network = Network { latency: (ms(0), ms(2)), ..Network::reliable() };
-    let disk = Disk { sync: (ms(5), ms(20)), unsynced: Unsynced::Lost };
+    let disk = Disk { sync: (ms(5), ms(20)), unsynced: CrashRetention::Lost };
     let options = Options { network, disk, ..lossy(seed) };
     let mut world = World::new(Blind(RaftKv::new(settings(3, bug))), 3, options);
     world.drive(5, (ms(0), ms(10)), load(seed, 3));

@@ -8,13 +8,13 @@ use check::Verdict;
 use history::{Outcome, Request};
 use proto::Target;
 use raft::Settings;
-use sim::{Clock, FaultMix, Trial};
+use sim::{Clock, FaultMix, TwoPhaseRun};
 
 /// One trial; returns how many operations ended in which way.
 fn run(seed: u64, nodes: usize) -> BTreeMap<Outcome, usize> {
     let mut world = world(settings(nodes, None), lossy(seed));
     world.drive(5, (ms(0), ms(20)), load(seed, nodes));
-    let trial = Trial { faults: FaultMix::rough(), storm: ms(6_000), progress_within: ms(4_000) };
+    let trial = TwoPhaseRun { faults: FaultMix::rough(), storm: ms(6_000), progress_within: ms(4_000) };
     world.trial(&trial).unwrap_or_else(|failure| panic!("{nodes} nodes, seed {seed}: {failure}"));
     let report = judge(&world);
     assert_eq!(report.verdict, Verdict::Valid, "{nodes} nodes, seed {seed}: {:#?}", report.anomalies);

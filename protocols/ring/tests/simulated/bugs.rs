@@ -4,7 +4,7 @@
 use crate::common::{all_caught, asks, judge, lossy, ms, world};
 use check::Verdict;
 use ring_kv::{PlantedBug, Settings};
-use sim::{Failure, FaultMix, Network, Options, Trial};
+use sim::{Failure, FaultMix, Network, Options, TwoPhaseRun};
 
 /// What caught the bug with this seed: the name of an oracle or a model.
 fn catch(bug: PlantedBug, seed: u64) -> Option<String> {
@@ -21,7 +21,7 @@ fn catch(bug: PlantedBug, seed: u64) -> Option<String> {
         if seed.is_multiple_of(2) { Network::reliable() } else { Network { duplicate: 0.2, ..Network::lossy() } };
     let mut world = world(settings, Options { network, ..lossy(seed) });
     world.drive(5, (ms(0), ms(10)), asks(seed, nodes, 1));
-    match world.trial(&Trial { faults, storm: ms(6_000), progress_within: ms(4_000) }) {
+    match world.trial(&TwoPhaseRun { faults, storm: ms(6_000), progress_within: ms(4_000) }) {
         Err(Failure::Unsafe(violation)) => return Some(violation.oracle),
         Err(Failure::Stuck { .. }) => return Some("progress".into()),
         Ok(()) => {}

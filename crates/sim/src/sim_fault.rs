@@ -1,9 +1,10 @@
-//! What can befall a world, as data: random faults, scripts and shrinking speak of the same acts.
+//! The faults of a simulation, as plain data. Random fault schedules, scripts and the shrinker all
+//! use this one type.
 //!
-//! An act does one thing at one instant. What a real testbed can do too (kill, pause, partition,
-//! delay, loss) is made through the same [`LinkRule`]s and calls as a plan's faults; the rest is
-//! what only a simulated machine suffers: disks that fail, rot or are emptied, clocks that drift
-//! and jump, messages that come again much later.
+//! A [`SimFault`] does one thing at one instant. Faults that a real testbed can inject too (kill,
+//! pause, partition, delay, loss) use the same [`LinkRule`]s and calls as a plan's faults. The
+//! others exist only in simulation: disks that fail, rot or are wiped, clocks that drift and jump,
+//! and messages that are replayed much later.
 
 use std::time::Duration;
 
@@ -13,18 +14,18 @@ use proto::{Target, TimerId};
 use serde::{Deserialize, Serialize};
 
 use crate::core::Clock;
-use crate::disk::Unsynced;
-use crate::event::{Event, Who};
+use crate::disk::CrashRetention;
+use crate::event::{Event, ParticipantId};
 use crate::world::World;
 
-/// Directed links: from, to.
+/// Directed links, as (from, to).
 pub type Pairs = Vec<(u16, u16)>;
 
-/// One thing that a storm does. A storm is a list of these: what random faults did can be written
-/// down, edited and played again. Servers are named by their place, from 0.
+/// One fault action in a simulation. A random fault schedule can be saved as a list of these,
+/// edited and replayed. Servers are identified by their index, from 0.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum Act {
+pub enum SimFault {
     /// A server loses power.
     Crash(u16),
     /// A server loses power; of its unsynced writes, just so many of the first have reached the
@@ -81,45 +82,83 @@ pub enum Act {
     Administer(u16),
 }
 
-impl Act {
+impl SimFault {
     /// The server that it befalls, if it is about one.
     pub fn server(&self) -> Option<u16> {
         match self.clone() {
-            Act::Crash(node) | Act::Restart(node) | Act::Pause(node) | Act::Resume(node) => Some(node),
-            Act::Drift(node, _) | Act::Jump(node, _) | Act::SlowDisk(node, _) | Act::FailDisk(node) => Some(node),
-            Act::FillDisk(node) | Act::FreeDisk(node) | Act::Rot(node, _) | Act::Wipe(node) | Act::Replace(node) => {
+            SimFault::Crash(node) | SimFault::Restart(node) | SimFault::Pause(node) | SimFault::Resume(node) => {
                 Some(node)
             }
-            Act::CrashBetween(node, _) | Act::Hold(node, _) | Act::Release(node) | Act::Late(node, ..) => Some(node),
-            Act::Ask(node) | Act::Administer(node) => Some(node),
-            Act::Cut(_) | Act::Sever(_) | Act::Delay(..) | Act::Lose(..) | Act::Mend(_) | Act::Replay(_) => None,
+            SimFault::Drift(node, _)
+            | SimFault::Jump(node, _)
+            | SimFault::SlowDisk(node, _)
+            | SimFault::FailDisk(node) => Some(node),
+            SimFault::FillDisk(node)
+            | SimFault::FreeDisk(node)
+            | SimFault::Rot(node, _)
+            | SimFault::Wipe(node)
+            | SimFault::Replace(node) => Some(node),
+            SimFault::CrashBetween(node, _)
+            | SimFault::Hold(node, _)
+            | SimFault::Release(node)
+            | SimFault::Late(node, ..) => Some(node),
+            SimFault::Ask(node) | SimFault::Administer(node) => Some(node),
+            SimFault::Cut(_)
+            | SimFault::Sever(_)
+            | SimFault::Delay(..)
+            | SimFault::Lose(..)
+            | SimFault::Mend(_)
+            | SimFault::Replay(_) => None,
         }
     }
 
     /// Whether the actor of its server can notice it by more than the order of its inputs.
     pub(crate) fn is_noticed(&self) -> bool {
         match self {
-            Act::Crash(_) | Act::CrashBetween(..) | Act::Restart(_) | Act::Wipe(_) | Act::Replace(_) => true,
-            Act::Drift(..) | Act::Jump(..) | Act::FailDisk(_) | Act::FillDisk(_) | Act::FreeDisk(_) | Act::Rot(..) => {
-                true
-            }
-            Act::Pause(_) | Act::Resume(_) | Act::SlowDisk(..) | Act::Hold(..) | Act::Release(_) | Act::Late(..) => {
-                false
-            }
-            Act::Cut(_) | Act::Sever(_) | Act::Delay(..) | Act::Lose(..) | Act::Mend(_) | Act::Replay(_) => false,
-            Act::Ask(_) | Act::Administer(_) => false,
+            SimFault::Crash(_)
+            | SimFault::CrashBetween(..)
+            | SimFault::Restart(_)
+            | SimFault::Wipe(_)
+            | SimFault::Replace(_) => true,
+            SimFault::Drift(..)
+            | SimFault::Jump(..)
+            | SimFault::FailDisk(_)
+            | SimFault::FillDisk(_)
+            | SimFault::FreeDisk(_)
+            | SimFault::Rot(..) => true,
+            SimFault::Pause(_)
+            | SimFault::Resume(_)
+            | SimFault::SlowDisk(..)
+            | SimFault::Hold(..)
+            | SimFault::Release(_)
+            | SimFault::Late(..) => false,
+            SimFault::Cut(_)
+            | SimFault::Sever(_)
+            | SimFault::Delay(..)
+            | SimFault::Lose(..)
+            | SimFault::Mend(_)
+            | SimFault::Replay(_) => false,
+            SimFault::Ask(_) | SimFault::Administer(_) => false,
         }
     }
 
     /// Whether this ends what `fault` began.
-    pub fn undoes(&self, fault: &Act) -> bool {
+    pub fn undoes(&self, fault: &SimFault) -> bool {
         match (self, fault) {
-            (Act::Restart(a), Act::Crash(b) | Act::CrashBetween(b, _) | Act::Wipe(b) | Act::FailDisk(b)) => a == b,
-            (Act::Release(a), Act::Hold(b, _)) => a == b,
-            (Act::Resume(a), Act::Pause(b)) | (Act::FreeDisk(a), Act::FillDisk(b)) => a == b,
-            (Act::Replace(a), Act::Rot(b, _)) => a == b,
-            (Act::Mend(a), Act::Cut(b) | Act::Sever(b) | Act::Delay(b, ..) | Act::Lose(b, _)) => a == b,
-            (Act::Drift(a, 0), Act::Drift(b, _)) | (Act::SlowDisk(a, 1), Act::SlowDisk(b, _)) => a == b,
+            (
+                SimFault::Restart(a),
+                SimFault::Crash(b) | SimFault::CrashBetween(b, _) | SimFault::Wipe(b) | SimFault::FailDisk(b),
+            ) => a == b,
+            (SimFault::Release(a), SimFault::Hold(b, _)) => a == b,
+            (SimFault::Resume(a), SimFault::Pause(b)) | (SimFault::FreeDisk(a), SimFault::FillDisk(b)) => a == b,
+            (SimFault::Replace(a), SimFault::Rot(b, _)) => a == b,
+            (
+                SimFault::Mend(a),
+                SimFault::Cut(b) | SimFault::Sever(b) | SimFault::Delay(b, ..) | SimFault::Lose(b, _),
+            ) => a == b,
+            (SimFault::Drift(a, 0), SimFault::Drift(b, _)) | (SimFault::SlowDisk(a, 1), SimFault::SlowDisk(b, _)) => {
+                a == b
+            }
             _ => false,
         }
     }
@@ -127,60 +166,62 @@ impl Act {
 
 impl World {
     /// Does it now, and writes it down.
-    pub fn act(&mut self, act: Act) {
+    pub fn act(&mut self, act: SimFault) {
         self.core.storm.done.push((self.core.now, act.clone()));
         self.perform(act);
     }
 
-    pub(crate) fn act_out(&mut self, act: Act) {
+    pub(crate) fn act_out(&mut self, act: SimFault) {
         match act {
-            Act::Crash(node) => self.crash(NodeId(node)),
-            Act::Restart(node) => {
+            SimFault::Crash(node) => self.crash(NodeId(node)),
+            SimFault::Restart(node) => {
                 self.core.people[usize::from(node)].disk.spare_next();
                 self.restart(NodeId(node));
             }
-            Act::CrashBetween(node, kept) => self.crash_between(NodeId(node), kept),
-            Act::Pause(node) => self.pause(NodeId(node)),
-            Act::Resume(node) => self.resume(NodeId(node)),
-            Act::Cut(links) => self.rule(&links, LinkRule::CUT),
-            Act::Delay(links, delay, jitter) => self.rule(&links, LinkRule { delay, jitter, ..LinkRule::CLEAR }),
-            Act::Lose(links, ppm) => self.rule(&links, LinkRule { loss: f64::from(ppm) / 1e6, ..LinkRule::CLEAR }),
-            Act::Sever(links) => {
+            SimFault::CrashBetween(node, kept) => self.crash_between(NodeId(node), kept),
+            SimFault::Pause(node) => self.pause(NodeId(node)),
+            SimFault::Resume(node) => self.resume(NodeId(node)),
+            SimFault::Cut(links) => self.rule(&links, LinkRule::CUT),
+            SimFault::Delay(links, delay, jitter) => self.rule(&links, LinkRule { delay, jitter, ..LinkRule::CLEAR }),
+            SimFault::Lose(links, ppm) => self.rule(&links, LinkRule { loss: f64::from(ppm) / 1e6, ..LinkRule::CLEAR }),
+            SimFault::Sever(links) => {
                 self.rule(&links, LinkRule::CUT);
                 self.core.storm.severed.extend(links);
             }
-            Act::Mend(links) => {
+            SimFault::Mend(links) => {
                 self.core.storm.severed.retain(|link| !links.contains(link));
                 self.rule(&links, LinkRule::CLEAR);
             }
-            Act::Replay(which) => self.replay_message(which),
-            Act::Hold(node, kind) => self.hold(Who(node), kind),
-            Act::Release(node) => self.release_held(Who(node)),
-            Act::Late(node, timer, until) => self.core.delay_timer(Who(node), TimerId(timer), Time(until)),
-            Act::Drift(node, ppm) => self.set_drift(NodeId(node), ppm),
-            Act::Jump(node, nanos) => self.jump(NodeId(node), nanos),
-            Act::SlowDisk(node, times) => self.slow_disk(NodeId(node), times),
-            Act::FailDisk(node) => {
+            SimFault::Replay(which) => self.replay_message(which),
+            SimFault::Hold(node, kind) => self.hold(ParticipantId(node), kind),
+            SimFault::Release(node) => self.release_held(ParticipantId(node)),
+            SimFault::Late(node, timer, until) => {
+                self.core.delay_timer(ParticipantId(node), TimerId(timer), Time(until))
+            }
+            SimFault::Drift(node, ppm) => self.set_drift(NodeId(node), ppm),
+            SimFault::Jump(node, nanos) => self.jump(NodeId(node), nanos),
+            SimFault::SlowDisk(node, times) => self.slow_disk(NodeId(node), times),
+            SimFault::FailDisk(node) => {
                 self.core.people[usize::from(node)].disk.fail_next();
                 self.tell(format!("the next sync of {} will fail", NodeId(node)));
             }
-            Act::FillDisk(node) => self.fill_disk(NodeId(node), true),
-            Act::FreeDisk(node) => self.fill_disk(NodeId(node), false),
-            Act::Rot(node, place) => self.rot(NodeId(node), place),
-            Act::Wipe(node) => {
+            SimFault::FillDisk(node) => self.fill_disk(NodeId(node), true),
+            SimFault::FreeDisk(node) => self.fill_disk(NodeId(node), false),
+            SimFault::Rot(node, place) => self.rot(NodeId(node), place),
+            SimFault::Wipe(node) => {
                 self.crash(NodeId(node));
                 self.wipe(NodeId(node));
             }
-            Act::Replace(node) => self.replace(NodeId(node)),
-            Act::Ask(node) => self.ask(node, false),
-            Act::Administer(node) => self.ask(node, true),
+            SimFault::Replace(node) => self.replace(NodeId(node)),
+            SimFault::Ask(node) => self.ask(node, false),
+            SimFault::Administer(node) => self.ask(node, true),
         }
     }
 
     fn crash_between(&mut self, node: NodeId, kept: u32) {
         let disk = &mut self.core.people[node.index()].disk;
         disk.persist(disk.unsynced().min(kept as usize));
-        let usual = std::mem::replace(&mut self.core.options.disk.unsynced, Unsynced::Lost);
+        let usual = std::mem::replace(&mut self.core.options.disk.unsynced, CrashRetention::Lost);
         self.crash(node);
         self.core.options.disk.unsynced = usual;
     }
@@ -200,13 +241,13 @@ impl World {
         }
     }
 
-    fn hold(&mut self, from: Who, kind: String) {
+    fn hold(&mut self, from: ParticipantId, kind: String) {
         self.tell(format!("{kind} of {} is held back", self.core.name(from)));
         self.core.storm.holds.push((from, kind));
     }
 
     /// What was held back of a server arrives now.
-    pub(crate) fn release_held(&mut self, from: Who) {
+    pub(crate) fn release_held(&mut self, from: ParticipantId) {
         if !self.core.storm.holds.iter().any(|(other, _)| *other == from) {
             return;
         }
@@ -227,7 +268,7 @@ impl World {
             return;
         }
         for &(from, to) in links {
-            self.core.links.set(Who(from), Who(to), (!rule.is_clear()).then_some(rule));
+            self.core.links.set(ParticipantId(from), ParticipantId(to), (!rule.is_clear()).then_some(rule));
         }
         let what = if rule.is_clear() { "mend".into() } else { rule.to_string() };
         self.tell(format!("{what} {}", show_links(links)));
@@ -293,7 +334,7 @@ impl World {
     /// Whether something that the server had made durable is unreadable, so that it cannot boot (or
     /// could not, if it crashed now): the checksums of its log find it, and the runtime does not
     /// start a server with less than it promised to keep. Only another disk helps
-    /// ([`Act::Replace`]), if the protocol can live with that ([`proto::Survives`]).
+    /// ([`SimFault::Replace`]), if the protocol can live with that ([`proto::Survives`]).
     pub fn is_lost(&self, node: NodeId) -> bool {
         self.core.people[node.index()].disk.is_rotten()
     }
@@ -309,9 +350,9 @@ impl World {
     /// Whether an act keeps the faults within what the protocol promises to survive. Counts every
     /// server that ever lost something durable, also one that has caught up since: nobody can see
     /// that from outside.
-    pub fn permits(&self, act: &Act) -> bool {
+    pub fn permits(&self, act: &SimFault) -> bool {
         let survives = self.cast.survives();
-        let damaged = |node: u16, also: fn(&Act) -> bool| {
+        let damaged = |node: u16, also: fn(&SimFault) -> bool| {
             let mut nodes: Vec<u16> =
                 self.core.storm.done.iter().filter(|(_, act)| also(act)).filter_map(|(_, act)| act.server()).collect();
             nodes.push(node);
@@ -319,15 +360,15 @@ impl World {
             nodes.dedup();
             nodes.len()
         };
-        let forgets = |act: &Act| matches!(act, Act::Wipe(_) | Act::Replace(_));
-        let damages = |act: &Act| matches!(act, Act::Wipe(_) | Act::Replace(_) | Act::Rot(..));
+        let forgets = |act: &SimFault| matches!(act, SimFault::Wipe(_) | SimFault::Replace(_));
+        let damages = |act: &SimFault| matches!(act, SimFault::Wipe(_) | SimFault::Replace(_) | SimFault::Rot(..));
         match *act {
-            Act::Wipe(node) | Act::Replace(node) => {
+            SimFault::Wipe(node) | SimFault::Replace(node) => {
                 damaged(node, forgets) <= survives.wiped && damaged(node, damages) <= survives.lost
             }
-            Act::Rot(node, _) => damaged(node, damages) <= survives.lost,
-            Act::Drift(_, ppm) => ppm.unsigned_abs() <= survives.drift_ppm,
-            Act::Replay(_) => survives.replays,
+            SimFault::Rot(node, _) => damaged(node, damages) <= survives.lost,
+            SimFault::Drift(_, ppm) => ppm.unsigned_abs() <= survives.drift_ppm,
+            SimFault::Replay(_) => survives.replays,
             _ => true,
         }
     }

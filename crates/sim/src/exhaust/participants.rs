@@ -1,21 +1,23 @@
-//! The participants of a cluster, their messages and the oracles' memories, each kept once. The
-//! only part that knows the protocol's types; the rest of the search sees numbers, so that a new
-//! protocol compiles this file again and nothing else.
+//! Interns and steps the participants, messages and oracle states of a cluster during model
+//! checking.
+//!
+//! This is the only part of the model checker that is generic over the protocol. The rest sees
+//! numbers, so a new protocol compiles only this file again.
 
 use std::hash::{Hash, Hasher};
 
 use base::{Fingerprint, NodeId, Time};
 use proto::{Actor, Address, Input, Oracle, Protocol, TimerId, Token};
 
-use super::body::{Body, Effects};
+use super::environment::{Environment, StepEffects};
 use super::intern::Interner;
-use super::model::Broken;
+use super::model::PropertyViolation;
 use super::scope::{Disk, Scope};
-use crate::event::Who;
+use crate::event::ParticipantId;
 
-/// What happens to one participant.
+/// An event that one participant handles.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Cue {
+pub(super) enum ActorEvent {
     /// A message arrives, by its number.
     Deliver(u32),
     /// A timer fires.
@@ -32,25 +34,25 @@ pub(super) enum Cue {
     Restart,
 }
 
-impl Cue {
+impl ActorEvent {
     /// The cue as a word: equal words are equal cues.
     pub(super) fn word(self) -> u64 {
         let (tag, number) = match self {
-            Cue::Deliver(mail) => (0, mail),
-            Cue::Timer(timer) => (1, timer.0),
-            Cue::Invoke(operation) => (2, operation),
-            Cue::Abandon(operation) => (3, operation),
-            Cue::Sync => (4, 0),
-            Cue::Crash(kept) => (5, u32::from(kept)),
-            Cue::Restart => (6, 0),
+            ActorEvent::Deliver(mail) => (0, mail),
+            ActorEvent::Timer(timer) => (1, timer.0),
+            ActorEvent::Invoke(operation) => (2, operation),
+            ActorEvent::Abandon(operation) => (3, operation),
+            ActorEvent::Sync => (4, 0),
+            ActorEvent::Crash(kept) => (5, u32::from(kept)),
+            ActorEvent::Restart => (6, 0),
         };
         tag << 32 | u64::from(number)
     }
 }
 
-/// What came of a cue.
+/// The result of handling an event.
 #[derive(Clone, Debug)]
-pub(super) struct Change {
+pub(super) struct Transition {
     /// The participant afterwards.
     pub next: u32,
     /// Messages that it sent.
@@ -63,7 +65,7 @@ pub(super) struct Change {
 
 /// What the search has to know of a participant.
 #[derive(Clone, Debug)]
-pub(super) struct Facts {
+pub(super) struct ParticipantInfo {
     pub hash: u64,
     pub up: bool,
     /// It stopped by itself, for good.
@@ -76,46 +78,46 @@ pub(super) struct Facts {
 
 /// What the search has to know of a message.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Header {
+pub(super) struct MessageInfo {
     pub hash: u64,
     pub from: u8,
     pub to: u8,
 }
 
 /// The participants, as the search sees them.
-pub(super) trait Players: Send + Sync {
+pub(super) trait DynParticipants: Send + Sync {
     /// The participant `who` before it first came up.
     fn unborn(&self, who: usize) -> u32;
-    fn step(&self, who: usize, local: u32, cue: Cue) -> Change;
-    fn facts(&self, local: u32) -> &Facts;
-    fn header(&self, mail: u32) -> Header;
+    fn step(&self, who: usize, local: u32, cue: ActorEvent) -> Transition;
+    fn facts(&self, local: u32) -> &ParticipantInfo;
+    fn header(&self, mail: u32) -> MessageInfo;
     /// The oracles before anything happened.
     fn innocence(&self) -> u32;
     /// What the oracles remember after this step of a server, if they remembered `memory` before.
-    fn remember(&self, memory: u32, who: usize, local: u32, cue: Cue) -> u32;
+    fn remember(&self, memory: u32, who: usize, local: u32, cue: ActorEvent) -> u32;
     /// The hash of a memory, and what broke on the way.
-    fn memory(&self, memory: u32) -> (u64, Option<&Broken>);
+    fn memory(&self, memory: u32) -> (u64, Option<&PropertyViolation>);
     /// A step in words.
-    fn tell(&self, who: usize, local: u32, cue: Cue) -> Vec<String>;
+    fn tell(&self, who: usize, local: u32, cue: ActorEvent) -> Vec<String>;
     /// A message in words.
     fn describe(&self, mail: u32) -> String;
     /// How many participants, messages and memories are kept.
     fn kept(&self) -> (usize, usize, usize);
 }
 
-pub(super) struct Troupe<P: Protocol> {
+pub(super) struct Participants<P: Protocol> {
     protocol: P,
     scope: Scope,
-    locals: Interner<(Local<P>, Facts)>,
-    mail: Interner<(Header, P::Message)>,
-    memories: Interner<Memory<P::Server>>,
+    locals: Interner<(LocalState<P>, ParticipantInfo)>,
+    mail: Interner<(MessageInfo, P::Message)>,
+    memories: Interner<OracleState<P::Server>>,
     innocence: u32,
 }
 
-/// One participant and what surrounds it.
-struct Local<P: Protocol> {
+/// One participant and its environment.
+struct LocalState<P: Protocol> {
     role: Option<Role<P>>,
-    body: Body<P::Message>,
+    body: Environment<P::Message>,
 }
 
 enum Role<P: Protocol> {
@@ -123,17 +125,17 @@ enum Role<P: Protocol> {
     Client(P::Client),
 }
 
-/// What the oracles remember.
-struct Memory<S> {
+/// The state of the oracles.
+struct OracleState<S> {
     oracles: Vec<Box<dyn Oracle<S>>>,
     hash: u64,
-    broken: Option<Broken>,
+    broken: Option<PropertyViolation>,
 }
 
 /// Shown every server that has taken a step (or `None` when it crashed).
 type Watch<'a, S> = &'a mut dyn FnMut(Option<&S>);
 
-impl<P: Protocol> Troupe<P>
+impl<P: Protocol> Participants<P>
 where
     P::Server: Send + Sync,
     P::Client: Sync,
@@ -145,8 +147,8 @@ where
         let unable = all.iter().filter(|oracle| oracle.fork().is_none()).map(|oracle| oracle.name()).collect();
         let oracles = all.iter().filter_map(|oracle| oracle.fork()).collect();
         let memories = Interner::new();
-        let innocence = memories.number(0, || Memory { oracles, hash: 0, broken: None });
-        (Troupe { protocol, scope, locals: Interner::new(), mail: Interner::new(), memories, innocence }, unable)
+        let innocence = memories.number(0, || OracleState { oracles, hash: 0, broken: None });
+        (Participants { protocol, scope, locals: Interner::new(), mail: Interner::new(), memories, innocence }, unable)
     }
 
     /// Whether the participant can be copied and hashed.
@@ -158,7 +160,7 @@ where
         Time::ZERO + self.scope.horizon
     }
 
-    fn keep(&self, local: Local<P>) -> u32 {
+    fn keep(&self, local: LocalState<P>) -> u32 {
         // Who says nothing of its state is refused before the search begins, see `suits`.
         let hash = local.fingerprint(self.horizon(), self.scope.crashes > 0).unwrap_or_default();
         self.locals.number(hash, || {
@@ -172,19 +174,19 @@ where
         &self,
         who: usize,
         local: u32,
-        cue: Cue,
+        cue: ActorEvent,
         watch: Watch<'_, P::Server>,
-    ) -> (Local<P>, Effects<P::Message>) {
+    ) -> (LocalState<P>, StepEffects<P::Message>) {
         let mut local = self.locals.get(local).0.copy();
-        let mut effects = Effects::default();
+        let mut effects = StepEffects::default();
         match cue {
-            Cue::Restart => self.boot(who, &mut local, &mut effects, watch),
-            Cue::Crash(kept) => {
+            ActorEvent::Restart => self.boot(who, &mut local, &mut effects, watch),
+            ActorEvent::Crash(kept) => {
                 local.body.crash(usize::from(kept));
                 local.role = None;
                 watch(None);
             }
-            Cue::Sync => {
+            ActorEvent::Sync => {
                 let input = local.body.sync(&mut effects);
                 input.into_iter().for_each(|input| local.step(input, &mut effects, watch));
             }
@@ -197,7 +199,13 @@ where
         (local, effects)
     }
 
-    fn boot(&self, who: usize, local: &mut Local<P>, effects: &mut Effects<P::Message>, watch: Watch<'_, P::Server>) {
+    fn boot(
+        &self,
+        who: usize,
+        local: &mut LocalState<P>,
+        effects: &mut StepEffects<P::Message>,
+        watch: Watch<'_, P::Server>,
+    ) {
         let protocol = &self.protocol;
         let role = if who < self.scope.servers {
             let me = NodeId(who as u16);
@@ -212,7 +220,13 @@ where
     }
 
     /// Lets writes become durable at once where they do, and takes down who stopped.
-    fn settle(&self, who: usize, local: &mut Local<P>, effects: &mut Effects<P::Message>, watch: Watch<'_, P::Server>) {
+    fn settle(
+        &self,
+        who: usize,
+        local: &mut LocalState<P>,
+        effects: &mut StepEffects<P::Message>,
+        watch: Watch<'_, P::Server>,
+    ) {
         let at_once = who >= self.scope.servers || self.scope.disk == Disk::Immediate;
         while at_once && let Some(input) = local.body.sync(effects) {
             local.step(input, effects, watch);
@@ -223,62 +237,62 @@ where
         }
     }
 
-    fn input(&self, who: usize, body: &mut Body<P::Message>, cue: Cue) -> Option<Input<P::Message>> {
+    fn input(&self, who: usize, body: &mut Environment<P::Message>, cue: ActorEvent) -> Option<Input<P::Message>> {
         Some(match cue {
-            Cue::Deliver(mail) => {
+            ActorEvent::Deliver(mail) => {
                 let (header, message) = self.mail.get(mail);
                 Input::Message { from: self.address(usize::from(header.from)), message: message.clone() }
             }
-            Cue::Timer(timer) => body.fire(timer),
-            Cue::Invoke(operation) => {
+            ActorEvent::Timer(timer) => body.fire(timer),
+            ActorEvent::Invoke(operation) => {
                 let (request, target) = self.scope.clients[who - self.scope.servers][operation as usize];
                 Input::Invoke { token: Token(operation), request, target }
             }
-            Cue::Abandon(operation) => Input::Abandon(Token(operation)),
-            Cue::Sync | Cue::Crash(_) | Cue::Restart => return None,
+            ActorEvent::Abandon(operation) => Input::Abandon(Token(operation)),
+            ActorEvent::Sync | ActorEvent::Crash(_) | ActorEvent::Restart => return None,
         })
     }
 
     fn address(&self, who: usize) -> Address {
-        Who(who as u16).address(self.scope.servers)
+        ParticipantId(who as u16).address(self.scope.servers)
     }
 
     /// The number of a message, if there is somebody whom it is for.
     fn post(&self, from: usize, to: Address, message: P::Message) -> Option<u32> {
-        let to = Who::at(to, self.scope.servers).index();
+        let to = ParticipantId::at(to, self.scope.servers).index();
         (to < self.scope.servers + self.scope.clients.len()).then(|| {
             let hash = Fingerprint::of(&(from as u64, to as u64, &message));
-            let header = Header { hash, from: from as u8, to: to as u8 };
+            let header = MessageInfo { hash, from: from as u8, to: to as u8 };
             self.mail.number(hash, || (header, message))
         })
     }
 }
 
-impl<P: Protocol> Players for Troupe<P>
+impl<P: Protocol> DynParticipants for Participants<P>
 where
     P::Server: Send + Sync,
     P::Client: Sync,
     P::Message: Sync,
 {
     fn unborn(&self, who: usize) -> u32 {
-        self.keep(Local { role: None, body: Body::new(who as u8) })
+        self.keep(LocalState { role: None, body: Environment::new(who as u8) })
     }
 
-    fn step(&self, who: usize, local: u32, cue: Cue) -> Change {
+    fn step(&self, who: usize, local: u32, cue: ActorEvent) -> Transition {
         let (after, effects) = self.perform(who, local, cue, &mut |_| {});
         let next = self.keep(after);
         let sent: Box<[u32]> =
             effects.sent.into_iter().filter_map(|(to, message)| self.post(who, to, message)).collect();
         let completed = effects.completed.into_boxed_slice();
         let is_something = next != local || !sent.is_empty() || !completed.is_empty();
-        Change { next, sent, completed, is_something }
+        Transition { next, sent, completed, is_something }
     }
 
-    fn facts(&self, local: u32) -> &Facts {
+    fn facts(&self, local: u32) -> &ParticipantInfo {
         &self.locals.get(local).1
     }
 
-    fn header(&self, mail: u32) -> Header {
+    fn header(&self, mail: u32) -> MessageInfo {
         self.mail.get(mail).0
     }
 
@@ -286,7 +300,7 @@ where
         self.innocence
     }
 
-    fn remember(&self, memory: u32, who: usize, local: u32, cue: Cue) -> u32 {
+    fn remember(&self, memory: u32, who: usize, local: u32, cue: ActorEvent) -> u32 {
         let before = self.memories.get(memory);
         if who >= self.scope.servers || before.oracles.is_empty() {
             return memory;
@@ -298,7 +312,7 @@ where
             Some(server) => {
                 for oracle in &mut oracles {
                     if let Err(sentence) = oracle.after_step(Time::ZERO, node, server) {
-                        broken.get_or_insert(Broken { property: oracle.name().into(), sentence });
+                        broken.get_or_insert(PropertyViolation { property: oracle.name().into(), sentence });
                     }
                 }
             }
@@ -307,15 +321,15 @@ where
         oracles.iter().for_each(|oracle| oracle.fingerprint(&mut hash));
         broken.as_ref().map(|broken| &broken.property).hash(&mut hash);
         let hash = hash.finish();
-        self.memories.number(hash, || Memory { oracles, hash, broken })
+        self.memories.number(hash, || OracleState { oracles, hash, broken })
     }
 
-    fn memory(&self, memory: u32) -> (u64, Option<&Broken>) {
-        let Memory { hash, broken, .. } = self.memories.get(memory);
+    fn memory(&self, memory: u32) -> (u64, Option<&PropertyViolation>) {
+        let OracleState { hash, broken, .. } = self.memories.get(memory);
         (*hash, broken.as_ref())
     }
 
-    fn tell(&self, who: usize, local: u32, cue: Cue) -> Vec<String> {
+    fn tell(&self, who: usize, local: u32, cue: ActorEvent) -> Vec<String> {
         let before = self.locals.get(local).0.role_name();
         let (after, effects) = self.perform(who, local, cue, &mut |_| {});
         let address = self.address(who);
@@ -343,17 +357,17 @@ where
     }
 }
 
-impl<P: Protocol> Local<P> {
+impl<P: Protocol> LocalState<P> {
     /// A copy. The actor of a participant that cannot be copied is missing from it.
     fn copy(&self) -> Self {
         let role = self.role.as_ref().and_then(|role| match role {
             Role::Server(server) => server.fork().map(Role::Server),
             Role::Client(client) => client.fork().map(Role::Client),
         });
-        Local { role, body: self.body.clone() }
+        LocalState { role, body: self.body.clone() }
     }
 
-    fn step(&mut self, input: Input<P::Message>, effects: &mut Effects<P::Message>, watch: Watch<'_, P::Server>) {
+    fn step(&mut self, input: Input<P::Message>, effects: &mut StepEffects<P::Message>, watch: Watch<'_, P::Server>) {
         match &mut self.role {
             Some(Role::Server(server)) => {
                 self.body.step(server, input, true, effects);
@@ -375,12 +389,12 @@ impl<P: Protocol> Local<P> {
         })
     }
 
-    fn facts(&self, hash: u64) -> Facts {
+    fn facts(&self, hash: u64) -> ParticipantInfo {
         let epoch = match &self.role {
             Some(Role::Server(server)) => server.observe().epoch,
             _ => 0,
         };
-        Facts {
+        ParticipantInfo {
             hash,
             up: self.role.is_some(),
             halted: self.body.halted,

@@ -1,7 +1,7 @@
-//! What surrounds one participant: clock, timers, disk, and the answers that wait for it.
+//! The environment of one participant during model checking: its clock, timers, disk, and the
+//! outputs that wait for a sync.
 //!
-//! The clock moves only when a timer fires, to when it was due: an order of events in which nothing
-//! else takes time.
+//! The clock advances only when a timer fires, to that timer's deadline. Nothing else takes time.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::hash::{Hash, Hasher};
@@ -10,9 +10,9 @@ use base::{Fingerprint, Rng, Seed, Time};
 use history::Completion;
 use proto::{Actor, Address, Barrier, Context, DiskWrite, Input, Message, Now, Out, Output, RecoveredState, TimerId};
 
-/// The surroundings of a participant.
+/// The environment of one participant.
 #[derive(Clone)]
-pub(super) struct Body<M> {
+pub(super) struct Environment<M> {
     /// Whose they are: part of the seed of its random choices.
     pub who: u8,
     /// Counts boots.
@@ -31,23 +31,23 @@ pub(super) struct Body<M> {
     pub halted: bool,
 }
 
-/// What a step did to the world outside.
-pub(super) struct Effects<M> {
+/// The externally visible effects of a step.
+pub(super) struct StepEffects<M> {
     pub sent: Vec<(Address, M)>,
     pub completed: Vec<(u32, Completion)>,
     /// Lines for the story.
     pub labels: Vec<String>,
 }
 
-impl<M> Default for Effects<M> {
+impl<M> Default for StepEffects<M> {
     fn default() -> Self {
-        Effects { sent: Vec::new(), completed: Vec::new(), labels: Vec::new() }
+        StepEffects { sent: Vec::new(), completed: Vec::new(), labels: Vec::new() }
     }
 }
 
-impl<M: Message> Body<M> {
+impl<M: Message> Environment<M> {
     pub(super) fn new(who: u8) -> Self {
-        Body {
+        Environment {
             who,
             life: 0,
             now: Time::ZERO,
@@ -64,7 +64,7 @@ impl<M: Message> Body<M> {
     /// Begins the next life: what `boot` makes of what the disk kept.
     pub(super) fn boot<A>(
         &mut self,
-        effects: &mut Effects<M>,
+        effects: &mut StepEffects<M>,
         boot: impl FnOnce(RecoveredState, &mut Context<'_, M>) -> A,
     ) -> A {
         self.life += 1;
@@ -80,7 +80,7 @@ impl<M: Message> Body<M> {
         actor: &mut A,
         input: Input<M>,
         batched: bool,
-        effects: &mut Effects<M>,
+        effects: &mut StepEffects<M>,
     ) {
         let (mut rng, now) = (self.rng(), self.clocks());
         let mut ctx = Context { now, rng: &mut rng, out: &mut self.out };
@@ -99,7 +99,7 @@ impl<M: Message> Body<M> {
     }
 
     /// Everything written is durable now. `None` if everything was.
-    pub(super) fn sync(&mut self, effects: &mut Effects<M>) -> Option<Input<M>> {
+    pub(super) fn sync(&mut self, effects: &mut StepEffects<M>) -> Option<Input<M>> {
         if self.unsynced.is_empty() {
             return None;
         }
@@ -116,7 +116,7 @@ impl<M: Message> Body<M> {
     pub(super) fn crash(&mut self, kept: usize) {
         self.persist(kept);
         let disk = std::mem::take(&mut self.kept);
-        *self = Body { life: self.life, kept: disk, halted: self.halted, ..Body::new(self.who) };
+        *self = Environment { life: self.life, kept: disk, halted: self.halted, ..Environment::new(self.who) };
     }
 
     /// Every life draws from a stream of its own, and every step of it from the stream's start:
@@ -129,7 +129,7 @@ impl<M: Message> Body<M> {
         Now { monotonic: self.now, wall: self.now }
     }
 
-    fn flush(&mut self, effects: &mut Effects<M>) {
+    fn flush(&mut self, effects: &mut StepEffects<M>) {
         for output in self.out.drain() {
             match output {
                 _ if after(&output) > self.durable => {
@@ -176,7 +176,7 @@ impl<M: Message> Body<M> {
         actor: impl FnOnce(&mut dyn Hasher) -> bool,
     ) -> Option<u64> {
         let mut state =
-            Relative { hash: Fingerprint::new(), now: self.now.0, durable: self.durable.0, horizon: horizon.0 };
+            RelativeHasher { hash: Fingerprint::new(), now: self.now.0, durable: self.durable.0, horizon: horizon.0 };
         (self.who, self.life, self.halted, &self.timers, self.out.barrier(), self.waiting.len()).hash(&mut state);
         for answer in &self.waiting {
             after(answer).hash(&mut state);
@@ -203,7 +203,7 @@ fn after<M>(answer: &Output<M>) -> Barrier {
     }
 }
 
-fn release<M>(answer: Output<M>, effects: &mut Effects<M>) {
+fn release<M>(answer: Output<M>, effects: &mut StepEffects<M>) {
     match answer {
         Output::Send { to, message, .. } => effects.sent.push((to, message)),
         Output::Complete { token, completion, .. } => effects.completed.push((token.0, completion)),
@@ -213,16 +213,16 @@ fn release<M>(answer: Output<M>, effects: &mut Effects<M>) {
     }
 }
 
-/// Hashes times by how long ago they are and barriers by how far they are from durable, so that a
-/// state which is the same but for when it was reached is the same.
-struct Relative {
+/// Hashes times by their age and barriers by their distance from the durable one, so that states
+/// that differ only in when they were reached are equal.
+struct RelativeHasher {
     hash: Fingerprint,
     now: u64,
     durable: u64,
     horizon: u64,
 }
 
-impl Hasher for Relative {
+impl Hasher for RelativeHasher {
     fn finish(&self) -> u64 {
         self.hash.finish()
     }

@@ -1,15 +1,15 @@
-//! The guided hunt as one call, on one thread: for a test or a small program of whoever has a
-//! protocol of their own.
+//! Runs a coverage-guided seed search in one call on one thread, for use in the tests of your own
+//! protocol.
 
 use std::time::Duration;
 
 use crate::explore::case::{Case, Scope};
-use crate::explore::guide::{Done, Guide};
-use crate::explore::run::{Finding, Specimen};
+use crate::explore::guide::{Guide, JobResult};
+use crate::explore::run::{Finding, SearchSubject};
 
-/// What a hunt did so far.
+/// The totals of a seed search so far.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct Hunted {
+pub struct SearchResult {
     /// Whole runs.
     pub runs: u64,
     /// Further futures of rare states in such runs.
@@ -22,7 +22,7 @@ pub struct Hunted {
     pub undecided: u64,
     /// Edges between abstract states that servers went over.
     pub edges: usize,
-    /// Rare paths that were taken, a bit for each of [`Specimen::marks`].
+    /// Rare paths that were taken, a bit for each of [`SearchSubject::marks`].
     pub marks: u64,
     /// The first case that failed, and what it showed: to be shrunk, and repeated from what it is.
     pub found: Option<(Case, Finding)>,
@@ -33,13 +33,13 @@ pub struct Hunted {
 ///
 /// # Errors
 /// What is wrong with the settings of the protocol.
-pub fn hunt(
-    specimen: &dyn Specimen,
+pub fn search_seeds(
+    specimen: &dyn SearchSubject,
     scope: &Scope,
     first_seed: u64,
-    goes_on: &mut dyn FnMut(&Hunted) -> bool,
-) -> Result<Hunted, String> {
-    let (mut hunted, mut guide, mut seed) = (Hunted::default(), Guide::default(), first_seed);
+    goes_on: &mut dyn FnMut(&SearchResult) -> bool,
+) -> Result<SearchResult, String> {
+    let (mut hunted, mut guide, mut seed) = (SearchResult::default(), Guide::default(), first_seed);
     while hunted.found.is_none() && goes_on(&hunted) {
         for done in guide.job(seed, scope, specimen).run(specimen)? {
             guide.learn(&done);
@@ -51,9 +51,9 @@ pub fn hunt(
     Ok(hunted)
 }
 
-impl Hunted {
-    fn add(&mut self, done: Done) {
-        let Done { case, run, figures, whole } = done;
+impl SearchResult {
+    fn add(&mut self, done: JobResult) {
+        let JobResult { case, run, figures, whole } = done;
         match whole {
             true => self.runs += 1,
             false => self.futures += 1,

@@ -1,7 +1,7 @@
-//! The part of a world that knows the protocol: the actors, the messages under way, the oracles.
+//! The protocol-specific part of the simulator: the actors, the messages in flight and the oracles.
 //!
-//! It is the only generic code of the crate, one `step` per protocol; everything else sees it as a
-//! [`Cast`].
+//! It is the only generic code of the simulator, with one `step` per protocol. Everything else uses
+//! it through [`DynActors`].
 
 use std::any::Any;
 use std::fmt;
@@ -16,17 +16,17 @@ use proto::{
 };
 
 use crate::choices::Stream;
-use crate::core::{Core, Posted, Waiting};
-use crate::event::{Event, Who};
-use crate::panics::{PANIC, catch, hush};
+use crate::core::{DeferredOutput, SendOutcome, SimCore};
+use crate::event::{Event, ParticipantId};
+use crate::panics::{PANIC, catch, install_hook};
 use crate::slab::Slab;
 use crate::trace::Transcript;
-use crate::trigger::Seen;
+use crate::trigger::ObservedStep;
 
-/// An input without the protocol's types, if it is no message.
+/// An input other than a message, without the protocol's types.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Cue {
-    Lost { peer: Who, unsent: bool },
+pub(crate) enum ActorEvent {
+    Lost { peer: ParticipantId, unsent: bool },
     Timer(TimerId),
     Durable(Barrier),
     DiskFailed(&'static str),
@@ -34,62 +34,64 @@ pub(crate) enum Cue {
     Abandon(Token),
 }
 
-impl Cue {
+impl ActorEvent {
     /// A number for its kind.
     fn kind(self) -> u32 {
         match self {
-            Cue::Lost { .. } => 2,
-            Cue::Timer(TimerId(timer)) => 3 + (timer << 4),
-            Cue::Durable(_) => 4,
-            Cue::DiskFailed(_) => 5,
-            Cue::Invoke(_) => 6,
-            Cue::Abandon(_) => 7,
+            ActorEvent::Lost { .. } => 2,
+            ActorEvent::Timer(TimerId(timer)) => 3 + (timer << 4),
+            ActorEvent::Durable(_) => 4,
+            ActorEvent::DiskFailed(_) => 5,
+            ActorEvent::Invoke(_) => 6,
+            ActorEvent::Abandon(_) => 7,
         }
     }
 }
 
-/// What a participant is handed, in words: told if it panics.
+/// A description of a participant's input, for the report if it panics.
 #[derive(Clone, Copy)]
-enum Handed {
+enum InputSummary {
     Boot,
     Message(Address, &'static str),
-    Cue(Cue),
+    Cue(ActorEvent),
 }
 
-impl fmt::Display for Handed {
+impl fmt::Display for InputSummary {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Handed::Boot => f.write_str("its boot"),
-            Handed::Message(from, kind) => write!(f, "`{kind}` from {from}"),
-            Handed::Cue(Cue::Timer(timer)) => write!(f, "timer {}", timer.0),
-            Handed::Cue(Cue::Lost { .. }) => f.write_str("a lost connection"),
-            Handed::Cue(Cue::Durable(barrier)) => write!(f, "the news that write {} is durable", barrier.0),
-            Handed::Cue(Cue::DiskFailed(_)) => f.write_str("the news that its disk failed"),
-            Handed::Cue(Cue::Invoke(_)) => f.write_str("an operation to do"),
-            Handed::Cue(Cue::Abandon(_)) => f.write_str("an operation to give up"),
+            InputSummary::Boot => f.write_str("its boot"),
+            InputSummary::Message(from, kind) => write!(f, "`{kind}` from {from}"),
+            InputSummary::Cue(ActorEvent::Timer(timer)) => write!(f, "timer {}", timer.0),
+            InputSummary::Cue(ActorEvent::Lost { .. }) => f.write_str("a lost connection"),
+            InputSummary::Cue(ActorEvent::Durable(barrier)) => {
+                write!(f, "the notification that write {} is durable", barrier.0)
+            }
+            InputSummary::Cue(ActorEvent::DiskFailed(_)) => f.write_str("the notification that its disk failed"),
+            InputSummary::Cue(ActorEvent::Invoke(_)) => f.write_str("an operation to invoke"),
+            InputSummary::Cue(ActorEvent::Abandon(_)) => f.write_str("an operation to abandon"),
         }
     }
 }
 
 /// The actors of a protocol, as the core sees them.
-pub(crate) trait Cast {
+pub(crate) trait DynActors {
     /// Brings a server up with what its disk kept.
-    fn boot(&mut self, core: &mut Core, who: Who, disk: RecoveredState);
+    fn boot(&mut self, core: &mut SimCore, who: ParticipantId, disk: RecoveredState);
     /// Brings a client up.
-    fn add_client(&mut self, core: &mut Core, who: Who);
+    fn add_client(&mut self, core: &mut SimCore, who: ParticipantId);
     /// Hands a message to a participant that is up: the input that comes most often, in registers.
     /// `more`: further inputs are waiting.
-    fn deliver(&mut self, core: &mut Core, from: Who, to: Who, mail: u32, more: bool);
+    fn deliver(&mut self, core: &mut SimCore, from: ParticipantId, to: ParticipantId, mail: u32, more: bool);
     /// Hands one input to a participant that is up. `more`: further inputs are waiting for it.
-    fn step(&mut self, core: &mut Core, who: Who, cue: Cue, more: bool);
+    fn step(&mut self, core: &mut SimCore, who: ParticipantId, cue: ActorEvent, more: bool);
     /// Whether anybody cares that a server's writes are durable.
-    fn heeds_disk(&self, core: &Core, who: Who) -> bool;
+    fn heeds_disk(&self, core: &SimCore, who: ParticipantId) -> bool;
     /// A server loses its memory.
-    fn crash(&mut self, core: &Core, who: Who);
+    fn crash(&mut self, core: &SimCore, who: ParticipantId);
     /// Makes a liar of a server, or an honest one of a liar.
-    fn lie(&mut self, who: Who, lies: ByzantineModes, seed: Seed);
+    fn lie(&mut self, who: ParticipantId, lies: ByzantineModes, seed: Seed);
     /// In which ways a server lies, and how many lies it has told.
-    fn lies(&self, who: Who) -> (ByzantineModes, u64);
+    fn lies(&self, who: ParticipantId) -> (ByzantineModes, u64);
     /// Forgets a message.
     fn free(&mut self, mail: u32);
     /// Copies a message.
@@ -105,15 +107,15 @@ pub(crate) trait Cast {
     /// A message in words.
     fn describe(&self, mail: u32, full: bool) -> String;
     /// A copy of everything; `None` if somebody cannot be copied.
-    fn copy_all(&self) -> Option<Box<dyn Cast>>;
+    fn copy_all(&self) -> Option<Box<dyn DynActors>>;
     /// What an operator would see of a server.
     fn observe(&self, node: NodeId) -> Option<Observation>;
     /// How long after the last fault and question somebody wants to look at the servers at rest.
     fn rests_after(&self) -> Option<Duration>;
     /// Lets the oracles look at the servers at rest.
-    fn look_at_rest(&mut self, core: &mut Core);
+    fn look_at_rest(&mut self, core: &mut SimCore);
     /// Looks at the messages that will be handed over next, and at whom they go to.
-    fn warm(&self, core: &Core);
+    fn warm(&self, core: &SimCore);
     /// What the protocol promises to survive.
     fn survives(&self) -> FaultTolerance;
     /// Messages that are kept.
@@ -122,17 +124,17 @@ pub(crate) trait Cast {
     fn as_any(&self) -> &dyn Any;
 }
 
-pub(crate) struct Troupe<P: Protocol> {
+pub(crate) struct Actors<P: Protocol> {
     protocol: Arc<P>,
-    servers: Vec<Seat<P::Server>>,
-    clients: Vec<Seat<P::Client>>,
+    servers: Vec<ActorSlot<P::Server>>,
+    clients: Vec<ActorSlot<P::Client>>,
     /// Where all of them put their answers, in turns.
     out: Out<P::Message>,
     mail: Slab<P::Message>,
     oracles: Vec<Box<dyn Oracle<P::Server>>>,
 }
 
-/// Who says that clients are left without answers, or servers behind.
+/// The name of the violation when clients get no responses or servers do not catch up.
 pub(crate) const PROGRESS: &str = "progress";
 
 /// Stands for the kind of input of a boot.
@@ -142,7 +144,7 @@ const BOOT: u32 = 1;
 const MESSAGE: u32 = 8;
 
 /// A place for an actor. Empty while the participant is down.
-struct Seat<A: Actor> {
+struct ActorSlot<A: Actor> {
     actor: Option<A>,
     /// The last write of its life.
     written: Barrier,
@@ -153,9 +155,9 @@ struct Seat<A: Actor> {
     told: u64,
 }
 
-impl<A: Actor> Seat<A> {
+impl<A: Actor> ActorSlot<A> {
     fn empty() -> Self {
-        Seat { actor: None, written: Barrier::NONE, rng: Rng::new(Seed(0)), liar: None, told: 0 }
+        ActorSlot { actor: None, written: Barrier::NONE, rng: Rng::new(Seed(0)), liar: None, told: 0 }
     }
 
     fn lie(&mut self, liar: Option<Box<ByzantineNode<A::Message>>>) {
@@ -198,8 +200,8 @@ impl<A: Actor> Seat<A> {
         &mut self,
         out: &mut Out<A::Message>,
         mail: &mut Slab<A::Message>,
-        core: &mut Core,
-        who: Who,
+        core: &mut SimCore,
+        who: ParticipantId,
         input: Input<A::Message>,
         is_last: bool,
     ) -> Result<(bool, u32), String> {
@@ -215,17 +217,17 @@ impl<A: Actor> Seat<A> {
             Some(actor) => Some(actor.fork()?),
             None => None,
         };
-        let Seat { written, told, .. } = *self;
-        Some(Seat { actor, written, rng: self.rng.clone(), liar: self.liar.clone(), told })
+        let ActorSlot { written, told, .. } = *self;
+        Some(ActorSlot { actor, written, rng: self.rng.clone(), liar: self.liar.clone(), told })
     }
 }
 
-impl<P: Protocol> Troupe<P> {
+impl<P: Protocol> Actors<P> {
     pub(crate) fn new(protocol: P, servers: usize) -> Self {
-        hush();
+        install_hook();
         let oracles = protocol.oracles();
-        let servers = (0..servers).map(|_| Seat::empty()).collect();
-        Troupe {
+        let servers = (0..servers).map(|_| ActorSlot::empty()).collect();
+        Actors {
             protocol: Arc::new(protocol),
             servers,
             clients: Vec::new(),
@@ -240,13 +242,13 @@ impl<P: Protocol> Troupe<P> {
     }
 
     #[inline]
-    fn input(&mut self, core: &mut Core, cue: Cue) -> Input<P::Message> {
+    fn input(&mut self, core: &mut SimCore, cue: ActorEvent) -> Input<P::Message> {
         match cue {
-            Cue::Lost { peer, unsent } => Input::Lost { peer: core.address(peer), unsent },
-            Cue::Timer(timer) => Input::Timer(timer),
-            Cue::Durable(barrier) => Input::Durable(barrier),
-            Cue::DiskFailed(error) => Input::DiskFailed { error: error.into() },
-            Cue::Invoke(token) => {
+            ActorEvent::Lost { peer, unsent } => Input::Lost { peer: core.address(peer), unsent },
+            ActorEvent::Timer(timer) => Input::Timer(timer),
+            ActorEvent::Durable(barrier) => Input::Durable(barrier),
+            ActorEvent::DiskFailed(error) => Input::DiskFailed { error: error.into() },
+            ActorEvent::Invoke(token) => {
                 let (request, target) = core.operations.asked(token);
                 match (core.operations.action(token), core.operations.beyond(token)) {
                     (Some(action), _) => Input::Administer { token, action, target },
@@ -254,14 +256,22 @@ impl<P: Protocol> Troupe<P> {
                     (None, Some(invocation)) => Input::Ask { token, invocation: Box::new(invocation.clone()), target },
                 }
             }
-            Cue::Abandon(token) => Input::Abandon(token),
+            ActorEvent::Abandon(token) => Input::Abandon(token),
         }
     }
 
     /// Lets a participant take an input of this kind, and does what it asks for. Part of whoever
     /// calls it: an input is moved once.
     #[inline(always)]
-    fn take(&mut self, core: &mut Core, who: Who, handed: Handed, input: Input<P::Message>, kind: u32, more: bool) {
+    fn take(
+        &mut self,
+        core: &mut SimCore,
+        who: ParticipantId,
+        handed: InputSummary,
+        input: Input<P::Message>,
+        kind: u32,
+        more: bool,
+    ) {
         match who.index().checked_sub(self.servers.len()) {
             None => {
                 let seat = &mut self.servers[who.index()];
@@ -283,8 +293,16 @@ impl<P: Protocol> Troupe<P> {
 
     /// As [`take`](Self::take), of a lie: it counts if it changes what the participant does or is.
     #[cold]
-    fn hear_lie(&mut self, core: &mut Core, who: Who, handed: Handed, input: Input<P::Message>, kind: u32, more: bool) {
-        let Troupe { servers, clients, out, mail, .. } = self;
+    fn hear_lie(
+        &mut self,
+        core: &mut SimCore,
+        who: ParticipantId,
+        handed: InputSummary,
+        input: Input<P::Message>,
+        kind: u32,
+        more: bool,
+    ) {
+        let Actors { servers, clients, out, mail, .. } = self;
         let heard = match who.index().checked_sub(servers.len()) {
             None => servers[who.index()].hear_lie(out, mail, core, who, input, !more),
             Some(client) => clients[client].hear_lie(out, mail, core, who, input, false),
@@ -307,7 +325,7 @@ impl<P: Protocol> Troupe<P> {
     /// A participant has panicked in a step. Nothing of the step leaves it, and a server's process
     /// is gone.
     #[cold]
-    fn panicked(&mut self, core: &mut Core, who: Who, handed: Handed, panic: &str) {
+    fn panicked(&mut self, core: &mut SimCore, who: ParticipantId, handed: InputSummary, panic: &str) {
         self.out.drain().for_each(drop);
         core.violate(PANIC, who, format!("{} panicked at {handed}: {panic}", core.name(who)));
         match who.index().checked_sub(self.servers.len()) {
@@ -317,41 +335,41 @@ impl<P: Protocol> Troupe<P> {
     }
 
     #[inline(always)]
-    fn after_server_step(&mut self, core: &mut Core, who: Who, input: u32, writes: u32) {
+    fn after_server_step(&mut self, core: &mut SimCore, who: ParticipantId, input: u32, writes: u32) {
         if !self.oracles.is_empty() || core.watches() || core.trace.tells(Transcript::Story) {
             self.examine(core, who, input, writes);
         }
     }
 
     #[inline(always)]
-    fn examine(&mut self, core: &mut Core, who: Who, input: u32, writes: u32) {
+    fn examine(&mut self, core: &mut SimCore, who: ParticipantId, input: u32, writes: u32) {
         let Some(actor) = &self.servers[who.index()].actor else { return };
         for oracle in &mut self.oracles {
             // What an oracle asks may be where a library finds itself in a state that cannot be.
             match catch(|| oracle.after_step(core.now, NodeId(who.0), actor)) {
                 Ok(Ok(())) => {}
                 Ok(Err(sentence)) => core.violate(oracle.name(), who, sentence),
-                Err(panic) => core.violate(PANIC, who, format!("{} panicked when looked at: {panic}", core.name(who))),
+                Err(panic) => core.violate(PANIC, who, format!("{} panicked when inspected: {panic}", core.name(who))),
             }
         }
         if core.trace.tells(Transcript::Story) {
             tell_role(core, who, actor.observe());
         }
         if core.watches() {
-            core.watch(who, Seen { input, features: actor.features(), writes }, || actor.standing());
+            core.watch(who, ObservedStep { input, features: actor.features(), writes }, || actor.standing());
         }
     }
 }
 
-impl<P: Protocol> Cast for Troupe<P> {
-    fn boot(&mut self, core: &mut Core, who: Who, disk: RecoveredState) {
+impl<P: Protocol> DynActors for Actors<P> {
+    fn boot(&mut self, core: &mut SimCore, who: ParticipantId, disk: RecoveredState) {
         let seat = &mut self.servers[who.index()];
         seat.rng = core.begin_life(who).rng();
         self.out.resume(Barrier::NONE);
         let mut ctx = Context { now: core.clocks(who), rng: &mut seat.rng, out: &mut self.out };
         match catch(|| self.protocol.boot(NodeId(who.0), disk, &mut ctx)) {
             Ok(actor) => seat.actor = Some(actor),
-            Err(panic) => return self.panicked(core, who, Handed::Boot, &panic),
+            Err(panic) => return self.panicked(core, who, InputSummary::Boot, &panic),
         }
         seat.written = self.out.barrier();
         let writes = flush(&mut self.out, &mut self.mail, core, who);
@@ -362,8 +380,8 @@ impl<P: Protocol> Cast for Troupe<P> {
         self.after_server_step(core, who, BOOT, writes);
     }
 
-    fn add_client(&mut self, core: &mut Core, who: Who) {
-        let mut seat = Seat::empty();
+    fn add_client(&mut self, core: &mut SimCore, who: ParticipantId) {
+        let mut seat = ActorSlot::empty();
         seat.rng = core.begin_life(who).rng();
         self.out.resume(Barrier::NONE);
         let mut ctx = Context { now: core.clocks(who), rng: &mut seat.rng, out: &mut self.out };
@@ -373,7 +391,7 @@ impl<P: Protocol> Cast for Troupe<P> {
         self.clients.push(seat);
     }
 
-    fn deliver(&mut self, core: &mut Core, from: Who, to: Who, mail: u32, more: bool) {
+    fn deliver(&mut self, core: &mut SimCore, from: ParticipantId, to: ParticipantId, mail: u32, more: bool) {
         let kind = if core.watches() { core.links.words.number(self.kind(mail)) as u32 | MESSAGE } else { BOOT };
         let is_lie = core.rumours.is_any() && core.rumours.arrive(self.mail.number(mail));
         let message = self.mail.remove(mail);
@@ -381,25 +399,25 @@ impl<P: Protocol> Cast for Troupe<P> {
             core.trace.word(Fingerprint::of(&message));
         }
         let (from, said) = (core.address(from), message.kind());
-        let (handed, input) = (Handed::Message(from, said), Input::Message { from, message });
+        let (handed, input) = (InputSummary::Message(from, said), Input::Message { from, message });
         if is_lie {
             return self.hear_lie(core, to, handed, input, kind, more);
         }
         self.take(core, to, handed, input, kind, more);
     }
 
-    fn step(&mut self, core: &mut Core, who: Who, cue: Cue, more: bool) {
+    fn step(&mut self, core: &mut SimCore, who: ParticipantId, cue: ActorEvent, more: bool) {
         let kind = if core.watches() { cue.kind() } else { BOOT };
         let input = self.input(core, cue);
-        self.take(core, who, Handed::Cue(cue), input, kind, more);
+        self.take(core, who, InputSummary::Cue(cue), input, kind, more);
     }
 
-    fn heeds_disk(&self, core: &Core, who: Who) -> bool {
+    fn heeds_disk(&self, core: &SimCore, who: ParticipantId) -> bool {
         let server = self.servers.get(who.index()).and_then(|seat| seat.actor.as_ref());
         core.watches() || server.is_none_or(Actor::heeds_disk)
     }
 
-    fn crash(&mut self, core: &Core, who: Who) {
+    fn crash(&mut self, core: &SimCore, who: ParticipantId) {
         self.servers[who.index()].actor = None;
         self.servers[who.index()].lie(None);
         for oracle in &mut self.oracles {
@@ -407,12 +425,12 @@ impl<P: Protocol> Cast for Troupe<P> {
         }
     }
 
-    fn lie(&mut self, who: Who, lies: ByzantineModes, seed: Seed) {
+    fn lie(&mut self, who: ParticipantId, lies: ByzantineModes, seed: Seed) {
         self.servers[who.index()].lie((!lies.is_empty()).then(|| Box::new(ByzantineNode::new(lies, seed))));
     }
 
-    fn lies(&self, who: Who) -> (ByzantineModes, u64) {
-        let Seat { liar, told, .. } = &self.servers[who.index()];
+    fn lies(&self, who: ParticipantId) -> (ByzantineModes, u64) {
+        let ActorSlot { liar, told, .. } = &self.servers[who.index()];
         liar.as_ref().map_or((ByzantineModes::NONE, *told), |liar| (liar.lies(), told + liar.told()))
     }
 
@@ -447,11 +465,11 @@ impl<P: Protocol> Cast for Troupe<P> {
         self.mail.get(mail).map(|message| describe(message, full)).unwrap_or_default()
     }
 
-    fn copy_all(&self) -> Option<Box<dyn Cast>> {
-        let troupe: Troupe<P> = Troupe {
+    fn copy_all(&self) -> Option<Box<dyn DynActors>> {
+        let troupe: Actors<P> = Actors {
             protocol: Arc::clone(&self.protocol),
-            servers: self.servers.iter().map(Seat::copy).collect::<Option<_>>()?,
-            clients: self.clients.iter().map(Seat::copy).collect::<Option<_>>()?,
+            servers: self.servers.iter().map(ActorSlot::copy).collect::<Option<_>>()?,
+            clients: self.clients.iter().map(ActorSlot::copy).collect::<Option<_>>()?,
             out: Out::new(),
             mail: self.mail.clone(),
             oracles: self.oracles.iter().map(|oracle| oracle.fork()).collect::<Option<_>>()?,
@@ -467,21 +485,21 @@ impl<P: Protocol> Cast for Troupe<P> {
         self.oracles.iter().filter_map(|oracle| oracle.rests_after()).max()
     }
 
-    fn look_at_rest(&mut self, core: &mut Core) {
+    fn look_at_rest(&mut self, core: &mut SimCore) {
         for (node, seat) in NodeId::all(self.servers.len()).zip(&self.servers) {
             let Some(actor) = &seat.actor else { continue };
             for oracle in &mut self.oracles {
                 if let Err(sentence) = oracle.at_rest(core.now, node, actor) {
-                    core.violate(PROGRESS, Who(node.0), sentence);
+                    core.violate(PROGRESS, ParticipantId(node.0), sentence);
                 }
             }
         }
     }
 
-    fn warm(&self, core: &Core) {
+    fn warm(&self, core: &SimCore) {
         // Loads that do not depend on each other overlap: the processor waits for memory once a
         // page, not once a message.
-        let touch = |(_, to, mail): (Who, Who, u32)| {
+        let touch = |(_, to, mail): (ParticipantId, ParticipantId, u32)| {
             let seat = self.servers.get(to.index()).map_or(0, |seat| seat.written.0);
             core.touch(to) ^ seat ^ u64::from(self.mail.get(mail).is_some())
         };
@@ -503,11 +521,11 @@ impl<P: Protocol> Cast for Troupe<P> {
 
 /// Does what a step asked for, in order. Returns how many things it wrote.
 #[inline]
-fn flush<M: Message>(out: &mut Out<M>, mail: &mut Slab<M>, core: &mut Core, who: Who) -> u32 {
+fn flush<M: Message>(out: &mut Out<M>, mail: &mut Slab<M>, core: &mut SimCore, who: ParticipantId) -> u32 {
     if out.is_empty() { 0 } else { perform_all(out, mail, core, who) }
 }
 
-fn perform_all<M: Message>(out: &mut Out<M>, mail: &mut Slab<M>, core: &mut Core, who: Who) -> u32 {
+fn perform_all<M: Message>(out: &mut Out<M>, mail: &mut Slab<M>, core: &mut SimCore, who: ParticipantId) -> u32 {
     let mut writes = 0;
     for output in out.drain() {
         match output {
@@ -517,14 +535,14 @@ fn perform_all<M: Message>(out: &mut Out<M>, mail: &mut Slab<M>, core: &mut Core
                 send(mail, core, who, to, message, after);
             }
             Output::Noise { to, .. } => {
-                let to = Who::at(to, core.servers);
+                let to = ParticipantId::at(to, core.servers);
                 core.tell_dropped(who, to, "noise", "no message");
             }
             Output::Complete { token, completion, after } => {
                 if after <= core.people[who.index()].durable {
                     core.complete(token, completion);
                 } else {
-                    core.wait(who, Waiting::Complete { after, token, completion });
+                    core.wait(who, DeferredOutput::Complete { after, token, completion });
                 }
             }
             Output::Answer { token, answer, after } => {
@@ -533,7 +551,7 @@ fn perform_all<M: Message>(out: &mut Out<M>, mail: &mut Slab<M>, core: &mut Core
                 if after <= core.people[who.index()].durable {
                     core.complete(token, completion);
                 } else {
-                    core.wait(who, Waiting::Complete { after, token, completion });
+                    core.wait(who, DeferredOutput::Complete { after, token, completion });
                 }
             }
             Output::Write { write, .. } => {
@@ -551,7 +569,7 @@ fn perform_all<M: Message>(out: &mut Out<M>, mail: &mut Slab<M>, core: &mut Core
             Output::Label(text) => tell(core, who, &text),
             Output::Mark(mark) => core.trace.mark(mark, core.now),
             Output::Halt(reason) => core.halt(who, reason),
-            _ => debug_assert!(false, "the simulated world does not know what this step asks for"),
+            _ => debug_assert!(false, "the simulator does not support an output of this step"),
         }
     }
     if writes > 0 {
@@ -561,8 +579,15 @@ fn perform_all<M: Message>(out: &mut Out<M>, mail: &mut Slab<M>, core: &mut Core
 }
 
 #[inline]
-fn send<M: Message>(mail: &mut Slab<M>, core: &mut Core, from: Who, to: Address, mut message: M, after: Barrier) {
-    let to = Who::at(to, core.servers);
+fn send<M: Message>(
+    mail: &mut Slab<M>,
+    core: &mut SimCore,
+    from: ParticipantId,
+    to: Address,
+    mut message: M,
+    after: Barrier,
+) {
+    let to = ParticipantId::at(to, core.servers);
     if to.index() >= core.people.len() {
         return lose(message, core, from, to, "nobody there");
     }
@@ -575,7 +600,7 @@ fn send<M: Message>(mail: &mut Slab<M>, core: &mut Core, from: Who, to: Address,
     let kind = message.kind();
     let slot = mail.insert(message);
     if after > core.people[from.index()].durable {
-        return core.wait(from, Waiting::Send { after, to, kind, mail: slot });
+        return core.wait(from, DeferredOutput::Send { after, to, kind, mail: slot });
     }
     if core.links.keeps(&core.options.network, &mut core.choices, from, to)
         && let Some(copy) = mail.copy(slot)
@@ -583,18 +608,18 @@ fn send<M: Message>(mail: &mut Slab<M>, core: &mut Core, from: Who, to: Address,
         core.links.memorise(from, to, copy).map(|forgotten| mail.remove(forgotten));
     }
     match core.post(from, to, kind, slot) {
-        Posted::Sent => {}
-        Posted::Twice(at) => {
+        SendOutcome::Sent => {}
+        SendOutcome::Twice(at) => {
             let copy = mail.copy(slot).expect("it was put there");
             core.queue.push(at, Event::Deliver { from, to, mail: copy });
         }
-        Posted::Dropped(why) => lose(mail.remove(slot), core, from, to, why),
+        SendOutcome::Dropped(why) => lose(mail.remove(slot), core, from, to, why),
     }
 }
 
 /// A message goes nowhere.
 #[inline(never)]
-fn lose<M: Message>(message: M, core: &mut Core, from: Who, to: Who, why: &str) {
+fn lose<M: Message>(message: M, core: &mut SimCore, from: ParticipantId, to: ParticipantId, why: &str) {
     if core.trace.tells(Transcript::Story) {
         let told = describe(&message, core.trace.tells(Transcript::Full));
         core.tell_dropped(from, to, &told, why);
@@ -611,7 +636,7 @@ fn weight_of<M: Message>(message: &M) -> u64 {
 
 /// A share of messages goes through its encoding and back: what comes out must be what went in.
 #[cold]
-fn through_codec<M: Message>(core: &mut Core, from: Who, message: M) -> M {
+fn through_codec<M: Message>(core: &mut SimCore, from: ParticipantId, message: M) -> M {
     if !core.choices.flip(Stream::network(from.0), core.options.codec_share) {
         return message;
     }
@@ -630,7 +655,7 @@ fn through_codec<M: Message>(core: &mut Core, from: Who, message: M) -> M {
     }
 }
 
-fn tell(core: &mut Core, who: Who, text: &str) {
+fn tell(core: &mut SimCore, who: ParticipantId, text: &str) {
     if core.trace.tells(Transcript::Story) {
         let line = format!("{}: {text}", core.name(who));
         core.trace.say(core.now, line);
@@ -639,7 +664,7 @@ fn tell(core: &mut Core, who: Who, text: &str) {
 
 /// Tells a change of role, so that protocols need no label for it.
 #[cold]
-fn tell_role(core: &mut Core, who: Who, seen: Observation) {
+fn tell_role(core: &mut SimCore, who: ParticipantId, seen: Observation) {
     let before = std::mem::replace(&mut core.people[who.index()].seen, seen.clone());
     if before.role != seen.role && !seen.role.is_empty() {
         let from = if before.role.is_empty() { "boots as" } else { before.role };

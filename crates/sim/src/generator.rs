@@ -1,4 +1,5 @@
-//! Clients that ask any object, and remember what they were answered.
+//! Lets simulated clients operate on any object, and choose each operation based on earlier
+//! results.
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -6,9 +7,9 @@ use std::rc::Rc;
 use history::{Answer, Invocation, Operation};
 use proto::Target;
 
-/// What driven clients ask where it is more than registers, or depends on earlier answers (a lock
-/// that is held, an offset).
-pub trait Dialogue {
+/// Generates the operations of simulated clients when they use objects other than registers, or
+/// depend on earlier results (a held lock, an offset).
+pub trait OperationGenerator {
     /// The operation of this index, for this client.
     fn next(&mut self, index: u64, client: u32) -> Invocation;
 
@@ -19,7 +20,7 @@ pub trait Dialogue {
     fn last(&self) -> Vec<Invocation>;
 }
 
-/// An operation of any object, and what came of it.
+/// An operation on any object, with its result.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Exchange {
     /// By whom, when, and how it ended.
@@ -30,12 +31,12 @@ pub struct Exchange {
     pub answer: Answer,
 }
 
-/// A dialogue under way.
+/// A generator that is in use.
 #[derive(Clone)]
-pub(crate) struct Talk {
+pub(crate) struct ActiveGenerator {
     /// Shared by copies of a world, which therefore must not be made: see
     /// [`World::copy`](crate::World::copy).
-    pub(crate) dialogue: Rc<RefCell<Box<dyn Dialogue>>>,
+    pub(crate) dialogue: Rc<RefCell<Box<dyn OperationGenerator>>>,
     /// Whom the operation of an index is asked of.
     pub(crate) targets: Rc<dyn Fn(u64) -> Target>,
     /// Whether nobody asks anything more.

@@ -1,27 +1,26 @@
-//! Some tens or hundreds of events in order of time, sorted as late as possible.
+//! A priority queue for tens to hundreds of events, which sorts as late as possible.
 //!
-//! An event is thrown on the pile as it comes. When the next one is wanted, the few that come first
-//! are picked out of the pile and put in order. To go through the pile for every few events costs
-//! about half of what it costs to find a place for each of them, in a sorted list or in a heap: it
-//! asks nothing that a processor could guess wrong. It is the last stage of a ladder queue ("Ladder
-//! queue: an O(1) priority queue structure for large-scale discrete event simulation", Tang, Goh &
-//! Thng, ACM TOMACS 2005).
+//! New events are appended unsorted. When the next event is needed, the earliest few are selected
+//! and sorted. Scanning all events once per few pops costs about half as much as inserting each
+//! into a sorted list or a heap, because it has no unpredictable branches. This is the last stage
+//! of a ladder queue ("Ladder queue: an O(1) priority queue structure for large-scale discrete
+//! event simulation", Tang, Goh & Thng, ACM TOMACS 2005).
 
 use std::cmp::Reverse;
 
-use crate::event::Packed;
+use crate::event::PackedEvent;
 
 /// An event and its place in the order. 16 bytes.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Entry {
     /// A time below 2^32 ns, then the tie.
     pub(super) key: u64,
-    pub(super) event: Packed,
+    pub(super) event: PackedEvent,
 }
 
 /// Invariant: what has a key below `bound` is in `first`, everything else in `rest`.
 #[derive(Clone)]
-pub(super) struct Pile {
+pub(super) struct LadderQueue {
     /// In order; the next event is the last one.
     first: Vec<Entry>,
     /// In no order.
@@ -39,9 +38,9 @@ pub(super) struct Pile {
 /// About a millisecond at first.
 const REACH: u32 = 32 + 20;
 
-impl Pile {
+impl LadderQueue {
     pub(super) fn new() -> Self {
-        Pile { first: Vec::new(), rest: Vec::new(), picked: Vec::new(), bound: 0, least: u64::MAX, reach: REACH }
+        LadderQueue { first: Vec::new(), rest: Vec::new(), picked: Vec::new(), bound: 0, least: u64::MAX, reach: REACH }
     }
 
     pub(super) fn len(&self) -> usize {
@@ -79,7 +78,7 @@ impl Pile {
 
     /// Everything, the next event first. The pile is empty then, and as new.
     pub(super) fn take(&mut self) -> Vec<Entry> {
-        let Pile { mut first, rest, .. } = std::mem::replace(self, Pile::new());
+        let LadderQueue { mut first, rest, .. } = std::mem::replace(self, LadderQueue::new());
         first.extend(rest);
         first.sort_unstable_by_key(|entry| entry.key);
         first

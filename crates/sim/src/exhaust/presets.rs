@@ -1,5 +1,5 @@
-//! Scopes that are small, and large enough for many bugs: what to try when nothing is known of a
-//! protocol but that it keeps registers.
+//! A list of small scopes of increasing size that expose many bugs. They suit any protocol that
+//! implements registers.
 
 use base::NodeId;
 use history::Request;
@@ -11,7 +11,7 @@ use super::scope::{Disk, Scope};
 use super::search::search;
 
 /// Three servers each; first without timers, for protocols that need none, then with.
-pub fn ladder() -> Vec<(&'static str, Scope)> {
+pub fn preset_scopes() -> Vec<(&'static str, Scope)> {
     let at = |request, node| (request, Target::Only(NodeId(node)));
     let (one, two) = (at(Request::write(0, 1), 0), at(Request::write(0, 2), 1));
     let read = |node| at(Request::read(0), node);
@@ -30,16 +30,16 @@ pub fn ladder() -> Vec<(&'static str, Scope)> {
     ]
 }
 
-/// Searches one scope of the [`ladder`] after the other, each within `limits`, until a property is
+/// Searches one scope of the [`preset_scopes`] after the other, each within `limits`, until a property is
 /// broken. Says in which, and all the states that were seen; `None` when nothing was found.
 ///
 /// # Errors
 /// What is wrong with the cluster that `make` makes.
-pub fn climb(
+pub fn search_presets(
     make: impl Fn(Scope) -> Result<Cluster, String>,
     limits: &Limits,
 ) -> Result<Option<(&'static str, Report)>, String> {
-    for (name, scope) in ladder() {
+    for (name, scope) in preset_scopes() {
         let report = search(&make(scope)?, limits);
         if report.counterexample.is_some() {
             return Ok(Some((name, report)));

@@ -1,17 +1,17 @@
-//! A transcript as a story for people: what repeats is told once, and nobody has to read thousands
-//! of lines.
+//! Condenses a transcript for reading: repeated timer lines are folded into one, and the middle of
+//! a very long transcript is cut.
 
 use std::fmt::Write;
 
-use crate::trace::Line;
+use crate::trace::TranscriptLine;
 
-/// No story has more lines than this.
-pub const LONGEST: usize = 300;
+/// The maximum length of a condensed transcript.
+pub const MAX_CONDENSED_LINES: usize = 300;
 
 /// Tells timers that fire again and again in one line, as those of libraries that count ticks do,
-/// and leaves out the middle of what is still too long: at most [`LONGEST`] lines are left.
-pub fn story(lines: Vec<Line>) -> Vec<Line> {
-    let mut told: Vec<Line> = Vec::new();
+/// and leaves out the middle of what is still too long: at most [`MAX_CONDENSED_LINES`] lines are left.
+pub fn condense(lines: Vec<TranscriptLine>) -> Vec<TranscriptLine> {
+    let mut told: Vec<TranscriptLine> = Vec::new();
     let mut lines = lines.into_iter().peekable();
     while let Some(line) = lines.next() {
         let mut ticks = vec![line];
@@ -32,7 +32,7 @@ fn ticks_at(text: &str) -> Option<(&str, &str)> {
 }
 
 /// Lines of timers alone: one of them all, if any fires more than once.
-fn fold(ticks: Vec<Line>) -> Vec<Line> {
+fn fold(ticks: Vec<TranscriptLine>) -> Vec<TranscriptLine> {
     let mut counts: Vec<(&str, &str, u32)> = Vec::new();
     for (who, timer) in ticks.iter().filter_map(|line| ticks_at(&line.text)) {
         match counts.iter_mut().find(|count| (count.0, count.1) == (who, timer)) {
@@ -48,18 +48,19 @@ fn fold(ticks: Vec<Line>) -> Vec<Line> {
         let _ = write!(text, "{before}{who}: timer {timer} fires{times}");
     }
     let _ = write!(text, "; the last at {:.3}", last.at.0 as f64 / 1e6);
-    vec![Line { at: first.at, text }]
+    vec![TranscriptLine { at: first.at, text }]
 }
 
 /// The beginning, where everything is set up, and the end, where it breaks.
-fn shorten(mut lines: Vec<Line>) -> Vec<Line> {
-    let Some(hidden) = lines.len().checked_sub(LONGEST).filter(|surplus| *surplus > 0).map(|surplus| surplus + 1)
+fn shorten(mut lines: Vec<TranscriptLine>) -> Vec<TranscriptLine> {
+    let Some(hidden) =
+        lines.len().checked_sub(MAX_CONDENSED_LINES).filter(|surplus| *surplus > 0).map(|surplus| surplus + 1)
     else {
         return lines;
     };
-    let first = LONGEST / 4;
+    let first = MAX_CONDENSED_LINES / 4;
     let at = lines[first].at;
-    let gap = Line { at, text: format!("... {hidden} lines more ...") };
+    let gap = TranscriptLine { at, text: format!("... {hidden} lines more ...") };
     lines.splice(first..first + hidden, [gap]);
     lines
 }
@@ -71,15 +72,15 @@ mod tests {
 
     use super::*;
 
-    fn lines(texts: &[&str]) -> Vec<Line> {
-        (1..).zip(texts).map(|(ms, text)| Line { at: Time(ms * 1_000_000), text: text.to_string() }).collect()
+    fn lines(texts: &[&str]) -> Vec<TranscriptLine> {
+        (1..).zip(texts).map(|(ms, text)| TranscriptLine { at: Time(ms * 1_000_000), text: text.to_string() }).collect()
     }
 
     #[test]
     fn timers_that_repeat_are_told_in_one_line() {
         let tick = |node| format!("n{node}: timer 0 fires");
         let (n1, n2) = (tick(1), tick(2));
-        let told = story(lines(&[&n1, &n2, &n1, &n1, "n1 → n2  vote", &n2, &n1, "n1: follower → leader, epoch 1"]));
+        let told = condense(lines(&[&n1, &n2, &n1, &n1, "n1 → n2  vote", &n2, &n1, "n1: follower → leader, epoch 1"]));
         let told: Vec<String> = told.iter().map(|line| line.to_string().trim_start().to_owned()).collect();
         expect![[r#"
                  1.000  n1: timer 0 fires 3 times, n2: timer 0 fires; the last at 4.000
@@ -94,9 +95,9 @@ mod tests {
     fn a_long_story_loses_its_middle() {
         let texts: Vec<String> = (0..1000).map(|number| format!("line {number}")).collect();
         let texts: Vec<&str> = texts.iter().map(String::as_str).collect();
-        let told = story(lines(&texts));
-        assert_eq!((told.len(), told[75].text.as_str()), (LONGEST, "... 701 lines more ..."));
+        let told = condense(lines(&texts));
+        assert_eq!((told.len(), told[75].text.as_str()), (MAX_CONDENSED_LINES, "... 701 lines more ..."));
         assert_eq!((told[74].text.as_str(), told[76].text.as_str()), ("line 74", "line 776"));
-        assert_eq!(story(lines(&texts[..LONGEST])).len(), LONGEST);
+        assert_eq!(condense(lines(&texts[..MAX_CONDENSED_LINES])).len(), MAX_CONDENSED_LINES);
     }
 }

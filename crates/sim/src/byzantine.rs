@@ -1,22 +1,23 @@
-//! Servers that lie: which messages are lies, and whether anybody acts on them.
+//! Makes simulated servers Byzantine, and counts the messages that they tamper with and those that
+//! a recipient acts on.
 
 use std::collections::BTreeSet;
 
 use base::{ByzantineModes, NodeId};
 
-use crate::event::Who;
+use crate::event::ParticipantId;
 use crate::world::World;
 
-/// The lies of a world.
+/// The tampered messages of a simulation.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Rumours {
+pub(crate) struct TamperedMessages {
     /// The numbers of the messages under way that are lies.
     under_way: BTreeSet<u64>,
     /// How many were acted on.
     believed: u64,
 }
 
-impl Rumours {
+impl TamperedMessages {
     /// Whether anybody may be about to hear a lie.
     #[inline]
     pub(crate) fn is_any(&self) -> bool {
@@ -48,19 +49,19 @@ impl World {
             let what = if lies.is_empty() { "is honest again".into() } else { format!("lies: {lies}") };
             self.tell(format!("{node} {what}"));
             let seed = self.core.options.seed.derive("lies").nth(node.0.into()).nth(self.core.now.nanos());
-            self.cast.lie(Who(node.0), lies, seed);
+            self.cast.lie(ParticipantId(node.0), lies, seed);
         }
     }
 
     /// In which ways a server lies.
     pub fn lies(&self, node: NodeId) -> ByzantineModes {
-        self.cast.lies(Who(node.0)).0
+        self.cast.lies(ParticipantId(node.0)).0
     }
 
     /// How many lies were told so far, and on how many of them somebody acted: a server or a client
     /// that did something about it, or is not as it was.
     pub fn lies_so_far(&self) -> (u64, u64) {
-        let told = NodeId::all(self.core.servers).map(|node| self.cast.lies(Who(node.0)).1).sum();
+        let told = NodeId::all(self.core.servers).map(|node| self.cast.lies(ParticipantId(node.0)).1).sum();
         (told, self.core.rumours.believed)
     }
 }

@@ -1,0 +1,70 @@
+//! Renders the steps of a counterexample as text, in the format of simulation transcripts but
+//! without times.
+
+use history::Function;
+
+use super::cluster::{Cluster, ClusterState, ClusterStep, ParticipantEvent};
+use super::history::{History, OperationStatus};
+use super::participants::ActorEvent;
+
+/// A step, and what came of it.
+pub(super) fn step(cluster: &Cluster, before: &ClusterState, step: ClusterStep, after: &ClusterState) -> Vec<String> {
+    let ClusterStep::Cue(ParticipantEvent { who, cue }) = step else {
+        let ClusterStep::Lose(place) = step else { return Vec::new() };
+        return vec![format!("{}  (lost)", cluster.players.describe(cluster.mail_at(before, place)))];
+    };
+    let address = cluster.address(who);
+    let first = match cue {
+        ActorEvent::Deliver(mail) => cluster.players.describe(mail),
+        ActorEvent::Timer(timer) => format!("{address}: timer {} fires", timer.0),
+        ActorEvent::Invoke(operation) => format!("{address} asks {}", request(cluster, who, operation)),
+        ActorEvent::Abandon(operation) => format!("{address} info {}: timeout", request(cluster, who, operation)),
+        ActorEvent::Sync => format!("{address}: its writes are durable"),
+        ActorEvent::Crash(kept) => format!("{address} crashes, {kept} unsynced writes stay"),
+        ActorEvent::Restart => format!("{address} restarts"),
+    };
+    let mut lines = vec![first];
+    lines.extend(cluster.players.tell(who, cluster.local(before, who), cue));
+    if let Some(client) = who.checked_sub(cluster.scope.servers) {
+        lines.extend(ends(cluster, client, cluster.history(before), cluster.history(after)));
+    }
+    lines
+}
+
+/// The operations of a client that ended between two histories.
+fn ends(cluster: &Cluster, client: usize, before: &History, after: &History) -> Vec<String> {
+    let entries = after.clients[client].iter().enumerate();
+    let was = |place: usize| before.clients[client].get(place).map_or(OperationStatus::Open, |entry| entry.end);
+    let news = entries.filter(|(place, entry)| entry.end != OperationStatus::Open && was(*place) != entry.end);
+    news.map(|(place, entry)| format!("c{} {}", client + 1, operation(cluster, client, place as u32, entry.end)))
+        .collect()
+}
+
+/// All operations of a history, client by client.
+pub(super) fn operations(cluster: &Cluster, history: &History) -> String {
+    let told =
+        history.clients.iter().enumerate().filter(|(_, entries)| !entries.is_empty()).map(|(client, entries)| {
+            let ends = entries.iter().enumerate();
+            let ends: Vec<String> =
+                ends.map(|(place, entry)| operation(cluster, client, place as u32, entry.end)).collect();
+            format!("c{}: {}", client + 1, ends.join(", "))
+        });
+    told.collect::<Vec<_>>().join("; ")
+}
+
+fn operation(cluster: &Cluster, client: usize, place: u32, end: OperationStatus) -> String {
+    let asked = request(cluster, cluster.scope.servers + client, place);
+    let reads = cluster.scope.clients[client][place as usize].0.function == Function::Read;
+    match end {
+        OperationStatus::Open => format!("open {asked}"),
+        OperationStatus::Unknown => format!("info {asked}"),
+        OperationStatus::Failed => format!("fail {asked}"),
+        OperationStatus::Ok(history::NIL) if reads => format!("ok {asked} → nothing"),
+        OperationStatus::Ok(result) if reads => format!("ok {asked} → {result}"),
+        OperationStatus::Ok(_) => format!("ok {asked}"),
+    }
+}
+
+fn request(cluster: &Cluster, who: usize, operation: u32) -> String {
+    crate::operations::told_request(&cluster.scope.clients[who - cluster.scope.servers][operation as usize].0)
+}
