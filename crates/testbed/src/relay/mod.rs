@@ -31,7 +31,7 @@ use base::{NodeId, Seed};
 use rustix::event::{EventfdFlags, eventfd};
 use rustix::fd::OwnedFd;
 
-use crate::error::{IoContext, Error, Result};
+use crate::error::{Error, IoContext, Result};
 use event_loop::EventLoop;
 use fault::LinkRule;
 use sut::LinkCounters;
