@@ -1,7 +1,6 @@
-//! The acceptor's half: what a server keeps of each key, and the rules by which it promises and
-//! accepts.
+//! The Paxos acceptor: its state per key, and the rules for promising and accepting.
 //!
-//! Pure: what it answers and what changed is returned, and the server sees to disk and network.
+//! It is pure. It returns its reply and what changed, and the server handles disk and network.
 
 use proto::DecodeError;
 use proto::codec::{Reader, put};
@@ -26,9 +25,9 @@ pub struct Register {
     pub accepted: Option<(Ballot, Value)>,
 }
 
-/// How an acceptor takes a prepare or an accept.
+/// An acceptor's response to a prepare or an accept.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Verdict {
+pub enum AcceptorResponse {
     /// It is granted.
     Granted,
     /// A higher ballot was promised.
@@ -41,9 +40,9 @@ pub enum Verdict {
 
 impl Register {
     /// Phase 1: asks for a promise at `ballot` for the instance `version`.
-    pub fn prepare(&mut self, settings: &Settings, version: u64, ballot: Ballot) -> Verdict {
+    pub fn prepare(&mut self, settings: &Settings, version: u64, ballot: Ballot) -> AcceptorResponse {
         let verdict = self.consider(settings, version, ballot);
-        if verdict == Verdict::Granted {
+        if verdict == AcceptorResponse::Granted {
             self.promised = self.promised.max(ballot);
             if settings.has(PlantedBug::OneBallot)
                 && let Some((at, _)) = &mut self.accepted
@@ -55,12 +54,12 @@ impl Register {
     }
 
     /// Phase 2: asks to accept `value` at `ballot` for the instance `version`.
-    pub fn accept(&mut self, settings: &Settings, version: u64, ballot: Ballot, value: &Value) -> Verdict {
+    pub fn accept(&mut self, settings: &Settings, version: u64, ballot: Ballot, value: &Value) -> AcceptorResponse {
         let mut verdict = self.consider(settings, version, ballot);
-        if settings.has(PlantedBug::AcceptsBelowPromise) && verdict == Verdict::Refused {
-            verdict = Verdict::Granted;
+        if settings.has(PlantedBug::AcceptsBelowPromise) && verdict == AcceptorResponse::Refused {
+            verdict = AcceptorResponse::Granted;
         }
-        if verdict == Verdict::Granted {
+        if verdict == AcceptorResponse::Granted {
             if !settings.has(PlantedBug::AcceptDoesNotPromise) {
                 self.promised = self.promised.max(ballot);
             }
@@ -69,17 +68,17 @@ impl Register {
         verdict
     }
 
-    fn consider(&self, settings: &Settings, version: u64, ballot: Ballot) -> Verdict {
+    fn consider(&self, settings: &Settings, version: u64, ballot: Ballot) -> AcceptorResponse {
         let below = if settings.has(PlantedBug::BallotTies) {
             ballot.round < self.promised.round
         } else {
             ballot < self.promised
         };
         match version {
-            _ if version <= self.version => Verdict::Over,
-            _ if version > self.version + 1 => Verdict::Behind,
-            _ if below => Verdict::Refused,
-            _ => Verdict::Granted,
+            _ if version <= self.version => AcceptorResponse::Over,
+            _ if version > self.version + 1 => AcceptorResponse::Behind,
+            _ if below => AcceptorResponse::Refused,
+            _ => AcceptorResponse::Granted,
         }
     }
 
@@ -156,24 +155,32 @@ mod tests {
     #[test]
     fn a_promise_binds_and_equal_ballots_pass() {
         let (settings, mut register) = (Settings::new(3), Register::default());
-        assert_eq!(register.prepare(&settings, 1, ballot(2, 0)), Verdict::Granted);
-        assert_eq!(register.prepare(&settings, 1, ballot(1, 2)), Verdict::Refused);
-        assert_eq!(register.prepare(&settings, 1, ballot(2, 0)), Verdict::Granted, "a repetition");
-        assert_eq!(register.accept(&settings, 1, ballot(1, 2), &value(ballot(1, 2))), Verdict::Refused);
-        assert_eq!(register.accept(&settings, 1, ballot(2, 1), &value(ballot(2, 1))), Verdict::Granted, "higher");
+        assert_eq!(register.prepare(&settings, 1, ballot(2, 0)), AcceptorResponse::Granted);
+        assert_eq!(register.prepare(&settings, 1, ballot(1, 2)), AcceptorResponse::Refused);
+        assert_eq!(register.prepare(&settings, 1, ballot(2, 0)), AcceptorResponse::Granted, "a repetition");
+        assert_eq!(register.accept(&settings, 1, ballot(1, 2), &value(ballot(1, 2))), AcceptorResponse::Refused);
+        assert_eq!(
+            register.accept(&settings, 1, ballot(2, 1), &value(ballot(2, 1))),
+            AcceptorResponse::Granted,
+            "higher"
+        );
         assert_eq!(register.promised, ballot(2, 1), "accepting promises");
     }
 
     #[test]
     fn instances_open_one_after_another() {
         let (settings, mut register) = (Settings::new(3), Register::default());
-        assert_eq!(register.prepare(&settings, 2, ballot(1, 0)), Verdict::Behind);
+        assert_eq!(register.prepare(&settings, 2, ballot(1, 0)), AcceptorResponse::Behind);
         register.accept(&settings, 1, ballot(1, 0), &value(ballot(1, 0)));
         assert!(!register.chosen(&settings, 1, ballot(9, 0)), "another ballot's value may be another");
         assert!(register.chosen(&settings, 1, ballot(1, 0)));
         assert_eq!((register.version, &register.accepted), (1, &None));
-        assert_eq!(register.accept(&settings, 1, ballot(5, 0), &value(ballot(5, 0))), Verdict::Over);
-        assert_eq!(register.prepare(&settings, 2, ballot(1, 0)), Verdict::Granted, "promises outlive instances");
+        assert_eq!(register.accept(&settings, 1, ballot(5, 0), &value(ballot(5, 0))), AcceptorResponse::Over);
+        assert_eq!(
+            register.prepare(&settings, 2, ballot(1, 0)),
+            AcceptorResponse::Granted,
+            "promises outlive instances"
+        );
     }
 
     #[test]

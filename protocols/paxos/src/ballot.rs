@@ -1,4 +1,4 @@
-//! Ballots, and the values that are proposed at them.
+//! Paxos ballots and the values that are proposed with them.
 
 use std::fmt;
 
@@ -40,16 +40,16 @@ impl fmt::Display for Ballot {
     }
 }
 
-/// How many earlier authors a value remembers. Who was away for longer than so many versions cannot
-/// tell what became of its own.
-pub const TRAIL: usize = 8;
+/// How many earlier authors a value records. A proposer that missed more versions cannot tell
+/// whether its own value was chosen.
+pub const AUTHOR_HISTORY_LEN: usize = 8;
 
 /// What a version of a register holds, and how it came about.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Value {
     /// The ballot at which it was first proposed: a name for the write that no other write has.
     pub author: Ballot,
-    /// The authors of the versions before, latest first, at most `TRAIL`.
+    /// The authors of the versions before, latest first, at most `AUTHOR_HISTORY_LEN`.
     pub trail: Vec<Ballot>,
     /// An eight-byte number and padding; empty before the first write.
     pub payload: Bytes,
@@ -58,9 +58,9 @@ pub struct Value {
 impl Value {
     /// What comes after `before`.
     pub fn after(before: &Value, author: Ballot, payload: Bytes) -> Value {
-        let mut trail = Vec::with_capacity(TRAIL);
+        let mut trail = Vec::with_capacity(AUTHOR_HISTORY_LEN);
         trail.push(before.author);
-        trail.extend(before.trail.iter().take(TRAIL - 1));
+        trail.extend(before.trail.iter().take(AUTHOR_HISTORY_LEN - 1));
         Value { author, trail, payload }
     }
 
@@ -87,7 +87,7 @@ impl Value {
     pub(crate) fn decode(reader: &mut Reader<'_>) -> Result<Value, DecodeError> {
         let author = Ballot::decode(reader)?;
         let length = reader.number()?;
-        if length > TRAIL as u64 {
+        if length > AUTHOR_HISTORY_LEN as u64 {
             return Err(DecodeError(format!("value with {length} authors")));
         }
         let trail = (0..length).map(|_| Ballot::decode(reader)).collect::<Result<_, _>>()?;

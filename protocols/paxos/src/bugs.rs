@@ -1,7 +1,8 @@
-//! Bugs that can be planted by one switch each, to prove that the bench finds them.
+//! The planted bugs of this protocol. A setting switches on one of them, to show that assize finds
+//! it.
 //!
-//! Each is one `if` at the place in the code where somebody's implementation really had it; search
-//! for `PlantedBug::`.
+//! Each is one `if` at the place where a real implementation had the mistake. Search for
+//! `PlantedBug::`.
 
 proto::bugs! {
     "paxos";
@@ -13,19 +14,19 @@ proto::bugs! {
         "accepting does not raise the promise, so an acceptor that never promised lets a lower ballot overwrite a higher one";
     PromiseHidesAccepted = "promise-hides-accepted", "agreement, linearizable",
         "the paper, P2c",
-        "a promise does not tell the value that was accepted before";
+        "a promise does not report the previously accepted value";
     OwnValueFirst = "own-value-first", "agreement, linearizable",
         "the paper, P2c",
-        "a proposer proposes its own value although a promise told another";
+        "a proposer proposes its own value although a promise reported another";
     FirstAcceptedWins = "first-accepted-wins", "agreement, linearizable",
         "the paper, P2c: \"the highest-numbered\"",
-        "a proposer takes over the value of the first promise that told one, not of the highest ballot";
+        "a proposer adopts the value of the first promise that reported one, not of the highest ballot";
     OneBallot = "one-ballot", "agreement, linearizable",
         "EPaxos: P. Sutra, On the correctness of Egalitarian Paxos, 2019",
         "one variable for the ballot promised and the ballot accepted: a promise makes an old value look newer";
     PromiseNotSaved = "promise-not-saved", "agreement, linearizable",
         "Paxos Made Live (2007), 5.1: what a replica forgets, it may promise again",
-        "a promise is told before it is on disk";
+        "a promise is sent before it is on disk";
     AcceptNotSaved = "accept-not-saved", "agreement, linearizable",
         "scylladb/scylladb #6149 and #6154: acceptor state that expires",
         "a value is accepted before it is on disk";
@@ -34,10 +35,10 @@ proto::bugs! {
         "a proposer that restarts does not remember the ballots that it has used";
     BallotTies = "ballot-ties", "agreement, one-value-a-ballot, linearizable",
         "the paper, 2.2: \"different proposers choose their numbers from disjoint sets\"",
-        "ballots of two servers in the same round pass for the same";
+        "ballots of two servers in the same round compare as equal";
     QuorumsDisjoint = "quorums-disjoint", "agreement, linearizable",
         "scylladb/scylladb #5251; Howard, Malkhi & Spiegelman 2016",
-        "prepare and accept quorums are so small that they need not meet";
+        "prepare and accept quorums are so small that they need not overlap";
     ForgetsWhenChosen = "forgets-when-chosen", "agreement, promise-monotone, linearizable",
         "scylladb/scylladb #6154",
         "hearing that a version is decided, even late, erases promise and accepted value of the next";
@@ -49,7 +50,7 @@ proto::bugs! {
         "a late acceptance of an earlier instance counts for the present one";
     ReadSkipsInFlight = "read-skips-in-flight", "linearizable",
         "CASSANDRA-12126 = scylladb/scylladb #6299",
-        "a read does not complete a proposal under way: a value appears and is gone again";
+        "a read does not complete a pending proposal: a value appears and is gone again";
     ReadLocal = "read-local", "linearizable",
         "etcd-io/etcd #741, the same in Raft",
         "a server answers reads from what it has learned";

@@ -1,12 +1,13 @@
-//! The client: asks any server, matches replies to operations, and decides what is known of each.
+//! The Paxos client. It sends operations to any server, matches replies to them, and decides each
+//! outcome.
 //!
-//! | what happens | a write or compare-and-set | a read |
+//! | event | write or compare-and-set | read |
 //! | --- | --- | --- |
-//! | the server proposed nothing | goes to another server | the same |
-//! | nothing sent to the server was delivered | goes to another server | the same |
-//! | the connection broke later | `info`: it may have happened | goes to another server: asking twice changes nothing |
-//! | the server proposed, and cannot tell what became of it | `info` | - |
-//! | no server can serve in time | `fail`: it was never proposed | `fail` |
+//! | the server proposed nothing | is sent to another server | the same |
+//! | nothing sent to the server was delivered | is sent to another server | the same |
+//! | the connection broke later | `info`: it may have happened | is sent to another server, since reads are idempotent |
+//! | the server proposed, and does not know the result | `info` | - |
+//! | no server responds in time | `fail`: it was never proposed | `fail` |
 
 use std::collections::BTreeMap;
 use std::hash::{Hash, Hasher};
@@ -21,10 +22,10 @@ use crate::message::{Answer, Message};
 use crate::server::Ctx;
 use crate::settings::Settings;
 
-/// Pause before the first further attempt; doubled for each after it.
-const FIRST_PAUSE: Duration = Duration::from_millis(5);
-/// Longest pause.
-const LONGEST_PAUSE: Duration = Duration::from_millis(80);
+/// The delay before the first retry. It doubles for each further one.
+const MIN_BACKOFF: Duration = Duration::from_millis(5);
+/// The longest delay between retries.
+const MAX_BACKOFF: Duration = Duration::from_millis(80);
 
 /// A client of a cluster. Any number of operations can be under way.
 #[derive(Clone, Debug)]
@@ -35,13 +36,13 @@ pub struct Client {
     /// Names attempts. Starts at random, so that a server which gives this client's number to
     /// another does not confuse them.
     attempts: u64,
-    pending: BTreeMap<Token, Pending>,
+    pending: BTreeMap<Token, PendingOperation>,
     /// Which operation waits for the answer to an attempt.
     waiting: BTreeMap<u64, Token>,
 }
 
 #[derive(Clone, Copy, Debug, Hash)]
-struct Pending {
+struct PendingOperation {
     request: Request,
     target: Target,
     invoked: Time,
@@ -95,7 +96,7 @@ impl Client {
             return ctx.out.complete(token, Completion::fail(ErrorKind::Unreachable));
         }
         let invoked = ctx.now.monotonic;
-        self.pending.insert(token, Pending { request, target, invoked, attempt: None, node, hops: 0 });
+        self.pending.insert(token, PendingOperation { request, target, invoked, attempt: None, node, hops: 0 });
         self.attempt(ctx, token);
     }
 
@@ -117,7 +118,7 @@ impl Client {
 
     fn on_lost(&mut self, ctx: Ctx<'_, '_>, node: NodeId, unsent: bool) {
         self.avoid(node);
-        let is_hit = |pending: &Pending| pending.attempt.is_some() && pending.node == node;
+        let is_hit = |pending: &PendingOperation| pending.attempt.is_some() && pending.node == node;
         let hit: Vec<Token> =
             self.pending.iter().filter(|(_, pending)| is_hit(pending)).map(|(token, _)| *token).collect();
         for token in hit {
@@ -150,7 +151,7 @@ impl Client {
         let (nodes, patience) = (self.settings.nodes, self.settings.patience);
         let Some(pending) = self.pending.get_mut(&token) else { return };
         let asked = pending.node;
-        let pause = (FIRST_PAUSE * 2u32.saturating_pow(pending.hops.min(10))).min(LONGEST_PAUSE);
+        let pause = (MIN_BACKOFF * 2u32.saturating_pow(pending.hops.min(10))).min(MAX_BACKOFF);
         let waited = ctx.now.monotonic.since(pending.invoked) + pause;
         if matches!(pending.target, Target::Only(_)) || waited > patience {
             self.avoid(asked);
@@ -181,7 +182,7 @@ impl Client {
         }
     }
 
-    fn release(&mut self, ctx: Ctx<'_, '_>, token: Token) -> Option<Pending> {
+    fn release(&mut self, ctx: Ctx<'_, '_>, token: Token) -> Option<PendingOperation> {
         let pending = self.pending.remove(&token)?;
         match pending.attempt {
             Some(attempt) => _ = self.waiting.remove(&attempt),

@@ -1,85 +1,83 @@
-//! Paxos: agreement on one value, and a register that is written by one agreement after another.
+//! An implementation of single-decree Paxos and a register built on it, used as a reference
+//! protocol with planted bugs.
 //!
-//! # What it is for
+//! # Purpose
 //!
-//! Some servers, any of which may crash or be cut off, are to agree on *one* value that somebody
-//! proposed, and never to change their mind. That is consensus, and single-decree Paxos (Lamport,
-//! "The Part-Time Parliament", 1998; "Paxos Made Simple", 2001, which the comments of this crate
-//! call "the paper") is its classic solution: safe whatever is delayed, lost, repeated or
-//! restarted, and live once one proposer is left alone for a while. No clock, no leader and no
-//! failure detector is needed for safety.
+//! Servers that may crash or be partitioned must agree on *one* proposed value and never change
+//! their decision. That is consensus, and single-decree Paxos (Lamport, "The Part-Time Parliament",
+//! 1998; "Paxos Made Simple", 2001, called "the paper" in this crate) is its classic solution. It
+//! is safe under any delay, loss, duplication or restart, and live once a single proposer is
+//! undisturbed for a while. Safety needs no clock, leader or failure detector.
 //!
 //! # How it works
 //!
 //! **Three roles**, all played by every server here. A *proposer* wants a value chosen, *acceptors*
-//! choose it, *learners* find out.
+//! choose it, and *learners* find out.
 //!
-//! **Ballots.** A proposer numbers its attempts with ballots that nobody else uses and that can be
-//! compared ([`Ballot`]).
+//! **Ballots.** A proposer numbers its attempts with unique, totally ordered ballots ([`Ballot`]).
 //!
 //! **Phase 1, prepare.** The proposer asks all acceptors to *promise* to accept nothing below its
-//! ballot. An acceptor that promises tells the value that it accepted last, and at which ballot.
+//! ballot. Each promise reports the acceptor's last accepted value and its ballot. See
 //! `acceptor.rs`.
 //!
-//! **Phase 2, accept.** With promises of a quorum the proposer proposes the value that came with
-//! the *highest* ballot among the answers, and only if there was none its own. An acceptor accepts
-//! unless it has promised a higher ballot. A value that a quorum accepted at one ballot is
-//! *chosen*. `proposer.rs`.
+//! **Phase 2, accept.** With promises from a quorum, the proposer proposes the reported value with
+//! the *highest* ballot, or its own if none was reported. An acceptor accepts unless it has
+//! promised a higher ballot. A value that a quorum accepted at one ballot is *chosen*. See
+//! `proposer.rs`.
 //!
-//! **Why it is safe.** Let a value be chosen at ballot b. Every phase-1 quorum shares an acceptor
-//! with the quorum that accepted it. For the lowest ballot above b that reaches phase 2, this
-//! acceptor either answered before it accepted, and then its promise forbade it to accept at b, or
-//! it tells the value, with b as the highest ballot. So that proposal has the same value, and by
-//! induction all later ones have. What matters is that *prepare* quorums meet *accept* quorums; two
-//! of a kind need not meet. Hence flexible quorums (Howard, Malkhi & Spiegelman 2016): of five,
-//! four may prepare and two accept. [`Settings::prepare_quorum`].
+//! **Why it is safe.** Suppose a value is chosen at ballot b. Every phase-1 quorum shares an
+//! acceptor with the quorum that accepted it. Take the lowest ballot above b that reaches phase 2.
+//! The shared acceptor cannot have promised it before accepting at b, so it reports the value, with
+//! b as the highest ballot. That proposal therefore has the same value, and by induction so do all
+//! later ones. Only *prepare* quorums need to overlap *accept* quorums; two of the same kind need
+//! not. This allows flexible quorums (Howard, Malkhi & Spiegelman 2016): of five servers, four may
+//! prepare and two accept. See [`Settings::prepare_quorum`].
 //!
-//! **Why it may not end.** Two proposers can overtake each other for ever (Fischer, Lynch &
-//! Paterson 1985 say that something like it is unavoidable). Whoever is refused waits for a random
-//! time that doubles.
+//! **Why it may not terminate.** Two proposers can preempt each other for ever, and some such
+//! execution is unavoidable (Fischer, Lynch & Paterson 1985). A rejected proposer uses randomized
+//! exponential backoff.
 //!
-//! **A register on it.** One key is a chain of decisions: version 1, 2, 3 of it are each chosen by
-//! an instance of their own, and instance n + 1 is open once n is decided. A write or
-//! compare-and-set looks at the decided value and proposes the next one; if another value is chosen
-//! there, it looks again and goes on. A value carries the ballot at which it was first proposed,
-//! its *author*, and the authors of the versions before it, so that who comes late can tell whether
-//! the value was chosen meanwhile or never will be: without that, a repeated write would be
-//! executed twice, or a chosen one reported as failed. [`Value`].
+//! **The register.** A key is a chain of decisions. Each version is chosen by its own instance, and
+//! instance n + 1 opens once n is decided. A write or compare-and-set reads the decided value and
+//! proposes the next one; if another value is chosen, it retries on that. A [`Value`] carries the
+//! ballot at which it was first proposed (its *author*) and the authors of the preceding versions,
+//! so a late proposer can tell whether its value was chosen or never will be. Without that, a
+//! retried write could be applied twice, or a chosen one reported as failed.
 //!
-//! **Reads** write nothing if nobody writes: a quorum tells its latest decided version. If one of
-//! them has accepted a value for the next version, it may be chosen already; then the read waits a
-//! little, and in the end completes that instance itself. Leaving this out is a famous mistake
-//! (CASSANDRA-12126).
+//! **Reads** write nothing unless there are concurrent writes: a quorum reports its latest decided
+//! version. If one of them has accepted a value for the next version, that value may already be
+//! chosen. The read then waits briefly, and finally completes that instance itself. Omitting this
+//! is a well-known bug (CASSANDRA-12126).
 //!
-//! **The disk.** Promises and accepted values survive a crash; the answer waits for the disk
-//! (`Out::send`). A prepare promises nothing and leaves at once; that its ballot is never used
-//! again after a crash is ensured by a counter of the server's lives, which is durable before the
-//! first proposal. What is decided need not be written: it can be learned again. `server.rs`.
+//! **Durability.** Promises and accepted values survive a crash, and replies wait for the disk
+//! (`Out::send`). A prepare is sent immediately. Its ballot is never reused after a crash, because
+//! it includes a boot counter that is durable before the first proposal. Decisions need not be
+//! written, since they can be learned again. See `server.rs`.
 //!
-//! # What must hold
+//! # Invariants
 //!
-//! The contract of consensus for every instance: *agreement* (no two servers learn different
-//! values), *validity* (it was proposed), *integrity* (a server learns once), *termination* (when
-//! the faults end); and of Paxos itself that promises do not go back and a ballot has one value:
-//! [`oracle`]. [`BUGS`] lists what people got wrong; each is one `if` that can be switched on.
+//! [`oracle`] checks the properties of consensus for every instance: *agreement* (no two servers
+//! learn different values), *validity* (the value was proposed), *integrity* (a server learns once)
+//! and *termination* (after the faults end). It also checks that promises never decrease and that a
+//! ballot has one value. [`BUGS`] lists mistakes from real implementations; each is one `if` that
+//! can be switched on.
 //!
-//! # What is left out
+//! # Not implemented
 //!
-//! - a distinguished proposer: with one, phase 1 is done once for many instances (Multi-Paxos);
-//! - changes of membership. A server whose disk was emptied comes back under its old name, proposes
-//!   and answers clients, but has no vote for good: what it had promised and accepted is forgotten
-//!   ([`proto::Recovered::replaced`]). "Paxos Made Live" (Chandra, Griesemer & Redstone 2007, §5.1)
-//!   lets it vote again once it has seen an instance that began after its return; that a message of
-//!   an older ballot is not still under way then is an assumption about time, which single-decree
-//!   Paxos does without;
-//! - separate learners, and telling them by all acceptors at once (saves one message delay, costs
-//!   n² messages).
+//! - A distinguished proposer, which would run phase 1 once for many instances (Multi-Paxos).
+//! - Membership changes. A server with a wiped disk ([`proto::RecoveredState::replaced`]) still
+//!   proposes and serves clients, but never votes again, because it has forgotten its promises.
+//!   "Paxos Made Live" (Chandra, Griesemer & Redstone 2007, §5.1) lets it vote once it has seen an
+//!   instance that began after its return. That assumes that no message of an older ballot is still
+//!   in flight, a timing assumption that single-decree Paxos avoids.
+//! - Separate learners that all acceptors notify directly, which saves one message delay and costs
+//!   n² messages.
 //!
-//! # The map
+//! # Main types
 //!
-//! [`PaxosRegister`] is the cluster, [`Settings`] what can be chosen; [`Server`] and [`Client`] are
-//! the actors; [`Message`] what they say; [`Register`] what an acceptor keeps of a key, [`Value`]
-//! and [`Ballot`] what it is made of.
+//! [`PaxosRegister`] is the cluster, and [`Settings`] configures it. [`Server`] and [`Client`] are
+//! the actors and exchange [`Message`]s. [`Register`] is an acceptor's state for one key, made of
+//! [`Value`]s and [`Ballot`]s.
 
 #![forbid(unsafe_code)]
 
@@ -93,11 +91,11 @@ mod message;
 pub mod oracle;
 mod proposer;
 mod protocol;
+mod reference_protocol;
 mod server;
 mod settings;
-mod specimen;
 
-pub use acceptor::{Register, Verdict};
+pub use acceptor::{AcceptorResponse, Register};
 pub use ballot::{Ballot, Value};
 pub use bugs::{BUGS, PlantedBug};
 pub use client::Client;

@@ -1,16 +1,17 @@
-//! Rare paths, which random runs must not all miss: a hunt says which were not taken.
+//! The coverage marks of this protocol: rare code paths that a seed search reports if no run
+//! reached them.
 
 proto::marks! {
     PromiseRefused = "a promise is refused";
-    AcceptRefused = "an acceptance is refused: a rival was promised more in between";
+    AcceptRefused = "an accept is rejected because a higher ballot was promised in between";
     TakenOver = "a proposer takes over a value that was accepted at an earlier ballot";
-    SeveralAccepted = "promises tell values of several ballots";
+    SeveralAccepted = "promises report values of several ballots";
     OwnValueLost = "another value is chosen in place of the proposer's";
     TooLongAgo = "it is too late for a proposer to learn whether its value was chosen";
-    ReadWaits = "a read finds a proposal under way";
+    ReadWaits = "a read finds a pending proposal";
     ReadProposes = "a read completes a proposal itself";
     Behind = "an acceptor lacks what was decided before";
-    LateAnswer = "an acceptance comes of an earlier ballot or instance";
+    LateAnswer = "an acceptance arrives for an earlier ballot or instance";
     Compacted = "registers are written to one blob";
     WithoutVote = "a server with an emptied disk is asked for a vote";
     DiskRefused = "a disk refuses a write";

@@ -1,4 +1,4 @@
-//! What servers and clients say to each other, and how it travels.
+//! The Paxos messages and their wire encoding.
 
 use std::fmt;
 

@@ -1,7 +1,7 @@
-//! What must hold of all servers at every step, checked incrementally: the contract of consensus,
-//! as for every protocol, and what Paxos itself promises.
+//! The invariants that the simulator checks after every step: the properties of consensus, and
+//! those of Paxos's ballots and promises.
 //!
-//! Each looks only at the events of the server's last step.
+//! Each oracle inspects only the events of the server's last step.
 
 use std::collections::BTreeMap;
 
@@ -16,7 +16,7 @@ use crate::server::{Event, Server};
 pub fn all(nodes: usize) -> Vec<Box<dyn Oracle<Server>>> {
     let mut all = consensus::oracles(nodes);
     let own: [Box<dyn Oracle<Server>>; 3] = [
-        Box::new(OneValueABallot::default()),
+        Box::new(OneValuePerBallot::default()),
         Box::new(PromiseMonotone(vec![BTreeMap::new(); nodes])),
         Box::new(AcceptedWithinPromise),
     ];
@@ -51,11 +51,11 @@ impl ConsensusNode for Server {
 
 /// At one ballot one value is proposed, whoever restarts meanwhile.
 #[derive(Clone, Debug, Default, Hash)]
-struct OneValueABallot {
+struct OneValuePerBallot {
     proposed: BTreeMap<((u32, u64), Ballot), u64>,
 }
 
-impl Oracle<Server> for OneValueABallot {
+impl Oracle<Server> for OneValuePerBallot {
     proto::fork_by_clone!(Server);
 
     fn name(&self) -> &'static str {

@@ -1,5 +1,5 @@
-//! The proposer's half: one operation of a key at a time, through query, prepare and accept to its
-//! answer.
+//! The Paxos proposer. It runs one operation per key at a time, through the query, prepare and
+//! accept phases.
 //!
 //! ```text
 //!            nothing in flight                      nothing accepted, nothing to write
@@ -25,26 +25,26 @@ use crate::message::{Answer, Message};
 use crate::server::{Ctx, Event, Server};
 use crate::settings::Settings;
 
-/// A read that meets a proposal in flight looks so often whether it has been chosen before it
-/// completes the instance itself.
-const LOOKS: u32 = 3;
+/// How often a read that finds a pending proposal queries again before it completes the instance
+/// itself.
+const MAX_READ_RETRIES: u32 = 3;
 
-/// A key with so many operations waiting refuses more.
-const WAITING: usize = 4_096;
+/// A key with this many queued operations rejects more.
+const MAX_QUEUED_OPERATIONS: usize = 4_096;
 
-/// One key at one server: what the acceptor has, and what the proposer works on.
+/// The acceptor's and the proposer's state for one key at one server.
 #[derive(Clone, Debug, Default, Hash)]
-pub(crate) struct Key {
+pub(crate) struct KeyState {
     pub register: Register,
     /// The highest round that this server has used or heard of.
     round: u64,
-    waiting: VecDeque<Job>,
-    task: Option<Task>,
+    waiting: VecDeque<ClientOperation>,
+    task: Option<Attempt>,
 }
 
 /// An operation of a client.
 #[derive(Clone, Debug, Hash)]
-struct Job {
+struct ClientOperation {
     client: u32,
     id: u64,
     request: Request,
@@ -60,12 +60,12 @@ struct Job {
 
 /// An attempt at an operation.
 #[derive(Clone, Debug, Hash)]
-struct Task {
-    job: Job,
+struct Attempt {
+    job: ClientOperation,
     /// The instance that is prepared or proposed.
     version: u64,
     ballot: Ballot,
-    phase: Phase,
+    phase: AttemptPhase,
     /// How often it was refused in a row: sets the pause.
     refusals: u32,
     /// Acceptors that were told what they lack since all were asked last.
@@ -73,32 +73,32 @@ struct Task {
 }
 
 #[derive(Clone, Debug, Hash)]
-enum Phase {
+enum AttemptPhase {
     Query {
         id: u64,
-        answers: Tally,
+        answers: Responses,
         /// The highest version for which something was accepted.
         in_flight: u64,
     },
     Prepare {
-        promises: Tally,
+        promises: Responses,
         accepted: Option<(Ballot, Value)>,
     },
     Accept {
-        acceptances: Tally,
+        acceptances: Responses,
         value: Value,
     },
     Pause,
 }
 
-/// Who has answered.
+/// The servers that have responded.
 #[derive(Clone, Copy, Debug, Default, Hash)]
-struct Tally {
+struct Responses {
     nodes: u64,
     messages: usize,
 }
 
-impl Tally {
+impl Responses {
     fn add(&mut self, node: NodeId) {
         self.nodes |= 1 << node.index();
         self.messages += 1;
@@ -114,7 +114,7 @@ impl Tally {
 }
 
 /// What a newly decided version means for the operation under way.
-enum Meaning {
+enum DecisionEffect {
     Answer(Answer),
     /// It has to be tried for the next version.
     Again,
@@ -122,40 +122,40 @@ enum Meaning {
     GoOn,
 }
 
-impl Task {
+impl Attempt {
     /// What is to be done now that the register is at a higher version.
-    fn meaning(&mut self, register: &Register) -> Meaning {
+    fn meaning(&mut self, register: &Register) -> DecisionEffect {
         let job = &mut self.job;
         if job.needs.is_some_and(|version| register.version >= version) {
-            return Meaning::Answer(Answer::Holds(register.value.payload.clone()));
+            return DecisionEffect::Answer(Answer::Holds(register.value.payload.clone()));
         }
         if let Some((version, value)) = &job.mine
             && *version <= register.version
         {
             match register.value.author(register.version - version) {
-                Some(author) if author == value.author => return Meaning::Answer(Answer::Done),
+                Some(author) if author == value.author => return DecisionEffect::Answer(Answer::Done),
                 // Another value was chosen there, for ever: this one is dead and can be proposed
                 // anew.
                 Some(_) => job.mine = None,
-                None => return Meaning::Answer(Answer::Unknown),
+                None => return DecisionEffect::Answer(Answer::Unknown),
             }
         }
         match self.phase {
-            Phase::Prepare { .. } | Phase::Accept { .. } => Meaning::Again,
-            Phase::Query { .. } | Phase::Pause => Meaning::GoOn,
+            AttemptPhase::Prepare { .. } | AttemptPhase::Accept { .. } => DecisionEffect::Again,
+            AttemptPhase::Query { .. } | AttemptPhase::Pause => DecisionEffect::GoOn,
         }
     }
 
     /// The message of the present phase, for whoever has not answered it.
-    fn message(&self, key: u32, known: u64) -> Option<(Message, Tally)> {
+    fn message(&self, key: u32, known: u64) -> Option<(Message, Responses)> {
         let (version, ballot) = (self.version, self.ballot);
         Some(match &self.phase {
-            Phase::Query { id, answers, .. } => (Message::Query { key, id: *id, version: known }, *answers),
-            Phase::Prepare { promises, .. } => (Message::Prepare { key, version, ballot }, *promises),
-            Phase::Accept { acceptances, value } => {
+            AttemptPhase::Query { id, answers, .. } => (Message::Query { key, id: *id, version: known }, *answers),
+            AttemptPhase::Prepare { promises, .. } => (Message::Prepare { key, version, ballot }, *promises),
+            AttemptPhase::Accept { acceptances, value } => {
                 (Message::Accept { key, version, ballot, value: value.clone() }, *acceptances)
             }
-            Phase::Pause => return None,
+            AttemptPhase::Pause => return None,
         })
     }
 }
@@ -167,10 +167,10 @@ impl Server {
         }
         let since = ctx.now.monotonic;
         let key = self.keys.entry(request.key).or_default();
-        if key.waiting.len() >= WAITING {
+        if key.waiting.len() >= MAX_QUEUED_OPERATIONS {
             return reply(ctx, client, id, Answer::Overloaded);
         }
-        key.waiting.push_back(Job { client, id, request, since, mine: None, needs: None, looks: 0 });
+        key.waiting.push_back(ClientOperation { client, id, request, since, mine: None, needs: None, looks: 0 });
         if key.task.is_none() {
             self.next(ctx, request.key);
         }
@@ -189,25 +189,27 @@ impl Server {
     }
 
     /// Asks what is decided.
-    fn query(&mut self, ctx: Ctx<'_, '_>, key: u32, job: Job) {
+    fn query(&mut self, ctx: Ctx<'_, '_>, key: u32, job: ClientOperation) {
         self.questions += 1;
         let (id, me, forgot) = (self.questions, self.me, self.forgot);
         let Some(entry) = self.keys.get_mut(&key) else { return };
         let known = entry.register.version;
-        let mut answers = Tally::default();
+        let mut answers = Responses::default();
         if !forgot {
             answers.add(me);
         }
         let in_flight = if entry.register.accepted.is_some() { known + 1 } else { 0 };
-        let phase = Phase::Query { id, answers, in_flight };
-        entry.task = Some(Task { job, version: 0, ballot: Ballot::ZERO, phase, refusals: 0, told: NodeSet::EMPTY });
+        let phase = AttemptPhase::Query { id, answers, in_flight };
+        entry.task = Some(Attempt { job, version: 0, ballot: Ballot::ZERO, phase, refusals: 0, told: NodeSet::EMPTY });
         self.ask(ctx, key);
         self.answer_query(ctx, key);
     }
 
     pub(crate) fn on_current(&mut self, ctx: Ctx<'_, '_>, from: NodeId, answer: Message) {
         let Message::Current { key, id, version, value, in_flight } = answer else { return };
-        let Some(Task { phase: Phase::Query { id: asked, answers, in_flight: highest }, .. }) = self.task(key) else {
+        let Some(Attempt { phase: AttemptPhase::Query { id: asked, answers, in_flight: highest }, .. }) =
+            self.task(key)
+        else {
             return;
         };
         if *asked != id {
@@ -229,7 +231,7 @@ impl Server {
         let local = self.settings.has(PlantedBug::ReadLocal);
         let (quorum, skips) = (self.settings.promises(), self.settings.has(PlantedBug::ReadSkipsInFlight));
         let Some(entry) = self.keys.get_mut(&key) else { return };
-        let Some(Task { phase: Phase::Query { answers, in_flight, .. }, .. }) = &entry.task else { return };
+        let Some(Attempt { phase: AttemptPhase::Query { answers, in_flight, .. }, .. }) = &entry.task else { return };
         if answers.count(&self.settings) < quorum && !local {
             return;
         }
@@ -247,14 +249,14 @@ impl Server {
     }
 
     /// Phase 1 for the open instance, at a ballot above all that were heard of.
-    fn prepare(&mut self, ctx: Ctx<'_, '_>, key: u32, job: Job, refusals: u32) {
+    fn prepare(&mut self, ctx: Ctx<'_, '_>, key: u32, job: ClientOperation, refusals: u32) {
         let (node, life) = (self.me, self.life);
         let Some(entry) = self.keys.get_mut(&key) else { return };
         entry.round = entry.round.max(entry.register.promised.round) + 1;
         let ballot = Ballot { round: entry.round, node, life };
         let version = entry.register.version + 1;
-        let phase = Phase::Prepare { promises: Tally::default(), accepted: None };
-        entry.task = Some(Task { job, version, ballot, phase, refusals, told: NodeSet::EMPTY });
+        let phase = AttemptPhase::Prepare { promises: Responses::default(), accepted: None };
+        entry.task = Some(Attempt { job, version, ballot, phase, refusals, told: NodeSet::EMPTY });
         self.ask(ctx, key);
         self.on_prepare(ctx, node, key, version, ballot);
     }
@@ -263,7 +265,8 @@ impl Server {
         let Message::Promise { key, ballot, accepted: told, .. } = promise else { return };
         let first = self.settings.has(PlantedBug::FirstAcceptedWins);
         let quorum = self.settings.promises();
-        let Some(Task { ballot: mine, phase: Phase::Prepare { promises, accepted }, .. }) = self.task(key) else {
+        let Some(Attempt { ballot: mine, phase: AttemptPhase::Prepare { promises, accepted }, .. }) = self.task(key)
+        else {
             return;
         };
         if *mine != ballot {
@@ -291,8 +294,8 @@ impl Server {
     /// Phase 2: the value of the highest ballot that was told, or else the operation's own.
     fn propose(&mut self, ctx: Ctx<'_, '_>, key: u32) {
         let own_first = self.settings.has(PlantedBug::OwnValueFirst);
-        let Some(Key { register, task: Some(task), .. }) = self.keys.get_mut(&key) else { return };
-        let Phase::Prepare { accepted, .. } = &mut task.phase else { return };
+        let Some(KeyState { register, task: Some(task), .. }) = self.keys.get_mut(&key) else { return };
+        let AttemptPhase::Prepare { accepted, .. } = &mut task.phase else { return };
         let told = accepted.take().map(|(_, value)| value);
         let value = match told {
             Some(value) if !own_first || task.job.request.function == Function::Read => {
@@ -305,15 +308,15 @@ impl Server {
             },
         };
         let (version, ballot) = (task.version, task.ballot);
-        task.phase = Phase::Accept { acceptances: Tally::default(), value: value.clone() };
+        task.phase = AttemptPhase::Accept { acceptances: Responses::default(), value: value.clone() };
         self.events.push(Event::proposed(key, version, ballot, &value));
         self.ask(ctx, key);
         self.on_accept(ctx, self.me, key, version, ballot, &value);
     }
 
     pub(crate) fn on_accepted(&mut self, ctx: Ctx<'_, '_>, from: NodeId, key: u32, version: u64, ballot: Ballot) {
-        let Some(Key { task: Some(task), .. }) = self.keys.get_mut(&key) else { return };
-        let Phase::Accept { acceptances, value } = &mut task.phase else { return };
+        let Some(KeyState { task: Some(task), .. }) = self.keys.get_mut(&key) else { return };
+        let AttemptPhase::Accept { acceptances, value } = &mut task.phase else { return };
         if (task.ballot, task.version) != (ballot, version) && !self.settings.has(PlantedBug::AcksOfAnyInstance) {
             return ctx.out.mark(Mark::LateAnswer);
         }
@@ -323,7 +326,7 @@ impl Server {
         }
         let (value, ballot, version) = (value.clone(), task.ballot, task.version);
         // Tells what is so already and promises nothing: no need to wait for the disk.
-        self.to_peers(ctx, &Message::Chosen { key, version, ballot }, Tally::default());
+        self.to_peers(ctx, &Message::Chosen { key, version, ballot }, Responses::default());
         self.learn(ctx, key, version, &value);
     }
 
@@ -334,10 +337,10 @@ impl Server {
         entry.round = entry.round.max(promised.round);
         let Some(task) = entry.task.as_mut().filter(|task| task.ballot == ballot) else { return };
         match task.phase {
-            Phase::Accept { .. } if blind => task.job.mine = None,
-            Phase::Query { .. } | Phase::Pause => return,
-            Phase::Prepare { .. } => ctx.out.mark(Mark::PromiseRefused),
-            Phase::Accept { .. } => ctx.out.mark(Mark::AcceptRefused),
+            AttemptPhase::Accept { .. } if blind => task.job.mine = None,
+            AttemptPhase::Query { .. } | AttemptPhase::Pause => return,
+            AttemptPhase::Prepare { .. } => ctx.out.mark(Mark::PromiseRefused),
+            AttemptPhase::Accept { .. } => ctx.out.mark(Mark::AcceptRefused),
         }
         self.pause(ctx, key);
     }
@@ -346,7 +349,7 @@ impl Server {
     /// asked anew: were every such answer answered, a network that repeats messages would multiply
     /// them without end while what is told is under way.
     pub(crate) fn on_behind(&mut self, ctx: Ctx<'_, '_>, from: NodeId, key: u32, ballot: Ballot) {
-        let Some(Key { register, task: Some(task), .. }) = self.keys.get_mut(&key) else { return };
+        let Some(KeyState { register, task: Some(task), .. }) = self.keys.get_mut(&key) else { return };
         let known = register.version;
         if task.ballot != ballot || task.told.contains(from) {
             return;
@@ -361,20 +364,20 @@ impl Server {
 
     /// A version was decided, here or elsewhere.
     pub(crate) fn settle(&mut self, ctx: Ctx<'_, '_>, key: u32) {
-        let Some(Key { register, task: Some(task), .. }) = self.keys.get_mut(&key) else { return };
+        let Some(KeyState { register, task: Some(task), .. }) = self.keys.get_mut(&key) else { return };
         let mine = task.job.mine.is_some();
         let meaning = task.meaning(register);
         if mine && task.job.mine.is_none() {
             ctx.out.mark(Mark::OwnValueLost);
         }
         match meaning {
-            Meaning::Answer(Answer::Unknown) => {
+            DecisionEffect::Answer(Answer::Unknown) => {
                 ctx.out.mark(Mark::TooLongAgo);
                 self.finish(ctx, key, Answer::Unknown);
             }
-            Meaning::Answer(answer) => self.finish(ctx, key, answer),
-            Meaning::Again => self.pause(ctx, key),
-            Meaning::GoOn => {}
+            DecisionEffect::Answer(answer) => self.finish(ctx, key, answer),
+            DecisionEffect::Again => self.pause(ctx, key),
+            DecisionEffect::GoOn => {}
         }
     }
 
@@ -386,12 +389,12 @@ impl Server {
             let answer = if task.job.mine.is_some() { Answer::Unknown } else { Answer::Unavailable };
             return self.finish(ctx, key, answer);
         }
-        if !matches!(task.phase, Phase::Pause) {
+        if !matches!(task.phase, AttemptPhase::Pause) {
             return self.ask(ctx, key);
         }
         let (refusals, looks) = (task.refusals, task.job.looks);
-        let Some(Task { job, .. }) = self.keys.get_mut(&key).and_then(|entry| entry.task.take()) else { return };
-        if job.request.function == Function::Read && looks < LOOKS {
+        let Some(Attempt { job, .. }) = self.keys.get_mut(&key).and_then(|entry| entry.task.take()) else { return };
+        if job.request.function == Function::Read && looks < MAX_READ_RETRIES {
             self.query(ctx, key, job);
         } else {
             if job.request.function == Function::Read {
@@ -405,7 +408,7 @@ impl Server {
     fn pause(&mut self, ctx: Ctx<'_, '_>, key: u32) {
         let Settings { back_off, longest_back_off, .. } = self.settings;
         let Some(task) = self.task(key) else { return };
-        task.phase = Phase::Pause;
+        task.phase = AttemptPhase::Pause;
         task.refusals += 1;
         let limit = (back_off * 2u32.saturating_pow(task.refusals.min(10) - 1)).min(longest_back_off);
         ctx.out.set_timer(TimerId(key), ctx.rng.duration(Duration::from_micros(1)..=limit));
@@ -417,14 +420,14 @@ impl Server {
     /// At once, whatever the disk does: questions and proposals promise nothing. (The server's life
     /// is durable.)
     fn ask(&mut self, ctx: Ctx<'_, '_>, key: u32) {
-        let Some(Key { register, task: Some(task), .. }) = self.keys.get_mut(&key) else { return };
+        let Some(KeyState { register, task: Some(task), .. }) = self.keys.get_mut(&key) else { return };
         task.told = NodeSet::EMPTY;
         let Some((message, answered)) = task.message(key, register.version) else { return };
         self.to_peers(ctx, &message, answered);
         ctx.out.set_timer(TimerId(key), self.settings.repeat);
     }
 
-    fn to_peers(&self, ctx: Ctx<'_, '_>, message: &Message, but: Tally) {
+    fn to_peers(&self, ctx: Ctx<'_, '_>, message: &Message, but: Responses) {
         for peer in NodeId::all(self.settings.nodes).filter(|peer| *peer != self.me && !but.has(*peer)) {
             ctx.out.send_now(Address::Node(peer), message.clone());
         }
@@ -436,7 +439,7 @@ impl Server {
         self.next(ctx, key);
     }
 
-    fn task(&mut self, key: u32) -> Option<&mut Task> {
+    fn task(&mut self, key: u32) -> Option<&mut Attempt> {
         self.keys.get_mut(&key)?.task.as_mut()
     }
 
@@ -447,12 +450,12 @@ impl Server {
 
     /// What the proposers are doing, for coverage.
     pub(crate) fn phases(&self) -> u64 {
-        let phase = |entry: &Key| match entry.task.as_ref().map(|task| &task.phase) {
+        let phase = |entry: &KeyState| match entry.task.as_ref().map(|task| &task.phase) {
             None => 0,
-            Some(Phase::Query { in_flight, .. }) => 1 << u64::from(*in_flight > 0),
-            Some(Phase::Prepare { accepted, .. }) => 4 << u64::from(accepted.is_some()),
-            Some(Phase::Accept { .. }) => 16,
-            Some(Phase::Pause) => 32,
+            Some(AttemptPhase::Query { in_flight, .. }) => 1 << u64::from(*in_flight > 0),
+            Some(AttemptPhase::Prepare { accepted, .. }) => 4 << u64::from(accepted.is_some()),
+            Some(AttemptPhase::Accept { .. }) => 16,
+            Some(AttemptPhase::Pause) => 32,
         };
         self.keys.values().fold(0, |phases, entry| phases | phase(entry))
     }
@@ -460,7 +463,7 @@ impl Server {
 
 /// What the operation wants the open instance to hold, or its answer if it wants nothing: a read,
 /// or a compare-and-set that does not match.
-fn own_value(job: &mut Job, register: &Register, version: u64, ballot: Ballot) -> Result<Value, Answer> {
+fn own_value(job: &mut ClientOperation, register: &Register, version: u64, ballot: Ballot) -> Result<Value, Answer> {
     if let Some((_, value)) = job.mine.as_ref().filter(|(of, _)| *of == version) {
         return Ok(value.clone());
     }

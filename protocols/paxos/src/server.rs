@@ -1,7 +1,5 @@
-//! One server: acceptor, learner and proposer of every key, and what it does with each input.
-//!
-//! The rules live beside this file: [`acceptor`](super::acceptor) what is promised and accepted,
-//! [`proposer`](super::proposer) how an operation gets its answer. Here they meet disk and network.
+//! A Paxos server, which is acceptor, learner and proposer for every key. It connects the rules in
+//! [`acceptor`](super::acceptor) and [`proposer`](super::proposer) to the disk and the network.
 
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, VecDeque};
@@ -11,20 +9,20 @@ use base::{Bytes, Fingerprint, NodeId};
 use proto::codec::{Reader, put};
 use proto::{Actor, Address, Barrier, Context, DecodeError, Input, Observation, RecoveredState, TimerId};
 
-use crate::acceptor::{Register, Verdict};
+use crate::acceptor::{AcceptorResponse, Register};
 use crate::ballot::{Ballot, Value};
 use crate::bugs::PlantedBug;
 use crate::marks::Mark;
 use crate::message::Message;
-use crate::proposer::Key;
+use crate::proposer::KeyState;
 use crate::settings::Settings;
 
-/// The blob that counts the server's lives.
-const LIFE: &str = "life";
+/// The blob that counts the server's boots.
+const BOOT_COUNT: &str = "life";
 /// The blob that holds all registers as of the last compaction of the log.
 const REGISTERS: &str = "registers";
 /// The log is compacted when it has so many records, and so many for each key.
-const RECORDS: (u64, u64) = (8_192, 8);
+const COMPACTION_THRESHOLD: (u64, u64) = (8_192, 8);
 
 /// What a step may use.
 pub(crate) type Ctx<'a, 'b> = &'a mut Context<'b, Message>;
@@ -38,7 +36,7 @@ pub struct Server {
     pub(crate) life: u64,
     /// `life` is durable: ballots of it can be used.
     pub(crate) serving: bool,
-    pub(crate) keys: BTreeMap<u32, Key>,
+    pub(crate) keys: BTreeMap<u32, KeyState>,
     /// Names queries.
     pub(crate) questions: u64,
     /// What the last step did, for oracles.
@@ -189,7 +187,7 @@ impl Server {
         }
         match server.recover(disk) {
             Ok(()) => server.begin_life(ctx),
-            Err(malformed) => server.halt(ctx, format!("the disk holds what no server wrote: {malformed}")),
+            Err(malformed) => server.halt(ctx, format!("the disk holds malformed data: {malformed}")),
         }
         server
     }
@@ -205,7 +203,7 @@ impl Server {
     }
 
     fn recover(&mut self, disk: RecoveredState) -> Result<(), DecodeError> {
-        if let Some(bytes) = disk.blobs.get(LIFE) {
+        if let Some(bytes) = disk.blobs.get(BOOT_COUNT) {
             let mut reader = Reader::new(bytes);
             self.life = reader.number()?;
             self.forgot = reader.number()? != 0;
@@ -229,7 +227,7 @@ impl Server {
     fn recover_register(&mut self, reader: &mut Reader<'_>) -> Result<(), DecodeError> {
         let (key, register) = Register::decode(reader)?;
         if let Entry::Vacant(place) = self.keys.entry(key) {
-            place.insert(Key::default()).register = register;
+            place.insert(KeyState::default()).register = register;
         }
         Ok(())
     }
@@ -243,7 +241,7 @@ impl Server {
         let mut bytes = Vec::new();
         // One blob: were the second lost alone, the server would vote again.
         put(&mut bytes, &[self.life, u64::from(self.forgot)]);
-        ctx.out.put(LIFE, bytes.into());
+        ctx.out.put(BOOT_COUNT, bytes.into());
     }
 
     fn on_peer(&mut self, ctx: Ctx<'_, '_>, from: NodeId, message: Message) {
@@ -271,7 +269,7 @@ impl Server {
         let entry = self.keys.entry(key).or_default();
         let before = entry.register.promised;
         let verdict = entry.register.prepare(&self.settings, version, ballot);
-        if verdict != Verdict::Granted {
+        if verdict != AcceptorResponse::Granted {
             return self.decline(ctx, from, key, ballot, verdict);
         }
         let hides = self.settings.has(PlantedBug::PromiseHidesAccepted);
@@ -301,7 +299,7 @@ impl Server {
         }
         let entry = self.keys.entry(key).or_default();
         let verdict = entry.register.accept(&self.settings, version, ballot, value);
-        if verdict != Verdict::Granted {
+        if verdict != AcceptorResponse::Granted {
             return self.decline(ctx, from, key, ballot, verdict);
         }
         self.grant(ctx, from, key, true, PlantedBug::AcceptNotSaved, Message::Accepted { key, version, ballot });
@@ -325,13 +323,15 @@ impl Server {
     }
 
     /// Says why not. None of these answers promises anything, so none waits for the disk.
-    fn decline(&mut self, ctx: Ctx<'_, '_>, to: NodeId, key: u32, ballot: Ballot, verdict: Verdict) {
-        let Some(Key { register, .. }) = self.keys.get(&key) else { return };
+    fn decline(&mut self, ctx: Ctx<'_, '_>, to: NodeId, key: u32, ballot: Ballot, verdict: AcceptorResponse) {
+        let Some(KeyState { register, .. }) = self.keys.get(&key) else { return };
         let answer = match verdict {
-            Verdict::Granted => return,
-            Verdict::Refused => Message::Refused { key, ballot, promised: register.promised },
-            Verdict::Behind => Message::Behind { key, ballot },
-            Verdict::Over => Message::Decided { key, version: register.version, value: register.value.clone() },
+            AcceptorResponse::Granted => return,
+            AcceptorResponse::Refused => Message::Refused { key, ballot, promised: register.promised },
+            AcceptorResponse::Behind => Message::Behind { key, ballot },
+            AcceptorResponse::Over => {
+                Message::Decided { key, version: register.version, value: register.value.clone() }
+            }
         };
         if to == self.me {
             self.own.push_back((Barrier::NONE, answer))
@@ -396,7 +396,7 @@ impl Server {
         ctx.out.append(entry.register.record(key));
         self.next_index += 1;
         self.records += 1;
-        if self.records > RECORDS.0.max(RECORDS.1 * self.keys.len() as u64) {
+        if self.records > COMPACTION_THRESHOLD.0.max(COMPACTION_THRESHOLD.1 * self.keys.len() as u64) {
             self.compact(ctx);
         }
     }

@@ -1,4 +1,4 @@
-//! What can be chosen about a cluster.
+//! The settings of Paxos, with their defaults, parsing and validation.
 
 use std::time::Duration;
 
@@ -96,11 +96,11 @@ impl Settings {
         }
         if prepare_quorum + accept_quorum <= nodes {
             return Err(format!(
-                "`prepare_quorum` {prepare_quorum} and `accept_quorum` {accept_quorum} need not meet in a cluster of {nodes} nodes"
+                "`prepare_quorum` {prepare_quorum} and `accept_quorum` {accept_quorum} need not overlap in a cluster of {nodes} nodes"
             ));
         }
         if self.back_off.is_zero() || self.repeat.is_zero() {
-            return Err("`back_off` and `repeat` of nothing would keep the network busy".into());
+            return Err("`back_off` and `repeat` must be greater than zero".into());
         }
         Ok(self)
     }

@@ -1,5 +1,5 @@
-//! The tests on trial: every planted bug is caught, within a bounded number of seeds, by what the
-//! registry says.
+//! Tests that every planted bug is caught within a bounded number of seeds, by the oracle or
+//! checker that its registry entry names.
 
 use std::time::Duration;
 
@@ -8,8 +8,9 @@ use check::Verdict;
 use paxos::{PlantedBug, Settings};
 use sim::{Failure, FaultMix, Network, Options, TwoPhaseRun};
 
-/// Where a bug is hunted: the cluster, what strikes, and on which network and disks.
-struct Hunt {
+/// The conditions under which a bug is searched for: the cluster, the faults, the network and the
+/// disks.
+struct SearchConditions {
     settings: Settings,
     faults: FaultMix,
     network: Network,
@@ -19,8 +20,8 @@ struct Hunt {
 }
 
 /// What suits most bugs: rough faults, rivals for a single key, and crashes near writes.
-fn hunt(bug: PlantedBug) -> Hunt {
-    let rough = Hunt {
+fn hunt(bug: PlantedBug) -> SearchConditions {
+    let rough = SearchConditions {
         settings: Settings { bug: Some(bug), ..Settings::new(3) },
         faults: FaultMix { crash_after_write: 0.01, ..FaultMix::rough() },
         network: Network { tail: (0.05, ms(200)), ..Network::lossy() },
@@ -30,19 +31,19 @@ fn hunt(bug: PlantedBug) -> Hunt {
     };
     match bug {
         // A crash between the promise to one proposer and the accept of another, which comes late.
-        PlantedBug::PromiseNotSaved => Hunt {
+        PlantedBug::PromiseNotSaved => SearchConditions {
             faults: FaultMix { crash: (ms(60), (ms(1), ms(5))), ..FaultMix::none() },
             network: Network { tail: (0.3, ms(60)), ..rough.network },
             ..rough
         },
         // A crash between an answer and the write that it should have waited for.
-        PlantedBug::AcceptNotSaved | PlantedBug::BallotReused => Hunt {
+        PlantedBug::AcceptNotSaved | PlantedBug::BallotReused => SearchConditions {
             faults: FaultMix { crash: (ms(300), (ms(1), ms(10))), crash_after_write: 0.1, ..FaultMix::none() },
             sync: (ms(5), ms(40)),
             ..rough
         },
         // The disk is gone between a promise or an acceptance and what builds on it.
-        PlantedBug::WipedVotes => Hunt {
+        PlantedBug::WipedVotes => SearchConditions {
             faults: FaultMix {
                 wipe: (ms(200), (ms(1), ms(20))),
                 partition: (ms(300), (ms(20), ms(200))),
@@ -52,7 +53,7 @@ fn hunt(bug: PlantedBug) -> Hunt {
             ..rough
         },
         // The disk refuses a write, and later the memory is gone too.
-        PlantedBug::DiskErrorIgnored => Hunt {
+        PlantedBug::DiskErrorIgnored => SearchConditions {
             faults: FaultMix {
                 fail_disk: (ms(150), (ms(1), ms(10))),
                 crash: (ms(200), (ms(1), ms(10))),
@@ -62,20 +63,20 @@ fn hunt(bug: PlantedBug) -> Hunt {
             ..rough
         },
         // Several ballots with values of their own, each at a minority.
-        PlantedBug::FirstAcceptedWins | PlantedBug::OneBallot => Hunt {
+        PlantedBug::FirstAcceptedWins | PlantedBug::OneBallot => SearchConditions {
             settings: Settings { nodes: 5, prepare_quorum: 3, accept_quorum: 3, ..rough.settings },
             network: Network { loss: 0.1, ..rough.network },
             ..rough
         },
         // Answers that arrive twice while the other side of a partition goes on.
-        PlantedBug::AcksCountedTwice => Hunt {
+        PlantedBug::AcksCountedTwice => SearchConditions {
             settings: Settings { nodes: 5, prepare_quorum: 3, accept_quorum: 3, ..rough.settings },
             faults: FaultMix { partition: (ms(200), (ms(20), ms(200))), ..FaultMix::none() },
             network: Network { duplicate: 0.3, ..rough.network },
             ..rough
         },
         // Acceptances that come when their proposer is at the next instance, and cannot be heard.
-        PlantedBug::AcksOfAnyInstance => Hunt {
+        PlantedBug::AcksOfAnyInstance => SearchConditions {
             settings: Settings { nodes: 5, prepare_quorum: 3, accept_quorum: 3, repeat: ms(5), ..rough.settings },
             faults: FaultMix::none(),
             network: Network { tail: (0.3, ms(60)), duplicate: 0.3, ..rough.network },
@@ -88,7 +89,7 @@ fn hunt(bug: PlantedBug) -> Hunt {
 
 /// What caught the bug with this seed: the name of an oracle or a model.
 fn catch(bug: PlantedBug, seed: u64) -> Option<String> {
-    let Hunt { settings, faults, network, sync, keys, clients } = hunt(bug);
+    let SearchConditions { settings, faults, network, sync, keys, clients } = hunt(bug);
     let mut options = Options { network, ..lossy(seed) };
     options.disk.sync = sync;
     let nodes = settings.nodes;

@@ -1,5 +1,5 @@
-//! Every state of small clusters: how many there are, that nothing is broken in them, and which
-//! planted bugs so little is enough to find.
+//! Model-checks small Paxos clusters: pins their number of states, checks the invariants, and lists
+//! the planted bugs that such small scopes find.
 
 use std::collections::{BTreeMap, BTreeSet};
 

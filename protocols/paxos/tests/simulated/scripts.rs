@@ -1,4 +1,4 @@
-//! Scenarios as transcripts: `testdata/*.txt`, whose names read as a specification.
+//! Runs the Paxos scenario scripts in `testdata/*.txt` and compares their transcripts.
 
 use paxos::PaxosRegister;
 use sim::World;
