@@ -1,5 +1,5 @@
-//! Checkpoints: states that a quorum has, before which everything can be forgotten, and which a
-//! server that is far behind takes over.
+//! PBFT's checkpoints and state transfer. Once a quorum has signed a state, the log before it can
+//! be discarded, and a lagging server can adopt that state.
 
 use std::collections::BTreeMap;
 
@@ -11,7 +11,7 @@ use crate::bugs::PlantedBug;
 use crate::marks::Mark;
 use crate::message::{Checkpoint, Message};
 use crate::replica::{Ctx, Event, Replica};
-use crate::text;
+use crate::signed_bytes;
 
 /// What is replicated: the service, and the last reply to each client, without which a repeated
 /// request would be executed again.
@@ -44,14 +44,15 @@ impl<S: StateMachine> Application<S> {
     }
 }
 
-/// The last checkpoint that a quorum has: who says so, and the state. Neither at the start.
+/// The last checkpoint that a quorum has signed, with the signatures and the state. Both are empty
+/// at the start.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Stable {
+pub(crate) struct StableCheckpoint {
     pub(crate) proof: Vec<Checkpoint>,
     pub(crate) state: Bytes,
 }
 
-impl Stable {
+impl StableCheckpoint {
     /// The last place in it.
     pub(crate) fn slot(&self) -> u64 {
         self.proof.first().map_or(0, |checkpoint| checkpoint.slot)
@@ -65,7 +66,7 @@ impl<S: StateMachine> Replica<S> {
         let (slot, digest) = (self.executed, self.settings.keys.digest(&state));
         self.note(Event::State(slot, digest.short()));
         self.own_states.insert(slot, state);
-        let signature = self.sign(&text::checkpoint(slot, &digest));
+        let signature = self.sign(&signed_bytes::checkpoint(slot, &digest));
         let checkpoint = Checkpoint { slot, digest, node: self.me, signature };
         self.tell(ctx, &Message::Checkpoint(checkpoint.clone()));
         self.on_checkpoint(ctx, checkpoint);
@@ -87,13 +88,17 @@ impl<S: StateMachine> Replica<S> {
         let same = self.checkpoints[&slot].values().filter(|checkpoint| checkpoint.digest == digest);
         let proof: Vec<Checkpoint> = same.cloned().collect();
         if proof.len() >= self.settings.quorum() {
-            self.stable = Stable { proof, state: state.clone() };
+            self.stable = StableCheckpoint { proof, state: state.clone() };
             self.record_stable(ctx);
         }
     }
 
     fn is_meant(&self, checkpoint: &Checkpoint) -> bool {
-        self.is_signed(checkpoint.node, &text::checkpoint(checkpoint.slot, &checkpoint.digest), &checkpoint.signature)
+        self.is_signed(
+            checkpoint.node,
+            &signed_bytes::checkpoint(checkpoint.slot, &checkpoint.digest),
+            &checkpoint.signature,
+        )
     }
 
     /// Whether a quorum says the same of its state.
@@ -115,7 +120,7 @@ impl<S: StateMachine> Replica<S> {
         }
         ctx.out.mark(Mark::StateTaken);
         (self.application, self.executed) = (application, slot);
-        self.stable = Stable { proof, state };
+        self.stable = StableCheckpoint { proof, state };
         self.record_stable(ctx);
         let replies = &self.application.replies;
         self.waiting

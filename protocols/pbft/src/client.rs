@@ -1,7 +1,8 @@
-//! The client: asks all servers, believes what f + 1 of them say, and repeats itself until they do.
+//! The PBFT client. It sends each request to all servers, and retransmits until f + 1 replies
+//! agree.
 //!
-//! Every server executes an operation of this name and number once, so asking again changes
-//! nothing, and no operation ends as unknown but those that the runtime gives up.
+//! Servers execute each (client, number) pair once, so retransmission is safe. An operation's
+//! outcome is unknown only if the runtime abandons it.
 
 use std::collections::BTreeMap;
 use std::hash::{Hash as _, Hasher};
@@ -27,14 +28,14 @@ pub struct Client<S> {
     /// How many operations each slot has had.
     numbers: Vec<u64>,
     free: Vec<u16>,
-    pending: BTreeMap<u16, Pending>,
+    pending: BTreeMap<u16, PendingOperation>,
     service: PhantomData<fn() -> S>,
 }
 
 #[derive(Clone, Debug)]
-struct Pending {
+struct PendingOperation {
     token: Token,
-    what: What,
+    what: OperationKind,
     /// Whose own answer is wanted, if anybody's.
     only: Option<NodeId>,
     request: Request,
@@ -43,11 +44,11 @@ struct Pending {
     asked: u32,
 }
 
-/// So often a client asks for the answer of one server before it does without.
-const PATIENCE: u32 = 3;
+/// How often a client asks for the reply of one specific server before it does without.
+const MAX_TARGETED_ATTEMPTS: u32 = 3;
 
 #[derive(Clone, Debug)]
-enum What {
+enum OperationKind {
     Plain(Asked),
     Other(Box<Invocation>),
 }
@@ -58,11 +59,11 @@ impl<S: Service> Actor for Client<S> {
     fn step(&mut self, ctx: &mut Context<'_, Message>, input: Input<Message>) {
         match input {
             Input::Invoke { token, request, target } => {
-                self.ask(ctx, token, What::Plain(request), Some(S::access(&request)), target);
+                self.ask(ctx, token, OperationKind::Plain(request), Some(S::access(&request)), target);
             }
             Input::Ask { token, invocation, target } => {
                 let access = S::access_to(&invocation);
-                self.ask(ctx, token, What::Other(invocation), access, target);
+                self.ask(ctx, token, OperationKind::Other(invocation), access, target);
             }
             Input::Administer { token, .. } => ctx.out.complete(token, Completion::fail(ErrorKind::Other)),
             Input::Message { from: Address::Node(from), message: Message::Reply { client, number, reply } } => {
@@ -78,7 +79,7 @@ impl<S: Service> Actor for Client<S> {
     }
 
     fn fingerprint(&self, mut state: &mut dyn Hasher) -> bool {
-        for (slot, Pending { request, replies, .. }) in &self.pending {
+        for (slot, PendingOperation { request, replies, .. }) in &self.pending {
             (slot, request.number, replies).hash(&mut state);
         }
         true
@@ -100,7 +101,7 @@ impl<S: Service> Client<S> {
         &mut self,
         ctx: &mut Context<'_, Message>,
         token: Token,
-        what: What,
+        what: OperationKind,
         access: Option<Access>,
         target: Target,
     ) {
@@ -115,7 +116,7 @@ impl<S: Service> Client<S> {
         let (client, number) = (self.name | u64::from(slot), *number);
         let signature = self.settings.keys.sign(Signer::Client(client), &Request::text(client, number, &access));
         let request = Request { client, number, access, signature };
-        self.pending.insert(slot, Pending { token, what, only, request, replies: BTreeMap::new(), asked: 0 });
+        self.pending.insert(slot, PendingOperation { token, what, only, request, replies: BTreeMap::new(), asked: 0 });
         self.repeat(ctx, slot);
     }
 
@@ -152,19 +153,19 @@ impl<S: Service> Client<S> {
         let answer: Answer = match (pending.only.map(|node| pending.replies.get(&node)), &pending.what) {
             // Who asks one server wants to know what that one has. But it may be a liar, who says
             // nothing or something else.
-            (Some(None), _) if pending.asked <= PATIENCE => return,
+            (Some(None), _) if pending.asked <= MAX_TARGETED_ATTEMPTS => return,
             (Some(Some(own)), _) if own != agreed && matches!(pending.request.access, Access::Query(_)) => {
                 Completion::fail(ErrorKind::Other).into()
             }
-            (_, What::Plain(request)) => S::completion(request, agreed).into(),
-            (_, What::Other(invocation)) => S::answer(invocation, agreed),
+            (_, OperationKind::Plain(request)) => S::completion(request, agreed).into(),
+            (_, OperationKind::Other(invocation)) => S::answer(invocation, agreed),
         };
         if let Some(pending) = self.release(ctx, slot) {
             ctx.out.answer(pending.token, answer);
         }
     }
 
-    fn release(&mut self, ctx: &mut Context<'_, Message>, slot: u16) -> Option<Pending> {
+    fn release(&mut self, ctx: &mut Context<'_, Message>, slot: u16) -> Option<PendingOperation> {
         let pending = self.pending.remove(&slot)?;
         ctx.out.cancel_timer(TimerId(u32::from(slot)));
         self.free.push(slot);

@@ -1,4 +1,5 @@
-//! Digests and signatures: who said what, whoever passes it on.
+//! The digests and signatures of PBFT, behind a trait with a real implementation and a cheap one
+//! for simulation.
 
 mod ed25519;
 
@@ -8,9 +9,11 @@ use std::ops::Deref;
 
 use base::{Bytes, Fingerprint, NodeId, Seed, mix};
 
+#[doc(hidden)]
+pub use crate::compat::keys::*;
 pub use ed25519::Ed25519;
 
-/// What stands for a longer text.
+/// The hash of a message or a state.
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Digest(pub [u8; 32]);
 
@@ -94,9 +97,9 @@ pub trait Keys: fmt::Debug + Send + Sync {
 /// For simulated worlds: a keyed fingerprint, some nanoseconds each. It holds because nobody there
 /// computes with another's key.
 #[derive(Clone, Copy, Debug)]
-pub struct Simulated(pub Seed);
+pub struct SimulatedKeys(pub Seed);
 
-impl Keys for Simulated {
+impl Keys for SimulatedKeys {
     fn digest(&self, text: &[u8]) -> Digest {
         let mut hasher = Fingerprint::new();
         hasher.write(text);
@@ -117,7 +120,7 @@ impl Keys for Simulated {
     }
 }
 
-impl Simulated {
+impl SimulatedKeys {
     fn tag(&self, signer: Signer, text: &[u8]) -> u64 {
         let mut hasher = Fingerprint::new();
         hasher.word(self.0.0);
@@ -133,7 +136,7 @@ mod tests {
 
     #[test]
     fn a_signature_holds_for_one_signer_and_one_text() {
-        check(&Simulated(Seed(1)));
+        check(&SimulatedKeys(Seed(1)));
         check(&Ed25519::new(1));
     }
 

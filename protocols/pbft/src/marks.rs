@@ -1,13 +1,14 @@
-//! Rare paths, which random runs must not all miss: a hunt says which were not taken.
+//! The coverage marks of this protocol: rare code paths that a seed search reports if no run
+//! reached them.
 
 proto::marks! {
     ViewBegun = "a new view begins";
     Reproposed = "a batch that was prepared in an earlier view is proposed again";
-    Filled = "a place that nothing was prepared for is filled with nothing";
-    Joined = "a server gives up a primary because others have";
+    Filled = "a slot with no prepared batch is filled with an empty one";
+    Joined = "a server joins a view change because others have";
     BodyMissing = "a batch is proposed again of which a server knows only the digest";
     CaughtUp = "a server learns from a proof that a batch is committed";
     StateTaken = "a server takes over the state of a checkpoint";
-    Repeated = "a request comes again that was executed";
+    Repeated = "an executed request is retransmitted";
     DiskRefused = "a disk refuses a write";
 }

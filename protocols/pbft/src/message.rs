@@ -1,4 +1,4 @@
-//! What servers and clients say to each other, and how it travels.
+//! PBFT's messages, their signatures and their wire encoding.
 
 use std::sync::Arc;
 
@@ -110,7 +110,7 @@ fn parts(access: &Access) -> (u64, &Bytes) {
     }
 }
 
-/// Requests that have one place in the order, as bytes. Without any it only fills its place.
+/// The encoded requests that share one slot. An empty batch only fills its slot.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Batch(pub Bytes);
 
@@ -146,7 +146,7 @@ pub struct Proposal {
     pub signature: Signature,
 }
 
-/// A server's word for a proposal, in phase 2 or 3.
+/// A server's signed prepare or commit for a proposal.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Vote {
     /// The view.
@@ -183,7 +183,7 @@ pub struct Proof {
     pub votes: Vec<Vote>,
 }
 
-/// What a server knows when it gives up a primary.
+/// A server's request for a new view, with what it has prepared.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct ViewChange {
     /// The view that it wants.
@@ -205,7 +205,8 @@ impl ViewChange {
     }
 }
 
-/// Why a view may begin, and with what.
+/// Starts a view: the view-change messages that justify it, and the proposals that follow from
+/// them.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct NewView {
     /// The view.
@@ -218,7 +219,7 @@ pub struct NewView {
     pub signature: Signature,
 }
 
-/// How far a server is.
+/// A server's progress report.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Status {
     /// Its view.

@@ -1,5 +1,5 @@
-//! What must hold of all honest servers at every step: the contract of consensus, as for every
-//! protocol, and that equal histories give equal states.
+//! The invariants of honest PBFT servers that the simulator checks after every step: the properties
+//! of consensus, and that equal logs give equal states.
 
 use std::collections::BTreeMap;
 
@@ -57,7 +57,7 @@ impl<S: StateMachine> Oracle<Replica<S>> for SameState {
             let Event::State(slot, digest) = event else { continue };
             let (first, by) = *self.0.entry(*slot).or_insert((*digest, node));
             if first != *digest {
-                return Err(format!("{by} and {node} have different states after place {slot}"));
+                return Err(format!("{by} and {node} have different states after slot {slot}"));
             }
         }
         Ok(())

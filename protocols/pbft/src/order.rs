@@ -1,4 +1,4 @@
-//! The three phases that give a batch its place in the order.
+//! PBFT's normal case: the pre-prepare, prepare and commit phases that assign a batch to a slot.
 
 use base::NodeId;
 use proto::{Barrier, StateMachine};
@@ -7,7 +7,7 @@ use crate::bugs::PlantedBug;
 use crate::marks::Mark;
 use crate::message::{Batch, Message, Proof, Proposal, Vote};
 use crate::replica::{Ctx, Replica};
-use crate::text;
+use crate::signed_bytes;
 
 impl<S: StateMachine> Replica<S> {
     /// Phase 1, the primary's part: what has gathered becomes batches, as long as not too many are
@@ -17,7 +17,7 @@ impl<S: StateMachine> Replica<S> {
         {
             let Some(batch) = self.gather() else { return };
             let (view, slot, digest) = (self.view, self.next, self.settings.keys.digest(&batch.0));
-            let signature = self.sign(&text::order(1, view, slot, &digest));
+            let signature = self.sign(&signed_bytes::order(1, view, slot, &digest));
             let proposal = Proposal { view, slot, digest, signature };
             self.next += 1;
             let kept = self.slots.entry(slot).or_default();
@@ -50,8 +50,11 @@ impl<S: StateMachine> Replica<S> {
         if !is_ours || self.slots.get(&slot).is_some_and(|known| known.proposal.is_some()) {
             return;
         }
-        let is_meant =
-            self.is_signed(self.settings.primary(view), &text::order(1, view, slot, &digest), &proposal.signature);
+        let is_meant = self.is_signed(
+            self.settings.primary(view),
+            &signed_bytes::order(1, view, slot, &digest),
+            &proposal.signature,
+        );
         if is_meant && self.settings.keys.digest(&batch.0) == digest && self.is_asked(&batch) {
             let known = self.slots.entry(slot).or_default();
             known.batches.insert(digest, batch);
@@ -111,7 +114,13 @@ impl<S: StateMachine> Replica<S> {
 
     fn vote(&self, phase: u64, proposal: &Proposal) -> Vote {
         let Proposal { view, slot, digest, .. } = *proposal;
-        Vote { view, slot, digest, node: self.me, signature: self.sign(&text::order(phase, view, slot, &digest)) }
+        Vote {
+            view,
+            slot,
+            digest,
+            node: self.me,
+            signature: self.sign(&signed_bytes::order(phase, view, slot, &digest)),
+        }
     }
 
     /// A vote of phase 2 or 3. It may come before the proposal that it is for.
@@ -153,7 +162,7 @@ impl<S: StateMachine> Replica<S> {
     }
 
     pub(crate) fn is_valid(&self, vote: &Vote, phase: u64) -> bool {
-        self.is_signed(vote.node, &text::order(phase, vote.view, vote.slot, &vote.digest), &vote.signature)
+        self.is_signed(vote.node, &signed_bytes::order(phase, vote.view, vote.slot, &vote.digest), &vote.signature)
     }
 
     /// Whether a place has come a phase further.

@@ -1,4 +1,5 @@
-//! A cluster: how its servers and clients come up.
+//! Implements `Protocol` for PBFT: creates the servers and clients of a cluster, and lists its
+//! oracles.
 
 use std::marker::PhantomData;
 use std::sync::Arc;
@@ -7,7 +8,7 @@ use base::{ByzantineModes, NodeId, Seed};
 use proto::{Context, FaultTolerance, Oracle, Protocol, RecoveredState, Service, TimerId, kv::Kv};
 
 use crate::client::Client;
-use crate::keys::Simulated;
+use crate::keys::SimulatedKeys;
 use crate::message::Message;
 use crate::oracle;
 use crate::replica::{self, Replica};
@@ -54,7 +55,7 @@ impl<S: Service + Sync> Protocol for Pbft<S> {
     }
 
     fn simulated(mut self) -> Self {
-        self.settings.keys = Arc::new(Simulated(Seed(0)));
+        self.settings.keys = Arc::new(SimulatedKeys(Seed(0)));
         self
     }
 

@@ -1,4 +1,5 @@
-//! A server: what it keeps, how it comes up, and the order in which it executes.
+//! A PBFT server: its state, its recovery from disk, the dispatch of its inputs, and the execution
+//! of committed batches.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::hash::Hasher;
@@ -10,7 +11,7 @@ use proto::codec::{Reader, put};
 use proto::{Access, Actor, Address, Barrier, Context, Input, Observation, RecoveredState, StateMachine, TimerId};
 
 use crate::bugs::PlantedBug;
-use crate::checkpoint::{Application, Stable};
+use crate::checkpoint::{Application, StableCheckpoint};
 use crate::keys::{Digest, Signature, Signer};
 use crate::marks::Mark;
 use crate::message::{self, Batch, Checkpoint, Message, NewView, Proof, Proposal, Request, ViewChange, Vote};
@@ -23,16 +24,16 @@ pub(crate) const TICK: TimerId = TimerId(0);
 /// A server that has nothing to do says so at every so many ticks.
 const IDLE_TICKS: u64 = 8;
 
-/// Patience with a view that does not begin ends at 16 times the first: networks on which that is
-/// too short have a longer `view_timeout`.
-const MOST_DOUBLINGS: u32 = 4;
+/// The view-change timeout grows to at most 16 times its initial value. Slower networks need a
+/// longer `view_timeout`.
+const MAX_TIMEOUT_DOUBLINGS: u32 = 4;
 
 const VIEW: &str = "view";
 const STABLE: &str = "stable";
 const ACCEPTED: u8 = 1;
 const PREPARED: u8 = 2;
 /// What a vote takes in a record, at most.
-const ROOM: usize = 128;
+const MAX_VOTE_BYTES: usize = 128;
 
 /// A server that replicates `S`.
 #[derive(Clone, Debug)]
@@ -51,13 +52,13 @@ pub struct Replica<S> {
     /// Up to where batches are executed.
     pub(crate) executed: u64,
     pub(crate) application: Application<S>,
-    pub(crate) stable: Stable,
+    pub(crate) stable: StableCheckpoint,
     /// Checkpoints that are not stable: what servers say of their states, and this server's own
     /// state.
     pub(crate) checkpoints: BTreeMap<u64, BTreeMap<NodeId, Checkpoint>>,
     pub(crate) own_states: BTreeMap<u64, Bytes>,
     /// The latest request of each client that is not executed.
-    pub(crate) waiting: BTreeMap<u64, Waiting>,
+    pub(crate) waiting: BTreeMap<u64, PendingRequest>,
     /// Clients whose requests the primary has not given a place.
     pub(crate) queue: VecDeque<u64>,
     /// Over which connection a client is answered.
@@ -106,7 +107,7 @@ pub struct Slot {
 
 /// A request that is not executed.
 #[derive(Clone, Debug)]
-pub(crate) struct Waiting {
+pub(crate) struct PendingRequest {
     pub(crate) request: Request,
     pub(crate) since: Time,
 }
@@ -218,7 +219,7 @@ impl<S: StateMachine> Replica<S> {
             base: 0,
             executed: 0,
             application: Application::default(),
-            stable: Stable::default(),
+            stable: StableCheckpoint::default(),
             checkpoints: BTreeMap::new(),
             own_states: BTreeMap::new(),
             waiting: BTreeMap::new(),
@@ -260,7 +261,7 @@ impl<S: StateMachine> Replica<S> {
         if let Some(bytes) = disk.blobs.get(STABLE) {
             let (proof, state) = message::state(&mut Reader::new(bytes))?;
             self.application = Application::restore(&state)?;
-            self.stable = Stable { proof, state };
+            self.stable = StableCheckpoint { proof, state };
             self.executed = self.stable.slot();
             self.base = self.base.max(self.executed);
         }
@@ -336,7 +337,7 @@ impl<S: StateMachine> Replica<S> {
         if self.waiting.get(&client).is_some_and(|waiting| waiting.request.number >= request.number) {
             return;
         }
-        self.waiting.insert(client, Waiting { request, since: ctx.now.monotonic });
+        self.waiting.insert(client, PendingRequest { request, since: ctx.now.monotonic });
         self.queue.push_back(client);
     }
 
@@ -355,16 +356,16 @@ impl<S: StateMachine> Replica<S> {
         } else {
             self.waiting.values().map(|waiting| waiting.since).min()
         };
-        let patience = self.settings.view_timeout * 2u32.pow(self.attempts.min(MOST_DOUBLINGS));
+        let patience = self.settings.view_timeout * 2u32.pow(self.attempts.min(MAX_TIMEOUT_DOUBLINGS));
         if since.is_some_and(|since| ctx.now.monotonic.since(since) >= patience) {
-            self.give_up_primary(ctx, self.view + 1);
+            self.start_view_change(ctx, self.view + 1);
         } else if self.changing {
-            self.repeat_wish(ctx);
+            self.resend_view_change(ctx);
         }
         let is_busy =
             self.changing || !self.waiting.is_empty() || self.slots.range(self.executed + 1..).next().is_some();
         if is_busy || self.ticks.is_multiple_of(IDLE_TICKS) {
-            self.tell_status(ctx, self.ticks);
+            self.broadcast_status(ctx, self.ticks);
         }
         self.take_up(ctx);
     }
@@ -434,7 +435,7 @@ impl<S: StateMachine> Replica<S> {
 
     /// Writes down what this server accepted at a place.
     pub(crate) fn record_accepted(&mut self, ctx: Ctx<'_, '_>, proposal: &Proposal, batch: &Batch) {
-        let mut record = Vec::with_capacity(ROOM + batch.0.len());
+        let mut record = Vec::with_capacity(MAX_VOTE_BYTES + batch.0.len());
         record.push(ACCEPTED);
         message::put_proposal(&mut record, proposal, batch);
         self.record(ctx, proposal.slot, record);
@@ -443,7 +444,7 @@ impl<S: StateMachine> Replica<S> {
 
     /// Writes down what was prepared here.
     pub(crate) fn record_prepared(&mut self, ctx: Ctx<'_, '_>, proof: &Proof) {
-        let mut record = Vec::with_capacity(ROOM * (proof.votes.len() + 1));
+        let mut record = Vec::with_capacity(MAX_VOTE_BYTES * (proof.votes.len() + 1));
         record.push(PREPARED);
         proof.encode(&mut record);
         self.record(ctx, proof.proposal.slot, record);

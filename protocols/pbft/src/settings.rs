@@ -1,4 +1,4 @@
-//! What can be chosen about a cluster.
+//! The settings of PBFT, with their defaults, parsing and validation.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -8,7 +8,7 @@ use base::{ByzantineModes, NodeId, Seed};
 use proto::Parameters;
 
 use crate::bugs::PlantedBug;
-use crate::keys::{Ed25519, Keys, Simulated};
+use crate::keys::{Ed25519, Keys, SimulatedKeys};
 
 /// Largest cluster: sets of servers are one 64-bit word.
 pub const MAX_NODES: usize = 64;
@@ -50,7 +50,7 @@ impl Settings {
             batch_bytes: 64 << 10,
             in_flight: 4,
             checkpoint_every: 256,
-            keys: Arc::new(Simulated(Seed(0))),
+            keys: Arc::new(SimulatedKeys(Seed(0))),
             liar: None,
             bug: None,
         }
@@ -104,14 +104,14 @@ impl Settings {
             "signatures" => {
                 self.keys = match text {
                     "ed25519" => Arc::new(Ed25519::new(0)),
-                    "fingerprints" => Arc::new(Simulated(Seed(0))),
+                    "fingerprints" => Arc::new(SimulatedKeys(Seed(0))),
                     _ => return Err(format!("`{text}` is neither `ed25519` nor `fingerprints`")),
                 }
             }
             "liar" => {
                 let number: usize = text.strip_prefix('n').and_then(|number| number.parse().ok()).unwrap_or(0);
                 if !(1..=self.nodes).contains(&number) {
-                    return Err(format!("`{text}` is no node of this cluster; write `n1`"));
+                    return Err(format!("`{text}` is not a node of this cluster; write `n1`"));
                 }
                 self.liar = Some((NodeId(number as u16 - 1), ByzantineModes::ALL));
             }
@@ -130,7 +130,7 @@ impl Settings {
         }
         let none = [("view_timeout", self.view_timeout), ("status", self.status), ("repeat", self.repeat)];
         if let Some((name, _)) = none.iter().find(|(_, span)| span.is_zero()) {
-            return Err(format!("`{name}` of nothing would keep the network busy"));
+            return Err(format!("`{name}` must be greater than zero"));
         }
         if self.in_flight == 0 || self.checkpoint_every == 0 {
             return Err("`in_flight` and `checkpoint_every` are at least 1".into());

@@ -1,4 +1,5 @@
-//! Catching up: servers say how far they are, and get what they lack.
+//! Recovers from message loss: servers periodically report their progress, and the others send what
+//! they lack.
 
 use base::NodeId;
 use proto::{Address, StateMachine};
@@ -7,12 +8,12 @@ use crate::marks::Mark;
 use crate::message::{Batch, Message, Proof, Status};
 use crate::replica::{Ctx, Replica};
 
-/// Most batches that are sent at once to who is behind.
-const HELP: usize = 16;
+/// The maximum number of batches sent to a lagging server at once.
+const MAX_CATCH_UP_BATCHES: usize = 16;
 
 impl<S: StateMachine> Replica<S> {
     /// Says how far it is; what is large it asks of one other, of another each time.
-    pub(crate) fn tell_status(&self, ctx: Ctx<'_, '_>, turn: u64) {
+    pub(crate) fn broadcast_status(&self, ctx: Ctx<'_, '_>, turn: u64) {
         let nodes = self.settings.nodes as u64;
         let others = nodes.saturating_sub(1).max(1);
         let helper = NodeId(((u64::from(self.me.0) + 1 + turn % others) % nodes) as u16);
@@ -42,7 +43,7 @@ impl<S: StateMachine> Replica<S> {
         for checkpoint in self.stable.proof.iter().chain(own) {
             ctx.out.send(to, Message::Checkpoint(checkpoint.clone()));
         }
-        let behind = self.slots.range(status.executed + 1..).take(HELP);
+        let behind = self.slots.range(status.executed + 1..).take(MAX_CATCH_UP_BATCHES);
         for (_, slot) in behind {
             if let Some(proof) = &slot.committed {
                 let batch = slot.batches.get(&proof.proposal.digest).filter(|_| status.helper == self.me);

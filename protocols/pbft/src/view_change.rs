@@ -1,4 +1,5 @@
-//! How a primary that does not do its work is replaced, and nothing that anybody was told is lost.
+//! PBFT's view change, which replaces a faulty primary without losing any batch that may have been
+//! committed.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -11,11 +12,11 @@ use crate::keys::Digest;
 use crate::marks::Mark;
 use crate::message::{Batch, Message, NewView, Proof, Proposal, ViewChange};
 use crate::replica::{Ctx, Replica};
-use crate::text;
+use crate::signed_bytes;
 
 impl<S: StateMachine> Replica<S> {
     /// Wants this view to begin, and tells all others what it knows of the order.
-    pub(crate) fn give_up_primary(&mut self, ctx: Ctx<'_, '_>, view: u64) {
+    pub(crate) fn start_view_change(&mut self, ctx: Ctx<'_, '_>, view: u64) {
         (self.view, self.changing) = (view, true);
         self.changing_since = ctx.now.monotonic;
         self.attempts += 1;
@@ -23,7 +24,7 @@ impl<S: StateMachine> Replica<S> {
         let prepared: Vec<Proof> = self.slots.values().filter_map(|slot| slot.prepared.clone()).collect();
         let prepared = if self.settings.has(PlantedBug::DropsPrepared) { Vec::new() } else { prepared };
         let (node, stable) = (self.me, self.stable.proof.clone());
-        let signature = self.sign(&text::view_change(view, node, &stable, &prepared));
+        let signature = self.sign(&signed_bytes::view_change(view, node, &stable, &prepared));
         let change = Arc::new(ViewChange { view, stable, prepared, node, signature });
         self.changes.entry(view).or_default().insert(node, Arc::clone(&change));
         self.tell(ctx, &Message::ViewChange(change));
@@ -43,13 +44,13 @@ impl<S: StateMachine> Replica<S> {
     }
 
     /// The wish may have been lost.
-    pub(crate) fn repeat_wish(&mut self, ctx: Ctx<'_, '_>) {
+    pub(crate) fn resend_view_change(&mut self, ctx: Ctx<'_, '_>) {
         match self.changes.get(&self.view).and_then(|changes| changes.get(&self.me)).cloned() {
             Some(change) => self.tell(ctx, &Message::ViewChange(change)),
             // After a restart: what it knew is on disk, and says the same.
             None => {
                 self.attempts = self.attempts.saturating_sub(1);
-                self.give_up_primary(ctx, self.view);
+                self.start_view_change(ctx, self.view);
             }
         }
     }
@@ -69,7 +70,7 @@ impl<S: StateMachine> Replica<S> {
         self.join(ctx);
         if has_left && !self.changing && self.view == view {
             // The primary itself has given up the view: nothing will come of it.
-            self.give_up_primary(ctx, self.view + 1);
+            self.start_view_change(ctx, self.view + 1);
         }
         self.begin_view(ctx);
     }
@@ -94,7 +95,7 @@ impl<S: StateMachine> Replica<S> {
             && all.count() > self.settings.liars()
         {
             ctx.out.mark(Mark::Joined);
-            self.give_up_primary(ctx, *view);
+            self.start_view_change(ctx, *view);
         }
     }
 
@@ -104,7 +105,7 @@ impl<S: StateMachine> Replica<S> {
         if self.changes.get(&change.view).and_then(|changes| changes.get(&change.node)) == Some(change) {
             return true;
         }
-        let text = text::view_change(change.view, change.node, &change.stable, &change.prepared);
+        let text = signed_bytes::view_change(change.view, change.node, &change.stable, &change.prepared);
         let is_base_proven = change.stable.is_empty() || self.is_stable(&change.stable);
         let is_later = |proof: &Proof| proof.proposal.slot > change.base() && proof.proposal.view < change.view;
         is_base_proven
@@ -117,7 +118,7 @@ impl<S: StateMachine> Replica<S> {
     fn is_prepared(&self, proof: &Proof) -> bool {
         let Proof { proposal, votes } = proof;
         let primary = self.settings.primary(proposal.view);
-        let text = text::order(1, proposal.view, proposal.slot, &proposal.digest);
+        let text = signed_bytes::order(1, proposal.view, proposal.slot, &proposal.digest);
         self.is_signed(primary, &text, &proposal.signature)
             && self.voters(proof, 2).without(NodeSet::only(primary)).count() + 1 >= self.settings.quorum()
             && !votes.is_empty() | (self.settings.quorum() == 1)
@@ -146,11 +147,11 @@ impl<S: StateMachine> Replica<S> {
         }
         let (view, changes) = (self.view, changes.values().cloned().collect::<Vec<_>>());
         let proposals = self.selection(&changes).1.into_iter().map(|(slot, digest)| {
-            let signature = self.sign(&text::order(1, view, slot, &digest));
+            let signature = self.sign(&signed_bytes::order(1, view, slot, &digest));
             Proposal { view, slot, digest, signature }
         });
         let proposals = proposals.collect();
-        let signature = self.sign(&text::new_view(view, &changes));
+        let signature = self.sign(&signed_bytes::new_view(view, &changes));
         let new = Arc::new(NewView { view, changes, proposals, signature });
         ctx.out.label(format!("begins view {view}"));
         self.enter(ctx, Arc::clone(&new));
@@ -197,13 +198,13 @@ impl<S: StateMachine> Replica<S> {
             false => self.settings.quorum(),
         };
         let is_proposed = |(proposal, (slot, digest)): (&Proposal, &(u64, Digest))| {
-            let text = text::order(1, new.view, *slot, digest);
+            let text = signed_bytes::order(1, new.view, *slot, digest);
             (proposal.view, proposal.slot, proposal.digest) == (new.view, *slot, *digest)
                 && self.is_signed(primary, &text, &proposal.signature)
         };
         let selection = self.selection(&new.changes).1;
         nodes.count() >= needed
-            && self.is_signed(primary, &text::of(new), &new.signature)
+            && self.is_signed(primary, &signed_bytes::of(new), &new.signature)
             && new.changes.iter().all(|change| change.view == new.view && self.is_founded(change))
             && selection.len() == new.proposals.len()
             && new.proposals.iter().zip(&selection).all(is_proposed)

@@ -1,4 +1,5 @@
-//! Real signatures, for real servers.
+//! SHA-256 digests and Ed25519 signatures for real PBFT servers, with caches of keys and verified
+//! signatures.
 
 use std::collections::{BTreeMap, HashSet};
 use std::fmt;
@@ -32,7 +33,7 @@ impl Ed25519 {
     fn pair(&self, signer: Signer) -> Arc<Ed25519KeyPair> {
         let mut pairs = self.pairs.lock().unwrap_or_else(PoisonError::into_inner);
         // Clients come and go, servers stay.
-        if pairs.len() > MOST_KEYS {
+        if pairs.len() > MAX_CACHED_KEYS {
             pairs.retain(|signer, _| matches!(signer, Signer::Node(_)));
         }
         let make = || {
@@ -48,9 +49,9 @@ impl Ed25519 {
     }
 }
 
-const MOST_KEYS: usize = 100_000;
+const MAX_CACHED_KEYS: usize = 100_000;
 /// Some 10 MB.
-const MOST_FOUND: usize = 200_000;
+const MAX_CACHED_SIGNATURES: usize = 200_000;
 
 impl fmt::Debug for Ed25519 {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -79,7 +80,7 @@ impl Keys for Ed25519 {
         let is_signed = UnparsedPublicKey::new(&ED25519, key).verify(text, signature).is_ok();
         if is_signed {
             let mut found = found();
-            if found.len() >= MOST_FOUND {
+            if found.len() >= MAX_CACHED_SIGNATURES {
                 found.clear();
             }
             found.insert(whole);

@@ -1,5 +1,5 @@
-//! The tests on trial: every planted bug is caught, within a bounded number of seeds, by what the
-//! registry says.
+//! Tests that every planted bug is caught within a bounded number of seeds, by the oracle or
+//! checker that its registry entry names.
 
 use std::time::Duration;
 
@@ -8,8 +8,9 @@ use check::Verdict;
 use pbft::{PlantedBug, Settings};
 use sim::{Failure, FaultMix, Network, Options, TwoPhaseRun};
 
-/// Where a bug is hunted: the cluster, what strikes, and on which network and disks.
-struct Hunt {
+/// The conditions under which a bug is searched for: the cluster, the faults, the network and the
+/// disks.
+struct SearchConditions {
     settings: Settings,
     faults: FaultMix,
     network: Network,
@@ -17,8 +18,8 @@ struct Hunt {
 }
 
 /// What suits most bugs: rough faults, impatient servers, and messages that come late.
-fn hunt(bug: PlantedBug) -> Hunt {
-    let rough = Hunt {
+fn hunt(bug: PlantedBug) -> SearchConditions {
+    let rough = SearchConditions {
         settings: Settings { bug: Some(bug), view_timeout: ms(40), ..settings(4) },
         faults: FaultMix { crash_after_write: 0.01, ..FaultMix::rough() },
         network: Network { tail: (0.1, ms(100)), loss: 0.05, ..Network::lossy() },
@@ -26,17 +27,17 @@ fn hunt(bug: PlantedBug) -> Hunt {
     };
     match bug {
         // A crash between a vote and the write that it should have waited for.
-        PlantedBug::VotesNotSaved => Hunt {
+        PlantedBug::VotesNotSaved => SearchConditions {
             faults: FaultMix { crash: (ms(100), (ms(1), ms(10))), crash_after_write: 0.1, ..FaultMix::none() },
             sync: (ms(5), ms(40)),
             ..rough
         },
         // States are taken over all the time, by servers that were away.
         PlantedBug::ForgetsReplies => {
-            Hunt { settings: Settings { checkpoint_every: 2, repeat: ms(20), ..rough.settings }, ..rough }
+            SearchConditions { settings: Settings { checkpoint_every: 2, repeat: ms(20), ..rough.settings }, ..rough }
         }
         // Of four, any two share a server with a quorum. Of six, two need not.
-        PlantedBug::NewViewTooSoon => Hunt {
+        PlantedBug::NewViewTooSoon => SearchConditions {
             settings: Settings { nodes: 6, ..rough.settings },
             faults: FaultMix { partition: (ms(200), (ms(50), ms(400))), ..FaultMix::none() },
             ..rough
@@ -47,7 +48,7 @@ fn hunt(bug: PlantedBug) -> Hunt {
 
 /// What caught the bug with this seed: the name of an oracle or a model.
 fn catch(bug: PlantedBug, seed: u64) -> Option<String> {
-    let Hunt { settings, faults, network, sync } = hunt(bug);
+    let SearchConditions { settings, faults, network, sync } = hunt(bug);
     let mut options = Options { network, ..lossy(seed) };
     options.disk.sync = sync;
     let nodes = settings.nodes;

@@ -1,7 +1,8 @@
-//! The protocol in the simulated world. One program: each would compile that world for itself.
+//! The simulation tests of PBFT. They share one binary, so that the simulator is compiled for the
+//! protocol only once.
 
 mod bugs;
+mod byzantine;
 mod common;
-mod liars;
 mod random;
 mod restart;

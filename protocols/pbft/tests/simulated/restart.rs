@@ -1,10 +1,11 @@
-//! What a server still knows after a restart, when a primary lies about it.
+//! Tests that a restarted PBFT server remembers enough to reject a Byzantine primary's conflicting
+//! proposal.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
 
 use base::{NodeId, Rng, Seed, Time};
-use pbft::keys::{Keys, Signer, Simulated};
+use pbft::keys::{Keys, Signer, SimulatedKeys};
 use pbft::{Message, Replica, Request, Settings};
 use proto::kv::Kv;
 use proto::{Access, Actor, Address, Context, DiskWrite, Input, Now, Out, Output, RecoveredState, TimerId};
@@ -13,10 +14,10 @@ use crate::common::ms;
 
 const SERVERS: usize = 4;
 /// The primary of view 1, in which it lies.
-const LIAR: NodeId = NodeId(1);
+const BYZANTINE_PRIMARY: NodeId = NodeId(1);
 
 fn settings() -> Settings {
-    Settings { keys: Arc::new(Simulated(Seed(0))), ..Settings::new(SERVERS) }
+    Settings { keys: Arc::new(SimulatedKeys(Seed(0))), ..Settings::new(SERVERS) }
 }
 
 /// Servers without a world: each test decides what arrives.
@@ -80,7 +81,7 @@ impl Servers {
 
 fn request() -> Request {
     let access = Access::Command(vec![1, 0, 0, 0, 0, 7, 0, 0, 0, 0, 0, 0, 0].into());
-    let signature = Simulated(Seed(0)).sign(Signer::Client(9), &Request::text(9, 1, &access));
+    let signature = SimulatedKeys(Seed(0)).sign(Signer::Client(9), &Request::text(9, 1, &access));
     Request { client: 9, number: 1, access, signature }
 }
 
@@ -105,7 +106,7 @@ fn a_place_that_a_view_has_taken_over_stays_taken_after_a_restart() {
     let begun = begun.expect("view 1 begins");
     let [proposal] = &begun.proposals[..] else { panic!("one batch is proposed again: {:?}", begun.proposals) };
 
-    let told = Input::Message { from: Address::Node(LIAR), message: Message::NewView(Arc::clone(&begun)) };
+    let told = Input::Message { from: Address::Node(BYZANTINE_PRIMARY), message: Message::NewView(Arc::clone(&begun)) };
     let written = all.step(NodeId(0), told);
     let mut disk = RecoveredState::default();
     let first = written.into_iter().find_map(|output| match output {
@@ -119,7 +120,7 @@ fn a_place_that_a_view_has_taken_over_stays_taken_after_a_restart() {
 
     let honest = Message::PrePrepare(proposal.clone(), pbft::Batch::of(&[request()]));
     let mut rng = Rng::new(Seed(3));
-    let lie = all.servers[LIAR.index()].lie(&honest, &mut rng).expect("another batch");
+    let lie = all.servers[BYZANTINE_PRIMARY.index()].lie(&honest, &mut rng).expect("another batch");
     let Message::PrePrepare(other, _) = &lie else { panic!("{lie:?}") };
     assert_ne!(other.digest, proposal.digest);
     let votes = |done: Vec<Output<Message>>| {
@@ -129,7 +130,7 @@ fn a_place_that_a_view_has_taken_over_stays_taken_after_a_restart() {
         };
         done.into_iter().filter_map(digest).next()
     };
-    let done = all.step(NodeId(0), Input::Message { from: Address::Node(LIAR), message: lie });
+    let done = all.step(NodeId(0), Input::Message { from: Address::Node(BYZANTINE_PRIMARY), message: lie });
     assert_eq!(votes(done), None, "it votes for what the liar says");
     // It still wants what the view began with, and votes for it when it comes.
     let found = Message::Found { slot: 1, batch: pbft::Batch::of(&[request()]) };

@@ -1,4 +1,5 @@
-//! What is signed of each kind of statement. The kind comes first, so that none passes for another.
+//! Builds the bytes that are signed for each kind of PBFT message. They start with the kind, so
+//! that one kind's signature is never valid for another.
 
 use std::ops::Deref;
 use std::sync::Arc;
@@ -10,16 +11,16 @@ use crate::keys::Digest;
 use crate::message::{Checkpoint, NewView, Proof, ViewChange, put_list};
 
 /// Most bytes of three numbers and a digest.
-const SHORT: usize = 3 * 10 + 32;
+const MAX_SHORT_BYTES: usize = 3 * 10 + 32;
 
-/// A text of a vote, on the stack: in a simulated world, room for it would cost more than its
-/// signature.
-struct Short {
-    bytes: [u8; SHORT],
+/// The signed bytes of a vote, kept on the stack. In simulation, an allocation would cost more than
+/// the signature.
+struct ShortBytes {
+    bytes: [u8; MAX_SHORT_BYTES],
     length: usize,
 }
 
-impl Deref for Short {
+impl Deref for ShortBytes {
     type Target = [u8];
 
     fn deref(&self) -> &[u8] {
@@ -29,7 +30,7 @@ impl Deref for Short {
 
 /// Of a proposal (`phase` 1), a prepare (2) or a commit (3).
 pub fn order(phase: u64, view: u64, slot: u64, digest: &Digest) -> impl Deref<Target = [u8]> + use<> {
-    let mut text = Short { bytes: [0; SHORT], length: 0 };
+    let mut text = ShortBytes { bytes: [0; MAX_SHORT_BYTES], length: 0 };
     for number in [phase, view, slot] {
         varint(number, |byte| {
             text.bytes[text.length] = byte;

@@ -1,5 +1,5 @@
-//! What a server would say if it lied: other statements, signed as well as the honest ones. Used by
-//! `proto::Liar`, and by nobody who is honest.
+//! Builds the false but validly signed messages that a Byzantine PBFT server sends. Only
+//! [`proto::ByzantineNode`] uses them.
 
 use std::hash::{Hash as _, Hasher};
 use std::sync::Arc;
@@ -10,7 +10,7 @@ use proto::StateMachine;
 use crate::keys::Digest;
 use crate::message::{Batch, Checkpoint, Message, NewView, Proposal, Status, ViewChange, Vote};
 use crate::replica::Replica;
-use crate::text;
+use crate::signed_bytes;
 
 impl<S: StateMachine> Replica<S> {
     /// Another statement in place of an honest one; `None` for what only passes on the words of
@@ -26,13 +26,13 @@ impl<S: StateMachine> Replica<S> {
             Message::Commit(vote) => Message::Commit(self.vote_otherwise(vote, 3, rng)),
             Message::Checkpoint(checkpoint) => {
                 let digest = self.other_digest(rng);
-                let signature = self.sign(&text::checkpoint(checkpoint.slot, &digest));
+                let signature = self.sign(&signed_bytes::checkpoint(checkpoint.slot, &digest));
                 Message::Checkpoint(Checkpoint { digest, signature, ..checkpoint.clone() })
             }
             // It keeps to itself what was prepared.
             Message::ViewChange(change) => {
                 let ViewChange { view, ref stable, node, .. } = **change;
-                let signature = self.sign(&text::view_change(view, node, stable, &[]));
+                let signature = self.sign(&signed_bytes::view_change(view, node, stable, &[]));
                 let change = ViewChange { view, stable: stable.clone(), prepared: Vec::new(), node, signature };
                 Message::ViewChange(Arc::new(change))
             }
@@ -70,12 +70,12 @@ impl<S: StateMachine> Replica<S> {
 
     fn propose_otherwise(&self, honest: &Proposal, digest: Digest) -> Proposal {
         let Proposal { view, slot, .. } = *honest;
-        Proposal { view, slot, digest, signature: self.sign(&text::order(1, view, slot, &digest)) }
+        Proposal { view, slot, digest, signature: self.sign(&signed_bytes::order(1, view, slot, &digest)) }
     }
 
     fn vote_otherwise(&self, honest: &Vote, phase: u64, rng: &mut Rng) -> Vote {
         let digest = self.other_digest(rng);
-        let signature = self.sign(&text::order(phase, honest.view, honest.slot, &digest));
+        let signature = self.sign(&signed_bytes::order(phase, honest.view, honest.slot, &digest));
         Vote { digest, signature, ..honest.clone() }
     }
 

@@ -1,4 +1,5 @@
-//! PBFT as a system under test: its name, its settings and what a hunt varies.
+//! Registers PBFT as a reference protocol: its name, its documented settings, and what a seed
+//! search may vary.
 
 use base::{Field, Rng, field};
 use history::Function;
@@ -47,15 +48,15 @@ const PARAMETERS: &[Field] = &[
         "status",
         "duration",
         "`\"50ms\"`",
-        "how often a server tells the others how far it is, so that they send what it lacks",
+        "how often a server reports its progress to the others, so that they send what it lacks",
     ),
     field("repeat", "duration", "`\"300ms\"`", "after how long a client repeats a request"),
-    field("batch_bytes", "size", "`\"64KiB\"`", "most bytes of requests in a batch"),
+    field("batch_bytes", "size", "`\"64KiB\"`", "maximum bytes of requests in a batch"),
     field(
         "in_flight",
         "number",
         "`4`",
-        "most batches in flight: with fewer, each is larger, and fewer signatures are needed",
+        "maximum batches in flight: with fewer, each is larger, and fewer signatures are needed",
     ),
     field("checkpoint_every", "number", "`256`", "after so many batches a checkpoint is taken"),
     field(
@@ -64,6 +65,6 @@ const PARAMETERS: &[Field] = &[
         "`\"fingerprints\"`",
         "real signatures, or cheap ones that are safe only while no node computes another's; the simulated world always uses the cheap ones",
     ),
-    field("liar", "a node", "none", "a server that lies in every way from its start on"),
+    field("liar", "a node", "none", "a server that is Byzantine in every way from the start"),
     field("bug", "the name of a planted bug", "none", "a bug to plant, to see it found (`assize list systems`)"),
 ];

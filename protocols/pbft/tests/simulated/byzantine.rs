@@ -1,5 +1,5 @@
-//! One of four servers lies in every way that it can, while others are cut off and crash: nothing
-//! is broken, and work goes on.
+//! Tests that PBFT stays safe and live when one of four servers is Byzantine in every way, while
+//! others are partitioned and crash.
 
 use crate::common::{judge, load, lossy, ms, settings, world};
 use base::{ByzantineMode, ByzantineModes, NodeId};
