@@ -1,7 +1,8 @@
-//! Bugs that can be planted by one switch each, to prove that the bench finds them.
+//! The planted bugs of this protocol. A setting switches on one of them, to show that assize finds
+//! it.
 //!
-//! Each is one `if` at the place in the code where somebody's implementation really had it; search
-//! for `PlantedBug::`.
+//! Each is one `if` at the place where a real implementation had the mistake. Search for
+//! `PlantedBug::`.
 
 proto::bugs! {
     "commit-kv";
@@ -13,7 +14,7 @@ proto::bugs! {
         "a coordinator that restarts commits at the time of its own vote, not of the latest one: newer values stand in the way";
     AbortOfOtherKey = "abort-of-other-key", "agreement, linearizable",
         "scalar-labs/scalardb PR 2135",
-        "who aborts for a dead coordinator enters that under another key than the coordinator its commit, so both succeed";
+        "a node that aborts for a dead coordinator records that under a different key than the coordinator's commit, so both succeed";
     RecoveryAbortsActive = "recovery-aborts-active", "agreement, linearizable",
         "citusdata/citus #1030",
         "a transaction without a record of its commit counts as aborted, although its votes are still being collected";
@@ -22,14 +23,14 @@ proto::bugs! {
         "participants are told to commit before the decision is on disk";
     NoCommitRecord = "no-commit-record", "agreement, linearizable",
         "memcp PR 787",
-        "a commit is written down nowhere but at the participants: a crash between them leaves half of it";
+        "a commit is logged only at the participants: a crash between them leaves half of it";
     ReadsInDoubt = "reads-in-doubt", "linearizable",
         "citusdata/citus #3780",
-        "after a restart, what is in doubt can be read before it is known what became of it";
+        "after a restart, keys of an in-doubt transaction can be read before its outcome is known";
     SilenceIsDeath = "silence-is-death", "agreement, linearizable",
         "Skeen, \"Nonblocking Commit Protocols\", 1981",
         "three-phase commit under a partition: each side takes the other for dead and decides alone";
     ReadLocksEarly = "read-locks-early", "list-append",
         "Bernstein, Hadzilacos & Goodman, \"Concurrency Control and Recovery in Database Systems\", 1987",
-        "who only reads gives back its locks when it votes, while other participants still wait for theirs";
+        "a read-only participant releases its locks when it votes, while other participants still wait for theirs";
 }

@@ -1,11 +1,12 @@
-//! The client: asks any server, matches replies to operations, and decides what is known of each.
+//! The client of the transactional store. It sends operations to any server, matches replies to
+//! them, and decides each outcome.
 //!
-//! | what happens | a transaction that writes | one that only reads |
+//! | event | transaction that writes | read-only transaction |
 //! | --- | --- | --- |
-//! | the server says that nothing happened | goes to one other server | the same |
-//! | nothing sent to the server was delivered | goes to another server | the same |
-//! | the connection broke later, or the server does not know | `info`: it may have happened | goes to another server |
-//! | no server can do it in time | `fail` | `fail` |
+//! | the server replies that nothing happened | is sent to one other server | the same |
+//! | nothing sent to the server was delivered | is sent to another server | the same |
+//! | the connection broke later, or the server does not know the result | `info`: it may have happened | is sent to another server |
+//! | no server completes it in time | `fail` | `fail` |
 
 use std::collections::BTreeMap;
 use std::hash::{Hash, Hasher};
@@ -21,10 +22,10 @@ use crate::service::{answer_to, steps_of};
 use crate::settings::Settings;
 use crate::step::Steps;
 
-/// Pause before the first further attempt; doubled for each after it.
-const FIRST_PAUSE: Duration = Duration::from_millis(5);
-/// Longest pause.
-const LONGEST_PAUSE: Duration = Duration::from_millis(80);
+/// The delay before the first retry. It doubles for each further one.
+const MIN_BACKOFF: Duration = Duration::from_millis(5);
+/// The longest delay between retries.
+const MAX_BACKOFF: Duration = Duration::from_millis(80);
 
 /// A client of a cluster. Any number of operations can be under way.
 #[derive(Clone, Debug)]
@@ -33,13 +34,13 @@ pub struct Client {
     /// Names attempts. Starts at random, so that a server which gives this client's number to
     /// another does not confuse them.
     attempts: u64,
-    pending: BTreeMap<Token, Pending>,
+    pending: BTreeMap<Token, PendingOperation>,
     /// Which operation waits for the answer to an attempt.
     waiting: BTreeMap<u64, Token>,
 }
 
 #[derive(Clone, Debug, Hash)]
-struct Pending {
+struct PendingOperation {
     asked: Invocation,
     steps: Steps,
     target: Target,
@@ -51,7 +52,7 @@ struct Pending {
     hops: u32,
 }
 
-impl Pending {
+impl PendingOperation {
     fn writes(&self) -> bool {
         self.steps.iter().any(|(_, step)| step.act.writes())
     }
@@ -106,7 +107,7 @@ impl Client {
             return ctx.out.complete(token, Completion::fail(ErrorKind::Unreachable));
         }
         let invoked = ctx.now.monotonic;
-        self.pending.insert(token, Pending { asked, steps, target, invoked, attempt: None, node, hops: 0 });
+        self.pending.insert(token, PendingOperation { asked, steps, target, invoked, attempt: None, node, hops: 0 });
         self.attempt(ctx, token);
     }
 
@@ -127,7 +128,7 @@ impl Client {
     }
 
     fn on_lost(&mut self, ctx: Ctx<'_, '_>, node: NodeId, unsent: bool) {
-        let is_hit = |pending: &Pending| pending.attempt.is_some() && pending.node == node;
+        let is_hit = |pending: &PendingOperation| pending.attempt.is_some() && pending.node == node;
         let hit = self.pending.iter().filter(|(_, pending)| is_hit(pending));
         let hit: Vec<(Token, bool)> = hit.map(|(token, pending)| (*token, pending.writes())).collect();
         for (token, writes) in hit {
@@ -150,7 +151,7 @@ impl Client {
     fn go_elsewhere(&mut self, ctx: Ctx<'_, '_>, token: Token, why: ErrorKind) {
         let (nodes, patience) = (self.settings.nodes, self.settings.patience);
         let Some(pending) = self.pending.get_mut(&token) else { return };
-        let pause = (FIRST_PAUSE * 2u32.saturating_pow(pending.hops.min(10))).min(LONGEST_PAUSE);
+        let pause = (MIN_BACKOFF * 2u32.saturating_pow(pending.hops.min(10))).min(MAX_BACKOFF);
         let waited = ctx.now.monotonic.since(pending.invoked) + pause;
         if matches!(pending.target, Target::Only(_)) || waited > patience {
             return self.complete(ctx, token, Completion::fail(why));
@@ -179,7 +180,7 @@ impl Client {
         }
     }
 
-    fn release(&mut self, ctx: Ctx<'_, '_>, token: Token) -> Option<Pending> {
+    fn release(&mut self, ctx: Ctx<'_, '_>, token: Token) -> Option<PendingOperation> {
         let pending = self.pending.remove(&token)?;
         match pending.attempt {
             Some(attempt) => _ = self.waiting.remove(&attempt),

@@ -1,5 +1,5 @@
-//! The coordinator's half: asks all participants to prepare, decides, and tells them until each has
-//! done it.
+//! The transaction coordinator. It collects the participants' votes, decides, and resends the
+//! decision until each has acknowledged it.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -16,12 +16,12 @@ use crate::server::{Ctx, Event, Server};
 use crate::settings::Commitment;
 use crate::step::{Step, Steps, Value};
 
-/// A server that coordinates so many transactions refuses more.
-const MOST: usize = 1 << 14;
+/// A server that coordinates this many transactions rejects more.
+const MAX_TRANSACTIONS: usize = 1 << 14;
 
 /// A transaction that this server coordinates.
 #[derive(Clone, Debug, Hash)]
-pub(crate) struct Task {
+pub(crate) struct CoordinatorTxn {
     /// The client that waits, and the id of its request.
     waits: Option<(u32, u64)>,
     age: Age,
@@ -32,7 +32,7 @@ pub(crate) struct Task {
     participants: NodeSet,
     /// When the client asked.
     began: Time,
-    pub(crate) phase: Phase,
+    pub(crate) phase: CoordinatorPhase,
     /// When the phase began.
     since: Time,
     /// Who has answered in this phase.
@@ -47,7 +47,7 @@ pub(crate) struct Task {
 
 /// What the coordinator waits for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub(crate) enum Phase {
+pub(crate) enum CoordinatorPhase {
     /// Votes. Until the last has come, the coordinator is free to abort.
     Voting,
     /// Three-phase commit: that every participant knows how all voted.
@@ -61,10 +61,10 @@ pub(crate) enum Phase {
     Telling,
 }
 
-impl Task {
+impl CoordinatorTxn {
     /// What a coordinator remembers of a transaction after a restart: all had voted yes.
-    pub(crate) fn restored(participants: NodeSet, at: u64, phase: Phase, now: Time) -> Task {
-        Task {
+    pub(crate) fn restored(participants: NodeSet, at: u64, phase: CoordinatorPhase, now: Time) -> CoordinatorTxn {
+        CoordinatorTxn {
             waits: None,
             age: Age::default(),
             works: Arc::default(),
@@ -88,8 +88,8 @@ impl Task {
 
     /// What has to be remembered of it, if anything.
     pub(crate) fn record(&self, id: TxnId) -> Option<Record> {
-        let Task { participants, at, .. } = *self;
-        (self.phase != Phase::Voting).then_some(Record::Ready { id, participants, at })
+        let CoordinatorTxn { participants, at, .. } = *self;
+        (self.phase != CoordinatorPhase::Voting).then_some(Record::Ready { id, participants, at })
     }
 
     fn is_alone(&self) -> bool {
@@ -101,7 +101,7 @@ impl Task {
         if self.is_alone() && self.writes { Answer::Unknown } else { Answer::Unavailable }
     }
 
-    fn turn(&mut self, phase: Phase, now: Time) {
+    fn turn(&mut self, phase: CoordinatorPhase, now: Time) {
         (self.phase, self.since, self.heard, self.tries) = (phase, now, NodeSet::EMPTY, 0);
     }
 }
@@ -114,7 +114,7 @@ impl Server {
         if !self.serving {
             return reply(ctx, (client, id), Answer::Unavailable);
         }
-        if self.tasks.len() >= MOST {
+        if self.tasks.len() >= MAX_TRANSACTIONS {
             return reply(ctx, (client, id), Answer::Overloaded);
         }
         let works = self.share(steps);
@@ -126,7 +126,7 @@ impl Server {
         self.clock = self.clock.saturating_add(1);
         let age = Age { stamp: self.clock, node: self.me, count: self.sequence };
         let participants = works.keys().copied().collect();
-        let mut task = Task::restored(participants, 0, Phase::Voting, self.now);
+        let mut task = CoordinatorTxn::restored(participants, 0, CoordinatorPhase::Voting, self.now);
         (task.waits, task.age, task.works) = (Some((client, id)), age, Arc::new(works));
         task.writes = steps.iter().any(|(_, step)| step.act.writes());
         self.begin(ctx, task);
@@ -145,7 +145,7 @@ impl Server {
         works.into_iter().map(|(node, steps)| (node, steps.into())).collect()
     }
 
-    fn begin(&mut self, ctx: Ctx<'_, '_>, task: Task) {
+    fn begin(&mut self, ctx: Ctx<'_, '_>, task: CoordinatorTxn) {
         self.sequence += 1;
         let id = TxnId { node: self.me, sequence: self.sequence };
         self.tasks.insert(id, task);
@@ -159,26 +159,26 @@ impl Server {
         let Some(task) = self.tasks.get_mut(&id) else { return };
         task.due = self.now + self.settings.repeat * (1 << task.tries.min(3));
         task.tries += 1;
-        let Task { age, participants, phase, heard, at, .. } = *task;
+        let CoordinatorTxn { age, participants, phase, heard, at, .. } = *task;
         let works = task.works.clone();
-        let asked = if phase == Phase::Proposing { self.settings.acceptors(id) } else { participants };
+        let asked = if phase == CoordinatorPhase::Proposing { self.settings.acceptors(id) } else { participants };
         for node in asked.without(heard).iter() {
             match phase {
                 // Nobody has promised anything yet.
-                Phase::Voting => {
+                CoordinatorPhase::Voting => {
                     if node != self.me {
                         self.reach.asked(node, self.now);
                     }
                     let steps = works.get(&node).cloned().unwrap_or_default();
                     self.tell_now(ctx, node, Message::Prepare { id, work: Work { age, oldest, participants, steps } });
                 }
-                Phase::PreCommitting => self.tell(ctx, node, Message::PreCommit { id, at }),
-                Phase::Proposing => {
+                CoordinatorPhase::PreCommitting => self.tell(ctx, node, Message::PreCommit { id, at }),
+                CoordinatorPhase::Proposing => {
                     let (ballot, decision) = (Ballot::default(), Decision::Commit(at));
                     self.tell(ctx, node, Message::Accept { id, ballot, decision, oldest });
                 }
-                Phase::Doubtful => self.tell_now(ctx, node, Message::Inquire { id }),
-                Phase::Telling => {
+                CoordinatorPhase::Doubtful => self.tell_now(ctx, node, Message::Inquire { id }),
+                CoordinatorPhase::Telling => {
                     let message = Message::Decided { id, decision: Decision::Commit(at) };
                     match self.has(PlantedBug::DecisionNotDurable) {
                         true => self.tell_now(ctx, node, message),
@@ -195,7 +195,7 @@ impl Server {
             // It was given up: the participant need not find out by asking.
             return self.on_inquire(ctx, from, id);
         };
-        if task.phase != Phase::Voting || task.heard.contains(from) {
+        if task.phase != CoordinatorPhase::Voting || task.heard.contains(from) {
             return;
         }
         task.heard.insert(from);
@@ -213,18 +213,18 @@ impl Server {
             // The only participant has done it already.
             return self.finish(ctx, id, |reads| Answer::Done(reads.into()));
         }
-        let Task { participants, at, .. } = *task;
+        let CoordinatorTxn { participants, at, .. } = *task;
         if !self.has(PlantedBug::NoCommitRecord) {
             self.append(ctx, &Record::Ready { id, participants, at });
         }
         match self.settings.protocol {
-            _ if self.settings.is_replicated() => self.turn(ctx, id, Phase::Proposing),
-            Commitment::ThreePhase => self.turn(ctx, id, Phase::PreCommitting),
+            _ if self.settings.is_replicated() => self.turn(ctx, id, CoordinatorPhase::Proposing),
+            Commitment::ThreePhase => self.turn(ctx, id, CoordinatorPhase::PreCommitting),
             Commitment::TwoPhase => self.commit(ctx, id),
         }
     }
 
-    fn turn(&mut self, ctx: Ctx<'_, '_>, id: TxnId, phase: Phase) {
+    fn turn(&mut self, ctx: Ctx<'_, '_>, id: TxnId, phase: CoordinatorPhase) {
         if let Some(task) = self.tasks.get_mut(&id) {
             task.turn(phase, self.now);
             self.ask_for_answers(ctx, id);
@@ -238,7 +238,7 @@ impl Server {
         let (waits, reads) = (task.waits.take(), std::mem::take(&mut task.reads));
         let (decision, participants) = (Decision::Commit(task.at), task.participants);
         self.note_durable(ctx, Event::Decided { id, decision, participants });
-        self.turn(ctx, id, Phase::Telling);
+        self.turn(ctx, id, CoordinatorPhase::Telling);
         if let Some((client, request)) = waits {
             self.figures.committed += 1;
             let reply = Message::Reply { id: request, answer: Answer::Done(reads.into()) };
@@ -253,8 +253,8 @@ impl Server {
     pub(crate) fn learn(&mut self, ctx: Ctx<'_, '_>, id: TxnId, decision: Decision) {
         let Some(task) = self.tasks.get_mut(&id) else { return };
         match (task.phase, decision) {
-            (Phase::Telling, _) | (Phase::Voting, Decision::Commit(_)) => {}
-            (Phase::Voting, Decision::Abort) => self.try_again(ctx, id),
+            (CoordinatorPhase::Telling, _) | (CoordinatorPhase::Voting, Decision::Commit(_)) => {}
+            (CoordinatorPhase::Voting, Decision::Abort) => self.try_again(ctx, id),
             (_, Decision::Commit(at)) => {
                 task.at = at;
                 self.commit(ctx, id);
@@ -268,7 +268,7 @@ impl Server {
 
     pub(crate) fn on_no(&mut self, ctx: Ctx<'_, '_>, id: TxnId, precondition: bool) {
         match self.tasks.get(&id) {
-            Some(task) if task.phase != Phase::Voting => {}
+            Some(task) if task.phase != CoordinatorPhase::Voting => {}
             Some(_) if precondition => self.give_up(ctx, id, Answer::Precondition),
             Some(_) => self.try_again(ctx, id),
             None => {}
@@ -278,7 +278,7 @@ impl Server {
     /// An older transaction waits for this one. It gives way if it can still be aborted; a single
     /// participant has no locks that last.
     pub(crate) fn on_wound(&mut self, ctx: Ctx<'_, '_>, id: TxnId) {
-        if self.tasks.get(&id).is_some_and(|task| task.phase == Phase::Voting && !task.is_alone()) {
+        if self.tasks.get(&id).is_some_and(|task| task.phase == CoordinatorPhase::Voting && !task.is_alone()) {
             ctx.out.mark(Mark::Wounded);
             self.try_again(ctx, id);
         }
@@ -287,8 +287,9 @@ impl Server {
     /// A server cannot be reached: there is no sense in keeping the locks of others until it votes.
     pub(crate) fn on_lost(&mut self, ctx: Ctx<'_, '_>, node: NodeId) {
         self.reach.lost(node, self.now);
-        let waits_for_it =
-            |task: &Task| task.phase == Phase::Voting && task.participants.without(task.heard).contains(node);
+        let waits_for_it = |task: &CoordinatorTxn| {
+            task.phase == CoordinatorPhase::Voting && task.participants.without(task.heard).contains(node)
+        };
         let hit = self.tasks.iter().filter(|(_, task)| waits_for_it(task));
         let hit: Vec<(TxnId, Answer)> = hit.map(|(id, task)| (*id, task.answer_without_votes())).collect();
         hit.into_iter().for_each(|(id, answer)| self.give_up(ctx, id, answer));
@@ -302,7 +303,7 @@ impl Server {
             self.tasks.insert(id, task);
             return self.give_up(ctx, id, Answer::Unavailable);
         }
-        task.turn(Phase::Voting, self.now);
+        task.turn(CoordinatorPhase::Voting, self.now);
         (task.at, task.reads) = (0, Vec::new());
         self.begin(ctx, task);
     }
@@ -337,7 +338,7 @@ impl Server {
     }
 
     pub(crate) fn on_done(&mut self, ctx: Ctx<'_, '_>, from: NodeId, id: TxnId) {
-        let Some(task) = self.tasks.get_mut(&id).filter(|task| task.phase == Phase::Telling) else { return };
+        let Some(task) = self.tasks.get_mut(&id).filter(|task| task.phase == CoordinatorPhase::Telling) else { return };
         task.heard.insert(from);
         if task.participants.without(task.heard).is_empty() {
             self.tasks.remove(&id);
@@ -350,12 +351,14 @@ impl Server {
     pub(crate) fn answer_as_coordinator(&mut self, ctx: Ctx<'_, '_>, from: NodeId, id: TxnId) -> bool {
         let Some(task) = self.tasks.get(&id) else { return false };
         match task.phase {
-            Phase::Voting if self.has(PlantedBug::RecoveryAbortsActive) => {
+            CoordinatorPhase::Voting if self.has(PlantedBug::RecoveryAbortsActive) => {
                 self.tell_now(ctx, from, Message::Decided { id, decision: Decision::Abort });
             }
-            Phase::Voting | Phase::PreCommitting | Phase::Proposing => self.tell_now(ctx, from, Message::Wait { id }),
-            Phase::Doubtful => {}
-            Phase::Telling => {
+            CoordinatorPhase::Voting | CoordinatorPhase::PreCommitting | CoordinatorPhase::Proposing => {
+                self.tell_now(ctx, from, Message::Wait { id })
+            }
+            CoordinatorPhase::Doubtful => {}
+            CoordinatorPhase::Telling => {
                 let decision = Decision::Commit(task.at);
                 self.tell(ctx, from, Message::Decided { id, decision });
             }
@@ -367,19 +370,19 @@ impl Server {
     pub(crate) fn hasten_tasks(&mut self, ctx: Ctx<'_, '_>) {
         let (now, patience, silence) = (self.now, self.settings.patience, self.settings.silence);
         let reach = self.reach.clone();
-        let is_vain = |task: &Task| {
+        let is_vain = |task: &CoordinatorTxn| {
             let missing = task.participants.without(task.heard);
-            task.phase == Phase::Voting && missing.iter().any(|node| reach.is_silent(node, now, silence))
+            task.phase == CoordinatorPhase::Voting && missing.iter().any(|node| reach.is_silent(node, now, silence))
         };
-        let is_late = |task: &Task| now.since(task.began) > patience || is_vain(task);
-        let due = |task: &Task| task.due <= now || task.phase == Phase::Voting && is_late(task);
+        let is_late = |task: &CoordinatorTxn| now.since(task.began) > patience || is_vain(task);
+        let due = |task: &CoordinatorTxn| task.due <= now || task.phase == CoordinatorPhase::Voting && is_late(task);
         let due: Vec<TxnId> = self.tasks.iter().filter(|(_, task)| due(task)).map(|(id, _)| *id).collect();
         for id in due {
             let Some(task) = self.tasks.get_mut(&id) else { continue };
             let late = is_late(task);
             let silent = self.now.since(task.since) > self.settings.silence;
             match task.phase {
-                Phase::Voting if late => {
+                CoordinatorPhase::Voting if late => {
                     ctx.out.mark(Mark::GivenUp);
                     let answer = task.answer_without_votes();
                     self.give_up(ctx, id, answer);
@@ -387,7 +390,7 @@ impl Server {
                 }
                 // All voted yes, and who does not answer is dead: it will hear of it when it comes
                 // back (Skeen 1981).
-                Phase::PreCommitting if silent => {
+                CoordinatorPhase::PreCommitting if silent => {
                     self.commit(ctx, id);
                     continue;
                 }
@@ -395,7 +398,7 @@ impl Server {
                 _ => {}
             }
             self.ask_for_answers(ctx, id);
-            if silent && self.tasks.get(&id).is_some_and(|task| task.phase == Phase::Proposing) {
+            if silent && self.tasks.get(&id).is_some_and(|task| task.phase == CoordinatorPhase::Proposing) {
                 self.take_over(ctx, id);
             }
         }
@@ -404,7 +407,7 @@ impl Server {
     /// Three-phase commit: another participant knows that all voted yes. Says whether all of them
     /// do, which the coordinator waits for.
     pub(crate) fn on_informed(&mut self, from: NodeId, id: TxnId) -> bool {
-        let Some(task) = self.tasks.get_mut(&id).filter(|task| task.phase == Phase::PreCommitting) else {
+        let Some(task) = self.tasks.get_mut(&id).filter(|task| task.phase == CoordinatorPhase::PreCommitting) else {
             return false;
         };
         task.heard.insert(from);

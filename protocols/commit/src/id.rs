@@ -1,4 +1,4 @@
-//! Which transaction, how old it is, and what became of it.
+//! Transaction ids, the ages that wound-wait compares, and commit decisions.
 
 use std::fmt;
 

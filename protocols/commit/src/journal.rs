@@ -1,27 +1,27 @@
-//! What a server writes down, and how it comes back from that.
+//! The write-ahead log of a server, its checkpoints, and recovery from both.
 //!
-//! The log says what happened, a record for each thing; a checkpoint says the same of the state at
-//! one moment, in the same records, so that the log before it can go. Records count up over all
-//! lives: those that a checkpoint has are passed over when both are read.
+//! The log has one record per event. A checkpoint describes the state at one moment with the same
+//! records, so the log before it can be discarded. Record numbers increase across restarts, and
+//! recovery skips log records that the checkpoint already covers.
 
 use base::{Bytes, NodeId, NodeSet};
 use proto::codec::{Reader, put, put_bytes};
 use proto::{Barrier, DecodeError, RecoveredState};
 
 use crate::bugs::PlantedBug;
-use crate::coordinator::{Phase, Task};
+use crate::coordinator::{CoordinatorPhase, CoordinatorTxn};
 use crate::id::{Decision, TxnId};
 use crate::marks::Mark;
 use crate::message::{Ballot, Work};
-use crate::participant::{Part, Stage};
+use crate::participant::{ParticipantPhase, ParticipantTxn};
 use crate::replicated::Instance;
 use crate::server::{Ctx, Server};
 use crate::settings::Commitment;
 use crate::step::{Key, Value};
 use crate::wire::{accepted, put_accepted};
 
-/// The blob that counts the server's lives.
-const LIFE: &str = "life";
+/// The blob that counts the server's boots.
+const BOOT_COUNT: &str = "life";
 /// The blob that holds the last checkpoint.
 const CHECKPOINT: &str = "checkpoint";
 
@@ -180,9 +180,9 @@ impl Server {
         for (id, decision) in &self.fates.known {
             tell(&Record::Decided { id: *id, decision: *decision });
         }
-        for (id, part) in self.parts.iter().filter(|(_, part)| part.stage != Stage::Waiting) {
+        for (id, part) in self.parts.iter().filter(|(_, part)| part.stage != ParticipantPhase::Waiting) {
             tell(&Record::Prepared { id: *id, work: part.work.clone(), at: part.at });
-            if let Stage::PreCommitted(at) = part.stage {
+            if let ParticipantPhase::PreCommitted(at) = part.stage {
                 tell(&Record::PreCommitted { id: *id, at });
             }
         }
@@ -196,7 +196,7 @@ impl Server {
 
     /// Comes back with what the disk kept.
     pub(crate) fn recover(&mut self, ctx: Ctx<'_, '_>, disk: RecoveredState) -> Result<(), DecodeError> {
-        if let Some(bytes) = disk.blobs.get(LIFE) {
+        if let Some(bytes) = disk.blobs.get(BOOT_COUNT) {
             self.life = Reader::new(bytes).number()?;
         }
         if disk.replaced {
@@ -232,7 +232,7 @@ impl Server {
         self.sequence = TxnId::first_of_life(self.life);
         let mut bytes = Vec::new();
         put(&mut bytes, &[self.life]);
-        ctx.out.put(LIFE, bytes.into());
+        ctx.out.put(BOOT_COUNT, bytes.into());
         Ok(())
     }
 
@@ -241,17 +241,17 @@ impl Server {
             Record::Prepared { id, work, at } => self.replay_prepared(id, work, at),
             Record::PreCommitted { id, at } => {
                 self.clock = self.clock.max(at);
-                self.parts.entry(id).and_modify(|part| part.stage = Stage::PreCommitted(at));
+                self.parts.entry(id).and_modify(|part| part.stage = ParticipantPhase::PreCommitted(at));
             }
             Record::Decided { id, decision } => self.settle(id, decision),
             Record::Ready { id, participants, at } => {
                 let phase = match self.settings.protocol {
-                    _ if self.settings.is_replicated() => Phase::Proposing,
-                    Commitment::ThreePhase => Phase::Doubtful,
-                    Commitment::TwoPhase => Phase::Telling,
+                    _ if self.settings.is_replicated() => CoordinatorPhase::Proposing,
+                    Commitment::ThreePhase => CoordinatorPhase::Doubtful,
+                    Commitment::TwoPhase => CoordinatorPhase::Telling,
                 };
                 let own = self.parts.get(&id).map(|part| part.at).filter(|_| self.has(PlantedBug::RecoveryTime));
-                self.tasks.insert(id, Task::restored(participants, own.unwrap_or(at), phase, self.now));
+                self.tasks.insert(id, CoordinatorTxn::restored(participants, own.unwrap_or(at), phase, self.now));
             }
             Record::Ended { id } => drop(self.tasks.remove(&id)),
             Record::Accepted { id, instance } => drop(self.instances.insert(id, instance)),
@@ -273,11 +273,11 @@ impl Server {
             self.store.apply(effect.writes, at);
             return self.fates.insert(id, Decision::Commit(at));
         }
-        let (rank, mut part) = Part::new(id, work, self.now);
+        let (rank, mut part) = ParticipantTxn::new(id, work, self.now);
         if self.has(PlantedBug::ReadsInDoubt) {
             part.keys = part.keys.iter().map(|(key, _)| (key.clone(), false)).collect();
         }
-        (part.effect, part.at, part.stage, part.recovered) = (effect, at, Stage::Prepared, true);
+        (part.effect, part.at, part.stage, part.recovered) = (effect, at, ParticipantPhase::Prepared, true);
         self.locks.claim(rank, &part.keys);
         self.locks.take(rank, &part.keys);
         self.parts.insert(id, part);

@@ -1,113 +1,111 @@
-//! Atomic commitment: a transaction on several nodes happens on all of them, or on none.
+//! Implementations of two-phase and three-phase commit under a sharded transactional store, used as
+//! a reference protocol with planted bugs.
 //!
-//! # What it is for
+//! # Purpose
 //!
-//! The keys of a store are spread over nodes, and a transaction needs some here and some there.
-//! Each node could refuse its part, crash before it has done it, or be cut off. If one of them does
-//! its part and another does not, money is lost. So they have to *agree* on the outcome, and the
-//! agreement is a special one: "commit" is allowed only if every participant can do its part. In
-//! the words of Bernstein, Hadzilacos & Goodman ("Concurrency Control and Recovery in Database
-//! Systems", 1987, chapter 7): all who decide decide alike; nobody changes its mind; commit needs
-//! all votes; without failures, all votes suffice; and when all failures are repaired, all decide.
+//! The keys of a store are spread over nodes, and a transaction may touch several of them. Each
+//! node can refuse its part, crash or be partitioned. If one applies its part and another does not,
+//! money is lost. The nodes must therefore *agree* on the outcome, and may commit only if every
+//! participant can. Bernstein, Hadzilacos & Goodman ("Concurrency Control and Recovery in Database
+//! Systems", 1987, chapter 7) state the requirements: all decisions are equal; no decision is
+//! reversed; a commit needs all votes; without failures, all votes suffice; and once all failures
+//! are repaired, every participant decides.
 //!
 //! # Two-phase commit
 //!
-//! (Gray, "Notes on Data Base Operating Systems", 1978.) The node that a client asks is the
-//! *coordinator* of the transaction; all nodes with a key of it are *participants*.
+//! (Gray, "Notes on Data Base Operating Systems", 1978.) The node that receives a transaction is
+//! its *coordinator*, and all nodes with one of its keys are *participants*.
 //!
 //! **Phase 1.** The coordinator asks every participant to *prepare*. A participant takes its locks,
-//! works out what it would write, puts that on disk, and votes yes: from then on it can commit and
-//! it can abort, whatever happens to it. Or it votes no. `participant.rs`.
+//! computes its writes, logs them and votes yes; it can then commit or abort even after a crash.
+//! Otherwise it votes no. See `participant.rs`.
 //!
-//! **Phase 2.** With all votes the coordinator writes "commit" on its own disk. That write is the
-//! decision. Then it tells the client and the participants, again and again until each has
-//! acknowledged. `coordinator.rs`.
+//! **Phase 2.** With all votes, the coordinator logs "commit". That write is the decision. It then
+//! informs the client and the participants, and resends until each has acknowledged. See
+//! `coordinator.rs`.
 //!
-//! **Presumed abort** (Mohan, Lindsay & Obermarck 1986). An abort is written down nowhere and
-//! acknowledged by nobody: whatever a coordinator does not know, it did not commit. That is why a
-//! commit must be on disk before anybody hears of it, and must stay there until all have
-//! acknowledged.
+//! **Presumed abort** (Mohan, Lindsay & Obermarck 1986). An abort is neither logged nor
+//! acknowledged: a transaction that the coordinator does not know counts as aborted. A commit must
+//! therefore be durable before it is announced, and be kept until all participants have
+//! acknowledged it.
 //!
-//! **After a crash** a server reads its log (`journal.rs`). A coordinator goes on with the second
-//! phase of what it had committed. A participant takes back the locks of what it had voted for,
-//! before it serves anybody, and asks what became of it.
+//! **After a crash** a server replays its log (`journal.rs`). A coordinator resumes phase 2 of its
+//! committed transactions. A participant reacquires the locks of its prepared transactions before
+//! it serves any request, and asks for their outcomes.
 //!
-//! **In doubt.** Between its vote and the decision a participant can do nothing alone: if it
-//! commits, another may have refused; if it aborts, the coordinator may have committed. It asks the
-//! coordinator. If that is silent it asks the other participants (*cooperative termination*): one
-//! may know, or may not have voted, and then it never will, so that the transaction is aborted. If
-//! all have voted yes and the coordinator is dead, they **block**: they keep their locks until it
-//! comes back. Every protocol that survives a partition without majorities must do so (Skeen &
-//! Stonebraker 1983).
+//! **In doubt.** Between its vote and the decision, a participant cannot act alone: another may
+//! have voted no, or the coordinator may have committed. It asks the coordinator, and if that is
+//! silent, the other participants (*cooperative termination*). One of them may know the outcome, or
+//! may not have voted yet, in which case it never will and the transaction aborts. If all have
+//! voted yes and the coordinator is down, they **block** and keep their locks until it returns.
+//! Every protocol that tolerates partitions without majorities must block (Skeen & Stonebraker
+//! 1983).
 //!
 //! # Three-phase commit
 //!
-//! (Skeen, "Nonblocking Commit Protocols", 1981.) Participants block because some may not know
-//! whether all voted yes while the coordinator has committed already. So a phase is put in between:
-//! *pre-commit* tells everybody that all voted yes, and only when all know that, somebody commits.
-//! When the coordinator dies, the participants elect one of them, which asks how far the others
-//! are. If anybody has heard of the pre-commit, commit; if nobody has, nobody can have committed,
-//! so abort. `termination.rs`.
+//! (Skeen, "Nonblocking Commit Protocols", 1981.) Participants block because the coordinator may
+//! have committed while some do not know that all voted yes. An extra *pre-commit* phase announces
+//! that all voted yes, and nothing commits until all participants know it. If the coordinator dies,
+//! the participants elect one of themselves, which collects their states. It commits if any has
+//! seen the pre-commit. Otherwise none can have committed, and it aborts. See `termination.rs`.
 //!
-//! **Why it breaks under a partition.** "Nobody" means "nobody who answers". The proof needs a
-//! network that never fails and a bound on how slow anybody is: then silence is death. Cut the
-//! participants in two, with the pre-commit on one side only. That side finds somebody who has
-//! heard of it and commits; the other finds nobody and aborts. Both are alive and both were
-//! careful. `plans/commit-kv-3pc.toml` shows what clients see of it. A long pause does the same. So
-//! it is a lesson, and hardly used.
+//! **Why it breaks under a partition.** The proof assumes a reliable network and bounded delays, so
+//! that silence implies a crash. Suppose a partition leaves the pre-commit on one side only. That
+//! side commits, and the other side aborts, although both followed the protocol. A long pause has
+//! the same effect. `plans/commit-kv-3pc.toml` shows what clients then see. This is why the
+//! protocol is rarely used.
 //!
-//! # A coordinator that does not die
+//! # A replicated coordinator
 //!
-//! The way out is a majority. The decision is not one disk's write but is accepted by most of
-//! several nodes, so that others find it there. "Consensus on Transaction Commit" (Gray & Lamport 2006)
-//! shows that two-phase commit is the case of one acceptor. With `coordinators = 3`, each
-//! transaction is one decision of Paxos among its coordinator and the two nodes after it.
-//! `replicated.rs`.
+//! The remedy is a majority. The decision is accepted by a majority of several nodes instead of
+//! being one disk write, so others can recover it. "Consensus on Transaction Commit" (Gray &
+//! Lamport 2006) shows that two-phase commit is the special case of one acceptor. With
+//! `coordinators = 3`, each transaction is one Paxos instance among its coordinator and the next
+//! two nodes. See `replicated.rs`.
 //!
 //! | the coordinator dies | participants wait | in a partition |
 //! | --- | --- | --- |
 //! | two-phase commit | until it comes back | wait |
 //! | three-phase commit | a few timeouts | **decide differently** |
-//! | three coordinators | a few timeouts | the side with two of them goes on, the other waits |
+//! | three coordinators | a few timeouts | the side with two of them continues, the other waits |
 //!
 //! # Isolation
 //!
-//! Atomic is not isolated: half of a transaction that will commit must not be read. *Strict
-//! two-phase locking*: a participant locks what it reads and writes when it prepares, and gives all
-//! back when it knows the decision. At the moment of the last vote the transaction has all its
-//! locks everywhere, so transactions are as if done one after another at those moments, in real
-//! time. `locks.rs`.
+//! Atomicity does not imply isolation: a partly applied transaction must not be visible. With
+//! *strict two-phase locking*, a participant locks the keys that it reads and writes when it
+//! prepares, and releases them when it learns the decision. At the last vote the transaction holds
+//! all its locks everywhere, so transactions are serialized at those moments, in real-time order.
+//! See `locks.rs`.
 //!
-//! Two transactions can each have what the other waits for. *Wound-wait* (Rosenkrantz, Stearns &
-//! Lewis 1978) resolves it: the younger one gives way. It tries again and keeps its age, so that it
-//! is the oldest one day.
+//! *Wound-wait* (Rosenkrantz, Stearns & Lewis 1978) resolves deadlocks by aborting the younger
+//! transaction. It retries with its original age, so it eventually becomes the oldest.
 //!
-//! Read locks are kept as long as the others, and a vote for reads alone is on disk too. The usual
-//! shortcut, that who only reads votes and is out, is for protocols that do all the work before
-//! they ask for votes. Here both are one message: another participant may still wait for its locks,
-//! and what was read may be written before it gets them ([`PlantedBug::ReadLocksEarly`]).
+//! Read locks are held as long as write locks, and a read-only vote is logged too. The usual
+//! read-only optimization suits protocols that do all work before the vote. Here work and vote are
+//! one message, so another participant may still be waiting for its locks, and the keys that were
+//! read could be overwritten meanwhile ([`PlantedBug::ReadLocksEarly`]).
 //!
-//! # What must hold
+//! # Invariants
 //!
-//! [`oracle`] holds every step to the clauses above. That locks are given back is asked of whole
-//! runs: when the faults are over, nothing is in doubt. [`BUGS`] lists what people got wrong; each
-//! is one `if` that can be switched on.
+//! [`oracle`] checks the requirements above after every step. That locks are released is checked
+//! per run: after the faults end, no transaction may stay in doubt. [`BUGS`] lists mistakes from
+//! real implementations; each is one `if` that can be switched on.
 //!
-//! # What is left out
+//! # Not implemented
 //!
-//! - replicas of the data that outlive a disk: a node that loses its disk loses its keys. `copies`
-//!   are written together and read one at a time;
-//! - presumed commit, which saves acknowledgements and costs a write before the first phase;
-//! - an instance of Paxos for each participant's vote, which saves a message delay (Gray &
-//!   Lamport's own protocol);
-//! - quorums for three-phase commit, with which it survives partitions (Keidar & Dolev 1995);
-//! - heuristic decisions: an operator who ends the blocking by hand, and may be wrong.
+//! - Replication that survives the loss of a disk. `copies` are written together and read singly,
+//!   and a node that loses its disk loses its keys.
+//! - Presumed commit, which saves acknowledgements and costs a write before phase 1.
+//! - One Paxos instance per participant's vote, which saves a message delay (Gray & Lamport's own
+//!   protocol).
+//! - Quorum-based three-phase commit, which tolerates partitions (Keidar & Dolev 1995).
+//! - Heuristic decisions, where an operator ends the blocking by hand and may be wrong.
 //!
-//! # The map
+//! # Main types
 //!
-//! [`CommitKv`] is the cluster, [`Settings`] what can be chosen; [`Server`] and [`Client`] are the
-//! actors; [`Message`] what they say. A transaction is a list of [`Step`]s, each of a [`Key`],
-//! which `service.rs` makes of what clients ask.
+//! [`CommitKv`] is the cluster, and [`Settings`] configures it. [`Server`] and [`Client`] are the
+//! actors and exchange [`Message`]s. A transaction is a list of [`Step`]s, each on one [`Key`];
+//! `service.rs` builds them from client operations.
 
 #![forbid(unsafe_code)]
 
@@ -115,21 +113,21 @@ mod bugs;
 mod client;
 mod compat;
 mod coordinator;
-mod fates;
 mod id;
 mod journal;
 mod locks;
 mod marks;
 mod message;
 pub mod oracle;
+mod outcomes;
 mod participant;
 mod protocol;
-mod reach;
+mod reachability;
+mod reference_protocol;
 mod replicated;
 mod server;
 mod service;
 mod settings;
-mod specimen;
 mod step;
 mod store;
 mod termination;
@@ -145,4 +143,4 @@ pub use message::{Answer, Ballot, Message, Work};
 pub use protocol::CommitKv;
 pub use server::{Event, Server};
 pub use settings::{Commitment, Settings};
-pub use step::{Act, Key, Object, Step, Steps, Value};
+pub use step::{Key, KeyOperation, Object, Step, Steps, Value};

@@ -1,11 +1,11 @@
-//! Locks: who may read and write which keys, and who waits.
+//! The lock table of a node, with wound-wait deadlock avoidance (Rosenkrantz, Stearns & Lewis
+//! 1978).
 //!
-//! A transaction takes all its locks on a node at once, or none of them. Who conflicts with an
-//! older transaction waits, whether that one has its locks or waits for them too: so the oldest
-//! gets them first, and nobody waits for ever behind a stream of newcomers. Who conflicts with a
-//! *younger* one that has its locks waits as well, but the coordinator of the younger one is told
-//! (`wound`) and gives it up if it is not decided: wound-wait (Rosenkrantz, Stearns & Lewis 1978).
-//! All others that wait do so for somebody older, so there is no cycle.
+//! A transaction takes all its locks on a node at once, or none. It waits if it conflicts with an
+//! older transaction, whether that one holds its locks or is waiting too, so the oldest goes first
+//! and none starves. If it conflicts with a *younger* holder, it also waits, but that holder's
+//! coordinator is told to abort it (`wound`) unless it is already decided. All other waits are for
+//! older transactions, so there is no cycle.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -21,18 +21,18 @@ pub(crate) type Rank = (Age, TxnId);
 
 /// The locks of a node.
 #[derive(Clone, Debug, Default, Hash)]
-pub(crate) struct Locks {
-    claims: BTreeMap<Key, Vec<Claim>>,
+pub(crate) struct LockTable {
+    claims: BTreeMap<Key, Vec<LockRequest>>,
 }
 
 #[derive(Clone, Copy, Debug, Hash)]
-struct Claim {
+struct LockRequest {
     rank: Rank,
     writes: bool,
     held: bool,
 }
 
-impl Claim {
+impl LockRequest {
     /// Whether both cannot have the key at once.
     fn excludes(&self, rank: Rank, writes: bool) -> bool {
         self.rank != rank && (self.writes || writes)
@@ -48,18 +48,18 @@ pub(crate) fn keys_of(steps: &[(u16, Step)]) -> Keys {
     keys.into_iter().collect()
 }
 
-impl Locks {
+impl LockTable {
     /// Puts a transaction in the queue for its keys.
     pub(crate) fn claim(&mut self, rank: Rank, keys: &Keys) {
         for (key, writes) in keys.iter() {
-            self.claims.entry(key.clone()).or_default().push(Claim { rank, writes: *writes, held: false });
+            self.claims.entry(key.clone()).or_default().push(LockRequest { rank, writes: *writes, held: false });
         }
     }
 
     /// Takes all its locks if nobody is in the way: who has one, or is older and waits for it.
     pub(crate) fn take(&mut self, rank: Rank, keys: &Keys) -> bool {
         let free = |(key, writes): &(Key, bool)| {
-            let stands = |claim: &Claim| claim.excludes(rank, *writes) && (claim.held || claim.rank < rank);
+            let stands = |claim: &LockRequest| claim.excludes(rank, *writes) && (claim.held || claim.rank < rank);
             !self.claims.get(key).is_some_and(|claims| claims.iter().any(stands))
         };
         if !keys.iter().all(free) {
@@ -120,7 +120,7 @@ mod tests {
 
     #[test]
     fn readers_share_and_the_oldest_goes_first() {
-        let mut locks = Locks::default();
+        let mut locks = LockTable::default();
         let (read, write, both) = (keys(&[(1, false)]), keys(&[(1, true)]), keys(&[(1, true), (2, true)]));
         locks.claim(rank(4), &read);
         assert!(locks.take(rank(4), &read));

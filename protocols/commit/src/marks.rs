@@ -1,8 +1,9 @@
-//! Rare paths, which random runs must not all miss: a hunt says which were not taken.
+//! The coverage marks of this protocol: rare code paths that a seed search reports if no run
+//! reached them.
 
 proto::marks! {
     Wounded = "a transaction gives way to an older one";
-    InDoubt = "a participant asks what became of a transaction";
+    InDoubt = "a participant asks for the outcome of a transaction";
     PeerKnew = "another participant knew";
     PeerRefused = "another participant had not voted, and never will";
     Restored = "a transaction is in doubt after a restart";

@@ -1,4 +1,4 @@
-//! What servers and clients say to each other.
+//! The messages of the commit protocols, between servers and with clients.
 
 use std::fmt;
 use std::sync::Arc;

@@ -1,13 +1,13 @@
-//! What must hold of all servers at every step, checked incrementally: atomic commitment
-//! (Bernstein, Hadzilacos & Goodman 1987, section 7.3).
+//! The invariants of atomic commitment (Bernstein, Hadzilacos & Goodman 1987, section 7.3), which
+//! the simulator checks after every step:
 //!
-//! - *agreement*: all who decide decide alike, and nobody changes its mind, whether it was down in
-//!   between or not;
-//! - *validity*: a transaction is committed only if all participants voted yes;
-//! - *commit-time*: not at an earlier logical time than any of their votes.
+//! - *agreement*: all decisions on a transaction are equal, and none is reversed, even across a
+//!   crash;
+//! - *validity*: a transaction commits only if all participants voted yes;
+//! - *commit-time*: its logical commit time is not before any of their votes.
 //!
-//! That all decide in the end, and so no lock is held for ever, is no invariant of a step: a trial
-//! demands it after the faults, as progress.
+//! Termination, and with it the release of all locks, cannot be checked step by step. A simulation
+//! checks it as progress after the faults are healed.
 
 use std::collections::BTreeMap;
 
@@ -24,21 +24,21 @@ pub fn all() -> Vec<Box<dyn Oracle<Server>>> {
 
 #[derive(Clone, Debug, Default, Hash)]
 struct AtomicCommitment {
-    transactions: BTreeMap<TxnId, Known>,
+    transactions: BTreeMap<TxnId, TxnRecord>,
     /// The clause that was broken last.
     broken: &'static str,
 }
 
 /// What is known of a transaction.
 #[derive(Clone, Debug, Default, Hash)]
-struct Known {
+struct TxnRecord {
     /// By participant, the logical time of its last vote.
     votes: BTreeMap<NodeId, u64>,
     /// What was decided first, and by whom.
     decided: Option<(Decision, NodeId)>,
 }
 
-impl Known {
+impl TxnRecord {
     /// The clause that a decision breaks, and how.
     fn judge(&self, node: NodeId, decision: Decision, participants: NodeSet) -> Result<(), (&'static str, String)> {
         if let Some((first, by)) = self.decided

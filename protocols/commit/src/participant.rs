@@ -1,7 +1,7 @@
-//! The participant's half: does its part of a transaction, votes, and then waits for what becomes
-//! of it.
+//! The transaction participant. It executes its part of a transaction, votes, and waits for the
+//! decision.
 //!
-//! Between its vote and the decision it is *in doubt*: it can do neither without the others, and
+//! Between its vote and the decision it is *in doubt*: it can neither commit nor abort alone, and
 //! keeps its locks.
 
 use std::time::Duration;
@@ -9,24 +9,24 @@ use std::time::Duration;
 use base::{NodeId, Time};
 
 use crate::bugs::PlantedBug;
-use crate::fates::drop_before;
 use crate::id::{Decision, TxnId};
 use crate::journal::Record;
 use crate::locks::{Keys, Rank, keys_of};
 use crate::marks::Mark;
 use crate::message::{Message, Work};
+use crate::outcomes::drop_before;
 use crate::server::{Ctx, Event, Server};
 use crate::settings::Commitment;
-use crate::store::Effect;
+use crate::store::TxnEffect;
 
 /// A transaction that this server takes part in.
 #[derive(Clone, Debug, Hash)]
-pub(crate) struct Part {
+pub(crate) struct ParticipantTxn {
     pub(crate) work: Work,
     pub(crate) keys: Keys,
-    pub(crate) stage: Stage,
+    pub(crate) stage: ParticipantPhase,
     /// What it will do. Known from the vote on.
-    pub(crate) effect: Effect,
+    pub(crate) effect: TxnEffect,
     /// The logical time of the vote.
     pub(crate) at: u64,
     /// When the server last heard from somebody who sees to it. Since then it is blocked, if it is
@@ -36,9 +36,9 @@ pub(crate) struct Part {
     pub(crate) recovered: bool,
 }
 
-/// How far it is.
+/// The progress of a transaction at a participant.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub(crate) enum Stage {
+pub(crate) enum ParticipantPhase {
     /// For locks. It has not voted.
     Waiting,
     /// It voted yes.
@@ -47,11 +47,18 @@ pub(crate) enum Stage {
     PreCommitted(u64),
 }
 
-impl Part {
-    pub(crate) fn new(id: TxnId, work: Work, now: Time) -> (Rank, Part) {
+impl ParticipantTxn {
+    pub(crate) fn new(id: TxnId, work: Work, now: Time) -> (Rank, ParticipantTxn) {
         let (rank, keys) = ((work.age, id), keys_of(&work.steps));
-        let part =
-            Part { work, keys, stage: Stage::Waiting, effect: Effect::default(), at: 0, heard: now, recovered: false };
+        let part = ParticipantTxn {
+            work,
+            keys,
+            stage: ParticipantPhase::Waiting,
+            effect: TxnEffect::default(),
+            at: 0,
+            heard: now,
+            recovered: false,
+        };
         (rank, part)
     }
 }
@@ -73,13 +80,13 @@ impl Server {
         }
         if let Some(part) = self.parts.get_mut(&id) {
             part.heard = self.now;
-            if part.stage != Stage::Waiting {
+            if part.stage != ParticipantPhase::Waiting {
                 return self.vote(ctx, id);
             }
             self.wound(ctx, id);
             return self.tell_now(ctx, from, Message::Wait { id });
         }
-        let (rank, part) = Part::new(id, work, self.now);
+        let (rank, part) = ParticipantTxn::new(id, work, self.now);
         self.locks.claim(rank, &part.keys);
         self.parts.insert(id, part);
         self.candidates.insert(rank);
@@ -88,7 +95,9 @@ impl Server {
     /// Gives locks to those that can have them now, the oldest first.
     pub(crate) fn serve_candidates(&mut self, ctx: Ctx<'_, '_>) {
         while let Some(rank) = self.candidates.pop_first() {
-            let Some(part) = self.parts.get(&rank.1).filter(|part| part.stage == Stage::Waiting) else { continue };
+            let Some(part) = self.parts.get(&rank.1).filter(|part| part.stage == ParticipantPhase::Waiting) else {
+                continue;
+            };
             if self.locks.take(rank, &part.keys) {
                 self.prepare(ctx, rank.1);
             } else {
@@ -114,7 +123,7 @@ impl Server {
         let Ok(effect) = self.store.run(&part.work.steps) else { return self.refuse(ctx, id, true) };
         self.clock = self.clock.saturating_add(1);
         let (at, reads_only, alone) = (self.clock, effect.writes.is_empty(), part.work.is_alone());
-        (part.effect, part.at, part.stage, part.heard) = (effect, at, Stage::Prepared, self.now);
+        (part.effect, part.at, part.stage, part.heard) = (effect, at, ParticipantPhase::Prepared, self.now);
         if !(alone && reads_only) {
             let record = Record::Prepared { id, work: part.work.clone(), at };
             self.append(ctx, &record);
@@ -152,7 +161,7 @@ impl Server {
             return;
         };
         let participants = part.work.participants;
-        if part.stage != Stage::Waiting {
+        if part.stage != ParticipantPhase::Waiting {
             self.append(ctx, &Record::Decided { id, decision });
             self.note_durable(ctx, Event::Decided { id, decision, participants });
         } else if decision.is_commit() {
@@ -175,7 +184,7 @@ impl Server {
             self.clock = self.clock.max(at);
             self.store.apply(part.effect.writes, at);
         }
-        if part.stage != Stage::Waiting {
+        if part.stage != ParticipantPhase::Waiting {
             self.figures.blocked = self.figures.blocked.max(self.now.since(part.heard));
         }
     }
@@ -192,15 +201,15 @@ impl Server {
     pub(crate) fn resolve_doubts(&mut self, ctx: Ctx<'_, '_>) {
         self.hasten_terminations(ctx);
         let (repeat, silence) = (self.settings.repeat, self.settings.silence);
-        let quiet = |part: &Part| self.now.since(part.heard);
-        let doubts: Vec<(TxnId, Stage, Duration)> = self
+        let quiet = |part: &ParticipantTxn| self.now.since(part.heard);
+        let doubts: Vec<(TxnId, ParticipantPhase, Duration)> = self
             .parts
             .iter()
             .map(|(id, part)| (*id, part.stage, quiet(part)))
             .filter(|doubt| doubt.2 >= repeat)
             .collect();
         for (id, stage, quiet) in doubts {
-            if stage == Stage::Waiting {
+            if stage == ParticipantPhase::Waiting {
                 self.wait_on(ctx, id, quiet);
                 continue;
             }
@@ -254,7 +263,7 @@ impl Server {
             return;
         }
         let known = self.fates.get(id);
-        let in_doubt = self.parts.get(&id).is_some_and(|part| part.stage != Stage::Waiting);
+        let in_doubt = self.parts.get(&id).is_some_and(|part| part.stage != ParticipantPhase::Waiting);
         if known.is_none() && in_doubt && id.node != self.me {
             return;
         }
@@ -289,7 +298,7 @@ mod tests {
     use super::*;
     use crate::id::Age;
     use crate::settings::Settings;
-    use crate::step::{Act, Key, Object, Step, Value};
+    use crate::step::{Key, KeyOperation, Object, Step, Value};
 
     const COORDINATOR: NodeId = NodeId(2);
 
@@ -315,7 +324,7 @@ mod tests {
         Server::boot(NodeId(0), Settings::new(3), disk.clone(), &mut ctx)
     }
 
-    fn prepare(sequence: u64, act: Act) -> Message {
+    fn prepare(sequence: u64, act: KeyOperation) -> Message {
         let key = Key { object: Object::Register, part: 0, cell: Datum::Nil };
         let steps = Arc::from([(0, Step { key, act })]);
         let age = Age { stamp: sequence, node: COORDINATOR, count: sequence };
@@ -332,10 +341,10 @@ mod tests {
     fn whoever_takes_part_alone_stays_with_its_no_after_a_restart() {
         let mut disk = RecoveredState::default();
         let mut server = boot(&disk);
-        let replace = || prepare(1, Act::Cas(Datum::Integer(7), value(8)));
+        let replace = || prepare(1, KeyOperation::Cas(Datum::Integer(7), value(8)));
         let answers = ask(&mut server, &mut disk, replace());
         assert!(matches!(answers[..], [Message::No { precondition: true, .. }]), "{answers:?}");
-        let answers = ask(&mut server, &mut disk, prepare(2, Act::Write(value(7))));
+        let answers = ask(&mut server, &mut disk, prepare(2, KeyOperation::Write(value(7))));
         assert!(matches!(answers[..], [Message::Yes { .. }]), "{answers:?}");
         let answers = ask(&mut boot(&disk), &mut disk, replace());
         assert!(matches!(answers[..], [Message::No { .. }]), "{answers:?}");

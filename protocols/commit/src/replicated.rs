@@ -1,19 +1,19 @@
-//! Several coordinators: a commit counts when a majority of them has it, so that others can find
-//! out when one is dead.
+//! Replicates the commit decision with Paxos, so that participants can recover it when the
+//! coordinator is down.
 //!
-//! Each transaction is one decision of single-decree Paxos among its coordinator and the nodes
-//! after it ("Consensus on Transaction Commit", Gray & Lamport 2006; `protocols/paxos` explains the
-//! algorithm). The coordinator has the lowest ballot to itself, so it begins with phase 2. It alone
-//! ever proposes to commit by itself: whoever takes over proposes what an acceptor has accepted,
-//! and abort if none has. So a coordinator that has not proposed can abort without asking anybody,
-//! as in two-phase commit, which is the same with one acceptor.
+//! Each transaction is one single-decree Paxos instance among its coordinator and the following
+//! nodes ("Consensus on Transaction Commit", Gray & Lamport 2006; `protocols/paxos` explains the
+//! algorithm). The coordinator owns the lowest ballot, so it starts in phase 2. Only it proposes a
+//! commit of its own accord: a node that takes over proposes what an acceptor has accepted, or
+//! abort if there is nothing. A coordinator that has not proposed can therefore abort unilaterally,
+//! as in two-phase commit, which is the case of one acceptor.
 
 use std::time::Duration;
 
 use base::{NodeId, NodeSet, Time};
 
 use crate::bugs::PlantedBug;
-use crate::coordinator::Phase;
+use crate::coordinator::CoordinatorPhase;
 use crate::id::{Decision, TxnId};
 use crate::journal::Record;
 use crate::marks::Mark;
@@ -30,7 +30,7 @@ pub(crate) struct Instance {
 
 /// An attempt of this server to find out, or to settle, what a silent coordinator decided.
 #[derive(Clone, Debug, Hash)]
-pub(crate) struct Round {
+pub(crate) struct RecoveryRound {
     ballot: Ballot,
     /// The highest ballot that was promised to somebody else.
     rival: u64,
@@ -68,7 +68,7 @@ impl Server {
         let ballot = Ballot { round: before.0.saturating_add(1), node: self.me, life: self.life };
         // Two that compete should not go on to do so.
         let patience = self.settings.silence + ctx.rng.duration(Duration::ZERO..=self.settings.silence);
-        let round = Round {
+        let round = RecoveryRound {
             ballot,
             rival: 0,
             until: self.now + patience,
@@ -109,7 +109,7 @@ impl Server {
         accepted: Option<(Ballot, Decision)>,
     ) {
         let majority = self.majority();
-        let asks = |round: &&mut Round| round.ballot == ballot && round.proposal.is_none();
+        let asks = |round: &&mut RecoveryRound| round.ballot == ballot && round.proposal.is_none();
         let Some(round) = self.rounds.get_mut(&id).filter(asks) else { return };
         round.promises.insert(from);
         if accepted.map(|(at, _)| at) >= round.best.map(|(at, _)| at) {
@@ -152,7 +152,9 @@ impl Server {
     pub(crate) fn on_accepted(&mut self, ctx: Ctx<'_, '_>, from: NodeId, id: TxnId, ballot: Ballot) {
         let majority = self.majority();
         if ballot.round == 0 {
-            let Some(task) = self.tasks.get_mut(&id).filter(|task| task.phase == Phase::Proposing) else { return };
+            let Some(task) = self.tasks.get_mut(&id).filter(|task| task.phase == CoordinatorPhase::Proposing) else {
+                return;
+            };
             task.heard.insert(from);
             if task.heard.count() >= majority {
                 self.commit(ctx, id);

@@ -1,8 +1,9 @@
-//! One server: what it keeps, and which of its parts takes an input.
+//! A server of the transactional store: its state and the dispatch of its inputs.
 //!
-//! Every server coordinates the transactions that clients ask it for
-//! ([`coordinator`](super::coordinator)) and takes part in those that need one of its keys
-//! ([`participant`](super::participant)). Here both meet disk, network and clock.
+//! Every server coordinates the transactions that its clients send
+//! ([`coordinator`](super::coordinator)), and participates in those that touch its keys
+//! ([`participant`](super::participant)). This module connects both roles to the disk, the network
+//! and the clock.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::hash::{Hash, Hasher};
@@ -12,16 +13,16 @@ use base::{NodeId, NodeSet, Time};
 use proto::{Actor, Address, Barrier, Context, Input, Observation, RecoveredState, TimerId};
 
 use crate::bugs::PlantedBug;
-use crate::coordinator::{Phase, Task};
-use crate::fates::Fates;
+use crate::coordinator::{CoordinatorPhase, CoordinatorTxn};
 use crate::id::{Decision, TxnId};
 use crate::journal::Journal;
-use crate::locks::{Locks, Rank};
+use crate::locks::{LockTable, Rank};
 use crate::marks::Mark;
 use crate::message::{Message, Work};
-use crate::participant::{Part, Stage};
-use crate::reach::Reach;
-use crate::replicated::{Instance, Round};
+use crate::outcomes::TxnOutcomes;
+use crate::participant::{ParticipantPhase, ParticipantTxn};
+use crate::reachability::Reachability;
+use crate::replicated::{Instance, RecoveryRound};
 use crate::settings::Settings;
 use crate::store::Store;
 use crate::termination::Termination;
@@ -48,21 +49,21 @@ pub struct Server {
 
     // As a participant.
     pub(crate) store: Store,
-    pub(crate) locks: Locks,
-    pub(crate) parts: BTreeMap<TxnId, Part>,
+    pub(crate) locks: LockTable,
+    pub(crate) parts: BTreeMap<TxnId, ParticipantTxn>,
     /// Who may get its locks now.
     pub(crate) candidates: BTreeSet<Rank>,
-    pub(crate) fates: Fates,
+    pub(crate) fates: TxnOutcomes,
     /// Decisions that it brings about in place of a dead coordinator: three-phase commit.
     pub(crate) terminations: BTreeMap<TxnId, Termination>,
 
     // As a coordinator.
-    pub(crate) tasks: BTreeMap<TxnId, Task>,
-    pub(crate) reach: Reach,
+    pub(crate) tasks: BTreeMap<TxnId, CoordinatorTxn>,
+    pub(crate) reach: Reachability,
 
     // As one of several coordinators.
     pub(crate) instances: BTreeMap<TxnId, Instance>,
-    pub(crate) rounds: BTreeMap<TxnId, Round>,
+    pub(crate) rounds: BTreeMap<TxnId, RecoveryRound>,
 
     pub(crate) journal: Journal,
     /// Everything up to here is durable.
@@ -72,7 +73,7 @@ pub struct Server {
     own: VecDeque<(Barrier, Message)>,
     ticking: bool,
     pub(crate) now: Time,
-    pub(crate) figures: Figures,
+    pub(crate) figures: TxnCounters,
     /// What the last step did, for oracles.
     events: Vec<Event>,
     /// What counts once this is durable.
@@ -80,9 +81,9 @@ pub struct Server {
     halted: bool,
 }
 
-/// What an operator wants to know.
+/// The counters that a server reports to operators.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Figures {
+pub(crate) struct TxnCounters {
     /// Transactions of its clients.
     pub(crate) committed: u64,
     pub(crate) aborted: u64,
@@ -149,9 +150,9 @@ impl Actor for Server {
 
     fn observe(&self) -> Observation {
         let (role, epoch) = self.standing();
-        let in_doubt = self.parts.values().filter(|part| part.stage != Stage::Waiting);
+        let in_doubt = self.parts.values().filter(|part| part.stage != ParticipantPhase::Waiting);
         let longest = in_doubt.clone().map(|part| self.now.since(part.heard)).max().unwrap_or_default();
-        let Figures { committed, aborted, blocked } = self.figures;
+        let TxnCounters { committed, aborted, blocked } = self.figures;
         Observation {
             role,
             epoch,
@@ -166,17 +167,17 @@ impl Actor for Server {
     }
 
     fn features(&self) -> u64 {
-        let stage = |part: &Part| match part.stage {
-            Stage::Waiting => 1,
-            Stage::Prepared => 2 << u64::from(part.recovered),
-            Stage::PreCommitted(_) => 8,
+        let stage = |part: &ParticipantTxn| match part.stage {
+            ParticipantPhase::Waiting => 1,
+            ParticipantPhase::Prepared => 2 << u64::from(part.recovered),
+            ParticipantPhase::PreCommitted(_) => 8,
         };
-        let phase = |task: &Task| match task.phase {
-            Phase::Voting => 16 << u64::from(!task.heard.is_empty()),
-            Phase::PreCommitting => 64,
-            Phase::Proposing => 128,
-            Phase::Doubtful => 256,
-            Phase::Telling => 512 << u64::from(task.waited_for().is_none()),
+        let phase = |task: &CoordinatorTxn| match task.phase {
+            CoordinatorPhase::Voting => 16 << u64::from(!task.heard.is_empty()),
+            CoordinatorPhase::PreCommitting => 64,
+            CoordinatorPhase::Proposing => 128,
+            CoordinatorPhase::Doubtful => 256,
+            CoordinatorPhase::Telling => 512 << u64::from(task.waited_for().is_none()),
         };
         let others = u64::from(!self.terminations.is_empty()) | u64::from(!self.rounds.is_empty()) << 1;
         let all = self.parts.values().fold(others << 11, |all, part| all | stage(part));
@@ -212,13 +213,13 @@ impl Server {
             clock: 0,
             sequence: 0,
             store: Store::default(),
-            locks: Locks::default(),
+            locks: LockTable::default(),
             parts: BTreeMap::new(),
             candidates: BTreeSet::new(),
-            fates: Fates::default(),
+            fates: TxnOutcomes::default(),
             terminations: BTreeMap::new(),
             tasks: BTreeMap::new(),
-            reach: Reach::default(),
+            reach: Reachability::default(),
             instances: BTreeMap::new(),
             rounds: BTreeMap::new(),
             journal: Journal::default(),
@@ -227,14 +228,14 @@ impl Server {
             own: VecDeque::new(),
             ticking: false,
             now: ctx.now.monotonic,
-            figures: Figures::default(),
+            figures: TxnCounters::default(),
             events: Vec::new(),
             unsure: VecDeque::new(),
             halted: false,
         };
         match server.recover(ctx, disk) {
             Ok(()) => server.go_on(ctx),
-            Err(malformed) => server.halt(ctx, format!("the disk holds what no server wrote: {malformed}")),
+            Err(malformed) => server.halt(ctx, format!("the disk holds malformed data: {malformed}")),
         }
         server
     }

@@ -1,4 +1,4 @@
-//! What clients ask, as steps of a transaction, and what their results mean.
+//! Translates client operations into transaction steps, and the steps' results into completions.
 //!
 //! | object | asked | steps |
 //! | --- | --- | --- |
@@ -8,7 +8,7 @@
 
 use history::{Answer, Completion, Datum, Function, Invocation, NIL, Request};
 
-use crate::step::{Act, Key, Object, Step, Steps, Value};
+use crate::step::{Key, KeyOperation, Object, Step, Steps, Value};
 
 /// The transaction that does it; `None` if the store has no such thing.
 pub(crate) fn steps_of(invocation: &Invocation) -> Option<Steps> {
@@ -20,7 +20,7 @@ pub(crate) fn steps_of(invocation: &Invocation) -> Option<Steps> {
             ("bank", Function::Transfer) => of_transfer(invocation)?,
             ("bank", Function::Read) => {
                 let accounts = invocation.body.items().iter();
-                accounts.map(|account| (key(invocation, Object::Bank, account), Act::Read)).collect()
+                accounts.map(|account| (key(invocation, Object::Bank, account), KeyOperation::Read)).collect()
             }
             _ => return None,
         }
@@ -61,24 +61,24 @@ fn number(number: u64) -> Datum {
     if number == NIL { Datum::Nil } else { Datum::Integer(number as i64) }
 }
 
-fn of_register(request: &Request) -> Option<(Key, Act)> {
+fn of_register(request: &Request) -> Option<(Key, KeyOperation)> {
     let value = Value { datum: number(request.argument), size: request.size };
     let act = match request.function {
-        Function::Read => Act::Read,
-        Function::Write => Act::Write(value),
-        Function::Cas => Act::Cas(number(request.expected), value),
+        Function::Read => KeyOperation::Read,
+        Function::Write => KeyOperation::Write(value),
+        Function::Cas => KeyOperation::Cas(number(request.expected), value),
         _ => return None,
     };
     Some((Key { object: Object::Register, part: request.key, cell: Datum::Nil }, act))
 }
 
-fn of_transaction(invocation: &Invocation) -> Option<Vec<(Key, Act)>> {
+fn of_transaction(invocation: &Invocation) -> Option<Vec<(Key, KeyOperation)>> {
     let act = |step: &Datum| {
         let [kind, cell, value] = step.items() else { return None };
         let act = match kind.text()? {
-            "r" => Act::Read,
-            "w" => Act::Write(Value::bare(value.clone())),
-            "append" => Act::Append(value.clone()),
+            "r" => KeyOperation::Read,
+            "w" => KeyOperation::Write(Value::bare(value.clone())),
+            "append" => KeyOperation::Append(value.clone()),
             _ => return None,
         };
         Some((key(invocation, Object::Cells, cell), act))
@@ -86,10 +86,10 @@ fn of_transaction(invocation: &Invocation) -> Option<Vec<(Key, Act)>> {
     invocation.body.items().iter().map(act).collect()
 }
 
-fn of_transfer(invocation: &Invocation) -> Option<Vec<(Key, Act)>> {
+fn of_transfer(invocation: &Invocation) -> Option<Vec<(Key, KeyOperation)>> {
     let part = |name| invocation.body.get(name);
     let amount = part("amount")?.integer().filter(|amount| *amount >= 0)?;
-    let account = |name, amount| Some((key(invocation, Object::Bank, part(name)?), Act::Move(amount)));
+    let account = |name, amount| Some((key(invocation, Object::Bank, part(name)?), KeyOperation::Move(amount)));
     Some(vec![account("from", -amount)?, account("to", amount)?])
 }
 

@@ -1,4 +1,4 @@
-//! What can be chosen about a cluster.
+//! The settings of the transactional store, with their defaults, parsing and validation.
 
 use std::time::Duration;
 
@@ -134,7 +134,7 @@ impl Settings {
             return Err("`coordinators`: three-phase commit has one; it does without it when it dies".into());
         }
         if self.repeat.is_zero() || self.silence < self.repeat {
-            return Err("`silence` must be at least `repeat`, and that more than nothing".into());
+            return Err("`silence` must be at least `repeat`, which must be greater than zero".into());
         }
         Ok(self)
     }

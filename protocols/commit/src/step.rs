@@ -1,4 +1,5 @@
-//! What transactions are made of: reads and writes of keys, each of which lives on some node.
+//! The steps of a transaction, which read or write one key each, and the placement of keys on
+//! nodes.
 
 use std::fmt;
 use std::sync::Arc;
@@ -42,7 +43,7 @@ pub struct Value {
 
 /// What is done to a key.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub enum Act {
+pub enum KeyOperation {
     /// Tells its value.
     Read,
     /// Sets it.
@@ -61,7 +62,7 @@ pub struct Step {
     /// To what.
     pub key: Key,
     /// What is done.
-    pub act: Act,
+    pub act: KeyOperation,
 }
 
 /// Some steps of a transaction with their places in it. Copies share them.
@@ -134,10 +135,10 @@ fn padding(size: u32) -> usize {
     (size as usize).saturating_sub(8)
 }
 
-impl Act {
+impl KeyOperation {
     /// Whether it can change its key.
     pub fn writes(&self) -> bool {
-        !matches!(self, Act::Read)
+        !matches!(self, KeyOperation::Read)
     }
 }
 
@@ -145,21 +146,21 @@ impl Step {
     pub(crate) fn encode(&self, buffer: &mut Vec<u8>) {
         self.key.encode(buffer);
         match &self.act {
-            Act::Read => put(buffer, &[0]),
-            Act::Write(value) => {
+            KeyOperation::Read => put(buffer, &[0]),
+            KeyOperation::Write(value) => {
                 put(buffer, &[1]);
                 value.encode(buffer);
             }
-            Act::Append(element) => {
+            KeyOperation::Append(element) => {
                 put(buffer, &[2]);
                 put_datum(buffer, element);
             }
-            Act::Cas(expected, value) => {
+            KeyOperation::Cas(expected, value) => {
                 put(buffer, &[3]);
                 put_datum(buffer, expected);
                 value.encode(buffer);
             }
-            Act::Move(amount) => {
+            KeyOperation::Move(amount) => {
                 put(buffer, &[4]);
                 put_datum(buffer, &Datum::Integer(*amount));
             }
@@ -169,11 +170,13 @@ impl Step {
     pub(crate) fn decode(reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
         let key = Key::decode(reader)?;
         let act = match reader.number()? {
-            0 => Act::Read,
-            1 => Act::Write(Value::decode(reader)?),
-            2 => Act::Append(datum(reader)?),
-            3 => Act::Cas(datum(reader)?, Value::decode(reader)?),
-            4 => Act::Move(datum(reader)?.integer().ok_or_else(|| DecodeError("an amount that is no number".into()))?),
+            0 => KeyOperation::Read,
+            1 => KeyOperation::Write(Value::decode(reader)?),
+            2 => KeyOperation::Append(datum(reader)?),
+            3 => KeyOperation::Cas(datum(reader)?, Value::decode(reader)?),
+            4 => KeyOperation::Move(
+                datum(reader)?.integer().ok_or_else(|| DecodeError("an amount that is not a number".into()))?,
+            ),
             other => return Err(DecodeError(format!("step of kind {other}"))),
         };
         Ok(Step { key, act })
@@ -185,11 +188,11 @@ impl fmt::Debug for Step {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let key = &self.key;
         match &self.act {
-            Act::Read => write!(f, "read {key}"),
-            Act::Write(value) => write!(f, "write {key} {}", value.datum),
-            Act::Append(element) => write!(f, "append {key} {element}"),
-            Act::Cas(expected, value) => write!(f, "cas {key} {expected}→{}", value.datum),
-            Act::Move(amount) => write!(f, "move {key} {amount}"),
+            KeyOperation::Read => write!(f, "read {key}"),
+            KeyOperation::Write(value) => write!(f, "write {key} {}", value.datum),
+            KeyOperation::Append(element) => write!(f, "append {key} {element}"),
+            KeyOperation::Cas(expected, value) => write!(f, "cas {key} {expected}→{}", value.datum),
+            KeyOperation::Move(amount) => write!(f, "move {key} {amount}"),
         }
     }
 }
@@ -231,8 +234,8 @@ fn datum(reader: &mut Reader<'_>) -> Result<Datum, DecodeError> {
         }
         2 => {
             let bytes = reader.bytes()?;
-            let text = std::str::from_utf8(&bytes).map_err(|_| DecodeError("a value that is no text".into()))?;
-            Datum::parse(text).map_err(|wrong| DecodeError(format!("a value that is no JSON: {}", wrong.message)))
+            let text = std::str::from_utf8(&bytes).map_err(|_| DecodeError("a value that is not text".into()))?;
+            Datum::parse(text).map_err(|wrong| DecodeError(format!("a value that is not JSON: {}", wrong.message)))
         }
         other => Err(DecodeError(format!("value of kind {other}"))),
     }

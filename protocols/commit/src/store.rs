@@ -1,13 +1,13 @@
-//! The values that a node keeps, and what a transaction would do to them.
+//! The key-value data of one node, and the evaluation of a transaction's steps against it.
 
 use std::collections::BTreeMap;
 
 use history::Datum;
 
-use crate::step::{Act, Key, Object, Step, Value};
+use crate::step::{Key, KeyOperation, Object, Step, Value};
 
-/// What every account of a bank holds at first.
-const OPENING: i64 = 10;
+/// The initial balance of every account.
+const INITIAL_BALANCE: i64 = 10;
 
 /// The keys of a node, each with its value and the logical time of the transaction that wrote it.
 #[derive(Clone, Debug, Default, Hash)]
@@ -17,7 +17,7 @@ pub(crate) struct Store {
 
 /// What a transaction does here if it commits, and what it has read.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
-pub(crate) struct Effect {
+pub(crate) struct TxnEffect {
     pub(crate) writes: BTreeMap<Key, Value>,
     /// By the place of the step in the transaction.
     pub(crate) reads: Vec<(u16, Value)>,
@@ -25,28 +25,32 @@ pub(crate) struct Effect {
 
 /// A compare-and-set found another value, or an account holds too little.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Refused;
+pub(crate) struct PreconditionFailure;
 
 impl Store {
     /// What these steps would do. Changes nothing.
-    pub(crate) fn run(&self, steps: &[(u16, Step)]) -> Result<Effect, Refused> {
-        let mut effect = Effect::default();
+    pub(crate) fn run(&self, steps: &[(u16, Step)]) -> Result<TxnEffect, PreconditionFailure> {
+        let mut effect = TxnEffect::default();
         for (place, Step { key, act }) in steps {
             let found = effect.writes.get(key).or_else(|| self.cells.get(key).map(|(value, _)| value));
             let found = found.cloned().unwrap_or_else(|| Value::bare(initial(key)));
             let new = match act {
-                Act::Read => {
+                KeyOperation::Read => {
                     effect.reads.push((*place, found));
                     continue;
                 }
-                Act::Write(value) => value.clone(),
-                Act::Append(element) => Value::bare(Datum::list(found.datum.items().iter().chain([element]).cloned())),
-                Act::Cas(expected, value) if found.datum == *expected => value.clone(),
-                Act::Cas(..) => return Err(Refused),
-                Act::Move(amount) => match found.datum.integer().and_then(|balance| balance.checked_add(*amount)) {
-                    Some(balance) if balance >= 0 => Value::bare(balance.into()),
-                    _ => return Err(Refused),
-                },
+                KeyOperation::Write(value) => value.clone(),
+                KeyOperation::Append(element) => {
+                    Value::bare(Datum::list(found.datum.items().iter().chain([element]).cloned()))
+                }
+                KeyOperation::Cas(expected, value) if found.datum == *expected => value.clone(),
+                KeyOperation::Cas(..) => return Err(PreconditionFailure),
+                KeyOperation::Move(amount) => {
+                    match found.datum.integer().and_then(|balance| balance.checked_add(*amount)) {
+                        Some(balance) if balance >= 0 => Value::bare(balance.into()),
+                        _ => return Err(PreconditionFailure),
+                    }
+                }
             };
             effect.writes.insert(key.clone(), new);
         }
@@ -67,25 +71,29 @@ impl Store {
 }
 
 fn initial(key: &Key) -> Datum {
-    if key.object == Object::Bank { OPENING.into() } else { Datum::Nil }
+    if key.object == Object::Bank { INITIAL_BALANCE.into() } else { Datum::Nil }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn step(cell: i64, act: Act) -> (u16, Step) {
+    fn step(cell: i64, act: KeyOperation) -> (u16, Step) {
         (0, Step { key: Key { object: Object::Bank, part: 0, cell: cell.into() }, act })
     }
 
     #[test]
     fn a_transaction_sees_its_own_writes_and_changes_nothing_until_it_is_committed() {
         let mut store = Store::default();
-        let effect = store.run(&[step(1, Act::Move(-4)), step(1, Act::Read)]).expect("there is enough");
+        let effect =
+            store.run(&[step(1, KeyOperation::Move(-4)), step(1, KeyOperation::Read)]).expect("there is enough");
         assert_eq!(effect.reads, [(0, Value::bare(6i64.into()))]);
-        assert_eq!(store.run(&[step(1, Act::Move(-7)), step(1, Act::Move(-4))]), Err(Refused));
+        assert_eq!(
+            store.run(&[step(1, KeyOperation::Move(-7)), step(1, KeyOperation::Move(-4))]),
+            Err(PreconditionFailure)
+        );
         store.apply(effect.writes.clone(), 5);
-        store.apply(store.run(&[step(1, Act::Move(1))]).expect("more is always possible").writes, 6);
+        store.apply(store.run(&[step(1, KeyOperation::Move(1))]).expect("more is always possible").writes, 6);
         store.apply(effect.writes, 5);
         let (value, at) = store.cells.values().next().expect("the account");
         assert_eq!((value.datum.integer(), *at), (Some(7), 6), "the second phase may come twice");

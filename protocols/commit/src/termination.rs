@@ -1,14 +1,14 @@
-//! Three-phase commit: how participants decide when their coordinator is dead (Skeen 1981,
-//! "termination protocol").
+//! The termination protocol of three-phase commit (Skeen 1981), by which participants decide when
+//! their coordinator is down.
 //!
-//! One of them is elected: the first that has waited long enough, and those with lower numbers wait
-//! less. It asks the others how far they are. If anybody knows that all voted yes, the coordinator
-//! may have committed: it commits, after it has let all others know how the votes were. If nobody
-//! knows, nobody can have committed: it aborts.
+//! The first participant whose timeout expires takes over; lower node numbers have shorter
+//! timeouts. It collects the others' states. If any knows that all voted yes, the coordinator may
+//! have committed, so it sends the pre-commit to all and then commits. Otherwise none can have
+//! committed, and it aborts.
 //!
-//! **Who does not answer is taken for dead.** That is right if messages and servers are never
-//! slower than `silence`. In a partition it is wrong on both sides: there, the two halves decide
-//! for themselves, and differently.
+//! **A silent server is assumed to be dead.** That holds only if messages and servers are never
+//! slower than `silence`. In a partition it is wrong on both sides, and the two halves can decide
+//! differently.
 
 use std::collections::BTreeMap;
 
@@ -17,7 +17,7 @@ use base::{NodeId, NodeSet, Time};
 use crate::id::{Decision, TxnId};
 use crate::journal::Record;
 use crate::message::Message;
-use crate::participant::Stage;
+use crate::participant::ParticipantPhase;
 use crate::server::{Ctx, Server};
 
 /// A decision that this participant brings about.
@@ -49,9 +49,9 @@ impl Server {
     pub(crate) fn on_collect(&mut self, ctx: Ctx<'_, '_>, from: NodeId, id: TxnId) {
         let is_alive = id.node == self.me && self.tasks.contains_key(&id);
         let pre_committed = match self.parts.get_mut(&id).filter(|_| !is_alive) {
-            Some(part) if part.stage != Stage::Waiting => {
+            Some(part) if part.stage != ParticipantPhase::Waiting => {
                 part.heard = self.now;
-                if let Stage::PreCommitted(at) = part.stage { Some(at) } else { None }
+                if let ParticipantPhase::PreCommitted(at) = part.stage { Some(at) } else { None }
             }
             _ => return self.on_inquire(ctx, from, id),
         };
@@ -80,7 +80,7 @@ impl Server {
             self.terminations.remove(&id);
             return;
         }
-        let own = if let Stage::PreCommitted(at) = part.stage { Some(at) } else { None };
+        let own = if let ParticipantPhase::PreCommitted(at) = part.stage { Some(at) } else { None };
         let Some(at) = own.or_else(|| termination.stages.values().find_map(|at| *at)) else {
             return self.spread(ctx, id, Decision::Abort);
         };
@@ -106,8 +106,8 @@ impl Server {
             }
             return;
         };
-        if part.stage == Stage::Prepared {
-            (part.stage, part.heard) = (Stage::PreCommitted(at), self.now);
+        if part.stage == ParticipantPhase::Prepared {
+            (part.stage, part.heard) = (ParticipantPhase::PreCommitted(at), self.now);
             self.append(ctx, &Record::PreCommitted { id, at });
         }
         self.tell(ctx, from, Message::PreCommitted { id });
@@ -142,7 +142,7 @@ impl Server {
 
     fn commit_at_last(&mut self, ctx: Ctx<'_, '_>, id: TxnId) {
         let Some(part) = self.parts.get(&id) else { return };
-        if let Stage::PreCommitted(at) = part.stage {
+        if let ParticipantPhase::PreCommitted(at) = part.stage {
             self.spread(ctx, id, Decision::Commit(at));
         }
     }

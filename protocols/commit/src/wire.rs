@@ -1,4 +1,4 @@
-//! How messages travel.
+//! The wire encoding of the commit protocols' messages.
 
 use std::sync::Arc;
 
@@ -229,7 +229,7 @@ mod tests {
     use proto::Message as _;
 
     use super::*;
-    use crate::step::{Act, Key, Object, Step, Steps};
+    use crate::step::{Key, KeyOperation, Object, Step, Steps};
 
     fn samples() -> Vec<Message> {
         let id = TxnId { node: NodeId(4), sequence: TxnId::first_of_life(3) + 17 };
@@ -237,11 +237,11 @@ mod tests {
         let key = |cell| Key { object: Object::Cells, part: 0, cell };
         let value = Value { datum: Datum::Integer(-7), size: 100 };
         let acts = [
-            Act::Read,
-            Act::Write(value.clone()),
-            Act::Append(Datum::parse(r#"{"a":[1,"x"]}"#).expect("JSON")),
-            Act::Cas(Datum::Nil, value.clone()),
-            Act::Move(-3),
+            KeyOperation::Read,
+            KeyOperation::Write(value.clone()),
+            KeyOperation::Append(Datum::parse(r#"{"a":[1,"x"]}"#).expect("JSON")),
+            KeyOperation::Cas(Datum::Nil, value.clone()),
+            KeyOperation::Move(-3),
         ];
         let steps: Steps = (0..).zip(acts).map(|(place, act)| (place, Step { key: key("é".into()), act })).collect();
         let age = Age { stamp: 1 << 40, node: NodeId(1), count: 5 };

@@ -1,5 +1,5 @@
-//! What happens when a coordinator dies: who waits for it, for how long, and what three-phase
-//! commit takes for granted.
+//! Tests how long each commit protocol blocks when its coordinator crashes, and that three-phase
+//! commit fails under a partition.
 
 use std::time::Duration;
 

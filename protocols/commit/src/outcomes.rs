@@ -1,4 +1,5 @@
-//! What became of transactions, for as long as somebody may ask.
+//! Remembers the outcomes of finished transactions for as long as another server may ask about
+//! them.
 
 use std::collections::BTreeMap;
 
@@ -6,20 +7,20 @@ use base::NodeId;
 
 use crate::id::{Decision, TxnId};
 
-/// What a participant knows of transactions that are over here.
+/// The outcomes of the transactions that have finished at this participant.
 ///
 /// A message may come late or twice, and what is over must not begin again: so they are remembered
 /// until their coordinator says that all before a certain one are over everywhere. Of those, a
 /// participant that is still in doubt knows by that alone that it was aborted: had it been
 /// committed, the coordinator would wait for this very participant.
 #[derive(Clone, Debug, Default, Hash)]
-pub(crate) struct Fates {
+pub(crate) struct TxnOutcomes {
     pub(crate) known: BTreeMap<TxnId, Decision>,
     /// By coordinator, the first transaction that may not be over.
     pub(crate) oldest: BTreeMap<NodeId, u64>,
 }
 
-impl Fates {
+impl TxnOutcomes {
     pub(crate) fn get(&self, id: TxnId) -> Option<Decision> {
         self.known.get(&id).copied()
     }

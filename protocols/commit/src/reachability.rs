@@ -1,5 +1,5 @@
-//! Which other servers answer. A transaction that needs one of the others is refused at once, or it
-//! would keep its locks elsewhere for nothing.
+//! Tracks which servers are unresponsive. A transaction that needs one of them is rejected
+//! immediately, so that it does not hold locks elsewhere in vain.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -8,12 +8,12 @@ use base::{NodeId, Time};
 
 /// Servers that were asked for a vote, and from which nothing has come since.
 #[derive(Clone, Debug, Default, Hash)]
-pub(crate) struct Reach {
+pub(crate) struct Reachability {
     /// Since when, and when they were last asked.
     unanswered: BTreeMap<NodeId, (Time, Time)>,
 }
 
-impl Reach {
+impl Reachability {
     pub(crate) fn asked(&mut self, node: NodeId, now: Time) {
         self.unanswered.entry(node).or_insert((now, now)).1 = now;
     }
@@ -47,7 +47,7 @@ mod tests {
     #[test]
     fn who_is_silent_is_tried_now_and_then() {
         let ms = |millis| Time::ZERO + Duration::from_millis(millis);
-        let (mut reach, node) = (Reach::default(), NodeId(1));
+        let (mut reach, node) = (Reachability::default(), NodeId(1));
         let limits = (Duration::from_millis(100), Duration::from_millis(20));
         reach.asked(node, ms(1_000));
         reach.asked(node, ms(1_090));

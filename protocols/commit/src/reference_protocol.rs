@@ -1,4 +1,5 @@
-//! Commit protocols as a system under test: its name, its settings and what a hunt varies.
+//! Registers the transactional store as a reference protocol: its name, its documented settings,
+//! and what a seed search may vary.
 
 use base::{Field, Rng, field};
 use history::Function;
