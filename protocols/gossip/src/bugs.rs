@@ -1,13 +1,14 @@
-//! Bugs that can be planted by one switch each, to prove that the bench finds them.
+//! The planted bugs of this protocol. A setting switches on one of them, to show that assize finds
+//! it.
 //!
-//! Each is one `if` at the place in the code where somebody's implementation really had it; search
-//! for `PlantedBug::`.
+//! Each is one `if` at the place where a real implementation had the mistake. Search for
+//! `PlantedBug::`.
 
 proto::bugs! {
     "gossip";
     SilentToTheDead = "silent-to-the-dead", "progress",
-        "hashicorp/memberlist #311 and PR 345: what a member that is held for dead says is dropped and not answered",
-        "whoever is held for dead is not answered, so it never learns of it and stays dead for ever";
+        "hashicorp/memberlist #311 and PR 345: messages from a member that was declared dead are dropped and not answered",
+        "a member that was declared dead gets no reply, so it never learns of it and stays dead for ever";
     SuspicionRevives = "suspicion-revives", "precedence",
         "atomix PR 962: a SUSPECT update adds a member again that was removed",
         "the news that a member is suspected overrides the news that it is dead";
@@ -22,10 +23,10 @@ proto::bugs! {
         "a suspicion travels as any other rumour, and may reach the suspect last";
     RaisesForOthers = "raises-for-others", "own-incarnation",
         "Das, Gupta & Motivala 2002: only a member itself raises its incarnation",
-        "whoever buries a member raises its incarnation, so that the news is surely believed";
+        "a node that declares a member dead raises that member's incarnation, so that the news is surely believed";
     AssumesContacts = "assumes-contacts", "own-incarnation",
         "Lifeguard and its kin: what is configured is no news of who lives",
-        "whoever is named in the configuration counts as alive before it has said a word";
+        "a configured member counts as alive before it has sent anything";
     AddsWhenMerging = "adds-when-merging", "join, counter",
         "Shapiro et al. 2011: the merge of a counter is no sum",
         "a counter that comes from another member is added to the own one and not compared with it";
@@ -34,7 +35,7 @@ proto::bugs! {
         "what comes from another member replaces the own value, also if that is newer";
     RumoursOnly = "rumours-only", "progress, set",
         "Demers et al. 1987: rumours alone leave somebody out",
-        "members tell rumours and never compare what they know, so that what was missed stays missed";
+        "members spread rumours but never run anti-entropy, so that what was missed stays missed";
     AnswersFromMemory = "answers-from-memory", "set",
         "Paxos Made Live (2007), 5.1, the same of promises",
         "an addition is acknowledged before it is on disk, and a crash takes it back";

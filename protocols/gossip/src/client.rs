@@ -1,10 +1,11 @@
-//! The client: asks any member, matches replies to operations, and decides what is known of each.
+//! The gossip client. It sends operations to any member, matches replies to them, and decides each
+//! outcome.
 //!
-//! | what happens | an operation that changes something | one that only reads |
+//! | event | update | read |
 //! | --- | --- | --- |
-//! | nothing sent to the member was delivered | goes to another member | the same |
-//! | the connection broke later | `info`: it may have happened | goes to another member |
-//! | no member answers in time | `fail` | `fail` |
+//! | nothing sent to the member was delivered | is sent to another member | the same |
+//! | the connection broke later | `info`: it may have happened | is sent to another member |
+//! | no member responds in time | `fail` | `fail` |
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -13,15 +14,15 @@ use base::{NodeId, Time};
 use history::{Answer, Completion, ErrorKind, Invocation};
 use proto::{Actor, Address, Context, Input, Target, TimerId, Token};
 
-use crate::message::{Ask, Message};
+use crate::message::{ClientRequest, Message};
 use crate::server::Ctx;
 use crate::service::{answer_to, ask_for};
 use crate::settings::Settings;
 
-/// Pause before the first further attempt; doubled for each after it.
-const FIRST_PAUSE: Duration = Duration::from_millis(5);
-/// Longest pause.
-const LONGEST_PAUSE: Duration = Duration::from_millis(80);
+/// The delay before the first retry. It doubles for each further one.
+const MIN_BACKOFF: Duration = Duration::from_millis(5);
+/// The longest delay between retries.
+const MAX_BACKOFF: Duration = Duration::from_millis(80);
 
 /// A client of a cluster. Any number of operations can be under way.
 #[derive(Clone, Debug)]
@@ -30,12 +31,12 @@ pub struct Client {
     /// Names attempts. Starts at random, so that a server which gives this client's number to
     /// another does not confuse them.
     attempts: u64,
-    pending: BTreeMap<Token, Pending>,
+    pending: BTreeMap<Token, PendingOperation>,
 }
 
 #[derive(Clone, Debug)]
-struct Pending {
-    ask: Ask,
+struct PendingOperation {
+    ask: ClientRequest,
     target: Target,
     invoked: Time,
     /// The attempt under way; `None` while pausing.
@@ -93,7 +94,7 @@ impl Client {
             return ctx.out.complete(token, Completion::fail(ErrorKind::Unreachable));
         }
         let invoked = ctx.now.monotonic;
-        self.pending.insert(token, Pending { ask, target, invoked, attempt: None, node, hops: 0 });
+        self.pending.insert(token, PendingOperation { ask, target, invoked, attempt: None, node, hops: 0 });
         self.attempt(ctx, token);
     }
 
@@ -120,7 +121,7 @@ impl Client {
     /// not go on.
     fn go_elsewhere(&mut self, ctx: Ctx<'_, '_>, token: Token, why: ErrorKind) {
         let Some(pending) = self.pending.get_mut(&token) else { return };
-        let pause = (FIRST_PAUSE * 2u32.saturating_pow(pending.hops.min(10))).min(LONGEST_PAUSE);
+        let pause = (MIN_BACKOFF * 2u32.saturating_pow(pending.hops.min(10))).min(MAX_BACKOFF);
         let waited = ctx.now.monotonic.since(pending.invoked) + pause;
         if matches!(pending.target, Target::Only(_)) || waited > self.settings.patience {
             return self.end(ctx, token, Completion::fail(why));
@@ -138,7 +139,7 @@ impl Client {
         }
     }
 
-    fn release(&mut self, ctx: Ctx<'_, '_>, token: Token) -> Option<Pending> {
+    fn release(&mut self, ctx: Ctx<'_, '_>, token: Token) -> Option<PendingOperation> {
         let pending = self.pending.remove(&token)?;
         if pending.attempt.is_none() {
             ctx.out.cancel_timer(TimerId(token.0));

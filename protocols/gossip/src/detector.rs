@@ -1,9 +1,9 @@
-//! The failure detector: who is probed, who is suspected, and who is held for dead.
+//! SWIM's failure detector, with Lifeguard's extensions.
 //!
-//! In every period a member probes another. If no answer comes in time it asks a few others to try,
-//! for it may be the one link that is bad, or this member. If nobody can reach it, it is a suspect,
-//! and everybody hears of that, the suspect among them: it has some periods to object. Then it is
-//! held for dead.
+//! In each period a member probes one other member. If no acknowledgement arrives in time, it asks
+//! a few others to probe indirectly, because the fault may be in one link or in itself. If none
+//! reaches the target, the target becomes a suspect. All members, including the suspect, are told.
+//! A suspect that does not refute within a few periods is declared dead.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -13,17 +13,17 @@ use base::{NodeId, Rng, Time};
 use crate::bugs::PlantedBug;
 use crate::marks::Mark;
 use crate::message::{Message, News};
-use crate::round::{Round, pick};
+use crate::permutation::{NodePermutation, pick};
 use crate::server::{ANSWER, Ctx, Event, NACK, PERIOD, SUSPECT, Server};
 use crate::settings::ACCUSERS;
-use crate::standing::{Condition, Standing};
+use crate::status::{Condition, MemberStatus};
 
 /// How slow a member can find itself: it then waits nine times as long (Lifeguard's local health
 /// multiplier).
-const WORST: u32 = 8;
+const MAX_HEALTH_SCORE: u32 = 8;
 /// What is left of a span is waited for no shorter: on a clock that runs fast a timer may fire just
 /// before its time has come, again and again.
-const TICK: Duration = Duration::from_millis(1);
+const MIN_TIMER: Duration = Duration::from_millis(1);
 
 /// What it takes to probe others.
 #[derive(Clone, Debug)]
@@ -31,11 +31,11 @@ pub(crate) struct Detector {
     /// Names probes. Starts at random, so that answers to an earlier life mean nothing.
     number: u64,
     probe: Option<Probe>,
-    round: Round,
+    round: NodePermutation,
     /// How slow this member finds itself; 0 is well.
     health: u32,
     /// Probes on behalf of others, in order of time.
-    relayed: VecDeque<Relayed>,
+    relayed: VecDeque<IndirectProbe>,
 }
 
 /// A probe under way.
@@ -51,14 +51,14 @@ struct Probe {
 }
 
 #[derive(Clone, Copy, Debug)]
-struct Relayed {
+struct IndirectProbe {
     number: u64,
     by: NodeId,
     their_number: u64,
     due: Time,
 }
 
-/// Somebody does not answer.
+/// The suspicion of an unresponsive member.
 #[derive(Clone, Debug)]
 pub(crate) struct Suspicion {
     since: Time,
@@ -79,7 +79,7 @@ impl Suspicion {
 impl Detector {
     pub(crate) fn new(rng: &mut Rng) -> Self {
         let number = rng.next_u64() >> 16;
-        Detector { number, probe: None, round: Round::default(), health: 0, relayed: VecDeque::new() }
+        Detector { number, probe: None, round: NodePermutation::default(), health: 0, relayed: VecDeque::new() }
     }
 
     pub(crate) fn health(&self) -> u32 {
@@ -102,7 +102,7 @@ impl Server {
     pub(crate) fn on_period(&mut self, ctx: Ctx<'_, '_>) {
         let unanswered = |probe: &Probe| !probe.is_answered && self.view.get(probe.node).is_member();
         if let Some(probe) = self.detector.probe.filter(unanswered) {
-            self.ask_others(ctx);
+            self.probe_indirectly(ctx);
             if self.wait_for_others(ctx) {
                 return;
             }
@@ -122,7 +122,7 @@ impl Server {
     }
 
     /// No answer came in time: others are asked to try, once.
-    pub(crate) fn ask_others(&mut self, ctx: Ctx<'_, '_>) {
+    pub(crate) fn probe_indirectly(&mut self, ctx: Ctx<'_, '_>) {
         let Some(probe) = self.detector.probe.filter(|probe| !probe.is_answered && probe.asked.is_none()) else {
             return;
         };
@@ -147,7 +147,7 @@ impl Server {
             return false;
         }
         ctx.out.mark(Mark::Postponed);
-        ctx.out.set_timer(PERIOD, left.max(TICK));
+        ctx.out.set_timer(PERIOD, left.max(MIN_TIMER));
         true
     }
 
@@ -157,10 +157,10 @@ impl Server {
                 if probe.node != from {
                     ctx.out.mark(Mark::ByRelay);
                 }
-                self.feel(ctx, -1);
+                self.adjust_health(ctx, -1);
             }
         } else if let Some(place) = self.detector.relayed.iter().position(|relayed| relayed.number == number)
-            && let Some(Relayed { by, their_number, .. }) = self.detector.relayed.remove(place)
+            && let Some(IndirectProbe { by, their_number, .. }) = self.detector.relayed.remove(place)
         {
             let news = self.news_for(by);
             self.say(ctx, by, Message::Ack { number: their_number, news });
@@ -182,7 +182,7 @@ impl Server {
         if self.detector.relayed.is_empty() {
             ctx.out.set_timer(NACK, self.nack_after());
         }
-        self.detector.relayed.push_back(Relayed { number, by, their_number, due });
+        self.detector.relayed.push_back(IndirectProbe { number, by, their_number, due });
         let news = self.news_for(node);
         self.say(ctx, node, Message::Ping { number, news });
     }
@@ -197,7 +197,7 @@ impl Server {
             self.say(ctx, late.by, Message::Nack { number: late.their_number });
         }
         if let Some(next) = self.detector.relayed.front() {
-            ctx.out.set_timer(NACK, next.due.since(now).max(TICK));
+            ctx.out.set_timer(NACK, next.due.since(now).max(MIN_TIMER));
         }
     }
 
@@ -207,12 +207,12 @@ impl Server {
     }
 
     /// This member finds itself slower, or quicker again.
-    pub(crate) fn feel(&mut self, ctx: Ctx<'_, '_>, change: i32) {
+    pub(crate) fn adjust_health(&mut self, ctx: Ctx<'_, '_>, change: i32) {
         if !self.settings.lifeguard {
             return;
         }
         let health = &mut self.detector.health;
-        *health = health.saturating_add_signed(change).min(WORST);
+        *health = health.saturating_add_signed(change).min(MAX_HEALTH_SCORE);
         if *health > 1 && change > 0 {
             ctx.out.mark(Mark::Unwell);
         }
@@ -228,7 +228,7 @@ impl Server {
 impl Server {
     fn on_failure(&mut self, ctx: Ctx<'_, '_>, probe: Probe) {
         let (asked, others) = probe.asked.map_or((0, 0), |(_, asked, others)| (asked, others));
-        self.feel(ctx, 1 + i32::from(probe.nacks < asked));
+        self.adjust_health(ctx, 1 + i32::from(probe.nacks < asked));
         let (me, node, standing) = (self.me, probe.node, self.view.get(probe.node));
         self.events.push(Event::Accused { node, asked, others });
         self.hear(ctx, News { node, standing: standing.held_for(Condition::Suspect), accusers: vec![me] });
@@ -254,7 +254,7 @@ impl Server {
     pub(crate) fn watch_suspects(&self, ctx: Ctx<'_, '_>) {
         let left = |suspicion: &Suspicion| self.end_of(suspicion).since(ctx.now.monotonic);
         if let Some(left) = self.suspects.values().map(left).min() {
-            ctx.out.set_timer(SUSPECT, left.max(TICK));
+            ctx.out.set_timer(SUSPECT, left.max(MIN_TIMER));
         }
     }
 
@@ -277,7 +277,7 @@ impl Server {
             self.events.push(Event::Buried { node, was_told: suspicion.is_told });
         }
         let incarnation = self.view.get(node).incarnation() + u32::from(self.has(PlantedBug::RaisesForOthers));
-        let standing = Standing::new(incarnation, Condition::Dead);
+        let standing = MemberStatus::new(incarnation, Condition::Dead);
         self.hear(ctx, News { node, standing, accusers: Vec::new() });
     }
 }

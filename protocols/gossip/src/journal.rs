@@ -1,8 +1,8 @@
-//! What a member writes down, and how it comes back from that.
+//! The write-ahead log of a gossip member, and recovery from it.
 //!
-//! Every new value of an item is a record of the log. Values merge, so a log may be read in any
-//! order and twice: a checkpoint is one more record, and what it has needs no number to be told
-//! from what came later.
+//! Each new value of an item is one log record. Values merge, so records can be replayed in any
+//! order and more than once, and a checkpoint needs no sequence number to separate it from later
+//! records.
 
 use base::Bytes;
 use proto::codec::Reader;
@@ -11,7 +11,7 @@ use proto::{Barrier, DecodeError, RecoveredState};
 use crate::marks::Mark;
 use crate::message::{items, put_items};
 use crate::server::{Ctx, Server};
-use crate::standing::Standing;
+use crate::status::MemberStatus;
 use crate::store::Item;
 
 /// The blob that holds the own standing.
@@ -56,7 +56,7 @@ impl Server {
         }
         let Some(blob) = disk.blobs.get(INCARNATION) else { return Ok(0) };
         let word = blob.first_chunk().ok_or_else(|| DecodeError("a short incarnation".into()))?;
-        Standing::from_word(u64::from_le_bytes(*word)).map(Standing::incarnation)
+        MemberStatus::from_word(u64::from_le_bytes(*word)).map(MemberStatus::incarnation)
     }
 
     pub(crate) fn write_down(&mut self, ctx: Ctx<'_, '_>, new: &[Item]) {

@@ -14,7 +14,7 @@
 //! **Joins.** One idea is behind the whole crate. If the states of a thing have an order, and each
 //! member keeps the greatest state that it has heard of, then neither the order of the news nor
 //! repetition matters. Such a merge is called a *join*: idempotent, commutative and associative.
-//! What members know of each other ([`Standing`]) and the data ([`ItemValue`]) both merge this way.
+//! What members know of each other ([`MemberStatus`]) and the data ([`ItemValue`]) both merge this way.
 //!
 //! **Membership: SWIM** (Das, Gupta & Motivala, "SWIM: Scalable Weakly-consistent Infection-style
 //! Process Group Membership Protocol", DSN 2002). If all members sent heartbeats to all others, the
@@ -46,14 +46,14 @@
 //! slow at first and fast at the end: once half of the members know, the share of those that don't
 //! is squared in each round. *Push-pull* is fast throughout, but all members send messages even if
 //! there is no news. News of members also travels with every probe and answer. `spread.rs`,
-//! `hot.rs`.
+//! `rumours.rs`.
 //!
 //! **Anti-entropy.** A rumour misses some member with a small probability, and every member that is
 //! cut off. So from time to time two members compare all that they know. They don't have to send
 //! all of it: a *Merkle tree* has digests of ever smaller parts of the data, and the two trees are
 //! followed down to where they differ. Members choose their partners from the whole configuration,
 //! dead ones included. That is how new members find the cluster, and how the halves of a
-//! partitioned network find each other again. `repair.rs`, `store.rs`.
+//! partitioned network find each other again. `anti_entropy.rs`, `store.rs`.
 //!
 //! **Data that merges.** Counters, sets and registers are joins of small parts; `store.rs` has a
 //! table of them. Any member answers any client at once from what it has on disk. So an
@@ -93,25 +93,25 @@
 
 #![forbid(unsafe_code)]
 
+mod anti_entropy;
 mod bugs;
 mod client;
 mod compat;
 mod detector;
-mod hot;
 mod journal;
 mod marks;
 mod members;
 mod message;
 pub mod oracle;
+mod permutation;
 mod protocol;
-mod repair;
-mod round;
+mod reference_protocol;
+mod rumours;
 mod server;
 mod service;
 mod settings;
-mod specimen;
 mod spread;
-mod standing;
+mod status;
 mod store;
 mod view;
 
@@ -120,10 +120,10 @@ pub use client::Client;
 #[doc(hidden)]
 pub use compat::*;
 pub use marks::MARKS;
-pub use message::{Ask, Message, News, Reply};
+pub use message::{ClientRequest, Message, News, Reply};
 pub use protocol::Gossip;
 pub use server::{Event, Server};
 pub use settings::{Settings, Spread};
-pub use standing::{Condition, Standing};
+pub use status::{Condition, MemberStatus};
 pub use store::{Branch, Item, ItemId, ItemValue, Object, Store};
 pub use view::View;

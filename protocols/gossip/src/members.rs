@@ -1,4 +1,5 @@
-//! What a member hears of others, and of itself.
+//! Applies membership updates to a member's view, refutes suspicions about itself, and selects the
+//! updates to piggyback on messages.
 
 use base::NodeId;
 
@@ -9,15 +10,16 @@ use crate::marks::Mark;
 use crate::message::{Message, News};
 use crate::server::{Ctx, Event, Server};
 use crate::settings::ACCUSERS;
-use crate::standing::{Condition, Standing};
+use crate::status::{Condition, MemberStatus};
 
-/// Most news of members in one message: about what fits into a datagram beside a few accusers each.
-const NEWS: usize = 32;
+/// The maximum number of membership updates in one message: about what fits into a datagram with a
+/// few accusers each.
+const MAX_UPDATES_PER_MESSAGE: usize = 32;
 
 impl Server {
     /// Begins to live in this incarnation, and lets others know.
     pub(crate) fn live(&mut self, ctx: Ctx<'_, '_>, incarnation: u32) {
-        let own = Standing::new(incarnation, Condition::Alive);
+        let own = MemberStatus::new(incarnation, Condition::Alive);
         self.known_from = ctx.out.put(INCARNATION, own.word().to_le_bytes().to_vec().into());
         let is_news = self.view.get(self.me) != own;
         self.change(self.me, own);
@@ -41,7 +43,7 @@ impl Server {
     }
 
     /// Takes what is said of a member if it overrides what is known. Says whether it did.
-    pub(crate) fn learn(&mut self, ctx: Ctx<'_, '_>, node: NodeId, said: Standing) -> bool {
+    pub(crate) fn learn(&mut self, ctx: Ctx<'_, '_>, node: NodeId, said: MemberStatus) -> bool {
         let known = self.view.get(node);
         if node == self.me {
             if said > known {
@@ -69,10 +71,10 @@ impl Server {
 
     /// This member is said to be suspect or dead. Only it can say otherwise, with a higher
     /// incarnation.
-    fn object(&mut self, ctx: Ctx<'_, '_>, said: Standing) {
+    fn object(&mut self, ctx: Ctx<'_, '_>, said: MemberStatus) {
         ctx.out.mark(Mark::Refuted);
         // To be suspected is a sign of being slow.
-        self.feel(ctx, 1);
+        self.adjust_health(ctx, 1);
         self.live(ctx, said.incarnation() + 1);
     }
 
@@ -103,12 +105,12 @@ impl Server {
     /// What is new of members, to go with a message to one of them: first of all what is said
     /// against that one, so that it can object in time (Lifeguard's buddy system).
     pub(crate) fn news_for(&mut self, to: NodeId) -> Vec<News> {
-        let is_accused = !self.view.get(to).is(Condition::Alive) && self.view.get(to) != Standing::UNKNOWN;
+        let is_accused = !self.view.get(to).is(Condition::Alive) && self.view.get(to) != MemberStatus::UNKNOWN;
         let first = Some(to).filter(|_| is_accused && !self.has(PlantedBug::SuspectNotTold));
         if let Some(suspicion) = first.and_then(|to| self.suspects.get_mut(&to)) {
             suspicion.is_told = true;
         }
-        let others = self.news.take(NEWS).into_iter().filter(|node| Some(*node) != first);
+        let others = self.news.take(MAX_UPDATES_PER_MESSAGE).into_iter().filter(|node| Some(*node) != first);
         first.into_iter().chain(others).map(|node| self.news_of(node)).collect()
     }
 
@@ -130,7 +132,7 @@ impl Server {
         News { node, standing: self.view.get(node), accusers }
     }
 
-    pub(crate) fn change(&mut self, node: NodeId, after: Standing) {
+    pub(crate) fn change(&mut self, node: NodeId, after: MemberStatus) {
         let before = self.view.get(node);
         self.view.set(node, after);
         self.events.push(Event::Changed { node, before, after });

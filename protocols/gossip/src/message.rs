@@ -1,4 +1,4 @@
-//! What members and clients say to each other, and how it travels.
+//! The gossip protocol's messages and their wire encoding.
 
 use std::sync::Arc;
 
@@ -6,7 +6,7 @@ use base::{Bytes, NodeId};
 use proto::DecodeError;
 use proto::codec::{Reader, put};
 
-use crate::standing::Standing;
+use crate::status::MemberStatus;
 use crate::store::{Branch, Item, ItemId, ItemValue, Object};
 
 /// What is said of a member, and who suspects it.
@@ -15,14 +15,14 @@ pub struct News {
     /// Of whom.
     pub node: NodeId,
     /// What.
-    pub standing: Standing,
+    pub standing: MemberStatus,
     /// Who found that it does not answer, each for itself.
     pub accusers: Vec<NodeId>,
 }
 
-/// What a client asks for.
+/// A client's request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum Ask {
+pub enum ClientRequest {
     /// The whole of an object.
     Read(Object, u32),
     /// Puts an element into a set, or adds to a counter.
@@ -35,10 +35,10 @@ pub enum Ask {
     Write(u32, u64),
 }
 
-impl Ask {
+impl ClientRequest {
     /// Whether it changes anything.
     pub fn changes(self) -> bool {
-        matches!(self, Ask::Add(..) | Ask::Remove(..) | Ask::Write(..))
+        matches!(self, ClientRequest::Add(..) | ClientRequest::Remove(..) | ClientRequest::Write(..))
     }
 }
 
@@ -61,7 +61,7 @@ pub enum Message {
         /// Names the attempt; the reply carries it. Never used for two attempts.
         id: u64,
         /// For what.
-        ask: Ask,
+        ask: ClientRequest,
     },
     /// A server answers.
     Reply {
@@ -117,7 +117,7 @@ pub enum Message {
     /// The whole view.
     Members {
         /// By node.
-        all: Arc<[Standing]>,
+        all: Arc<[MemberStatus]>,
         /// "And yours?"
         asks: bool,
     },
@@ -197,7 +197,7 @@ impl proto::Message for Message {
             }
             9 => {
                 let asks = reader.flag()?;
-                let all = list(reader, |reader| Standing::from_word(reader.number()?))?;
+                let all = list(reader, |reader| MemberStatus::from_word(reader.number()?))?;
                 Message::Members { all: all.into(), asks }
             }
             10 => Message::Items { items: items(reader)?, wanted: list(reader, |reader| reader.small("leaf"))? },
@@ -250,7 +250,7 @@ fn put_news(buffer: &mut Vec<u8>, news: &[News]) {
 
 fn news(reader: &mut Reader<'_>) -> Result<Vec<News>, DecodeError> {
     list(reader, |reader| {
-        let (of, standing) = (node(reader)?, Standing::from_word(reader.number()?)?);
+        let (of, standing) = (node(reader)?, MemberStatus::from_word(reader.number()?)?);
         Ok(News { node: of, standing, accusers: list(reader, node)? })
     })
 }
@@ -275,23 +275,23 @@ fn object(reader: &mut Reader<'_>) -> Result<Object, DecodeError> {
     Object::ALL.get(usize::from(number)).copied().ok_or_else(|| DecodeError(format!("object of kind {number}")))
 }
 
-fn put_ask(buffer: &mut Vec<u8>, ask: Ask) {
+fn put_ask(buffer: &mut Vec<u8>, ask: ClientRequest) {
     match ask {
-        Ask::Read(object, key) => put(buffer, &[0, object as u64, u64::from(key)]),
-        Ask::Add(object, key, value) => put(buffer, &[1, object as u64, u64::from(key), value as u64]),
-        Ask::Remove(key, value) => put(buffer, &[2, u64::from(key), value as u64]),
-        Ask::Contains(key, value) => put(buffer, &[3, u64::from(key), value as u64]),
-        Ask::Write(key, value) => put(buffer, &[4, u64::from(key), value]),
+        ClientRequest::Read(object, key) => put(buffer, &[0, object as u64, u64::from(key)]),
+        ClientRequest::Add(object, key, value) => put(buffer, &[1, object as u64, u64::from(key), value as u64]),
+        ClientRequest::Remove(key, value) => put(buffer, &[2, u64::from(key), value as u64]),
+        ClientRequest::Contains(key, value) => put(buffer, &[3, u64::from(key), value as u64]),
+        ClientRequest::Write(key, value) => put(buffer, &[4, u64::from(key), value]),
     }
 }
 
-fn ask(reader: &mut Reader<'_>) -> Result<Ask, DecodeError> {
+fn ask(reader: &mut Reader<'_>) -> Result<ClientRequest, DecodeError> {
     Ok(match reader.byte()? {
-        0 => Ask::Read(object(reader)?, reader.small("key")?),
-        1 => Ask::Add(object(reader)?, reader.small("key")?, reader.number()? as i64),
-        2 => Ask::Remove(reader.small("key")?, reader.number()? as i64),
-        3 => Ask::Contains(reader.small("key")?, reader.number()? as i64),
-        4 => Ask::Write(reader.small("key")?, reader.number()?),
+        0 => ClientRequest::Read(object(reader)?, reader.small("key")?),
+        1 => ClientRequest::Add(object(reader)?, reader.small("key")?, reader.number()? as i64),
+        2 => ClientRequest::Remove(reader.small("key")?, reader.number()? as i64),
+        3 => ClientRequest::Contains(reader.small("key")?, reader.number()? as i64),
+        4 => ClientRequest::Write(reader.small("key")?, reader.number()?),
         other => return Err(DecodeError(format!("request of kind {other}"))),
     })
 }
@@ -321,20 +321,20 @@ mod tests {
     use proto::Message as _;
 
     use super::*;
-    use crate::standing::Condition;
+    use crate::status::Condition;
 
     #[test]
     fn every_message_comes_back_and_no_part_of_one_panics() {
-        let standing = Standing::new(3, Condition::Suspect);
+        let standing = MemberStatus::new(3, Condition::Suspect);
         let news = || vec![News { node: NodeId(300), standing, accusers: vec![NodeId(1), NodeId(2)] }];
         let id = ItemId { object: Object::Set, key: 7, part: u64::MAX };
         let items = || vec![(id, ItemValue { rank: 1, content: 2 })];
         let asks = [
-            Ask::Read(Object::Counter, 1),
-            Ask::Add(Object::Set, 1, -5),
-            Ask::Remove(1, 2),
-            Ask::Contains(1, 2),
-            Ask::Write(1, 2),
+            ClientRequest::Read(Object::Counter, 1),
+            ClientRequest::Add(Object::Set, 1, -5),
+            ClientRequest::Remove(1, 2),
+            ClientRequest::Contains(1, 2),
+            ClientRequest::Write(1, 2),
         ];
         let replies = [Reply::Nothing, Reply::Number(-1), Reply::Elements([1, -2].into())];
         let mut all = vec![
@@ -345,7 +345,7 @@ mod tests {
             Message::Rumours { news: news(), items: items(), asks: true },
             Message::Compare { view: Some(5), branches: vec![(1, 9)] },
             Message::Compare { view: None, branches: Vec::new() },
-            Message::Members { all: [standing, Standing::UNKNOWN].into(), asks: false },
+            Message::Members { all: [standing, MemberStatus::UNKNOWN].into(), asks: false },
             Message::Items { items: items(), wanted: vec![4096] },
         ];
         all.extend(asks.map(|ask| Message::Request { id: 1, ask }));

@@ -1,4 +1,5 @@
-//! What must hold of all members at every step, and when all has been well for a while.
+//! The invariants of gossip members that the simulator checks after every step, and the convergence
+//! that it checks after a period without faults.
 
 use std::time::Duration;
 
@@ -7,7 +8,7 @@ use proto::Oracle;
 
 use crate::server::{Event, Server};
 use crate::settings::Settings;
-use crate::standing::Condition;
+use crate::status::Condition;
 
 /// One of each, for a world of members with these settings.
 pub fn all(settings: &Settings) -> Vec<Box<dyn Oracle<Server>>> {
@@ -21,7 +22,7 @@ pub fn all(settings: &Settings) -> Vec<Box<dyn Oracle<Server>>> {
     };
     let suspect_told = |event: &Event| match event {
         Event::Buried { node, was_told: false } => {
-            Err(format!("{node} is held for dead by who accused it and never told it"))
+            Err(format!("{node} is declared dead by an accuser that never notified it"))
         }
         _ => Ok(()),
     };
@@ -57,7 +58,7 @@ impl Oracle<Server> for Rule {
 fn precedence(event: &Event) -> Result<(), String> {
     match event {
         Event::Changed { node, before, after } if after < before => {
-            Err(format!("{node} was {before}, and is held for {after}"))
+            Err(format!("{node} was {before}, and is now considered {after}"))
         }
         _ => Ok(()),
     }
@@ -129,7 +130,7 @@ impl Oracle<Server> for Agreement {
     fn after_step(&mut self, _at: Time, node: NodeId, server: &Server) -> Result<(), String> {
         match server.standing().is(Condition::Alive) {
             true => Ok(()),
-            false => Err(format!("{node} is up and does not object to being {}", server.standing())),
+            false => Err(format!("{node} is up and does not refute being {}", server.standing())),
         }
     }
 

@@ -1,4 +1,4 @@
-//! A member: what it knows, and what it does with each input.
+//! A gossip member: its state and the dispatch of its inputs.
 
 use std::collections::BTreeMap;
 
@@ -7,13 +7,13 @@ use proto::{Actor, Address, Barrier, Context, Input, Observation, RecoveredState
 
 use crate::bugs::PlantedBug;
 use crate::detector::{Detector, Suspicion};
-use crate::hot::Hot;
 use crate::journal::Journal;
 use crate::marks::Mark;
 use crate::message::Message;
-use crate::round::Round;
+use crate::permutation::NodePermutation;
+use crate::rumours::RumourQueue;
 use crate::settings::Settings;
-use crate::standing::{Condition, Standing};
+use crate::status::{Condition, MemberStatus};
 use crate::store::{ItemId, ItemValue, Store};
 use crate::view::View;
 
@@ -40,9 +40,9 @@ pub enum Event {
         /// Who.
         node: NodeId,
         /// What it was held for.
-        before: Standing,
+        before: MemberStatus,
         /// And is now.
-        after: Standing,
+        after: MemberStatus,
     },
     /// Another member's value of an item was compared with the own one.
     Merged {
@@ -89,13 +89,13 @@ pub struct Server {
     pub(crate) suspects: BTreeMap<NodeId, Suspicion>,
     pub(crate) store: Store,
     /// Of whom there is something to tell.
-    pub(crate) news: Hot<NodeId>,
+    pub(crate) news: RumourQueue<NodeId>,
     /// Which items have changed.
-    pub(crate) rumours: Hot<ItemId>,
+    pub(crate) rumours: RumourQueue<ItemId>,
     /// Whether a round of gossip is to come.
     pub(crate) is_gossiping: bool,
     /// With whom all is compared next.
-    pub(crate) partners: Round,
+    pub(crate) partners: NodePermutation,
     pub(crate) journal: Journal,
     pub(crate) events: Vec<Event>,
 }
@@ -103,8 +103,8 @@ pub struct Server {
 impl Server {
     /// Starts or restarts a member.
     pub(crate) fn boot(me: NodeId, settings: Settings, disk: RecoveredState, ctx: Ctx<'_, '_>) -> Self {
-        let first = Standing::new(1, Condition::Alive);
-        let known = if settings.joined { first } else { Standing::UNKNOWN };
+        let first = MemberStatus::new(1, Condition::Alive);
+        let known = if settings.joined { first } else { MemberStatus::UNKNOWN };
         let mut server = Server {
             me,
             view: View::new(settings.nodes, known),
@@ -112,10 +112,10 @@ impl Server {
             detector: Detector::new(ctx.rng),
             suspects: BTreeMap::new(),
             store: Store::default(),
-            news: Hot::new(),
-            rumours: Hot::new(),
+            news: RumourQueue::new(),
+            rumours: RumourQueue::new(),
             is_gossiping: false,
-            partners: Round::default(),
+            partners: NodePermutation::default(),
             journal: Journal::default(),
             events: Vec::new(),
             settings,
@@ -126,7 +126,7 @@ impl Server {
         match server.recover(disk) {
             Ok(_) if server.has(PlantedBug::IncarnationRestarts) => server.live(ctx, 1),
             Ok(incarnation) => server.live(ctx, incarnation + 1),
-            Err(error) => ctx.out.halt(format!("the disk says what no member wrote: {error}")),
+            Err(error) => ctx.out.halt(format!("the disk holds malformed data: {error}")),
         }
         let Settings { period, repair, round, .. } = server.settings;
         // Members that start together do not go on in step.
@@ -154,7 +154,7 @@ impl Server {
     }
 
     /// What it says of itself.
-    pub fn standing(&self) -> Standing {
+    pub fn standing(&self) -> MemberStatus {
         self.view.get(self.me)
     }
 
@@ -190,7 +190,7 @@ impl Server {
                 self.hear_all(ctx, news);
                 self.merge(ctx, from, &items);
                 if asks {
-                    self.tell_what_is_new(ctx, from);
+                    self.push_updates(ctx, from);
                 }
             }
             Message::Compare { view, branches } => self.on_compare(ctx, from, view, &branches),
@@ -217,7 +217,7 @@ impl Actor for Server {
                 self.on_request(ctx, client, id, ask);
             }
             Input::Timer(PERIOD) => self.on_period(ctx),
-            Input::Timer(ANSWER) => self.ask_others(ctx),
+            Input::Timer(ANSWER) => self.probe_indirectly(ctx),
             Input::Timer(NACK) => self.on_late_relays(ctx),
             Input::Timer(SUSPECT) => self.on_suspects_due(ctx),
             Input::Timer(ROUND) => self.on_round(ctx),

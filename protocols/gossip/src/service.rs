@@ -1,15 +1,16 @@
-//! What clients ask of sets, counters and registers: any member answers from what it has, at once.
+//! Serves client operations on sets, counters and registers. Any member responds immediately from
+//! its local state.
 
 use history::{Answer, Completion, Datum, Function, Invocation};
 use proto::Address;
 
 use crate::bugs::PlantedBug;
-use crate::message::{Ask, Message, Reply};
+use crate::message::{ClientRequest, Message, Reply};
 use crate::server::{Ctx, Server};
 use crate::store::{Item, ItemId, ItemValue, Object, own_part};
 
 impl Server {
-    pub(crate) fn on_request(&mut self, ctx: Ctx<'_, '_>, client: u32, id: u64, ask: Ask) {
+    pub(crate) fn on_request(&mut self, ctx: Ctx<'_, '_>, client: u32, id: u64, ask: ClientRequest) {
         let (new, reply) = self.serve(ask);
         self.keep(ctx, new.as_slice());
         let reply = Message::Reply { id, reply };
@@ -20,18 +21,20 @@ impl Server {
     }
 
     /// What an operation changes, and what it returns.
-    fn serve(&self, ask: Ask) -> (Option<Item>, Reply) {
+    fn serve(&self, ask: ClientRequest) -> (Option<Item>, Reply) {
         match ask {
-            Ask::Read(object, key) => (None, self.read(object, key)),
-            Ask::Contains(key, element) => (None, Reply::Number(i64::from(self.length(key, element) % 2 == 1))),
-            Ask::Add(Object::Counter, key, amount) => {
+            ClientRequest::Read(object, key) => (None, self.read(object, key)),
+            ClientRequest::Contains(key, element) => {
+                (None, Reply::Number(i64::from(self.length(key, element) % 2 == 1)))
+            }
+            ClientRequest::Add(Object::Counter, key, amount) => {
                 let id = ItemId { object: Object::Counter, key, part: own_part(self.me, amount < 0) };
                 let rank = self.store.get(id).rank.saturating_add(amount.unsigned_abs());
                 (Some((id, ItemValue { rank, content: 0 })), Reply::Nothing)
             }
-            Ask::Add(_, key, element) => (self.put(key, element, true), Reply::Nothing),
-            Ask::Remove(key, element) => (self.put(key, element, false), Reply::Nothing),
-            Ask::Write(key, content) => {
+            ClientRequest::Add(_, key, element) => (self.put(key, element, true), Reply::Nothing),
+            ClientRequest::Remove(key, element) => (self.put(key, element, false), Reply::Nothing),
+            ClientRequest::Write(key, content) => {
                 let id = ItemId { object: Object::Register, key, part: 0 };
                 let rank = ((self.store.get(id).rank >> 16) + 1) << 16 | u64::from(self.me.0);
                 (Some((id, ItemValue { rank, content })), Reply::Nothing)
@@ -77,7 +80,7 @@ fn element_id(key: u32, element: i64) -> ItemId {
 }
 
 /// What an operation asks of a member; `None` if members know no such thing.
-pub(crate) fn ask_for(invocation: &Invocation) -> Option<Ask> {
+pub(crate) fn ask_for(invocation: &Invocation) -> Option<ClientRequest> {
     let key = invocation.request.key;
     let value = invocation.value().integer();
     let object = match invocation.object {
@@ -87,19 +90,19 @@ pub(crate) fn ask_for(invocation: &Invocation) -> Option<Ask> {
         _ => return None,
     };
     Some(match (invocation.request.function, object) {
-        (Function::Read, _) => Ask::Read(object, key),
-        (Function::Add, Object::Set | Object::Counter) => Ask::Add(object, key, value?),
-        (Function::Remove, Object::Set) => Ask::Remove(key, value?),
-        (Function::Contains, Object::Set) => Ask::Contains(key, value?),
-        (Function::Write, Object::Register) => Ask::Write(key, invocation.request.argument),
+        (Function::Read, _) => ClientRequest::Read(object, key),
+        (Function::Add, Object::Set | Object::Counter) => ClientRequest::Add(object, key, value?),
+        (Function::Remove, Object::Set) => ClientRequest::Remove(key, value?),
+        (Function::Contains, Object::Set) => ClientRequest::Contains(key, value?),
+        (Function::Write, Object::Register) => ClientRequest::Write(key, invocation.request.argument),
         _ => return None,
     })
 }
 
 /// What its reply means.
-pub(crate) fn answer_to(ask: Ask, reply: &Reply) -> Answer {
+pub(crate) fn answer_to(ask: ClientRequest, reply: &Reply) -> Answer {
     match (ask, reply) {
-        (Ask::Read(Object::Register, _), Reply::Number(content)) => Completion::ok(*content as u64).into(),
+        (ClientRequest::Read(Object::Register, _), Reply::Number(content)) => Completion::ok(*content as u64).into(),
         (_, Reply::Number(number)) => Answer::ok(*number),
         (_, Reply::Nothing) => Answer::ok(Datum::Nil),
         (_, Reply::Elements(elements)) => {

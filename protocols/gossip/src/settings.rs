@@ -1,4 +1,4 @@
-//! What can be chosen about a cluster.
+//! The settings of gossip, with their defaults, parsing and validation.
 
 use std::time::Duration;
 
@@ -71,7 +71,7 @@ pub struct Settings {
 /// How many independent accusers make a suspicion as short as it can be.
 pub(crate) const ACCUSERS: usize = 3;
 /// How many times as long a suspicion lasts if nobody else shares it.
-pub(crate) const ALONE: u32 = 6;
+pub(crate) const LONE_ACCUSER_FACTOR: u32 = 6;
 
 impl Settings {
     /// What a cluster of `nodes` gets if nothing is chosen.
@@ -120,7 +120,7 @@ impl Settings {
     /// How long a suspect has to object at least, in a cluster of so many, and at most.
     pub fn suspicion_of(&self, members: usize) -> (Duration, Duration) {
         let least = self.period.mul_f64(f64::from(self.suspicion) * (members as f64).log10().max(1.0));
-        (least, if self.lifeguard { least * ALONE } else { least })
+        (least, if self.lifeguard { least * LONE_ACCUSER_FACTOR } else { least })
     }
 
     fn set(&mut self, name: &str, text: &str) -> Result<(), String> {
@@ -151,14 +151,14 @@ impl Settings {
     }
 
     fn checked(self) -> Result<Self, String> {
-        if self.nodes == 0 || self.nodes > MOST {
-            return Err(format!("a cluster of {} nodes; gossip takes 1 to {MOST}", self.nodes));
+        if self.nodes == 0 || self.nodes > MAX_NODES {
+            return Err(format!("a cluster of {} nodes; gossip takes 1 to {MAX_NODES}", self.nodes));
         }
         if self.timeout.is_zero() || self.timeout * 2 > self.period {
-            return Err("`timeout` must be more than nothing, and at most half of `period`: others need as long".into());
+            return Err("`timeout` must be greater than zero, and at most half of `period`: others need as long".into());
         }
         if self.round.is_zero() || self.repair.is_zero() {
-            return Err("`round` and `repair` must be more than nothing".into());
+            return Err("`round` and `repair` must be greater than zero".into());
         }
         if self.fanout == 0 || self.suspicion == 0 {
             return Err("`fanout` and `suspicion` must be at least 1".into());
@@ -171,7 +171,7 @@ impl Settings {
 }
 
 /// As many participants as a simulated world has room for.
-const MOST: usize = 50_000;
+const MAX_NODES: usize = 50_000;
 
 fn parse_flag(text: &str) -> Result<bool, String> {
     text.parse().map_err(|_| format!("`{text}` is neither `true` nor `false`"))

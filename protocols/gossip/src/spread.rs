@@ -1,15 +1,15 @@
-//! Rounds of gossip: what is new goes to some others at random, who do the same.
+//! Rumour mongering: in each round, a member exchanges recent updates with a few random members.
 
 use base::NodeId;
 use proto::Address;
 
 use crate::message::Message;
-use crate::round::pick;
+use crate::permutation::pick;
 use crate::server::{Ctx, ROUND, Server};
 use crate::store::{Item, ItemId};
 
-/// Most items in one message.
-const ITEMS: usize = 64;
+/// The maximum number of items in one message.
+const MAX_ITEMS_PER_MESSAGE: usize = 64;
 
 impl Server {
     /// There is something to tell, or to ask for: a round is to come.
@@ -39,7 +39,7 @@ impl Server {
     }
 
     /// Somebody asked.
-    pub(crate) fn tell_what_is_new(&mut self, ctx: Ctx<'_, '_>, to: NodeId) {
+    pub(crate) fn push_updates(&mut self, ctx: Ctx<'_, '_>, to: NodeId) {
         let (news, items) = (self.news_for(to), self.new_items());
         if !news.is_empty() || !items.is_empty() {
             ctx.out.send(Address::Node(to), Message::Rumours { news, items, asks: false });
@@ -53,6 +53,6 @@ impl Server {
     }
 
     fn new_items(&mut self) -> Vec<Item> {
-        self.rumours.take(ITEMS).into_iter().map(|id| (id, self.store.get(id))).collect()
+        self.rumours.take(MAX_ITEMS_PER_MESSAGE).into_iter().map(|id| (id, self.store.get(id))).collect()
     }
 }

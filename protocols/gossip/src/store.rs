@@ -1,8 +1,9 @@
-//! Data that merges: a map from names to values in which the greater value overrides the less.
+//! The replicated data of a gossip member: a map of items in which the greater value wins, with a
+//! Merkle tree over it.
 //!
-//! Each of the objects is made of such items, and so merging two replicas of any of them is taking
-//! the greater value, item by item: it does not matter in which order updates come, nor how often
-//! (CRDTs: Shapiro et al., "Conflict-free replicated data types", SSS 2011).
+//! Every object is made of such items, so two replicas merge by taking the maximum per item,
+//! regardless of the order and repetition of updates (CRDTs: Shapiro et al., "Conflict-free
+//! replicated data types", SSS 2011).
 //!
 //! | object | its items | their values | what is read |
 //! | --- | --- | --- | --- |
@@ -56,9 +57,9 @@ pub type Item = (ItemId, ItemValue);
 pub type Branch = u32;
 
 /// Branches below each.
-const FAN: u32 = 16;
+const FAN_OUT: u32 = 16;
 /// The first branch that holds items, not further branches.
-const LEAVES: u32 = FAN * FAN * FAN;
+const FIRST_LEAF: u32 = FAN_OUT * FAN_OUT * FAN_OUT;
 
 /// The items, and a Merkle tree over them, by which two replicas find out where they differ without
 /// telling each other all.
@@ -117,19 +118,19 @@ impl Store {
         while branch > 0 {
             let digest = self.digests.entry(branch).or_default();
             *digest = digest.wrapping_add(change);
-            branch /= FAN;
+            branch /= FAN_OUT;
         }
     }
 }
 
 /// The leaf that an item is in.
 pub(crate) fn leaf_of(id: ItemId) -> Branch {
-    LEAVES + (Fingerprint::of(&id) % u64::from(LEAVES)) as Branch
+    FIRST_LEAF + (Fingerprint::of(&id) % u64::from(FIRST_LEAF)) as Branch
 }
 
 /// The branches below one; none below a leaf.
 pub(crate) fn below(branch: Branch) -> Option<std::ops::Range<Branch>> {
-    (1..LEAVES).contains(&branch).then(|| branch * FAN..(branch + 1) * FAN)
+    (1..FIRST_LEAF).contains(&branch).then(|| branch * FAN_OUT..(branch + 1) * FAN_OUT)
 }
 
 /// What a node calls its own part of a counter.

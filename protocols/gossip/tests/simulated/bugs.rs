@@ -1,6 +1,6 @@
-//! The tests on trial: every planted bug that an oracle sees is caught by what the registry says,
-//! within a bounded number of seeds. Those that only clients see are found by
-//! `crates/run/tests/hunt.rs`.
+//! Tests that each planted bug that an oracle can see is caught by the expected oracle within a
+//! bounded number of seeds. Bugs that only clients can see are covered by the seed-search tests of
+//! `run`.
 
 use crate::common::{all_caught, ask, lossy, ms, world};
 use gossip::{PlantedBug, Settings};

@@ -1,5 +1,5 @@
-//! Many seeds: nothing is broken while faults strike; afterwards all members agree, and have all
-//! that was acknowledged.
+//! Runs gossip under random faults with many seeds. No invariant may break, and afterwards all
+//! members must agree and have every acknowledged update.
 
 use std::collections::BTreeSet;
 

@@ -1,21 +1,20 @@
-//! Random orders of all nodes that take no memory.
+//! Pseudo-random permutations of all nodes that use constant memory.
 //!
-//! SWIM probes members in a shuffled order, so that each gets its turn within a bounded time. A
-//! shuffled list of 10 000 numbers in each of 10 000 members would take 200 MB. Every `step`-th
-//! node, counted round from a random one, is an order too if `step` and the number of nodes have no
-//! common divisor.
+//! SWIM probes members in shuffled order, so that each is probed within a bounded time. Shuffled
+//! lists of 10 000 nodes in each of 10 000 members would take 200 MB. Taking every `step`-th node
+//! from a random start is also a permutation, if `step` and the number of nodes are coprime.
 
 use base::{NodeId, Rng};
 
 /// An endless sequence of nodes: all of them in one order, then all in another.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Round {
+pub(crate) struct NodePermutation {
     at: u32,
     step: u32,
     left: u32,
 }
 
-impl Round {
+impl NodePermutation {
     /// The next node.
     pub(crate) fn next(&mut self, rng: &mut Rng, nodes: usize) -> NodeId {
         let nodes = nodes as u32;
@@ -26,7 +25,7 @@ impl Round {
                     break step;
                 }
             };
-            *self = Round { at: rng.below(u64::from(nodes)) as u32, step, left: nodes };
+            *self = NodePermutation { at: rng.below(u64::from(nodes)) as u32, step, left: nodes };
         }
         self.left -= 1;
         self.at = (self.at + self.step) % nodes;
@@ -36,7 +35,7 @@ impl Round {
 
 /// At most `count` random nodes of which `wanted` holds.
 pub(crate) fn pick(rng: &mut Rng, nodes: usize, count: usize, wanted: impl Fn(NodeId) -> bool) -> Vec<NodeId> {
-    let mut round = Round::default();
+    let mut round = NodePermutation::default();
     (0..nodes).map(|_| round.next(rng, nodes)).filter(|node| wanted(*node)).take(count).collect()
 }
 
@@ -56,7 +55,7 @@ mod tests {
     fn everybody_has_a_turn_in_every_round() {
         let mut rng = Rng::new(Seed(1));
         for nodes in [1, 2, 5, 6, 100] {
-            let mut round = Round::default();
+            let mut round = NodePermutation::default();
             for _ in 0..5 {
                 let seen: BTreeSet<NodeId> = (0..nodes).map(|_| round.next(&mut rng, nodes)).collect();
                 assert_eq!(seen.len(), nodes);

@@ -1,10 +1,10 @@
-//! Anti-entropy: two members compare all that they know, and each takes what is newer.
+//! Anti-entropy: two members compare their whole state, and each adopts what is newer.
 //!
-//! Rumours reach nearly everybody; who was cut off, or just unlucky, lacks something for ever. So
-//! now and then a member turns to another, in turns to everyone that is named in the configuration,
-//! also to those that it holds for dead: that is how a new member finds the cluster, and how two
-//! halves of one find each other again. They compare a digest of the view, and digests of the store
-//! from the root of its tree down to where it differs (Dynamo, SOSP 2007, 4.7).
+//! Rumours reach almost every member, but one that was partitioned or unlucky would miss an update
+//! for ever. Each member therefore periodically contacts every configured member in turn, including
+//! those it considers dead. That is also how a new member finds the cluster, and how the halves of
+//! a partition rejoin. They compare a digest of the view, and the store's Merkle tree from the root
+//! down to the differences (Dynamo, SOSP 2007, 4.7).
 
 use base::NodeId;
 use proto::Address;
@@ -13,7 +13,7 @@ use crate::bugs::PlantedBug;
 use crate::marks::Mark;
 use crate::message::Message;
 use crate::server::{Ctx, Event, REPAIR, Server};
-use crate::standing::Standing;
+use crate::status::MemberStatus;
 use crate::store::{Branch, Item, ItemId, ItemValue, Object, below};
 
 const ROOT: Branch = 1;
@@ -54,12 +54,12 @@ impl Server {
         }
     }
 
-    pub(crate) fn on_members(&mut self, ctx: Ctx<'_, '_>, from: NodeId, all: &[Standing], asks: bool) {
+    pub(crate) fn on_members(&mut self, ctx: Ctx<'_, '_>, from: NodeId, all: &[MemberStatus], asks: bool) {
         let mut knows_more = all.len() != self.settings.nodes;
         for (node, said) in NodeId::all(all.len().min(self.settings.nodes)).zip(all) {
             let known = self.view.get(node);
             // Who has only just been heard of tells of itself.
-            if *said > known && self.learn(ctx, node, *said) && known != Standing::UNKNOWN {
+            if *said > known && self.learn(ctx, node, *said) && known != MemberStatus::UNKNOWN {
                 self.tell_of(ctx, node);
             }
             knows_more |= self.view.get(node) != *said;

@@ -1,13 +1,13 @@
-//! What is said of a member, as one number: the greater overrides the less.
+//! A member's SWIM status (alive, suspect or dead) and incarnation, packed into one ordered number.
 //!
-//! SWIM gives the order as a table: `suspect` overrides `alive` of the same incarnation, `dead`
-//! overrides both, and a higher incarnation overrides all. That is the order of pairs (incarnation,
-//! condition). So two accounts of a member merge by taking the greater, in whatever order they come
-//! and however often: a join.
+//! In SWIM, `suspect` overrides `alive` of the same incarnation, `dead` overrides both, and a
+//! higher incarnation overrides all. That is the lexicographic order of (incarnation, condition).
+//! Two reports about a member therefore merge by taking the maximum, regardless of order and
+//! repetition.
 
 use proto::DecodeError;
 
-/// What a member is held for.
+/// Whether a member is considered alive, suspect or dead.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Condition {
     /// It answers.
@@ -20,28 +20,28 @@ pub enum Condition {
 
 /// Condition and incarnation of a member. The default is that of a member nobody has heard of.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct Standing(u32);
+pub struct MemberStatus(u32);
 
 /// Bits of the condition.
-const CONDITION: u32 = 2;
+const CONDITION_BITS: u32 = 2;
 
-impl Standing {
+impl MemberStatus {
     /// Of a member that nobody has heard of: anything overrides it.
-    pub const UNKNOWN: Standing = Standing(0);
+    pub const UNKNOWN: MemberStatus = MemberStatus(0);
 
     /// Of a member in this incarnation, which counts from 1.
     pub fn new(incarnation: u32, condition: Condition) -> Self {
-        Standing(incarnation.clamp(1, u32::MAX >> CONDITION) << CONDITION | condition as u32)
+        MemberStatus(incarnation.clamp(1, u32::MAX >> CONDITION_BITS) << CONDITION_BITS | condition as u32)
     }
 
     /// How often the member has started or objected; 0 if nobody has heard of it.
     pub fn incarnation(self) -> u32 {
-        self.0 >> CONDITION
+        self.0 >> CONDITION_BITS
     }
 
     /// `None` if nobody has heard of it.
     pub fn condition(self) -> Option<Condition> {
-        match (self.incarnation(), self.0 & ((1 << CONDITION) - 1)) {
+        match (self.incarnation(), self.0 & ((1 << CONDITION_BITS) - 1)) {
             (0, _) => None,
             (_, 0) => Some(Condition::Alive),
             (_, 1) => Some(Condition::Suspect),
@@ -62,7 +62,7 @@ impl Standing {
     /// The same incarnation in another condition.
     #[must_use]
     pub fn held_for(self, condition: Condition) -> Self {
-        Standing::new(self.incarnation(), condition)
+        MemberStatus::new(self.incarnation(), condition)
     }
 
     /// As a number that travels.
@@ -71,8 +71,8 @@ impl Standing {
     }
 
     pub(crate) fn from_word(word: u64) -> Result<Self, DecodeError> {
-        let standing = u32::try_from(word).ok().map(Standing);
-        let is_one = |standing: &Standing| match standing.condition() {
+        let standing = u32::try_from(word).ok().map(MemberStatus);
+        let is_one = |standing: &MemberStatus| match standing.condition() {
             None => standing.0 == 0,
             Some(condition) => *standing == standing.held_for(condition),
         };
@@ -80,7 +80,7 @@ impl Standing {
     }
 }
 
-impl std::fmt::Display for Standing {
+impl std::fmt::Display for MemberStatus {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self.condition() {
             None => f.write_str("unknown"),
@@ -99,12 +99,12 @@ mod tests {
     fn the_order_of_numbers_is_the_order_of_the_paper() {
         use Condition::*;
         let rising = [(1, Alive), (1, Suspect), (1, Dead), (2, Alive), (2, Suspect), (7, Alive)];
-        let rising = rising.map(|(incarnation, condition)| Standing::new(incarnation, condition));
-        assert!(rising.is_sorted() && Standing::UNKNOWN < rising[0]);
+        let rising = rising.map(|(incarnation, condition)| MemberStatus::new(incarnation, condition));
+        assert!(rising.is_sorted() && MemberStatus::UNKNOWN < rising[0]);
         assert_eq!(rising[4].to_string(), "suspect in 2");
-        for standing in rising.into_iter().chain([Standing::UNKNOWN]) {
-            assert_eq!(Standing::from_word(standing.word()), Ok(standing));
+        for standing in rising.into_iter().chain([MemberStatus::UNKNOWN]) {
+            assert_eq!(MemberStatus::from_word(standing.word()), Ok(standing));
         }
-        assert!(Standing::from_word(1).is_err() && Standing::from_word(7).is_err(), "nobody says that");
+        assert!(MemberStatus::from_word(1).is_err() && MemberStatus::from_word(7).is_err(), "nobody says that");
     }
 }

@@ -1,4 +1,5 @@
-//! Gossip as a system under test: its name, its settings and what a hunt varies.
+//! Registers gossip as a reference protocol: its name, its documented settings, and what a seed
+//! search may vary.
 
 use base::{Field, Rng, field};
 use history::Function;
@@ -51,22 +52,17 @@ const PARAMETERS: &[Field] = &[
         "suspicion",
         "number",
         "`4`",
-        "how many periods a suspected member has to object: this number times log10 n, n being the number of members",
+        "how many periods a suspected member has to refute: this number times log10 n, n being the number of members",
     ),
     field(
         "lifeguard",
         "true or false",
         "`true`",
-        "whether slow members are patient with others, and a suspicion that nobody shares lasts longer",
+        "whether slow members extend their timeouts, and a suspicion that nobody shares lasts longer",
     ),
     field("round", "duration", "`\"50ms\"`", "the length of a round of gossip"),
     field("fanout", "number", "`2`", "how many others a member contacts in a round"),
-    field(
-        "spread",
-        "`push`, `pull` or `push-pull`",
-        "`\"push\"`",
-        "whether members tell what is new, ask for it, or both",
-    ),
+    field("spread", "`push`, `pull` or `push-pull`", "`\"push\"`", "whether members push updates, pull them, or both"),
     field(
         "interest",
         "number",

@@ -1,23 +1,24 @@
-//! What is still worth telling: rumours, each until it was told often enough.
+//! The queue of rumours that a member is still spreading, each with its remaining number of
+//! transmissions.
 
 use std::collections::BTreeMap;
 use std::ops::Bound::{Excluded, Unbounded};
 
-/// Rumours, and how often each is still told.
+/// Rumours, and how many more times each will be sent.
 ///
 /// A member that has told a rumour λ·ln n times loses interest: then, with high probability,
 /// everybody knows (SWIM; "Epidemic algorithms for replicated database maintenance", Demers et al.,
 /// PODC 1987, calls them hot until then). Whom it missed, anti-entropy reaches.
 #[derive(Clone, Debug)]
-pub(crate) struct Hot<T> {
+pub(crate) struct RumourQueue<T> {
     left: BTreeMap<T, u32>,
     /// The last that was told: the next comes after it, so that all have their turn.
     last: Option<T>,
 }
 
-impl<T: Copy + Ord> Hot<T> {
+impl<T: Copy + Ord> RumourQueue<T> {
     pub(crate) fn new() -> Self {
-        Hot { left: BTreeMap::new(), last: None }
+        RumourQueue { left: BTreeMap::new(), last: None }
     }
 
     /// Something new: to be told so many times.
@@ -57,7 +58,7 @@ mod tests {
 
     #[test]
     fn rumours_take_turns_until_they_are_old() {
-        let mut hot = Hot::new();
+        let mut hot = RumourQueue::new();
         (1..=3).for_each(|rumour| hot.add(rumour, 2));
         assert_eq!([hot.take(2), hot.take(2), hot.take(2), hot.take(2)], [vec![1, 2], vec![3, 1], vec![2, 3], vec![]]);
         assert!(hot.is_empty());
