@@ -1,16 +1,17 @@
-//! Bugs that can be planted by one switch each, to prove that the bench finds them.
+//! The planted bugs of this protocol. A setting switches on one of them, to show that assize finds
+//! it.
 //!
-//! Each is one `if` at the place in the code where somebody's implementation really had it; search
-//! for `PlantedBug::`.
+//! Each is one `if` at the place where a real implementation had the mistake. Search for
+//! `PlantedBug::`.
 
 proto::bugs! {
     "locks";
     LeaseUnchecked = "lease-unchecked", "guarded-file",
         "etcd-io/etcd #11456",
-        "a lock is returned without another look at the lease, which may have ended while the client waited";
+        "a lock is returned without rechecking the lease, which may have ended while the client waited";
     UnfencedWrite = "unfenced-write", "guarded-file",
         "etcd-io/etcd #10811",
-        "a holder writes without its sequencer: what it sends after its lease has ended is taken";
+        "a holder writes without its sequencer: what it sends after its lease has ended is accepted";
     DeadWaiter = "dead-waiter", "guarded-file, owners-live",
         "etcd-io/etcd #19597, PR 22387",
         "a client whose session has ended goes on waiting for the lock, and is given it";

@@ -1,16 +1,16 @@
-//! The client: keeps the sessions of its processes alive, knows when it does not know whether they
-//! live, and gives up locks in time.
+//! The client library of the lock service. It keeps its processes' sessions alive, and stops using
+//! their locks before the leases expire.
 //!
-//! One client speaks for several processes, as Chubby's proxies do: each has a session of its own,
-//! and one sign of life serves all. Commands go through Raft's client, which finds the leader and
-//! decides what is known of each.
+//! Like Chubby's proxies, one client serves several processes. Each has its own session, and one
+//! KeepAlive covers all. Commands go through the Raft client, which finds the leader and decides
+//! their outcomes.
 //!
-//! | a process | what the client does |
+//! | a process | the client |
 //! | --- | --- |
-//! | is sure of its session | serves it |
-//! | is in *jeopardy*: no server confirmed the session in time | lets it wait, and goes on asking for a while (the *grace period*) |
-//! | has lost its session | fails what it does, and forgets its locks |
-//! | was left without an answer | forgets it. It goes on as another process, and its session ends by itself |
+//! | has a valid lease | serves it |
+//! | is in *jeopardy*: no server confirmed the session in time | blocks it, and keeps trying for the *grace period* |
+//! | has lost its session | fails its operations, and forgets its locks |
+//! | had an operation time out | forgets it. It continues as a new process, and its session expires |
 
 mod holder;
 mod steps;
@@ -23,18 +23,18 @@ use history::{Answer, Completion, Datum, ErrorKind, Function, Invocation, NIL};
 use proto::{Access, Actor, Context, Input, TimerId, Token};
 use raft::Message;
 
-use crate::command::{Command, Mode, Question, Reply, number};
+use crate::command::{Command, Mode, Query, Reply, number};
 use crate::marks::Mark;
 use crate::service::LockService;
 use crate::settings::Settings;
 
-use holder::{Deed, Doing, Holder};
+use holder::{Holder, LockAction, PendingOperation};
 
 /// Fires at every beat. Those of Raft's client have lower numbers.
-const BEAT: TimerId = TimerId(1 << 16);
+const KEEP_ALIVE_TIMER: TimerId = TimerId(1 << 16);
 
-/// Names of commands at Raft's client begin here; those of operations are lower.
-const ERRANDS: u32 = 1 << 31;
+/// The tokens of commands given to the Raft client start here. Those of operations are lower.
+const FIRST_COMMAND_TOKEN: u32 = 1 << 31;
 
 type Ctx<'a, 'b> = &'a mut Context<'b, Message>;
 
@@ -47,7 +47,7 @@ pub struct Client {
     listener: u64,
     /// By the names that processes give themselves.
     holders: BTreeMap<String, Holder>,
-    errands: BTreeMap<Token, Errand>,
+    errands: BTreeMap<Token, CommandPurpose>,
     /// Errands so far.
     sent: u32,
     /// The sign of life under way, and since when.
@@ -57,7 +57,7 @@ pub struct Client {
 
 /// What a command was sent for.
 #[derive(Clone, Debug, Hash)]
-enum Errand {
+enum CommandPurpose {
     /// For what this process does.
     Of(String),
     /// For somebody who reads without a lock.
@@ -82,7 +82,7 @@ impl Actor for Client {
             {
                 self.on_event(ctx, reply);
             }
-            Input::Timer(BEAT) => self.on_beat(ctx),
+            Input::Timer(KEEP_ALIVE_TIMER) => self.on_beat(ctx),
             Input::Abandon(token) if self.forget(ctx, token) => {}
             input => self.raft.step(ctx, input),
         }
@@ -130,21 +130,21 @@ impl Client {
                     [name, mode] if mode.text() == Some("shared") => (name.text(), Mode::Shared),
                     _ => (value.text(), Mode::Exclusive),
                 };
-                (name.map(str::to_string), Deed::Acquire(mode))
+                (name.map(str::to_string), LockAction::Acquire(mode))
             }
-            Function::Release => (value.text().map(str::to_string), Deed::Release),
+            Function::Release => (value.text().map(str::to_string), LockAction::Release),
             Function::Read => match sequencer(&value).and_then(|token| self.holder_of(key, token)) {
-                Some(name) => (Some(name), Deed::Read { is_awake: false }),
+                Some(name) => (Some(name), LockAction::Read { is_awake: false }),
                 None => return self.read_without_lock(ctx, token, key),
             },
             Function::Write => match value.items() {
                 [token, value] => match (sequencer(token), sequencer(value)) {
                     (Some(token), Some(value)) => {
-                        (self.holder_of(key, token), Deed::Write { token, value, is_checked: false })
+                        (self.holder_of(key, token), LockAction::Write { token, value, is_checked: false })
                     }
-                    _ => (None, Deed::Release),
+                    _ => (None, LockAction::Release),
                 },
-                _ => (None, Deed::Release),
+                _ => (None, LockAction::Release),
             },
             _ => return ctx.out.complete(token, Completion::fail(ErrorKind::Malformed)),
         };
@@ -155,9 +155,9 @@ impl Client {
         if holder.doing.is_some() {
             return ctx.out.complete(token, Completion::fail(ErrorKind::Overloaded));
         }
-        holder.doing = Some(Doing { token, key, since: ctx.now.monotonic, deed, errand: None });
+        holder.doing = Some(PendingOperation { token, key, since: ctx.now.monotonic, deed, errand: None });
         if !std::mem::replace(&mut self.is_beating, true) {
-            ctx.out.set_timer(BEAT, self.settings.beat());
+            ctx.out.set_timer(KEEP_ALIVE_TIMER, self.settings.beat());
         }
         self.advance(ctx, &name);
     }
@@ -169,12 +169,12 @@ impl Client {
     }
 
     fn read_without_lock(&mut self, ctx: Ctx, token: Token, key: u32) {
-        self.submit(ctx, Errand::Reader(token), Access::Query(Question::Read(path_of(key)).encode()));
+        self.submit(ctx, CommandPurpose::Reader(token), Access::Query(Query::Read(path_of(key)).encode()));
     }
 
-    fn submit(&mut self, ctx: Ctx, errand: Errand, access: Access) -> Token {
-        self.sent = (self.sent + 1) % ERRANDS;
-        let token = Token(ERRANDS + self.sent);
+    fn submit(&mut self, ctx: Ctx, errand: CommandPurpose, access: Access) -> Token {
+        self.sent = (self.sent + 1) % FIRST_COMMAND_TOKEN;
+        let token = Token(FIRST_COMMAND_TOKEN + self.sent);
         self.errands.insert(token, errand);
         self.raft.submit(ctx, token, access);
         token
@@ -183,9 +183,9 @@ impl Client {
     fn on_reply(&mut self, ctx: Ctx, token: Token, reply: Result<Bytes, Completion>) {
         let reply = reply.and_then(|reply| Reply::decode(&reply).map_err(|_| Completion::info(ErrorKind::Malformed)));
         match self.errands.remove(&token) {
-            Some(Errand::Of(name)) => self.on_reply_to(ctx, &name, token, reply),
-            Some(Errand::Reader(token)) => ctx.out.answer(token, read(reply)),
-            Some(Errand::KeepAlive(sessions)) => self.on_alive(ctx, token, &sessions, reply),
+            Some(CommandPurpose::Of(name)) => self.on_reply_to(ctx, &name, token, reply),
+            Some(CommandPurpose::Reader(token)) => ctx.out.answer(token, read(reply)),
+            Some(CommandPurpose::KeepAlive(sessions)) => self.on_alive(ctx, token, &sessions, reply),
             None => {}
         }
     }
@@ -201,7 +201,7 @@ impl Client {
             }
             return true;
         }
-        let reads = |errand: &Errand| matches!(errand, Errand::Reader(reader) if *reader == token);
+        let reads = |errand: &CommandPurpose| matches!(errand, CommandPurpose::Reader(reader) if *reader == token);
         let read = self.errands.iter().find(|(_, errand)| reads(errand)).map(|(token, _)| *token);
         read.inspect(|errand| self.abandon(ctx, *errand)).is_some()
     }
@@ -219,7 +219,7 @@ impl Client {
         if !self.is_beating {
             return;
         }
-        ctx.out.set_timer(BEAT, self.settings.beat());
+        ctx.out.set_timer(KEEP_ALIVE_TIMER, self.settings.beat());
         let is_lost = |since: Time| now.since(since) >= self.settings.beat() * 2;
         if let Some((errand, _)) = self.beat.filter(|(_, since)| is_lost(*since)) {
             self.beat = None;
@@ -242,7 +242,7 @@ impl Client {
         let sessions: Vec<u64> = self.holders.values().filter(speaks).map(|holder| holder.session).collect();
         if !sessions.is_empty() {
             let command = Command::KeepAlive { listener: self.listener, sessions: sessions.clone() };
-            let errand = self.submit(ctx, Errand::KeepAlive(sessions), Access::Command(command.encode()));
+            let errand = self.submit(ctx, CommandPurpose::KeepAlive(sessions), Access::Command(command.encode()));
             self.beat = Some((errand, ctx.now.monotonic));
         }
     }

@@ -1,6 +1,6 @@
-//! What is asked of the lock service, what it replies, and how both travel.
+//! The commands, queries and replies of the lock service, and their encoding.
 //!
-//! Numbers are varints, texts and contents stand behind their length ([`proto::codec`]).
+//! Numbers are varints, and strings and contents are length-prefixed ([`proto::codec`]).
 
 use std::time::Duration;
 
@@ -29,7 +29,7 @@ pub enum Condition {
     Sequencer(u64),
 }
 
-/// What changes the state.
+/// A request that changes the state.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Command {
     /// The leader tells the time.
@@ -95,16 +95,16 @@ pub enum Command {
     },
 }
 
-/// What changes nothing.
+/// A read-only request.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub enum Question {
+pub enum Query {
     /// The content of a file.
     Read(String),
     /// The names in a directory.
     List(String),
 }
 
-/// What the service says.
+/// The service's response.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Reply {
     /// It is done.
@@ -228,12 +228,12 @@ impl Command {
     }
 }
 
-impl Question {
+impl Query {
     /// As bytes.
     pub fn encode(&self) -> Bytes {
         let (kind, path) = match self {
-            Question::Read(path) => (0, path),
-            Question::List(path) => (1, path),
+            Query::Read(path) => (0, path),
+            Query::List(path) => (1, path),
         };
         [&[kind], path.as_bytes()].concat().into()
     }
@@ -242,13 +242,13 @@ impl Question {
     ///
     /// # Errors
     /// What is wrong with the bytes.
-    pub fn decode(bytes: &Bytes) -> Result<Question, DecodeError> {
+    pub fn decode(bytes: &Bytes) -> Result<Query, DecodeError> {
         let reader = &mut Reader::new(bytes);
         let (kind, path) = (reader.byte()?, text(&reader.rest())?);
         match kind {
-            0 => Ok(Question::Read(path)),
-            1 => Ok(Question::List(path)),
-            _ => Err(DecodeError(format!("question of kind {kind}"))),
+            0 => Ok(Query::Read(path)),
+            1 => Ok(Query::List(path)),
+            _ => Err(DecodeError(format!("query of kind {kind}"))),
         }
     }
 }
@@ -357,7 +357,7 @@ pub(crate) fn number(content: &Bytes) -> u64 {
 }
 
 pub(crate) fn text(bytes: &Bytes) -> Result<String, DecodeError> {
-    String::from_utf8(bytes.to_vec()).map_err(|_| DecodeError("a path that is no text".into()))
+    String::from_utf8(bytes.to_vec()).map_err(|_| DecodeError("a path that is not text".into()))
 }
 
 #[cfg(test)]
@@ -386,8 +386,8 @@ mod tests {
         for command in commands {
             assert_eq!(Command::decode(&command.encode()), Ok(command));
         }
-        for question in [Question::Read(path.clone()), Question::List("/".into())] {
-            assert_eq!(Question::decode(&question.encode()), Ok(question));
+        for question in [Query::Read(path.clone()), Query::List("/".into())] {
+            assert_eq!(Query::decode(&question.encode()), Ok(question));
         }
         let lock = (1 << 40, path.clone(), 3);
         let replies = [

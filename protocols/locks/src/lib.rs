@@ -1,76 +1,75 @@
-//! Locks: a lock service after Chubby, replicated by Raft.
+//! A Chubby-style lock service replicated by Raft, used as a reference protocol with planted bugs.
 //!
-//! # What it is for
+//! # Purpose
 //!
-//! Thousands of processes want to know which of them leads, who is there, where things are. Each
-//! could run a consensus protocol with its peers. It is simpler to ask a service that does it for
-//! all, and whose words everybody knows from a file system: small files, and locks on them. M.
-//! Burrows, "The Chubby lock service for loosely-coupled distributed systems" (OSDI 2006) describes
-//! such a service. "The paper" in the comments of this crate means that one.
+//! Thousands of processes need to elect leaders, track membership and share configuration. Instead
+//! of each running a consensus protocol, they can use one service with a familiar file-system
+//! interface: small files, and locks on them. M. Burrows, "The Chubby lock service for
+//! loosely-coupled distributed systems" (OSDI 2006, called "the paper" in this crate) describes
+//! such a service.
 //!
-//! A lock among processes on one machine needs no thought for their death: the machine notices.
-//! Here a holder may die, be cut off, or stand still for a minute, and nobody can tell these apart.
-//! A lock that waits for a dead holder stops everybody for ever; a lock that is taken away from a
-//! living one has two holders. All of this crate is about that.
+//! On one machine, the kernel notices when a lock holder dies. In a distributed system a holder may
+//! crash, be partitioned or pause for a minute, and these cannot be told apart. Waiting for a dead
+//! holder blocks everything for ever, and revoking a live holder's lock gives it two holders. This
+//! crate is about that problem.
 //!
 //! # How it works
 //!
-//! **Sessions.** A process has a session, which lives as long as somebody says that it does: the
-//! client gives signs of life (*KeepAlive*), and each makes the session live for another *lease*.
-//! When they stop, the session ends, and with it the process's locks and its *ephemeral* files.
+//! **Sessions.** Each process has a session. The client sends *KeepAlive* messages, and each
+//! extends the session by one *lease*. When they stop, the session expires, and with it the
+//! process's locks and *ephemeral* files.
 //!
-//! **The client knows first.** It counts its lease from when it *asked* and the servers from when
-//! they *heard*, which is later; and it counts a little less, since its clock may be slower than
-//! theirs. So it has stopped using its locks by the time another may get them. Between the end of
-//! its lease and an answer it is in *jeopardy*: it may have lost everything, or only its
-//! connection. Its process waits, for a *grace period*, and goes on as if nothing had been if a
-//! server says that the session lives. `client.rs`.
+//! **The client's lease expires first.** The client counts from when it *sent* the KeepAlive, and
+//! the servers from when they *received* it. The client also subtracts a margin for clock drift. It
+//! has thus stopped using its locks before another process can get them. Between the end of its
+//! lease and the next reply it is in *jeopardy*: it may have lost its session, or only its
+//! connection. The process blocks for a *grace period*, and continues normally if a server confirms
+//! the session. See `client.rs`.
 //!
-//! **Time** must be the same on all servers, whose clocks differ. So the leader tells it, as a
-//! command in the log. It goes on from what the last leader told, and stands still while nobody
-//! leads: a fail-over costs no session its life, however long it takes. `raft/told.rs`.
+//! **Time** must be the same on all servers, so the leader proposes it as a log command. It
+//! continues from the previous leader's time and stands still while there is no leader, so no
+//! session expires because of a failover. See `replicated_clock.rs` in `raft`.
 //!
-//! **Sequencers.** A client that looks at its lease, falls asleep, and writes when it wakes up has
-//! done nothing wrong, and has written without the lock. No lease can be short enough to prevent
-//! that. But each holder of a lock gets a greater number than all before it, and shows it with
-//! whatever it writes; who has seen a greater one refuses. This *fencing* is what makes a lock
-//! among machines safe. Leases only make it quick.
+//! **Sequencers.** A client may check its lease, pause, and then write without holding the lock. No
+//! lease is short enough to prevent that. Each holder of a lock therefore gets a higher number than
+//! all before it and sends it with every write, and a write with an outdated number is rejected.
+//! This *fencing* is what makes a distributed lock safe; leases only make it fast.
 //!
-//! **Lock-delay** is for those to whom nobody shows a sequencer: a lock whose holder was lost stays
-//! free for a while, so that what the holder sent meanwhile arrives before the next one begins.
+//! **Lock-delay** protects resources that do not check sequencers. A lock whose holder was lost
+//! stays unavailable for a while, so that the holder's delayed requests arrive before the next
+//! holder starts.
 //!
-//! **Events.** Who waits for a lock wants to know when it has it. The service tells its client
-//! unasked, through whoever leads. Such a message may get lost with its leader; so the answer to
-//! every sign of life says which locks the process holds. `service.rs`.
+//! **Events.** The leader notifies a waiting client when it gets a lock. That notification can be
+//! lost with the leader, so every KeepAlive reply also lists the process's locks. See `service.rs`.
 //!
-//! **The cache.** While its lease lasts, nobody else writes what an exclusive holder guards. What
-//! it has read or written it need not ask for again. (Chubby's clients cache what they read without
-//! a lock too: the master makes them forget it before it lets anybody write.)
+//! **Caching.** During its lease, no other process writes what an exclusive holder guards, so the
+//! holder caches what it has read or written. Chubby's clients also cache without a lock, and the
+//! master invalidates those caches before a write.
 //!
-//! # What must hold
+//! # Invariants
 //!
-//! One exclusive holder for each sequencer, sequencers that only grow, no session that ends at the
-//! servers before it ends at its client, no lock of the dead, lock-delay: [`oracle`] checks them
-//! after every step in the simulated world. What clients see is judged as the workload
-//! `guarded-file`. [`BUGS`] lists what people got wrong.
+//! After every simulated step, [`oracle`] checks that each sequencer has one exclusive holder, that
+//! sequencers increase, that no session expires at the servers before it does at its client, that
+//! expired sessions hold no locks, and that lock-delay is respected. The clients' history is
+//! checked by the `guarded-file` workload. [`BUGS`] lists mistakes from real implementations.
 //!
-//! # What is left out
+//! # Not implemented
 //!
-//! - caches of files without a lock, and the invalidations that they need;
-//! - access control, handles, and with them the generation of a file's permissions;
-//! - events for changed files and new names in a directory;
-//! - several cells, mirrors, partitions, and servers that only pass on signs of life. A client here
-//!   speaks for several processes, as such a proxy does;
-//! - answers to signs of life that are held back until the lease is nearly over, which is how
-//!   Chubby needs so few of them;
-//! - what the paper says of the master's own lease: our Raft's leaders ask a majority before they
-//!   answer, or hold one too (`lease_drift`).
+//! - Caching without a lock, and the invalidations that it needs.
+//! - Access control, handles, and ACL generation numbers.
+//! - Events for changed files and new directory entries.
+//! - Several cells, mirroring, partitioning, and KeepAlive proxies. A client here serves several
+//!   processes, as such a proxy does.
+//! - Holding back KeepAlive replies until the lease is nearly over, which lets Chubby send so few
+//!   of them.
+//! - The paper's master lease. The Raft leader confirms with a majority before it replies, or holds
+//!   its own lease (`lease_drift`).
 //!
-//! # The map
+//! # Main types
 //!
-//! [`Locks`] is the cluster, [`Settings`] what can be chosen. [`LockService`] is the state machine,
-//! and takes each [`Command`]; [`Client`] speaks for processes. Registers are files here, and sets
-//! are directories: `objects.rs`.
+//! [`Locks`] is the cluster, and [`Settings`] configures it. [`LockService`] is the state machine,
+//! which applies [`Command`]s. [`Client`] acts for the processes. `objects.rs` maps registers to
+//! files and sets to directories.
 
 #![forbid(unsafe_code)]
 
@@ -78,21 +77,21 @@ mod bugs;
 mod client;
 mod command;
 mod compat;
+mod hashed_map;
 mod marks;
 mod objects;
 pub mod oracle;
 mod protocol;
+mod reference_protocol;
 mod service;
 mod settings;
-mod specimen;
-mod summed;
 
 pub use bugs::{BUGS, PlantedBug};
 pub use client::{Client, path_of};
-pub use command::{Command, Condition, Mode, Question, Reply};
+pub use command::{Command, Condition, Mode, Query, Reply};
 #[doc(hidden)]
 pub use compat::*;
 pub use marks::{ALL_MARKS, MARKS, Mark};
 pub use protocol::Locks;
-pub use service::{Lock, LockService, Node, STEP, Session};
+pub use service::{CLOCK_RESOLUTION, Lock, LockService, Node, Session};
 pub use settings::Settings;

@@ -1,18 +1,19 @@
-//! What workloads know, as files and directories: a register is a file, a set is a directory with a
-//! file for each element. Guarded files need a session: see [`Client`](crate::Client).
+//! Maps the workloads' objects to the lock service's file system: a register is a file, and a set
+//! is a directory with one file per element. Guarded files need a session; see
+//! [`Client`](crate::Client).
 
 use base::Bytes;
 use history::{Answer, Completion, Datum, ErrorKind, Function, Invocation, NIL, Request};
 use proto::{Access, Service};
 
-use crate::command::{Command, Condition, Question, Reply};
+use crate::command::{Command, Condition, Query, Reply};
 use crate::service::LockService;
 
 impl Service for LockService {
     fn access(request: &Request) -> Access {
         let path = format!("/files/{}", request.key);
         if !request.function.is_mutation() {
-            return Access::Query(Question::Read(path).encode());
+            return Access::Query(Query::Read(path).encode());
         }
         let mut content = request.argument.to_le_bytes().to_vec();
         content.resize(content.len().max(request.size as usize), b'.');
@@ -44,8 +45,8 @@ impl Service for LockService {
         match (invocation.object, invocation.request.function) {
             ("set", Function::Add) => Some(write(path, Bytes::new(), Condition::None)),
             ("set", Function::Remove) => Some(Access::Command(Command::Remove { path }.encode())),
-            ("set", Function::Contains) => Some(Access::Query(Question::Read(path).encode())),
-            ("set", Function::Read) => Some(Access::Query(Question::List(directory).encode())),
+            ("set", Function::Contains) => Some(Access::Query(Query::Read(path).encode())),
+            ("set", Function::Read) => Some(Access::Query(Query::List(directory).encode())),
             _ => None,
         }
     }

@@ -1,14 +1,15 @@
-//! What the service owes to whoever holds a lock.
+//! The invariants of the lock service, which the simulator checks after every step.
 //!
-//! The oracle does once what every server does, from the entries that are committed, and looks at
-//! what comes of each. Beside that Raft's own oracles hold, which say that all servers do the same.
+//! The oracle applies the committed entries to its own copy of the state machine and inspects the
+//! result of each. Raft's oracles check that all servers compute the same.
 //!
-//! - *lease-kept*: no session ends at the servers before it ends at its client, as long as clocks
-//!   keep to their bound;
-//! - *one-holder*: a sequencer belongs to one exclusive holder, for ever;
-//! - *sequencers-grow*: whoever takes a lock later has a greater one;
-//! - *owners-live*: whoever has a lock, or waits for one, has a session;
-//! - *lock-delay*: a lock whose holder was lost stays free for as long as the holder had asked.
+//! - *lease-kept*: no session expires at the servers before it does at its client, as long as clock
+//!   drift stays within its bound;
+//! - *one-holder*: a sequencer only ever belongs to one exclusive holder;
+//! - *sequencers-grow*: a later holder of a lock has a higher sequencer;
+//! - *owners-live*: every holder and waiter has a session;
+//! - *lock-delay*: a lock whose holder was lost stays unavailable for the delay that the holder
+//!   requested.
 
 use std::collections::BTreeMap;
 use std::hash::Hasher;
@@ -27,7 +28,7 @@ type Found = Result<(), (&'static str, String)>;
 
 /// The oracle of all these, for one world.
 pub fn sessions(settings: &Settings) -> Box<dyn Oracle<Server>> {
-    Box::new(Sessions {
+    Box::new(SessionOracle {
         fastest: 1.0 + settings.drift / (2.0 + settings.drift),
         machine: LockService::default(),
         applied: 0,
@@ -41,7 +42,7 @@ pub fn sessions(settings: &Settings) -> Box<dyn Oracle<Server>> {
 }
 
 #[derive(Clone)]
-struct Sessions {
+struct SessionOracle {
     /// How much faster than true time a clock may run, at most.
     fastest: f64,
     /// The state after entry `applied`.
@@ -63,7 +64,7 @@ struct Sessions {
     broken: &'static str,
 }
 
-impl Oracle<Server> for Sessions {
+impl Oracle<Server> for SessionOracle {
     fn name(&self) -> &'static str {
         self.broken
     }
@@ -100,7 +101,7 @@ impl Oracle<Server> for Sessions {
     }
 }
 
-impl Sessions {
+impl SessionOracle {
     /// Entries of a leader's own term that were not there after its last step.
     fn note_proposals(&mut self, at: Time, node: NodeId, server: &Server) {
         let (log, seen) = (server.log(), &mut self.seen[node.index()]);

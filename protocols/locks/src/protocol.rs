@@ -1,4 +1,5 @@
-//! A cluster: how its servers and clients come up.
+//! Implements `Protocol` for the lock service: creates the servers and clients of a cluster, and
+//! lists its oracles.
 
 use base::NodeId;
 use proto::{Context, FaultTolerance, Oracle, Protocol, RecoveredState, TimerId};

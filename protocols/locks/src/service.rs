@@ -1,6 +1,7 @@
-//! The state machine: files, directories, sessions and locks, and what time does to them.
+//! The replicated state machine of the lock service: files, directories, sessions, locks, and lease
+//! expiry.
 //!
-//! Nobody here has a clock: the time is what the leader tells ([`Command::Tell`]), the same on all
+//! It reads no clock. Time comes from the leader's [`Command::Tell`], so it is the same on all
 //! servers.
 
 mod files;
@@ -15,11 +16,11 @@ use base::{Bytes, Time};
 use proto::{DecodeError, Event, StateMachine};
 
 use crate::bugs::PlantedBug;
-use crate::command::{Command, Mode, Question, Reply};
-use crate::summed::Summed;
+use crate::command::{Command, Mode, Query, Reply};
+use crate::hashed_map::HashedMap;
 
 /// How exactly the service knows the time.
-pub const STEP: Duration = Duration::from_millis(50);
+pub const CLOCK_RESOLUTION: Duration = Duration::from_millis(50);
 
 /// The state of the lock service.
 #[derive(Clone, Debug, Default)]
@@ -31,10 +32,10 @@ pub struct LockService {
     /// file that was removed and made again go on growing.
     generations: u64,
     /// By path: `/locks/7`. Invariant: the directory above each is there.
-    nodes: Summed<String, Node>,
+    nodes: HashedMap<String, Node>,
     /// The locks that anybody ever took, by the path of their file.
-    locks: Summed<String, Lock>,
-    sessions: Summed<u64, Session>,
+    locks: HashedMap<String, Lock>,
+    sessions: HashedMap<u64, Session>,
     /// What listeners will be told. Not part of the state.
     events: Vec<Event>,
 }
@@ -123,13 +124,13 @@ impl LockService {
     }
 
     /// Answers what changes nothing.
-    pub fn ask(&self, question: &Question) -> Reply {
+    pub fn ask(&self, question: &Query) -> Reply {
         match question {
-            Question::Read(path) => match self.nodes.get(path.as_str()).map(|node| &node.content) {
+            Query::Read(path) => match self.nodes.get(path.as_str()).map(|node| &node.content) {
                 Some(Some(content)) => Reply::Content(content.clone()),
                 _ => Reply::Missing,
             },
-            Question::List(path) => Reply::Names(self.children(path).map(str::to_string).collect()),
+            Query::List(path) => Reply::Names(self.children(path).map(str::to_string).collect()),
         }
     }
 }
@@ -169,7 +170,7 @@ impl LockService {
     fn renew(&mut self, session: u64, listener: u64) -> bool {
         let time = self.time;
         let renewed = self.sessions.change(&session, |session| {
-            let behind = if session.has(PlantedBug::LaggingClock) { Duration::ZERO } else { STEP };
+            let behind = if session.has(PlantedBug::LaggingClock) { Duration::ZERO } else { CLOCK_RESOLUTION };
             session.ends = session.ends.max(time + behind + session.lease);
             session.listener = listener;
         });
@@ -295,7 +296,7 @@ impl StateMachine for LockService {
     }
 
     fn query(&self, question: &Bytes) -> Bytes {
-        Question::decode(question).map_or(Reply::Refused, |question| self.ask(&question)).encode()
+        Query::decode(question).map_or(Reply::Refused, |question| self.ask(&question)).encode()
     }
 
     fn snapshot(&self) -> Bytes {
@@ -313,7 +314,7 @@ impl StateMachine for LockService {
     }
 
     fn clock_step() -> Option<Duration> {
-        Some(STEP)
+        Some(CLOCK_RESOLUTION)
     }
 
     fn tell_time(now: Time) -> Bytes {

@@ -1,4 +1,4 @@
-//! What can be chosen about a lock service.
+//! The settings of the lock service, with their defaults, parsing and validation.
 
 use std::time::Duration;
 
@@ -104,7 +104,7 @@ impl Settings {
         let least = Duration::from_millis(50);
         if self.lease < least {
             return Err(format!(
-                "`lease`: {:?} is too short for signs of life to arrive in time; give at least {least:?}",
+                "`lease`: {:?} is too short for KeepAlive messages to arrive in time; give at least {least:?}",
                 self.lease
             ));
         }

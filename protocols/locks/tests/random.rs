@@ -1,6 +1,6 @@
-//! Many seeds: while faults strike and holders stand still, nothing is broken that oracles look at,
-//! and work goes on when they end. The bugs of the servers are found the same way;
-//! `crates/run/tests/hunt.rs` finds those that only clients see.
+//! Runs the lock service under random faults and paused holders with many seeds. No invariant may
+//! break, and progress must resume afterwards. It also finds the planted server bugs; those that
+//! only clients can see are covered by the seed-search tests of `run`.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

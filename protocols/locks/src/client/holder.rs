@@ -1,5 +1,4 @@
-//! One process that takes locks, as its client library knows it: a session, locks, and the one
-//! operation that it has under way.
+//! The client library's state for one process: its session, its locks, and its pending operation.
 
 use std::collections::BTreeMap;
 
@@ -17,15 +16,15 @@ pub(super) struct Holder {
     /// Until when it certainly lives, by the client's clock. After that it is in jeopardy.
     pub(super) sure_until: Time,
     /// By key.
-    pub(super) held: BTreeMap<u32, Held>,
-    pub(super) doing: Option<Doing>,
+    pub(super) held: BTreeMap<u32, HeldLock>,
+    pub(super) doing: Option<PendingOperation>,
     /// Until when the process stands still. It neither speaks nor hears.
     pub(super) still_until: Option<Time>,
 }
 
 /// A lock that is held.
 #[derive(Clone, Debug, Hash)]
-pub(super) struct Held {
+pub(super) struct HeldLock {
     pub(super) token: u64,
     /// What the file holds, if the holder has read or written it: nobody else can write meanwhile.
     pub(super) known: Option<u64>,
@@ -33,19 +32,19 @@ pub(super) struct Held {
 
 /// An operation under way.
 #[derive(Clone, Debug, Hash)]
-pub(super) struct Doing {
+pub(super) struct PendingOperation {
     /// Its name at the runtime.
     pub(super) token: Token,
     pub(super) key: u32,
     pub(super) since: Time,
-    pub(super) deed: Deed,
+    pub(super) deed: LockAction,
     /// The command that it waits for, and when that left.
     pub(super) errand: Option<(Token, Time)>,
 }
 
-/// What a process does. Each step waits for the one before.
+/// What a process is doing. Each step waits for the previous one.
 #[derive(Clone, Debug, Hash)]
-pub(super) enum Deed {
+pub(super) enum LockAction {
     /// Takes a lock: begins a session first, if there is none.
     Acquire(Mode),
     /// Waits until others give the lock back. Its token will be greater than this.

@@ -1,17 +1,18 @@
-//! What a process does, step by step, and how it learns what became of its session.
+//! The state machine of a lock-holding process: which command it sends next, and how it handles
+//! replies and the loss of its session.
 
 use base::{Bytes, Time};
 use history::{Completion, ErrorKind, NIL, Outcome};
 use proto::Access;
 
-use super::holder::{Deed, Doing, Held, Holder};
-use super::{Client, Ctx, Errand, path_of};
+use super::holder::{HeldLock, Holder, LockAction, PendingOperation};
+use super::{Client, CommandPurpose, Ctx, path_of};
 use crate::bugs::PlantedBug;
-use crate::command::{Command, Condition, Question, Reply, number};
+use crate::command::{Command, Condition, Query, Reply, number};
 use crate::marks::Mark;
 
 /// What a process can do at the moment.
-enum Step {
+enum NextStep {
     /// Nothing but wait.
     Rest,
     /// This command or question must be answered first.
@@ -26,25 +27,27 @@ impl Client {
     /// Goes on with what a process does, as far as it gets.
     pub(super) fn advance(&mut self, ctx: Ctx, name: &str) {
         match self.next_step(ctx, name) {
-            Step::Rest => {}
-            Step::Send(access) => {
-                let errand = self.submit(ctx, Errand::Of(name.into()), access);
+            NextStep::Rest => {}
+            NextStep::Send(access) => {
+                let errand = self.submit(ctx, CommandPurpose::Of(name.into()), access);
                 let doing = self.holders.get_mut(name).and_then(|holder| holder.doing.as_mut());
                 doing.into_iter().for_each(|doing| doing.errand = Some((errand, ctx.now.monotonic)));
             }
-            Step::End(completion) => self.end(ctx, name, completion),
+            NextStep::End(completion) => self.end(ctx, name, completion),
         }
     }
 
-    fn next_step(&mut self, ctx: Ctx, name: &str) -> Step {
+    fn next_step(&mut self, ctx: Ctx, name: &str) -> NextStep {
         let (settings, listener, now) = (&self.settings, self.listener, ctx.now.monotonic);
         let Some(holder) = self.holders.get_mut(name).filter(|holder| !holder.stands_still()) else {
-            return Step::Rest;
+            return NextStep::Rest;
         };
         let is_sure = now < holder.sure_until || settings.has(PlantedBug::DeafHolder) && holder.is_open;
-        let Some(Doing { key, since, deed, errand: None, .. }) = &mut holder.doing else { return Step::Rest };
+        let Some(PendingOperation { key, since, deed, errand: None, .. }) = &mut holder.doing else {
+            return NextStep::Rest;
+        };
         let (key, session) = (*key, holder.session);
-        let command = |command: Command| Step::Send(Access::Command(command.encode()));
+        let command = |command: Command| NextStep::Send(Access::Command(command.encode()));
         let mut falls_still = || {
             let still = settings.stalls > 0.0 && ctx.rng.chance(settings.stalls);
             if still {
@@ -54,58 +57,58 @@ impl Client {
             still
         };
         match deed {
-            Deed::Acquire(_) if !holder.is_open => {
+            LockAction::Acquire(_) if !holder.is_open => {
                 let planted = settings.bug.map_or(0, PlantedBug::bit);
                 command(Command::Open { session, listener, lease: settings.lease, planted })
             }
-            Deed::Acquire(mode) => {
+            LockAction::Acquire(mode) => {
                 let (mode, delay) = (*mode, settings.lock_delay);
                 command(Command::Acquire { session, path: path_of(key), mode, delay })
             }
-            Deed::Wait(_) if now.since(*since) < settings.wait => Step::Rest,
-            Deed::Wait(_) | Deed::Leave => {
+            LockAction::Wait(_) if now.since(*since) < settings.wait => NextStep::Rest,
+            LockAction::Wait(_) | LockAction::Leave => {
                 ctx.out.mark(Mark::LeftQueue.number());
-                *deed = Deed::Leave;
+                *deed = LockAction::Leave;
                 command(Command::Release { session, path: path_of(key) })
             }
-            Deed::Got(token, known) => {
+            LockAction::Got(token, known) => {
                 let (token, known) = (*token, *known);
                 if !is_sure && !settings.has(PlantedBug::LeaseUnchecked) {
-                    return Step::Rest;
+                    return NextStep::Rest;
                 }
                 if !is_sure {
                     holder.sure_until = now + settings.lease;
                 }
-                holder.held.insert(key, Held { token, known });
-                Step::End(Completion::ok(token))
+                holder.held.insert(key, HeldLock { token, known });
+                NextStep::End(Completion::ok(token))
             }
-            Deed::Release => {
+            LockAction::Release => {
                 holder.held.remove(&key);
                 command(Command::Release { session, path: path_of(key) })
             }
-            Deed::Write { token, value, is_checked } => {
+            LockAction::Write { token, value, is_checked } => {
                 if !*is_checked && !is_sure {
-                    return Step::Rest;
+                    return NextStep::Rest;
                 }
                 // The worst moment: between the look at the lease and the write.
                 if !std::mem::replace(is_checked, true) && falls_still() {
-                    return Step::Rest;
+                    return NextStep::Rest;
                 }
                 let fences = settings.fencing && !settings.has(PlantedBug::UnfencedWrite);
                 let condition = if fences { Condition::Sequencer(*token) } else { Condition::None };
                 let content = Bytes::copy_from_slice(&value.to_le_bytes());
                 command(Command::Write { path: path_of(key), content, condition, ephemeral: None })
             }
-            Deed::Read { is_awake } => {
+            LockAction::Read { is_awake } => {
                 if !std::mem::replace(is_awake, true) && falls_still() {
-                    return Step::Rest;
+                    return NextStep::Rest;
                 }
                 match holder.held.get(&key).and_then(|held| held.known) {
                     Some(known) if is_sure => {
                         ctx.out.mark(Mark::ReadFromCache.number());
-                        Step::End(Completion::ok(known))
+                        NextStep::End(Completion::ok(known))
                     }
-                    _ => Step::Send(Access::Query(Question::Read(path_of(key)).encode())),
+                    _ => NextStep::Send(Access::Query(Query::Read(path_of(key)).encode())),
                 }
             }
         }
@@ -123,27 +126,29 @@ impl Client {
         };
         let key = doing.key;
         match (&mut doing.deed, reply) {
-            (Deed::Acquire(_), Reply::Done) => {
+            (LockAction::Acquire(_), Reply::Done) => {
                 holder.is_open = true;
                 self.confirm(ctx, name, sent);
             }
-            (Deed::Acquire(_), Reply::Granted(token, content)) => self.give(ctx, name, token, Some(number(&content))),
-            (deed @ Deed::Acquire(_), Reply::Waiting(after)) => *deed = Deed::Wait(after),
+            (LockAction::Acquire(_), Reply::Granted(token, content)) => {
+                self.give(ctx, name, token, Some(number(&content)))
+            }
+            (deed @ LockAction::Acquire(_), Reply::Waiting(after)) => *deed = LockAction::Wait(after),
             // Between two operations of the process the session had ended. It has nothing to lose,
             // and begins another.
-            (Deed::Acquire(_), Reply::NoSession) => holder.begin_anew(ctx.rng.next_u64()),
-            (Deed::Release, Reply::Done) => return self.end(ctx, name, Completion::ok(NIL)),
-            (Deed::Write { value, .. }, Reply::Done) => {
+            (LockAction::Acquire(_), Reply::NoSession) => holder.begin_anew(ctx.rng.next_u64()),
+            (LockAction::Release, Reply::Done) => return self.end(ctx, name, Completion::ok(NIL)),
+            (LockAction::Write { value, .. }, Reply::Done) => {
                 let known = Some(*value);
                 holder.held.get_mut(&key).into_iter().for_each(|held| held.known = known);
                 return self.end(ctx, name, Completion::ok(NIL));
             }
-            (Deed::Write { .. }, _) => {
+            (LockAction::Write { .. }, _) => {
                 ctx.out.mark(Mark::LateWrite.number());
                 holder.held.remove(&key);
                 return self.end(ctx, name, LOST);
             }
-            (Deed::Read { .. }, reply) => {
+            (LockAction::Read { .. }, reply) => {
                 let answer = super::read(Ok(reply.clone()));
                 // Nobody else has written since the server looked, if the lock is still held.
                 if let (Some(held), true) = (holder.held.get_mut(&key), now < holder.sure_until) {
@@ -164,8 +169,8 @@ impl Client {
         let completion = match doing.map(|doing| &doing.deed) {
             // Without a session nothing was taken, and who leaves the queue does not have the lock,
             // whatever the server thinks.
-            Some(Deed::Acquire(_)) if !is_open => Completion::fail(completion.error),
-            Some(Deed::Leave) => {
+            Some(LockAction::Acquire(_)) if !is_open => Completion::fail(completion.error),
+            Some(LockAction::Leave) => {
                 self.end(ctx, name, LOST);
                 self.holders.remove(name);
                 return;
@@ -187,7 +192,7 @@ impl Client {
     /// not wait for it.
     pub(super) fn was_given(&mut self, ctx: Ctx, name: &str, path: &str, token: u64, known: Option<u64>) -> bool {
         let doing = self.holders.get(name).and_then(|holder| holder.doing.as_ref());
-        let is_next = |deed: &Deed| matches!(deed, Deed::Wait(after) if token > *after);
+        let is_next = |deed: &LockAction| matches!(deed, LockAction::Wait(after) if token > *after);
         let waits = doing.is_some_and(|doing| is_next(&doing.deed) && path_of(doing.key) == path);
         if waits {
             self.give(ctx, name, token, known);
@@ -205,7 +210,7 @@ impl Client {
             ctx.out.mark(Mark::Stalled.number());
             holder.still_until = Some(ctx.now.monotonic + self.settings.stall);
         }
-        holder.doing.iter_mut().for_each(|doing| doing.deed = Deed::Got(token, known));
+        holder.doing.iter_mut().for_each(|doing| doing.deed = LockAction::Got(token, known));
     }
 
     /// The session lives for a lease from some time after `asked`.
@@ -241,8 +246,8 @@ impl Client {
         let Some(holder) = self.holders.get_mut(name) else { return };
         holder.begin_anew(session);
         match &holder.doing {
-            Some(Doing { errand: None, deed: Deed::Acquire(_), .. }) | None => {}
-            Some(Doing { errand: None, .. }) => self.end(ctx, name, LOST),
+            Some(PendingOperation { errand: None, deed: LockAction::Acquire(_), .. }) | None => {}
+            Some(PendingOperation { errand: None, .. }) => self.end(ctx, name, LOST),
             Some(_) => {}
         }
     }

@@ -1,4 +1,4 @@
-//! Files and directories: a path is a name in the directory above it.
+//! The lock service's file tree: creating, writing, listing and removing files and directories.
 
 use base::Bytes;
 

@@ -1,4 +1,4 @@
-//! The whole state as bytes.
+//! Encodes and decodes the lock service's whole state for Raft snapshots.
 
 use std::time::Duration;
 

@@ -1,13 +1,13 @@
-//! The service as a conversation: what is asked, one thing after another, and what it says.
+//! Tests the lock service's state machine with sequences of commands and their expected replies.
 
 use std::time::Duration;
 
 use base::{Bytes, Time};
 use proto::StateMachine;
 
-use super::{LockService, STEP};
+use super::{CLOCK_RESOLUTION, LockService};
 use crate::bugs::PlantedBug;
-use crate::command::{Command, Condition, Mode, Question, Reply};
+use crate::command::{Command, Condition, Mode, Query, Reply};
 
 const LEASE: Duration = Duration::from_secs(2);
 const DELAY: Duration = Duration::from_secs(1);
@@ -87,7 +87,7 @@ fn a_lost_holder_keeps_others_waiting_for_the_delay_and_its_late_write_is_refuse
     service.execute(tell(2_000));
     service.execute(Command::KeepAlive { listener: 7, sessions: vec![2, 3] });
     assert!(service.session(1).is_some(), "the time was told up to a step ago");
-    service.execute(tell((LEASE + STEP).as_millis() as u64));
+    service.execute(tell((LEASE + CLOCK_RESOLUTION).as_millis() as u64));
     assert_eq!(events(&mut service), [(101, Reply::Ended(1))]);
     assert_eq!(service.execute(write(FILE, Condition::Sequencer(1), None)), Reply::Refused);
     service.execute(tell(3_000));
@@ -114,7 +114,7 @@ fn a_client_that_ends_its_session_gives_its_locks_back_at_once() {
 #[test]
 fn files_stand_in_directories_and_ephemeral_ones_go_with_their_session() {
     let mut service = with_sessions();
-    let list = |service: &LockService, path: &str| service.ask(&Question::List(path.into()));
+    let list = |service: &LockService, path: &str| service.ask(&Query::List(path.into()));
     let names = |names: &[&str]| Reply::Names(names.iter().map(|name| name.to_string()).collect());
     assert_eq!(service.execute(write("/who/here/one", Condition::None, Some(1))), Reply::Done);
     assert_eq!(service.execute(write("/who/here/two", Condition::None, None)), Reply::Done);

@@ -1,5 +1,5 @@
-//! An ordered map that always knows a hash of what it holds: a simulated world compares states
-//! after every command.
+//! An ordered map that maintains a hash of its contents incrementally, because the simulator
+//! compares states after every command.
 
 use std::borrow::Borrow;
 use std::collections::BTreeMap;
@@ -10,19 +10,19 @@ use base::Fingerprint;
 
 /// A map, and the sum of the fingerprints of its entries.
 #[derive(Clone, Debug)]
-pub(crate) struct Summed<K, V> {
+pub(crate) struct HashedMap<K, V> {
     entries: BTreeMap<K, V>,
     /// Invariant: whatever changes an entry changes this too.
     digest: u64,
 }
 
-impl<K, V> Default for Summed<K, V> {
+impl<K, V> Default for HashedMap<K, V> {
     fn default() -> Self {
-        Summed { entries: BTreeMap::new(), digest: 0 }
+        HashedMap { entries: BTreeMap::new(), digest: 0 }
     }
 }
 
-impl<K: Ord + Hash, V: Hash> Summed<K, V> {
+impl<K: Ord + Hash, V: Hash> HashedMap<K, V> {
     pub(crate) fn get<Q: Ord + ?Sized>(&self, key: &Q) -> Option<&V>
     where
         K: Borrow<Q>,
@@ -88,12 +88,12 @@ mod tests {
 
     #[test]
     fn equal_maps_have_equal_digests_however_they_came_to_be() {
-        let mut one: Summed<u64, u64> = Summed::default();
+        let mut one: HashedMap<u64, u64> = HashedMap::default();
         (0..9).for_each(|key| one.insert(key, 1));
         (0..9).for_each(|key| one.insert(key, key));
         one.change(&4, |value| *value = 40);
         (5..9).for_each(|key| _ = one.remove(&key));
-        let mut other = Summed::default();
+        let mut other = HashedMap::default();
         [(4, 40), (3, 3), (2, 2), (1, 1), (0, 0)].into_iter().for_each(|(key, value)| other.insert(key, value));
         assert_eq!(one.digest(), other.digest());
         other.change(&0, |value| *value = 1);

@@ -1,4 +1,5 @@
-//! The lock service as a system under test: its name, its settings and what a hunt varies.
+//! Registers the lock service as a reference protocol: its name, its documented settings, and what
+//! a seed search may vary.
 
 use base::{Field, Rng, field};
 use history::{AdminAction, Function};
@@ -57,7 +58,7 @@ impl ReferenceProtocol for Locks {
     }
 }
 
-const OWN: &[Field] = &[
+const OWN_PARAMETERS: &[Field] = &[
     field("bug", "the name of a planted bug", "none", "a bug to plant, to see it found (`assize list systems`)"),
     field("lease", "duration", "`\"2s\"`", "how long a session lasts after the last message from its client"),
     field(
@@ -86,11 +87,12 @@ const OWN: &[Field] = &[
 
 /// Those of the service, and behind them all of Raft but its bugs.
 const PARAMETERS: &[Field] = &{
-    let mut all = [OWN[0]; OWN.len() + RAFT.len() - 1];
+    let mut all = [OWN_PARAMETERS[0]; OWN_PARAMETERS.len() + RAFT_PARAMETERS.len() - 1];
     let (mut i, mut to) = (0, 0);
-    while i < OWN.len() + RAFT.len() {
-        let field = if i < OWN.len() { OWN[i] } else { RAFT[i - OWN.len()] };
-        if i < OWN.len() || field.key.len() != "bug".len() {
+    while i < OWN_PARAMETERS.len() + RAFT_PARAMETERS.len() {
+        let field =
+            if i < OWN_PARAMETERS.len() { OWN_PARAMETERS[i] } else { RAFT_PARAMETERS[i - OWN_PARAMETERS.len()] };
+        if i < OWN_PARAMETERS.len() || field.key.len() != "bug".len() {
             all[to] = field;
             to += 1;
         }
@@ -99,4 +101,4 @@ const PARAMETERS: &[Field] = &{
     all
 };
 
-const RAFT: &[Field] = RaftKv::PARAMETERS;
+const RAFT_PARAMETERS: &[Field] = RaftKv::PARAMETERS;
