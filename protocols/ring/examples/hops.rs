@@ -1,5 +1,5 @@
-//! How many hops a lookup takes in rings of several sizes: `cargo run --release -p assize-ring
-//! --example hops`.
+//! Prints the average number of hops per lookup for several ring sizes: `cargo run --release -p
+//! assize-ring --example hops`.
 
 use std::time::Duration;
 

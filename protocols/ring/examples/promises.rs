@@ -1,9 +1,9 @@
-//! What each choice of N, R and W promises, and how stale reads get: `cargo run --release -p
-//! assize-ring --example promises [RUNS]`.
+//! Prints which consistency models each choice of N, R and W satisfies, and how stale reads get:
+//! `cargo run --release -p assize-ring --example promises [RUNS]`.
 //!
-//! Five servers, two keys, eight clients who read and write in turn with any server, for eight
-//! simulated seconds in which servers are killed, paused and cut off. Then every server is read
-//! once more. Each model judges each history; a row of the table is what so many runs showed.
+//! Eight clients alternately read and write two keys on any of five servers, for eight simulated
+//! seconds with kills, pauses and partitions. Then every server is read once more. Each history is
+//! checked against each model, and a table row summarizes the runs of one configuration.
 
 use std::time::Duration;
 

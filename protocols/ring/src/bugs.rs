@@ -1,4 +1,7 @@
-//! Bugs that can be planted by one switch each, to prove that the bench finds them; search for
+//! The planted bugs of this protocol. A setting switches on one of them, to show that assize finds
+//! it.
+//!
+//! Each is one `if` at the place where a real implementation had the mistake. Search for
 //! `PlantedBug::`.
 
 proto::bugs! {
@@ -11,19 +14,19 @@ proto::bugs! {
         "without a list of successors, a member goes on asking a dead one for ever";
     NeverMerges = "never-merges", "progress",
         "the protocol of 2001, which has no way back from two rings",
-        "members that lost sight of each other in a partition stay two rings when it ends";
+        "the two rings that form in a partition do not merge when it ends";
     HandoffOverwrites = "handoff-overwrites", "linearizable",
         "basho/riak_kv #847",
         "what is handed over late replaces what is there, newer or not";
     CounterRestarts = "counter-restarts", "linearizable",
         "basho/riak_kv #679",
-        "a coordinator that restarts counts its versions from the beginning, and what it writes passes for something old";
+        "a coordinator that restarts counts its versions from the beginning, so its writes look outdated";
     WallClock = "wall-clock", "linearizable",
         "Kingsbury, Call Me Maybe: Cassandra (2013): last write wins",
         "versions are ordered by the wall clocks of their coordinators";
     ReadsOnlyRead = "reads-only-read", "linearizable",
         "Attiya, Bar-Noy & Dolev (1995): why readers must write",
-        "a read does not see to it that enough replicas have what it returns, so the next one may return what was there before";
+        "a read does not ensure that enough replicas have what it returns, so the next one may return what was there before";
     KeptBeforeDisk = "kept-before-disk", "linearizable",
         "Cassandra's `commitlog_sync: periodic`, its default",
         "a replica says that it has a version before its disk has it";

@@ -1,8 +1,8 @@
-//! A member of the ring: how it keeps its neighbours right.
+//! Chord's stabilisation, by which a member maintains its successors and its predecessor.
 //!
-//! One exchange is under way at a time, and only its answer changes the successors: what a member
-//! learns is what its successor knew at one instant, and nothing else happened to it meanwhile.
-//! That is what makes Zave's proof, whose steps are indivisible, hold for messages.
+//! Only one exchange is in flight at a time, and only its reply changes the successor list. A
+//! member thus learns what its successor knew at one instant, with no other change in between. This
+//! makes Zave's proof, which assumes atomic steps, apply to message passing.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -12,14 +12,14 @@ use proto::Address;
 
 use crate::bugs::PlantedBug;
 use crate::circle::{Circle, reaches};
-use crate::lookup::{Lookup, Purpose};
+use crate::lookup::{Lookup, LookupPurpose};
 use crate::marks::Mark;
 use crate::message::Message;
 use crate::server::Ctx;
 use crate::settings::Settings;
 
-/// So many rounds pass between two questions whether there is another ring.
-const SEEK: u64 = 4;
+/// The number of rounds between two checks for another ring.
+const MERGE_CHECK_ROUNDS: u64 = 4;
 
 /// What one member knows of the ring.
 #[derive(Clone, Debug)]
@@ -37,7 +37,7 @@ pub struct Chord {
     /// Short cuts: who is at 1/2, 1/4, 1/8, ... of the circle from here.
     pub(crate) fingers: Vec<Option<NodeId>>,
     /// The exchange that is under way.
-    question: Option<Question>,
+    question: Option<StabilizeRequest>,
     exchange: u64,
     /// What is looked up, by its id.
     pub(crate) lookups: BTreeMap<u64, Lookup>,
@@ -53,7 +53,7 @@ pub struct Chord {
 }
 
 #[derive(Clone, Copy, Debug)]
-struct Question {
+struct StabilizeRequest {
     id: u64,
     whom: NodeId,
     tries: u32,
@@ -132,7 +132,7 @@ impl Chord {
         }
         match self.question.take() {
             Some(question) if question.tries < self.settings.tries => {
-                let question = Question { tries: question.tries + 1, ..question };
+                let question = StabilizeRequest { tries: question.tries + 1, ..question };
                 self.question = Some(question);
                 self.repeat(ctx, question);
             }
@@ -159,17 +159,17 @@ impl Chord {
         self.questions += 1;
         let id = self.questions;
         self.exchange = id;
-        let question = Question { id, whom, tries: 1, newcomer };
+        let question = StabilizeRequest { id, whom, tries: 1, newcomer };
         self.question = Some(question);
         self.repeat(ctx, question);
     }
 
-    fn repeat(&self, ctx: Ctx<'_, '_>, question: Question) {
+    fn repeat(&self, ctx: Ctx<'_, '_>, question: StabilizeRequest) {
         let ask = Message::Ask { id: question.id, alone: self.after.is_empty() };
         ctx.out.send_now(Address::Node(question.whom), ask);
     }
 
-    fn give_up(&mut self, ctx: Ctx<'_, '_>, question: Question) {
+    fn give_up(&mut self, ctx: Ctx<'_, '_>, question: StabilizeRequest) {
         let dead = question.whom;
         self.fingers.iter_mut().filter(|finger| **finger == Some(dead)).for_each(|finger| *finger = None);
         if question.newcomer {
@@ -254,14 +254,14 @@ impl Chord {
     /// ring into another, which a partition has left. The protocol of 2001 has the first only.
     fn search(&mut self, ctx: Ctx<'_, '_>) {
         let others = self.circle.nodes() as u64 - 1;
-        let is_due = self.rounds.is_multiple_of(SEEK) && !self.settings.has(PlantedBug::NeverMerges);
+        let is_due = self.rounds.is_multiple_of(MERGE_CHECK_ROUNDS) && !self.settings.has(PlantedBug::NeverMerges);
         if others == 0 || !(is_due || self.after.is_empty()) {
             return;
         }
-        let turn = if self.after.is_empty() { self.rounds } else { self.rounds / SEEK };
+        let turn = if self.after.is_empty() { self.rounds } else { self.rounds / MERGE_CHECK_ROUNDS };
         let whom = NodeId(((self.me.index() as u64 + 1 + turn % others) % (others + 1)) as u16);
         let place = self.circle.place(self.me).wrapping_add(1);
-        let id = self.begin_lookup(ctx, Purpose::Successor);
+        let id = self.begin_lookup(ctx, LookupPurpose::Successor);
         let find = Message::Find { id, origin: self.me, place, hops: 1, careful: false };
         ctx.out.send_now(Address::Node(whom), find);
     }

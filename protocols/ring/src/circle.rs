@@ -1,10 +1,10 @@
-//! Where nodes and keys are: places on a circle of 2^64, the same for everybody.
+//! The positions of nodes and keys on the hash ring of size 2^64, which all members compute alike.
 
 use base::{NodeId, mix};
 use hashing::{Member, Ring};
 
 /// Keys have places of their own: key 3 is nowhere near node 3.
-const KEYS: u64 = 0x6b65_7973;
+const KEY_SALT: u64 = 0x6b65_7973;
 
 /// The members of a cluster in the order of their places.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -41,7 +41,7 @@ impl Circle {
 
     /// Where a key is.
     pub fn place_of_key(key: u32) -> u64 {
-        mix(KEYS, u64::from(key))
+        mix(KEY_SALT, u64::from(key))
     }
 
     /// The first `count` nodes from a place on, clockwise; all if there are fewer.

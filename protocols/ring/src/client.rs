@@ -1,12 +1,12 @@
-//! The client: asks any server, or whom the ring has named for a key, and decides what is known of
-//! each operation.
+//! The client of the ring store. It sends operations to any server or to the one it was redirected
+//! to, and decides each outcome.
 //!
-//! | what happens | a write | a read |
+//! | event | write | read |
 //! | --- | --- | --- |
-//! | the server names another, or wrote nothing | goes to the other, or to the next server | the same |
-//! | nothing sent to the server was delivered | goes to the next server | the same |
-//! | the connection broke later, or too few replicas acknowledged it | `info`: it may have happened | goes to the next server |
-//! | no server can serve in time | `fail`: it was never written | `fail` |
+//! | the server redirects, or wrote nothing | is sent to the named server, or the next one | the same |
+//! | nothing sent to the server was delivered | is sent to the next server | the same |
+//! | the connection broke later, or too few replicas acknowledged | `info`: it may have happened | is sent to the next server |
+//! | no server responds in time | `fail`: it was never written | `fail` |
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -16,15 +16,15 @@ use base::{NodeId, Time};
 use history::{Completion, ErrorKind, NIL, Request};
 use proto::{Actor, Address, Context, Input, Target, TimerId, Token};
 
-use crate::clock::number;
 use crate::message::{Answer, Message};
 use crate::server::Ctx;
 use crate::settings::Settings;
+use crate::version_vector::number;
 
-/// Pause before the first further attempt; doubled for each after it.
-const FIRST_PAUSE: Duration = Duration::from_millis(5);
-/// Longest pause.
-const LONGEST_PAUSE: Duration = Duration::from_millis(80);
+/// The delay before the first retry. It doubles for each further one.
+const MIN_BACKOFF: Duration = Duration::from_millis(5);
+/// The longest delay between retries.
+const MAX_BACKOFF: Duration = Duration::from_millis(80);
 
 /// A client of a cluster. Any number of operations can be under way.
 #[derive(Clone, Debug)]
@@ -37,13 +37,13 @@ pub struct Client {
     /// Names attempts. Starts at random, so that a server which gives this client's number to
     /// another does not confuse them.
     attempts: u64,
-    pending: BTreeMap<Token, Pending>,
+    pending: BTreeMap<Token, PendingOperation>,
     /// Which operation waits for the answer to an attempt.
     waiting: BTreeMap<u64, Token>,
 }
 
 #[derive(Clone, Copy, Debug)]
-struct Pending {
+struct PendingOperation {
     request: Request,
     target: Target,
     invoked: Time,
@@ -96,7 +96,7 @@ impl Client {
             return ctx.out.complete(token, Completion::fail(ErrorKind::Unreachable));
         }
         let invoked = ctx.now.monotonic;
-        self.pending.insert(token, Pending { request, target, invoked, attempt: None, node, here, hops: 0 });
+        self.pending.insert(token, PendingOperation { request, target, invoked, attempt: None, node, here, hops: 0 });
         self.attempt(ctx, token);
     }
 
@@ -132,7 +132,7 @@ impl Client {
 
     fn on_lost(&mut self, ctx: Ctx<'_, '_>, node: NodeId, unsent: bool) {
         self.avoid(node);
-        let is_hit = |pending: &Pending| pending.attempt.is_some() && pending.node == node;
+        let is_hit = |pending: &PendingOperation| pending.attempt.is_some() && pending.node == node;
         let hit: Vec<Token> =
             self.pending.iter().filter(|(_, pending)| is_hit(pending)).map(|(token, _)| *token).collect();
         for token in hit {
@@ -165,7 +165,7 @@ impl Client {
         let (nodes, patience) = (self.settings.nodes, self.settings.patience);
         let Some(pending) = self.pending.get_mut(&token) else { return };
         let asked = pending.node;
-        let pause = (FIRST_PAUSE * 2u32.saturating_pow(pending.hops.min(10))).min(LONGEST_PAUSE);
+        let pause = (MIN_BACKOFF * 2u32.saturating_pow(pending.hops.min(10))).min(MAX_BACKOFF);
         let waited = ctx.now.monotonic.since(pending.invoked) + pause;
         if matches!(pending.target, Target::Only(_)) || waited > patience {
             self.avoid(asked);
@@ -187,7 +187,7 @@ impl Client {
         let Some(pending) = self.pending.get_mut(&token) else { return };
         pending.attempt = Some(id);
         self.waiting.insert(id, token);
-        let Pending { request, here, .. } = *pending;
+        let PendingOperation { request, here, .. } = *pending;
         ctx.out.send(Address::Node(pending.node), Message::Request { id, request, here });
     }
 
@@ -197,7 +197,7 @@ impl Client {
         }
     }
 
-    fn release(&mut self, ctx: Ctx<'_, '_>, token: Token) -> Option<Pending> {
+    fn release(&mut self, ctx: Ctx<'_, '_>, token: Token) -> Option<PendingOperation> {
         let pending = self.pending.remove(&token)?;
         match pending.attempt {
             Some(attempt) => _ = self.waiting.remove(&attempt),

@@ -39,7 +39,7 @@
 //! from it. A client may ask any server. That server either is a replica and coordinates the
 //! operation itself, or finds a replica by the ring and sends the client there. `quorum.rs`.
 //!
-//! **Versions.** A version carries a *version vector* ([`Clock`]): how many versions of each
+//! **Versions.** A version carries a *version vector* ([`VersionVector`]): how many versions of each
 //! coordinator it has seen. Of two versions, either one has seen the other and replaces it, or they
 //! are concurrent, and a replica keeps both (*siblings*, [`Versions`]) until a later write has seen
 //! both. Clients here expect a single value, so a read returns the version that is last in an order
@@ -86,7 +86,6 @@ mod bugs;
 mod chord;
 mod circle;
 mod client;
-mod clock;
 mod compat;
 mod lookup;
 mod marks;
@@ -94,17 +93,17 @@ mod message;
 pub mod oracle;
 mod protocol;
 mod quorum;
+mod reference_protocol;
 mod server;
 mod settings;
-mod specimen;
 mod store;
+mod version_vector;
 mod wire;
 
 pub use bugs::{BUGS, PlantedBug};
 pub use chord::Chord;
 pub use circle::Circle;
 pub use client::Client;
-pub use clock::{Clock, Version, Versions, number};
 #[doc(hidden)]
 pub use compat::*;
 pub use marks::MARKS;
@@ -113,3 +112,4 @@ pub use protocol::RingKv;
 pub use server::Server;
 pub use settings::{MAX_NODES, Repair, Settings};
 pub use store::{Cell, Store};
+pub use version_vector::{Version, VersionVector, Versions, number};

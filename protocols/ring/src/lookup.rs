@@ -1,5 +1,5 @@
-//! Finding who comes first at a place or behind it: from short cut to short cut, each of which
-//! halves the way.
+//! Chord's lookup: finds the successor of a ring position by following fingers, each of which
+//! halves the remaining distance.
 
 use base::{NodeId, Time};
 use proto::Address;
@@ -13,13 +13,13 @@ use crate::server::Ctx;
 /// Something that is looked up.
 #[derive(Clone, Copy, Debug)]
 pub struct Lookup {
-    pub(crate) purpose: Purpose,
+    pub(crate) purpose: LookupPurpose,
     asked: Time,
 }
 
-/// What for.
+/// What the result of a lookup is needed for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Purpose {
+pub(crate) enum LookupPurpose {
     /// The member's own successor.
     Successor,
     /// A short cut, by its number.
@@ -38,7 +38,7 @@ enum Hop {
 
 impl Chord {
     /// Remembers what is looked up, and returns the question's id.
-    pub(crate) fn begin_lookup(&mut self, ctx: Ctx<'_, '_>, purpose: Purpose) -> u64 {
+    pub(crate) fn begin_lookup(&mut self, ctx: Ctx<'_, '_>, purpose: LookupPurpose) -> u64 {
         self.questions += 1;
         self.lookups.insert(self.questions, Lookup { purpose, asked: ctx.now.monotonic });
         self.questions
@@ -46,7 +46,13 @@ impl Chord {
 
     /// Looks a place up; the answer comes as [`Message::Found`], or at once if this member knows
     /// it.
-    pub(crate) fn find(&mut self, ctx: Ctx<'_, '_>, place: u64, purpose: Purpose, careful: bool) -> Option<NodeId> {
+    pub(crate) fn find(
+        &mut self,
+        ctx: Ctx<'_, '_>,
+        place: u64,
+        purpose: LookupPurpose,
+        careful: bool,
+    ) -> Option<NodeId> {
         match self.hop(place, careful, None) {
             Hop::Here(node) => Some(node),
             Hop::On(next) => {
@@ -108,9 +114,9 @@ impl Chord {
     pub(crate) fn on_found(&mut self, ctx: Ctx<'_, '_>, id: u64, node: NodeId, hops: u32) -> Option<u64> {
         let lookup = self.lookups.remove(&id)?;
         match lookup.purpose {
-            Purpose::Successor => self.consider(ctx, node),
-            Purpose::Finger(finger) => self.point(finger, node),
-            Purpose::Coordinator(task) => {
+            LookupPurpose::Successor => self.consider(ctx, node),
+            LookupPurpose::Finger(finger) => self.point(finger, node),
+            LookupPurpose::Coordinator(task) => {
                 (self.found, self.hops) = (self.found + 1, self.hops + u64::from(hops));
                 return Some(task);
             }
@@ -131,11 +137,11 @@ impl Chord {
         let patience = self.settings.period * self.settings.tries;
         let now = ctx.now.monotonic;
         let old = |lookup: &Lookup| now.since(lookup.asked) > patience;
-        let lost: Vec<(u64, Purpose)> =
+        let lost: Vec<(u64, LookupPurpose)> =
             self.lookups.iter().filter(|(_, lookup)| old(lookup)).map(|(id, lookup)| (*id, lookup.purpose)).collect();
         for (id, purpose) in lost {
             self.lookups.remove(&id);
-            if let Purpose::Finger(finger) = purpose
+            if let LookupPurpose::Finger(finger) = purpose
                 && let Some(finger) = self.fingers.get_mut(finger)
             {
                 *finger = None;
@@ -148,7 +154,7 @@ impl Chord {
         }
         let finger = self.rounds() as usize % levels;
         let place = self.circle.place(self.me).wrapping_add(1 << (63 - finger));
-        if let Some(node) = self.find(ctx, place, Purpose::Finger(finger), false) {
+        if let Some(node) = self.find(ctx, place, LookupPurpose::Finger(finger), false) {
             self.point(finger, node);
         }
     }
@@ -157,8 +163,8 @@ impl Chord {
     pub(crate) fn coordinator(&mut self, ctx: Ctx<'_, '_>, task: u64, place: u64, again: bool) -> Option<NodeId> {
         if again {
             ctx.out.mark(Mark::LongWay);
-            self.lookups.retain(|_, lookup| lookup.purpose != Purpose::Coordinator(task));
+            self.lookups.retain(|_, lookup| lookup.purpose != LookupPurpose::Coordinator(task));
         }
-        self.find(ctx, place, Purpose::Coordinator(task), again)
+        self.find(ctx, place, LookupPurpose::Coordinator(task), again)
     }
 }

@@ -1,13 +1,14 @@
-//! Rare paths, which random runs must not all miss: a hunt says which were not taken.
+//! The coverage marks of this protocol: rare code paths that a seed search reports if no run
+//! reached them.
 
 proto::marks! {
     Alone = "a member has lost all of its successors";
     Rejoined = "a member finds its way back into the ring";
-    BetterSuccessor = "somebody stands between a member and its successor";
+    BetterSuccessor = "another node is found between a member and its successor";
     NewcomerSilent = "a better successor does not answer";
     LongWay = "a lookup is repeated along the successors";
     Forwarded = "a request goes to a coordinator that the ring names";
-    Siblings = "a read finds versions that have not seen each other";
+    Siblings = "a read finds concurrent versions";
     ReadRepair = "a read brings replicas up to date before it answers";
     HintKept = "a version is kept for a replica that did not answer";
     HintTaken = "a replica takes what it lacked";

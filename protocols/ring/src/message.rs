@@ -1,11 +1,11 @@
-//! What servers and clients say to each other.
+//! The messages of the ring store, between servers and with clients.
 
 use std::fmt;
 
 use base::{Bytes, NodeId};
 use history::Request;
 
-use crate::clock::{Clock, Versions, number};
+use crate::version_vector::{VersionVector, Versions, number};
 
 /// A message. `id` names a question; its answer carries the same.
 #[derive(Clone, PartialEq, Eq, Hash)]
@@ -118,7 +118,7 @@ pub enum Message {
         /// The key.
         key: u32,
         /// What the receiver knows now.
-        clock: Clock,
+        clock: VersionVector,
     },
 }
 

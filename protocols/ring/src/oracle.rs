@@ -1,5 +1,5 @@
-//! What must hold of the ring and of the replicas, looked at from outside, by somebody who knows at
-//! each instant who is alive.
+//! The invariants of the Chord ring and the convergence of replicas. The simulator checks them with
+//! global knowledge of which nodes are alive.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -17,7 +17,7 @@ pub fn all(settings: &Settings, circle: &Arc<Circle>) -> Vec<Box<dyn Oracle<Serv
     let nodes = settings.nodes;
     vec![
         Box::new(ChordInvariant::new(settings, circle)),
-        Box::new(LetsGoOfTheDead {
+        Box::new(DropsDeadSuccessors {
             tries: u64::from(settings.tries),
             down: vec![false; nodes],
             since: vec![None; nodes],
@@ -51,8 +51,8 @@ pub struct ChordInvariant {
     held: bool,
 }
 
-/// How long a partition is felt.
-const AFTERMATH: Duration = Duration::from_secs(5);
+/// How long the effects of a partition may last.
+const PARTITION_GRACE: Duration = Duration::from_secs(5);
 
 impl ChordInvariant {
     /// For a ring in which everybody knows so many successors.
@@ -121,7 +121,7 @@ impl Oracle<Server> for ChordInvariant {
         self.members[node.index()] = now.map(<[NodeId]>::to_vec);
         let (held, lost) = (self.held, self.lost());
         self.held = lost.is_none();
-        let is_excused = self.crashed >= began || self.erred.is_some_and(|erred| at.since(erred) < AFTERMATH);
+        let is_excused = self.crashed >= began || self.erred.is_some_and(|erred| at.since(erred) < PARTITION_GRACE);
         match lost {
             Some(lost) if held && !is_excused => {
                 Err(format!("after a step of {node}, {lost} has no successor that is alive"))
@@ -136,7 +136,7 @@ impl Oracle<Server> for ChordInvariant {
     }
 
     fn rests_after(&self) -> Option<Duration> {
-        Some(REST)
+        Some(CONVERGENCE_TIMEOUT)
     }
 
     fn at_rest(&mut self, _at: Time, _node: NodeId, _server: &Server) -> Result<(), String> {
@@ -154,14 +154,14 @@ impl Oracle<Server> for ChordInvariant {
 
 /// A member whose successor is dead finds out within a few rounds of its own.
 #[derive(Clone, Debug)]
-struct LetsGoOfTheDead {
+struct DropsDeadSuccessors {
     tries: u64,
     down: Vec<bool>,
     /// By member: its successor, if that is dead, and the round in which it was first seen so.
     since: Vec<Option<(NodeId, u64)>>,
 }
 
-impl Oracle<Server> for LetsGoOfTheDead {
+impl Oracle<Server> for DropsDeadSuccessors {
     fn name(&self) -> &'static str {
         "lets-go-of-the-dead"
     }
@@ -192,7 +192,7 @@ impl Oracle<Server> for LetsGoOfTheDead {
 }
 
 /// How long after the last fault the ring is whole again, and replicas are equal.
-const REST: Duration = Duration::from_secs(4);
+const CONVERGENCE_TIMEOUT: Duration = Duration::from_secs(4);
 
 /// When all has been well for a while, each member's neighbours are the next ones that are alive.
 #[derive(Clone, Debug)]
@@ -216,7 +216,7 @@ impl Oracle<Server> for OneRing {
     }
 
     fn rests_after(&self) -> Option<Duration> {
-        Some(REST)
+        Some(CONVERGENCE_TIMEOUT)
     }
 
     fn at_rest(&mut self, _at: Time, node: NodeId, server: &Server) -> Result<(), String> {
@@ -254,7 +254,7 @@ impl Oracle<Server> for ReplicasAgree {
     }
 
     fn rests_after(&self) -> Option<Duration> {
-        Some(REST)
+        Some(CONVERGENCE_TIMEOUT)
     }
 
     fn at_rest(&mut self, at: Time, node: NodeId, server: &Server) -> Result<(), String> {
@@ -266,7 +266,7 @@ impl Oracle<Server> for ReplicasAgree {
             let (first, theirs) = *self.seen.entry(key).or_insert((node, mine));
             if theirs != mine {
                 return Err(format!(
-                    "{first} and {node} have different versions of key {key}, and nobody brings them together"
+                    "{first} and {node} have different versions of key {key}, and they do not converge"
                 ));
             }
         }

@@ -1,4 +1,5 @@
-//! A cluster: how its servers and clients come up.
+//! Implements `Protocol` for the ring store: creates the servers and clients of a cluster, and
+//! lists its oracles.
 
 use std::sync::Arc;
 

@@ -1,8 +1,8 @@
-//! The coordinator of an operation: who is asked, who must have answered, and what the client is
-//! told.
+//! Coordinates Dynamo-style quorum reads and writes.
 //!
-//! A read looks at R replicas, and makes sure that enough of them have what it returns. A write
-//! looks at R replicas for the context of its version, and waits until W of them have it.
+//! A read queries R replicas, and ensures that enough replicas have the version that it returns. A
+//! write queries R replicas for the context of its new version, and waits until W replicas have
+//! stored it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,25 +12,25 @@ use proto::Address;
 
 use crate::bugs::PlantedBug;
 use crate::circle::Circle;
-use crate::clock::{Clock, Version, Versions};
 use crate::marks::Mark;
 use crate::message::{Answer, Message};
 use crate::server::{Ctx, Server};
 use crate::settings::Repair;
+use crate::version_vector::{Version, VersionVector, Versions};
 
 /// An operation under way.
 #[derive(Clone, Debug)]
-pub struct Task {
+pub struct QuorumOperation {
     /// Whom to answer, and the attempt; nobody any more once it is answered.
     asker: Option<(u32, u64)>,
     request: Request,
     began: Time,
     asked: Time,
-    phase: Phase,
+    phase: QuorumPhase,
 }
 
 #[derive(Clone, Debug)]
-enum Phase {
+enum QuorumPhase {
     /// The ring is asked who keeps the key.
     Find,
     /// Replicas are asked what they have.
@@ -51,7 +51,13 @@ impl Server {
         }
         self.chord.questions += 1;
         let (id, now) = (self.chord.questions, ctx.now.monotonic);
-        let task = Task { asker: Some((client, attempt)), request, began: now, asked: now, phase: Phase::Find };
+        let task = QuorumOperation {
+            asker: Some((client, attempt)),
+            request,
+            began: now,
+            asked: now,
+            phase: QuorumPhase::Find,
+        };
         self.tasks.insert(id, task);
         self.tick(ctx);
         if here || self.homes(request.key).contains(&self.chord.me) {
@@ -64,7 +70,7 @@ impl Server {
 
     /// The ring has named whoever keeps the key.
     pub(crate) fn refer(&mut self, ctx: Ctx<'_, '_>, id: u64, node: NodeId) {
-        if !self.tasks.get(&id).is_some_and(|task| matches!(task.phase, Phase::Find)) {
+        if !self.tasks.get(&id).is_some_and(|task| matches!(task.phase, QuorumPhase::Find)) {
             return; // it was named before
         }
         if node == self.chord.me {
@@ -82,10 +88,10 @@ impl Server {
 
     fn look(&mut self, ctx: Ctx<'_, '_>, id: u64) {
         let Some(task) = self.tasks.get_mut(&id) else { return };
-        task.phase = Phase::Look { seen: BTreeMap::new() };
+        task.phase = QuorumPhase::Look { seen: BTreeMap::new() };
         let request = task.request;
         if request.function == Function::Write && self.chord.settings.has(PlantedBug::WallClock) {
-            let clock = Clock::of(NodeId(0), ctx.now.wall.0);
+            let clock = VersionVector::of(NodeId(0), ctx.now.wall.0);
             return self.write(ctx, id, request, clock);
         }
         if request.function == Function::Write && self.chord.settings.has(PlantedBug::StaleContext) {
@@ -103,18 +109,20 @@ impl Server {
         let order = self.chord.circle.from(Circle::place_of_key(key), 2 * settings.n);
         let (homes, others) = order.split_at(settings.n.min(order.len()));
         let has_answered = |node: &NodeId| match &task.phase {
-            Phase::Find => true,
-            Phase::Look { seen } => seen.contains_key(node),
-            Phase::Keep { kept, .. } => kept.contains(node),
+            QuorumPhase::Find => true,
+            QuorumPhase::Look { seen } => seen.contains_key(node),
+            QuorumPhase::Keep { kept, .. } => kept.contains(node),
         };
         let silent: Vec<NodeId> = homes.iter().copied().filter(|node| !has_answered(node)).collect();
         // Each silent replica has one who stands in for it, the same for everybody.
         let stand_ins = silent.iter().zip(others).filter(|(_, other)| more && sloppy && !has_answered(other));
         let asked = silent.iter().map(|home| (*home, None)).chain(stand_ins.map(|(home, other)| (*other, Some(*home))));
         let message = |(node, home)| match &task.phase {
-            Phase::Find => None,
-            Phase::Look { .. } => Some((node, Message::Look { id, key })),
-            Phase::Keep { versions, .. } => Some((node, Message::Keep { id, key, versions: versions.clone(), home })),
+            QuorumPhase::Find => None,
+            QuorumPhase::Look { .. } => Some((node, Message::Look { id, key })),
+            QuorumPhase::Keep { versions, .. } => {
+                Some((node, Message::Keep { id, key, versions: versions.clone(), home }))
+            }
         };
         let messages: Vec<(NodeId, Message)> = asked.filter_map(message).collect();
         // A question promises nothing, so it need not wait for the disk.
@@ -124,7 +132,7 @@ impl Server {
     /// A replica has told what it has.
     pub(crate) fn on_seen(&mut self, ctx: Ctx<'_, '_>, from: NodeId, id: u64, versions: Versions) {
         let Some(task) = self.tasks.get_mut(&id) else { return };
-        let Phase::Look { seen } = &mut task.phase else { return };
+        let QuorumPhase::Look { seen } = &mut task.phase else { return };
         seen.insert(from, versions);
         if seen.len() < self.chord.settings.r {
             return;
@@ -162,7 +170,7 @@ impl Server {
     }
 
     /// A new version, which has seen all that `context` has.
-    fn write(&mut self, ctx: Ctx<'_, '_>, id: u64, request: Request, context: Clock) {
+    fn write(&mut self, ctx: Ctx<'_, '_>, id: u64, request: Request, context: VersionVector) {
         let (me, mut clock) = (self.chord.me, context);
         if !self.chord.settings.has(PlantedBug::WallClock) {
             let known = if self.chord.settings.has(PlantedBug::CounterRestarts) { 0 } else { clock.get(me) };
@@ -184,14 +192,16 @@ impl Server {
     ) {
         let Some(task) = self.tasks.get_mut(&id) else { return };
         task.asked = ctx.now.monotonic;
-        task.phase = Phase::Keep { versions, kept, needed, answer };
+        task.phase = QuorumPhase::Keep { versions, kept, needed, answer };
         self.ask_replicas(ctx, id, false);
         self.conclude(ctx, id);
     }
 
     /// Somebody has a version on disk.
     pub(crate) fn on_kept(&mut self, ctx: Ctx<'_, '_>, from: NodeId, id: u64) {
-        let Some(Task { phase: Phase::Keep { kept, .. }, .. }) = self.tasks.get_mut(&id) else { return };
+        let Some(QuorumOperation { phase: QuorumPhase::Keep { kept, .. }, .. }) = self.tasks.get_mut(&id) else {
+            return;
+        };
         kept.insert(from);
         self.conclude(ctx, id);
     }
@@ -199,7 +209,7 @@ impl Server {
     /// Answers when enough have it, and goes on until all have.
     fn conclude(&mut self, ctx: Ctx<'_, '_>, id: u64) {
         let Some(task) = self.tasks.get(&id) else { return };
-        let Phase::Keep { kept, needed, answer, .. } = &task.phase else { return };
+        let QuorumPhase::Keep { kept, needed, answer, .. } = &task.phase else { return };
         let is_everywhere = self.homes(task.request.key).iter().all(|home| kept.contains(home));
         if kept.len() >= *needed {
             let answer = answer.clone();
@@ -224,7 +234,7 @@ impl Server {
                 task.asked = now;
                 let place = Circle::place_of_key(task.request.key);
                 match task.phase {
-                    Phase::Find => {
+                    QuorumPhase::Find => {
                         let found = self.chord.coordinator(ctx, id, place, true);
                         found.into_iter().for_each(|node| self.refer(ctx, id, node));
                     }
@@ -239,9 +249,11 @@ impl Server {
     /// time is kept for it.
     fn give_up(&mut self, ctx: Ctx<'_, '_>, id: u64) {
         let Some(task) = self.tasks.get(&id) else { return };
-        let is_written = task.request.function == Function::Write && matches!(task.phase, Phase::Keep { .. });
+        let is_written = task.request.function == Function::Write && matches!(task.phase, QuorumPhase::Keep { .. });
         self.answer(ctx, id, if is_written { Answer::Unknown } else { Answer::Unavailable });
-        let Some(Task { request, phase: Phase::Keep { versions, kept, .. }, .. }) = self.tasks.remove(&id) else {
+        let Some(QuorumOperation { request, phase: QuorumPhase::Keep { versions, kept, .. }, .. }) =
+            self.tasks.remove(&id)
+        else {
             return;
         };
         let missing: Vec<NodeId> = self

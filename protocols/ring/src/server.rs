@@ -1,5 +1,5 @@
-//! One server: a member of the ring, a replica of some keys, and a coordinator of whatever it is
-//! asked.
+//! A server of the ring store. It is a Chord member, a replica of some keys, and the coordinator of
+//! the requests that it receives.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -11,21 +11,21 @@ use proto::{Actor, Address, Barrier, Context, DecodeError, Input, Observation, R
 use crate::bugs::PlantedBug;
 use crate::chord::Chord;
 use crate::circle::Circle;
-use crate::clock::Versions;
 use crate::marks::Mark;
 use crate::message::Message;
-use crate::quorum::Task;
+use crate::quorum::QuorumOperation;
 use crate::settings::Settings;
 use crate::store::Store;
+use crate::version_vector::Versions;
 
-/// The blob that counts the server's lives.
-const LIFE: &str = "life";
+/// The blob that counts the server's boots.
+const BOOT_COUNT: &str = "life";
 /// The timers: of the ring, of operations under way, of replicas that compare themselves.
 pub(crate) const ROUND: TimerId = TimerId(0);
 pub(crate) const TICK: TimerId = TimerId(1);
 pub(crate) const COMPARE: TimerId = TimerId(2);
 /// So many keys are compared at a time, and so many are handed over.
-const KEYS: usize = 256;
+const KEYS_PER_BATCH: usize = 256;
 
 /// Tasks are numbered from 1: nobody waits for the answer.
 const NO_TASK: u64 = 0;
@@ -39,7 +39,7 @@ pub struct Server {
     pub(crate) chord: Chord,
     pub(crate) store: Store,
     /// Operations that it coordinates.
-    pub(crate) tasks: BTreeMap<u64, Task>,
+    pub(crate) tasks: BTreeMap<u64, QuorumOperation>,
     /// How often the server has come up.
     life: u64,
     /// Numbers its versions. The upper half is its life, so that no number comes twice.
@@ -161,12 +161,12 @@ impl Server {
             server.count = 0;
         }
         if let Some(malformed) = wrong {
-            server.halt(ctx, format!("the disk holds what no server wrote: {malformed}"));
+            server.halt(ctx, format!("the disk holds malformed data: {malformed}"));
             return server;
         }
         let mut bytes = Vec::new();
         put(&mut bytes, &[life]);
-        ctx.out.put(LIFE, bytes.into());
+        ctx.out.put(BOOT_COUNT, bytes.into());
         if is_first {
             server.chord.begin_whole();
         }
@@ -248,7 +248,7 @@ impl Server {
         let hand = |(key, home, cell): (u32, NodeId, &crate::store::Cell)| {
             (home, Message::Hand { key, versions: cell.versions.clone() })
         };
-        let handed: Vec<(NodeId, Message)> = owed.take(KEYS).map(hand).collect();
+        let handed: Vec<(NodeId, Message)> = owed.take(KEYS_PER_BATCH).map(hand).collect();
         handed.into_iter().for_each(|(home, message)| self.say(ctx, home, message));
 
         let (chord, n) = (&self.chord, self.chord.settings.n);
@@ -259,10 +259,10 @@ impl Server {
         let cells: Vec<(u32, u64)> = self
             .store
             .cells(self.cursor)
-            .take(KEYS)
+            .take(KEYS_PER_BATCH)
             .map(|(key, cell)| (key, Fingerprint::of(&cell.versions)))
             .collect();
-        let (first, last) = (self.cursor, cells.get(KEYS - 1).map_or(u32::MAX, |(key, _)| *key));
+        let (first, last) = (self.cursor, cells.get(KEYS_PER_BATCH - 1).map_or(u32::MAX, |(key, _)| *key));
         let sums = cells.into_iter().filter(|(key, _)| self.shares(*key, peer)).collect();
         self.turn += 1;
         if self.turn.is_multiple_of(peers.len()) {
@@ -343,5 +343,5 @@ impl Server {
 }
 
 fn life_of(disk: &RecoveredState) -> Result<u64, DecodeError> {
-    disk.blobs.get(LIFE).map_or(Ok(0), |bytes| Reader::new(bytes).number())
+    disk.blobs.get(BOOT_COUNT).map_or(Ok(0), |bytes| Reader::new(bytes).number())
 }

@@ -1,4 +1,4 @@
-//! What can be chosen about a cluster.
+//! The settings of the ring store, with their defaults, parsing and validation.
 
 use std::time::Duration;
 
@@ -146,7 +146,7 @@ impl Settings {
         }
         for (name, span) in [("period", self.period), ("repeat", self.repeat), ("compare", self.compare)] {
             if span.is_zero() {
-                return Err(format!("`{name}`: nothing would keep the network busy"));
+                return Err(format!("`{name}` must be greater than zero"));
             }
         }
         if self.successors == 0 {

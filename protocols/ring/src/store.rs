@@ -1,4 +1,4 @@
-//! What a server keeps of each key, and how it gets on the disk.
+//! A server's versions and hints for each key, with their write-ahead log and its compaction.
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
@@ -7,14 +7,14 @@ use base::{Bytes, NodeId};
 use proto::codec::{Reader, put};
 use proto::{Barrier, DecodeError, RecoveredState};
 
-use crate::clock::Versions;
 use crate::marks::Mark;
 use crate::server::Ctx;
+use crate::version_vector::Versions;
 
 /// The blob that holds all cells as of the last compaction of the log.
 const CELLS: &str = "cells";
 /// The log is compacted when it has so many records, and so many for each key.
-const RECORDS: (u64, u64) = (8_192, 8);
+const COMPACTION_THRESHOLD: (u64, u64) = (8_192, 8);
 
 /// What a server has of a key.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
@@ -113,7 +113,7 @@ impl Store {
         ctx.out.append(bytes.into());
         self.next_index += 1;
         self.records += 1;
-        if self.records > RECORDS.0.max(RECORDS.1 * self.cells.len() as u64) {
+        if self.records > COMPACTION_THRESHOLD.0.max(COMPACTION_THRESHOLD.1 * self.cells.len() as u64) {
             self.compact(ctx);
         }
     }

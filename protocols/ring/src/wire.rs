@@ -1,12 +1,12 @@
-//! How messages travel: a byte for the kind, then its fields.
+//! The wire encoding of the ring store's messages: one byte for the kind, then the fields.
 
 use base::{Bytes, NodeId};
 use history::{Function, Request};
 use proto::DecodeError;
 use proto::codec::{Reader, put};
 
-use crate::clock::{Clock, Versions};
 use crate::message::{Answer, Message};
+use crate::version_vector::{VersionVector, Versions};
 
 impl proto::Message for Message {
     fn encode(&self, buffer: &mut Vec<u8>) {
@@ -199,7 +199,7 @@ fn decode(reader: &mut Reader<'_>) -> Result<Message, DecodeError> {
             Message::Compare { first, last, sums }
         }
         13 => Message::Hand { key: reader.small("key")?, versions: Versions::decode(reader)? },
-        14 => Message::Took { key: reader.small("key")?, clock: Clock::decode(reader)? },
+        14 => Message::Took { key: reader.small("key")?, clock: VersionVector::decode(reader)? },
         tag => return Err(DecodeError(format!("message of tag {tag}"))),
     })
 }
@@ -207,15 +207,15 @@ fn decode(reader: &mut Reader<'_>) -> Result<Message, DecodeError> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::clock::Version;
+    use crate::version_vector::Version;
 
     #[test]
     fn every_message_survives_the_wire_and_corrupted_ones_never_panic() {
         let (id, key, node) = (u64::MAX, u32::MAX, NodeId(300));
-        let mut clock = Clock::of(NodeId(4), 1 << 33);
+        let mut clock = VersionVector::of(NodeId(4), 1 << 33);
         let value = Bytes::from_static(b"12345678..");
         let mut versions = Versions::one(Version { clock: clock.clone(), value: value.clone() });
-        versions.merge(&Versions::one(Version { clock: Clock::of(node, 1), value: Bytes::new() }));
+        versions.merge(&Versions::one(Version { clock: VersionVector::of(node, 1), value: Bytes::new() }));
         clock.raise(node, 7);
         let mut samples = vec![
             Message::Request { id, request: Request { size: 100, ..Request::write(3, 7) }, here: true },

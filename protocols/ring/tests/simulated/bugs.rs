@@ -1,5 +1,5 @@
-//! The tests on trial: every planted bug is caught, within a bounded number of seeds, by what the
-//! registry says.
+//! Tests that every planted bug is caught within a bounded number of seeds, by the oracle or
+//! checker that its registry entry names.
 
 use crate::common::{all_caught, asks, judge, lossy, ms, world};
 use check::Verdict;

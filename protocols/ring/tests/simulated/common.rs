@@ -1,4 +1,5 @@
-//! Worlds of the ring for the tests beside this folder.
+//! Helpers that build simulated clusters for the tests of the ring store.
+
 #![allow(dead_code)] // each protocol uses a part
 
 #[path = "../../../../crates/testkit/worlds.rs"]

@@ -1,4 +1,4 @@
-//! Version vectors: which version has seen which.
+//! Version vectors, and the sets of concurrent versions (siblings) that a replica keeps for a key.
 
 use std::fmt;
 
@@ -10,12 +10,12 @@ use proto::codec::{Reader, put, put_bytes};
 /// How many versions of each coordinator went into a version: a version vector (Parker et al.,
 /// 1983).
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct Clock(Vec<(NodeId, u64)>);
+pub struct VersionVector(Vec<(NodeId, u64)>);
 
-impl Clock {
+impl VersionVector {
     /// The clock that knows only this of one node.
-    pub fn of(node: NodeId, count: u64) -> Clock {
-        Clock(vec![(node, count)])
+    pub fn of(node: NodeId, count: u64) -> VersionVector {
+        VersionVector(vec![(node, count)])
     }
 
     /// What it knows of a node.
@@ -32,12 +32,12 @@ impl Clock {
     }
 
     /// Takes over what another one knows.
-    pub fn merge(&mut self, other: &Clock) {
+    pub fn merge(&mut self, other: &VersionVector) {
         other.0.iter().for_each(|(node, count)| self.raise(*node, *count));
     }
 
     /// Whether it knows all that the other one knows.
-    pub fn descends(&self, other: &Clock) -> bool {
+    pub fn descends(&self, other: &VersionVector) -> bool {
         other.0.iter().all(|(node, count)| self.get(*node) >= *count)
     }
 
@@ -51,9 +51,9 @@ impl Clock {
         self.0.iter().for_each(|(node, count)| put(buffer, &[u64::from(node.0), *count]));
     }
 
-    pub(crate) fn decode(reader: &mut Reader<'_>) -> Result<Clock, DecodeError> {
+    pub(crate) fn decode(reader: &mut Reader<'_>) -> Result<VersionVector, DecodeError> {
         let length = reader.number()?;
-        let mut clock = Clock::default();
+        let mut clock = VersionVector::default();
         for _ in 0..length {
             clock.raise(NodeId(reader.small("node")?), reader.number()?);
         }
@@ -65,7 +65,7 @@ impl Clock {
     }
 }
 
-impl fmt::Display for Clock {
+impl fmt::Display for VersionVector {
     /// `n1:3 n4:1`, without the lives that count in the upper half.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let entries: Vec<String> = self.0.iter().map(|(node, count)| format!("{node}:{}", *count as u32)).collect();
@@ -77,7 +77,7 @@ impl fmt::Display for Clock {
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Version {
     /// What went into it.
-    pub clock: Clock,
+    pub clock: VersionVector,
     /// An eight-byte number and padding.
     pub value: Bytes,
 }
@@ -111,8 +111,8 @@ impl Versions {
     }
 
     /// What all of them have seen: the context of the next write, which replaces them all.
-    pub fn clock(&self) -> Clock {
-        let mut clock = Clock::default();
+    pub fn clock(&self) -> VersionVector {
+        let mut clock = VersionVector::default();
         self.0.iter().for_each(|version| clock.merge(&version.clock));
         clock
     }
@@ -143,12 +143,12 @@ impl Versions {
 
     pub(crate) fn decode(reader: &mut Reader<'_>) -> Result<Versions, DecodeError> {
         let length = reader.number()?;
-        let version = |_| Ok(Version { clock: Clock::decode(reader)?, value: reader.bytes()? });
+        let version = |_| Ok(Version { clock: VersionVector::decode(reader)?, value: reader.bytes()? });
         (0..length).map(version).collect::<Result<_, _>>().map(Versions)
     }
 }
 
-fn order(version: &Version) -> (u128, &Clock) {
+fn order(version: &Version) -> (u128, &VersionVector) {
     (version.clock.sum(), &version.clock)
 }
 
@@ -164,7 +164,7 @@ mod tests {
     use super::*;
 
     fn version(clock: &[(u16, u64)], value: u64) -> Versions {
-        let mut drawn = Clock::default();
+        let mut drawn = VersionVector::default();
         clock.iter().for_each(|(node, count)| drawn.raise(NodeId(*node), *count));
         Versions::one(Version { clock: drawn, value: Bytes::copy_from_slice(&value.to_le_bytes()) })
     }
@@ -211,11 +211,11 @@ mod tests {
     fn no_version_comes_before_what_it_has_seen() {
         for seed in 0..500 {
             let rng = &mut Rng::new(Seed(seed));
-            let mut clock = Clock::default();
+            let mut clock = VersionVector::default();
             (0..3).for_each(|node| clock.raise(NodeId(node), rng.below(9)));
             let mut later = clock.clone();
             later.raise(NodeId(rng.below(4) as u16), 10);
-            let of = |clock: &Clock| Version { clock: clock.clone(), value: Bytes::new() };
+            let of = |clock: &VersionVector| Version { clock: clock.clone(), value: Bytes::new() };
             assert!(order(&of(&later)) > order(&of(&clock)), "{clock} {later}");
         }
     }

@@ -1,4 +1,5 @@
-//! The store as a system under test: its name, its settings and what a hunt varies.
+//! Registers the ring store as a reference protocol: its name, its documented settings, and what a
+//! seed search may vary.
 
 use base::{Field, Rng, field};
 use history::Function;
@@ -47,7 +48,7 @@ const PARAMETERS: &[Field] = &[
         "`\"first\"`",
         "whether a read brings replicas up to date before it answers, after it, or not at all",
     ),
-    field("slow", "duration", "`\"100ms\"`", "after how long somebody stands in for a replica"),
+    field("slow", "duration", "`\"100ms\"`", "after how long another node stands in for a replica"),
     field("compare", "duration", "`\"200ms\"`", "how often replicas compare what they have"),
     field("patience", "duration", "`\"500ms\"`", "how long a node works on an operation"),
     field("repeat", "duration", "`\"50ms\"`", "after how long an unanswered message is repeated"),
