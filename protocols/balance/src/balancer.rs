@@ -1,3 +1,6 @@
+//! The load balancer. It chooses a server for each request by a rule, and tracks each server's open
+//! requests, latency and health.
+
 use std::collections::HashMap;
 use std::time::Duration;
 
@@ -6,9 +9,9 @@ use hashing::{Member, Placement, Rendezvous};
 
 use crate::{Health, Rule};
 
-/// Who asks for what.
+/// The time, the client and the key of a request.
 #[derive(Clone, Copy, Debug)]
-pub struct Ask {
+pub struct RequestInfo {
     /// When.
     pub now: Time,
     /// For `dns`: each client keeps its server for a while.
@@ -19,7 +22,7 @@ pub struct Ask {
 
 /// What is known of a server.
 #[derive(Clone, Copy, Debug, Default)]
-struct Server {
+struct ServerStats {
     open: u32,
     /// Moving average of how long it takes, in nanoseconds, and when it was last brought up to
     /// date; 0: it was never asked.
@@ -32,7 +35,7 @@ struct Server {
 #[derive(Debug)]
 pub struct Balancer {
     rule: Rule,
-    servers: Vec<Server>,
+    servers: Vec<ServerStats>,
     rng: Rng,
     /// Who has which key.
     owners: Rendezvous,
@@ -42,13 +45,13 @@ pub struct Balancer {
 }
 
 /// After so long only a third of what was known of a server's speed still counts.
-const MEMORY: Duration = Duration::from_secs(1);
+const EWMA_DECAY: Duration = Duration::from_secs(1);
 /// A request that failed counts as slow as this, or its server would seem the fastest.
-const FAILED: Duration = Duration::from_secs(1);
+const FAILURE_PENALTY: Duration = Duration::from_secs(1);
 
 impl Balancer {
     /// How long a client keeps an address that a name server told it.
-    pub const ANSWER_LIVES: Duration = Duration::from_secs(30);
+    pub const DNS_TTL: Duration = Duration::from_secs(30);
 
     /// Balances over so many servers, which are thought to be well.
     ///
@@ -59,7 +62,7 @@ impl Balancer {
         let members: Vec<Member> = (0..servers as u64).map(Member::new).collect();
         Balancer {
             rule,
-            servers: vec![Server::default(); servers],
+            servers: vec![ServerStats::default(); servers],
             rng: seed.rng(),
             owners: Rendezvous::new(hashing::Settings::default(), &members),
             turn: 0,
@@ -68,12 +71,12 @@ impl Balancer {
     }
 
     /// Which server gets this request. It counts as open until [`done`](Balancer::done).
-    pub fn choose(&mut self, ask: Ask) -> usize {
+    pub fn choose(&mut self, ask: RequestInfo) -> usize {
         self.choose_another(ask, &[])
     }
 
     /// The same, for a request that these servers could not answer. At least one must be left.
-    pub fn choose_another(&mut self, ask: Ask, tried: &[usize]) -> usize {
+    pub fn choose_another(&mut self, ask: RequestInfo, tried: &[usize]) -> usize {
         let is_well = |server: &usize| self.servers[*server].health.is_well(ask.now);
         let all = || 0..self.servers.len();
         // If more than half of them seem ill, the fault is probably elsewhere, and the rest could
@@ -91,7 +94,7 @@ impl Balancer {
                 Some(&(server, until)) if until > ask.now && !tried.contains(&server) => server,
                 _ => {
                     let server = self.next_of(&able);
-                    self.told.insert(ask.client, (server, ask.now + Balancer::ANSWER_LIVES));
+                    self.told.insert(ask.client, (server, ask.now + Balancer::DNS_TTL));
                     server
                 }
             },
@@ -136,7 +139,7 @@ impl Balancer {
         let it = &mut self.servers[server];
         it.open = it.open.saturating_sub(1);
         it.health.ended(now, took.is_some());
-        let took = took.unwrap_or(FAILED).as_nanos() as f64;
+        let took = took.unwrap_or(FAILURE_PENALTY).as_nanos() as f64;
         let kept = if it.average == 0.0 { 0.0 } else { it.kept(now) };
         // A slow answer counts at once, a fast one bit by bit.
         it.average = took.max(it.average * kept + took * (1.0 - kept));
@@ -154,10 +157,10 @@ impl Balancer {
     }
 }
 
-impl Server {
+impl ServerStats {
     /// How much of what was known still counts.
     fn kept(&self, now: Time) -> f64 {
-        (-now.since(self.updated).as_secs_f64() / MEMORY.as_secs_f64()).exp()
+        (-now.since(self.updated).as_secs_f64() / EWMA_DECAY.as_secs_f64()).exp()
     }
 
     /// When a new request would probably be done. Who was never asked comes first.
@@ -170,8 +173,8 @@ impl Server {
 mod tests {
     use super::*;
 
-    fn ask(seconds: u64, client: u32, key: u64) -> Ask {
-        Ask { now: Time::ZERO + Duration::from_secs(seconds), client, key }
+    fn ask(seconds: u64, client: u32, key: u64) -> RequestInfo {
+        RequestInfo { now: Time::ZERO + Duration::from_secs(seconds), client, key }
     }
 
     fn balancer(rule: Rule) -> Balancer {
@@ -220,7 +223,7 @@ mod tests {
             let mut bad = 0;
             for request in 0..1000 {
                 let now = Time(request * 1_000_000);
-                let server = balancer.choose(Ask { now, client: 0, key: 0 });
+                let server = balancer.choose(RequestInfo { now, client: 0, key: 0 });
                 bad += u32::from(server == 1);
                 balancer.done(server, now, (server != 1).then_some(Duration::from_millis(3)));
             }

@@ -1,9 +1,11 @@
+//! Outlier detection: ejects a server after consecutive failures, for exponentially longer periods.
+
 use std::time::Duration;
 
 use base::Time;
 
-/// Whether a server gets requests. Whoever fails several times in a row is left out for a while;
-/// longer each time, until it has answered again.
+/// Whether a server receives requests. After several consecutive failures it is ejected, for longer
+/// each time, until it responds again.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Health {
     /// Failures since the last answer.
@@ -15,11 +17,11 @@ pub struct Health {
     down: bool,
 }
 
-/// So many failures in a row are no accident.
-const FAILURES: u32 = 3;
+/// A server is ejected after this many consecutive failures.
+const MAX_CONSECUTIVE_FAILURES: u32 = 3;
 /// How long a server is left out first, and at most.
-const FIRST: Duration = Duration::from_secs(1);
-const LONGEST: Duration = Duration::from_secs(60);
+const MIN_EJECTION: Duration = Duration::from_secs(1);
+const MAX_EJECTION: Duration = Duration::from_secs(60);
 
 impl Health {
     /// Whether it gets requests now.
@@ -35,8 +37,8 @@ impl Health {
         }
         self.failed += 1;
         // One that was left out is on probation: its next failure is enough.
-        if now >= self.until && (self.failed >= FAILURES || self.times > 0) {
-            self.until = now + (FIRST * 2u32.saturating_pow(self.times)).min(LONGEST);
+        if now >= self.until && (self.failed >= MAX_CONSECUTIVE_FAILURES || self.times > 0) {
+            self.until = now + (MIN_EJECTION * 2u32.saturating_pow(self.times)).min(MAX_EJECTION);
             self.times = (self.times + 1).min(16);
             self.failed = 0;
         }

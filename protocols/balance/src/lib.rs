@@ -1,40 +1,43 @@
-//! Load balancing: several servers can do the same work, and somebody must say which one gets the
-//! next request.
+//! Load-balancing rules, with a queueing simulation and the matching results of queueing theory.
+//! The load generator and the proxy use them.
 //!
 //! # Why the rule matters
-//! A server that is busy for 80 % of the time still lets one request of five start at once; the
-//! others queue. If requests are dealt out at random, some servers have a queue while others have
-//! nothing to do, and the slowest hundredth of all requests takes 23 times as long as the work
-//! itself. With one common queue it would be less than 6 times as long, for ten servers. All rules
-//! lie between the two, and differ in what they must know:
 //!
-//! | rule | knows | idea |
+//! A server that is 80 % busy starts one request in five immediately, and queues the others. With
+//! random assignment, some servers have a queue while others are idle, and the 99th percentile
+//! latency is 23 times the mean service time. With one shared queue for ten servers it is less than
+//! 6 times. All rules lie between these two, and differ in the information that they need:
+//!
+//! | rule | needs | idea |
 //! | --- | --- | --- |
-//! | `random` | nothing | the worst that is fair |
-//! | `round-robin` | whose turn it is | even numbers, but not even work |
-//! | `dns` | what a name server said | a client asks for an address, and keeps it: some servers get the busiest clients |
-//! | `least-loaded` | how much is open at every server | the shortest queue |
-//! | `two-choices` | how much is open at two | of two random servers the one with the shorter queue: nearly as good, at the price of two looks |
-//! | `fastest` | how long each took lately | of two random servers the one with the smaller product of open requests and moving average |
-//! | `affinity` | the key | the same key always meets the same server, and its cache |
+//! | `random` | nothing | the worst fair rule |
+//! | `round-robin` | a counter | equal request counts, but not equal work |
+//! | `dns` | a name server's answer | each client caches one address, so some servers get the busiest clients |
+//! | `least-loaded` | open requests of every server | the shortest queue |
+//! | `two-choices` | open requests of two servers | the shorter of two random queues: nearly as good, with two lookups |
+//! | `fastest` | recent latencies | of two random servers, the one with the smaller product of open requests and average latency |
+//! | `affinity` | the key | a key always goes to the same server and its cache |
 //!
 //! # What goes wrong in practice
-//! - A server that fails at once has the shortest queue and the best moving average, and attracts
-//!   all requests. So a failure counts as a slow answer, and whoever fails several times in a row
-//!   is left out for a while ([`Health`]).
-//! - If more than half of the servers seem ill, the fault is probably with the one who looks, or the others
-//!   would break under the load: then nobody is left out.
-//! - A balancer sees only its own requests. Several that all look for the shortest queue send
-//!   everything to the same server at once; two random choices do not.
 //!
-//! # Parts
-//! - [`Balancer`]: a [`Rule`], and what it has to know. It reads no clock and draws from a seed, so
-//!   a load engine, a proxy and a simulated world share it.
-//! - [`Queues`]: servers with queues in simulated time, for a look at what a rule does.
-//! - [`theory`]: what queueing theory says about the same.
+//! - A server that fails fast has the shortest queue and the best latency, and attracts all
+//!   requests. A failure therefore counts as a slow response, and a server with consecutive
+//!   failures is ejected for a while ([`Health`]).
+//! - If more than half of the servers seem unhealthy, either the observer is at fault or the rest
+//!   would be overloaded, so none is ejected.
+//! - A balancer sees only its own requests. Several balancers that pick the shortest queue all pick
+//!   the same server; two random choices avoid that.
 //!
-//! # What is left out
-//! Weights of servers; retries and their budgets; balancers that tell each other of their load (C3,
+//! # Main types
+//!
+//! - [`Balancer`]: a [`Rule`] and its state. It reads no clock and is seeded, so the load engine,
+//!   the proxy and the simulator share it.
+//! - [`Queues`]: simulated servers with queues, for comparing rules.
+//! - [`theory`]: the latencies that queueing theory predicts.
+//!
+//! # Not implemented
+//!
+//! Server weights, retries and retry budgets, and balancers that exchange load information (C3,
 //! Prequal).
 //!
 //! # Sources
@@ -50,12 +53,15 @@
 #![forbid(unsafe_code)]
 
 mod balancer;
+mod compat;
 mod health;
 mod queues;
 mod rule;
 pub mod theory;
 
-pub use balancer::{Ask, Balancer};
+pub use balancer::{Balancer, RequestInfo};
+#[doc(hidden)]
+pub use compat::*;
 pub use health::Health;
-pub use queues::{Queues, Waited};
+pub use queues::{QueueResults, Queues};
 pub use rule::Rule;

@@ -1,10 +1,13 @@
+//! Simulates servers with one queue each, to measure the latency distribution that a balancing rule
+//! produces.
+
 use std::cmp::Reverse;
 use std::collections::{BinaryHeap, VecDeque};
 use std::time::Duration;
 
 use base::{Rng, Seed, Time};
 
-use crate::{Ask, Balancer, Rule};
+use crate::{Balancer, RequestInfo, Rule};
 
 /// Servers with a queue each, in simulated time: requests come at random moments, and how long they
 /// take is random too (both exponentially distributed).
@@ -25,9 +28,9 @@ pub struct Queues {
     pub seed: Seed,
 }
 
-/// What requests met.
+/// The latencies of the simulated requests, and each server's share of them.
 #[derive(Clone, Debug)]
-pub struct Waited {
+pub struct QueueResults {
     /// How long each took from its arrival to its end, shortest first.
     pub times: Vec<Duration>,
     /// The lengths of all queues after each change, with the requests that are being served.
@@ -38,7 +41,7 @@ pub struct Waited {
 
 /// Something happens at a server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-struct Done {
+struct ServerEvent {
     at: Time,
     server: usize,
 }
@@ -58,8 +61,8 @@ impl Queues {
 
     /// Lets them work under a rule. The first tenth of the requests is not counted: the queues are
     /// still empty then.
-    pub fn run(&self, rule: Rule) -> Waited {
-        let mut office = Office::new(self, rule);
+    pub fn run(&self, rule: Rule) -> QueueResults {
+        let mut office = ServerPool::new(self, rule);
         let mut watched = None;
         while office.waited.times.len() < self.requests {
             let now = office.step();
@@ -74,7 +77,7 @@ impl Queues {
 
     /// Whether a server got more than it can do: its queue grows for ever, and all times depend on
     /// how long one watches.
-    pub fn grows(&self, waited: &Waited) -> bool {
+    pub fn grows(&self, waited: &QueueResults) -> bool {
         let able: f64 = self.work.iter().map(|work| 1.0 / work.as_secs_f64()).sum();
         let all = waited.shares.iter().sum::<usize>().max(1) as f64;
         let busy = |(work, share): (&Duration, &usize)| *share as f64 / all * able * self.load * work.as_secs_f64();
@@ -83,30 +86,30 @@ impl Queues {
 }
 
 /// Servers at work.
-struct Office<'q> {
+struct ServerPool<'q> {
     work: &'q [Duration],
     balancer: Balancer,
     /// By server: which requests it has, and since when.
     queues: Vec<VecDeque<(usize, Time)>>,
-    ends: BinaryHeap<Reverse<Done>>,
+    ends: BinaryHeap<Reverse<ServerEvent>>,
     /// When the next request comes, and how long it takes until one does on average.
     next: Time,
     pause: Duration,
     came: usize,
     /// So many requests are not counted.
     early: usize,
-    shares: Shares,
+    shares: ClientWeights,
     arrivals: Rng,
     clients: Rng,
     efforts: Rng,
-    waited: Waited,
+    waited: QueueResults,
 }
 
-impl<'q> Office<'q> {
-    fn new(queues: &'q Queues, rule: Rule) -> Office<'q> {
+impl<'q> ServerPool<'q> {
+    fn new(queues: &'q Queues, rule: Rule) -> ServerPool<'q> {
         let Queues { work, seed, .. } = queues;
         let able: f64 = work.iter().map(|work| 1.0 / work.as_secs_f64()).sum();
-        Office {
+        ServerPool {
             work,
             balancer: Balancer::new(rule, work.len(), seed.derive("balancer")),
             queues: vec![VecDeque::new(); work.len()],
@@ -115,11 +118,11 @@ impl<'q> Office<'q> {
             pause: Duration::from_secs_f64(1.0 / (able * queues.load)),
             came: 0,
             early: queues.requests / 10,
-            shares: Shares::new(queues.clients),
+            shares: ClientWeights::new(queues.clients),
             arrivals: seed.derive("arrivals").rng(),
             clients: seed.derive("clients").rng(),
             efforts: seed.derive("efforts").rng(),
-            waited: Waited { times: Vec::new(), course: Vec::new(), shares: vec![0; work.len()] },
+            waited: QueueResults { times: Vec::new(), course: Vec::new(), shares: vec![0; work.len()] },
         }
     }
 
@@ -138,7 +141,7 @@ impl<'q> Office<'q> {
     fn admit(&mut self) -> Time {
         let now = self.next;
         let client = self.shares.pick(&mut self.clients);
-        let server = self.balancer.choose(Ask { now, client, key: u64::from(client) });
+        let server = self.balancer.choose(RequestInfo { now, client, key: u64::from(client) });
         self.queues[server].push_back((self.came, now));
         self.waited.shares[server] += usize::from(self.came >= self.early);
         self.came += 1;
@@ -151,10 +154,10 @@ impl<'q> Office<'q> {
 
     fn begin(&mut self, server: usize, now: Time) {
         let at = now + exponential(&mut self.efforts, self.work[server]);
-        self.ends.push(Reverse(Done { at, server }));
+        self.ends.push(Reverse(ServerEvent { at, server }));
     }
 
-    fn finish(&mut self, Done { at, server }: Done) {
+    fn finish(&mut self, ServerEvent { at, server }: ServerEvent) {
         let (number, since) = self.queues[server].pop_front().expect("who is done has begun");
         self.balancer.done(server, at, Some(at.since(since)));
         if number >= self.early {
@@ -166,7 +169,7 @@ impl<'q> Office<'q> {
     }
 }
 
-impl Waited {
+impl QueueResults {
     /// How long all but this part of the requests took at most.
     pub fn percentile(&self, part: f64) -> Duration {
         let place = (part * self.times.len() as f64).ceil() as usize;
@@ -179,15 +182,15 @@ fn exponential(rng: &mut Rng, mean: Duration) -> Duration {
 }
 
 /// How often each client asks.
-struct Shares(Vec<f64>);
+struct ClientWeights(Vec<f64>);
 
-impl Shares {
-    fn new(clients: u32) -> Shares {
+impl ClientWeights {
+    fn new(clients: u32) -> ClientWeights {
         let share = |upto: &mut f64, nth: u32| {
             *upto += 1.0 / f64::from(nth).sqrt();
             Some(*upto)
         };
-        Shares((1..=clients.max(1)).scan(0.0, share).collect())
+        ClientWeights((1..=clients.max(1)).scan(0.0, share).collect())
     }
 
     fn pick(&self, rng: &mut Rng) -> u32 {

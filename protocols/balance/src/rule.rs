@@ -1,3 +1,5 @@
+//! The load-balancing rules and their names in plans.
+
 /// How the next server is chosen.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Rule {
@@ -6,7 +8,7 @@ pub enum Rule {
     /// One after the other.
     RoundRobin,
     /// Each client asks a name server, which gives out addresses in turn, and keeps what it was
-    /// told for [`ANSWER_LIVES`](crate::Balancer::ANSWER_LIVES).
+    /// told for [`DNS_TTL`](crate::Balancer::ANSWER_LIVES).
     Dns,
     /// The one with the fewest open requests.
     LeastLoaded,

@@ -1,11 +1,11 @@
-//! How long requests take under a rule, as queueing theory has it: they come at random moments,
-//! take an exponentially distributed time, and are served in turn. All times are in units of the
-//! mean time that a request takes.
+//! The latency percentiles that queueing theory predicts for each balancing rule, with Poisson
+//! arrivals, exponential service times and FIFO queues. All times are in units of the mean service
+//! time.
 
 use crate::Rule;
 
-/// With fewer servers than this, what holds for very many is far off.
-const MANY: usize = 8;
+/// With fewer servers, the formulas for infinitely many are inaccurate.
+const MIN_SERVERS_FOR_LIMIT: usize = 8;
 
 /// The time that all but this part of the requests take at most, with so many servers that are busy
 /// for this part of the time. None if there is no formula for the rule.
@@ -16,7 +16,7 @@ pub fn percentile(rule: Rule, servers: usize, load: f64, part: f64) -> Option<f6
         // Every n-th request: G/M/1 with a sum of n exponential pauses between arrivals.
         Rule::RoundRobin => Some(exponential(1.0 - busy_on_arrival(servers, load), part)),
         Rule::TwoChoices if servers == 1 => Some(exponential(1.0 - load, part)),
-        Rule::TwoChoices if servers < MANY => None,
+        Rule::TwoChoices if servers < MIN_SERVERS_FOR_LIMIT => None,
         Rule::TwoChoices => Some(solve(|time| two_choices(load, time), part)),
         Rule::Dns | Rule::LeastLoaded | Rule::Fastest | Rule::Affinity => None,
     }

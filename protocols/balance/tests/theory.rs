@@ -1,4 +1,4 @@
-//! Simulated servers and queueing theory agree.
+//! Tests that the simulated queues agree with queueing theory.
 
 use balance::{Queues, Rule, theory};
 
