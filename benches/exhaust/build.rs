@@ -1,5 +1,5 @@
-//! Takes stateright's examples `2pc` and `paxos` as they are in its package, and adds a function to
-//! each that searches and counts.
+//! Copies the `2pc` and `paxos` examples from the stateright package, and appends to each a
+//! function that counts its states.
 
 use std::path::PathBuf;
 use std::{env, fs};

@@ -1,7 +1,7 @@
-//! Any bytes are a history or a mistake with a place, in every format: no importer panics,
-//! overflows or hangs on them.
+//! Fuzzes the history importers. Any input must give a history or an error with a position, and
+//! never a panic, an overflow or a hang.
 //!
-//! The first byte chooses the format and how many bytes are read at a time; the rest is the file.
+//! The first byte selects the format and the read size, and the rest is the file.
 
 #![no_main]
 

@@ -1,5 +1,5 @@
-//! Exhaustive search beside stateright's, each case in a process of its own: states, CPU seconds,
-//! memory.
+//! Benchmarks assize's model checker against stateright. Each case runs in its own process and
+//! reports states, CPU seconds and memory.
 
 #[path = "../../../crates/sim/tests/exhaust/paxos.rs"]
 mod paxos;

@@ -1,12 +1,14 @@
-//! Raft under simulated faults, per CPU-second: raft-rs in a small event loop, and ours in the
-//! simulated world, in turn.
+//! Benchmarks simulation speed under faults: raft-rs in a minimal event loop against assize's Raft
+//! in its simulator.
 //!
-//! 3 nodes, then 5; heartbeat 30 ms, election timeout 100 to 200 ms; latency 1 to 10 ms (1 % up to
-//! 200 ms), 2 % loss, 1 % duplicates; a crash about every 2 s (down 50 ms to 1 s), a partition
-//! about every 3 s (100 ms to 2 s); whoever leads proposes 16 bytes every 5 ms. An event is one
-//! input handed to a node or to the world. The best of some rounds stands for a quiet machine. The
-//! last column is a hash of all that happened: the same for two builds that simulate the same. An
-//! argument leaves only the systems whose names contain it.
+//! The cluster has 3 nodes, then 5, with a 30 ms heartbeat and an election timeout of 100 to 200
+//! ms. Latency is 1 to 10 ms (1 % up to 200 ms), with 2 % loss and 1 % duplicates. A node crashes
+//! about every 2 s (for 50 ms to 1 s), and a partition starts about every 3 s (for 100 ms to 2 s).
+//! The leader proposes 16 bytes every 5 ms.
+//!
+//! An event is one input to a node or to the world. The best of several rounds is reported, to
+//! approximate a quiet machine. The last column is a hash of the run, which is equal for two builds
+//! that simulate the same. An argument selects the systems whose names contain it.
 
 mod ours;
 mod peer;

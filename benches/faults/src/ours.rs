@@ -1,5 +1,5 @@
-//! Our Raft in the simulated world, with what the peer lacks: disks that take their time and lose
-//! what was not synced, and snapshots every 300 entries.
+//! The assize side of the benchmark: its Raft in the simulator. Unlike the raft-rs side, it also
+//! has disks with latency and loss of unsynced writes, and a snapshot every 300 entries.
 
 use std::time::Duration;
 
@@ -7,8 +7,8 @@ use base::{Bytes, NodeId, Seed, StableMap, Time};
 use history::{Completion, Request};
 use ours::{Message, Raft, Replica, Settings};
 use proto::{
-    Access, Actor, Address, Context, Input, DecodeError, Observation, Oracle, Protocol, RecoveredState, Service, StateMachine,
-    TimerId,
+    Access, Actor, Address, Context, DecodeError, Input, Observation, Oracle, Protocol, RecoveredState, Service,
+    StateMachine, TimerId,
 };
 use sim::{FaultMix, Network, Options, World};
 
@@ -52,8 +52,8 @@ struct Proposer {
 /// Not one of Raft's own.
 const PROPOSE: TimerId = TimerId(9);
 
-/// Whom answers are for: there is nobody of this number.
-const NOBODY: Address = Address::Client(0);
+/// The recipient of replies. No such client exists.
+const ABSENT_CLIENT: Address = Address::Client(0);
 
 impl Actor for Proposer {
     type Message = Message;
@@ -89,7 +89,7 @@ impl Proposer {
             self.number += 1;
             let value = Bytes::copy_from_slice([self.number.to_le_bytes(); 2].as_flattened());
             let message = Message::Request { id: self.number, here: false, access: Access::Command(value) };
-            self.replica.step(ctx, Input::Message { from: NOBODY, message });
+            self.replica.step(ctx, Input::Message { from: ABSENT_CLIENT, message });
         }
     }
 }

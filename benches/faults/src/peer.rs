@@ -1,6 +1,6 @@
-//! raft-rs (`raft` 0.7.0) in an event loop as small as it can be: a heap of events, a clock, a
-//! network with faults, and two invariants that are looked at after every event. No disk: what a
-//! node logged is there when it comes back.
+//! The baseline of the benchmark: raft-rs (`raft` 0.7.0) in a minimal event loop, with an event
+//! heap, a clock, a faulty network, and two invariants checked after every event. There is no disk,
+//! so a node's log always survives a crash.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BinaryHeap};

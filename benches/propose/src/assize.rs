@@ -1,13 +1,13 @@
-//! Our Raft: the actor that runs in the simulated world and as a real node, and what a runtime does
-//! for it.
+//! Adapts assize's Raft actor to the benchmark, with a minimal runtime.
 //!
-//! A write is durable as soon as it is taken. A value comes as the request of a client, and is
-//! answered when it is applied.
+//! Writes are durable immediately. Each value arrives as a client request, and gets a reply when it
+//! is applied.
 
 use base::{Bytes, NodeId, Rng, Seed, Time};
 use ours::{Message, Replica, Settings};
 use proto::{
-    Access, Actor, Address, Barrier, Context, Input, DecodeError, Now, Out, Output, RecoveredState, StateMachine, TimerId,
+    Access, Actor, Address, Barrier, Context, DecodeError, Input, Now, Out, Output, RecoveredState, StateMachine,
+    TimerId,
 };
 
 use crate::trio::{self, Trio};

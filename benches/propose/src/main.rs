@@ -1,9 +1,9 @@
-//! Values agreed on per CPU-second, in process: our Raft beside openraft, raft-rs and omnipaxos.
+//! Benchmarks in-process consensus throughput, in values per CPU-second: assize's Raft against
+//! openraft, raft-rs and omnipaxos.
 //!
-//! Without arguments every point is measured for every system in several rounds, each in a process
-//! of its own, the systems in turn; the table has the medians. `--check` fails if ours is not ahead
-//! of every other at every point. With the name of a system, clients, size and count: that one
-//! measurement.
+//! Without arguments it measures every workload for every system, in several interleaved rounds
+//! with one process each, and prints the medians. `--check` fails unless assize's is fastest for
+//! every workload. With a system name, clients, size and count, it runs that one measurement.
 
 mod assize;
 mod omnipaxos;

@@ -1,8 +1,8 @@
-//! `omnipaxos` 0.2.4, with its own storage in memory.
+//! Adapts `omnipaxos` 0.2.4, with its in-memory storage, to the benchmark.
 //!
-//! Driven well: with `batch_size` 1, its default, nothing waits, and it adds the proposals of a
-//! round to one message by itself. Each replica has a copy of a value if values are vectors, and
-//! shares it if they are shared bytes: both are measured.
+//! It is tuned for throughput: with the default `batch_size` of 1 nothing waits, and it merges a
+//! round's proposals into one message by itself. Values are measured both as vectors, which each
+//! replica copies, and as shared bytes.
 
 use std::fmt::Debug;
 

@@ -1,10 +1,9 @@
-//! `openraft` 0.10.0-alpha.37, on tokio's runtime of one thread.
+//! Adapts `openraft` 0.10.0-alpha.37 to the benchmark, on tokio's single-threaded runtime.
 //!
-//! Driven well: its feature `single-threaded`, which spares it locks and `Send`; the proposals of a
-//! round in one `client_write_many`; a log in memory that clones entries and shares their values; a
-//! network that calls the other node. Its ticks are off after the election. It cannot be told to
-//! cut its log without a snapshot, so it makes one, which holds nothing, when the others cut
-//! theirs.
+//! It is tuned for throughput: the `single-threaded` feature avoids locks and `Send`, a round's
+//! proposals go into one `client_write_many`, the in-memory log shares values, and the network
+//! calls the other node directly. Ticks are off after the election. It cannot purge its log without
+//! a snapshot, so it takes an empty one whenever the other systems truncate theirs.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, VecDeque};

@@ -1,8 +1,9 @@
-//! `raft` 0.7.0 (raft-rs, the Raft of TiKV): its raw node, with its own storage in memory.
+//! Adapts `raft` 0.7.0 (raft-rs, TiKV's Raft) to the benchmark, as a raw node with its in-memory
+//! storage.
 //!
-//! Driven well: `batch_append`, so that the proposals of a round travel in one message; no limit on
-//! the size of messages; followers hear of a commit with the next append, not in a message of its
-//! own; what it would log is compiled out. Values are shared bytes.
+//! It is tuned for throughput: `batch_append` puts a round's proposals into one message, message
+//! size is unlimited, commits are piggybacked on the next append, and logging is compiled out.
+//! Values are shared bytes.
 
 use raft::eraftpb::Message;
 use raft::storage::MemStorage;

@@ -1,5 +1,5 @@
-//! Three replicas of a system that brings no runtime of its own, the first of which leads, and the
-//! messages between them.
+//! A minimal runtime for libraries without one: three replicas, the first of which leads, and the
+//! queue of messages between them.
 
 use crate::workload::{Digest, System, Workload, value};
 

@@ -1,11 +1,11 @@
-//! What every system is asked to do, and what its replicas do with it.
+//! The workload that all systems in the benchmark run, and the state machine that they apply it to.
 //!
-//! Three replicas, one thread, messages in memory. Clients have one proposal each under way; a
-//! client proposes again in the round after its last one was applied at the leader. Proposals of a
-//! round are handed over one after another before the leader's output is taken, so that a system
-//! makes what batches it can; messages are delivered round by round, first come first served. No
-//! disk, no sockets, no encoding, and no ticks while measuring. A value is fresh bytes, eight of
-//! them its number. The log is cut every 65 536 values, but for the last 4 096.
+//! There are three replicas on one thread, with messages in memory. Each client has one proposal in
+//! flight, and proposes again in the round after the leader applied its last one. A round's
+//! proposals are all submitted before the leader's output is taken, so a system can batch them.
+//! Messages are delivered in order, round by round. There is no disk, socket, encoding or tick
+//! during the measurement. Each value is freshly allocated and contains its eight-byte number.
+//! Every 65 536 values, the log is truncated to its last 4 096.
 
 use std::future::Future;
 

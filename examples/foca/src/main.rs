@@ -1,20 +1,19 @@
-//! Two implementations of SWIM in the same world, under the same eyes: foca, a library from
-//! crates.io, and our own.
+//! Compares two SWIM implementations in the same simulation: the `foca` crate and assize's own.
 //!
-//! First some of 1000 members (or as many as the argument says) die, and the others find out. Then
-//! nobody dies among a hundred, and some are taken for dead all the same.
+//! First some of 1000 members (or as many as the argument says) crash, and it measures detection.
+//! Then it counts false positives among a hundred members, none of which crashes.
 
 mod member;
 
-use epidemic::{Detection, FalsePositives, EventLog, WatchedWorld, quiet};
+use epidemic::{Detection, EventLog, FalsePositives, WatchedWorld, quiet};
 use gossip::Settings;
 use member::FocaCluster;
 
 const SEED: u64 = 1;
 /// So many members die at once.
-const DEAD: usize = 20;
+const CRASHED_MEMBERS: usize = 20;
 /// Mistakes are counted among so many members, while so many periods go by.
-const FEW: usize = 100;
+const FALSE_POSITIVE_MEMBERS: usize = 100;
 const PERIODS: u32 = 3000;
 
 /// Who is compared: a name, and a world of so many of them.
@@ -41,12 +40,12 @@ fn main() -> Result<(), String> {
         Some(text) => text.parse().map_err(|_| format!("`{text}` is not a number of members"))?,
         None => 1000,
     };
-    let dead = DEAD.min(members / 5);
+    let dead = CRASHED_MEMBERS.min(members / 5);
     if !(5..=20_000).contains(&members) {
         return Err(format!("{members} members; choose 5 to 20000"));
     }
     println!(
-        "{dead} of {members} members die; periods until a first member suspects one, and until all hold it for dead;"
+        "{dead} of {members} members die; periods until a first member suspects one, and until all consider it dead;"
     );
     println!("messages and bytes that a member sends in a period before that, and from then on until all know");
     println!(
@@ -60,7 +59,7 @@ fn main() -> Result<(), String> {
         println!("{name:>18} {suspected:>9} {known:>5} {load:>8.1} {bytes:>6.0} {:>8.1} {:>6.0}", busy.0, busy.1);
     }
     println!(
-        "\n{FEW} members of whom nobody dies, {PERIODS} periods: how often one that is well was accused, and held for dead by its accuser"
+        "\n{FALSE_POSITIVE_MEMBERS} members of whom nobody dies, {PERIODS} periods: how often one that is well was accused, and declared dead by its accuser"
     );
     for (trouble, loss, slow) in [
         ("5 % of messages lost", 0.05, 0),
@@ -71,7 +70,7 @@ fn main() -> Result<(), String> {
         for (name, world) in PEERS {
             // Whether members mind their health is a matter of their world.
             let mistakes = FalsePositives { loss, slow, lifeguard: false };
-            let (accused, buried) = mistakes.count_among(world(FEW), PERIODS, SEED)?;
+            let (accused, buried) = mistakes.count_among(world(FALSE_POSITIVE_MEMBERS), PERIODS, SEED)?;
             println!("{name:>18} {accused:>9} {buried:>5}");
         }
     }

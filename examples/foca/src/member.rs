@@ -1,12 +1,12 @@
-//! foca as an actor: what it wants to send and to be woken for leaves through the contract, and
-//! nothing else reaches it.
+//! Wraps the `foca` library as an assize actor, so that its messages and timers go through the
+//! simulator.
 
 use std::collections::BTreeMap;
 use std::num::{NonZeroU32, NonZeroUsize};
 use std::time::Duration;
 
 use base::{Bytes, NodeId};
-use epidemic::{MemberEvent, EventLog};
+use epidemic::{EventLog, MemberEvent};
 use foca::{
     Config, Foca, Identity, Member, NoCustomBroadcast, Notification, PeriodicParams, PostcardCodec, Runtime, Timer,
 };
@@ -63,7 +63,7 @@ impl FocaCluster {
 impl Protocol for FocaCluster {
     type Message = Bytes;
     type Server = FocaMember;
-    type Client = Nobody;
+    type Client = NoClient;
 
     fn boot(&self, me: NodeId, _disk: RecoveredState, ctx: &mut Context<'_, Bytes>) -> FocaMember {
         let rng = SmallRng::seed_from_u64(ctx.rng.next_u64());
@@ -73,13 +73,13 @@ impl Protocol for FocaCluster {
         ctx.out.set_timer(START, ctx.rng.duration(Duration::ZERO..=self.config().probe_period));
         FocaMember {
             foca,
-            outside: Outside { me, notes: self.notes.clone(), timers: BTreeMap::new() },
+            outside: MemberState { me, notes: self.notes.clone(), timers: BTreeMap::new() },
             others: self.members,
         }
     }
 
-    fn client(&self, _ctx: &mut Context<'_, Bytes>) -> Nobody {
-        Nobody
+    fn client(&self, _ctx: &mut Context<'_, Bytes>) -> NoClient {
+        NoClient
     }
 }
 
@@ -89,7 +89,7 @@ const START: TimerId = TimerId(0);
 /// A member.
 pub struct FocaMember {
     foca: Foca<Name, PostcardCodec, SmallRng, NoCustomBroadcast>,
-    outside: Outside,
+    outside: MemberState,
     others: usize,
 }
 
@@ -132,35 +132,35 @@ impl Actor for FocaMember {
 }
 
 /// What a member keeps of the world beside foca.
-struct Outside {
+struct MemberState {
     me: NodeId,
     notes: EventLog,
     /// What it wants to be woken for.
     timers: BTreeMap<u32, Timer<Name>>,
 }
 
-impl Outside {
-    fn with<'a, 'b>(&'a mut self, ctx: &'a mut Context<'b, Bytes>) -> Present<'a, 'b> {
-        Present { outside: self, ctx, accused: None }
+impl MemberState {
+    fn with<'a, 'b>(&'a mut self, ctx: &'a mut Context<'b, Bytes>) -> StepRuntime<'a, 'b> {
+        StepRuntime { outside: self, ctx, accused: None }
     }
 }
 
-/// The world during a step, as foca wants it.
-struct Present<'a, 'b> {
-    outside: &'a mut Outside,
+/// The runtime that foca uses during one step.
+struct StepRuntime<'a, 'b> {
+    outside: &'a mut MemberState,
     ctx: &'a mut Context<'b, Bytes>,
     /// Who has had its time to object to what this member found.
     accused: Option<Name>,
 }
 
-impl Present<'_, '_> {
+impl StepRuntime<'_, '_> {
     /// Nobody's clock drifts here, and all started at once: a member's time is that of the world.
     fn note(&self, note: MemberEvent) {
         self.outside.notes.add(self.ctx.now.monotonic, self.outside.me, note);
     }
 }
 
-impl Runtime<Name> for Present<'_, '_> {
+impl Runtime<Name> for StepRuntime<'_, '_> {
     fn notify(&mut self, notification: Notification<'_, Name>) {
         if let Notification::MemberDown(member) = notification {
             self.note(MemberEvent::Dead(NodeId(member.node)));
@@ -186,10 +186,10 @@ impl Runtime<Name> for Present<'_, '_> {
     }
 }
 
-/// Nobody asks these members for anything.
-pub struct Nobody;
+/// A placeholder: these members have no clients.
+pub struct NoClient;
 
-impl Actor for Nobody {
+impl Actor for NoClient {
     type Message = Bytes;
 
     fn step(&mut self, _ctx: &mut Context<'_, Bytes>, _input: Input<Bytes>) {}

@@ -1,6 +1,8 @@
-//! Registers, kept by a primary (the first server) and its backups: an operation is answered when
-//! every write before it is durable on every server, so that what was answered is never lost. While
-//! a server is down nothing is answered, which is why nobody uses it like this.
+//! A minimal example protocol: registers replicated from a primary (the first server) to its
+//! backups.
+//!
+//! An operation completes once every earlier write is durable on every server, so acknowledged
+//! writes are never lost. Nothing completes while any server is down, which makes it impractical.
 
 use std::collections::{BTreeSet, VecDeque};
 

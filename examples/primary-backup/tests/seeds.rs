@@ -1,5 +1,5 @@
-//! Many seeds under faults. `SEED=17 cargo test -p primary-backup haste -- --nocapture` tells the
-//! run of one.
+//! Runs the example protocol under random faults with many seeds. `SEED=17 cargo test -p
+//! primary-backup haste -- --nocapture` prints the transcript of one.
 
 use std::time::Duration;
 

@@ -1,7 +1,7 @@
-//! A client: asks, follows hints to whoever leads, and decides what is known of each operation.
+//! The client. It follows redirects to the leader and decides each operation's outcome.
 //!
-//! Whatever may have happened and may not ends as `info`; only what certainly did not happen is
-//! asked again, or ends as `fail`.
+//! An operation that may have taken effect ends as `info`. Only one that certainly did not is
+//! retried or ends as `fail`.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -12,25 +12,25 @@ use proto::{Actor, Address, Context, Input, Service, Target, TimerId, Token, kv:
 
 use crate::message::{Answer, Message};
 
-/// How long it looks for somebody who answers.
-const PATIENCE: Duration = Duration::from_millis(400);
+/// How long the client looks for a server that responds.
+const TIMEOUT: Duration = Duration::from_millis(400);
 const PAUSE: Duration = Duration::from_millis(20);
 
 pub struct Client {
     nodes: usize,
     /// Whom it thinks to lead.
     leader: NodeId,
-    pending: BTreeMap<Token, Pending>,
+    pending: BTreeMap<Token, PendingOperation>,
 }
 
 #[derive(Clone, Copy)]
-enum What {
+enum OperationKind {
     Request(Request),
     Action(AdminAction),
 }
 
-struct Pending {
-    what: What,
+struct PendingOperation {
+    what: OperationKind,
     target: Target,
     invoked: Time,
     /// Names the attempt, for all servers and for ever.
@@ -38,13 +38,13 @@ struct Pending {
     node: NodeId,
 }
 
-impl Pending {
+impl PendingOperation {
     fn only_here(&self) -> bool {
         matches!(self.target, Target::Only(_))
     }
 
     fn is_mutation(&self) -> bool {
-        !matches!(self.what, What::Request(request) if !request.function.is_mutation())
+        !matches!(self.what, OperationKind::Request(request) if !request.function.is_mutation())
     }
 }
 
@@ -53,8 +53,10 @@ impl Actor for Client {
 
     fn step(&mut self, ctx: &mut Context<'_, Message>, input: Input<Message>) {
         match input {
-            Input::Invoke { token, request, target } => self.begin(ctx, token, What::Request(request), target),
-            Input::Administer { token, action, target } => self.begin(ctx, token, What::Action(action), target),
+            Input::Invoke { token, request, target } => self.begin(ctx, token, OperationKind::Request(request), target),
+            Input::Administer { token, action, target } => {
+                self.begin(ctx, token, OperationKind::Action(action), target)
+            }
             Input::Message { message: Message::Answer { id, answer }, .. } => self.on_answer(ctx, id, answer),
             Input::Lost { peer: Address::Node(peer), unsent } => self.on_lost(ctx, peer, unsent),
             Input::Timer(TimerId(token)) => self.ask(ctx, Token(token)),
@@ -72,12 +74,12 @@ impl Client {
         Client { nodes, leader: NodeId(ctx.rng.below(nodes as u64) as u16), pending: BTreeMap::new() }
     }
 
-    fn begin(&mut self, ctx: &mut Context<'_, Message>, token: Token, what: What, target: Target) {
+    fn begin(&mut self, ctx: &mut Context<'_, Message>, token: Token, what: OperationKind, target: Target) {
         let node = match target {
             Target::Leader => self.leader,
             Target::Node(node) | Target::Only(node) => node,
         };
-        self.pending.insert(token, Pending { what, target, invoked: ctx.now.monotonic, id: 0, node });
+        self.pending.insert(token, PendingOperation { what, target, invoked: ctx.now.monotonic, id: 0, node });
         self.ask(ctx, token);
     }
 
@@ -86,8 +88,8 @@ impl Client {
         pending.id = ctx.rng.next_u64();
         let (id, here) = (pending.id, pending.only_here());
         let message = match pending.what {
-            What::Request(request) => Message::Ask { id, here, access: Kv::access(&request) },
-            What::Action(action) => Message::Administer { id, action },
+            OperationKind::Request(request) => Message::Ask { id, here, access: Kv::access(&request) },
+            OperationKind::Action(action) => Message::Administer { id, action },
         };
         ctx.out.send(Address::Node(pending.node), message);
     }
@@ -95,8 +97,8 @@ impl Client {
     fn on_answer(&mut self, ctx: &mut Context<'_, Message>, id: u64, answer: Answer) {
         let Some((&token, pending)) = self.pending.iter().find(|(_, pending)| pending.id == id) else { return };
         let end = match (answer, pending.what) {
-            (Answer::Done(reply), What::Request(request)) => Kv::completion(&request, &reply),
-            (Answer::Done(_), What::Action(_)) => Completion::ok(NIL),
+            (Answer::Done(reply), OperationKind::Request(request)) => Kv::completion(&request, &reply),
+            (Answer::Done(_), OperationKind::Action(_)) => Completion::ok(NIL),
             (Answer::Unknown, _) => Completion::info(ErrorKind::LeaderChanged),
             (Answer::Elsewhere(hint), _) => return self.go_elsewhere(ctx, token, hint),
         };
@@ -119,7 +121,7 @@ impl Client {
     fn go_elsewhere(&mut self, ctx: &mut Context<'_, Message>, token: Token, hint: Option<NodeId>) {
         let Some(pending) = self.pending.get(&token) else { return };
         let (asked, waited) = (pending.node, ctx.now.monotonic.since(pending.invoked));
-        if pending.only_here() || waited > PATIENCE {
+        if pending.only_here() || waited > TIMEOUT {
             return self.end(ctx, token, Completion::fail(ErrorKind::NoLeader));
         }
         let next = hint.filter(|hint| *hint != asked).unwrap_or(self.after(asked));

@@ -1,9 +1,8 @@
-//! What raft-rs needs of a disk (`raft::Storage`): one journal, which is read from its beginning
-//! when the server boots.
+//! Implements `raft::Storage` on the simulated disk, as one journal that is replayed at boot.
 //!
-//! Every record says what it is: an entry (it replaces whatever had its index or a later one), term
-//! and vote, or a snapshot (the log goes on after it). A crash keeps a part of the journal's end,
-//! and any such part is a state in which the server has been.
+//! A record is an entry (which replaces any at its index or later), the term and vote, or a
+//! snapshot (after which the log continues). A crash keeps a prefix of the unsynced records, and
+//! every prefix is a state that the server has been in.
 
 use std::cell::Cell;
 use std::collections::VecDeque;
@@ -31,11 +30,11 @@ pub struct Journal {
     checkpoint: Option<(Barrier, u64)>,
     /// Entries up to this one are durable; and up to which one they will be with which write.
     durable: u64,
-    unsynced: VecDeque<Unsynced>,
+    unsynced: VecDeque<PendingWrite>,
 }
 
 /// Entries that a write brings to the disk.
-struct Unsynced {
+struct PendingWrite {
     write: Barrier,
     /// Index and term of the last of them.
     last: (u64, u64),
@@ -203,12 +202,12 @@ impl Journal {
     fn await_sync(&mut self, write: Barrier) {
         let last = self.last();
         let term = self.term(last).expect("the last entry has one");
-        self.unsynced.push_back(Unsynced { write, last: (last, term), valid: last });
+        self.unsynced.push_back(PendingWrite { write, last: (last, term), valid: last });
     }
 
     /// Writes up to this one are durable.
     pub fn synced<M>(&mut self, out: &mut Out<M>, barrier: Barrier) {
-        while let Some(Unsynced { last, valid, .. }) = self.unsynced.front().filter(|it| it.write <= barrier) {
+        while let Some(PendingWrite { last, valid, .. }) = self.unsynced.front().filter(|it| it.write <= barrier) {
             // What was written over may have come back since, as it was.
             let is_there = self.entry(last.0).is_some_and(|entry| entry.term == last.1);
             self.durable = self.durable.max(if is_there { last.0 } else { *valid });

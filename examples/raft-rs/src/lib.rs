@@ -1,19 +1,17 @@
-//! The library `raft` of crates.io (raft-rs, the Raft of TiKV), which brings no network, disk or
-//! clock of its own, as servers of a replicated key-value store in the simulated world: with reads
-//! that do not go through the log, snapshots and changes of members.
+//! Runs the `raft` crate (raft-rs, TiKV's Raft) in assize's simulator, as a replicated key-value
+//! store with ReadIndex reads, snapshots and membership changes. The library has no network, disk
+//! or clock of its own.
 //!
-//! Whoever has a consensus library of their own can begin with a copy. In the order in which to
-//! read it:
+//! To test your own consensus library, start from a copy of this example. Read it in this order:
 //!
-//! - [`message`]: what is said, with an encoding.
-//! - [`journal`]: what the library needs of a disk.
-//! - [`server`]: the library, driven: an input goes in, and what it wants done comes out.
-//! - [`members`]: changes of members; and what the library says of itself to the oracles of
-//!   replicated logs.
-//! - [`oracle`]: what it is held to.
-//! - [`client`]: asks, and decides what is known of each operation.
-//! - [`settings`]: what runs may vary.
-//! - [`specimen`]: all of it as a hunt sees it. `main.rs` hunts.
+//! - [`message`]: the messages and their encoding.
+//! - [`journal`]: the library's storage.
+//! - [`server`]: the actor that drives the library.
+//! - [`members`]: membership changes, and the status that the library reports to the oracles.
+//! - [`oracle`]: the invariants.
+//! - [`client`]: sends operations and decides their outcomes.
+//! - [`settings`]: what varies between runs.
+//! - [`subject`]: the cluster as the subject of a seed search, which `main.rs` runs.
 
 pub mod client;
 pub mod journal;
@@ -22,10 +20,10 @@ pub mod message;
 pub mod oracle;
 pub mod server;
 pub mod settings;
-pub mod specimen;
+pub mod subject;
 
 use base::NodeId;
-use proto::{Context, Oracle, Protocol, RecoveredState, FaultTolerance};
+use proto::{Context, FaultTolerance, Oracle, Protocol, RecoveredState};
 
 use client::Client;
 use message::Message;

@@ -1,23 +1,22 @@
-//! Hunts in raft-rs until it breaks a promise, and tells the shortest story of that.
+//! Searches seeds for an invariant violation in raft-rs, and prints a shrunk counterexample.
 //!
 //! ```text
 //! cargo run --release -- [--seconds 60] [--seed 1] [--save case.json] [--json]
 //! cargo run --release -- --replay case.json
 //! ```
 //!
-//! Ends with 0 if nothing was found, with 1 if something was, and with 2 if it could not begin.
-//! `--seconds` are of processor time; with `--json` it says in one line what the hunt did and
-//! found, and does not look for the shortest story.
+//! It exits with 0 if nothing was found, 1 if something was, and 2 if it could not start.
+//! `--seconds` is CPU time. With `--json` it prints a one-line summary and does not shrink.
 
 use std::process::ExitCode;
 
-use raft_rs_in_the_world::specimen::RaftRsSpecimen;
+use raft_rs_in_the_world::subject::RaftRsSubject;
 use serde_json::json;
 use sim::Transcript;
 use sim::explore::{Case, Run, Scope, search_seeds, shrink};
 
-/// Events of further runs that the search for the shortest story may take: a few seconds.
-const SHRINKING: u64 = 4_000_000;
+/// How many simulated events shrinking may use: a few seconds' worth.
+const SHRINK_BUDGET_EVENTS: u64 = 4_000_000;
 
 fn main() -> ExitCode {
     match command() {
@@ -36,15 +35,15 @@ fn command() -> Result<bool, String> {
     if let Some(file) = value("--replay") {
         let text = std::fs::read_to_string(file).map_err(|error| format!("`{file}`: {error}"))?;
         let case: Case = serde_json::from_str(&text).map_err(|error| format!("`{file}`: {error}"))?;
-        let run = case.run(&RaftRsSpecimen, Transcript::Kinds)?;
-        return Ok(tell(&run));
+        let run = case.run(&RaftRsSubject, Transcript::Kinds)?;
+        return Ok(print_counterexample(&run));
     }
     let number = |name: &str, usual: u64| match value(name) {
         Some(text) => text.parse().map_err(|_| format!("`{name}` wants a number, not `{text}`")),
         None => Ok(usual),
     };
     let (seconds, seed) = (number("--seconds", 60)? as f64, number("--seed", 1)?);
-    let hunted = search_seeds(&RaftRsSpecimen, &Scope::default(), seed, &mut |_| cpu_seconds() < seconds)?;
+    let hunted = search_seeds(&RaftRsSubject, &Scope::default(), seed, &mut |_| cpu_seconds() < seconds)?;
     if arguments.iter().any(|word| word == "--json") {
         let found = hunted.found.as_ref().map(|(_, finding)| json!({ "by": finding.by, "sentence": finding.sentence }));
         println!(
@@ -68,16 +67,16 @@ fn command() -> Result<bool, String> {
         return Ok(true);
     };
     println!("found {}: {}", finding.by, finding.sentence);
-    let shrunk = shrink(&case, &finding, &RaftRsSpecimen, SHRINKING, &|| false)?;
+    let shrunk = shrink(&case, &finding, &RaftRsSubject, SHRINK_BUDGET_EVENTS, &|| false)?;
     if let Some(file) = value("--save") {
         let text = serde_json::to_string_pretty(&shrunk.case).map_err(|error| error.to_string())?;
         std::fs::write(file, text).map_err(|error| format!("`{file}`: {error}"))?;
     }
-    Ok(tell(&shrunk.run))
+    Ok(print_counterexample(&shrunk.run))
 }
 
 /// The story, and how it ends. Whether it ends well.
-fn tell(run: &Run) -> bool {
+fn print_counterexample(run: &Run) -> bool {
     run.story.iter().for_each(|line| println!("{line}"));
     match &run.finding {
         Some(finding) => println!("INVALID · {}: {}", finding.by, finding.sentence),

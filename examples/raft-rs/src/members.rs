@@ -1,7 +1,8 @@
-//! Who the members are, and how to come to others.
+//! Reads the current voters from raft-rs, and builds the configuration changes that lead to a
+//! requested membership.
 
 use base::{NodeId, NodeSet};
-use proto::consensus::replicas::{LogEntry, ReplicaStatus, ReplicaVoters, LogReplica};
+use proto::consensus::replicas::{LogEntry, LogReplica, ReplicaStatus, ReplicaVoters};
 use raft::eraftpb::{ConfChange, ConfChangeSingle, ConfChangeTransition, ConfChangeType, ConfChangeV2, EntryType};
 use raft::{RawNode, StateRole};
 

@@ -1,5 +1,5 @@
-//! What is said: the messages of raft-rs as they are, and what clients and servers say to each
-//! other.
+//! The messages of the example: those of raft-rs, unchanged, and the requests and replies of
+//! clients.
 
 use std::hash::{Hash, Hasher};
 

@@ -1,6 +1,6 @@
-//! What the library is held to: the oracles of replicated logs, and a promise that it alone makes.
-//! It says which entries it takes to be durable, counts on them when it leads, and hands over
-//! nothing else to be applied.
+//! The invariants for raft-rs: the generic oracles for replicated logs, and one specific to this
+//! library. raft-rs tracks which entries are durable, counts only those when it leads, and applies
+//! no others, so its belief must match the disk.
 
 use base::{NodeId, Time};
 use proto::Oracle;
@@ -10,13 +10,13 @@ use crate::server::Server;
 
 pub fn all(nodes: usize) -> Vec<Box<dyn Oracle<Server>>> {
     let mut all = replicas::raft_oracles(nodes);
-    all.push(Box::new(KnowsItsDisk));
+    all.push(Box::new(PersistedIsDurable));
     all
 }
 
-struct KnowsItsDisk;
+struct PersistedIsDurable;
 
-impl Oracle<Server> for KnowsItsDisk {
+impl Oracle<Server> for PersistedIsDurable {
     fn name(&self) -> &'static str {
         "knows-its-disk"
     }

@@ -1,8 +1,8 @@
-//! A server: raft-rs, driven as its documentation says, with a key-value store on top.
+//! A server that drives raft-rs as its documentation prescribes, with a key-value store on top.
 //!
-//! The library never waits for the disk: what a [`Ready`](raft::Ready) asks to be written is
-//! written, what it says meanwhile waits for that ([`proto::Out::send`]) unless a leader says it,
-//! and when the disk is done the library hears of it (`on_persist_ready`).
+//! The library never blocks on the disk. The writes of a [`Ready`](raft::Ready) are submitted, its
+//! messages wait for them ([`proto::Out::send`]) unless the server leads, and `on_persist_ready` is
+//! called when they are durable.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -10,7 +10,9 @@ use std::time::Duration;
 use base::{Bytes, NodeId, NodeSet, Time, mix};
 use history::AdminAction;
 use proto::consensus::replicas::ReplicaVoters;
-use proto::{Access, Actor, Address, Barrier, Context, Input, Observation, RecoveredState, StateMachine, TimerId, kv::Kv};
+use proto::{
+    Access, Actor, Address, Barrier, Context, Input, Observation, RecoveredState, StateMachine, TimerId, kv::Kv,
+};
 use protobuf::Message as _;
 use raft::eraftpb::{ConfChange, ConfChangeV2, ConfState, Entry, EntryType, MessageType, Snapshot};
 use raft::{Config, RawNode, SnapshotStatus, StateRole};
@@ -26,8 +28,8 @@ const TICKS: TimerId = TimerId(0);
 /// What is committed is applied when this fires: real stores apply on a thread of their own.
 const APPLY: TimerId = TimerId(1);
 
-/// A read or a snapshot that has come to nothing for so long is tried again.
-const PATIENCE: Duration = Duration::from_millis(100);
+/// A read or a snapshot without a result after this long is retried.
+const RETRY_AFTER: Duration = Duration::from_millis(100);
 
 pub type Ctx<'a, 'b> = &'a mut Context<'b, Message>;
 
@@ -202,7 +204,7 @@ impl Server {
     /// The library wants to be told what became of a snapshot, and forgets reads that it could not
     /// serve.
     fn try_again(&mut self, now: Time) {
-        let late = |since: &Time| now.since(*since) > PATIENCE;
+        let late = |since: &Time| now.since(*since) > RETRY_AFTER;
         let snapshots: Vec<u64> = self.snapshots.iter().filter(|(_, sent)| late(sent)).map(|(peer, _)| *peer).collect();
         snapshots.into_iter().for_each(|peer| self.end_snapshot(peer));
         let is_lost = |read: &Read| read.index.is_none() && late(&read.asked);

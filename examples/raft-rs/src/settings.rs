@@ -1,4 +1,5 @@
-//! What a run may vary: legal settings of the library, and of those who use it.
+//! The settings that vary between runs: valid configurations of raft-rs, and different ways of
+//! using it.
 
 use std::time::Duration;
 

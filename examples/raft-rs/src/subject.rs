@@ -1,5 +1,5 @@
-//! The cluster as a hunt sees it: how a world of it is built, what may vary, and who judges what
-//! clients saw.
+//! Makes the cluster the subject of a seed search: how to build a world, which settings vary, and
+//! how the history is checked.
 
 use base::{NodeId, NodeSet, Rng};
 use check::Verdict;
@@ -11,9 +11,9 @@ use sim::{Options, World};
 use crate::RaftRs;
 use crate::settings::Settings;
 
-pub struct RaftRsSpecimen;
+pub struct RaftRsSubject;
 
-impl SearchSubject for RaftRsSpecimen {
+impl SearchSubject for RaftRsSubject {
     fn world(&self, case: &Case, options: Options) -> Result<World, String> {
         let settings = Settings::parse(&case.parameters, case.nodes)?;
         Ok(World::new(RaftRs { nodes: case.nodes, settings }, case.nodes, options))
