@@ -4,7 +4,7 @@
 use std::io;
 use std::time::{Duration, Instant};
 
-use balance::{Ask as Wish, Balancer};
+use balance::{Balancer, RequestInfo as Wish};
 use base::{NodeId, Seed, Time};
 use history::{Answer, Claim, ErrorKind, Invocation, Phase, Recorder};
 use measure::Histogram;

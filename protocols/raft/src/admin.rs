@@ -1,4 +1,5 @@
-//! What operators ask for: other members (dissertation §4), another leader (§3.10), a snapshot now.
+//! Raft's admin operations: membership changes (dissertation §4), leadership transfer (§3.10) and
+//! snapshots on demand.
 
 use base::{NodeId, NodeSet, Time};
 use history::AdminAction;
@@ -9,40 +10,40 @@ use crate::log::EntryKind;
 use crate::marks::Mark;
 use crate::message::{Answer, Message};
 use crate::progress::Progress;
-use crate::replica::{Ctx, Leadership, Replica, Role, answer};
+use crate::replica::{Ctx, LeaderState, Replica, Role, answer};
 
-/// Who waits for what he asked.
+/// The client that waits for the result of an admin operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub(crate) struct Operator {
+pub(crate) struct AdminRequester {
     pub client: u32,
     pub id: u64,
 }
 
-/// A change of members that a leader has been asked for.
+/// A membership change that the leader is carrying out.
 #[derive(Clone, Copy, Debug, Hash)]
-pub(crate) struct Change {
+pub(crate) struct MembershipChange {
     target: NodeSet,
-    operator: Operator,
+    operator: AdminRequester,
     /// When new servers must have caught up.
     until: Time,
 }
 
-/// A leader is handing its office over.
+/// A leadership transfer in progress.
 #[derive(Clone, Copy, Debug, Hash)]
-pub(crate) struct Transfer {
+pub(crate) struct LeadershipTransfer {
     pub target: NodeId,
-    operator: Option<Operator>,
+    operator: Option<AdminRequester>,
     until: Time,
     /// The target was told to campaign.
     told: bool,
 }
 
 /// New servers have this many election timeouts to catch up.
-const CATCH_UP: u32 = 10;
+const CATCH_UP_TIMEOUTS: u32 = 10;
 
 impl<S: StateMachine> Replica<S> {
     pub(crate) fn on_admin(&mut self, ctx: Ctx, client: u32, id: u64, action: AdminAction) {
-        let operator = Operator { client, id };
+        let operator = AdminRequester { client, id };
         if action == AdminAction::Compact {
             self.take_snapshot(ctx);
             return answer(ctx, client, id, Answer::Done(Default::default()));
@@ -63,10 +64,10 @@ impl<S: StateMachine> Replica<S> {
     /// One change at a time, and none before an entry of this term is committed: until then an
     /// earlier leader's change may be committed or not, and this one's quorums need not meet that
     /// one's (Ongaro, raft-dev, 10 July 2015).
-    fn on_change(&mut self, ctx: Ctx, operator: Operator, target: NodeSet) {
+    fn on_change(&mut self, ctx: Ctx, operator: AdminRequester, target: NodeSet) {
         let known = NodeSet::first(self.settings.nodes);
         let members = self.log.members();
-        let until = ctx.now.monotonic + *self.settings.election_timeout.end() * CATCH_UP;
+        let until = ctx.now.monotonic + *self.settings.election_timeout.end() * CATCH_UP_TIMEOUTS;
         let settled = self.log.members_since() <= self.commit && !members.is_joint();
         let Role::Leader(leader) = &mut self.role else { return };
         let ready = self.commit >= leader.term_start || self.settings.has(PlantedBug::ChangesBeforeNoop);
@@ -76,7 +77,7 @@ impl<S: StateMachine> Replica<S> {
         if !settled || !ready || leader.change.is_some() {
             return answer(ctx, operator.client, operator.id, Answer::Refused);
         }
-        leader.change = Some(Change { target, operator, until });
+        leader.change = Some(MembershipChange { target, operator, until });
         self.drive_change(ctx);
     }
 
@@ -122,7 +123,7 @@ impl<S: StateMachine> Replica<S> {
     }
 
     /// The members are what was asked for. A leader that is not among them has nothing more to do.
-    fn finish_change(&mut self, ctx: Ctx, change: Change) {
+    fn finish_change(&mut self, ctx: Ctx, change: MembershipChange) {
         let Role::Leader(leader) = &mut self.role else { return };
         leader.change = None;
         answer(ctx, change.operator.client, change.operator.id, Answer::Done(Default::default()));
@@ -133,7 +134,7 @@ impl<S: StateMachine> Replica<S> {
     }
 
     /// A new server did not catch up: it learns no more.
-    fn give_up_change(&mut self, ctx: Ctx, change: Change, newcomers: NodeSet) {
+    fn give_up_change(&mut self, ctx: Ctx, change: MembershipChange, newcomers: NodeSet) {
         let Role::Leader(leader) = &mut self.role else { return };
         leader.change = None;
         ctx.out.mark(Mark::ChangeGivenUp);
@@ -161,7 +162,7 @@ impl<S: StateMachine> Replica<S> {
 
 /// Leadership.
 impl<S: StateMachine> Replica<S> {
-    fn on_transfer(&mut self, ctx: Ctx, operator: Operator, target: NodeId) {
+    fn on_transfer(&mut self, ctx: Ctx, operator: AdminRequester, target: NodeId) {
         let voters = self.log.members().voters;
         let Role::Leader(leader) = &self.role else { return };
         if target == self.me {
@@ -173,10 +174,10 @@ impl<S: StateMachine> Replica<S> {
         self.begin_transfer(ctx, target, Some(operator));
     }
 
-    fn begin_transfer(&mut self, ctx: Ctx, target: NodeId, operator: Option<Operator>) {
+    fn begin_transfer(&mut self, ctx: Ctx, target: NodeId, operator: Option<AdminRequester>) {
         let until = ctx.now.monotonic + *self.settings.election_timeout.start();
         let Role::Leader(leader) = &mut self.role else { return };
-        leader.transfer = Some(Transfer { target, operator, until, told: false });
+        leader.transfer = Some(LeadershipTransfer { target, operator, until, told: false });
         self.transferring = self.settings.has(PlantedBug::TransferOutlivesOffice);
         ctx.out.label(format!("hands over to {target} at term {}", self.term));
         self.drive_transfer(ctx);
@@ -202,9 +203,9 @@ impl<S: StateMachine> Replica<S> {
             leader.transfer = None;
             self.transferring = false;
             ctx.out.mark(Mark::TransferExpired);
-            ctx.out.label(format!("keeps its office at term {}", self.term));
+            ctx.out.label(format!("stays leader at term {}", self.term));
             // The target may have been told, and campaign yet.
-            if let Some(Operator { client, id }) = operator {
+            if let Some(AdminRequester { client, id }) = operator {
                 answer(ctx, client, id, Answer::LeaderChanged);
             }
         } else if !transfer.told && leader.progress[transfer.target.index()].matched >= last_index {
@@ -238,11 +239,11 @@ impl<S: StateMachine> Replica<S> {
 }
 
 /// What becomes of operators when a leader loses its office: to whom, as far as is known.
-pub(crate) fn dismiss_operators(ctx: Ctx, leader: &Leadership, heir: Option<NodeId>) {
-    if let Some(Change { operator: Operator { client, id }, .. }) = leader.change {
+pub(crate) fn dismiss_operators(ctx: Ctx, leader: &LeaderState, heir: Option<NodeId>) {
+    if let Some(MembershipChange { operator: AdminRequester { client, id }, .. }) = leader.change {
         answer(ctx, client, id, Answer::LeaderChanged);
     }
-    if let Some(Transfer { target, operator: Some(Operator { client, id }), .. }) = leader.transfer {
+    if let Some(LeadershipTransfer { target, operator: Some(AdminRequester { client, id }), .. }) = leader.transfer {
         let handed_over = heir == Some(target);
         let told = if handed_over { Answer::Done(Default::default()) } else { Answer::LeaderChanged };
         answer(ctx, client, id, told);

@@ -1,7 +1,8 @@
-//! Bugs that can be planted by one switch each, to prove that the bench finds them.
+//! The planted bugs of this protocol. A setting switches on one of them, to show that assize finds
+//! it.
 //!
-//! Each is one `if` at the place in the code where somebody's implementation really had it; search
-//! for `PlantedBug::`.
+//! Each is one `if` at the place where a real implementation had the mistake. Search for
+//! `PlantedBug::`.
 
 proto::bugs! {
     "raft";
@@ -40,16 +41,16 @@ proto::bugs! {
         "the leader commits entries of earlier terms by counting replicas";
     CommitGoesBack = "commit-goes-back", "monotone",
         "PySyncObj #166",
-        "a follower takes over the leader's commit index even if it is lower than its own";
+        "a follower adopts the leader's commit index even if it is lower than its own";
     CommitUnchecked = "commit-unchecked", "state-machine-safety, agreement, linearizable",
         "atomix/copycat #265",
-        "a follower commits up to its last entry, also what the leader's append did not vouch for";
+        "a follower commits up to its last entry, including entries that the leader's append did not cover";
     MatchGoesBack = "match-goes-back", "match-monotone",
         "RaftOS #25, PySyncObj #167",
         "a delayed acknowledgement lowers what the leader knows a follower to have";
     AcksUnchecked = "acks-unchecked", "committed-on-quorum, state-machine-safety, agreement",
         "microsoft/CCF #5674, PR 6016",
-        "a follower acknowledges its last entry, not the last one that this append vouched for";
+        "a follower acknowledges its last entry, not the last one that this append covered";
     TruncatesAlways = "truncates-always", "committed-on-quorum, leader-completeness, monotone",
         "RaftOS #26",
         "a follower cuts its log after every append, also when the entries agree: a delayed append erases acknowledged ones";
@@ -64,7 +65,7 @@ proto::bugs! {
         "the leader keeps its followers sorted by what they have, and does not sort anew when one above the quorum's value moves";
     BoundaryOffByOne = "boundary-off-by-one", "comes-back, log-matching, state-machine-safety, agreement, leader-completeness, committed-on-quorum, linearizable",
         "WRaft #118 (SandTable, EuroSys'24)",
-        "at the first entry behind a snapshot an append's previous entry passes unlooked at";
+        "at the first entry behind a snapshot an append's previous entry is not checked";
     AppendsBlindlyAtZero = "appends-blindly-at-zero", "log-matching, committed-on-quorum, validity, state-machine-safety, agreement, linearizable",
         "WRaft #118; RedisLabs/raft #49",
         "an append after entry 0 always matches, also when the log begins behind a snapshot: entries are there twice";
@@ -85,13 +86,13 @@ proto::bugs! {
         "a joint step is left before it is committed";
     LeaseOutlivesTransfer = "lease-outlives-transfer", "linearizable",
         "tikv/tikv #1593; tikv/raft-rs #234",
-        "a leader that has told another to campaign goes on to trust its lease";
+        "a leader that has told another node to campaign keeps trusting its lease";
     LeaseByTicks = "lease-by-ticks", "linearizable",
         "tikv/tikv #964",
         "a lease is counted in ticks of a timer, which stand still while the process does";
     TransferOutlivesOffice = "transfer-outlives-office", "progress",
         "hashicorp/raft #696",
-        "that the office is being handed over is not forgotten when it is lost: elected again, the leader refuses every write";
+        "a pending leadership transfer is not cleared when leadership is lost: once re-elected, the leader refuses every write";
     LeaderCountsUnsynced = "leader-counts-unsynced", "linearizable, leader-completeness, state-machine-safety, agreement, committed-on-quorum",
         "etcd-io/etcd #10508",
         "the leader counts and applies its own entries before its disk has them";
@@ -100,7 +101,7 @@ proto::bugs! {
         "the index of an entry is saved with the state before the entry is applied: a restart skips it";
     IgnoresDiskErrors = "ignores-disk-errors", "linearizable, leader-completeness, state-machine-safety, agreement, committed-on-quorum, one-vote-a-term, election-safety",
         "MartinKalema/horizontal-scaling-convex #156",
-        "a failed write is noted, and the server goes on as if it were durable";
+        "a failed write is logged, and the server continues as if it were durable";
     FlushesUncommitted = "flushes-uncommitted", "snapshot-state, state-machine-safety, agreement, leader-completeness, log-matching",
         "etcd-io/etcd #20426, #22028",
         "the state is saved with entries that are not committed";
@@ -115,8 +116,8 @@ proto::bugs! {
         "the leader answers reads before a quorum has confirmed that it still leads";
     WriteSkew = "write-skew", "list-append",
         "scalar-labs/scalardb #65",
-        "a transaction reads when the leader gets it; when it is committed, only what it writes is looked at again, not what it read";
+        "a transaction reads when the leader gets it; when it is committed, only its writes are validated, not its reads";
     LostElement = "lost-element", "total-queue",
         "nats-io/nats-server PR 6566",
-        "a leader fetches elements of a queue ahead; the next one takes them for delivered, and nobody ever gets them";
+        "a leader prefetches queue elements; the next leader treats them as delivered, so they are lost";
 }

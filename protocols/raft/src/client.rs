@@ -1,16 +1,16 @@
-//! The client: finds the leader, matches replies to operations, and decides what is known of each.
+//! The Raft client. It finds the leader, matches replies to operations, and decides each
+//! operation's outcome.
 //!
-//! | what happens | a command | a question |
+//! | event | write | read |
 //! | --- | --- | --- |
-//! | the node says that it did not do it, because it does not lead | goes to the leader | the same |
-//! | nothing sent to the node was delivered | goes to another node | the same |
-//! | the connection broke later | `info`: it may have happened | goes to another node: asking twice changes nothing |
-//! | the leader lost its office with the entry in its log | `info` | (is told "not leader") |
+//! | the node replies that it is not the leader | is sent to the leader | the same |
+//! | nothing sent to the node was delivered | is sent to another node | the same |
+//! | the connection broke later | `info`: it may have happened | is sent to another node, since reads are idempotent |
+//! | the leader was deposed with the entry in its log | `info` | gets "not leader" |
 //! | no leader is found in time | `fail`: it was never executed | `fail` |
 //!
-//! So a command is sent a second time only when it is certain that the first did nothing, and every
-//! attempt has an id of its own: the late reply to one attempt is not taken for the reply to
-//! another.
+//! A write is thus retried only when the first attempt certainly had no effect. Every attempt has
+//! its own id, so a late reply to one attempt is never mistaken for the reply to another.
 
 use std::hash::{Hash, Hasher};
 use std::marker::PhantomData;
@@ -27,9 +27,9 @@ use crate::settings::Settings;
 const SLOT_BITS: u32 = 16;
 
 /// Pause before the first search for another leader; doubled for each further one.
-const FIRST_PAUSE: Duration = Duration::from_millis(5);
+const MIN_BACKOFF: Duration = Duration::from_millis(5);
 /// Longest pause: a fraction of an election.
-const LONGEST_PAUSE: Duration = Duration::from_millis(80);
+const MAX_BACKOFF: Duration = Duration::from_millis(80);
 /// Redirects that are followed at once. Two nodes that each think the other leads must not be asked
 /// in a tight circle.
 const QUICK_HOPS: u32 = 3;
@@ -44,21 +44,21 @@ pub struct Client<S> {
     /// another does not confuse them.
     attempts: u64,
     /// Operations under way; their place is part of the ids of their attempts.
-    slots: Vec<Option<Pending>>,
+    slots: Vec<Option<PendingOperation>>,
     free: Vec<u16>,
     /// What came of what was submitted.
-    submitted: Vec<Submitted>,
+    submitted: Vec<SubmitResult>,
     service: PhantomData<fn() -> S>,
 }
 
-/// What came of a command or question that was [submitted](Client::submit): the reply, or why there
+/// The result of a [submitted](Client::submit) command or query: the reply, or the reason why there
 /// is none.
-pub type Submitted = (Token, Result<Bytes, Completion>);
+pub type SubmitResult = (Token, Result<Bytes, Completion>);
 
 #[derive(Clone, Debug, Hash)]
-struct Pending {
+struct PendingOperation {
     token: Token,
-    what: What,
+    what: OperationKind,
     target: Target,
     invoked: Time,
     /// The id of the attempt under way; 0 while pausing.
@@ -68,9 +68,9 @@ struct Pending {
     hops: u32,
 }
 
-/// What an operation asks for.
+/// The request of a pending operation.
 #[derive(Clone, Debug, Hash)]
-enum What {
+enum OperationKind {
     /// Of a register.
     Request(Request),
     /// Of any other object.
@@ -80,14 +80,14 @@ enum What {
     Access(Access),
 }
 
-impl What {
+impl OperationKind {
     /// Whether asking twice may do more than asking once.
     fn is_mutation(&self) -> bool {
         match self {
-            What::Request(request) => request.function.is_mutation(),
-            What::Invocation(invocation) => invocation.request.function.is_mutation(),
-            What::Action(_) => true,
-            What::Access(access) => matches!(access, Access::Command(_)),
+            OperationKind::Request(request) => request.function.is_mutation(),
+            OperationKind::Invocation(invocation) => invocation.request.function.is_mutation(),
+            OperationKind::Action(_) => true,
+            OperationKind::Access(access) => matches!(access, Access::Command(_)),
         }
     }
 }
@@ -97,11 +97,15 @@ impl<S: Service> Actor for Client<S> {
 
     fn step(&mut self, ctx: &mut Context<'_, Message>, input: Input<Message>) {
         match input {
-            Input::Invoke { token, request, target } => self.on_invoke(ctx, token, What::Request(request), target),
-            Input::Ask { token, invocation, target } => {
-                self.on_invoke(ctx, token, What::Invocation(invocation), target)
+            Input::Invoke { token, request, target } => {
+                self.on_invoke(ctx, token, OperationKind::Request(request), target)
             }
-            Input::Administer { token, action, target } => self.on_invoke(ctx, token, What::Action(action), target),
+            Input::Ask { token, invocation, target } => {
+                self.on_invoke(ctx, token, OperationKind::Invocation(invocation), target)
+            }
+            Input::Administer { token, action, target } => {
+                self.on_invoke(ctx, token, OperationKind::Action(action), target)
+            }
             Input::Message { from: Address::Node(from), message: Message::Reply { id, answer } } => {
                 self.on_reply(ctx, from, id, answer);
             }
@@ -148,11 +152,11 @@ impl<S: Service> Client<S> {
     /// this one: the token must be none of an operation under way. What comes of it is in
     /// [`take_submitted`](Self::take_submitted) after some later step.
     pub fn submit(&mut self, ctx: &mut Context<'_, Message>, token: Token, access: Access) {
-        self.on_invoke(ctx, token, What::Access(access), Target::Leader);
+        self.on_invoke(ctx, token, OperationKind::Access(access), Target::Leader);
     }
 
     /// What came of what was submitted, since the last call.
-    pub fn take_submitted(&mut self) -> Vec<Submitted> {
+    pub fn take_submitted(&mut self) -> Vec<SubmitResult> {
         std::mem::take(&mut self.submitted)
     }
 
@@ -168,7 +172,7 @@ impl<S: Service> Client<S> {
         self.slots.iter().flatten().find(|pending| pending.token == token).map(|pending| pending.node)
     }
 
-    fn on_invoke(&mut self, ctx: &mut Context<'_, Message>, token: Token, what: What, target: Target) {
+    fn on_invoke(&mut self, ctx: &mut Context<'_, Message>, token: Token, what: OperationKind, target: Target) {
         let node = match target {
             Target::Leader => self.leader,
             Target::Node(node) | Target::Only(node) => node,
@@ -179,12 +183,12 @@ impl<S: Service> Client<S> {
         let Some(slot) = self.free_slot() else {
             let refused = Completion::fail(ErrorKind::Overloaded);
             return match what {
-                What::Access(_) => self.submitted.push((token, Err(refused))),
+                OperationKind::Access(_) => self.submitted.push((token, Err(refused))),
                 _ => ctx.out.complete(token, refused),
             };
         };
         let invoked = ctx.now.monotonic;
-        self.slots[slot] = Some(Pending { token, what, target, invoked, id: 0, node, hops: 0 });
+        self.slots[slot] = Some(PendingOperation { token, what, target, invoked, id: 0, node, hops: 0 });
         self.attempt(ctx, slot, node);
     }
 
@@ -195,16 +199,16 @@ impl<S: Service> Client<S> {
             return; // the late reply to an attempt that is no longer waited for
         }
         match answer {
-            Answer::Done(reply) if matches!(pending.what, What::Access(_)) => {
+            Answer::Done(reply) if matches!(pending.what, OperationKind::Access(_)) => {
                 self.leader = from;
                 let done = self.release(ctx, slot).map(|pending| (pending.token, Ok(reply)));
                 self.submitted.extend(done);
             }
             Answer::Done(reply) => {
                 let outcome: Outcome = match &pending.what {
-                    What::Request(request) => S::completion(request, &reply).into(),
-                    What::Invocation(invocation) => S::answer(invocation, &reply),
-                    What::Action(_) | What::Access(_) => Completion::ok(NIL).into(),
+                    OperationKind::Request(request) => S::completion(request, &reply).into(),
+                    OperationKind::Invocation(invocation) => S::answer(invocation, &reply),
+                    OperationKind::Action(_) | OperationKind::Access(_) => Completion::ok(NIL).into(),
                 };
                 if !matches!(pending.target, Target::Only(_)) {
                     self.leader = from;
@@ -271,7 +275,7 @@ impl<S: Service> Client<S> {
     /// The node that was asked did not answer in time: it may be paused or cut off, so look
     /// elsewhere the next time.
     fn on_abandon(&mut self, ctx: &mut Context<'_, Message>, token: Token) {
-        let is_it = |pending: &Option<Pending>| pending.as_ref().is_some_and(|pending| pending.token == token);
+        let is_it = |pending: &Option<PendingOperation>| pending.as_ref().is_some_and(|pending| pending.token == token);
         let Some(slot) = self.slots.iter().position(is_it) else { return };
         if let Some(pending) = self.release(ctx, slot) {
             self.doubt(pending.node);
@@ -292,7 +296,7 @@ impl<S: Service> Client<S> {
     fn pause(&mut self, ctx: &mut Context<'_, Message>, slot: usize, node: NodeId, why: ErrorKind) {
         let patience = self.settings.patience;
         let Some(pending) = &mut self.slots[slot] else { return };
-        let pause = (FIRST_PAUSE * 2u32.saturating_pow(pending.hops.min(10))).min(LONGEST_PAUSE);
+        let pause = (MIN_BACKOFF * 2u32.saturating_pow(pending.hops.min(10))).min(MAX_BACKOFF);
         let waited = ctx.now.monotonic.since(pending.invoked) + pause;
         if matches!(pending.target, Target::Only(_)) || waited > patience {
             return self.complete(ctx, slot, Completion::fail(why));
@@ -316,13 +320,13 @@ impl<S: Service> Client<S> {
         let here = matches!(pending.target, Target::Only(_));
         let id = pending.id;
         let message = match &pending.what {
-            What::Request(request) => Message::Request { id, here, access: S::access(request) },
-            What::Invocation(invocation) => match S::access_to(invocation) {
+            OperationKind::Request(request) => Message::Request { id, here, access: S::access(request) },
+            OperationKind::Invocation(invocation) => match S::access_to(invocation) {
                 Some(access) => Message::Request { id, here, access },
                 None => return self.complete(ctx, slot, Completion::fail(ErrorKind::Other)),
             },
-            What::Action(action) => Message::Admin { id, action: *action },
-            What::Access(access) => Message::Request { id, here, access: access.clone() },
+            OperationKind::Action(action) => Message::Admin { id, action: *action },
+            OperationKind::Access(access) => Message::Request { id, here, access: access.clone() },
         };
         ctx.out.send(Address::Node(node), message);
     }
@@ -331,12 +335,12 @@ impl<S: Service> Client<S> {
         let Some(pending) = self.release(ctx, slot) else { return };
         let outcome = outcome.into();
         match pending.what {
-            What::Access(_) => self.submitted.push((pending.token, Err(outcome.completion))),
+            OperationKind::Access(_) => self.submitted.push((pending.token, Err(outcome.completion))),
             _ => ctx.out.answer(pending.token, outcome),
         }
     }
 
-    fn release(&mut self, ctx: &mut Context<'_, Message>, slot: usize) -> Option<Pending> {
+    fn release(&mut self, ctx: &mut Context<'_, Message>, slot: usize) -> Option<PendingOperation> {
         let pending = self.slots[slot].take()?;
         self.free.push(slot as u16);
         if pending.id == 0 {

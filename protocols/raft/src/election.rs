@@ -1,4 +1,4 @@
-//! Who leads: pre-votes, votes, and stepping down.
+//! Raft's leader election: pre-votes, votes, and stepping down without a quorum.
 
 use base::{NodeId, NodeSet};
 use proto::{Address, StateMachine};
@@ -8,8 +8,8 @@ use crate::log::EntryKind;
 use crate::marks::Mark;
 use crate::message::Message;
 use crate::progress::Progress;
-use crate::read::Rounds;
-use crate::replica::{Ctx, HEARTBEAT, Leadership, Replica, Role};
+use crate::read::ReadRounds;
+use crate::replica::{Ctx, HEARTBEAT, LeaderState, Replica, Role};
 
 /// Term and index of the last entry of a log: the order of the pairs is the order of "up-to-date"
 /// (paper §5.4.1).
@@ -141,13 +141,13 @@ impl<S: StateMachine> Replica<S> {
         }
         let progress = vec![Progress::new(next, ctx.now.monotonic, 0); self.settings.nodes];
         self.leader = Some(self.me);
-        self.role = Role::Leader(Box::new(Leadership {
+        self.role = Role::Leader(Box::new(LeaderState {
             progress,
             unsynced: Default::default(),
             waiters: Default::default(),
             term_start: next,
             uncommitted_bytes: self.log.bytes_after(self.commit),
-            rounds: Rounds::default(),
+            rounds: ReadRounds::default(),
             change: None,
             transfer: None,
             lease_void: false,

@@ -1,9 +1,8 @@
-//! The replicated log of one replica, in memory.
+//! The in-memory Raft log of one replica.
 //!
-//! An entry is kept in the form in which the disk and the wire carry it, so that a follower writes
-//! the very bytes that it received and a command is copied once per node at most, whatever the
-//! number of replicas. Entries that came together stay together: the log, the disk and the messages
-//! to all followers share one batch, at the price of one count each.
+//! Entries are kept in their disk and wire encoding, so a follower writes the bytes that it
+//! received, and a command is copied at most once per node. Entries that arrive together form one
+//! reference-counted batch, which the log, the disk and the messages to all followers share.
 
 use std::collections::VecDeque;
 use std::hash::{Hash, Hasher};

@@ -1,28 +1,29 @@
-//! Rare paths, which random runs must not all miss: a hunt says which were not taken.
+//! The coverage marks of this protocol: rare code paths that a seed search reports if no run
+//! reached them.
 
 proto::marks! {
     SplitVote = "an election ends without a winner";
-    ShorterLogRefused = "a vote is refused for want of entries";
+    ShorterLogRefused = "a vote is refused because the candidate lacks entries";
     OldTailInherited = "a leader begins with entries of earlier terms that are not committed";
     OldTermNotCounted = "entries of an earlier term are on a quorum, and not committed for that alone (figure 8)";
     LostQuorum = "a leader steps down because it hears from no quorum";
-    ConflictCut = "a follower gives up entries that its leader does not have";
-    LateAppend = "an append comes that tells less than the log has";
-    LateRejection = "a rejection comes of what was acknowledged since";
-    OldSession = "an answer comes to what was sent before the server was made a member again";
+    ConflictCut = "a follower truncates entries that its leader does not have";
+    LateAppend = "a stale append covers less than the log has";
+    LateRejection = "a stale rejection arrives for entries acknowledged since";
+    OldSession = "a reply arrives to a message sent before the server was added again";
     TermOfEntry = "a crash kept an entry and lost its term";
     SnapshotInChunks = "a snapshot travels in several chunks";
     SnapshotOvertaken = "while a snapshot travels, a newer one takes its place";
     SnapshotInstalled = "a snapshot replaces a log";
-    SnapshotInVain = "a snapshot comes of what the log has already";
+    SnapshotInVain = "a snapshot arrives that the log already covers";
     SnapshotWithoutLog = "a crash came between a snapshot and the log that goes on after it";
     ReadInVain = "a follower drops reads because its leader is gone";
-    LeaseRead = "a leader answers in trust of its lease";
+    LeaseRead = "a leader serves a read under its lease";
     HeldUntilNoop = "a read waits for the first commit of a term";
-    JointLeftByHeir = "a joint step is left by another leader than began it";
+    JointLeftByHeir = "a joint configuration is left by a different leader than entered it";
     ChangeGivenUp = "a new member does not catch up";
-    LeaderRemoved = "a leader takes itself out";
+    LeaderRemoved = "a leader removes itself";
     TransferTaken = "a server campaigns because its leader asks it to";
-    TransferExpired = "a leader keeps its office, since its heir did not take it";
+    TransferExpired = "a leader stays in place because a leadership transfer failed";
     DiskRefused = "a disk refuses a write";
 }

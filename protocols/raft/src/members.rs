@@ -1,10 +1,10 @@
-//! Who takes part, and what a quorum of them is (dissertation §4).
+//! Cluster configurations and their quorums (dissertation §4).
 //!
-//! A change of one server takes effect at once: any majority of the old members and any of the new
-//! ones share a server. A change of several goes through a *joint* step in which both the old and
-//! the new members must agree (§4.3): as long as the step is under way neither can decide alone.
-//! New servers begin as *learners*, which get the log and do not count, until they have nearly all
-//! of it (§4.2.1): a member that has to catch up first would stand in for a dead one.
+//! A change of one server takes effect directly, because any majority of the old members overlaps
+//! any majority of the new ones. A change of several goes through a *joint* configuration in which
+//! majorities of both must agree (§4.3). New servers start as *learners*, which receive the log but
+//! do not vote until they have nearly caught up (§4.2.1); a lagging voter would be as bad as a dead
+//! one.
 
 use base::{NodeId, NodeSet};
 
@@ -20,8 +20,8 @@ pub struct Members {
     pub learners: NodeSet,
 }
 
-/// Bytes of members in an entry or a snapshot.
-pub const ENCODED: usize = 24;
+/// The encoded size of a configuration in an entry or a snapshot.
+pub const MEMBERS_BYTES: usize = 24;
 
 impl Members {
     /// Voters alone.
@@ -71,8 +71,8 @@ impl Members {
     }
 
     /// As bytes.
-    pub fn encode(&self) -> [u8; ENCODED] {
-        let mut bytes = [0; ENCODED];
+    pub fn encode(&self) -> [u8; MEMBERS_BYTES] {
+        let mut bytes = [0; MEMBERS_BYTES];
         for (place, set) in bytes.chunks_exact_mut(8).zip([self.voters, self.outgoing, self.learners]) {
             place.copy_from_slice(&set.0.to_le_bytes());
         }
@@ -82,7 +82,7 @@ impl Members {
     /// Reads members back; `None` if these are none. There is always a voter, and no learner is
     /// one.
     pub fn decode(bytes: &[u8]) -> Option<Members> {
-        let bytes: &[u8; ENCODED] = bytes.try_into().ok()?;
+        let bytes: &[u8; MEMBERS_BYTES] = bytes.try_into().ok()?;
         let mut sets = bytes.chunks_exact(8).map(|word| NodeSet(u64::from_le_bytes(word.try_into().expect("8 bytes"))));
         let (voters, outgoing, learners) = (sets.next()?, sets.next()?, sets.next()?);
         let proper = !voters.is_empty() && voters.or(outgoing).and(learners).is_empty();
@@ -145,7 +145,7 @@ mod tests {
         assert_eq!(after.to_string(), "n1 n2 n3 n4, learning n5");
         assert!(after.all().contains(NodeId(4)) && !after.is_voter(NodeId(4)));
         assert_eq!(Members::decode(&after.encode()), Some(after));
-        assert_eq!(Members::decode(&[0; ENCODED]), None, "nobody votes");
+        assert_eq!(Members::decode(&[0; MEMBERS_BYTES]), None, "nobody votes");
         assert_eq!(Members::decode(&Members { learners: set("n1"), ..after }.encode()), None, "a voter learns");
     }
 }

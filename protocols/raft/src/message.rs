@@ -1,7 +1,7 @@
-//! What replicas and clients say to each other, and how it travels.
+//! Raft's messages and their wire encoding.
 //!
-//! Integers are LEB128 varints, so that a heartbeat takes about six bytes. Entries and commands
-//! share the bytes of the frame they came in.
+//! Integers are LEB128 varints, so a heartbeat takes about six bytes. Entries and commands share
+//! the buffer of the frame they arrived in.
 
 use std::fmt;
 

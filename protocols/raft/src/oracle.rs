@@ -1,13 +1,13 @@
-//! What must hold of all servers at every step (paper figure 3), checked incrementally.
+//! The invariants of Raft (paper figure 3), which the simulator checks after every step.
 //!
-//! Each looks only at what changed at the server that took the step, and is asked only when
-//! something did that it looks at (`Watch`), so that checking costs a small part of the step.
-//! Beside these the contract of consensus holds, as for every protocol: [`proto::consensus`].
+//! Each oracle inspects only the server that took the step, and runs only when an aspect that it
+//! depends on has changed (`OnChange`), so checking is cheap compared with the step. The generic
+//! consensus oracles of [`proto::consensus`] run too.
 
-mod counting;
+mod commit;
+mod leadership;
 mod logs;
 mod members;
-mod office;
 mod state;
 
 use std::hash::Hasher;
@@ -21,13 +21,13 @@ use crate::replica::Replica;
 
 /// All of them, for a world of `nodes` servers.
 pub fn all<S: StateMachine>(nodes: usize) -> Vec<Box<dyn Oracle<Replica<S>>>> {
-    let mut oracles = office::oracles(nodes);
+    let mut oracles = leadership::oracles(nodes);
     oracles.extend(members::oracles(nodes));
     oracles.extend(logs::oracles(nodes));
-    oracles.extend(counting::oracles(nodes));
-    oracles.extend(consensus::oracles(nodes).into_iter().map(|oracle| (OFFICE | LOG | COMMIT, oracle)));
+    oracles.extend(commit::oracles(nodes));
+    oracles.extend(consensus::oracles(nodes).into_iter().map(|oracle| (LEADERSHIP | LOG | COMMIT, oracle)));
     oracles.extend(state::oracles(nodes));
-    vec![Box::new(Watch { seen: vec![Look::default(); nodes], oracles, broken: "" })]
+    vec![Box::new(OnChange { seen: vec![AspectSnapshot::default(); nodes], oracles, broken: "" })]
 }
 
 /// What an oracle looks at, as bits: it has nothing new to say while none of it changes at a
@@ -35,7 +35,7 @@ pub fn all<S: StateMachine>(nodes: usize) -> Vec<Box<dyn Oracle<Replica<S>>>> {
 type Aspects = u8;
 
 /// Term, vote, whether it leads, whether it stopped.
-const OFFICE: Aspects = 1;
+const LEADERSHIP: Aspects = 1;
 /// The log: a change shows in its last index, in how much of it is gone, or in how often it was
 /// cut.
 const LOG: Aspects = 2;
@@ -52,21 +52,20 @@ const EVERYTHING: Aspects = u8::MAX;
 /// An oracle, and what it looks at.
 type Watcher<S> = (Aspects, Box<dyn Oracle<Replica<S>>>);
 
-/// Asks an oracle about a server only if something changed that it looks at: half of the steps
-/// (heartbeats, answers to them, timers set anew) change nothing of the kind, and most others one
-/// thing.
-struct Watch<S> {
+/// Runs an oracle only if an aspect that it depends on has changed. Half of all steps (heartbeats,
+/// their replies, timer resets) change none, and most others change one.
+struct OnChange<S> {
     /// By node, what it looked like after its last step. Says nothing that the server's own state
     /// does not.
-    seen: Vec<Look>,
+    seen: Vec<AspectSnapshot>,
     oracles: Vec<Watcher<S>>,
     /// The property that was broken last.
     broken: &'static str,
 }
 
-/// As much of a server as it takes to see which aspects of it change.
+/// Enough of a server's state to detect which aspects have changed.
 #[derive(Clone, Copy, Debug, Default)]
-struct Look {
+struct AspectSnapshot {
     /// Whether the server was looked at in this life.
     fresh: bool,
     term: u64,
@@ -84,16 +83,16 @@ struct Look {
     progress: Fingerprint,
 }
 
-impl Look {
+impl AspectSnapshot {
     /// Looks again, and says what is different.
     #[inline]
     fn look_at<S: StateMachine>(&mut self, server: &Replica<S>) -> Aspects {
         let (log, progress) = (server.log(), server.progress());
         let mut changes = if std::mem::replace(&mut self.fresh, true) { 0 } else { EVERYTHING };
-        changes |= note(&mut self.term, server.term(), OFFICE);
-        changes |= note(&mut self.vote, server.vote(), OFFICE);
-        changes |= note(&mut self.leads, progress.is_some(), OFFICE);
-        changes |= note(&mut self.halted, server.halted().is_some(), OFFICE);
+        changes |= note(&mut self.term, server.term(), LEADERSHIP);
+        changes |= note(&mut self.vote, server.vote(), LEADERSHIP);
+        changes |= note(&mut self.leads, progress.is_some(), LEADERSHIP);
+        changes |= note(&mut self.halted, server.halted().is_some(), LEADERSHIP);
         changes |= note(&mut self.base, log.base(), LOG);
         changes |= note(&mut self.last_index, log.last_index(), LOG);
         // Other members may count since the same entry if the log was cut.
@@ -119,7 +118,7 @@ fn note<T: PartialEq>(seen: &mut T, now: T, aspect: Aspects) -> Aspects {
     changes
 }
 
-impl<S: StateMachine> Oracle<Replica<S>> for Watch<S> {
+impl<S: StateMachine> Oracle<Replica<S>> for OnChange<S> {
     /// The property that was broken last.
     fn name(&self) -> &'static str {
         self.broken
@@ -152,7 +151,7 @@ impl<S: StateMachine> Oracle<Replica<S>> for Watch<S> {
     fn fork(&self) -> Option<Box<dyn Oracle<Replica<S>>>> {
         let copy = |(aspects, oracle): &Watcher<S>| Some((*aspects, oracle.fork()?));
         let oracles: Option<_> = self.oracles.iter().map(copy).collect();
-        Some(Box::new(Watch { seen: self.seen.clone(), oracles: oracles?, broken: self.broken }))
+        Some(Box::new(OnChange { seen: self.seen.clone(), oracles: oracles?, broken: self.broken }))
     }
 
     fn fingerprint(&self, state: &mut dyn Hasher) {

@@ -1,4 +1,4 @@
-//! What a leader knows of each follower, and how much it may send ahead.
+//! The leader's replication state for each follower, and flow control.
 
 use std::collections::VecDeque;
 
@@ -6,7 +6,7 @@ use base::Time;
 
 /// How entries are sent to a follower (the states of etcd-io/raft's `tracker/progress.go`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum Sending {
+pub enum ReplicationMode {
     /// It is not known where its log and the leader's agree: one append at a time, the next when
     /// something was heard.
     Probe {
@@ -40,7 +40,7 @@ pub struct Progress {
     /// The next entry to send.
     pub next: u64,
     /// How entries are sent.
-    pub sending: Sending,
+    pub sending: ReplicationMode,
     /// When the follower was last heard from.
     pub heard: Time,
     /// When entries were last sent to it.
@@ -65,7 +65,7 @@ impl Progress {
             session,
             matched: 0,
             next,
-            sending: Sending::Probe { paused: false },
+            sending: ReplicationMode::Probe { paused: false },
             heard: now,
             fed: Time::ZERO,
             beat: 0,
@@ -80,9 +80,9 @@ impl Progress {
     /// Whether an append may be sent now, with at most `messages` and about `bytes` under way.
     pub fn has_room(&self, messages: usize, bytes: usize) -> bool {
         match self.sending {
-            Sending::Probe { paused } => !paused,
-            Sending::Replicate => self.in_flight.len() < messages && self.in_flight_bytes < bytes,
-            Sending::Snapshot { .. } => false,
+            ReplicationMode::Probe { paused } => !paused,
+            ReplicationMode::Replicate => self.in_flight.len() < messages && self.in_flight_bytes < bytes,
+            ReplicationMode::Snapshot { .. } => false,
         }
     }
 
@@ -90,13 +90,13 @@ impl Progress {
     pub fn sent(&mut self, last: u64, bytes: usize, now: Time) {
         self.fed = now;
         match &mut self.sending {
-            Sending::Probe { paused } => *paused = true,
-            Sending::Replicate => {
+            ReplicationMode::Probe { paused } => *paused = true,
+            ReplicationMode::Replicate => {
                 self.next = last + 1;
                 self.in_flight.push_back((last, bytes));
                 self.in_flight_bytes += bytes;
             }
-            Sending::Snapshot { .. } => {}
+            ReplicationMode::Snapshot { .. } => {}
         }
     }
 
@@ -105,15 +105,15 @@ impl Progress {
         self.matched = self.matched.max(index);
         self.next = self.next.max(self.matched + 1);
         match self.sending {
-            Sending::Replicate => {}
-            Sending::Snapshot { index, .. } if self.matched < index => {}
+            ReplicationMode::Replicate => {}
+            ReplicationMode::Snapshot { index, .. } if self.matched < index => {}
             // A late answer to what was sent ahead, before a rejection: it does not answer the
             // probe. If entries flowed at each of these, every one of a window's answers would send
             // another window.
-            Sending::Probe { .. } if index + 1 < self.next => {}
-            Sending::Probe { .. } | Sending::Snapshot { .. } => {
+            ReplicationMode::Probe { .. } if index + 1 < self.next => {}
+            ReplicationMode::Probe { .. } | ReplicationMode::Snapshot { .. } => {
                 self.next = self.matched + 1;
-                self.sending = Sending::Replicate;
+                self.sending = ReplicationMode::Replicate;
             }
         }
         while let Some(&(last, bytes)) = self.in_flight.front()
@@ -127,7 +127,7 @@ impl Progress {
     /// Appends may have got lost: find out again where the logs agree, from `next` on.
     pub fn probe(&mut self, next: u64, paused: bool) {
         self.next = next.max(self.matched + 1);
-        self.sending = Sending::Probe { paused };
+        self.sending = ReplicationMode::Probe { paused };
         self.in_flight.clear();
         self.in_flight_bytes = 0;
     }
@@ -135,12 +135,12 @@ impl Progress {
     /// The log no longer has the entry before `next`: a snapshot that ends at `index` is sent.
     pub fn send_snapshot(&mut self, index: u64) {
         self.probe(index + 1, false);
-        self.sending = Sending::Snapshot { index, offset: 0, paused: false };
+        self.sending = ReplicationMode::Snapshot { index, offset: 0, paused: false };
     }
 
     /// The follower is there: a probe or a chunk may be repeated.
     pub fn unpause(&mut self) {
-        if let Sending::Probe { paused } | Sending::Snapshot { paused, .. } = &mut self.sending {
+        if let ReplicationMode::Probe { paused } | ReplicationMode::Snapshot { paused, .. } = &mut self.sending {
             *paused = false;
         }
     }
@@ -164,7 +164,7 @@ mod tests {
         follower.sent(6, 10, Time::ZERO);
         assert!(!follower.has_room(2, 100), "one probe at a time");
         follower.accepted(3);
-        assert_eq!((follower.next, follower.sending), (4, Sending::Replicate));
+        assert_eq!((follower.next, follower.sending), (4, ReplicationMode::Replicate));
         follower.sent(5, 60, Time::ZERO);
         follower.sent(6, 60, Time::ZERO);
         assert!(!follower.has_room(3, 100), "bytes");

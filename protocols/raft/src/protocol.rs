@@ -1,4 +1,5 @@
-//! A cluster: how its servers and clients come up.
+//! Implements `Protocol` for Raft: creates the servers and clients of a cluster, and lists its
+//! oracles.
 
 use std::marker::PhantomData;
 

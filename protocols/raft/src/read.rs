@@ -1,12 +1,11 @@
-//! Reads without the log (ReadIndex, dissertation §6.4).
+//! Linearizable reads that bypass the log (ReadIndex, dissertation §6.4).
 //!
-//! A leader that answered from its own state could be deposed without knowing, and miss what its
-//! successor acknowledged. So it notes its commit index, asks a quorum whether it still leads, and
-//! answers when a quorum has said so *since*: no later leader can have committed anything before
-//! the read was asked. Reads that come together share one round of heartbeats, and a later round's
-//! answer confirms the earlier ones.
+//! A leader that replied from its own state might have been deposed without knowing, and miss its
+//! successor's writes. It therefore notes its commit index, and replies only after a quorum has
+//! confirmed its leadership *since* the read arrived. Reads that arrive together share one
+//! heartbeat round, and a later round also confirms the earlier ones.
 //!
-//! A follower that must answer itself asks the leader for such an index and waits until it has
+//! A follower that must serve a read requests such an index from the leader, and waits until it has
 //! applied it.
 
 use std::collections::VecDeque;
@@ -30,14 +29,14 @@ pub(crate) enum Reader {
 
 /// The read rounds of a leader.
 #[derive(Clone, Debug, Default, Hash)]
-pub(crate) struct Rounds {
+pub(crate) struct ReadRounds {
     /// Numbers the rounds of this term: an acknowledgement carries it, so that a late one of an
     /// earlier round does not confirm a later one (etcd-io/etcd #20418).
     context: u64,
     /// Came since the last round was started.
     gathered: Vec<Reader>,
     /// Not yet confirmed, in order.
-    open: VecDeque<Round>,
+    open: VecDeque<ReadRound>,
     /// Readers in `open`.
     waiting: usize,
     /// When each of the last rounds was started: what the answers to it say of the lease.
@@ -45,10 +44,10 @@ pub(crate) struct Rounds {
 }
 
 /// Rounds whose start is remembered. Answers to older ones come too late for a lease.
-const BEATS: usize = 64;
+const MAX_TRACKED_ROUNDS: usize = 64;
 
 #[derive(Clone, Debug, Hash)]
-struct Round {
+struct ReadRound {
     context: u64,
     /// The commit index when the round started.
     index: u64,
@@ -56,7 +55,7 @@ struct Round {
     readers: Vec<Reader>,
 }
 
-impl Rounds {
+impl ReadRounds {
     /// The latest round: heartbeats ask about it.
     pub fn context(&self) -> u64 {
         self.context
@@ -77,7 +76,7 @@ impl Rounds {
     fn next(&mut self, now: Time) {
         self.context += 1;
         self.beats.push_back((self.context, now));
-        if self.beats.len() > BEATS {
+        if self.beats.len() > MAX_TRACKED_ROUNDS {
             self.beats.pop_front();
         }
     }
@@ -94,10 +93,10 @@ impl Rounds {
     fn start(&mut self, index: u64, me: NodeId) {
         let readers = std::mem::take(&mut self.gathered);
         self.waiting += readers.len();
-        self.open.push_back(Round { context: self.context, index, acks: NodeSet::only(me), readers });
+        self.open.push_back(ReadRound { context: self.context, index, acks: NodeSet::only(me), readers });
     }
 
-    fn pop_confirmed(&mut self, is_quorum: impl Fn(NodeSet) -> bool) -> Option<Round> {
+    fn pop_confirmed(&mut self, is_quorum: impl Fn(NodeSet) -> bool) -> Option<ReadRound> {
         self.open.front().filter(|round| is_quorum(round.acks))?;
         let round = self.open.pop_front()?;
         self.waiting -= round.readers.len();
@@ -107,37 +106,37 @@ impl Rounds {
 
 /// The reads that a follower serves itself.
 #[derive(Clone, Debug, Hash)]
-pub(crate) struct Questions {
+pub(crate) struct FollowerReads {
     /// Numbers the questions to the leader. Starts at random, so that an answer to an earlier life
     /// of this node is not taken for one to this.
     context: u64,
-    gathered: Vec<Question>,
+    gathered: Vec<PendingRead>,
     /// Sent to the leader, in order.
-    asked: VecDeque<Asked>,
+    asked: VecDeque<ReadIndexRequest>,
     /// The leader named an index; not applied so far.
-    ready: Vec<Asked>,
+    ready: Vec<ReadIndexRequest>,
     waiting: usize,
 }
 
 #[derive(Clone, Debug, Hash)]
-struct Question {
+struct PendingRead {
     client: u32,
     id: u64,
     question: Bytes,
 }
 
 #[derive(Clone, Debug, Hash)]
-struct Asked {
+struct ReadIndexRequest {
     context: u64,
     since: Time,
     /// What must be applied first; known when the leader has answered.
     index: u64,
-    questions: Vec<Question>,
+    questions: Vec<PendingRead>,
 }
 
-impl Questions {
+impl FollowerReads {
     pub fn new(rng: &mut Rng) -> Self {
-        Questions {
+        FollowerReads {
             context: rng.next_u64(),
             gathered: Vec::new(),
             asked: VecDeque::new(),
@@ -158,7 +157,7 @@ impl Questions {
 /// The leader's part.
 impl<S: StateMachine> Replica<S> {
     /// A client asks a question.
-    pub(crate) fn on_question(&mut self, ctx: Ctx, reader: Reader, here: bool) {
+    pub(crate) fn on_read(&mut self, ctx: Ctx, reader: Reader, here: bool) {
         let Reader::Client { client, id, question } = reader else { return };
         let limit = self.settings.reads;
         match &mut self.role {
@@ -169,7 +168,7 @@ impl<S: StateMachine> Replica<S> {
             }
             _ if !here => answer(ctx, client, id, Answer::NotLeader(self.leader)),
             _ if self.questions.len() >= limit => answer(ctx, client, id, Answer::Overloaded),
-            _ => self.questions.gathered.push(Question { client, id, question }),
+            _ => self.questions.gathered.push(PendingRead { client, id, question }),
         }
     }
 
@@ -286,7 +285,7 @@ impl<S: StateMachine> Replica<S> {
 impl<S: StateMachine> Replica<S> {
     /// Asks the leader for an index for the questions that came, and gives up those that waited too
     /// long.
-    pub(crate) fn ask_leader(&mut self, ctx: Ctx) {
+    pub(crate) fn request_read_index(&mut self, ctx: Ctx) {
         if !self.questions.is_busy() {
             return;
         }
@@ -294,12 +293,12 @@ impl<S: StateMachine> Replica<S> {
         if self.questions.gathered.is_empty() {
             return;
         }
-        let Some(leader) = self.leader.filter(|&leader| leader != self.me) else { return self.drop_questions(ctx) };
+        let Some(leader) = self.leader.filter(|&leader| leader != self.me) else { return self.drop_reads(ctx) };
         let questions = std::mem::take(&mut self.questions.gathered);
         self.questions.context = self.questions.context.wrapping_add(1);
         self.questions.waiting += questions.len();
         let context = self.questions.context;
-        self.questions.asked.push_back(Asked { context, since: ctx.now.monotonic, index: 0, questions });
+        self.questions.asked.push_back(ReadIndexRequest { context, since: ctx.now.monotonic, index: 0, questions });
         // At once: a question promises nothing.
         ctx.out.send_now(Address::Node(leader), Message::ReadIndex { term: self.term, context });
     }
@@ -310,13 +309,13 @@ impl<S: StateMachine> Replica<S> {
             return;
         }
         let asked = self.questions.asked.remove(place).expect("just found");
-        self.questions.ready.push(Asked { index, ..asked });
-        self.serve_questions(ctx);
+        self.questions.ready.push(ReadIndexRequest { index, ..asked });
+        self.serve_reads(ctx);
     }
 
     /// Answers the questions whose index is applied.
     #[inline]
-    pub(crate) fn serve_questions(&mut self, ctx: Ctx) {
+    pub(crate) fn serve_reads(&mut self, ctx: Ctx) {
         if !self.questions.ready.is_empty() {
             self.serve_ready(ctx);
         }
@@ -331,21 +330,21 @@ impl<S: StateMachine> Replica<S> {
             }
             let asked = self.questions.ready.swap_remove(place);
             self.questions.waiting -= asked.questions.len();
-            for Question { client, id, question } in asked.questions {
+            for PendingRead { client, id, question } in asked.questions {
                 answer(ctx, client, id, Answer::Done(self.state.query(&question)));
             }
         }
     }
 
     /// Refuses every question that waits: the leader that was asked is no longer followed.
-    pub(crate) fn drop_questions(&mut self, ctx: Ctx) {
+    pub(crate) fn drop_reads(&mut self, ctx: Ctx) {
         if !self.questions.is_busy() {
             return;
         }
         ctx.out.mark(Mark::ReadInVain);
         let waiting =
             self.questions.asked.drain(..).chain(self.questions.ready.drain(..)).flat_map(|asked| asked.questions);
-        for Question { client, id, .. } in waiting.chain(self.questions.gathered.drain(..)) {
+        for PendingRead { client, id, .. } in waiting.chain(self.questions.gathered.drain(..)) {
             answer(ctx, client, id, Answer::Unavailable);
         }
         self.questions.waiting = 0;
@@ -354,9 +353,9 @@ impl<S: StateMachine> Replica<S> {
     /// A question or its answer may get lost.
     fn expire_questions(&mut self, ctx: Ctx) {
         let timeout = *self.settings.election_timeout.start();
-        let late = |asked: &Asked| ctx.now.monotonic.since(asked.since) >= timeout;
+        let late = |asked: &ReadIndexRequest| ctx.now.monotonic.since(asked.since) >= timeout;
         if self.questions.asked.front().is_some_and(late) || self.questions.ready.iter().any(late) {
-            self.drop_questions(ctx);
+            self.drop_reads(ctx);
         }
     }
 }

@@ -1,8 +1,7 @@
-//! One server: its state, its roles, and what it does with each input.
+//! A Raft server: its state, its roles, and the dispatch of its inputs.
 //!
-//! The rules live beside this file: [`election`](super::election) says who leads,
-//! [`replication`](super::replication) how the log is copied and committed, [`read`](super::read)
-//! how questions are answered without the log.
+//! The rules are in [`election`](super::election), [`replication`](super::replication) and
+//! [`read`](super::read).
 
 use std::collections::{BTreeMap, VecDeque};
 use std::hash::{Hash, Hasher};
@@ -11,17 +10,17 @@ use std::time::Duration;
 use base::{Bytes, NodeId, NodeSet, Time};
 use proto::{Access, Actor, Address, Barrier, Context, Input, Observation, RecoveredState, StateMachine, TimerId};
 
-use crate::admin::{Change, Transfer, dismiss_operators};
+use crate::admin::{LeadershipTransfer, MembershipChange, dismiss_operators};
 use crate::bugs::PlantedBug;
 use crate::log::{Entry, EntryKind, Log};
 use crate::marks::Mark;
 use crate::members::Members;
 use crate::message::{Answer, Message};
-use crate::progress::{Progress, Sending};
-use crate::read::{Questions, Reader, Rounds};
+use crate::progress::{Progress, ReplicationMode};
+use crate::read::{FollowerReads, ReadRounds, Reader};
+use crate::replicated_clock::ReplicatedClock;
 use crate::settings::Settings;
 use crate::snapshot::{Chunk, SNAPSHOT, Snapshot, Snapshots};
-use crate::told::ToldClock;
 
 /// Always set, whatever the role: fires when it may be time for an election.
 pub(crate) const ELECTION: TimerId = TimerId(0);
@@ -76,7 +75,7 @@ pub struct Replica<S> {
     proposals: Vec<Proposal>,
     proposed_bytes: usize,
     /// Reads that this node serves itself although it does not lead.
-    pub(crate) questions: Questions,
+    pub(crate) questions: FollowerReads,
     /// The office is being handed over, whoever has it: a planted bug.
     pub(crate) transferring: bool,
     /// The disk failed and the node went on: a planted bug.
@@ -99,12 +98,12 @@ pub(crate) enum Role {
         /// When this is durable, so is the node's vote for itself.
         own_vote: Barrier,
     },
-    Leader(Box<Leadership>),
+    Leader(Box<LeaderState>),
 }
 
-/// What only a leader has.
+/// The state that only a leader has.
 #[derive(Clone, Debug, Hash)]
-pub(crate) struct Leadership {
+pub(crate) struct LeaderState {
     /// By node; a leader's own says what its disk has.
     pub progress: Vec<Progress>,
     /// Own writes under way: the barrier, and the last index before it.
@@ -115,9 +114,9 @@ pub(crate) struct Leadership {
     pub term_start: u64,
     /// Size of the entries above the commit index.
     pub uncommitted_bytes: u64,
-    pub rounds: Rounds,
-    pub change: Option<Change>,
-    pub transfer: Option<Transfer>,
+    pub rounds: ReadRounds,
+    pub change: Option<MembershipChange>,
+    pub transfer: Option<LeadershipTransfer>,
     /// Somebody was told to campaign in spite of this leader.
     pub lease_void: bool,
     /// Heartbeats so far.
@@ -126,7 +125,7 @@ pub(crate) struct Leadership {
     pub order: Vec<NodeId>,
     /// By index, what a planted bug foresaw when the leader got an entry that is not committed yet.
     pub foreseen: BTreeMap<u64, (u64, Bytes)>,
-    pub clock: ToldClock,
+    pub clock: ReplicatedClock,
     /// By listener of the state machine, the client that wants its events, and the command to which
     /// they are replies.
     pub listeners: BTreeMap<u64, (u32, u64)>,
@@ -195,8 +194,8 @@ impl<S: StateMachine> Actor for Replica<S> {
         };
         let (mut probing, mut behind, mut copying, mut leaving) = (false, false, false, false);
         if let Role::Leader(leader) = &self.role {
-            probing = leader.progress.iter().any(|peer| matches!(peer.sending, Sending::Probe { .. }));
-            copying = leader.progress.iter().any(|peer| matches!(peer.sending, Sending::Snapshot { .. }));
+            probing = leader.progress.iter().any(|peer| matches!(peer.sending, ReplicationMode::Probe { .. }));
+            copying = leader.progress.iter().any(|peer| matches!(peer.sending, ReplicationMode::Snapshot { .. }));
             behind = self.commit < leader.term_start;
             leaving = leader.transfer.is_some();
         }
@@ -254,7 +253,7 @@ impl<S: StateMachine> Replica<S> {
             snapshots: Snapshots::default(),
             proposals: Vec::new(),
             proposed_bytes: 0,
-            questions: Questions::new(ctx.rng),
+            questions: FollowerReads::new(ctx.rng),
             transferring: false,
             disk_ignored: false,
             disk_failed: false,
@@ -279,7 +278,11 @@ impl<S: StateMachine> Replica<S> {
         if self.settings.has(PlantedBug::CommitNotSynced) && !disk.blobs.is_empty() {
             let saved = disk.blobs.get(COMMIT).and_then(|bytes| Some(u64::from_le_bytes(*bytes.first_chunk::<8>()?)));
             if saved.unwrap_or(0) < self.commit {
-                return Err(format!("entry {} is applied, and committed is {}", self.commit, saved.unwrap_or(0)));
+                return Err(format!(
+                    "entry {} is applied, but the commit index is {}",
+                    self.commit,
+                    saved.unwrap_or(0)
+                ));
             }
         }
         // A crash may keep an entry that was not synced and lose the write of its term before it.
@@ -395,7 +398,7 @@ impl<S: StateMachine> Replica<S> {
                 self.on_command(ctx, Proposal { client, id, command });
             }
             Message::Request { id, access: Access::Query(question), here } => {
-                self.on_question(ctx, Reader::Client { client, id, question }, here);
+                self.on_read(ctx, Reader::Client { client, id, question }, here);
             }
             Message::Admin { id, action } => self.on_admin(ctx, client, id, action),
             _ => {}
@@ -467,7 +470,7 @@ impl<S: StateMachine> Replica<S> {
         self.propose(ctx);
         self.start_round(ctx);
         self.replicate(ctx);
-        self.ask_leader(ctx);
+        self.request_read_index(ctx);
     }
 
     /// Turns the commands that came into entries of the log.
@@ -475,7 +478,7 @@ impl<S: StateMachine> Replica<S> {
         if self.proposals.is_empty() {
             return;
         }
-        self.tell_time(ctx);
+        self.propose_time(ctx);
         let mut proposals = std::mem::take(&mut self.proposals);
         let bytes = std::mem::take(&mut self.proposed_bytes);
         if let Role::Leader(leader) = &mut self.role {
@@ -511,7 +514,7 @@ impl<S: StateMachine> Replica<S> {
             self.unsaved = true;
         }
         self.leader = None;
-        self.drop_questions(ctx);
+        self.drop_reads(ctx);
         match std::mem::replace(&mut self.role, Role::Follower) {
             Role::Follower => {}
             Role::PreCandidate { .. } | Role::Candidate { .. } => self.restart_election_timer(ctx),
@@ -698,7 +701,7 @@ pub(crate) fn answer(ctx: Ctx, client: u32, id: u64, answer: Answer) {
 
 /// Tells the clients of a deposed leader what is known: an entry may yet be committed by the next
 /// leader, a question that was not answered changed nothing.
-fn dismiss(ctx: Ctx, leader: Leadership) {
+fn dismiss(ctx: Ctx, leader: LeaderState) {
     for Waiter { client, id, .. } in leader.waiters {
         answer(ctx, client, id, Answer::LeaderChanged);
     }

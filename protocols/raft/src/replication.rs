@@ -1,4 +1,5 @@
-//! How the log is copied, when an entry is committed, and what happens then.
+//! Raft's log replication: sending and accepting entries, advancing the commit index, and applying
+//! committed entries.
 
 use base::{Bytes, NodeId, NodeSet};
 use proto::{Address, Event, Records, StateMachine};
@@ -7,8 +8,8 @@ use crate::bugs::PlantedBug;
 use crate::log::{Entry, EntryKind, RECORD_HEADER};
 use crate::marks::Mark;
 use crate::message::{Answer, Message};
-use crate::progress::{Progress, Sending};
-use crate::replica::{Ctx, HEARTBEAT, Leadership, Replica, Role, answer};
+use crate::progress::{Progress, ReplicationMode};
+use crate::replica::{Ctx, HEARTBEAT, LeaderState, Replica, Role, answer};
 
 /// The leader's part.
 impl<S: StateMachine> Replica<S> {
@@ -63,7 +64,7 @@ impl<S: StateMachine> Replica<S> {
                 let message = Message::Append { term, prev_index, prev_term, commit, entries, session };
                 ctx.out.send_now(Address::Node(node), message);
             }
-            copying |= matches!(peer.sending, Sending::Snapshot { .. });
+            copying |= matches!(peer.sending, ReplicationMode::Snapshot { .. });
         }
         if copying {
             self.send_chunks(ctx);
@@ -88,7 +89,7 @@ impl<S: StateMachine> Replica<S> {
         let asks = leader.rounds.is_busy() || self.settings.lease().is_some();
         let is_due = |node: NodeId| {
             let peer = &leader.progress[node.index()];
-            asks || peer.sending != Sending::Replicate || ctx.now.monotonic.since(peer.fed) > patience
+            asks || peer.sending != ReplicationMode::Replicate || ctx.now.monotonic.since(peer.fed) > patience
         };
         let due: NodeSet = self.log.members().all().iter().filter(|&node| node != self.me && is_due(node)).collect();
         due.iter().for_each(|node| self.send_heartbeat(ctx, node));
@@ -118,7 +119,7 @@ impl<S: StateMachine> Replica<S> {
         self.probe_stalled(ctx);
         self.drive_change(ctx);
         self.drive_transfer(ctx);
-        self.tell_awaited_time(ctx);
+        self.propose_awaited_time(ctx);
     }
 
     /// Appends may get lost, and a follower complains only when the next one comes: where nothing
@@ -179,7 +180,7 @@ impl<S: StateMachine> Replica<S> {
         if !self.settings.has(PlantedBug::StaleOrder) {
             return;
         }
-        let Leadership { order, progress, .. } = &mut **leader;
+        let LeaderState { order, progress, .. } = &mut **leader;
         let matched = |node: NodeId| progress[node.index()].matched;
         let Some(mut place) = order.iter().position(|other| *other == node) else { return };
         if place < order.len() / 2 {
@@ -198,12 +199,12 @@ impl<S: StateMachine> Replica<S> {
         let Some(peer) = self.peer(from, session) else { return };
         peer.heard = ctx.now.monotonic;
         match peer.sending {
-            Sending::Snapshot { .. } => return, // what is sent now makes up for it
+            ReplicationMode::Snapshot { .. } => return, // what is sent now makes up for it
             // Delayed: the follower has acknowledged the entry since. (If it is not delayed, the
             // disk of the follower lost what it had acknowledged. Nothing here can mend that, and
             // probing on at once would not end.)
             _ if index <= peer.matched => return ctx.out.mark(Mark::LateRejection),
-            Sending::Probe { .. } if index + 1 != peer.next => return, // the answer to an earlier probe
+            ReplicationMode::Probe { .. } if index + 1 != peer.next => return, // the answer to an earlier probe
             _ => {}
         }
         peer.probe(agree + 1, false);
@@ -371,7 +372,7 @@ impl<S: StateMachine> Replica<S> {
     fn commit_to(&mut self, ctx: Ctx, index: u64) {
         self.commit = index;
         self.apply_committed(ctx);
-        self.serve_questions(ctx);
+        self.serve_reads(ctx);
         self.snapshot_if_due(ctx);
         self.drive_change(ctx);
     }

@@ -1,4 +1,4 @@
-//! What can be chosen about a cluster.
+//! The settings of Raft, with their defaults, parsing and validation.
 
 use std::ops::RangeInclusive;
 use std::time::Duration;
@@ -130,7 +130,7 @@ impl Settings {
             "bug" => self.bug = PlantedBug::parse(text)?,
             _ => {
                 return Err(
-                    "is no setting of raft; there are append_bytes, bug, chunk_bytes, election_timeout, heartbeat, in_flight, \
+                    "is not a setting of raft; known: append_bytes, bug, chunk_bytes, election_timeout, heartbeat, in_flight, \
                             in_flight_bytes, lease_drift, members, patience, reads, snapshot_entries, snapshot_keep, uncommitted, \
                             uncommitted_bytes"
                         .into(),

@@ -1,15 +1,14 @@
-//! Snapshots: the state machine in place of the log that made it (paper §7, dissertation §5).
+//! Raft's log compaction with snapshots (paper §7, dissertation §5).
 //!
-//! **Taken** when enough entries were applied since the last one. The log behind it is forgotten
-//! when the snapshot is durable, not before, and a tail stays for followers that are only a little
-//! behind: entries are cheaper to send than state.
+//! A snapshot is **taken** when enough entries were applied since the last one. The log before it
+//! is discarded only once the snapshot is durable. A tail is kept for followers that are slightly
+//! behind, because entries are cheaper to send than state.
 //!
-//! **Sent** to a follower that needs entries which are gone, in chunks, one at a time: a chunk is
-//! answered with where the next one belongs, so that what was lost is sent again and what arrived
-//! is not.
+//! It is **sent** to a follower that needs discarded entries, one chunk at a time. Each reply names
+//! the next offset, so only lost chunks are resent.
 //!
-//! **Installed** when it is complete and durable. It replaces the whole log of the follower, unless
-//! that has the snapshot's last entry: then the log has all of it and more.
+//! It is **installed** once it is complete and durable. It replaces the follower's whole log,
+//! unless that log already contains the snapshot's last entry.
 
 use base::{Bytes, NodeId};
 use proto::{Address, Barrier, Records, StateMachine};
@@ -17,9 +16,9 @@ use proto::{Address, Barrier, Records, StateMachine};
 use crate::bugs::PlantedBug;
 use crate::log::{Entry, EntryKind, Log};
 use crate::marks::Mark;
-use crate::members::{ENCODED, Members};
+use crate::members::{MEMBERS_BYTES, Members};
 use crate::message::Message;
-use crate::progress::Sending;
+use crate::progress::ReplicationMode;
 use crate::replica::{Ctx, Replica, Role};
 
 /// The blob that holds the snapshot, head and all: one write, so that no crash leaves a state with
@@ -27,7 +26,7 @@ use crate::replica::{Ctx, Replica, Role};
 pub(crate) const SNAPSHOT: &str = "snapshot";
 
 /// Bytes before the state: index, term, members.
-const HEAD: usize = 16 + ENCODED;
+const SNAPSHOT_HEADER_BYTES: usize = 16 + MEMBERS_BYTES;
 
 /// The state machine after entry `index`, and what the log would have told beside it.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -53,13 +52,13 @@ impl Snapshot {
     pub fn decode(blob: Bytes) -> Option<Self> {
         let index = u64::from_le_bytes(*blob.first_chunk::<8>()?);
         let term = u64::from_le_bytes(blob.get(8..16)?.try_into().ok()?);
-        let members = Members::decode(blob.get(16..HEAD)?)?;
+        let members = Members::decode(blob.get(16..SNAPSHOT_HEADER_BYTES)?)?;
         Some(Snapshot { index, term, members, blob })
     }
 
     /// The state, sharing the blob's bytes.
     pub fn state(&self) -> Bytes {
-        self.blob.slice(HEAD..)
+        self.blob.slice(SNAPSHOT_HEADER_BYTES..)
     }
 }
 
@@ -71,9 +70,9 @@ pub(crate) struct Snapshots {
     /// When this is durable, so is `latest`, and the log before it may go.
     written: Option<Barrier>,
     /// What has arrived of a leader's.
-    incoming: Option<Incoming>,
+    incoming: Option<PartialSnapshot>,
     /// Complete, and to be installed when it is durable.
-    arrived: Option<(Barrier, Arrived)>,
+    arrived: Option<(Barrier, ReceivedSnapshot)>,
 }
 
 impl Snapshots {
@@ -84,7 +83,7 @@ impl Snapshots {
 }
 
 #[derive(Clone, Debug, Hash)]
-struct Incoming {
+struct PartialSnapshot {
     /// The leader's term and the snapshot's last index: bytes of another snapshot must not be mixed
     /// in.
     of: (u64, u64),
@@ -92,7 +91,7 @@ struct Incoming {
 }
 
 #[derive(Clone, Debug, Hash)]
-struct Arrived {
+struct ReceivedSnapshot {
     from: NodeId,
     term: u64,
     session: u64,
@@ -237,7 +236,7 @@ impl<S: StateMachine> Replica<S> {
         let Some(snapshot) = &self.snapshots.latest else { return };
         for node in self.log.members().all().iter().filter(|node| *node != self.me) {
             let peer = &mut leader.progress[node.index()];
-            let Sending::Snapshot { index, offset, paused: false } = &mut peer.sending else { continue };
+            let ReplicationMode::Snapshot { index, offset, paused: false } = &mut peer.sending else { continue };
             if *index != snapshot.index {
                 // There is a newer one by now: the follower starts over with that.
                 (*index, *offset) = (snapshot.index, 0);
@@ -254,7 +253,7 @@ impl<S: StateMachine> Replica<S> {
                 offset: start,
                 chunk: snapshot.blob.slice(start as usize..end),
             };
-            peer.sending = Sending::Snapshot { index: snapshot.index, offset: start, paused: true };
+            peer.sending = ReplicationMode::Snapshot { index: snapshot.index, offset: start, paused: true };
             // At once: everything in a snapshot is committed.
             ctx.out.send_now(Address::Node(node), message);
         }
@@ -266,7 +265,7 @@ impl<S: StateMachine> Replica<S> {
         // A reply that comes twice, or late, asks for the chunk that is on its way. If that were
         // sent again, its reply would come twice too: with a snapshot of many chunks the copies
         // would go on multiplying.
-        if let Sending::Snapshot { index: sending, offset, paused } = &mut peer.sending
+        if let ReplicationMode::Snapshot { index: sending, offset, paused } = &mut peer.sending
             && *sending == index
             && *offset != at
         {
@@ -293,7 +292,7 @@ impl<S: StateMachine> Replica<S> {
         let of = (self.term, index);
         let incoming = match self.snapshots.incoming.take() {
             Some(incoming) if incoming.of == of => incoming,
-            _ => Incoming { of, bytes: Vec::new() },
+            _ => PartialSnapshot { of, bytes: Vec::new() },
         };
         let incoming = self.snapshots.incoming.insert(incoming);
         if incoming.bytes.len() as u64 == offset {
@@ -311,7 +310,7 @@ impl<S: StateMachine> Replica<S> {
         let Some(snapshot) = Snapshot::decode(blob).filter(|snapshot| snapshot.index == index) else { return };
         self.save(ctx);
         ctx.out.put(SNAPSHOT, snapshot.blob.clone());
-        let arrived = Arrived { from, term: self.term, session, snapshot };
+        let arrived = ReceivedSnapshot { from, term: self.term, session, snapshot };
         self.snapshots.arrived = Some((ctx.out.barrier(), arrived));
     }
 
@@ -321,8 +320,8 @@ impl<S: StateMachine> Replica<S> {
         self.snapshots.arrived.is_some()
     }
 
-    fn install(&mut self, ctx: Ctx, arrived: Arrived) {
-        let Arrived { from, term, session, snapshot } = arrived;
+    fn install(&mut self, ctx: Ctx, arrived: ReceivedSnapshot) {
+        let ReceivedSnapshot { from, term, session, snapshot } = arrived;
         let index = snapshot.index;
         if index <= self.commit && !self.settings.has(PlantedBug::OldSnapshotTruncates) {
             return; // the log has caught up meanwhile
@@ -331,7 +330,7 @@ impl<S: StateMachine> Replica<S> {
             Ok(state) => state,
             Err(wrong) => return self.halt(ctx, format!("the snapshot from {from} is {wrong}")),
         };
-        self.drop_questions(ctx);
+        self.drop_reads(ctx);
         if self.settings.has(PlantedBug::SnapshotKeepsConflict) && self.log.last_index() >= index {
             self.log.discard(index);
             ctx.out.discard(index);
@@ -363,7 +362,7 @@ mod tests {
         let snapshot = Snapshot::new((7, 3), Members::of(NodeSet::first(3)), b"state");
         assert_eq!(snapshot.state().as_ref(), b"state");
         assert_eq!(Snapshot::decode(snapshot.blob.clone()), Some(snapshot.clone()));
-        for end in 0..HEAD {
+        for end in 0..SNAPSHOT_HEADER_BYTES {
             assert_eq!(Snapshot::decode(snapshot.blob.slice(..end)), None);
         }
     }

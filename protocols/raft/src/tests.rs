@@ -1,7 +1,7 @@
-//! One participant at a time: what goes in, what comes out.
+//! Unit tests that feed inputs to one Raft replica or client and compare its outputs.
 //!
-//! A line `→ n2 vote ... [after 1]` is a message that waits for the first write of this life; one
-//! without leaves at once.
+//! A line `→ n2 vote ... [after 1]` is a message that waits for the first write since the boot. A
+//! line without `after` is sent immediately.
 
 use std::time::Duration;
 
@@ -21,7 +21,7 @@ use crate::snapshot::Snapshot;
 use crate::{Answer, Client, Entry, Message, PlantedBug, Replica, Settings};
 
 /// An actor with a clock and a place for its outputs.
-struct Bench<A> {
+struct Harness<A> {
     actor: A,
     now: Time,
     rng: Rng,
@@ -30,12 +30,12 @@ struct Bench<A> {
     told: Vec<String>,
 }
 
-impl<A: Actor<Message = Message>> Bench<A> {
+impl<A: Actor<Message = Message>> Harness<A> {
     fn boot(boot: impl FnOnce(&mut Context<'_, Message>) -> A) -> Self {
         let (mut rng, mut out) = (Rng::new(Seed(1)), Out::new());
         let now = Time(1_000_000_000);
         let actor = boot(&mut Context { now: clock(now), rng: &mut rng, out: &mut out });
-        let mut bench = Bench { actor, now, rng, out, told: Vec::new() };
+        let mut bench = Harness { actor, now, rng, out, told: Vec::new() };
         bench.tell();
         bench
     }
@@ -99,20 +99,20 @@ fn describe(output: &Output<Message>) -> Option<String> {
     })
 }
 
-fn replica(nodes: usize) -> Bench<Replica<Kv>> {
+fn replica(nodes: usize) -> Harness<Replica<Kv>> {
     recovered(Settings::new(nodes), RecoveredState::default())
 }
 
-fn recovered(settings: Settings, disk: RecoveredState) -> Bench<Replica<Kv>> {
-    Bench::boot(|ctx| Replica::boot(NodeId(0), settings, disk, ctx))
+fn recovered(settings: Settings, disk: RecoveredState) -> Harness<Replica<Kv>> {
+    Harness::boot(|ctx| Replica::boot(NodeId(0), settings, disk, ctx))
 }
 
 /// n1 of three, leading in term 1 with its no-op committed; nothing of that is left to look at.
-fn leader() -> Bench<Replica<Kv>> {
+fn leader() -> Harness<Replica<Kv>> {
     leader_with(Settings::new(3))
 }
 
-fn leader_with(settings: Settings) -> Bench<Replica<Kv>> {
+fn leader_with(settings: Settings) -> Harness<Replica<Kv>> {
     let mut n1 = recovered(settings, RecoveredState::default());
     elect(&mut n1);
     n1.sync();
@@ -123,7 +123,7 @@ fn leader_with(settings: Settings) -> Bench<Replica<Kv>> {
     n1
 }
 
-fn elect(n1: &mut Bench<Replica<Kv>>) {
+fn elect(n1: &mut Harness<Replica<Kv>>) {
     n1.wait(2000, ELECTION);
     n1.hear(2, Message::PreVoteReply { term: 1, granted: true });
     n1.sync();
@@ -493,16 +493,16 @@ fn a_leader_that_forgets_answers_before_its_disk_has_anything() {
     assert!(n1.told.iter().any(|line| line.contains("reply done")), "{:?}", n1.told);
 }
 
-fn client() -> Bench<Client<Kv>> {
-    Bench::boot(|ctx| Client::new(Settings::new(3), ctx))
+fn client() -> Harness<Client<Kv>> {
+    Harness::boot(|ctx| Client::new(Settings::new(3), ctx))
 }
 
-fn invoke(bench: &mut Bench<Client<Kv>>, token: u32, request: Request, target: Target) -> u64 {
+fn invoke(bench: &mut Harness<Client<Kv>>, token: u32, request: Request, target: Target) -> u64 {
     bench.give(Input::Invoke { token: Token(token), request, target });
     bench.actor.attempt_of(Token(token)).expect("under way")
 }
 
-fn reply(bench: &mut Bench<Client<Kv>>, from: u16, id: u64, answer: Answer) {
+fn reply(bench: &mut Harness<Client<Kv>>, from: u16, id: u64, answer: Answer) {
     bench.hear(from, Message::Reply { id, answer });
 }
 

@@ -1,4 +1,5 @@
-//! What the logs of all servers have in common.
+//! Checks the invariants that relate the servers' logs: log matching, leader completeness, and that
+//! a quorum has each committed entry.
 
 use std::collections::VecDeque;
 use std::hash::{Hash, Hasher};
@@ -7,7 +8,7 @@ use base::{Fingerprint, NodeId, NodeSet, StableMap, Time};
 use proto::{Oracle, StateMachine};
 
 use crate::log::Log;
-use crate::oracle::{COMMIT, LOG, OFFICE, Watcher, digest};
+use crate::oracle::{COMMIT, LEADERSHIP, LOG, Watcher, digest};
 use crate::replica::Replica;
 
 pub(super) fn oracles<S: StateMachine>(nodes: usize) -> Vec<Watcher<S>> {
@@ -15,20 +16,20 @@ pub(super) fn oracles<S: StateMachine>(nodes: usize) -> Vec<Watcher<S>> {
         (
             LOG | COMMIT,
             Box::new(Logs {
-                mirrors: vec![Mirror::default(); nodes],
+                mirrors: vec![LogMirror::default(); nodes],
                 chains: Chains::default(),
-                ends: vec![End::default(); nodes],
+                ends: vec![ChainEnd::default(); nodes],
                 commit: 0,
                 broken: "",
             }),
         ),
-        (OFFICE | LOG | COMMIT, Box::new(LeaderCompleteness { led: vec![0; nodes], committed: None })),
+        (LEADERSHIP | LOG | COMMIT, Box::new(LeaderCompleteness { led: vec![0; nodes], committed: None })),
     ]
 }
 
 /// The terms of a server's log as last seen.
 #[derive(Clone, Debug, Default, Hash)]
-struct Mirror {
+struct LogMirror {
     /// Entries up to this one are in the server's snapshot.
     base: u64,
     terms: VecDeque<u64>,
@@ -37,7 +38,7 @@ struct Mirror {
     stale: bool,
 }
 
-impl Mirror {
+impl LogMirror {
     /// Brings the mirror up to date and returns the first index that is new.
     fn update(&mut self, log: &Log) -> u64 {
         if log.base() < self.base || log.base() > self.base + self.terms.len() as u64 {
@@ -76,10 +77,10 @@ impl Mirror {
 /// new ones.
 #[derive(Clone, Debug, Hash)]
 struct Logs {
-    mirrors: Vec<Mirror>,
+    mirrors: Vec<LogMirror>,
     chains: Chains,
     /// By node, where its log was last seen to end.
-    ends: Vec<End>,
+    ends: Vec<ChainEnd>,
     /// The highest index that was committed so far.
     commit: u64,
     /// The property that was broken last.
@@ -106,10 +107,10 @@ impl Chains {
     /// What stands for this index and term; `chain` from now on if nothing did.
     #[inline]
     fn get_or_insert(&mut self, (index, term): (u64, u64), chain: u64) -> u64 {
-        /// So much further than the last index is still the same list.
-        const GAP: usize = 1 << 12;
+        /// An index at most this far past the last one still goes into the vector.
+        const MAX_INDEX_GAP: usize = 1 << 12;
         let place = index as usize;
-        if place >= self.first.len() && place < self.first.len() + GAP {
+        if place >= self.first.len() && place < self.first.len() + MAX_INDEX_GAP {
             self.first.resize(place + 1, (0, 0));
         }
         match self.first.get_mut(place) {
@@ -138,13 +139,13 @@ impl Hash for Chains {
 
 /// An index and term, and what `chains` has for them: what comes next mostly follows it.
 #[derive(Clone, Copy, Debug, Default)]
-struct End {
+struct ChainEnd {
     at: (u64, u64),
     chain: u64,
 }
 
 /// Says nothing that `chains` does not.
-impl Hash for End {
+impl Hash for ChainEnd {
     fn hash<H: Hasher>(&self, _state: &mut H) {}
 }
 
@@ -190,7 +191,7 @@ impl Logs {
                     entry.term
                 ));
             }
-            *end = End { at: (index, entry.term), chain };
+            *end = ChainEnd { at: (index, entry.term), chain };
         }
         Ok(())
     }

@@ -1,16 +1,16 @@
-//! Changes of membership: one step at a time, and no step after which two quorums could decide
-//! apart from each other.
+//! Checks that membership changes happen one at a time, and that the quorums of consecutive
+//! configurations overlap.
 
 use base::{NodeId, NodeSet, Time};
 use proto::{Oracle, StateMachine};
 
 use crate::members::Members;
-use crate::oracle::{COMMIT, MEMBERS, OFFICE, Watcher};
+use crate::oracle::{COMMIT, LEADERSHIP, MEMBERS, Watcher};
 use crate::replica::Replica;
 
 pub(super) fn oracles<S: StateMachine>(nodes: usize) -> Vec<Watcher<S>> {
     vec![
-        (OFFICE | COMMIT | MEMBERS, Box::new(OneChangeAtATime { commit: 0 })),
+        (LEADERSHIP | COMMIT | MEMBERS, Box::new(OneChangeAtATime { commit: 0 })),
         (MEMBERS, Box::new(QuorumsOverlap { seen: vec![None; nodes] })),
     ]
 }
@@ -63,7 +63,7 @@ impl<S: StateMachine> Oracle<Replica<S>> for QuorumsOverlap {
         if !server.is_leader() || now.0 <= since || overlap(&before, &now.1) {
             return Ok(());
         }
-        Err(format!("{node} goes from members {before} to {}: quorums of both need not meet", now.1))
+        Err(format!("{node} goes from members {before} to {}: their quorums need not overlap", now.1))
     }
 
     fn after_crash(&mut self, _at: Time, node: NodeId) {

@@ -1,4 +1,5 @@
-//! The state machines: equal after equal entries, whether these were applied or came in a snapshot.
+//! Checks state-machine safety: servers have equal states after equal entries, whether they applied
+//! them or installed a snapshot.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -9,15 +10,20 @@ use crate::oracle::{STATE, Watcher};
 use crate::replica::Replica;
 
 pub(super) fn oracles<S: StateMachine>(nodes: usize) -> Vec<Watcher<S>> {
-    let states =
-        States { digests: VecDeque::new(), first: 0, seen: vec![(0, 0); nodes], ahead: BTreeMap::new(), broken: "" };
+    let states = StateMachineSafety {
+        digests: VecDeque::new(),
+        first: 0,
+        seen: vec![(0, 0); nodes],
+        ahead: BTreeMap::new(),
+        broken: "",
+    };
     vec![(STATE, Box::new(states))]
 }
 
 /// Servers that have applied the same entries are in the same state; a snapshot holds the state at
 /// its index, and nothing that is not committed.
 #[derive(Clone, Debug, Hash)]
-struct States {
+struct StateMachineSafety {
     /// Digests of the state by the index of the last entry applied: of the last so many, since
     /// servers that are further behind get a snapshot anyway.
     digests: VecDeque<Option<u64>>,
@@ -31,10 +37,10 @@ struct States {
     broken: &'static str,
 }
 
-/// Indices of which digests are kept.
-const KEPT: usize = 1 << 16;
+/// How many indices have their digests kept.
+const DIGEST_WINDOW: usize = 1 << 16;
 
-impl<S: StateMachine> Oracle<Replica<S>> for States {
+impl<S: StateMachine> Oracle<Replica<S>> for StateMachineSafety {
     proto::fork_by_clone!(Replica<S>);
 
     /// The property that was broken last.
@@ -58,7 +64,7 @@ impl<S: StateMachine> Oracle<Replica<S>> for States {
     }
 }
 
-impl States {
+impl StateMachineSafety {
     /// The digest that is known of `index`.
     fn known(&self, index: u64) -> Option<u64> {
         *self.digests.get(index.checked_sub(self.first)? as usize)?
@@ -77,7 +83,7 @@ impl States {
         }
         let digest = server.state().digest();
         let known = *self.digests[place].get_or_insert(digest);
-        let surplus = self.digests.len().saturating_sub(KEPT);
+        let surplus = self.digests.len().saturating_sub(DIGEST_WINDOW);
         if surplus > 0 {
             self.digests.drain(..surplus);
             self.first += surplus as u64;
@@ -93,7 +99,7 @@ impl States {
             return Ok(());
         }
         if index > commit {
-            return Err(format!("{node} took a snapshot up to entry {index}, and committed is {commit}"));
+            return Err(format!("{node} took a snapshot up to entry {index}, but the commit index is {commit}"));
         }
         let state = S::restore(&snapshot.state()).map_err(|wrong| format!("the snapshot of {node} is {wrong}"))?;
         let known = self.known(index).or_else(|| self.ahead.get(&index).copied());

@@ -1,5 +1,5 @@
-//! The tests on trial: every planted bug is caught, within a bounded number of seeds, by what the
-//! registry says.
+//! Tests that every planted bug is caught within a bounded number of seeds, by the oracle or
+//! checker that its registry entry names.
 
 use std::time::Duration;
 
@@ -13,8 +13,9 @@ use proto::{Address, Context, Protocol, RecoveredState, Target};
 use raft::{Client, Message, PlantedBug, RaftKv, Replica, Settings};
 use sim::{Clock, CrashRetention, Disk, Failure, FaultMix, Network, Options, TwoPhaseRun, Violation, World};
 
-/// Where a bug is hunted: the cluster, what strikes, and on which network, disks and clocks.
-struct Hunt {
+/// The conditions under which a bug is searched for: the cluster, the faults, the network and the
+/// disks.
+struct SearchConditions {
     settings: Settings,
     faults: FaultMix,
     network: Network,
@@ -31,8 +32,8 @@ struct Hunt {
 }
 
 /// What suits most bugs: rough faults, and crashes near writes.
-fn hunt(bug: PlantedBug) -> Hunt {
-    let rough = Hunt {
+fn hunt(bug: PlantedBug) -> SearchConditions {
+    let rough = SearchConditions {
         settings: settings(3, Some(bug)),
         faults: FaultMix { crash_after_write: 0.01, ..FaultMix::rough() },
         network: Network::lossy(),
@@ -47,7 +48,7 @@ fn hunt(bug: PlantedBug) -> Hunt {
     match bug {
         // Two candidates at once, and a crash of the voter between them: neither is likely unless
         // it is made so.
-        PlantedBug::VoteInTwoWrites | PlantedBug::VoteNotSaved => Hunt {
+        PlantedBug::VoteInTwoWrites | PlantedBug::VoteNotSaved => SearchConditions {
             settings: Settings { election_timeout: ms(100)..=ms(120), ..rough.settings },
             faults: FaultMix { crash: (ms(500), (ms(1), ms(5))), crash_after_write: 0.2, ..FaultMix::none() },
             network: Network { tail: (0.2, ms(100)), ..rough.network },
@@ -56,13 +57,13 @@ fn hunt(bug: PlantedBug) -> Hunt {
             ..rough
         },
         // Split votes, and answers that come late.
-        PlantedBug::PreVoteCounts => Hunt {
+        PlantedBug::PreVoteCounts => SearchConditions {
             settings: Settings { election_timeout: ms(100)..=ms(104), ..rough.settings },
             faults: FaultMix { crash: (ms(300), (ms(1), ms(10))), crash_after_write: 0.2, ..FaultMix::rough() },
             network: Network { tail: (0.1, ms(400)), ..rough.network },
             ..rough
         },
-        PlantedBug::StaleVoteReply => Hunt {
+        PlantedBug::StaleVoteReply => SearchConditions {
             settings: Settings { election_timeout: ms(100)..=ms(104), nodes: 5, ..rough.settings },
             faults: FaultMix { crash: (ms(200), (ms(50), ms(300))), ..FaultMix::none() },
             network: Network { tail: (0.3, ms(500)), ..rough.network },
@@ -71,7 +72,7 @@ fn hunt(bug: PlantedBug) -> Hunt {
         },
         // Figure 8 of the paper: leaders that last for a few messages, and one entry under way at a
         // time.
-        PlantedBug::OldTermCommit => Hunt {
+        PlantedBug::OldTermCommit => SearchConditions {
             settings: Settings { append_bytes: 1, nodes: 5, ..rough.settings },
             faults: FaultMix {
                 crash: (ms(200), (ms(20), ms(200))),
@@ -83,7 +84,7 @@ fn hunt(bug: PlantedBug) -> Hunt {
             ..rough
         },
         // An entry a message, so that some arrive and some do not.
-        PlantedBug::CommitUnchecked | PlantedBug::AcksUnchecked => Hunt {
+        PlantedBug::CommitUnchecked | PlantedBug::AcksUnchecked => SearchConditions {
             settings: Settings { append_bytes: 1, nodes: 5, ..rough.settings },
             faults: FaultMix {
                 crash: (ms(700), (ms(50), ms(500))),
@@ -93,7 +94,7 @@ fn hunt(bug: PlantedBug) -> Hunt {
             ..rough
         },
         // A deposed leader that does not know it, and acknowledgements that come late.
-        PlantedBug::ReadUnconfirmed | PlantedBug::ReadContextReused => Hunt {
+        PlantedBug::ReadUnconfirmed | PlantedBug::ReadContextReused => SearchConditions {
             settings: Settings { heartbeat: ms(20), election_timeout: ms(200)..=ms(400), ..rough.settings },
             faults: FaultMix::none(),
             network: Network { tail: (0.1, ms(1500)), ..rough.network },
@@ -104,7 +105,7 @@ fn hunt(bug: PlantedBug) -> Hunt {
             ..rough
         },
         // The leader and some followers reach different entries, one at a time.
-        PlantedBug::StaleOrder => Hunt {
+        PlantedBug::StaleOrder => SearchConditions {
             settings: Settings { append_bytes: 1, nodes: 5, ..rough.settings },
             network: Network { latency: (ms(1), ms(30)), tail: (0.1, ms(300)), ..rough.network },
             sync: (ms(1), ms(40)),
@@ -117,32 +118,34 @@ fn hunt(bug: PlantedBug) -> Hunt {
         | PlantedBug::SnapshotSetsTerm
         | PlantedBug::IndexBeforeApply
         | PlantedBug::FlushesUncommitted
-        | PlantedBug::CommitNotSynced => Hunt {
+        | PlantedBug::CommitNotSynced => SearchConditions {
             settings: snapshots,
             network: Network { tail: (0.3, ms(300)), duplicate: 0.3, ..rough.network },
             ..rough
         },
         // A leader that is cut off goes on for a few entries, while others commit fewer, and put
         // them in a snapshot.
-        PlantedBug::SnapshotKeepsConflict => Hunt {
+        PlantedBug::SnapshotKeepsConflict => SearchConditions {
             settings: snapshots,
             faults: FaultMix { partition: (ms(200), (ms(100), ms(500))), ..FaultMix::none() },
             clients: 15,
             think: ms(30),
             ..rough
         },
-        PlantedBug::CompactsBeforeSnapshot => {
-            Hunt { settings: snapshots, faults: FaultMix { crash_after_write: 0.2, ..FaultMix::none() }, ..rough }
-        }
+        PlantedBug::CompactsBeforeSnapshot => SearchConditions {
+            settings: snapshots,
+            faults: FaultMix { crash_after_write: 0.2, ..FaultMix::none() },
+            ..rough
+        },
         PlantedBug::LeavesJointEarly => {
-            Hunt { settings: Settings { nodes: 5, ..rough.settings }, operator: Some(ms(200)), ..rough }
+            SearchConditions { settings: Settings { nodes: 5, ..rough.settings }, operator: Some(ms(200)), ..rough }
         }
         // An even number of members, of which two leaders take one out each: see `change_twice`.
         PlantedBug::ChangesBeforeNoop => {
-            Hunt { settings: Settings { nodes: 4, ..rough.settings }, faults: FaultMix::none(), ..rough }
+            SearchConditions { settings: Settings { nodes: 4, ..rough.settings }, faults: FaultMix::none(), ..rough }
         }
         // Everybody but the old leader hears of the new one at once: see `hand_over_unheard`.
-        PlantedBug::LeaseOutlivesTransfer => Hunt {
+        PlantedBug::LeaseOutlivesTransfer => SearchConditions {
             settings: Settings { lease_drift: Some(0.1), ..rough.settings },
             faults: FaultMix::none(),
             network: Network { latency: (ms(0), ms(2)), ..Network::reliable() },
@@ -152,7 +155,7 @@ fn hunt(bug: PlantedBug) -> Hunt {
         },
         // A leader that sleeps while others elect another, and is cut off from them when it wakes
         // up.
-        PlantedBug::LeaseByTicks => Hunt {
+        PlantedBug::LeaseByTicks => SearchConditions {
             settings: Settings { lease_drift: Some(0.1), ..rough.settings },
             faults: FaultMix {
                 pause: (ms(150), (ms(150), ms(400))),
@@ -162,14 +165,14 @@ fn hunt(bug: PlantedBug) -> Hunt {
             clients: 30,
             ..rough
         },
-        PlantedBug::TransferOutlivesOffice => Hunt { operator: Some(ms(100)), progress: true, ..rough },
+        PlantedBug::TransferOutlivesOffice => SearchConditions { operator: Some(ms(100)), progress: true, ..rough },
         // What is told, and lost in the next crash.
-        PlantedBug::LeaderCountsUnsynced => Hunt {
+        PlantedBug::LeaderCountsUnsynced => SearchConditions {
             faults: FaultMix { crash: (ms(300), (ms(1), ms(100))), crash_after_write: 0.1, ..FaultMix::none() },
             sync: (ms(5), ms(40)),
             ..rough
         },
-        PlantedBug::IgnoresDiskErrors => Hunt {
+        PlantedBug::IgnoresDiskErrors => SearchConditions {
             faults: FaultMix {
                 crash: (ms(300), (ms(1), ms(100))),
                 fail_disk: (ms(200), (ms(1), ms(10))),
@@ -188,7 +191,7 @@ fn catch(bug: PlantedBug, seed: u64) -> Option<String> {
 
 /// The same where it would be hunted, with another bug planted, or none.
 fn catch_with(bug: PlantedBug, planted: Option<PlantedBug>, seed: u64) -> Option<String> {
-    let Hunt { settings, faults, network, sync, cut_off, clients, think, operator, progress } = hunt(bug);
+    let SearchConditions { settings, faults, network, sync, cut_off, clients, think, operator, progress } = hunt(bug);
     let mut options = Options { network, ..lossy(seed) };
     options.disk.sync = sync;
     let nodes = settings.nodes;
@@ -274,7 +277,7 @@ fn change_twice(world: &mut World) -> Result<(), Violation> {
 
 #[test]
 fn every_planted_bug_is_caught_by_what_the_registry_says() {
-    let of_registers = PlantedBug::ALL.iter().copied().filter(|bug| !OF_OTHER_OBJECTS.contains(bug));
+    let of_registers = PlantedBug::ALL.iter().copied().filter(|bug| !NON_REGISTER_BUGS.contains(bug));
     // Figure 8 takes five events in one order, and a stale vote a tie: rare even where they are
     // hunted.
     let seeds = |bug| if bug == PlantedBug::OldTermCommit { 3_000 } else { 500 };
@@ -282,11 +285,11 @@ fn every_planted_bug_is_caught_by_what_the_registry_says() {
 }
 
 /// What clients must ask more than registers to see: `crates/run/tests/hunt.rs` catches these.
-const OF_OTHER_OBJECTS: &[PlantedBug] = &[PlantedBug::WriteSkew, PlantedBug::LostElement];
+const NON_REGISTER_BUGS: &[PlantedBug] = &[PlantedBug::WriteSkew, PlantedBug::LostElement];
 
 #[test]
 fn bugs_of_other_objects_show_in_no_history_of_registers() {
-    for &bug in OF_OTHER_OBJECTS {
+    for &bug in NON_REGISTER_BUGS {
         for seed in 0..30 {
             assert_eq!(catch(bug, seed), None, "{}, seed {seed}", bug.about().name);
         }
@@ -316,7 +319,7 @@ fn is_invalid(bug: Option<PlantedBug>, seed: u64) -> bool {
     let network = Network { latency: (ms(0), ms(2)), ..Network::reliable() };
     let disk = Disk { sync: (ms(5), ms(20)), unsynced: CrashRetention::Lost };
     let options = Options { network, disk, ..lossy(seed) };
-    let mut world = World::new(Blind(RaftKv::new(settings(3, bug))), 3, options);
+    let mut world = World::new(WithoutOracles(RaftKv::new(settings(3, bug))), 3, options);
     world.drive(5, (ms(0), ms(10)), load(seed, 3));
     for _ in 0..6 {
         world.run_for(ms(1_000)).expect("nobody looks");
@@ -334,9 +337,9 @@ fn is_invalid(bug: Option<PlantedBug>, seed: u64) -> bool {
 }
 
 /// Raft without its oracles.
-struct Blind(RaftKv);
+struct WithoutOracles(RaftKv);
 
-impl Protocol for Blind {
+impl Protocol for WithoutOracles {
     type Message = Message;
     type Server = Replica<Kv>;
     type Client = Client<Kv>;

@@ -1,4 +1,5 @@
-//! Worlds of Raft for the tests beside this folder.
+//! Helpers that build simulated clusters for the tests of Raft.
+
 #![allow(dead_code)] // each protocol uses a part
 
 #[path = "../../../../crates/testkit/worlds.rs"]

@@ -1,4 +1,5 @@
-//! Every state of small clusters: how many there are, and that nothing is broken in them.
+//! Model-checks small Raft clusters: pins their number of states, and checks that no state violates
+//! an invariant.
 
 use base::NodeId;
 use history::Request;

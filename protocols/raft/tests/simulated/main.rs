@@ -1,4 +1,5 @@
-//! The protocol in the simulated world. One program: each would compile that world for itself.
+//! The simulation tests of Raft. They share one binary, so that the simulator is compiled for the
+//! protocol only once.
 
 mod bugs;
 mod common;

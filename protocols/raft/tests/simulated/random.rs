@@ -1,4 +1,5 @@
-//! Many seeds: nothing is broken while faults strike, and work goes on when they end.
+//! Runs Raft under random faults with many seeds. No invariant may break, and progress must resume
+//! after the faults end.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! Scenarios as transcripts: `testdata/*.txt`, whose names read as a specification.
+//! Runs the Raft scenario scripts in `testdata/*.txt` and compares their transcripts.
 
 use raft::RaftKv;
 use sim::World;

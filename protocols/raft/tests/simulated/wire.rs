@@ -1,4 +1,4 @@
-//! The same client actor as bytes on a connection, as the load engine drives it.
+//! Tests the Raft client over the wire format, as the load engine drives it.
 
 use crate::common::settings;
 use base::{Bytes, NodeId, Rng, Seed, Time};

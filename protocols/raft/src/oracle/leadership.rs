@@ -1,26 +1,26 @@
-//! Terms, votes and offices.
+//! Checks the invariants of terms, votes and leadership, such as at most one leader per term.
 
 use base::{NodeId, StableMap, Time};
 use proto::{Oracle, StateMachine};
 
-use crate::oracle::{COMMIT, OFFICE, PROGRESS, STATE, Watcher};
+use crate::oracle::{COMMIT, LEADERSHIP, PROGRESS, STATE, Watcher};
 use crate::replica::Replica;
 
 pub(super) fn oracles<S: StateMachine>(nodes: usize) -> Vec<Watcher<S>> {
     vec![
-        (OFFICE, Box::new(ComesBack)),
-        (OFFICE, Box::new(ElectionSafety::default())),
-        (OFFICE, Box::new(OneVoteATerm(vec![None; nodes]))),
-        (OFFICE | COMMIT | STATE, Box::new(Monotone(vec![None; nodes]))),
-        (OFFICE | PROGRESS, Box::new(MatchMonotone(vec![(0, Vec::new()); nodes]))),
+        (LEADERSHIP, Box::new(Recovers)),
+        (LEADERSHIP, Box::new(ElectionSafety::default())),
+        (LEADERSHIP, Box::new(OneVotePerTerm(vec![None; nodes]))),
+        (LEADERSHIP | COMMIT | STATE, Box::new(Monotone(vec![None; nodes]))),
+        (LEADERSHIP | PROGRESS, Box::new(MatchMonotone(vec![(0, Vec::new()); nodes]))),
     ]
 }
 
-/// A server goes on with whatever its disk kept, unless the disk itself fails.
+/// A server recovers from whatever its disk kept, unless the disk itself fails.
 #[derive(Clone, Debug, Hash)]
-struct ComesBack;
+struct Recovers;
 
-impl<S: StateMachine> Oracle<Replica<S>> for ComesBack {
+impl<S: StateMachine> Oracle<Replica<S>> for Recovers {
     proto::fork_by_clone!(Replica<S>);
 
     fn name(&self) -> &'static str {
@@ -62,9 +62,9 @@ impl<S: StateMachine> Oracle<Replica<S>> for ElectionSafety {
 
 /// A node does not change its vote within a term (as long as it keeps its memory).
 #[derive(Clone, Debug, Hash)]
-struct OneVoteATerm(Vec<Option<(u64, NodeId)>>);
+struct OneVotePerTerm(Vec<Option<(u64, NodeId)>>);
 
-impl<S: StateMachine> Oracle<Replica<S>> for OneVoteATerm {
+impl<S: StateMachine> Oracle<Replica<S>> for OneVotePerTerm {
     proto::fork_by_clone!(Replica<S>);
 
     fn name(&self) -> &'static str {

@@ -1,4 +1,5 @@
-//! Raft as a system under test: its name, its settings and what a hunt varies.
+//! Registers Raft as a reference protocol: its name, its documented settings, and what a seed
+//! search may vary.
 
 use base::{Field, NodeId, NodeSet, Rng, field};
 use history::{AdminAction, Function};
@@ -81,9 +82,9 @@ const PARAMETERS: &[Field] = &[
         "`\"300ms..600ms\"`",
         "a follower that hears nothing for this long starts an election",
     ),
-    field("append_bytes", "size", "`\"256KiB\"`", "most bytes of entries in one append message"),
-    field("in_flight", "number", "`64`", "most append messages in flight to one follower"),
-    field("in_flight_bytes", "size", "`\"4MiB\"`", "most bytes of entries in flight to one follower"),
+    field("append_bytes", "size", "`\"256KiB\"`", "maximum bytes of entries in one append message"),
+    field("in_flight", "number", "`64`", "maximum append messages in flight to one follower"),
+    field("in_flight_bytes", "size", "`\"4MiB\"`", "maximum bytes of entries in flight to one follower"),
     field("uncommitted", "number", "`16384`", "with this many uncommitted entries, a leader refuses more"),
     field("uncommitted_bytes", "size", "`\"16MiB\"`", "the same in bytes"),
     field("reads", "number", "`16384`", "with this many unanswered reads, a replica refuses more"),

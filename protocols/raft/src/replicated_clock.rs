@@ -1,11 +1,11 @@
-//! The time of the state machine, for one that wants to know it ([`StateMachine::clock_step`]).
+//! A replicated clock for state machines that need time ([`StateMachine::clock_step`]).
 //!
-//! Servers must agree on when a lease ends, and their clocks do not. So the time is what the log
-//! says: a leader proposes it as a command. It does not tell its own clock, which begins anew with
-//! every start, but goes on from the greatest time that the state machine was told, by as much as
-//! has passed on its clock since. While nobody leads the time stands still, and whoever holds a
-//! lease has it for so much longer: that is the grace that clients need to find the next leader. A
-//! leader that is behind with what others told takes it over as soon as it has applied it.
+//! Servers must agree on when a lease expires, but their clocks differ, so the leader proposes the
+//! time as a log command. It does not use its own clock's value, which restarts at every boot. It
+//! continues from the latest time in the state machine, adding what has elapsed on its own clock
+//! since. Without a leader the time stands still, which extends all leases and gives clients time
+//! to find the next leader. A new leader adopts its predecessors' time as soon as it has applied
+//! it.
 
 use base::Time;
 use proto::StateMachine;
@@ -13,9 +13,9 @@ use proto::StateMachine;
 use crate::log::EntryKind;
 use crate::replica::{Ctx, Replica, Role};
 
-/// What a leader tells of the time.
+/// The leader's state of the replicated clock.
 #[derive(Clone, Copy, Debug, Default, Hash)]
-pub(crate) struct ToldClock {
+pub(crate) struct ReplicatedClock {
     /// A time of the state machine, and when it was that by this server's clock; unknown before the
     /// leader tells the time first.
     since: Option<(Time, Time)>,
@@ -23,7 +23,7 @@ pub(crate) struct ToldClock {
     told: Option<Time>,
 }
 
-impl ToldClock {
+impl ReplicatedClock {
     /// The state machine's time by this server's clock.
     fn read(&mut self, applied: Time, now: Time) -> Time {
         let (base, since) = *self.since.get_or_insert((applied, now));
@@ -40,7 +40,7 @@ impl<S: StateMachine> Replica<S> {
     /// Proposes the time, if this server leads and the state machine would else be further behind
     /// than it wants to be.
     #[inline]
-    pub(crate) fn tell_time(&mut self, ctx: Ctx) {
+    pub(crate) fn propose_time(&mut self, ctx: Ctx) {
         let Some(step) = S::clock_step() else { return };
         let Role::Leader(leader) = &mut self.role else { return };
         let now = leader.clock.read(self.state.time(), ctx.now.monotonic);
@@ -55,10 +55,10 @@ impl<S: StateMachine> Replica<S> {
     /// The same where no command comes, if something is due at some time. While the office is
     /// handed over the log stands still.
     #[inline]
-    pub(crate) fn tell_awaited_time(&mut self, ctx: Ctx) {
+    pub(crate) fn propose_awaited_time(&mut self, ctx: Ctx) {
         let hands_over = matches!(&self.role, Role::Leader(leader) if leader.transfer.is_some());
         if self.state.awaits_time() && !hands_over {
-            self.tell_time(ctx);
+            self.propose_time(ctx);
         }
     }
 }
@@ -72,7 +72,7 @@ mod tests {
     #[test]
     fn the_time_goes_on_from_what_was_told_and_never_back() {
         let at = |seconds| Time::ZERO + Duration::from_secs(seconds);
-        let mut clock = ToldClock::default();
+        let mut clock = ReplicatedClock::default();
         assert_eq!(clock.read(at(100), at(7)), at(100), "its own clock means nothing");
         assert_eq!(clock.read(at(100), at(9)), at(102));
         assert_eq!(clock.read(at(110), at(10)), at(110), "an earlier leader had told more");

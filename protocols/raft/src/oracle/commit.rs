@@ -1,17 +1,17 @@
-//! What a leader may commit by counting replicas: entries of its own term, and with them all before
-//! (paper §5.4.2).
+//! Checks Raft's commit rule: a leader commits by counting replicas only for entries of its own
+//! term (paper §5.4.2).
 //!
-//! Breaking the rule is harmless until a leader comes that lacks the entry (figure 8), which takes
-//! four more events in one order; so the rule itself is watched.
+//! Breaking the rule does no visible harm until a leader without the entry is elected (figure 8),
+//! which takes four more events in a specific order. The rule is therefore checked directly.
 
 use base::{NodeId, Time};
 use proto::{Oracle, StateMachine};
 
-use crate::oracle::{COMMIT, OFFICE, Watcher};
+use crate::oracle::{COMMIT, LEADERSHIP, Watcher};
 use crate::replica::Replica;
 
 pub(super) fn oracles<S: StateMachine>(nodes: usize) -> Vec<Watcher<S>> {
-    vec![(OFFICE | COMMIT, Box::new(CommitsOwnTerm { seen: vec![None; nodes] }))]
+    vec![(LEADERSHIP | COMMIT, Box::new(CommitsOwnTerm { seen: vec![None; nodes] }))]
 }
 
 /// While a server leads, its commit index moves only to entries of its term.
