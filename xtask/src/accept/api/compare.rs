@@ -3,7 +3,7 @@
 //! Every public path of the old version is looked up in the new one. That pairs each old type with
 //! its successor, whatever it is called now and whichever crate defines it. Signatures are then
 //! compared through these pairs. A type without a public path is paired where a signature first
-//! mentions it.
+//! mentions it. If it only occurs as an argument, no program can get hold of it, and it is ignored.
 //!
 //! The comparison is strict: a looser bound or a new parameter with a default counts as a change.
 //! It does not see named lifetimes, the bounds of trait implementations, or what macros expand to.
@@ -16,11 +16,22 @@ use super::rustdoc::{Api, Bindings, Item};
 
 /// One sentence for each breaking change.
 pub fn breaking_changes(old: &Api, new: &Api) -> BTreeSet<String> {
-    let mut comparison =
-        Comparison { old, new, successors: BTreeMap::new(), pending: Vec::new(), breaks: BTreeSet::new() };
+    let mut comparison = Comparison {
+        old,
+        new,
+        successors: BTreeMap::new(),
+        pending: Vec::new(),
+        arguments: Vec::new(),
+        breaks: BTreeSet::new(),
+    };
     comparison.pair_paths();
     while let Some(pair) = comparison.pending.pop() {
         comparison.compare_items(&pair);
+    }
+    for (path, key, old, new) in std::mem::take(&mut comparison.arguments) {
+        if comparison.successors.contains_key(&key) && !comparison.is_same(&old, &new) {
+            comparison.report(&path, "has another signature");
+        }
     }
     comparison.compare_trait_impls();
     comparison.breaks
@@ -32,6 +43,8 @@ struct Comparison<'a> {
     /// The new key of each old type and trait.
     successors: BTreeMap<String, String>,
     pending: Vec<ItemPair>,
+    /// Arguments whose type was not paired yet: the function, the key, the old and the new type.
+    arguments: Vec<(String, String, Value, Value)>,
     breaks: BTreeSet<String>,
 }
 
@@ -133,7 +146,9 @@ impl Comparison<'_> {
         let (was, is) = (old.item, new.item);
         let has_same_bounds = old.bounds.len() == new.bounds.len()
             && old.bounds.iter().all(|old| new.bounds.iter().any(|new| self.is_same(old, new)));
-        if !self.is_same(&old.signature(), &new.signature()) || !has_same_bounds {
+        let (mut before, mut now) = (old.signature(), new.signature());
+        self.defer_unpaired_arguments(path, &mut before, &mut now);
+        if !self.is_same(&before, &now) || !has_same_bounds {
             self.report(path, "has another signature");
         }
         let lost = |pointer: &str| {
@@ -158,6 +173,17 @@ impl Comparison<'_> {
         }
         if is_closed(was) {
             self.compare_closed(path, was, is);
+        }
+    }
+
+    /// Takes such arguments out of two signatures, until it is known whether users can get them.
+    fn defer_unpaired_arguments(&mut self, path: &str, old: &mut Value, new: &mut Value) {
+        let [old, new] = [old, new].map(|it| it.pointer_mut("/2/0/inputs").and_then(Value::as_array_mut));
+        for (old, new) in old.into_iter().flatten().zip(new.into_iter().flatten()) {
+            let key = old.pointer("/borrowed_ref/type").unwrap_or(old)["item"].as_str().unwrap_or_default().to_string();
+            if self.old.item(&key).is_some() && !self.successors.contains_key(&key) {
+                self.arguments.push((path.into(), key, old.take(), new.take()));
+            }
         }
     }
 

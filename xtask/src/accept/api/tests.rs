@@ -12,9 +12,10 @@ const RELEASED: &str = "
         pub enum Told { Yes, No(u8) }
         pub trait Judge { fn judge(&self, asked: &Asked) -> Told; fn name(&self) {} }
         pub fn all<J: Judge>(judge: J, asked: Vec<Asked>) -> Option<crate::private::Bag> { None }
+        pub fn empty(bag: &crate::private::Bag, key: crate::private::Key) {}
     }
     pub use ask::Asked;
-    mod private { pub struct Bag { pub runs: u64 } }";
+    mod private { pub struct Bag { pub runs: u64 } pub struct Key { pub unobtainable: u8 } }";
 
 /// Everything is renamed, and most of it has moved to the crate `inner`.
 const REFACTORED: [&str; 2] = [
@@ -28,6 +29,7 @@ const REFACTORED: [&str; 2] = [
     "pub mod send {
         #[doc(hidden)] pub use crate::compat::send::*;
         pub fn check_all<C>(checker: C, all: inner::Requests) -> Option<crate::search::Found> where C: inner::Checker { None }
+        pub fn empty(found: &crate::search::Found, key: ()) {}
     }
     mod search { pub struct Found { pub runs: u64 } }
     mod compat {
@@ -48,6 +50,7 @@ const PLANTED: &[(&str, &str, &str)] = &[
     ("pub const fn of", "pub fn of", "`api::Asked::of` is no longer const"),
     ("Vec<Request>", "Vec<other::Request>", "`api::ask::all` has another signature"),
     ("C: inner::Checker", "C: inner::Checker + Send", "`api::ask::all` has another signature"),
+    ("&crate::search::Found", "&u8", "`api::ask::empty` has another signature"),
     ("runs: u64", "runs: u32", "`api::private::Bag::runs` has another signature"),
     ("runs: u64", "runs: u64, seed: u64", "`api::private::Bag` is exhaustive and has gained `seed`"),
     ("No(u8)", "No(u8), Maybe", "`api::ask::Told` is exhaustive and has gained `Maybe`"),
