@@ -116,6 +116,10 @@ macro_rules! wrappers {
     ($($name:ident)+) => {$(
         pub struct $name(sut::System);
 
+        // The released types had both, which the trait objects inside do not promise.
+        impl std::panic::UnwindSafe for $name {}
+        impl std::panic::RefUnwindSafe for $name {}
+
         impl System for $name {
             fn name(&self) -> &str { &self.0.info().name }
             fn nodes(&self) -> usize { self.0.nodes() }
