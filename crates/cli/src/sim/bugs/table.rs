@@ -5,15 +5,16 @@ use system::specimen::SPECIMENS;
 
 use crate::arguments::SimOptions;
 
-use super::{BugMeasurement, BugSummary, MAX_COMPARED_BASES, STRATEGIES, total};
+use super::{BugMeasurement, BugSummary, MAX_COMPARED_BASES, quantile};
 
-const TOTALS: &str = "## All of them\n";
+/// The columns with times, in their order on the page.
+const COLUMNS: [&str; 5] = ["clock", "swarm", "triggers", "guided", "exhaustive"];
 
 /// Renders the page. A bug that was not measured keeps its row from the old page `before`, so that
-/// a new bug needs only its own searches. The old totals and introduction are then kept too.
+/// a new bug needs only its own searches. The old introduction is then kept too.
 pub fn page(rows: &[BugMeasurement], options: &SimOptions, before: &str) -> String {
     let measured = |protocol: &str, bug: &str| rows.iter().any(|row| row.protocol == protocol && row.bug == bug);
-    let (mut kept, mut added) = (false, Vec::new());
+    let mut kept = false;
     let mut text = String::new();
     for info in SPECIMENS {
         text.push_str(&format!(
@@ -22,14 +23,10 @@ pub fn page(rows: &[BugMeasurement], options: &SimOptions, before: &str) -> Stri
             info.name
         ));
         for bug in info.bugs {
-            match (row_of(before, info.name, bug.name), measured(info.name, bug.name)) {
-                (Some(old), false) => {
-                    kept = true;
-                    text.push_str(old);
-                    continue;
-                }
-                (None, true) => added.push(format!("`{}`", bug.name)),
-                _ => {}
+            if let Some(old) = row_of(before, info.name, bug.name).filter(|_| !measured(info.name, bug.name)) {
+                kept = true;
+                text.push_str(old);
+                continue;
             }
             let of = |level| BugSummary::from_rows(rows, info.name, bug.name, level);
             let cell = |level| of(level).cell();
@@ -49,17 +46,12 @@ pub fn page(rows: &[BugMeasurement], options: &SimOptions, before: &str) -> Stri
         }
         text.push('\n');
     }
-    if let Some((start, totals)) = before.split_once(TOTALS).filter(|_| kept) {
-        let introduction = start.split("## ").next().unwrap_or_default();
-        let later = format!("\nMeasured by themselves, and not in these totals: {}.\n", added.join(", "));
-        return [introduction, &text, TOTALS, totals, if added.is_empty() { "" } else { &later }].concat();
-    }
-    text.insert_str(0, &introduction(options));
-    text.push_str(TOTALS);
-    text.push('\n');
-    STRATEGIES.iter().for_each(|(_, name)| text.push_str(&format!("- {name}: {}\n", column(rows, name))));
-    text.push_str(&format!("- shrinking: {}\n", shrinking(rows)));
-    text
+    let old_introduction = before.split("## ").next().filter(|_| kept);
+    [old_introduction.map_or_else(|| introduction(options), Into::into), totals(&text), text]
+        .concat()
+        .trim_end()
+        .to_string()
+        + "\n"
 }
 
 /// The row of a bug on a page, with the end of its line.
@@ -69,16 +61,24 @@ fn row_of<'a>(page: &'a str, protocol: &str, bug: &str) -> Option<&'a str> {
     section.split_inclusive('\n').find(|line| line.starts_with(&format!("| `{bug}` | ")))
 }
 
-/// The totals of one strategy, with its number of base seeds and its time limit.
-fn column(rows: &[BugMeasurement], name: &str) -> String {
-    let rows: Vec<&BugMeasurement> = rows.iter().filter(|row| row.level == name).collect();
-    let all: Vec<Option<f64>> = rows.iter().map(|row| row.seconds).collect();
-    let Some(bases) = rows.iter().map(|row| row.base + 1).max() else { return "not measured".into() };
-    let mut limits: Vec<f64> = rows.iter().filter_map(|row| row.limit).collect();
-    limits.sort_by(f64::total_cmp);
-    limits.dedup();
-    let limits: Vec<String> = limits.iter().map(|limit| format!("{limit} s")).collect();
-    format!("{}; base seeds: {bases}; given up after {}", total(&all), limits.join(" or "))
+/// Sums up each column from the cells of `tables`, so that kept rows count too.
+fn totals(tables: &str) -> String {
+    let mut text =
+        "## All bugs\n\n| strategy | bugs measured | found from every seed | from some | median of the cells | p90 |\n\
+                    | --- | ---: | ---: | ---: | ---: | ---: |\n"
+            .to_string();
+    for (column, name) in COLUMNS.iter().enumerate() {
+        let rows = tables.lines().filter(|line| line.starts_with("| `"));
+        let cells: Vec<&str> =
+            rows.filter_map(|row| row.split(" | ").nth(column + 1)).filter(|cell| *cell != "-").collect();
+        let always = cells.iter().filter(|cell| cell.parse::<f64>().is_ok()).count();
+        let sometimes = cells.iter().filter(|cell| cell.contains(" of ")).count();
+        let seconds: Vec<Option<f64>> = cells.iter().map(|cell| cell.split(' ').next()?.parse().ok()).collect();
+        let [median, p90] =
+            [0.5, 0.9].map(|share| quantile(&seconds, share).map_or("no".into(), |time| format!("{time:.2}")));
+        text.push_str(&format!("| {name} | {} | {always} | {sometimes} | {median} | {p90} |\n", cells.len()));
+    }
+    text + "\n"
 }
 
 fn introduction(options: &SimOptions) -> String {
@@ -86,9 +86,9 @@ fn introduction(options: &SimOptions) -> String {
     format!(
         "# Planted bugs, and how soon each is found\n\n\
          `assize sim --bugs --table docs/measurements/bugs.md --for {limit} --times {bases}` measures and writes this page. Every bug is one switch in a reference \
-         protocol, and happened in a real system; `assize list systems` says what each does wrong. A cell is the median of the seconds of processor time until \
-         an oracle or a checker found the bug, from up to {bases} base seeds (the simpler strategies from up to {MAX_COMPARED_BASES}); the last section says how many seeds each \
-         column has and after how long a search was given up. `no`: from no seed; `(1 of 3)`: from some; `-`: not measured.\n\n\
+         protocol, after a bug in a real system or a rule of a paper; `assize list systems` says what each does wrong. A cell is the median of the seconds of processor time until \
+         an oracle or a checker found the bug, from up to {bases} base seeds (the simpler strategies from up to {MAX_COMPARED_BASES}), \
+         each given up after {limit}. `no`: from no seed; `(1 of 3)`: from some; `-`: not measured.\n\n\
          - *clock*: crashes, partitions and pauses at random instants, the same mix in every run;\n\
          - *swarm*: every run leaves most kinds of fault out, and has conditions of its own;\n\
          - *triggers*: and faults placed by what an actor does;\n\
@@ -97,18 +97,6 @@ fn introduction(options: &SimOptions) -> String {
          - *steps*: inputs of actors and faults in the shrunk counterexample (median); the fault-free time after it, in which no operation \
          completes, is not counted.\n\n"
     )
-}
-
-/// The median time of shrinking, and the median length of its results.
-fn shrinking(rows: &[BugMeasurement]) -> String {
-    let mut steps: Vec<usize> = rows.iter().filter(|row| row.level == "guided").filter_map(|row| row.steps).collect();
-    let mut took: Vec<f64> = rows.iter().filter_map(|row| row.shrinking).collect();
-    steps.sort_unstable();
-    took.sort_by(f64::total_cmp);
-    match (steps.get(steps.len() / 2), took.get(took.len() / 2)) {
-        (Some(steps), Some(took)) => format!("median {steps} steps, {took:.2} s of processor time"),
-        _ => "not measured".into(),
-    }
 }
 
 #[cfg(test)]
@@ -125,7 +113,7 @@ mod tests {
     }
 
     #[test]
-    fn unmeasured_bugs_keep_their_rows_and_new_ones_are_listed_apart() {
+    fn unmeasured_bugs_keep_their_rows_and_count_in_the_totals() {
         let arguments = Arguments::parse_from(["assize", "sim", "--bugs"]);
         let Some(Command::Sim(options)) = arguments.command else { panic!("sim") };
         let all: Vec<BugMeasurement> =
@@ -137,7 +125,10 @@ mod tests {
         let old = row_of(&whole, protocol, bug).expect("its row");
         let without = whole.replacen(old, "", 1);
         let again = page(&[row(protocol, bug)], &options, &without);
-        let note = format!("\nMeasured by themselves, and not in these totals: `{bug}`.\n");
-        assert_eq!(again, whole + &note);
+        assert_eq!(again, whole);
+        assert!(whole.contains(&format!("| guided | {0} | {0} | 0 | 7.25 | 7.25 |", all.len())), "{whole}");
+
+        let published = include_str!("../../../../../docs/measurements/bugs.md");
+        assert_eq!(page(&[], &options, published), published, "the totals are those of the rows");
     }
 }
