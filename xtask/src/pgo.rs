@@ -26,8 +26,8 @@ const TARGETS: &[PgoTarget] = &[
         build: &["--package", "assize"],
         program: "assize",
         training: &[
-            &["sim", "raft-kv", "--runs", "400", "--threads", "1"],
-            &["sim", "paxos-register", "--runs", "400", "--threads", "1"],
+            &["sim", "raft-kv", "--times", "400", "--threads", "1"],
+            &["sim", "paxos-register", "--times", "400", "--threads", "1"],
             &["sim", "paxos-register", "--exhaustive", "--threads", "1"],
             &["check", "--questions", "corpus/histories/QUESTIONS.tsv"],
             &["run", "plans/bench/raft-kv.toml", "--runs", "target/pgo/runs"],

@@ -4,7 +4,7 @@
 use std::time::{Duration, Instant};
 
 use crate::accept::assize;
-use crate::{install, json_output, output, python, root, step, target_names, text};
+use crate::{install, json_output, python, root, step, target_names};
 
 /// Formats, lints and tests everything. With `with_install` nothing may be skipped; without it,
 /// what is skipped is named.
@@ -81,19 +81,19 @@ pub fn search() -> Result<(), String> {
     Ok(())
 }
 
-/// The names in `assize list specimens`, each of which is indented by two spaces.
+/// The names of the reference protocols.
 fn protocols() -> Result<Vec<String>, String> {
-    let listed = output(&text(&root().join("target/release/assize")), &["list", "specimens"], &root())?;
-    let name = |line: &str| Some(line.strip_prefix("  ")?.split(' ').next()?.to_string());
-    let names: Vec<String> = listed.lines().filter_map(name).filter(|name| !name.is_empty()).collect();
+    let listed = json_output(assize().args(["list", "protocols", "--json"]))?;
+    let entries = listed["protocols"].as_array().into_iter().flatten();
+    let names: Vec<String> = entries.filter_map(|entry| Some(entry["name"].as_str()?.into())).collect();
     if names.is_empty() { Err(format!("`assize list` names no protocols: {listed}")) } else { Ok(names) }
 }
 
 /// Prints how many runs there were, and whether they were too few to mean much.
 fn search_in(protocol: &str, share: Duration) -> Result<(), String> {
     let (runs, time) = (RUNS.to_string(), format!("{}ms", share.as_millis().max(1)));
-    eprintln!("\n== assize sim {protocol} --runs {runs} --for {time} --whole");
-    let result = json_output(assize().args(["sim", protocol, "--runs", &runs, "--for", &time, "--whole", "--json"]))?;
+    eprintln!("\n== assize sim {protocol} --times {runs} --for {time} --whole");
+    let result = json_output(assize().args(["sim", protocol, "--times", &runs, "--for", &time, "--whole", "--json"]))?;
     if result["verdict"] != "valid" {
         return Err(format!(
             "{protocol} is {}: {}; its counterexample is in `runs/`",

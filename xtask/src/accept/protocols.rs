@@ -35,7 +35,7 @@ pub fn run(acceptance: &mut Acceptance) -> Result<(), String> {
             .expect(median.is_some_and(|median| median <= SECONDS), || format!("{protocol} with {bug}: {result} s"));
     }
     for protocol in &protocols {
-        let result = json_output(assize().args(["sim", protocol, "--json", "--runs", &acceptance.runs.to_string()]))?;
+        let result = json_output(assize().args(["sim", protocol, "--json", "--times", &acceptance.runs.to_string()]))?;
         let verdict = result["verdict"].as_str().unwrap_or("none");
         eprintln!("{protocol:16} {:28} {:>9} {:>9}", "nothing", format!("{} runs", result["runs"]), verdict);
         acceptance.expect(verdict == "valid", || format!("{protocol} is {verdict}: {}", result["found"]));
@@ -49,7 +49,7 @@ type SearchTimes = BTreeMap<(String, String), Vec<Option<f64>>>;
 fn bugs(protocol: Option<&str>, folder: &Path) -> Result<SearchTimes, String> {
     let file = folder.join(protocol.unwrap_or("all")).with_extension("jsonl");
     let mut command = assize();
-    command.args(["sim", "--bugs", "--bases", BASE_SEEDS, "--threads", "1", "--save"]).arg(&file).args(protocol);
+    command.args(["sim", "--bugs", "--times", BASE_SEEDS, "--threads", "1", "--save"]).arg(&file).args(protocol);
     let output = command.output().map_err(|error| format!("assize does not start: {error}"))?;
     if output.status.code().is_none_or(|code| code > 1) {
         return Err(format!("the searches ended with {}: {}", output.status, String::from_utf8_lossy(&output.stderr)));
