@@ -1,15 +1,14 @@
-//! Causal consistency: whoever sees something has seen everything that caused it.
+//! Checks causal consistency and causal convergence.
 //!
-//! Causes are what the process did before and whose values it saw, transitively. With unique values
-//! the definitions of Bouajjani, Enea, Guerraoui & Hamza (*On Verifying Causal Consistency*, POPL 2017)
-//! come down to bad patterns. Causal consistency (CC) forbids a cycle of causes (CyclicCO), a value
-//! from nowhere (ThinAirRead), the initial value where a write is among the causes
-//! (WriteCOInitRead), and a value that another write among the causes had replaced (WriteCORead).
-//! Causal *convergence* (CCv) also wants one order of all concurrent writes, by which everybody
-//! picks the latest that he knows (CyclicCF).
+//! An operation's causes are its session predecessors and the writes that it read from,
+//! transitively. With unique values, the definitions of Bouajjani, Enea, Guerraoui & Hamza (*On
+//! Verifying Causal Consistency*, POPL 2017) reduce to bad patterns. Causal consistency (CC)
+//! forbids a causal cycle (CyclicCO), a value that nobody wrote (ThinAirRead), the initial value
+//! despite a write among the causes (WriteCOInitRead), and a value that such a write replaced
+//! (WriteCORead). Causal convergence (CCv) also requires one global order of concurrent writes
+//! (CyclicCF).
 //!
-//! A compare-and-set is a read and a write in one. That it is atomic is no matter of causality: two
-//! may replace the same value.
+//! A compare-and-set counts as a read and a write; causality does not require it to be atomic.
 
 use check_types::Limit;
 

@@ -1,20 +1,18 @@
-//! Which operation comes before which: an order of all operations along known edges, and for each
-//! operation a vector clock of its past.
+//! Sorts operations topologically and gives each a vector clock of its past.
 //!
-//! A clock counts, for each *chain*, how many of its operations are in the past. A chain is a
-//! session; but when a session has ended, another goes on with its chain as soon as it has all of
-//! it in its past. So there are about as many chains as processes at a time, however often a
-//! process has to begin anew after an unknown outcome.
+//! A clock has one entry per *chain*. A chain is a session, but a new session reuses the chain of
+//! one that has ended once all of that is in its past. So there are about as many chains as
+//! concurrent processes, however often an unknown outcome starts a new session.
 
 use super::sessions::{INITIAL, NONE, Sessions};
 
-/// Something that keeps the checker from an answer.
+/// The reason why a check is undecided.
 pub(super) type Reason = String;
 
-/// Most bytes of one table: beyond, the checker says that it cannot.
+/// The maximum size of one table; beyond it the verdict is `unknown`.
 const TABLE: usize = 4 << 30;
 
-/// Edges between operations beside sessions and who saw whose value, by their end.
+/// Edges besides session order and reads-from, indexed by target.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Edges {
     start: Vec<u32>,
@@ -41,7 +39,7 @@ impl Edges {
         Edges { start, sources }
     }
 
-    /// Where the edges that end in `op` begin.
+    /// The sources of the edges into `op`.
     #[inline]
     pub fn to(&self, op: u32) -> &[u32] {
         match self.start.get(op as usize..op as usize + 2) {
@@ -55,7 +53,7 @@ impl Edges {
 #[derive(Clone, Copy)]
 pub(super) struct Graph<'a> {
     pub sessions: &'a Sessions,
-    /// For each operation, whose value it saw, as far as that orders them.
+    /// Per operation: the write that it read from, where that implies an edge.
     pub from: &'a [u32],
     pub edges: &'a Edges,
 }
@@ -68,8 +66,7 @@ impl Graph<'_> {
         direct.chain(self.edges.to(op).iter().copied())
     }
 
-    /// All operations, each after those that precede it, as near to the order of invocation as that
-    /// allows; or a cycle. Linear.
+    /// A topological order that is as close to invocation order as possible, or a cycle. Linear.
     pub fn order(&self) -> Result<Vec<u32>, Vec<u32>> {
         const OPEN: u8 = 1;
         const DONE: u8 = 2;
@@ -88,8 +85,7 @@ impl Graph<'_> {
                 for before in self.before(op) {
                     match state[before as usize] {
                         DONE => {}
-                        // Something open that is no longer waiting to be looked at is on the way
-                        // here.
+                        // An open operation that was already expanded is on the current path.
                         OPEN => return Err(cycle(&path, &state, before)),
                         _ => path.push(before),
                     }
@@ -113,22 +109,19 @@ fn cycle(path: &[u32], state: &[u8], start: u32) -> Vec<u32> {
     ops
 }
 
-/// The past of every operation.
+/// The vector clock of every operation.
 pub(super) struct Clocks {
     /// Entries of a row; a multiple of eight.
     pub width: usize,
     rows: Vec<u32>,
     /// The chain of each operation.
     pub chain: Vec<u32>,
-    /// Its place in its chain, from 1.
+    /// Its position in its chain, from 1.
     pub position: Vec<u32>,
 }
 
 impl Clocks {
-    /// The clocks of operations in this order. `O(n k)`.
-    ///
-    /// # Errors
-    /// If there are too many sessions at a time for memory.
+    /// Computes the clocks in `O(n k)`. Fails if too many sessions are concurrent to fit in memory.
     pub fn of(graph: &Graph<'_>, order: &[u32]) -> Result<Clocks, Reason> {
         let mut width = graph.sessions.sessions.clamp(1, 32).next_multiple_of(8);
         loop {
@@ -174,7 +167,7 @@ impl Clocks {
     }
 }
 
-/// The later of two pasts, entry by entry.
+/// The componentwise maximum of two clocks.
 #[inline]
 pub(super) fn join(row: &mut [u32], other: &[u32]) {
     for (entry, other) in row.iter_mut().zip(other) {
@@ -182,7 +175,7 @@ pub(super) fn join(row: &mut [u32], other: &[u32]) {
     }
 }
 
-/// Which session goes on with which chain.
+/// Assigns sessions to chains.
 struct Chains {
     width: usize,
     lengths: Vec<u32>,
@@ -201,8 +194,7 @@ impl Chains {
         Chains { width, lengths: Vec::new(), free: Vec::new(), of: vec![NONE; sessions.sessions], left }
     }
 
-    /// The chain of the next operation of a session and the place in it; `row` is its past. `None`:
-    /// there are more chains than `width`.
+    /// The chain and position of `op`, whose clock is `row`. `None`: more than `width` chains.
     fn place(&mut self, sessions: &Sessions, op: u32, row: &[u32]) -> Option<(usize, u32)> {
         let session = sessions.session[op as usize] as usize;
         let own = self.of[session];

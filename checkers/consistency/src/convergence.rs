@@ -1,11 +1,9 @@
-//! Eventual convergence: when the writing has ended, all see the same, and it is one of the last
-//! writes.
+//! Checks eventual convergence: after writes stop, all reads agree on one of the last writes.
 //!
-//! **Definition.** The *final reads* of a key are those of the final phase of a run; where there is
-//! no such phase, those that were invoked after every acknowledged mutation of the key had
-//! completed. The final reads of a key must agree, and what they saw must not have been replaced:
-//! no acknowledged write was invoked after its own write had completed. A write of unknown outcome
-//! may land at any time, so a final read may see its value whatever others see.
+//! The *final reads* of a key are those of a run's final phase or, without such a phase, those
+//! invoked after every acknowledged mutation of the key completed. They must agree, and no
+//! acknowledged write may be invoked after their value's write completed. A write with unknown
+//! outcome may land at any time, so a final read may see its value whatever the others see.
 
 use std::collections::{BTreeMap, HashMap};
 use std::hash::BuildHasherDefault;
@@ -58,10 +56,10 @@ fn is_read(columns: &Columns, i: usize) -> bool {
     columns.function[i] == Function::Read && columns.outcome[i] == Outcome::Ok
 }
 
-/// What is known of a value.
+/// The writes of one value.
 #[derive(Clone, Copy)]
 struct Written {
-    /// When the last of its writes had certainly been made; `u64::MAX` if one may still be.
+    /// The latest completion of its writes; `u64::MAX` if one has unknown outcome.
     by: u64,
     /// One of its writes.
     write: usize,
@@ -69,7 +67,7 @@ struct Written {
 
 type Map<K, V> = HashMap<K, V, BuildHasherDefault<Fingerprint>>;
 
-/// What is known of each key.
+/// The writes of each key.
 struct Keys {
     /// Whether the run has a final phase.
     phase: bool,
@@ -110,7 +108,7 @@ impl Keys {
         }
     }
 
-    /// What is wrong with a final read; `agreed` holds the first of each key that counts.
+    /// The anomaly of a final read, if any. `agreed` holds each key's first final read.
     fn trouble(&self, history: &History, i: usize, agreed: &mut BTreeMap<u32, usize>) -> Option<Anomaly> {
         let columns = &history.operations;
         let (key, value) = (columns.key[i], columns.result[i]);

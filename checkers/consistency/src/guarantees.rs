@@ -1,15 +1,12 @@
-//! What the four session guarantees share (Terry, Demers, Petersen, Spreitzer, Theimer & Welch,
-//! *Session Guarantees for Weakly Consistent Replicated Data*, 1994; the formal style is that of
-//! Viotti & Vukolić, 2016).
+//! Definitions and data structures that the four session guarantees share (Terry et al., *Session
+//! Guarantees for Weakly Consistent Replicated Data*, 1994; formalised as in Viotti & Vukolić,
+//! 2016).
 //!
-//! For each process, some writes are *visible* to each of its reads, and the writes of each key
-//! have an order *in its eyes*: a read returns the latest visible write of its key. The guarantees
-//! differ in what must be visible. Two things are taken for granted, because without them hardly
-//! anything could be refuted: in everybody's eyes the writes of one process to one key come in the
-//! order in which it wrote them; and where it matters what a process saw before a write (the last
-//! two), its reads are monotonic.
-//!
-//! Nothing is asked of how the eyes of different processes agree: that is causal convergence.
+//! Each process has its own order of each key's writes, and a read returns the latest write that is
+//! *visible* to it. The guarantees differ in what must be visible. Two assumptions are added,
+//! without which little could be refuted: everyone orders one process's writes to a key in program
+//! order; and for monotonic writes and writes follow reads, reads are monotonic. The orders of
+//! different processes need not agree; that would be causal convergence.
 
 use super::sessions::{NONE, Sessions};
 
@@ -43,7 +40,7 @@ impl BySession {
     }
 }
 
-/// A value for each of many places that is forgotten when the session changes.
+/// A table that is logically cleared whenever the session changes.
 pub(super) struct Stamped<T> {
     session: Vec<u32>,
     values: Vec<T>,
@@ -66,7 +63,7 @@ impl<T: Copy + Default> Stamped<T> {
     }
 }
 
-/// The writes of one process to one key, in order: a lane.
+/// A *lane* is the sequence of one process's writes to one key.
 pub(super) struct Lanes {
     /// The lane of each write.
     pub of: Vec<u32>,

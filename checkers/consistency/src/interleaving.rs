@@ -1,13 +1,10 @@
-//! The exact search for one order of everything that keeps the order of each session: depth first
-//! over how far each session has come, with a memory of the states that led nowhere.
+//! The exact search for a sequentially consistent order: depth first over the progress of each
+//! session, with memoised dead ends.
 //!
-//! - What only looks goes first: taking a read that fits never hurts. So does a write that nobody
-//!   has yet to see.
-//! - A value that somebody still has to see, and nobody can write again, must not be overwritten.
-//! - Where values are unique, the state is a function of how far each session has come; else of
-//!   what the keys hold, too.
-//! - Choices are tried in the order of invocation, which is near an order that works if there is
-//!   one.
+//! - A read that fits is taken at once, and so is a write that nobody still has to see.
+//! - A value that must still be seen, and cannot be written again, is never overwritten.
+//! - With unique values the state is just each session's progress; otherwise it includes the keys.
+//! - Choices are tried in order of invocation, which is usually close to a valid order.
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 
@@ -20,11 +17,11 @@ use super::sessions::{INITIAL, NONE, Sessions, Sight};
 
 /// What the search found.
 pub(super) enum Interleaving {
-    /// An order, as places in the sessions.
+    /// An order, as indices into the sessions.
     Order(Vec<u32>),
     /// There is none.
     None,
-    /// The budget ran out, or somebody stopped the check.
+    /// The budget ran out, or the check was cancelled.
     GaveUp(&'static str),
 }
 
@@ -33,7 +30,7 @@ pub(super) fn interleave(sessions: &Sessions, edges: &[(u32, u32)], budget: usiz
     Search::new(sessions, edges).run(budget, limit)
 }
 
-/// What an operation needs to find.
+/// What an operation must observe.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Need {
     Anything,
@@ -41,7 +38,7 @@ enum Need {
     Not(u32),
 }
 
-/// A point at which there was a choice.
+/// A choice point for backtracking.
 struct Fork {
     /// How many operations had been taken.
     taken: usize,
@@ -72,13 +69,13 @@ struct Search<'a> {
     unseen: Vec<u32>,
     /// How many writes of each value are not taken yet.
     writes_left: Vec<u32>,
-    /// Whether something on the key can tell values apart in another way than by needing one.
+    /// Per key: whether an operation distinguishes values other than by requiring one.
     subtle: Vec<bool>,
-    /// Operations that only look, need no certain value, and wait for another.
+    /// Blocked read-only operations that require no specific value (failed compare-and-sets).
     doubters: Vec<u32>,
-    /// Heads that write and wait for no other.
+    /// Session heads that write and have no untaken predecessor.
     ready: BTreeSet<u32>,
-    /// Must still be taken.
+    /// The number of operations still to take.
     left: usize,
     taken: Vec<(u32, u32)>,
     state: u128,
@@ -193,8 +190,7 @@ impl<'a> Search<'a> {
         fits && (self.unseen[held] <= u32::from(counts) || self.writes_left[held] > 0)
     }
 
-    /// Whether taking a write that can be taken excludes nothing: nobody has to see what it
-    /// replaces or what it writes.
+    /// Whether taking a write excludes no order: nobody must see what it replaces or writes.
     fn harmless(&self, op: u32) -> bool {
         let (i, key) = (op as usize, self.sessions.key[op as usize] as usize);
         self.needs[i] == Need::Anything
@@ -204,7 +200,7 @@ impl<'a> Search<'a> {
             && self.unseen[self.holds[key] as usize] == 0
     }
 
-    /// Takes operations that only look and fit, among these and those that come after them.
+    /// Takes all read-only operations that fit, among these and their successors.
     fn look(&mut self, mut candidates: Vec<u32>) {
         while let Some(op) = candidates.pop() {
             if op == NONE || self.gives[op as usize] != NONE || !self.is_head(op) || self.waits[op as usize] > 0 {
@@ -224,7 +220,7 @@ impl<'a> Search<'a> {
         }
     }
 
-    /// The same after a write.
+    /// Takes the reads that a write enables.
     fn look_after(&mut self, op: u32) {
         let key = self.sessions.key[op as usize] as usize;
         let mut candidates = vec![self.next[op as usize]];
@@ -244,7 +240,7 @@ impl<'a> Search<'a> {
         self.heads[self.sessions.session[op as usize] as usize] == op
     }
 
-    /// An operation has become a head, or waits for no other any longer.
+    /// Called when an operation becomes a session head, or its last predecessor is taken.
     fn arrive(&mut self, op: u32) {
         if op != NONE && self.gives[op as usize] != NONE && self.waits[op as usize] == 0 && self.is_head(op) {
             self.ready.insert(op);
@@ -315,12 +311,12 @@ impl<'a> Search<'a> {
     }
 }
 
-/// A summand of the state: states are told apart by 128 bits.
+/// One summand of the 128-bit hash that identifies a state.
 fn word(a: u64, b: u64) -> u128 {
     u128::from(mix(a, b)) << 64 | u128::from(mix(b ^ 0x5851_F42D_4C95_7F2D, a))
 }
 
-/// Values by number.
+/// Dense value numbers.
 struct Values {
     count: usize,
     needs: Vec<Need>,
@@ -333,7 +329,7 @@ impl Values {
         if sessions.unsettled.is_empty() { Values::by_write(sessions) } else { Values::by_value(sessions) }
     }
 
-    /// A write is its value.
+    /// With unique values, a write stands for its value.
     fn by_write(sessions: &Sessions) -> Values {
         let n = sessions.len() as u32;
         let need = |(op, from): (usize, &u32)| match *from {

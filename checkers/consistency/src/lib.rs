@@ -1,16 +1,15 @@
-//! Models of registers that are weaker than linearizability.
+//! The consistency models of registers. [`model`] has the registry and the entry point.
 //!
-//! - One file each: `sequential` (and its exact search, `interleaving`), `causal` (and causal
-//!   convergence), `memory` (causal memory), `pram`; the session guarantees (`guarantees` is what
-//!   they share): `read_your_writes`, `monotonic_reads`, `monotonic_writes`, `writes_follow_reads`.
-//! - By time and in the end: `two_atomicity`, `staleness` (a number), `convergence`.
-//! - `sessions`: a history as these models see it; `settle`: where it is not certain whose value
-//!   was seen.
-//! - `clocks`, `overwritten`, `saturate`: who comes before whom, and what follows from that.
-//! - `shrink`: the smallest witness; `story`: how it is told and drawn.
+//! - One file per model: `sequential` (with its search, `interleaving`), `causal`, `memory`,
+//!   `pram`, `two_atomicity`, `staleness`, `convergence`, and the session guarantees
+//!   `read_your_writes`, `monotonic_reads`, `monotonic_writes` and `writes_follow_reads`, which
+//!   share `guarantees`.
+//! - `sessions`: a history without real time; `reads_from`: the search when a read's write is
+//!   ambiguous.
+//! - `clocks`, `overwritten`, `saturate`: the happens-before graph, and what follows from it.
+//! - `shrink`: minimises a witness; `counterexample`: explains and draws it.
 //!
-//! [`MAP`] says which implies which. What is linearizable keeps all of them, so that question is
-//! asked first: it is the cheapest.
+//! [`MAP`] says which model implies which. Linearizability is tried first, because it is cheapest.
 
 #![forbid(unsafe_code)]
 
@@ -59,30 +58,30 @@ use clocks::{Edges, Graph};
 use sessions::Sessions;
 use settle::{Refute, Settled, settle};
 
-/// Effort while shrinking: what is hard to decide stays.
+/// The search budget while shrinking. An operation stays if the rest is hard to decide without it.
 const SMALL: usize = 20_000;
-/// Most operations of which it is shown who saw what, where no order was found: that takes longer
-/// than to decide it, but not long, up to 4 µs an operation.
+/// The largest history for which a recheck builds a proof when the checker found no order. That
+/// costs more than the check itself, up to 4 µs per operation.
 const SHOWN: usize = 20_000;
-/// Configurations of the search by which linearizability is tried first.
+/// The search budget for the initial linearizability check.
 const FIRST_TRY: usize = 100_000;
 
-/// How a model is decided.
+/// The decision procedure of a model.
 #[derive(Clone, Copy)]
 struct Theory<'a> {
-    /// Judges sessions with so much effort.
+    /// Checks sessions within a budget.
     decide: &'a dyn Fn(&Sessions, usize) -> Settled,
 }
 
-/// Judges a history by what has to be forbidden, when it is certain whose value was seen.
+/// Checks a model that is given by its bad patterns for a known reads-from relation.
 fn judge_by(history: &History, options: &Options, model: &'static str, refute: Refute) -> Report {
     let decide =
         |sessions: &Sessions, effort: usize| settle(sessions, refute, &options.limit, effort.saturating_mul(20));
     judge(history, options, model, Theory { decide: &decide })
 }
 
-/// Judges a history by a theory. What was found is then looked at by the definition alone: whoever
-/// kept the model can be shown to, and a witness contradicts it by itself.
+/// Checks a model and, with [`Options::recheck`], has the verifier confirm the order or the
+/// witness.
 fn judge(history: &History, options: &Options, model: &'static str, theory: Theory<'_>) -> Report {
     if is_linearizable(history, options) {
         return Report::new(model, Verdict::Valid, history.len());
@@ -103,8 +102,8 @@ fn judge(history: &History, options: &Options, model: &'static str, theory: Theo
     report
 }
 
-/// Why a history does not keep a model that it was found to keep, by the order that was found or by
-/// one that shows who saw what. Where that is not certain, only the former is looked at.
+/// Why the verifier rejects a `valid` verdict. Uses the order that was `found`, or builds one if
+/// the reads-from relation is unambiguous.
 fn refute(history: &History, model: &str, found: Option<&[u32]>) -> Option<String> {
     let columns = &history.operations;
     let doubt = match found {
@@ -113,7 +112,7 @@ fn refute(history: &History, model: &str, found: Option<&[u32]>) -> Option<Strin
         None if model == "sequential" || !Sessions::of(history).0.unsettled.is_empty() => None,
         None => verifier::models::doubt(columns, &order(history, model)?, model),
     };
-    // What takes too long to be looked at is not refuted.
+    // A replay that takes too long does not count as a rejection.
     doubt.filter(|doubt| doubt.operation != u32::MAX).map(|doubt| doubt.why)
 }
 
@@ -140,8 +139,7 @@ fn judge_once(history: &History, options: &Options, model: &'static str, theory:
     }
 }
 
-/// An order of what happened by which a valid verdict of one of these models can be shown, if any
-/// does.
+/// An order that proves a `valid` verdict of `model`, if any order does.
 pub fn order(history: &History, model: &str) -> Option<Vec<u32>> {
     let (sessions, _) = Sessions::of(history);
     let (from, kept) = settle::certain(&sessions);
@@ -157,7 +155,7 @@ fn is_linearizable(history: &History, options: &Options) -> bool {
     check_register::is_linearizable(history, &options)
 }
 
-/// The smallest contradiction among the suspects, or among all.
+/// Shrinks the suspects, or all operations, to a minimal witness.
 fn witness(history: &History, sessions: &Sessions, suspects: Option<Vec<u32>>, theory: Theory<'_>) -> Option<Anomaly> {
     let decide = |sessions: &Sessions| (theory.decide)(sessions, SMALL);
     let mut broken = |sessions: &Sessions| matches!(decide(sessions), Settled::Broken(_));

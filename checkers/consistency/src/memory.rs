@@ -1,10 +1,9 @@
-//! Causal memory (Ahamad, Neiger, Burns, Kohli & Hutto, 1995; CM of Bouajjani et al., POPL 2017):
-//! each process can put what it knows into one order that contains the causes and explains *all*
-//! its reads, not each of them by itself.
+//! Checks causal memory (Ahamad, Neiger, Burns, Kohli & Hutto, 1995; CM in Bouajjani et al., POPL
+//! 2017): each process has one order that contains causality and explains *all* its reads.
 //!
-//! Bad patterns beside those of [causal consistency](super::causal): for the reads of one process,
-//! a write that comes before a read of another value comes before the write of that value, and what
-//! follows must have no cycle (CyclicHB, WriteHBInitRead).
+//! It adds bad patterns to [causal consistency](super::causal). For one process, a write that
+//! precedes a read of another value precedes that value's write, and the result must be acyclic
+//! (CyclicHB, WriteHBInitRead).
 
 use check_types::Limit;
 
@@ -27,8 +26,8 @@ fn refute(sessions: &Sessions, limit: &Limit) -> Result<Option<Refutation>, Reas
     each_view(sessions, limit, |_| sessions.from.to_vec())
 }
 
-/// Whether each process can put all that it knows, ordered by the values in `known`, into an order
-/// that explains its reads. If one order is good enough for all, that is the cheapest proof.
+/// Whether each process has an order that extends `known` and explains its reads. One order for all
+/// processes is tried first, because it is the cheapest proof.
 pub(super) fn each_view(
     sessions: &Sessions,
     limit: &Limit,

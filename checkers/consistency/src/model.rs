@@ -1,9 +1,11 @@
+//! The registry of register models, and [`check`], which checks a history against one of them.
+
 use check_report::Report;
 use check_report::initial::{Setting, suggest_initial};
 use check_types::{Options, Verdict};
 use history::{Function, History, Outcome};
 
-/// A promise that a history can be held against.
+/// A consistency model of registers.
 pub struct Model {
     /// The name in plans, on the command line and in reports.
     pub name: &'static str,
@@ -54,10 +56,10 @@ impl Model {
     }
 }
 
-/// Decides whether `history` keeps `model`. A checker that panics says `unknown`.
+/// Checks `history` against `model`. A checker that panics gives `unknown`.
 ///
-/// Without real time ([`History::has_real_time`]) a model that rests on it is not shown to hold;
-/// what breaks sequential consistency breaks linearizability too.
+/// Without real time ([`History::has_real_time`]), a model that depends on it is never `valid`; but
+/// a violation of sequential consistency also violates linearizability.
 pub fn check(history: &History, model: &Model, options: &Options) -> Report {
     if let Some(other) = other_than_registers(history) {
         let reason = format!("`{}` is no function of a register; another workload judges it", other.name());
@@ -79,7 +81,7 @@ pub fn check(history: &History, model: &Model, options: &Options) -> Report {
 
 /// A function that registers do not have, if the history has one.
 fn other_than_registers(history: &History) -> Option<Function> {
-    // As bytes, many are looked at together.
+    // A maximum of bytes vectorises.
     let highest = history.operations.function.iter().map(|function| *function as u8).max()?;
     Function::ALL
         .iter()
@@ -87,7 +89,7 @@ fn other_than_registers(history: &History) -> Option<Function> {
         .find(|function| *function as u8 == highest && !Function::OF_REGISTERS.contains(function))
 }
 
-/// Models that speak of which operation came first, whoever asked.
+/// The models that depend on real time.
 const IN_REAL_TIME: [&str; 4] = ["linearizable", "2-atomicity", "bounded-staleness", "eventual-convergence"];
 
 fn check_in_time(history: &History, model: &Model, options: &Options) -> Report {
@@ -116,7 +118,7 @@ fn decide(history: &History, model: &Model, options: &Options) -> Report {
     report
 }
 
-/// `unknown` if a function was asked and never `ok`, or if nothing was asked at all.
+/// `unknown` if the history is empty, or a function was invoked but never `ok`.
 fn untested(history: &History) -> Verdict {
     let (mut asked, mut answered) = ([false; 256], [false; 256]);
     let columns = &history.operations;

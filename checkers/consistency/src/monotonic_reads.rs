@@ -1,4 +1,4 @@
-//! Monotonic reads: a process never goes back to a version that it has left.
+//! Checks monotonic reads: a process never reads a version older than one that it has read.
 
 use check_types::Limit;
 

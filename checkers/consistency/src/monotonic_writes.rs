@@ -1,5 +1,5 @@
-//! Monotonic writes: whoever sees a write has seen what its process wrote before it, to whichever
-//! key.
+//! Checks monotonic writes: a process that sees a write also sees the earlier writes of that
+//! write's process, on any key.
 
 use check_types::Limit;
 
@@ -10,9 +10,8 @@ use super::sessions::{INITIAL, NONE, Sessions};
 use super::story::{Argument, Refutation};
 use crate::model::Model;
 
-/// Monotonic writes (a session guarantee), for processes whose reads are monotonic: one that may
-/// read backwards cannot tell in which order things were written. Linear; exact where values are
-/// unique.
+/// Monotonic writes (a session guarantee), assuming monotonic reads, without which the order of
+/// writes cannot be observed. Linear; exact where values are unique.
 pub static MONOTONIC_WRITES: Model = Model {
     name: "monotonic-writes",
     summary: "monotonic reads, and nobody sees a write before what its process had written before it",
@@ -70,10 +69,9 @@ fn disorder(argument: Argument) -> Refutation {
 /// How much of each process's writes one process has seen so far.
 struct View<'a> {
     sessions: &'a Sessions,
-    /// By writing session: the last place of it in `growth`, and one.
+    /// Per writing session: its last index in `growth`, plus 1.
     seen: Stamped<u32>,
-    /// Reads that showed more of a session than those before: the read, and the place of the one
-    /// before it of the same session.
+    /// Linked lists of the reads that saw further into a session: the read, and the previous entry.
     growth: Vec<(u32, u32)>,
 }
 

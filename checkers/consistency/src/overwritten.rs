@@ -1,10 +1,9 @@
-//! Reads of values that had been replaced in the reader's past, and what follows from them.
+//! Finds reads of values that were overwritten in the reader's past, and the edges that they imply.
 //!
-//! If a read saw the value of `w` although another write `v` of the key comes before the read, then
-//! `v` must come before `w` (the read would have seen `v`); if `w` comes before `v` already, that
-//! is a contradiction. And if `w` comes before `v`, every read of `w` must come before `v`, where
-//! all agree on one order. Bouajjani, Enea, Guerraoui & Hamza, *On Verifying Causal Consistency*
-//! (POPL 2017) name the patterns; the cursors that find them in `O(n k)` follow AWDIT (PLDI 2025).
+//! If a read returns write `w` although another write `v` of the key precedes the read, then `v`
+//! must precede `w`; if `w` already precedes `v`, that is a violation. With one global order, if
+//! `w` precedes `v`, so does every read of `w`. Bouajjani et al. (POPL 2017) name the patterns; the
+//! cursors that find them in `O(n k)` follow AWDIT (PLDI 2025).
 
 use super::clocks::{Clocks, Edges, Graph};
 use super::sessions::{INITIAL, NONE};
@@ -68,9 +67,8 @@ impl Cursors {
     }
 }
 
-/// Calls `found(read, over)` for every read in scope and the last write `over` of its key in each
-/// chain of its past, other than the one it saw: that one comes before what it saw, or there is a
-/// contradiction. Stops at the first `Some`. `O(n k)`.
+/// For every read in scope, calls `found(read, over)` with each chain's last write of the key in
+/// the read's past, unless the read returned it. Stops at the first `Some`. `O(n k)`.
 pub(super) fn overwritten<T>(
     graph: &Graph<'_>,
     clocks: &Clocks,
@@ -100,9 +98,8 @@ pub(super) fn overwritten<T>(
     None
 }
 
-/// Calls `found(read, write)` for every operation that saw a value and the first write of the key
-/// after that value's in each chain, unless the read comes before the write anyway. `O(n k)` beside
-/// the calls.
+/// For every read, calls `found(read, write)` with each chain's first write that follows the one
+/// that was read, unless the read already precedes it. `O(n k)` plus the calls.
 pub(super) fn must_precede(graph: &Graph<'_>, clocks: &Clocks, order: &[u32], mut found: impl FnMut(u32, u32)) {
     let sessions = graph.sessions;
     let readers = Readers::of_all(graph);
@@ -122,7 +119,7 @@ pub(super) fn must_precede(graph: &Graph<'_>, clocks: &Clocks, order: &[u32], mu
     }
 }
 
-/// Who saw the value of each write, and of each initial value.
+/// The readers of each write, and of each initial value.
 struct Readers {
     edges: Edges,
     operations: usize,

@@ -1,7 +1,6 @@
-//! PRAM, or pipelined RAM consistency (Lipton & Sandberg, 1988), also called FIFO consistency: each
-//! process can put its own operations and the writes of all others into one order that keeps the
-//! order of each process and explains its own reads. What others read does not count, so causes do
-//! not travel over a third process.
+//! Checks PRAM (pipelined RAM, or FIFO) consistency (Lipton & Sandberg, 1988): each process can
+//! merge its operations with all other processes' writes, in program order, so that its own reads
+//! are explained. Other processes' reads do not count, so causality is not transitive.
 
 use check_types::Limit;
 

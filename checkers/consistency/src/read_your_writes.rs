@@ -1,5 +1,4 @@
-//! Read your writes: a process sees its own last write of a key, or something that it does not have
-//! to take for older.
+//! Checks read your writes: a process reads its own last write of a key, or one that may be newer.
 
 use check_types::Limit;
 
@@ -18,8 +17,8 @@ pub static READ_YOUR_WRITES: Model = Model {
     decide: |history, options| judge_by(history, options, "read-your-writes", refute),
 };
 
-/// Broken by a read of nothing, or of an older write of the process itself, after it wrote the key.
-/// Whatever another process wrote may be newer.
+/// After writing a key, a process must not read it as empty or read an older write of its own. Any
+/// other process's write may be newer.
 fn refute(sessions: &Sessions, _limit: &Limit) -> Result<Option<Refutation>, Reason> {
     let mut latest: Stamped<u32> = Stamped::new(sessions.keys);
     for (session, ops) in BySession::of(sessions).iter() {

@@ -1,9 +1,8 @@
-//! Reasoning to the end: from who came before whom to what follows, until nothing new follows or
-//! there is a contradiction.
+//! Saturation: adds inferred edges to the happens-before graph until a fixed point or a cycle.
 //!
-//! Two rules. *Before*: a write that comes before a read of another value of its key comes before
-//! the write of that value. *After*: an operation that saw a value comes before every write that
-//! replaced it; it holds where all processes agree on one order.
+//! There are two rules. *Before*: a write that precedes a read of another value of its key precedes
+//! that value's write. *After*: a read precedes every write that replaced its value; this holds
+//! only if all processes agree on one order.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -23,7 +22,7 @@ pub(super) struct Rules {
     pub one_order: bool,
 }
 
-/// What followed.
+/// The result of saturation.
 pub(super) enum Saturated {
     /// No contradiction: all edges that follow, (source, target).
     Open(Vec<(u32, u32)>),
@@ -31,14 +30,11 @@ pub(super) enum Saturated {
     Broken(Refutation),
 }
 
-/// Rounds of reasoning: each costs `O(n k)`. What needs more is undecided.
+/// The maximum number of rounds, each `O(n k)`. A history that needs more is undecided.
 const ROUNDS: usize = 200;
 
-/// Applies the rules to a graph until nothing new follows. `O(n k)` a round, and few rounds in
-/// practice.
-///
-/// # Errors
-/// If memory or rounds do not suffice, or the check is stopped.
+/// Applies the rules until a fixed point: `O(n k)` per round, and few rounds in practice. Fails if
+/// memory or rounds run out, or the check is cancelled.
 pub(super) fn saturate(graph: &Graph<'_>, rules: Rules, limit: &Limit) -> Result<Saturated, Reason> {
     let mut derived = Derived::new(*graph);
     for _ in 0..ROUNDS {
@@ -59,11 +55,8 @@ pub(super) fn saturate(graph: &Graph<'_>, rules: Rules, limit: &Limit) -> Result
     Err(format!("{ROUNDS} rounds of reasoning did not come to an end"))
 }
 
-/// *Before* applied once to all reads; then, if `converging`, whether all that is known fits into
-/// one order. Returns a contradiction.
-///
-/// # Errors
-/// If memory does not suffice.
+/// Applies *before* once to all reads and, if `converging`, checks for cycles. Returns a violation
+/// if there is one. Fails if memory runs out.
 pub(super) fn once(graph: &Graph<'_>, converging: bool) -> Result<Option<Refutation>, Reason> {
     let mut derived = Derived::new(*graph);
     let none = Edges::default();
@@ -81,8 +74,8 @@ pub(super) fn once(graph: &Graph<'_>, converging: bool) -> Result<Option<Refutat
     Ok(cycle.map(|cycle| derived.argue(&Contradiction::Cycle(cycle))))
 }
 
-/// An order of everything along the causes; if all can agree on the order of concurrent writes, by
-/// that. `None`: there is a cycle of causes, or memory does not suffice.
+/// A causal order of all operations that also arbitrates concurrent writes, if that is possible.
+/// `None`: causality has a cycle, or memory ran out.
 pub(super) fn arbitrate(graph: &Graph<'_>) -> Option<Vec<u32>> {
     let mut derived = Derived::new(*graph);
     let none = Edges::default();
@@ -101,12 +94,12 @@ pub(super) enum Contradiction {
     Replaced {
         /// The write.
         over: u32,
-        /// What saw the value before it.
+        /// The read of the replaced value.
         read: u32,
     },
 }
 
-/// An edge that a rule gave because of what `read` saw.
+/// An edge that a rule inferred from `read`.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct Edge {
     source: u32,
@@ -123,7 +116,7 @@ pub(super) struct Derived<'a> {
 }
 
 impl<'a> Derived<'a> {
-    /// Nothing yet. The graph must have no edges of its own.
+    /// The graph must have no extra edges yet.
     pub fn new(base: Graph<'a>) -> Derived<'a> {
         Derived { base, edges: Vec::new(), rounds: Vec::new() }
     }
@@ -168,7 +161,7 @@ impl<'a> Derived<'a> {
         Ok(contradiction)
     }
 
-    /// The contradiction and all that it rests on.
+    /// The argument for a violation, with all inferred edges that it depends on.
     pub fn argue(&self, contradiction: &Contradiction) -> Refutation {
         let ends = self.ends();
         let all = self.edges.len();
@@ -202,7 +195,7 @@ impl<'a> Derived<'a> {
         let mut met: BTreeSet<usize> = BTreeSet::new();
         while let Some(edge) = used.pop_last() {
             if met.insert(edge) {
-                // Reasons lean on edges of earlier rounds only.
+                // An edge is justified only by edges of earlier rounds.
                 let argument = self.reason(edge, &ends, &mut used);
                 refutation.arguments.insert(0, argument);
             }
@@ -210,7 +203,7 @@ impl<'a> Derived<'a> {
         refutation
     }
 
-    /// Without the operations in which a path does nothing but go on in a session.
+    /// Drops the operations at which a path merely continues within a session.
     fn corners(&self, path: Vec<u32>) -> Vec<u32> {
         let session = |i: usize| self.base.sessions.session[path[i] as usize];
         let inner =
@@ -225,12 +218,12 @@ impl<'a> Derived<'a> {
         ends
     }
 
-    /// A shortest way from an operation to a later one.
+    /// A shortest path from an operation to a later one.
     pub fn way(&self, early: u32, late: u32) -> Vec<u32> {
         self.path(Need { early, late, until: 0 }, &BTreeMap::new(), &mut BTreeSet::new())
     }
 
-    /// A shortest way from an operation to a later one, and the derived edges on it.
+    /// A shortest path, adding the inferred edges on it to `used`.
     fn path(&self, need: Need, ends: &BTreeMap<u32, Vec<usize>>, used: &mut BTreeSet<usize>) -> Vec<u32> {
         let mut reached: BTreeMap<u32, (u32, Option<usize>)> = BTreeMap::new();
         let mut queue = VecDeque::from([need.late]);
@@ -262,7 +255,7 @@ impl<'a> Derived<'a> {
         self.corners(path)
     }
 
-    /// Why a rule gave an edge.
+    /// The argument for an inferred edge.
     fn reason(&self, edge: usize, ends: &BTreeMap<u32, Vec<usize>>, used: &mut BTreeSet<usize>) -> Argument {
         let until = self.rounds[self.rounds.partition_point(|start| *start <= edge) - 1];
         let Edge { source, target, read } = self.edges[edge];
@@ -278,7 +271,7 @@ impl<'a> Derived<'a> {
     }
 }
 
-/// That one operation comes before another, by the first so many edges.
+/// A claim that one operation precedes another, using only the first so many inferred edges.
 #[derive(Clone, Copy)]
 struct Need {
     early: u32,

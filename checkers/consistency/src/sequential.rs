@@ -1,11 +1,9 @@
-//! Sequential consistency (Lamport, 1979): one order of all operations that keeps the order of each
-//! process. Real time does not count, so a process may see the past; but never go back, and all
-//! agree.
+//! Checks sequential consistency (Lamport, 1979): one order of all operations that respects each
+//! process's order. Real time does not count, so reads may be stale.
 //!
-//! Deciding it is NP-complete even where values are unique (Gibbons & Korach, 1997). First
-//! *saturation*: who came before whom, and what follows if there is one order; it finds nearly all
-//! violations in `O(n k)` a round. What it leaves goes to an exact search over how far each process
-//! has come, which a valid history hardly ever needs more than once straight through.
+//! The problem is NP-complete even with unique values (Gibbons & Korach, 1997). Saturation runs
+//! first and finds nearly all violations in `O(n k)` per round. The rest goes to an exact search,
+//! which rarely has to backtrack on a valid history.
 
 use check_report::Report;
 use check_types::Options;
@@ -40,7 +38,7 @@ fn settle(sessions: &Sessions, options: &Options, budget: usize) -> Settled {
     let edges = match saturate(&graph, Rules { reader: None, one_order: true }, &options.limit) {
         Ok(Saturated::Broken(refutation)) => return Settled::Broken(smaller.is_none().then_some(refutation)),
         Ok(Saturated::Open(edges)) => edges,
-        // The search does without.
+        // The search works without inferred edges too.
         Err(reason) => match options.limit.exceeded() {
             Some(_) => return Settled::Undecided(reason),
             None => Vec::new(),

@@ -1,15 +1,11 @@
-//! A history as weak models see it: what each process did, one operation after another, and whose
-//! value each operation saw. Real time plays no part.
+//! Converts a history into what the weak models need: session order and the reads-from relation,
+//! without real time.
 //!
-//! - A failed mutation did not happen, and a read without an answer says nothing; but a failed
-//!   compare-and-set that found another value is an observation: the value was *not* what it
-//!   expected.
-//! - A mutation of unknown outcome happened if somebody saw its value; else nothing can tell, and
-//!   it is left out.
-//! - A session ends with an operation of unknown outcome: nothing the process does later comes
-//!   certainly after it.
-//! - Where values are unique, a value names its write. Else the choice of the write is part of the
-//!   question ([`super::settle`]).
+//! - Failed mutations and unanswered reads are dropped, but a failed compare-and-set is an
+//!   observation: the value was *not* the expected one.
+//! - A mutation with unknown outcome is kept only if its value was seen.
+//! - A session ends at an unknown outcome, because later operations need not follow it.
+//! - A unique value identifies its write. Otherwise [`super::reads_from`] searches for the write.
 
 use std::collections::{BTreeMap, HashMap};
 use std::hash::BuildHasherDefault;
@@ -17,12 +13,12 @@ use std::hash::BuildHasherDefault;
 use base::Fingerprint;
 use history::{Columns, ErrorKind, Function, History, NIL, Outcome};
 
-/// No operation: what a blind write saw, what came before the first of a session.
+/// No operation: the source of a blind write, or the predecessor of a session's first operation.
 pub(super) const NONE: u32 = u32::MAX;
-/// In place of an operation: the value that the key held at first.
+/// Stands in for the write of a key's initial value.
 pub(super) const INITIAL: u32 = u32::MAX - 1;
 
-/// What an operation saw, as long as it is not known whose value it was.
+/// What an operation observed, before its write is identified.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Sight {
     /// This value.
@@ -34,7 +30,7 @@ pub(super) enum Sight {
 /// Operations in order of invocation, as columns.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Sessions {
-    /// Places in the checked history.
+    /// Indices into the checked history.
     pub index: Vec<u32>,
     pub session: Vec<u32>,
     /// The operation before it in its session, or [`NONE`].
@@ -42,13 +38,13 @@ pub(super) struct Sessions {
     pub key: Vec<u32>,
     /// Whether it set its key to a value.
     pub writes: Vec<bool>,
-    /// The operation whose value it saw, [`INITIAL`], or [`NONE`].
+    /// The write that it read from, [`INITIAL`], or [`NONE`].
     pub from: Vec<u32>,
     /// How many sessions there are.
     pub sessions: usize,
     /// How many keys there are; they are dense.
     pub keys: usize,
-    /// What saw a value that may be of several operations.
+    /// The operations whose write is ambiguous.
     pub unsettled: Vec<(u32, Sight)>,
     /// Mutations of unknown outcome: they happened only if somebody saw them; ascending.
     pub optional: Vec<u32>,
@@ -56,7 +52,7 @@ pub(super) struct Sessions {
     sets: Vec<u64>,
 }
 
-/// Operations that saw a value which nobody can have written, as places in the history.
+/// The history indices of operations that read a value which nobody wrote.
 pub(super) type Nowhere = Vec<u32>;
 
 impl Sessions {
@@ -69,8 +65,8 @@ impl Sessions {
         self.index.len()
     }
 
-    /// Only these operations (ascending). What saw the value of one that is left out saw nothing;
-    /// use [`Sessions::closed`] first.
+    /// Restricts to these operations (ascending). A read whose write is dropped then reads nothing,
+    /// so call [`Sessions::closed`] first.
     pub fn only(&self, kept: &[u32]) -> Sessions {
         let place: BTreeMap<u32, u32> = kept.iter().enumerate().map(|(new, old)| (*old, new as u32)).collect();
         let moved = |op: u32| if op == INITIAL { INITIAL } else { place.get(&op).copied().unwrap_or(NONE) };
@@ -121,7 +117,7 @@ impl Sessions {
         self.unsettled.iter().find(|(unsettled, _)| *unsettled == op).map(|(_, sight)| *sight)
     }
 
-    /// The operations whose value an operation may have seen, latest first. Linear.
+    /// The writes that an operation may have read from, latest first. Linear.
     pub fn makers(&self, op: u32, sight: Sight) -> Vec<u32> {
         let key = self.key[op as usize];
         let fits = |maker: &u32| {
@@ -131,8 +127,8 @@ impl Sessions {
         (0..self.len() as u32).rev().filter(fits).collect()
     }
 
-    /// The same with these choices made: `from` in place of what was unsettled, without the
-    /// optional operations that are not `kept`.
+    /// Resolves the ambiguous reads by `from`, and drops the optional operations that are not
+    /// `kept`.
     pub fn settled(&self, from: &[u32], kept: &[bool]) -> Sessions {
         let mut sessions = Sessions { from: from.to_vec(), unsettled: Vec::new(), ..self.clone() };
         if self.optional.iter().any(|op| !kept[*op as usize]) {
@@ -144,7 +140,7 @@ impl Sessions {
     }
 }
 
-/// Whether a value is one that was seen.
+/// Whether a value is consistent with an observation.
 pub(super) fn shows(sight: Sight, value: u64) -> bool {
     match sight {
         Sight::Value(seen) => value == seen,
@@ -152,8 +148,7 @@ pub(super) fn shows(sight: Sight, value: u64) -> bool {
     }
 }
 
-/// What an operation of the history saw and did; `None` if it certainly had no effect and says
-/// nothing.
+/// What an operation observed and wrote; `None` if it had no effect and observed nothing.
 fn effect(columns: &Columns, i: usize) -> Option<(Option<Sight>, Option<u64>)> {
     let (argument, expected) = (columns.argument[i], columns.expected[i]);
     Some(match (columns.function[i], columns.outcome[i]) {
@@ -169,7 +164,7 @@ fn effect(columns: &Columns, i: usize) -> Option<(Option<Sight>, Option<u64>)> {
     })
 }
 
-/// Numbers as dense ones: their own when those are dense enough, else their rank.
+/// Dense numbers: the numbers themselves if they are dense enough, otherwise their ranks.
 struct Dense {
     count: usize,
     ranked: Option<Vec<u32>>,
@@ -192,7 +187,7 @@ impl Dense {
     }
 }
 
-/// The mutations that may have made each value, as places in the history.
+/// The history indices of the mutations that may have written each value.
 enum Writers {
     /// By value: values are dense and no two mutations set the same.
     Dense { writers: Vec<u32> },
@@ -260,7 +255,7 @@ impl Writers {
     }
 }
 
-/// Whose value an operation saw, as far as it is certain.
+/// The write that an operation read from, as far as it is certain.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Seen {
     Nothing,
@@ -273,8 +268,8 @@ struct Gather<'a> {
     columns: &'a Columns,
     keys: Dense,
     writers: Writers,
-    /// By place in the history: whether a mutation of unknown outcome happened, may have, or is as
-    /// good as not.
+    /// By history index: whether a mutation with unknown outcome took effect, may have, or is
+    /// unobserved.
     pending: BTreeMap<u32, Pending>,
     nowhere: Nowhere,
 }
@@ -319,7 +314,7 @@ impl<'a> Gather<'a> {
         }
     }
 
-    /// Which mutations of unknown outcome happened: those that an operation which happened saw.
+    /// Finds the mutations with unknown outcome that an effective operation observed.
     fn find_pending(&mut self) {
         let columns = self.columns;
         let is_pending = |i: &usize| columns.outcome[*i] == Outcome::Info && columns.function[*i].is_mutation();
@@ -383,8 +378,8 @@ impl<'a> Gather<'a> {
                     sessions.unsettled.push((op, sight));
                     NONE
                 }
-                // What may not have happened is no contradiction by itself: it must not be what
-                // somebody saw.
+                // An operation with unknown outcome is not a violation by itself, but nobody may
+                // have seen it.
                 Seen::Nowhere if columns.outcome[i] == Outcome::Info => {
                     sessions.unsettled.extend(sight.map(|sight| (op, sight)));
                     NONE

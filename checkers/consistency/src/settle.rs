@@ -1,6 +1,6 @@
-//! Whose value an operation saw where that is not certain: values written more than once, and
-//! compare-and-sets that say only what the value was not. A history keeps a model if some choice
-//! does; choices are tried one by one, and given up as soon as those made are a contradiction.
+//! Searches for a reads-from relation when it is ambiguous: values written more than once, and
+//! failed compare-and-sets. A model holds if it holds for some choice. The search backtracks as
+//! soon as the choices made so far violate the model.
 
 use check_types::Limit;
 use history::NIL;
@@ -9,28 +9,26 @@ use super::clocks::Reason;
 use super::sessions::{INITIAL, Sessions, shows};
 use super::story::Refutation;
 
-/// What is certain: whose values were seen, and which operations happened.
+/// The unambiguous part: each operation's source, and which operations took effect.
 pub(super) fn certain(sessions: &Sessions) -> (Vec<u32>, Vec<bool>) {
     let choice = Choice::certain(sessions);
     (choice.from, choice.kept)
 }
 
-/// Judges sessions in which every operation saw a certain value, or one that says nothing.
+/// Checks sessions whose reads-from relation is fixed; unresolved reads constrain nothing.
 pub(super) type Refute = fn(&Sessions, &Limit) -> Result<Option<Refutation>, Reason>;
 
-/// What was found.
+/// The result of checking sessions.
 pub(super) enum Settled {
-    /// Some choice keeps the model. The order that shows it, as places in the history, if that is
-    /// how it was found.
+    /// The model holds. Contains the order, as history indices, if the checker found one.
     Kept(Option<Vec<u32>>),
-    /// Where no choice had to be made, the argument; else all of it.
+    /// The model is violated. Contains the argument, if no choice was needed.
     Broken(Option<Refutation>),
-    /// The work ran out.
+    /// The budget ran out.
     Undecided(Reason),
 }
 
-/// Looks for a choice that keeps the model. `work` is the number of operations that may be judged,
-/// over all choices.
+/// Searches for a choice that satisfies the model, checking at most `work` operations in total.
 pub(super) fn settle(sessions: &Sessions, refute: Refute, limit: &Limit, work: usize) -> Settled {
     let judged = |sessions: &Sessions| match refute(sessions, limit) {
         Ok(None) => Settled::Kept(None),
@@ -50,7 +48,7 @@ pub(super) fn settle(sessions: &Sessions, refute: Refute, limit: &Limit, work: u
         return judged(sessions);
     }
     match judged(&sessions.settled(&start.from, &start.kept)) {
-        // Its operations are those of the smaller sessions.
+        // The argument's indices refer to the reduced sessions, so it is dropped.
         Settled::Broken(_) => Settled::Broken(None),
         other => other,
     }
@@ -61,7 +59,7 @@ struct Choice {
     from: Vec<u32>,
     /// Which operations happened.
     kept: Vec<bool>,
-    /// What happened and has no choice yet; the next one last.
+    /// The effective operations without a chosen source; the next one is last.
     open: Vec<u32>,
 }
 
@@ -73,7 +71,7 @@ struct Search<'a> {
 }
 
 impl Choice {
-    /// What needs no choice.
+    /// The choices that are forced.
     fn certain(sessions: &Sessions) -> Choice {
         let mut kept = vec![true; sessions.len()];
         sessions.optional.iter().for_each(|op| kept[*op as usize] = false);
@@ -87,7 +85,7 @@ impl Choice {
         choice
     }
 
-    /// What was seen happened, and so did what that saw.
+    /// Marks an observed operation as effective, and transitively what it read from.
     fn happened(&mut self, sessions: &Sessions, op: u32) {
         let mut op = op;
         while op < INITIAL && !std::mem::replace(&mut self.kept[op as usize], true) {

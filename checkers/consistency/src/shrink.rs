@@ -1,15 +1,14 @@
-//! From the operations that an argument names to a witness: a contradiction alone, and no longer
-//! one when any operation is taken away (with what saw it).
+//! Shrinks the operations of an argument to a minimal witness of a weak model's violation.
 
 use check_search::minimal;
 
 use super::sessions::Sessions;
 
-/// Operations judged over all attempts.
+/// The total number of operations that all attempts may check.
 const WORK: usize = 2_000_000;
 
-/// Fewer operations that are broken, with the writes of what was seen. Returns places, ascending.
-/// When the work runs out the witness is a contradiction, but perhaps not the smallest.
+/// Returns the ascending indices of a smaller violation, including the writes that it read. If the
+/// budget runs out, the result may not be minimal.
 pub(super) fn shrink(sessions: &Sessions, broken: &mut dyn FnMut(&Sessions) -> bool) -> Vec<u32> {
     let mut work = WORK;
     let broken = |places: &[u32]| {

@@ -1,15 +1,14 @@
-//! How stale reads were, as two numbers.
+//! Measures how stale reads were, in seconds and in versions, and checks bounded staleness.
 //!
 //! **Seconds** (Golab, Li & Shah, *Analyzing Consistency Properties for Fun and Profit*, PODC
-//! 2011): the least Δ such that the history is linearizable when every read may have been invoked Δ
-//! earlier. With unique values it follows from the zones of [`check_register`]: lengthening the
-//! reads shrinks the zones, and the least Δ at which no two conflict is found by bisection, each
-//! step `O(n log n)`, on the keys alone that are not linearizable. A compare-and-set counts as a
-//! read and a write.
+//! 2011): the least Δ such that the history is linearizable when every read may be invoked Δ
+//! earlier. With unique values, lengthening reads shrinks the zones of [`check_register`], so
+//! bisection finds the least Δ without a conflict, at `O(n log n)` per step and only on
+//! non-linearizable keys. A compare-and-set counts as a read and a write.
 //!
-//! **Versions**: the most writes that certainly lie between what a read saw and what it should have
-//! seen: each was invoked after somebody had completed an operation on the value seen, and
-//! completed before the read was invoked. A lower bound of k - 1 of k-atomicity.
+//! **Versions**: the most writes that a read certainly missed: each was invoked after an operation
+//! on the read's value completed, and completed before the read was invoked. This is a lower bound
+//! on k - 1 in k-atomicity.
 
 use std::collections::BTreeMap;
 
@@ -36,17 +35,16 @@ pub struct Staleness {
     pub time_ns: u64,
     /// The most writes that a read certainly missed.
     pub versions: u64,
-    /// Operations that need this Δ, as places in the history.
+    /// The history indices of the operations that require this Δ.
     slowest: Vec<u32>,
     /// The read that missed the most writes.
     furthest: Option<u32>,
 }
 
-/// Measures. `O(n log n)`.
+/// Measures the staleness of a history's reads. `O(n log n)`.
 ///
 /// # Errors
-/// The reason why nothing can be said: a value was written twice, or was read before it was
-/// written, or was never.
+/// If a value was written twice, read before it was written, or never written.
 pub fn staleness(history: &History) -> Result<Staleness, String> {
     let columns = &history.operations;
     let mut worst = Staleness::default();
@@ -56,7 +54,7 @@ pub fn staleness(history: &History) -> Result<Staleness, String> {
         }
         let Some(pair) = conflict(&clusters, 0) else { continue };
         let (mut low, mut pair, mut high) = (0, pair, clusters.iter().map(|c| c.read).max().unwrap_or(0));
-        // Not at `low`, but at `high`.
+        // Invariant: there is a conflict at `low`, and none at `high`.
         while high - low > 1 {
             let middle = low + (high - low) / 2;
             match conflict(&clusters, middle) {
@@ -109,8 +107,7 @@ fn decide(history: &History, options: &Options) -> Report {
     report
 }
 
-/// Why reads do not keep the bound although they were found to, or keep it although they were found
-/// not to. Without a bound, they keep what was found.
+/// Why the verifier rejects the measurement. Without a bound, the measured values are the bound.
 fn doubt(columns: &Columns, bound: Bound, found: &Staleness) -> Option<String> {
     let measured = Bound { time_ns: Some(found.time_ns), versions: Some(found.versions) };
     let bound = if bound == Bound::default() { measured } else { bound };
@@ -180,7 +177,7 @@ impl Cluster {
     }
 }
 
-/// The values of each key that were there. `Err`: one was written twice.
+/// The installed values of each key. Fails if one was written twice.
 pub(super) fn clusters(history: &History) -> Result<BTreeMap<u32, Vec<Cluster>>, String> {
     let columns = &history.operations;
     let mut clusters: BTreeMap<(u32, u64), Cluster> = BTreeMap::new();
@@ -239,7 +236,7 @@ fn conflict(clusters: &[Cluster], slack: u64) -> Option<(usize, usize)> {
     None
 }
 
-/// The operations that give clusters their ends, and their writes.
+/// The operations that define the zones of these clusters, and their writes.
 pub(super) fn witness(columns: &Columns, key: u32, clusters: &[Cluster]) -> Vec<u32> {
     let mut witness = Vec::new();
     for cluster in clusters {
@@ -287,7 +284,7 @@ fn missed(columns: &Columns, key: u32, clusters: &[Cluster], worst: &mut Stalene
     }
 }
 
-/// Counts by place, and how many there are from a place on (Fenwick, 1994).
+/// A Fenwick tree of counts, with suffix sums (Fenwick, 1994).
 struct Counts {
     tree: Vec<u64>,
     total: u64,
@@ -317,10 +314,10 @@ impl Counts {
     }
 }
 
-/// Reads the bounds among settings: `max-staleness` and `max-versions`.
+/// Parses the settings `max-staleness` and `max-versions`.
 ///
 /// # Errors
-/// What is wrong with one of them.
+/// If one of them is malformed.
 pub fn bound(settings: &BTreeMap<String, String>) -> Result<Bound, String> {
     let time = settings.get("max-staleness").map(|text| {
         let span = base::units::parse_duration(text).map_err(|error| format!("`max-staleness`: {error}"))?;
@@ -353,8 +350,8 @@ mod tests {
         lies: 0.0,
     };
 
-    /// What was measured is a bound that holds, and one less does not; with the witnesses it is the
-    /// other way round.
+    /// The verifier accepts the measured bound and rejects one less; for witnesses it is the
+    /// reverse.
     #[test]
     fn a_bound_is_refused_if_and_only_if_it_is_too_small() {
         let (mut rng, mut late, mut far) = (Rng::new(Seed(1)), 0, 0);

@@ -1,24 +1,22 @@
-//! A refutation: the operations that contradict a model and the argument, and how both are told and
-//! drawn.
+//! The counterexample of a weak model: a chain of arguments, and how it is explained and drawn.
 
 use check_report::words::{Words, client};
 use check_report::{Anomaly, AnomalyKind};
 use history::{Function, History, Operation, Outcome};
 
-/// Why a history cannot be one of the model. Operations are places in the sessions that were
-/// judged.
+/// Why a history violates a model. Operations are indices into the checked sessions.
 #[derive(Clone, Debug)]
 pub(super) struct Refutation {
     /// The kind of contradiction.
     pub title: &'static str,
-    /// One after the other; the last is the contradiction.
+    /// The steps, ending with the contradiction.
     pub arguments: Vec<Argument>,
 }
 
 /// One step of an argument.
 #[derive(Clone, Debug)]
 pub(super) struct Argument {
-    /// A sentence with the places `{0}`, `{1}`, ... of operations and `{path}`.
+    /// A sentence with placeholders: `{0}`, `{1}`, ... for operations, and `{path}`.
     text: &'static str,
     ops: Vec<u32>,
     /// Operations, each of which comes before the next.
@@ -49,7 +47,7 @@ impl Argument {
         Argument { text, ops, path }
     }
 
-    /// When no choice of who saw whose value is any good.
+    /// No choice of reads-from relation satisfies the model.
     pub fn nothing_fits() -> Argument {
         Argument::new("Whoever wrote what was seen, what these processes did cannot be put in order.", Vec::new())
     }
@@ -102,8 +100,7 @@ impl Argument {
     }
 }
 
-/// Tells and draws a refutation of a witness; `indices` are the places of its operations in the
-/// history.
+/// Explains and draws a refutation. `indices` maps its operations to history indices.
 pub(super) fn anomaly(history: &History, refutation: &Refutation, indices: &[u32]) -> Anomaly {
     let operations: Vec<Operation> = indices.iter().map(|&i| history.operations.get(i as usize)).collect();
     let mut keys: Vec<u32> = operations.iter().map(|op| op.request.key).collect();
@@ -123,8 +120,7 @@ pub(super) fn anomaly(history: &History, refutation: &Refutation, indices: &[u32
     Anomaly { kind, title, story, operations, indices: indices.to_vec(), drawing }
 }
 
-/// An anomaly of these operations (places in the history) that one sentence explains; `{0}`, `{1}`,
-/// ... in it stand for those named.
+/// An anomaly that one sentence explains; `{0}`, `{1}`, ... in it stand for the named operations.
 pub(super) fn plain(
     history: &History,
     kind: AnomalyKind,
@@ -159,7 +155,7 @@ struct Teller<'a> {
 }
 
 impl Teller<'_> {
-    /// A sentence for each process: what it did, one thing after another.
+    /// One sentence per process, listing its operations.
     fn sessions(&self) -> Vec<String> {
         let mut processes: Vec<u32> = Vec::new();
         for op in self.operations {

@@ -1,15 +1,12 @@
-//! 2-atomicity (Aiyer, Alvisi & Bazzi, *On the Availability of Non-strict Quorum Systems*, DISC
-//! 2005): the writes of a key take effect one after another, each at an instant between its
-//! invocation and its completion, and a read returns the latest value or the one before it. A
+//! Checks 2-atomicity (Aiyer, Alvisi & Bazzi, *On the Availability of Non-strict Quorum Systems*,
+//! DISC 2005): writes are linearizable, and a read returns the latest value or the one before it. A
 //! compare-and-set counts as a read and a write.
 //!
-//! It is decided by *limited backtracking* (Golab, Hurwitz & Li, *On the k-Atomicity-Verification
-//! Problem*, ICDCS 2013), from the last write to the first. Say that a write comes as late as it
-//! may: by the earliest completion `f` on its value, and not after the write behind it. Whatever is
-//! invoked on an earlier value later than that must be on the value right before it. So one choice
-//! forces the next write, and that the one before, until nothing is forced any more. What is left
-//! then is a history of its own, which no earlier choice can make worse: only within such a chain
-//! is anything tried again.
+//! The algorithm is *limited backtracking* (Golab, Hurwitz & Li, *On the k-Atomicity-Verification
+//! Problem*, ICDCS 2013), from the last write to the first. Each write takes effect as late as it
+//! can: by the earliest completion `f` on its value, and not after the next write. Any later
+//! invocation on an earlier value must be on the immediately preceding one. So one choice forces a
+//! chain of writes. What remains is an independent history, so backtracking stays within a chain.
 
 use std::collections::BTreeMap;
 
@@ -58,7 +55,7 @@ fn decide(history: &History, options: &Options) -> Report {
     }
     let anomalies: Vec<Anomaly> =
         wrong.iter().take(most).map(|(key, few)| tell(history, *key, few, &options.limit)).collect();
-    // A search that was stopped found no order either.
+    // A cancelled search finds no order either.
     if let Some(reason) = options.limit.exceeded() {
         return Report { verdict: Verdict::unknown(reason), ..report };
     }
@@ -75,7 +72,7 @@ fn decide(history: &History, options: &Options) -> Report {
     }
 }
 
-/// How many operations are looked at to make a witness small.
+/// The total number of operations that shrinking a witness may check.
 const WORK: usize = 1_000_000;
 
 /// The smallest contradiction among the operations on these values.
@@ -86,7 +83,7 @@ fn tell(history: &History, key: u32, few: &[Cluster], limit: &Limit) -> Anomaly 
     let contradict = |places: &[u32]| {
         let operations: Vec<Operation> = places.iter().map(|&i| history.operations.get(i as usize)).collect();
         let Ok(keys) = clusters(&History::from_operations(operations)) else { return false };
-        // What is seen of a value whose write is left out says nothing.
+        // A read whose write is left out proves nothing.
         let written =
             |clusters: Vec<Cluster>| clusters.into_iter().filter(|cluster| cluster.written < u64::MAX).collect();
         keys.into_values().map(written).any(|clusters: Vec<Cluster>| Writes::of(&clusters, limit).order().is_none())
@@ -103,14 +100,14 @@ fn tell(history: &History, key: u32, few: &[Cluster], limit: &Limit) -> Anomaly 
     plain(history, AnomalyKind::StaleRead, title, told, &[], left.into_iter().map(|i| i as usize))
 }
 
-/// The values of a key, those that have no place in the order yet.
+/// The values of a key that are not yet placed in the order.
 struct Writes<'a> {
     all: &'a [Cluster],
     gone: Vec<bool>,
     /// By invocation of the write, by that of the latest read, and by the earliest completion, the
     /// greatest first.
     by: [Vec<u32>; 3],
-    /// Everything before these places is gone.
+    /// All entries before these positions are already placed.
     heads: [usize; 3],
     limit: &'a Limit,
 }
@@ -119,9 +116,9 @@ const WRITTEN: usize = 0;
 const READ: usize = 1;
 const FIRST: usize = 2;
 
-/// What comes of the choice of a last write.
+/// The result of choosing a last write.
 enum Chain {
-    /// These come last, the last one first, and force nothing before them.
+    /// These writes come last (in reverse order), and force nothing earlier.
     Ends(Vec<u32>),
     Fails,
     IsLonger,
@@ -178,10 +175,10 @@ impl<'a> Writes<'a> {
         None
     }
 
-    /// What one choice forces. If it does not end, nothing is gone.
+    /// Follows the chain that one choice forces. Unless the chain ends, nothing is removed.
     fn chain(&mut self, choice: u32, limit: usize) -> Chain {
         let (mut chain, mut heads) = (vec![choice], self.heads);
-        // When the write behind this one came, and the one behind that.
+        // When the next write took effect, and the one after that.
         let (mut next, mut after) = (u64::MAX, u64::MAX);
         let ended = loop {
             let at = chain[chain.len() - 1];
@@ -208,14 +205,14 @@ impl<'a> Writes<'a> {
         ended
     }
 
-    /// The greatest that is left.
+    /// The greatest remaining value in the order `by`.
     fn left(&self, by: usize, heads: &mut [usize; 3]) -> Option<&Cluster> {
         let sorted = &self.by[by][heads[by]..];
         heads[by] += sorted.iter().take_while(|at| self.gone[**at as usize]).count();
         self.by[by].get(heads[by]).map(|at| &self.all[*at as usize])
     }
 
-    /// Some of those that are left when no order was found, which have none either.
+    /// After a failure: a few of the remaining values that have no order either.
     fn few(&self) -> Vec<Cluster> {
         let latest = |count: usize| {
             let left = |sorted: &Vec<u32>| {

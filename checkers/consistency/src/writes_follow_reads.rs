@@ -1,10 +1,9 @@
-//! Writes follow reads: whoever sees a write has seen what its process had read before it, to
-//! whichever key.
+//! Checks writes follow reads: a process that sees a write also sees what the writer had read
+//! before it, on any key.
 //!
-//! What a process has read rests on what the writers of that had read, and so on: reads form a
-//! graph of their own, in which a read comes after the one before it in its session and after the
-//! last read before the write that it saw. Vector clocks over that graph tell which writes are
-//! visible to a read: those that some read in its past saw.
+//! Reads form a graph of their own: a read follows the previous read of its session, and the last
+//! read before the write that it saw. Vector clocks over that graph give the writes visible to a
+//! read: those that some read in its past saw.
 
 use check_types::Limit;
 
@@ -47,8 +46,7 @@ fn unfollowed(argument: Argument) -> Refutation {
     Refutation::new("a write was seen without what its process had read", argument)
 }
 
-/// The operations that saw a value, as sessions of their own in which a read "saw" the last read
-/// before the write that it saw.
+/// The reads as sessions of their own, in which a read "reads from" the last read before its write.
 struct Reads {
     graph: Sessions,
     /// The operation of each read.
@@ -120,7 +118,7 @@ impl Check<'_> {
     fn run(&self, order: &[u32]) -> Option<Refutation> {
         let width = self.clocks.width;
         let mut cursors = Cursors::new(self.sessions.keys, width, self.reads.ops.len());
-        // By key and chain: what the writes rest on that the chain has seen of the key.
+        // Per key and chain: the dependencies of the writes of that key which the chain has seen.
         let mut rests: Vec<u32> = Vec::new();
         let mut slots = vec![NONE; self.sessions.keys * width];
         // By key and session: the last read.
@@ -175,7 +173,7 @@ impl Check<'_> {
         (0..self.reads.ops.len() as u32).find(is_it)
     }
 
-    /// A read of a write of which something newer is visible.
+    /// Finds a read of a write although a newer one is visible.
     fn stale(&self, read: u32, from: u32, rests: &[u32]) -> Option<Refutation> {
         if let Some(newer) = self.known(self.lanes.next[from as usize], self.clocks.row(read)) {
             let path = self.path(newer, read);
@@ -216,7 +214,7 @@ impl Check<'_> {
         unfollowed(Argument::along(text, vec![known, before, read], path))
     }
 
-    /// The operations on a shortest way from one read to another.
+    /// The operations on a shortest path from one read to another.
     fn path(&self, early: u32, late: u32) -> Vec<u32> {
         if early == late {
             return vec![self.reads.ops[early as usize]];

@@ -1,8 +1,8 @@
-//! Witnesses that stand alone: judged without the rest of the history, the operations that are told
-//! show the same again.
+//! Makes witnesses self-contained: checked without the rest of the history, they show the same
+//! violation.
 //!
-//! Most do as they are found. What rests on more is looked for among the operations that are
-//! nearest: the additions that a read misses, the read that saw an element come back.
+//! Most already are. For the others, the missing operations (such as the additions that a read
+//! missed) are searched among those nearest in time.
 
 use check_search::minimal;
 use check_types::Options;
@@ -10,12 +10,12 @@ use history::object::Objects;
 
 use super::{Findings, Found, Object};
 
-/// How many of the nearest operations are looked at.
+/// The sizes of the neighbourhoods that are tried.
 const NEAR: [usize; 3] = [16, 128, 1024];
-/// Operations judged for one witness.
+/// The total number of operations checked for one witness.
 const WORK: usize = 100_000;
 
-/// Completes the witnesses that will be told.
+/// Completes the witnesses that will be reported.
 pub(super) fn complete(history: &Objects, object: &Object, findings: &mut Findings, options: &Options) {
     let options = Options { recheck: false, certificate: false, threads: 1, ..options.clone() };
     for found in findings.found.iter_mut().take(options.anomalies) {
@@ -39,7 +39,7 @@ pub(super) fn complete(history: &Objects, object: &Object, findings: &mut Findin
     }
 }
 
-/// The operations on the keys of a witness that are nearest to it, and last the witness itself.
+/// The operations on the witness's keys that are nearest to it, followed by the witness itself.
 fn nearest(history: &Objects, found: &Found, most: usize) -> Vec<u32> {
     let keys: Vec<u32> = found.witness.iter().map(|&i| history.calls[i as usize].key).collect();
     let distance = |i: u32| found.witness.iter().map(|own| own.abs_diff(i)).min().unwrap_or(i);

@@ -1,7 +1,6 @@
-//! A bank: transfers move money and make none. `O(n)` over all balances read.
+//! Checks Jepsen's bank workload: transfers conserve money. `O(n)` over all balances read.
 //!
-//! The total is that of the first complete read: it must not change from read to read, and no
-//! balance may be missing or below zero.
+//! Every read must have the total of the first complete read, and no missing or negative balance.
 
 use check_types::Options;
 use history::object::{Action, NOTHING, Objects};

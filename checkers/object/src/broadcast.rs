@@ -1,9 +1,8 @@
-//! A set that only grows, on nodes that tell each other (Maelstrom's `broadcast` and `g-set`).
-//! `O(n log n)` over all elements read.
+//! Checks a replicated grow-only set (Maelstrom's `broadcast` and `g-set`). `O(n log n)` over all
+//! elements read.
 //!
-//! Reads may lag, but not for ever: every process that reads after all additions have ended must,
-//! with its last read, see every acknowledged element and what the others see. Nothing is seen that
-//! nobody tried to add, and nothing before.
+//! Reads may lag, but a process's last read after all additions have ended must contain every
+//! acknowledged element and agree with the others. No element is seen before it is added.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -91,7 +90,7 @@ fn seen_too_early(part: Part<'_>, adds: &BTreeMap<i64, usize>, read: usize, find
     }
 }
 
-/// Last reads that differ, by what was never acknowledged.
+/// Reports last reads that differ in elements which were never acknowledged.
 fn disagree(part: Part<'_>, reads: Vec<usize>, findings: &mut Findings) {
     let sorted = |read: usize| {
         let mut seen = part.history.list(&part.history.calls[read]).to_vec();

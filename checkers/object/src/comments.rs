@@ -1,10 +1,8 @@
-//! Comments: rows that are inserted blindly and read all at once. Who sees a row must see every row
-//! that had been acknowledged before it was inserted; otherwise the reply stands there without the
-//! comment. `O(n log n)` over all elements read.
+//! Checks Jepsen's comments workload: a read that sees a row must see every row that was
+//! acknowledged before that one was inserted. `O(n log n)` over all elements read.
 //!
-//! Strict serializability forbids it. Serializability alone does not, nor does a database that
-//! orders transactions on different keys by clocks that disagree (Cockroach Labs call it the causal
-//! reverse).
+//! Strict serializability guarantees this. Serializability alone does not, nor does ordering
+//! transactions by unsynchronised clocks (CockroachDB's "causal reverse").
 
 use std::collections::BTreeMap;
 
@@ -29,7 +27,7 @@ fn of_key(part: Part<'_>) -> Findings {
     let (history, mut findings) = (part.history, Findings::default());
     let insertions = part.happened().filter(|(_, call)| call.action == Action::Add && call.argument != NOTHING);
     let insertions: Vec<usize> = insertions.map(|(i, _)| i).collect();
-    // Of a row that was inserted twice, the insertion that began first: seen, it may be that one.
+    // For a row inserted twice, the earlier insertion counts, because it may be the one seen.
     let mut first: BTreeMap<i64, usize> = BTreeMap::new();
     for &i in &insertions {
         first.entry(history.calls[i].argument).or_insert(i);

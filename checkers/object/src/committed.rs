@@ -1,6 +1,5 @@
-//! How far consumers have come in their logs: who begins anew must not be sent ahead of what
-//! anybody has committed, or records are skipped. To be sent back is allowed: they are read again.
-//! `O(n log n)` over commits and new beginnings.
+//! Checks Kafka-style committed offsets: a consumer must not resume beyond every committed offset,
+//! which would skip records. Resuming earlier is allowed. `O(n log n)`.
 
 use std::collections::BTreeMap;
 
@@ -9,9 +8,9 @@ use history::object::{Action, Call, NOTHING, Objects};
 
 use super::Findings;
 
-/// Finds consumers that were sent ahead.
+/// Finds consumers that resumed too far ahead.
 pub(super) fn judge(history: &Objects, findings: &mut Findings) {
-    // What counts of a commit is its beginning, and of a new beginning its end.
+    // A commit counts from its invocation, and a resume from its completion.
     let moment = |(i, call): (usize, &Call)| match call.action {
         Action::Commit => Some((call.invoked, i)),
         Action::Assign if call.is_ok() && call.result != NOTHING => Some((call.completed, i)),

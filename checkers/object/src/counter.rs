@@ -1,14 +1,12 @@
-//! Counters.
+//! Checks counters: linearizable ones, Jepsen's bounds on reads, and convergent PN-counters.
 //!
-//! Linearizable, increments of one that answer nothing: `O(n log n)` and exact. Say
-//! `p(1) <= p(2) <= ...` are the instants at which the counter grows. A read of `v` says that
-//! `p(v)` is no later than its end and `p(v + 1)` no earlier than its beginning, so each `p(k)` has
-//! a window, and both ends of the windows grow with `k`. If no read of a greater value ended before
-//! one of a smaller value began, then an order exists exactly if increments can be given to
-//! instants whose windows they overlap, so that every instant up to the greatest value read has one
-//! and every acknowledged increment is given away (an exchange puts them in order of time). An
-//! increment overlaps a run of windows, so whoever has the earliest last window goes first. Any
-//! other amounts: bounds first, which are necessary, then the search.
+//! For increments by one without a result, linearizability is decided exactly in `O(n log n)`. Let
+//! `p(1) <= p(2) <= ...` be the instants at which the counter grows. A read of `v` requires
+//! `p(v) <= completion` and `p(v + 1) >= invocation`, so each `p(k)` has a window, whose ends grow
+//! with `k`. If reads are monotonic, an order exists exactly if increments can be matched to
+//! windows that they overlap, covering every `k` up to the greatest read and every acknowledged
+//! increment. Earliest deadline first finds such a matching. Other amounts are checked by bounds,
+//! then by search.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
@@ -37,8 +35,7 @@ pub static COUNTER: Object = Object {
     decide: |history, options| each_key(history, options, &bounds),
 };
 
-/// A counter that may lag: only reads after all additions count, and if the history says which are
-/// final, only these.
+/// A counter that may lag. Only reads after all additions count: the final ones, if any are marked.
 pub static PN_COUNTER: Object = Object {
     name: "pn-counter",
     summary: "a read after all additions is the sum of all acknowledged and some of the unknown ones",
@@ -69,10 +66,10 @@ fn linearizable(history: &Objects, options: &Options) -> Findings {
     })
 }
 
-/// Sums of what had been added by some time, in order of time.
+/// Prefix sums of additions, in time order.
 struct Sums {
     times: Vec<u64>,
-    /// `sums[i]`: of the first `i`.
+    /// `sums[i]` is the sum of the first `i` additions.
     sums: Vec<i128>,
 }
 
@@ -86,12 +83,12 @@ impl Sums {
         Sums { times: added.into_iter().map(|(time, _)| time).collect(), sums }
     }
 
-    /// Of all before `time`.
+    /// The sum of the additions before `time`.
     fn before(&self, time: u64) -> i128 {
         self.sums[self.times.partition_point(|&at| at < time)]
     }
 
-    /// Of all up to `time`.
+    /// The sum of the additions up to and including `time`.
     fn until(&self, time: u64) -> i128 {
         self.sums[self.times.partition_point(|&at| at <= time)]
     }
@@ -148,17 +145,17 @@ fn reads_in_order(part: Part<'_>) -> Findings {
     findings
 }
 
-/// When the counter grows.
+/// The window of each instant at which the counter grows.
 struct Windows {
-    /// Of the k-th instant, from 1 on, and of all after the greatest value read.
+    /// The bounds for `k` from 1, and one entry for everything beyond the greatest value read.
     earliest: Vec<u64>,
     latest: Vec<u64>,
-    /// Invocation and completion of the increments; of those of unknown outcome, never.
+    /// The invocation and completion of each increment; an unknown outcome never completes.
     adds: Vec<(u64, u64)>,
 }
 
 impl Windows {
-    /// `None`: it is not only incremented by one, or a read can never be right.
+    /// `None`: not all increments are by one, or a read is impossible.
     fn of(part: Part<'_>) -> Option<Windows> {
         let (mut began, mut ended) = (vec![0; 2], vec![NEVER; 2]);
         let mut adds = Vec::with_capacity(part.places.len() / 2);
@@ -189,8 +186,7 @@ impl Windows {
         Some(Windows { earliest: began, latest: ended, adds })
     }
 
-    /// Whether the windows are none in vain, and increments fit into them: of those that have begun
-    /// by the end of a window, whoever has to end first goes first.
+    /// Whether no window is empty and each gets an increment, earliest deadline first.
     fn each_have_an_increment(self) -> bool {
         let Windows { earliest, latest, adds } = self;
         let last = earliest.len() - 1;
@@ -210,15 +206,14 @@ impl Windows {
     }
 }
 
-/// Most sums that are told apart; with more, only least and greatest count.
+/// The maximum number of distinct possible sums; beyond it only the bounds are checked.
 const SUMS: usize = 1 << 16;
 
 fn converged(part: Part<'_>) -> Findings {
     let mut findings = Findings::default();
     let adds = || part.happened().filter(|(_, call)| call.action == Action::Add);
     let quiet = adds().filter(|(_, call)| call.is_ok()).map(|(_, call)| call.completed).max().unwrap_or(0);
-    // A read that happens to come after the last addition may lag as well, if there are others for
-    // which everybody waited.
+    // A read that merely follows the last addition may still lag, if there are marked final reads.
     let quiet = quiet.max(part.history.settled.unwrap_or(0));
     let certain: i128 = adds().filter(|(_, call)| call.is_ok()).map(|(_, call)| i128::from(call.argument)).sum();
     let mut sums: Option<std::collections::BTreeSet<i128>> = Some([certain].into());

@@ -1,6 +1,6 @@
-//! Which operations of a list have been dealt with, when that is nearly in order.
+//! A compact set of processed operations, for lists that are processed nearly in order.
 
-/// Some operations of a list: all before `low`, and those of the mask from there on.
+/// All operations before `low`, plus those in the mask from there on.
 #[derive(Clone, Copy, Default, PartialEq, Eq, Hash)]
 pub(super) struct Cut {
     pub(super) low: u32,
@@ -13,7 +13,7 @@ impl Cut {
         at < low || (at < low + 128 && self.mask >> (at - low) & 1 == 1)
     }
 
-    /// With one more. `None`: that one is too far ahead of the first that is left.
+    /// Adds one. `None`: it is too far ahead of the first unprocessed operation.
     pub(super) fn with(mut self, at: usize) -> Option<Cut> {
         let shift = at - self.low as usize;
         if shift >= 128 {
@@ -30,7 +30,7 @@ impl Cut {
         self.low + self.mask.count_ones()
     }
 
-    /// Whether it has all that the other has.
+    /// Whether this is a superset of `other`.
     pub(super) fn includes(self, other: Cut) -> bool {
         if self.low >= other.low {
             let shift = self.low - other.low;

@@ -1,4 +1,4 @@
-//! Queues that may deliver twice: what was acknowledged must come out, and nothing else may.
+//! Checks queues that may deliver twice: every acknowledged value comes out, and no unknown one.
 
 use std::collections::BTreeMap;
 
@@ -37,7 +37,7 @@ fn judge(part: Part<'_>, in_order: bool) -> Findings {
     let values = gather(part);
     let acknowledged = |value: &Value| value.enqueues.iter().any(|&i| history.calls[i].is_ok());
     let lost = values.values().filter(|value| acknowledged(value) && value.deliveries.is_empty()).count();
-    // Each dequeue of unknown outcome may have taken one along.
+    // Each dequeue with unknown outcome may have taken one value.
     let mut explained = lost <= count(part, Action::Dequeue, Outcome::Info);
     let drains = || part.places.iter().map(|&i| i as usize).filter(|&i| history.calls[i].action == Action::Drain);
     let last_drain = drains().rfind(|&i| history.calls[i].is_ok());

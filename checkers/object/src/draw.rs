@@ -1,4 +1,4 @@
-//! Operations on objects as a picture: what stands beside their bars.
+//! Draws a witness on an object as a timeline, with a short label for each operation.
 
 use base::Time;
 use check_report::picture::{Bar, draw_in};
@@ -7,10 +7,9 @@ use history::object::{Action, Call, NEVER, NOTHING, Objects};
 
 use super::tell::sentence;
 
-/// Most characters of a label.
 const LABEL: usize = 26;
 
-/// Draws the calls at these places, in order of invocation.
+/// Draws the calls with these indices, in order of invocation.
 pub(super) fn svg(history: &Objects, title: &str, places: &[u32]) -> String {
     let calls = places.iter().filter_map(|&i| history.calls.get(i as usize));
     let bars: Vec<Bar> = calls.map(|call| bar(history, call)).collect();
@@ -19,7 +18,7 @@ pub(super) fn svg(history: &Objects, title: &str, places: &[u32]) -> String {
 
 fn bar(history: &Objects, call: &Call) -> Bar {
     let value = [call.argument, call.result].into_iter().find(|value| *value != NOTHING);
-    // What happened, nobody knows when, ended with the history.
+    // An operation that took effect at an unknown time ends with the history.
     let never = call.completed >= NEVER - 1;
     Bar {
         process: call.process,
@@ -65,7 +64,7 @@ fn joined(parts: impl Iterator<Item = String>) -> String {
     parts.collect::<Vec<_>>().join(" ")
 }
 
-/// `0@3 1@7`: logs and how far.
+/// `0@3 1@7`: logs and their offsets.
 fn offsets(pairs: &[i64], show: &dyn Fn(i64) -> String) -> String {
     joined(pairs.chunks_exact(2).map(|pair| format!("{}@{}", show(pair[0]), show(pair[1]))))
 }

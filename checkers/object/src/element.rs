@@ -1,11 +1,10 @@
-//! Elements of a set, each by itself. Linear where an element is added at most once and removed at
-//! most once; what that does not explain is searched.
+//! Checks each element of a set separately. Linear for elements that are added and removed at most
+//! once; the others go to the exact search.
 //!
-//! Say an element is added at `a`, within `[ai, ar]`, and removed at `r`, within `[ri, rr]`; what
-//! never happened happens at infinity. If `a` comes first, whoever found it ended no earlier than
-//! `a` and began no later than `r`, and whoever did not began no later than `a` or ended no earlier
-//! than `r`: the latest `a` and the earliest `r` that those who found it allow are best. If `r`
-//! comes first it changes nothing.
+//! Let the element be added at `a` in `[ai, ar]` and removed at `r` in `[ri, rr]` (infinity if
+//! never). If `a` comes first, a positive read must overlap `[a, r]`, and a negative one must begin
+//! by `a` or end at `r` or later. So the latest `a` and earliest `r` that the positive reads allow
+//! are best. If `r` comes first, it has no effect.
 
 use check_types::Options;
 use history::object::{Action, Call, NEVER};
@@ -59,7 +58,7 @@ struct Element {
     /// How often it was added and removed: more than once is for the search.
     adds: u32,
     removes: u32,
-    /// Of those who found it, the earliest end and the latest beginning.
+    /// The earliest completion and the latest invocation of the reads that found it.
     found_end: u64,
     found_begin: u64,
     /// Whether an order explains it in which it is added first, or removed first.

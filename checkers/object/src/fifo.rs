@@ -1,19 +1,15 @@
-//! The search for queues in which values repeat.
+//! A specialised linearizability search for FIFO queues with repeated values.
 //!
-//! Enqueues in their order spell a word, and dequeues in theirs spell the beginning of the same
-//! word. So an order is found letter by letter: the next enqueue and the next dequeue are chosen
-//! together, of one value, each among those before which no other must come. What is enqueued
-//! wrongly is seen at once, and not only when the queue has been emptied up to there, as it is in
-//! an order of all operations in time. Two such orders merge into one of all operations if no
-//! dequeue returned before the invocation of its own enqueue or of one before that: everything
-//! takes effect as early as that allows.
+//! The enqueues in their order spell a word, and the dequeues spell a prefix of it. So the search
+//! proceeds letter by letter, choosing the next enqueue and the next dequeue together. A wrong
+//! enqueue then fails at once, not only when the queue has drained to it. The two orders merge into
+//! one if no dequeue returned before the invocation of its own enqueue or an earlier one.
 //!
-//! - A dequeue that found nothing goes between two letters, at an instant at which all before may
-//!   have happened and all after need not have.
-//! - An enqueue of unknown outcome can be a letter, and a dequeue of unknown outcome can take any
-//!   letter. Of those that are alike the one invoked first goes first.
-//! - The most promising choice is followed first: more letters, fewer operations before their turn,
-//!   far fewer of unknown outcome. All that were tried are kept, so a choice is never tried twice.
+//! - An empty dequeue goes between two letters, at an instant that separates them.
+//! - An enqueue with unknown outcome can be a letter, and such a dequeue can take any letter. Among
+//!   equal ones, the first invoked goes first.
+//! - The search is best-first (more letters, fewer operations out of turn, far fewer unknown ones)
+//!   and memoised.
 
 use std::collections::BTreeMap;
 
@@ -25,7 +21,7 @@ use super::search::Asked;
 
 type Op = Interval<Asked, Vec<i64>>;
 
-/// Searches an order of operations on a queue. `None`: something else was done to it.
+/// Searches for an order of queue operations. `None`: there are operations of other kinds.
 pub(super) fn search(operations: &[Op], budget: &Budget) -> Option<Searched> {
     let problem = Problem::of(operations)?;
     let mut search = Search {
@@ -39,7 +35,7 @@ pub(super) fn search(operations: &[Op], budget: &Budget) -> Option<Searched> {
     search.run(budget)
 }
 
-/// Operations of a kind that returned, in order of invocation.
+/// The completed operations of one kind, in order of invocation.
 #[derive(Default)]
 struct Side {
     invoked: Vec<u64>,
@@ -60,7 +56,7 @@ impl Side {
         self.invoked.len()
     }
 
-    /// The first return of those that are left: nothing invoked later can come next.
+    /// The first return among the remaining operations; nothing invoked later can come next.
     fn first_return(&self, cut: Cut) -> u64 {
         let mut first = u64::MAX;
         for at in cut.low as usize..self.len() {
@@ -74,14 +70,14 @@ impl Side {
         first
     }
 
-    /// Those that are left and were invoked by `until`.
+    /// The remaining operations that were invoked by `until`.
     fn left(&self, cut: Cut, until: u64) -> impl Iterator<Item = usize> {
         let invoked = (cut.low as usize..self.len()).take_while(move |&at| self.invoked[at] <= until);
         invoked.filter(move |&at| !cut.has(at))
     }
 
-    /// Of those that are left, are invoked by `until` and are of the same value, those that no
-    /// other is better than: invoked and returned earlier.
+    /// The candidates among `left`: those that no operation of the same value beats in both
+    /// invocation and return.
     fn next(&self, cut: Cut, until: u64) -> Vec<usize> {
         let all: Vec<usize> = self.left(cut, until).collect();
         let better = |a: usize, b: usize| {
@@ -96,7 +92,7 @@ struct Problem {
     enqueues: Side,
     dequeues: Side,
     empties: Side,
-    /// Of each value, its enqueues of unknown outcome: invocation and operation, in order.
+    /// Per value: its enqueues with unknown outcome, as (invocation, operation), sorted.
     pending: Vec<Vec<(u64, u32)>>,
     /// Dequeues of unknown outcome.
     takers: Vec<(u64, u32)>,
@@ -133,14 +129,14 @@ impl Problem {
     }
 }
 
-/// How far the word is spelled, and with what.
+/// A search state: how much of the word is spelled, and by which operations.
 #[derive(Clone, Copy)]
 struct Config {
     enqueues: Cut,
     dequeues: Cut,
     empties: Cut,
-    /// How many pending enqueues of each value are letters, as a name in [`Search::used`]; and how
-    /// many pending dequeues took one.
+    /// The pending enqueues used per value, as an id in [`FifoSearch::used`]; the pending dequeues
+    /// used.
     used: u32,
     pended: u32,
     took: u32,
@@ -157,8 +153,7 @@ enum Step {
 }
 
 impl Config {
-    /// What a letter is worth, and what an operation out of its turn and one of unknown outcome
-    /// cost.
+    /// Rewards letters, and penalises operations out of turn and those with unknown outcome.
     fn rank(&self) -> i64 {
         let early = self.enqueues.mask.count_ones() + self.dequeues.mask.count_ones();
         let letters = i64::from(self.dequeues.count() + self.took);
@@ -166,7 +161,7 @@ impl Config {
     }
 }
 
-/// What was tried with the same enqueues and dequeues, as a list.
+/// A linked list of the visited states with the same enqueues and dequeues.
 struct Known {
     empties: Cut,
     used: u32,
@@ -185,7 +180,7 @@ struct Search<'a> {
 }
 
 impl Search<'_> {
-    /// `None`: an operation is too far ahead of another to be told apart.
+    /// `None`: an operation is too far ahead of another for a [`Cut`].
     fn run(&mut self, budget: &Budget) -> Option<Searched> {
         let (cut, used) = (Cut::default(), self.used.place(Vec::new()));
         let (enqueues, dequeues, empties) = (cut, cut, cut);
@@ -227,7 +222,7 @@ impl Search<'_> {
         budget.limit.exceeded()
     }
 
-    /// Puts in every dequeue that found nothing and fits here: that changes nothing.
+    /// Takes every empty dequeue that fits here, which excludes no order.
     fn find_empty(&mut self, mut config: Config) -> Option<Config> {
         let Problem { enqueues, dequeues, empties, .. } = self.problem;
         if config.empties.low as usize == empties.len() {
@@ -246,8 +241,8 @@ impl Search<'_> {
         Some(config)
     }
 
-    /// Whether nothing like this, or better, was tried: with as many dequeues of nothing behind,
-    /// and no more pending operations used.
+    /// Whether no visited state dominates this one, with as many empty dequeues done and no more
+    /// pending operations used.
     fn is_new(&mut self, config: &Config) -> bool {
         let first = self.seen.entry((config.enqueues, config.dequeues)).or_insert(NONE);
         let mut at = *first;
@@ -264,13 +259,12 @@ impl Search<'_> {
         true
     }
 
-    /// Every next letter. `None`: one is too far ahead.
+    /// Branches on every possible next letter. `None`: one is too far ahead.
     fn branch(&mut self, config: Config) -> Option<()> {
         let problem = self.problem;
         let until = problem.empties.first_return(config.empties);
         let dequeued_by = problem.dequeues.first_return(config.dequeues).min(until);
-        // A dequeue that is left takes this letter or a later one, and so must not return before it
-        // is there.
+        // Every remaining dequeue takes this letter or a later one, so none may return before it.
         let enqueued_by = problem.enqueues.first_return(config.enqueues).min(dequeued_by);
         let enqueues = problem.enqueues.next(config.enqueues, enqueued_by);
         for d in problem.dequeues.next(config.dequeues, dequeued_by) {
@@ -299,7 +293,7 @@ impl Search<'_> {
         Some(())
     }
 
-    /// The same with a pending enqueue of this value, if one was invoked by then.
+    /// Like `pair`, with a pending enqueue of `value` that was invoked by `until`.
     fn pair_pending(&mut self, config: Config, value: u32, until: u64, dequeue: u32) {
         let mut counts = self.used.all[config.used as usize].clone();
         counts.resize(counts.len().max(value as usize + 1), 0);

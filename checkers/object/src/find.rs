@@ -1,11 +1,8 @@
-//! Orders for objects that were decided without one: what a proof needs and a fast check does not.
+//! Builds linearization orders for objects that a fast checker decided without one, so that the
+//! verifier can replay them.
 //!
-//! - One file each: `queue`, `set`, `counter`, `lock`. Each makes an order of one key in nearly
-//!   linear time, of histories that are linearizable and of the kind that the fast checks decide.
-//! - What is of no such kind is searched.
-//!
-//! Nothing here need be right: an order is replayed before anything rests on it, and searched if it
-//! does not hold.
+//! `queue`, `set`, `counter` and `lock` each order one key in nearly linear time; other keys are
+//! searched. Nothing here is trusted: an order that fails its replay is replaced by a search.
 
 mod counter;
 mod lock;
@@ -41,7 +38,7 @@ pub fn order(history: &Objects, first: &State, options: &Options) -> Option<Vec<
     found.settle(options).is_none().then(|| found.whole().into_owned())
 }
 
-/// Whether orders that are found without a search show all keys; `None`: no key has one.
+/// Whether orders found without a search prove all keys. `None`: no key has such an order.
 pub fn shows(history: &Objects, first: &State) -> Option<bool> {
     if matches!(first, State::Queue(_)) {
         return Some(queue::shows(history));
@@ -55,8 +52,7 @@ pub fn shows(history: &Objects, first: &State) -> Option<bool> {
     (known > 0).then(all)
 }
 
-/// Shows again, by an order, what was decided without one; what was searched was replayed then. Why
-/// a key cannot be shown, if one cannot.
+/// Proves again by an order what was decided without one. Returns why a key cannot be proven.
 pub fn recheck(history: &Objects, first: &State, options: &Options) -> Option<String> {
     if matches!(first, State::Queue(_)) {
         return queue::refute(history);
@@ -68,8 +64,7 @@ pub fn recheck(history: &Objects, first: &State, options: &Options) -> Option<St
     options.limit.exceeded().is_none().then_some(doubt.why)
 }
 
-/// Why a counter is not shown by an order of its increments; `Err`: some are not only incremented
-/// by one.
+/// Why an order of increments does not prove the counters. `Err`: not all increments are by one.
 fn counters(history: &Objects) -> Result<Option<String>, ()> {
     for places in by_key(history, false).iter().filter(|places| !places.is_empty()) {
         if let Some(doubt) = counter::refute(Part { history, places })? {
@@ -79,7 +74,7 @@ fn counters(history: &Objects) -> Result<Option<String>, ()> {
     Ok(None)
 }
 
-/// What is known of the keys.
+/// The orders of the keys.
 struct Found<'a> {
     history: &'a Objects,
     first: &'a State,
@@ -110,8 +105,7 @@ impl<'a> Found<'a> {
         }
     }
 
-    /// Replays the orders. A key whose order does not hold was not of the kind that it was taken
-    /// for, and is searched.
+    /// Replays the orders. A key whose order fails is searched instead.
     fn settle(&mut self, options: &Options) -> Option<Doubt> {
         let mut searched_before = None;
         loop {
@@ -130,7 +124,7 @@ impl<'a> Found<'a> {
         }
     }
 
-    /// Where the operations of a key stand.
+    /// The index of a key in `keys`.
     fn place(&self, key: u32) -> usize {
         if self.first.spans_keys() {
             return 0;
@@ -155,8 +149,7 @@ fn quickly(part: Part<'_>, first: &State) -> Option<Vec<u32>> {
     }
 }
 
-/// The operations of each key that may have happened. All are looked at once, because they are
-/// large.
+/// Per key: the operations that may have taken effect. One pass, because calls are large.
 fn by_key(history: &Objects, together: bool) -> Vec<Vec<u32>> {
     let (calls, mut greatest) = (&history.calls, 0);
     let mut all: Vec<u32> = Vec::with_capacity(calls.len());
@@ -179,7 +172,7 @@ fn by_key(history: &Objects, together: bool) -> Vec<Vec<u32>> {
     keys
 }
 
-/// The definition of an object, as the exact search asks for it.
+/// Adapts the verifier's definition of an object to the exact search.
 struct Searched<'a> {
     history: &'a Objects,
     first: &'a State,

@@ -1,16 +1,13 @@
-//! Files that are written under locks with leases. `O(n log n)`, exact where holders write one
-//! thing after another.
+//! Checks files that are written under leased locks with fencing tokens. `O(n log n)`; exact if
+//! each holder writes sequentially.
 //!
-//! A lock with a lease may go to the next holder without having been given back, so that "held by
-//! one at a time" cannot be seen from outside. What can be seen is what fencing promises: tokens
-//! grow, and a write is taken only with the last token that was given. So tokens put all acquires
-//! and writes in one order, and every read has its place behind the write that it saw. Such an
-//! order keeps real time if no two operations contradict it: none had ended before another began
-//! that comes earlier in the order. (Of intervals, two in a longer ring of contradictions already
-//! make one: whichever ended first.)
+//! A lease can pass to the next holder without a release, so mutual exclusion is not observable.
+//! What fencing guarantees is: tokens grow, and a write is accepted only with the latest token. So
+//! tokens order all acquires and writes, and each read follows the write that it saw. That order
+//! respects real time unless some operation ended before an earlier one in the order began; for
+//! intervals, checking pairs suffices.
 //!
-//! An acquire of unknown outcome gave nobody a token. A write of unknown outcome happened if
-//! somebody read it, and else had better not.
+//! An acquire with unknown outcome gave no token. Such a write counts only if somebody read it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -28,7 +25,7 @@ pub static GUARDED_FILE: Object = Object {
     decide: |history: &Objects, options: &Options| each_key(history, options, &judge),
 };
 
-/// An operation, and its place in the order. Those with the same place may come in any order.
+/// An operation and its position in the order. Equal positions may come in any order.
 #[derive(Clone, Copy)]
 struct Placed<'a> {
     place: (i64, u64),
@@ -67,8 +64,8 @@ fn judge(part: Part<'_>) -> Findings {
     findings
 }
 
-/// The writes that were taken, by value, each in its place: by token, and then as their holder
-/// began them. `None`: nobody knows the order.
+/// The accepted writes by value, positioned by token and then by invocation. `None`: their order is
+/// unknown.
 fn writes_in_order<'a>(
     part: Part<'a>,
     calls: &[(usize, &'a Call)],
@@ -114,8 +111,7 @@ fn given_twice(part: Part<'_>, acquires: &[Placed<'_>], findings: &mut Findings)
     }
 }
 
-/// Of the operations that began when one that comes after them in the order had ended, the first to
-/// begin; and the first of those to end.
+/// The first pair that violates real time: the earliest operation invoked after a later one ended.
 fn contradiction(mut all: Vec<Placed<'_>>) -> Option<(Placed<'_>, Placed<'_>)> {
     all.sort_by_key(|placed| std::cmp::Reverse(placed.place));
     let (mut found, mut first): (Option<(Placed<'_>, Placed<'_>)>, Option<Placed<'_>>) = (None, None);
@@ -134,12 +130,12 @@ fn contradiction(mut all: Vec<Placed<'_>>) -> Option<(Placed<'_>, Placed<'_>)> {
     found
 }
 
-/// The acquire that gave the token of an operation: without it nobody could say what the token was.
+/// The acquire that issued an operation's token, which a witness needs.
 fn acquire_of(acquires: &[Placed<'_>], operation: &Call) -> Option<usize> {
     acquires.iter().find(|acquire| acquire.call.result == operation.result).map(|acquire| acquire.at)
 }
 
-/// Acquires and writes that do not follow their tokens.
+/// Reports acquires and writes that contradict the order of their tokens.
 fn tell_order(part: Part<'_>, acquires: &[Placed<'_>], early: Placed<'_>, late: Placed<'_>, findings: &mut Findings) {
     let [own, other] = [early, late].map(|placed| client(&part.history.labels, placed.call.process));
     let [token, newer] = [early, late].map(|placed| part.history.show(placed.call.result));
@@ -156,7 +152,7 @@ fn tell_order(part: Part<'_>, acquires: &[Placed<'_>], early: Placed<'_>, late: 
     findings.add(title, part.name(), because, witness);
 }
 
-/// Reads that do not follow the writes.
+/// Reports reads that contradict the order of the writes.
 fn tell_read(
     part: Part<'_>,
     acquires: &[Placed<'_>],
@@ -185,14 +181,13 @@ fn tell_read(
         }
         (true, false) => ("stale read", format!("{own} read {old} after {other} had written {new} over it")),
         (false, true) if old == new => ("read from the future", format!("{other} read {new} before it was written")),
-        // A write that comes too late for its token: told as such.
+        // A write that is too late for its token is reported separately.
         (false, _) => return,
     };
     findings.add(title, part.name(), because, witness);
 }
 
-/// Why a value that was read after a newer one was written late: its holder was not done with it
-/// when the next one had written.
+/// Explains a stale value by its write still being open when the next holder had written.
 fn taken_late(part: Part<'_>, writes: &BTreeMap<i64, Placed<'_>>, old: i64, new: i64) -> Option<String> {
     let (late, next) = (writes.get(&old)?.call, writes.get(&new)?.call);
     if next.completed >= late.completed || late.result >= next.result {

@@ -1,8 +1,6 @@
-//! Who leads which term: no term has two leaders. `O(n log n)`.
-//!
-//! Raft's election safety (Ongaro & Ousterhout, *In Search of an Understandable Consensus
-//! Algorithm*, 2014, figure 3). Whoever was seen is enough: a node that believes in a leader of an
-//! old term is no contradiction.
+//! Checks election safety: no term has two leaders (Ongaro & Ousterhout, *In Search of an
+//! Understandable Consensus Algorithm*, 2014, figure 3). `O(n log n)`. A node may still believe in
+//! the leader of an old term.
 
 use std::collections::BTreeMap;
 

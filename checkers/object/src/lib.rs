@@ -1,15 +1,12 @@
-//! Promises of objects other than registers.
+//! The checkers of objects other than registers.
 //!
 //! - [`OBJECTS`]: the registry. A new object is one file here and one line there.
-//! - [`check_object`]: a history against an [`Object`] gives a [`Report`].
-//! - `alone`: witnesses that show the same without the rest of the history.
-//! - `model`: the objects as sequential models, for the exact search; `fifo` and `stack`: searches
-//!   of their own.
-//! - One file each: `queue` (first in, first out; fast and exact), `delivery` (at least once, and
-//!   Jepsen's total queue), `set`, `counter`, `lock` (owned, reentrant, fenced, semaphore),
-//!   `guarded_file` (written under locks with leases), `bank`, `unique_ids`, `log` (Kafka-like),
-//!   `long_fork`, `broadcast`, `leader`, `watch`, `comments`, `strings`, `multi_register`
-//!   (transactions over several).
+//! - [`check_object`]: checks a history against an [`Object`].
+//! - One file each: `queue`, `delivery` (at least once; Jepsen's total queue), `set`, `counter`,
+//!   `lock`, `guarded_file` (fenced writes), `bank`, `unique_ids`, `log` (Kafka), `long_fork`,
+//!   `broadcast`, `leader`, `watch`, `comments`, `strings`, `multi_register`.
+//! - `model`: sequential models for the exact search; `fifo`, `stack`, `priority`: faster searches.
+//! - `standalone`: makes witnesses self-contained; `find`, `prove`: orders for the verifier.
 
 #![forbid(unsafe_code)]
 
@@ -60,13 +57,13 @@ pub(crate) use values::Values;
 /// What a verdict of a checker means.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Exactness {
-    /// `valid` if and only if the promise was kept.
+    /// `valid` if and only if the model holds.
     Exact,
     /// `invalid` is a proof; `valid` says that the named conditions hold, which the summary states.
     Conditions,
 }
 
-/// A promise that a history of an object can be held against.
+/// A model of an object, with its checker.
 pub struct Object {
     /// The name in plans, on the command line and in reports.
     pub name: &'static str,
@@ -77,7 +74,7 @@ pub struct Object {
     pub(crate) decide: fn(&Objects, &Options) -> Findings,
 }
 
-/// Every object that assize judges.
+/// Every object that assize checks.
 pub static OBJECTS: &[&Object] = &[
     &queue::FIFO_QUEUE,
     &delivery::AT_LEAST_ONCE_QUEUE,
@@ -116,7 +113,7 @@ impl Object {
     }
 }
 
-/// What a checker of objects found: contradictions, and what it could not decide.
+/// What an object checker found: violations, undecided keys and orders.
 #[derive(Debug, Default)]
 pub struct Findings {
     found: Vec<Found>,
@@ -126,7 +123,7 @@ pub struct Findings {
     order: Vec<u32>,
 }
 
-/// One contradiction: its kind, where it is and the operations that show it.
+/// One violation: its kind, its location and its witness.
 #[derive(Debug)]
 struct Found {
     title: &'static str,
@@ -136,7 +133,7 @@ struct Found {
 }
 
 impl Findings {
-    /// Adds a contradiction that these operations show; `because` is the reason in one sentence.
+    /// Adds a violation with its witness; `because` is the reason in one sentence.
     pub(crate) fn add(
         &mut self,
         title: &'static str,
@@ -150,7 +147,7 @@ impl Findings {
         self.found.push(Found { title, place, because, witness });
     }
 
-    /// Adds the order that proves a key right.
+    /// Adds the order that proves a key valid.
     pub(crate) fn certify(&mut self, key: u32, order: impl Iterator<Item = u32>) {
         self.ordered.insert(key);
         self.order.extend(order);
@@ -178,9 +175,8 @@ impl Findings {
     }
 }
 
-/// Decides whether `history` keeps what `object` promises. The witness of an anomaly is in
-/// [`Anomaly::indices`], as places in `history`; [`Anomaly::operations`] is for registers and stays
-/// empty.
+/// Checks `history` against `object`. An anomaly's witness is in [`Anomaly::indices`];
+/// [`Anomaly::operations`] is for registers and stays empty.
 pub fn check_object(history: &Objects, object: &Object, options: &Options) -> Report {
     if object.exactness == Exactness::Conditions {
         let mut findings = (object.decide)(history, options);
@@ -200,8 +196,8 @@ pub fn check_object(history: &Objects, object: &Object, options: &Options) -> Re
     conclude(history, object.name, findings, options)
 }
 
-/// What `decide` finds. With [`Options::recheck`], an order shows what is right; where one is found
-/// at once and holds, there is nothing to decide.
+/// Runs `decide`. With [`Options::recheck`], a valid result is confirmed by a replayed order, and
+/// `decide` is skipped if such an order is found cheaply.
 pub fn show(
     history: &Objects,
     workload: &str,
@@ -224,12 +220,12 @@ pub fn show(
     findings
 }
 
-/// Judges the witnesses that will be told alone; those that are no contradiction become a doubt.
+/// Checks each reported witness by itself; one that is not a violation makes the verdict `unknown`.
 fn recheck(history: &Objects, object: &Object, workload: &str, findings: &mut Findings, options: &Options) {
     let found = std::mem::take(&mut findings.found);
     for (at, found) in found.into_iter().enumerate() {
         let is_explained = || match workload {
-            // What is wrong with a read of these is found by looking at everything else too.
+            // A bad read of a set or counter also depends on operations outside the witness.
             "set" | "counter" => {
                 let part = history.part(&found.witness);
                 let all: Vec<u32> = (0..part.len() as u32).collect();
@@ -245,7 +241,7 @@ fn recheck(history: &Objects, object: &Object, workload: &str, findings: &mut Fi
     }
 }
 
-/// The report on `findings`.
+/// Builds the report.
 pub fn conclude(history: &Objects, model: &'static str, mut findings: Findings, options: &Options) -> Report {
     let broken = findings.found.len();
     let whole = history.calls.iter().all(|call| findings.ordered.contains(&call.key));
@@ -278,8 +274,8 @@ fn explain(history: &Objects, found: Found) -> Anomaly {
     }
 }
 
-/// Puts the names of values in place of their numbers, which are so far below all others that they
-/// stand for nothing else.
+/// Replaces the numbers that stand for non-numeric values by their names. Those numbers are near
+/// `i64::MIN`, so they cannot be mistaken for real ones.
 fn with_names(history: &Objects, text: String) -> String {
     let low = text.split(|c: char| c != '-' && !c.is_ascii_digit()).filter(|word| word.starts_with("-9223372036854"));
     let numbers: Vec<i64> = low.filter_map(|word| word.parse().ok()).collect();

@@ -1,15 +1,13 @@
-//! Locks and permits that belong to a process. `O(n log n)`, linear on histories nearly in order,
-//! where processes are sequential.
+//! Checks locks and semaphores that belong to a process. For sequential processes `O(n log n)`, and
+//! linear on nearly ordered histories.
 //!
-//! A process certainly holds from the end of its acquire to the beginning of its release, and it
-//! need not hold longer: acquires as late and releases as early as possible are best for all at
-//! once. So a lock is linearizable if and only if these spans do not overlap, and a semaphore if at
-//! no instant there are more of them than permits. Tokens that grow give holders an order: each
-//! then takes the lock at the earliest instant that is left.
+//! A process certainly holds from the end of its acquire to the start of its release, and need not
+//! hold longer. So a lock is linearizable if and only if these spans do not overlap, and a
+//! semaphore if they never outnumber the permits. Fencing tokens also fix the order of the holders.
 //!
-//! An acquire of unknown outcome is left out; a release of unknown outcome may have happened at
-//! once. A process that goes on after one of these, or has two operations at a time, or releases
-//! what it does not hold, is for the search.
+//! An acquire with unknown outcome is left out, and such a release may take effect at once. The
+//! exact search decides if a process continues after one of these, runs two operations at a time,
+//! or releases what it does not hold.
 
 use check_report::words::client;
 use check_search::SequentialModel;
@@ -54,13 +52,13 @@ pub static SEMAPHORE: Object = Object {
     decide: |history, options| semaphore(history, options, 2),
 };
 
-/// A lock that its holder may take `most` times before giving it back as often.
+/// Checks a lock that its holder may acquire up to `most` times.
 pub fn reentrant(history: &Objects, options: &Options, most: u32) -> Findings {
     let rule = Rule { most, nested: true, tokens: false };
     judge(history, options, &Reentrant { most }, rule, |holds| overlap(holds, 1))
 }
 
-/// So many permits.
+/// Checks a semaphore with this many permits.
 pub fn semaphore(history: &Objects, options: &Options, permits: u32) -> Findings {
     let rule = Rule { most: u32::MAX, nested: false, tokens: false };
     judge(history, options, &Semaphore { permits }, rule, |holds| overlap(holds, permits as usize))
@@ -71,7 +69,7 @@ pub fn semaphore(history: &Objects, options: &Options, permits: u32) -> Findings
 struct Rule {
     /// How often it may take the lock without giving it back.
     most: u32,
-    /// Whether it then holds it once.
+    /// Whether nested acquires count as one hold.
     nested: bool,
     /// Whether every acquire gives a token.
     tokens: bool,
@@ -92,7 +90,7 @@ where
     each_key(history, options, &|part| match Holds::gather(part, rule) {
         Some(holds) => {
             let mut findings = told(part, options, model, conflict(holds));
-            // Several may hold what has permits.
+            // A semaphore may have several holders.
             if rule.nested {
                 findings.found.iter_mut().for_each(|found| in_words_of_locks(part.history, found));
             }
@@ -102,7 +100,7 @@ where
     })
 }
 
-/// The contradiction among the processes of a conflict, by search: the others make none.
+/// Searches for the witness among the processes of a conflict only.
 fn told<M>(part: Part<'_>, options: &Options, model: &M, conflict: Option<Conflict>) -> Findings
 where
     M: SequentialModel<Call = Asked, Answer = Vec<i64>> + Sync,
@@ -114,8 +112,7 @@ where
     if findings.is_empty() { search(part, options, model, true) } else { findings }
 }
 
-/// Says what is wrong about a lock, where two holders of a witness show it: it was held twice, or
-/// its tokens did not grow.
+/// Rewords a violation between two holders: the lock was held twice, or tokens did not grow.
 fn in_words_of_locks(history: &Objects, found: &mut Found) {
     let calls: Vec<&Call> = found.witness.iter().map(|&i| &history.calls[i as usize]).collect();
     let acquired: Vec<&Call> =
@@ -143,7 +140,7 @@ fn in_words_of_locks(history: &Objects, found: &mut Found) {
     }
 }
 
-/// From taking to giving back.
+/// The span from an acquire to its release.
 #[derive(Clone, Copy)]
 struct Hold {
     process: u32,
@@ -200,7 +197,7 @@ impl Holds {
         process.busy_until = Some(call.completed);
         let span = (call.invoked, call.completed);
         match call.action {
-            // What may not have happened had better not.
+            // An acquire that may not have happened is best left out.
             Action::Acquire if !call.is_ok() => {}
             Action::Acquire => {
                 process.depth += 1;

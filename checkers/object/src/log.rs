@@ -1,7 +1,5 @@
-//! A log per partition, as Kafka has: an offset has one value, and consumers go forward.
-//! `O(n log n)` over all records.
-//!
-//! The order of versions is the order of offsets, as sends and polls tell it.
+//! Checks Kafka-style partitioned logs: an offset has one value, and consumers move forward without
+//! skipping. The version order is the order of offsets. `O(n log n)` over all records.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,6 +1,6 @@
-//! Long fork: two reads that see two writes in opposite orders, which parallel snapshot isolation
-//! allows and snapshot isolation does not. Each key is written once. `O(r²)` over the reads of a
-//! group of keys, few in practice.
+//! Checks for long forks: two reads that see two writes in opposite orders. Parallel snapshot
+//! isolation allows them and snapshot isolation does not. Each key is written once. `O(r²)` in the
+//! distinct reads of a key group, which are few in practice.
 
 use std::collections::BTreeMap;
 

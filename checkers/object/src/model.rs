@@ -1,5 +1,5 @@
-//! The objects one operation at a time, and those that the search decides alone: stack, priority
-//! queue, lock without owner.
+//! The sequential models of the objects, and the objects that only the exact search checks: the
+//! stack, the priority queue and the lock without an owner.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::hash::Hash;
@@ -32,15 +32,15 @@ searched!(
     /// A lock that anyone may release, as in Knossos.
     MUTEX, "mutex", "a lock is acquired only when it is free and released only when it is held", Mutex, owned: false);
 
-/// What holds values and gives them back, each in an order of its own.
+/// A collection that returns values in an order of its own.
 pub trait Container {
     /// What it holds.
     type Values: Clone + Default + Eq + Hash;
 
-    /// Takes `value` in.
+    /// Inserts `value`.
     fn put(values: &mut Self::Values, value: i64);
 
-    /// Gives the value out whose turn it is, if there is one.
+    /// Removes the next value, if there is one.
     fn take(values: &mut Self::Values) -> Option<i64>;
 
     /// Its own search, as [`SequentialModel::search`].
@@ -52,8 +52,7 @@ pub trait Container {
     }
 }
 
-/// A container as a sequential model: what is enqueued or pushed is put, what is dequeued or popped
-/// is taken.
+/// A container as a sequential model: enqueue and push insert, dequeue and pop remove.
 pub struct Holding<C>(pub C);
 
 impl<C: Container> SequentialModel for Holding<C> {
@@ -249,7 +248,7 @@ impl SequentialModel for Mutex {
 
 /// A lock of an owner, who may take it `most` times before giving it back as often.
 pub struct Reentrant {
-    /// How often.
+    /// The maximum nesting depth.
     pub most: u32,
 }
 
@@ -295,7 +294,7 @@ impl SequentialModel for Fenced {
         match call.1 {
             Action::Acquire if holder.is_none() => {
                 let token = answer.and_then(|answer| answer.first()).copied().filter(|token| *token != NOTHING);
-                // Without an answer the least that can be: one that allows every token to come.
+                // Without a result, assume the least token, which allows the most afterwards.
                 let token = token.unwrap_or(last);
                 (token > last || is_nothing_or_none(answer)).then_some((Some(call.0), token))
             }

@@ -1,8 +1,6 @@
-//! Several registers that are read and written at once: by search over the whole history, since no
-//! register stands alone.
-//!
-//! What a register holds before its first write is whatever the first read of it finds, if no
-//! setting tells: a history says nothing else about it.
+//! Checks transactions over several registers for linearizability, by one search over the whole
+//! history. Unless a setting says otherwise, a register's initial value is whatever its first read
+//! finds.
 
 use std::collections::BTreeMap;
 
@@ -32,7 +30,7 @@ pub fn decide(history: &Objects, options: &Options, initial: Option<i64>) -> Fin
     options.limit.expect(places.len() as u64);
     let contradicts = |some: &[u32]| {
         let mut some: Vec<Transaction> = some.iter().map(|&i| intervals[i as usize].clone()).collect();
-        // Without some of the writes, any read may be the first.
+        // With some writes left out, any read may be the first.
         some.iter_mut().for_each(|transaction| transaction.call.first = true);
         matches!(linearize(&model, &some, options), Linearized::Contradiction { .. })
     };
@@ -43,12 +41,11 @@ pub fn decide(history: &Objects, options: &Options, initial: Option<i64>) -> Fin
 /// One register of a transaction, in order: written with this value, or read.
 type Access = (u32, Option<i64>);
 
-/// What is asked.
+/// The input of a transaction.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct Asked {
     accesses: Vec<Access>,
-    /// It may be the first to see a register, so that its read says what was there in the
-    /// beginning.
+    /// Whether it may be the first to read a register, and so reveal its initial value.
     first: bool,
 }
 
@@ -102,7 +99,7 @@ impl<'a> Transactions<'a> {
         }
     }
 
-    /// What each transaction needs: those that wrote what it read.
+    /// Per transaction: those that wrote what it read.
     fn sources(&self, places: &[usize]) -> Vec<Vec<u32>> {
         let mut writers: BTreeMap<(u32, i64), Vec<u32>> = BTreeMap::new();
         for (at, &i) in places.iter().enumerate() {

@@ -1,16 +1,16 @@
-//! The few operations of a contradiction, where what was read needs those that wrote it: without
-//! them every read would be a contradiction, which explains nothing.
+//! Shrinks a witness while keeping the writes that its reads depend on; without them every read
+//! would be a trivial violation.
 
 use std::collections::BTreeSet;
 
 use check_search::minimal;
 
-/// Operations searched for one witness, over all searches. When it runs out the witness is what it
-/// is then: a contradiction, but perhaps not the smallest.
+/// The total number of operations searched for one witness; beyond it, the witness may not be
+/// minimal.
 const WORK: usize = 1_000_000;
 
-/// Of operations that contradict each other, fewer that do, ascending. `needs` says for each
-/// operation which others must stay with it; `contradicts` decides some of them.
+/// Returns the ascending indices of a smaller violation. `needs[i]` lists the operations that must
+/// stay with operation `i`.
 pub(super) fn shrink_with_needs(needs: &[Vec<u32>], contradicts: impl Fn(&[u32]) -> bool) -> Vec<u32> {
     let mut work = WORK;
     let contradicts = |places: &[u32]| {

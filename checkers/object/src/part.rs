@@ -1,4 +1,4 @@
-//! A history, key by key, on several threads.
+//! Splits a history by key, and checks the keys on several threads.
 
 use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering::Relaxed;
@@ -10,7 +10,7 @@ use history::object::{Call, Objects};
 
 use super::Findings;
 
-/// How many operations ahead the next is asked for.
+/// The prefetch distance, in operations.
 const AHEAD: usize = 64;
 
 /// Some operations on one key.
@@ -23,20 +23,20 @@ pub(crate) struct Part<'a> {
 }
 
 impl<'a> Part<'a> {
-    /// The operations that may have happened, with their places.
+    /// The operations that may have taken effect, with their indices.
     pub(crate) fn happened(self) -> impl Iterator<Item = (usize, &'a Call)> {
         let calls = self.places.iter().map(move |&i| (i as usize, &self.history.calls[i as usize]));
         calls.filter(|(_, call)| call.may_have_happened())
     }
 
-    /// The same, as long as `see` gives something. Where keys are many, every operation is a wait
-    /// for memory: they are fetched a few at a time, so that the waits overlap.
+    /// Visits them until `see` returns `None`. With many keys each is a cache miss, so they are
+    /// prefetched.
     #[inline]
     pub(crate) fn each_that_happened(self, mut see: impl FnMut(usize, &Call) -> Option<()>) -> Option<()> {
         let calls = &self.history.calls;
         let Some(&first) = self.places.first() else { return Some(()) };
         let mut buffer = [calls[first as usize]; 32];
-        // All of them: they lie there in this very order.
+        // A part with all operations is contiguous.
         let in_order = self.places.len() == calls.len();
         for places in self.places.chunks(buffer.len()) {
             let first = places[0] as usize;
@@ -58,7 +58,7 @@ impl<'a> Part<'a> {
         Some(())
     }
 
-    /// Where it is, for people.
+    /// The name of the key in messages.
     pub(crate) fn name(self) -> String {
         if !self.history.labels.has_keys() {
             return String::new();
@@ -67,11 +67,10 @@ impl<'a> Part<'a> {
     }
 }
 
-/// What judges a key: called by reference, so that the threads' code is compiled once and not for
-/// each object.
+/// The checker of one key. It is `dyn`, so that the threading code is compiled only once.
 type Judge<'a> = &'a (dyn Fn(Part<'_>) -> Findings + Sync);
 
-/// Judges each key by itself, on `options.threads` threads, until the limit stops it.
+/// Checks each key separately, on `options.threads` threads, until the limit stops it.
 pub(crate) fn each_key(history: &Objects, options: &Options, judge: Judge<'_>) -> Findings {
     let keys = Keys::of(history);
     let next = AtomicUsize::new(0);
@@ -106,7 +105,7 @@ pub(crate) fn each_key(history: &Objects, options: &Options, judge: Judge<'_>) -
     findings
 }
 
-/// The places of each key's operations, key after key.
+/// The indices of the operations, grouped by key.
 struct Keys {
     places: Vec<u32>,
     /// Where each key's places begin, and where the last end.
@@ -114,7 +113,7 @@ struct Keys {
 }
 
 impl Keys {
-    /// Linear where keys are dense. The operations are looked at once, because they are large.
+    /// Linear for dense keys. Reads the calls only once, because they are large.
     fn of(history: &Objects) -> Keys {
         let (calls, count) = (&history.calls, history.calls.len() as u32);
         if calls.iter().all(|call| call.key == calls[0].key) {

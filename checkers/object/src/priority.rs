@@ -1,19 +1,14 @@
-//! The search for priority queues, least value first.
+//! A specialised linearizability search for priority queues, least value first.
 //!
-//! A dequeue needs an instant at which nothing smaller is in the queue; greater values disturb
-//! nobody. So values are taken in ascending order, and each is in the queue for as short a time as
-//! it can be: from the return of its enqueue to the first instant at which a dequeue of it may take
-//! effect. If both can happen at one instant, it is there at no time. Where every value is enqueued
-//! once this is exact and takes `O(n log n)`: what one value leaves free does not depend on the
-//! greater ones. (Bouajjani, Enea & Wang, *Checking linearizability of concurrent priority queues*,
-//! CONCUR 2017, judge a history value by value too.)
+//! A dequeue needs an instant at which nothing smaller is queued; greater values do not matter. So
+//! values are placed in ascending order, each for the shortest possible time: from its enqueue's
+//! return to the first instant at which its dequeue can take effect. With unique values this is
+//! exact and `O(n log n)` (compare Bouajjani, Enea & Wang, CONCUR 2017).
 //!
-//! - Of equal values the enqueue that returned first is dequeued first, by whoever must return
-//!   first. An enqueue that is still open is needed only when a dequeue returns and nothing else is
-//!   there. If that fails, a dequeue that could have waited gives its value back. This finds an
-//!   order mostly, and proves nothing.
-//! - Where a smaller value is in the way, or is there for ever because no dequeue returned it, one
-//!   of unknown outcome takes it, and all begins again.
+//! - Equal values are matched greedily by return time, and a dequeue that could wait gives its
+//!   value back if needed. This usually finds an order, but failure proves nothing.
+//! - A smaller value that is in the way is assigned to a dequeue with unknown outcome, and the
+//!   sweep restarts.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -24,13 +19,12 @@ use super::search::Asked;
 
 type Op = Interval<Asked, Vec<i64>>;
 
-/// Operations that are placed before it is given up, those of every new beginning counted.
+/// The total number of operations placed, over all restarts, before giving up.
 const PATIENCE: usize = 20_000_000;
-/// How many dequeues are asked to give their value back, at most.
+/// The maximum number of dequeues that are tried for giving back a value.
 const ASKED: usize = 64;
 
-/// Searches an order of operations on a priority queue. `None`: something else was done to it, or
-/// it is undecided.
+/// Searches for an order of priority queue operations. `None`: other operations, or undecided.
 pub(super) fn search(operations: &[Op], budget: &Budget) -> Option<Searched> {
     let problem = Problem::of(operations)?;
     let unique = problem.values.values().all(|value| value.puts.len() <= 1 && value.takes.len() <= 1);
@@ -44,8 +38,8 @@ pub(super) fn search(operations: &[Op], budget: &Budget) -> Option<Searched> {
         if outcome.is_ok() && sweep.needs.len() == known {
             return Some(Searched::Order(sweep.order()));
         }
-        // At first only values that others dequeued make an error; without dequeues of unknown
-        // outcome nothing else can be mended either.
+        // The first pass fails only on dequeued values, and nothing can be repaired without unknown
+        // dequeues.
         if unique && (problem.takers.is_empty() || pass == 0 && outcome.is_err()) {
             return Some(Searched::None);
         }
@@ -57,7 +51,7 @@ pub(super) fn search(operations: &[Op], budget: &Budget) -> Option<Searched> {
     None
 }
 
-/// An operation and when it was, from invocation to return (`u64::MAX`: never).
+/// An operation and its interval (`u64::MAX`: it never returned).
 #[derive(Clone, Copy)]
 struct Done {
     invoked: u64,
@@ -103,13 +97,13 @@ impl Problem {
 /// Why a dequeue cannot be explained.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Stuck {
-    /// All the time something smaller is there that is dequeued later.
+    /// A smaller value that is dequeued later is queued throughout.
     Between,
     /// No value is there to be dequeued.
     Without,
 }
 
-/// A value that a dequeue of unknown outcome must take, not before `from`, and by when.
+/// A value that a dequeue with unknown outcome must take, and the window for that.
 #[derive(Clone, Copy)]
 struct Need {
     value: i64,
@@ -117,7 +111,7 @@ struct Need {
     by: u64,
 }
 
-/// From when to when a value is there, and which need ended that, if any.
+/// The interval in which a value is queued, and the need that ended it, if any.
 struct Stay {
     value: i64,
     from: u64,
@@ -125,7 +119,7 @@ struct Stay {
     need: Option<usize>,
 }
 
-/// One walk over the values.
+/// One pass over the values in ascending order.
 #[derive(Default)]
 struct Sweep {
     /// Dequeues of unknown outcome, each with the place of its need, by the value that it takes.
@@ -136,12 +130,11 @@ struct Sweep {
     stays: Vec<Stay>,
     /// Smaller values that are not dequeued: return and operation of the enqueue, and the value.
     left: BTreeMap<(u64, u32), i64>,
-    /// When operations take effect, and in which place at that instant.
+    /// When each operation takes effect, and its rank within that instant.
     placed: Vec<(u64, Place, u32)>,
 }
 
-/// At one instant values leave, the least first, each perhaps just enqueued; then the queue may be
-/// empty; then values come that stay.
+/// The order within an instant: values leave, least first; the queue may be empty; values enter.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Place {
     Leaves(i64, u32),
@@ -150,8 +143,7 @@ enum Place {
 }
 
 impl Sweep {
-    /// Whoever is needed first gets the first dequeue of unknown outcome. `None`: one would come
-    /// too late.
+    /// Assigns the unknown dequeues to the needs in order of deadline. `None`: one comes too late.
     fn new(problem: &Problem, needs: Vec<Need>) -> Option<Sweep> {
         let mut sweep = Sweep { needs, ..Sweep::default() };
         let mut order: Vec<usize> = (0..sweep.needs.len()).collect();
@@ -201,8 +193,7 @@ impl Sweep {
         Ok(Take { from, until, need, operation: take.operation })
     }
 
-    /// Asks that at one instant of these nothing smaller is there: at the one where that takes
-    /// least.
+    /// Requires an instant in this interval without smaller values, choosing the cheapest.
     fn clear(&mut self, begin: u64, end: u64) {
         let near: Vec<&Stay> = self.stays.iter().filter(|stay| stay.from < end && begin < stay.until).collect();
         let there = |at: u64| near.iter().filter(move |stay| stay.from < at && at < stay.until);
@@ -335,7 +326,7 @@ impl Matching {
     }
 }
 
-/// Open intervals of time, of which no two overlap: each end by its beginning.
+/// Disjoint open intervals, as a map from start to end.
 #[derive(Default)]
 struct Spans(BTreeMap<u64, u64>);
 

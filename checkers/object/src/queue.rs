@@ -1,22 +1,18 @@
-//! A queue, first in first out, linearizable. `O(n log n)`, linear on histories nearly in order,
-//! where every value is enqueued once; otherwise by search (`fifo`).
+//! Checks linearizability of FIFO queues. With unique values `O(n log n)`, and linear on nearly
+//! ordered histories; otherwise by search (`fifo`).
 //!
-//! For a value `v`, its enqueue is `[ei, er]` and its dequeue `[di, dr]` (Abdulla et al.,
-//! *Efficient linearizability monitoring*, PLDI 2025, has the bad patterns of completed histories;
-//! pending operations are ours):
+//! A value `v` is enqueued in `[ei, er]` and dequeued in `[di, dr]`. The conditions for complete
+//! histories are those of Abdulla et al. (*Efficient linearizability monitoring*, PLDI 2025):
 //!
-//! - A dequeued value was enqueued, once, and not in the future.
+//! - A dequeued value was enqueued, is dequeued once, and not before it was enqueued.
 //! - If the enqueue of `a` ended before that of `b` began, the dequeue of `b` must not end before
 //!   that of `a` begins.
-//! - A dequeue that found nothing needs an instant at which no value is certainly in the queue: `v`
-//!   is there from `er` to `di`.
+//! - An empty dequeue needs an instant outside every `(er, di)`.
 //!
-//! Unknown outcomes: an enqueue whose value nobody saw is left out. A value that nobody is known to
-//! have dequeued may have been taken by a dequeue of unknown outcome, from its invocation on. Such
-//! values, in order of `er`, take such dequeues, in order of invocation, as long as there are any:
-//! exchanging two of them, or a value that takes one for one that does not, neither lengthens the
-//! time that values are certainly there nor makes a value leave later than one behind it. Values
-//! that are left stay for ever.
+//! Unknown outcomes are our addition. An enqueue whose value nobody saw is left out. Values that
+//! were not seen to leave are matched, in order of `er`, to the dequeues with unknown outcome, in
+//! order of invocation; an exchange argument shows that this is optimal. The remaining values stay
+//! forever.
 
 use check_report::words::client;
 use check_types::Options;
@@ -60,7 +56,7 @@ struct Item {
 impl Item {
     const UNKNOWN: Item = Item { ei: NEVER, er: NEVER, di: NEVER, dr: NEVER, enqueue: NONE, dequeue: NONE };
 
-    /// Whether nobody knows that the value was there.
+    /// Whether the value is not known to have been in the queue.
     fn is_nothing(&self) -> bool {
         self.enqueue == NONE || self.dequeue == NONE && self.er == NEVER
     }
@@ -72,7 +68,7 @@ impl Item {
 
 struct Queue<'a> {
     part: Part<'a>,
-    /// All values but those of which nobody knows that they were there, in order of `ei`.
+    /// The values that are known to have been in the queue, in order of `ei`.
     items: Vec<Item>,
     /// Invocations of dequeues of unknown outcome, in order.
     pending: Vec<u64>,
@@ -134,8 +130,7 @@ impl<'a> Queue<'a> {
         &mut self.items[number]
     }
 
-    /// Dequeues that no order can explain: of what nobody enqueued, of what had been dequeued, of
-    /// what was yet to come.
+    /// Reports dequeues of values that were never enqueued, already dequeued, or not yet enqueued.
     fn impossible(&mut self, again: &[(usize, usize)]) {
         for &(number, dequeue) in again.iter().filter(|(number, _)| self.items[*number].enqueue != NONE) {
             let item = self.items[number];
@@ -180,8 +175,7 @@ impl<'a> Queue<'a> {
         self.findings
     }
 
-    /// The places of the items that `select` wants, by the end of their enqueues. What may have
-    /// gone in at any time is behind everything.
+    /// The selected items, sorted by `er`. Enqueues with unknown outcome come last.
     fn by_end(&self, select: impl Fn(&Item) -> bool) -> Vec<(u64, u32)> {
         let ended = self.items.iter().zip(0..).filter(|(item, _)| item.er != NEVER && select(item));
         let mut by_end: Vec<(u64, u32)> = ended.map(|(item, i)| (item.er, i)).collect();
@@ -189,8 +183,8 @@ impl<'a> Queue<'a> {
         by_end
     }
 
-    /// Whether it is first in, first out, in one pass; `false` also where too many enqueues are
-    /// under way at once for that. No branch depends on the times, which no processor could guess.
+    /// Checks FIFO order in one pass, without branching on times. Also returns `false` if too many
+    /// enqueues are concurrent for this method.
     fn is_in_order(&self) -> bool {
         // Of the enqueues under way, the end and when the dequeue began; and the latest beginning
         // of a dequeue of those that have ended.
@@ -207,7 +201,7 @@ impl<'a> Queue<'a> {
             }
             is_right &= item.dr >= latest;
             open[left] = (item.er, item.di);
-            // What may have gone in at any time is behind everything.
+            // An enqueue with unknown outcome precedes nothing.
             count = left + usize::from(item.er != NEVER);
             if count == open.len() {
                 return false;
@@ -252,8 +246,7 @@ impl<'a> Queue<'a> {
         }
     }
 
-    /// What is certainly in the queue while somebody finds nothing, and perhaps more, by the end of
-    /// its enqueue.
+    /// A superset of the values that are certainly queued during an empty dequeue, sorted by `er`.
     fn certain(&self) -> Vec<&Item> {
         let mut empties = self.empties.iter().map(|&i| self.call(i)).peekable();
         let mut certain: Vec<&Item> = Vec::new();

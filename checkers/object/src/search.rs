@@ -1,4 +1,4 @@
-//! Any object by exact search: from calls to a [`SequentialModel`], key by key.
+//! Checks any object by exact search: converts each key's calls for a [`SequentialModel`].
 
 use base::Time;
 use check_search::{Interval, IntervalOf, Linearized, SequentialModel, contradiction, linearize};
@@ -7,11 +7,10 @@ use history::object::{Action, Call, NEVER, Objects};
 
 use super::{Findings, Part, each_key};
 
-/// What a call asks: by whom, what, with which argument. The process is 0 where it makes no
-/// difference.
+/// The input of a call: process, action and argument. The process is 0 if it does not matter.
 pub type Asked = (u32, Action, i64);
 
-/// Decides each key by search. `owned`: who asks makes a difference.
+/// Checks each key by search. `owned`: the process matters.
 pub(crate) fn by_search<M>(history: &Objects, options: &Options, model: &M, owned: bool) -> Findings
 where
     M: SequentialModel<Call = Asked, Answer = Vec<i64>> + Sync,
@@ -19,7 +18,7 @@ where
     each_key(history, options, &|part| decide(part, options, model, owned))
 }
 
-/// Decides the calls at these places.
+/// Checks one key by search.
 pub(crate) fn decide<M>(part: Part<'_>, options: &Options, model: &M, owned: bool) -> Findings
 where
     M: SequentialModel<Call = Asked, Answer = Vec<i64>> + Sync,
@@ -50,8 +49,7 @@ where
     findings
 }
 
-/// What the search of the operations at these `places` means. `shrink` finds the few of them that
-/// contradict each other.
+/// Converts a search result into findings. `shrink` finds a small witness.
 pub(super) fn conclude(
     history: &Objects,
     found: Linearized,
@@ -84,7 +82,7 @@ pub(super) fn conclude(
     findings
 }
 
-/// A call as the search asks it. `owned`: who asks makes a difference.
+/// Converts a call for the search. `owned`: the process matters.
 pub(super) fn interval(history: &Objects, call: &Call, owned: bool) -> Interval<Asked, Vec<i64>> {
     let asked = (if owned { call.process } else { 0 }, call.action, call.argument);
     let list = history.list(call);

@@ -1,11 +1,9 @@
-//! Sets: linearizable ones, and Jepsen's two ways of asking whether additions survive.
+//! Checks sets: linearizability, and Jepsen's `set` and `set-full`.
 //!
-//! Linearizable: without whole reads, elements are independent and each is searched alone. A set
-//! that only grows, each element added once, with whole reads only, is decided in
-//! `O(n log n + elements read)`: reads must form a chain of growing sets, which puts all operations
-//! into groups (the additions that a read is the first to see, the reads that see the same, the
-//! next additions, ...), and an order exists exactly if no operation of a later group ended before
-//! one of an earlier group began. All else is searched.
+//! Without whole reads, each element is checked separately. A grow-only set with unique additions
+//! and only whole reads takes `O(n log n + elements read)`: the reads must form a chain under
+//! inclusion, which sorts all operations into alternating groups of additions and reads. An order
+//! exists exactly if no operation ended before one of an earlier group began. All else is searched.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -42,7 +40,7 @@ pub static SET_FULL: Object = Object {
     decide: |history, options| each_key(history, options, &|part| every_read(part, false)),
 };
 
-/// Jepsen's `set-full` with `linearizable?`: nor for a while.
+/// Jepsen's `set-full` with `linearizable?`: it does not even vanish temporarily.
 pub static SET_FULL_LINEARIZABLE: Object = Object {
     name: "set-full-linearizable",
     summary: "an element that was acknowledged or seen is in every later read (Jepsen's set-full, linearizable)",
@@ -143,7 +141,7 @@ impl Chain {
         }
     }
 
-    /// The read that saw what an addition did: without it, that could have come later.
+    /// The read that saw an addition; a witness needs it to pin the addition in time.
     fn seen_by(&self, read: Option<usize>, early: usize) -> impl Iterator<Item = usize> {
         read.filter(|_| !self.reads.contains(&early)).into_iter()
     }

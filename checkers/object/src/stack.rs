@@ -1,11 +1,9 @@
-//! The search for stacks.
+//! A specialised linearizability search for stacks.
 //!
-//! - [`nest`]: where it is known which pop took which push, an order is found, or there is none,
-//!   without search.
-//! - [`pairs`]: where it is not, because values repeat or pops have no answer, promising pairs are
-//!   searched, and `nest` judges them.
+//! - [`nest`] decides without search when it is known which pop took which push.
+//! - [`pairs`] searches for likely matchings when values repeat or pops have unknown outcome.
 //!
-//! If no promising pairs fit, nothing is proven: then the general search has its turn.
+//! If no matching fits, nothing is proven, and the general search takes over.
 
 mod nest;
 mod pairs;
@@ -21,13 +19,12 @@ use super::search::Asked;
 
 type Op = Interval<Asked, Vec<i64>>;
 
-/// Searches an order of operations on a stack. `None`: something else was done to it, or it is
-/// undecided.
+/// Searches for an order of stack operations. `None`: other operations, or undecided.
 pub(super) fn search(operations: &[Op], budget: &Budget) -> Option<Searched> {
     let problem = Problem::of(operations)?;
     if let Some(popped) = problem.unique_pairs() {
-        // A history stays linearizable when all operations of a value are left out; those that
-        // nobody is known to have popped may be gone.
+        // Dropping all operations on a value preserves linearizability; unpopped values may be
+        // gone.
         let Some(known) = popped else { return Some(Searched::None) };
         let Some(order) = problem.order(&known, problem.takers.is_empty()) else { return Some(Searched::None) };
         if problem.takers.is_empty() {
@@ -41,8 +38,7 @@ pub(super) fn search(operations: &[Op], budget: &Budget) -> Option<Searched> {
     pairs::search(&problem, budget).map(Searched::Order)
 }
 
-/// An operation and when it was, from invocation to return (`u64::MAX`: never), with the dense name
-/// of its value.
+/// An operation, its interval (`u64::MAX`: it never returned) and the dense id of its value.
 #[derive(Clone, Copy)]
 struct Done {
     invoked: u64,
@@ -51,7 +47,7 @@ struct Done {
     operation: u32,
 }
 
-/// The operations by what they are, each list in order of return.
+/// The operations by kind, each list in order of return.
 #[derive(Default)]
 struct Problem {
     pushes: Vec<Done>,
@@ -104,9 +100,8 @@ impl Problem {
         Some(self.pops.iter().map(|pop| Some((push_of[pop.value as usize].take()?, *pop))).collect())
     }
 
-    /// Each value that must have left before a certain return, though nobody is known to have
-    /// popped it, with a pop of unknown outcome: in order of those returns, as pops are in order of
-    /// invocation, which leaves most for the others. `None`: there are too few pops.
+    /// Assigns pops with unknown outcome, in order of invocation, to the values that must have
+    /// left, in order of deadline. `None`: there are too few pops.
     fn with_takers(&self, mut pairs: Vec<(Done, Done)>) -> Option<Vec<(Done, Done)>> {
         let taken: BTreeSet<u32> = pairs.iter().map(|(push, _)| push.operation).collect();
         let left = self.pushes.iter().filter(|push| !taken.contains(&push.operation));
@@ -120,16 +115,15 @@ impl Problem {
         Some(pairs)
     }
 
-    /// The return of the first pop before which this value must have been popped: one of a value
-    /// that it lies on, or one that found nothing.
+    /// The time by which a value must be popped: the first return of a pop of a value beneath it,
+    /// or of an empty pop.
     fn deadline(&self, push: Done, pairs: &[(Done, Done)]) -> Option<u64> {
         let on = pairs.iter().filter(|(below, pop)| below.returned < push.invoked && push.returned < pop.invoked);
         let none = self.empties.iter().find(|pop| push.returned < pop.invoked);
         on.map(|(_, pop)| pop).chain(none).map(|pop| pop.returned).min()
     }
 
-    /// An order in which these pops take these pushes; with the pushes that are left, which stay
-    /// for ever, or without.
+    /// An order in which these pops take these pushes; `with_left` includes the unpopped pushes.
     fn order(&self, pairs: &[(Done, Done)], with_left: bool) -> Option<Vec<u32>> {
         let mut taken = BTreeSet::new();
         let mut values = Vec::with_capacity(self.pushes.len());

@@ -1,11 +1,9 @@
-//! Strings that are put, appended to and read, one for each key: by search.
+//! Checks a key-value store of strings with get, put and append, by search.
 //!
-//! Appends do not commute, so `c` of them at once would have `c!` results. But only what somebody
-//! read can be told apart: a state is a node in the tree of all beginnings of what was read, and
-//! everything else is one state, `LOST`, in which every read fails until the next put. Where
-//! nothing is put, the string only grows and must pass through the longest that was read, so that
-//! an append which leads elsewhere is impossible. So the order of appends is read off the reads,
-//! and the search has little to choose.
+//! Appends do not commute, so `c` concurrent ones could have `c!` results. But only strings that
+//! were read need be distinguished: a state is a node in the trie of all reads, and every other
+//! string is the one state `LOST`, in which reads fail until the next put. Without puts, the string
+//! must pass through the longest read, so the reads fix the order of the appends.
 
 use std::collections::{BTreeMap, HashMap};
 use std::hash::BuildHasherDefault;
@@ -42,7 +40,7 @@ fn of_key(part: Part<'_>, options: &Options) -> Findings {
     };
     let shrink = || shrink_with_needs(&sources(history, &places), contradicts);
     let found = match search(&places) {
-        // The search knows what will be read. Others know it when the last read has returned.
+        // The search uses future reads, so the violation is only certain after the last read.
         Linearized::Contradiction { operation, .. } => {
             let ends = places.iter().map(|&i| &history.calls[i]).filter(|call| is_get(call)).map(|call| call.completed);
             Linearized::Contradiction { at: ends.max().unwrap_or(0), operation }
@@ -56,7 +54,7 @@ fn is_get(call: &Call) -> bool {
     call.action == Action::Get && call.is_ok()
 }
 
-/// What each get needs: the strings that it may have come from.
+/// Per get: the operations that may have contributed to its result.
 fn sources(history: &Objects, places: &[usize]) -> Vec<Vec<u32>> {
     let written = |i: usize| (history.calls[i].action != Action::Get).then(|| text(history, history.calls[i].argument));
     let pieces: Vec<Option<String>> = places.iter().map(|&i| written(i)).collect();
@@ -77,14 +75,14 @@ fn text(history: &Objects, value: i64) -> String {
 
 /// The empty string.
 const EMPTY: u32 = 0;
-/// Every string that is no beginning of one that was read.
+/// Every string that is not a prefix of one that was read.
 const LOST: u32 = u32::MAX;
 
-/// One string.
+/// The model of one key.
 struct Strings {
-    /// The tree: from node and byte to node.
+    /// The trie: from node and byte to node.
     steps: HashMap<(u32, u8), u32, BuildHasherDefault<Fingerprint>>,
-    /// What the values of the history are called.
+    /// The string that each value stands for.
     texts: BTreeMap<i64, String>,
     /// What is read or put: its node.
     wholes: BTreeMap<i64, u32>,

@@ -1,11 +1,11 @@
-//! One operation in a sentence.
+//! Describes one operation on an object in a sentence, for counterexamples.
 
 use base::Time;
 use check_report::words::client;
 use history::Outcome;
 use history::object::{Action, Call, NOTHING, Objects};
 
-/// What a process did and when, as a tired person reads it.
+/// What a process did and when, in a sentence.
 pub fn sentence(history: &Objects, call: &Call) -> String {
     let when = match call.outcome {
         Outcome::Info if !history.has_times() => ", and never heard what came of it".to_string(),
@@ -60,7 +60,7 @@ fn deed(history: &Objects, call: &Call) -> String {
     }
 }
 
-/// Whether reads are of accounts. Transfers come early where there are any.
+/// Whether reads are of accounts. A history with transfers has one near its start.
 fn is_bank(history: &Objects) -> bool {
     history.calls.iter().take(100).any(|call| call.action == Action::Transfer)
 }
@@ -77,7 +77,6 @@ fn balances(history: &Objects, accounts: &[i64]) -> String {
     format!("{total} in all ({})", told.join(", "))
 }
 
-/// So many elements of a list are shown.
 const SHOWN: usize = 12;
 
 fn list(history: &Objects, elements: &[i64]) -> String {

@@ -1,4 +1,4 @@
-//! Ids that are given out once. `null` is an id like any other, as in Jepsen. `O(n log n)`.
+//! Checks that generated ids are unique. `null` counts as an id, as in Jepsen. `O(n log n)`.
 
 use check_types::Options;
 use history::object::{Action, NOTHING, Objects};

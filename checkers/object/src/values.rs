@@ -1,4 +1,4 @@
-//! Dense numbers for the values of one object.
+//! Maps the values of one object to dense numbers.
 
 use std::collections::HashMap;
 use std::hash::BuildHasherDefault;
@@ -7,10 +7,9 @@ use base::Fingerprint;
 
 /// Numbers values in order of their first appearance.
 pub(crate) struct Values {
-    /// One more than the number of each small value, as those of our own workloads are; 0: none
-    /// yet. As long as the greatest so far needs.
+    /// The number plus 1 of each small value, as assize's workloads write them; 0 if unseen.
     small: Vec<u32>,
-    /// How many values are small.
+    /// The bound on small values.
     room: usize,
     others: HashMap<i64, u32, BuildHasherDefault<Fingerprint>>,
     count: u32,
@@ -49,8 +48,7 @@ impl Values {
         next
     }
 
-    /// Where the first is, more are: of one of many keys, whose values are spread over all that
-    /// were written.
+    /// Reserve ahead: with many keys, one key's values are spread over the whole range.
     fn other(&mut self, value: i64, next: u32) -> u32 {
         if self.others.is_empty() {
             self.others.reserve(self.room / 4);

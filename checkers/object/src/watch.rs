@@ -1,9 +1,8 @@
-//! What watchers are told: all the same, in the same order, nothing left out and nothing twice.
-//! `O(n)` over all that was told.
+//! Checks watches: all watchers receive the same values in the same order, without gaps or
+//! duplicates. `O(n)` over all notifications.
 //!
-//! The writes of a key have one order. What a process was told, over all its operations, must be a
-//! part of it without gaps: a watcher begins somewhere and then misses nothing. So what comes after
-//! a value is the same for all.
+//! A key's writes have one order, and each process must receive a contiguous part of it. So the
+//! successor of a value is the same for all watchers.
 
 use std::collections::BTreeMap;
 
@@ -20,17 +19,17 @@ pub static WATCH: Object = Object {
     decide: |history: &Objects, options: &Options| each_key(history, options, &judge),
 };
 
-/// A value that was told, and in which operation.
+/// A received value, and the operation that returned it.
 type Told = (i64, usize);
 
-/// By value, what was told next to it, and in which operation.
+/// By value: its neighbour, and the operation that shows it.
 type Neighbours = BTreeMap<i64, (Told, usize)>;
 
 fn judge(part: Part<'_>) -> Findings {
     let mut findings = Findings::default();
     let logs = logs(part);
     phantoms(part, &logs, &mut findings);
-    // After and before each value, as somebody was told.
+    // The successor and the predecessor of each value.
     let (mut after, mut before) = (Neighbours::new(), Neighbours::new());
     for log in logs.values() {
         let mut seen: BTreeMap<i64, usize> = BTreeMap::new();
@@ -61,7 +60,7 @@ fn judge(part: Part<'_>) -> Findings {
     findings
 }
 
-/// What each process was told, in order.
+/// The values that each process received, in order.
 fn logs(part: Part<'_>) -> BTreeMap<u32, Vec<Told>> {
     let mut logs: BTreeMap<u32, Vec<Told>> = BTreeMap::new();
     for (i, call) in part.happened().filter(|(_, call)| call.action == Action::Watch && call.is_ok()) {
@@ -71,8 +70,7 @@ fn logs(part: Part<'_>) -> BTreeMap<u32, Vec<Told>> {
     logs
 }
 
-/// Values that nobody wrote, if the history has writes, and those that were told before their write
-/// began.
+/// Reports values that nobody wrote (if the history has writes), or received before their write.
 fn phantoms(part: Part<'_>, logs: &BTreeMap<u32, Vec<Told>>, findings: &mut Findings) {
     let writes = part.happened().filter(|(_, call)| call.action == Action::Transact && call.argument != NOTHING);
     let mut written: BTreeMap<i64, usize> = BTreeMap::new();
@@ -95,8 +93,7 @@ fn phantoms(part: Part<'_>, logs: &BTreeMap<u32, Vec<Told>>, findings: &mut Find
     }
 }
 
-/// Values that follow each other in a ring: what one watcher was told contradicts what several
-/// others were.
+/// Reports a cycle of successors, in which several watchers together contradict each other.
 fn cycle(part: Part<'_>, after: &BTreeMap<i64, (Told, usize)>, findings: &mut Findings) {
     let mut walked: BTreeMap<i64, i64> = BTreeMap::new();
     for &start in after.keys() {
@@ -117,7 +114,7 @@ fn cycle(part: Part<'_>, after: &BTreeMap<i64, (Told, usize)>, findings: &mut Fi
     }
 }
 
-/// The operations that a ring is made of.
+/// The operations that make up a cycle.
 fn ring(after: &BTreeMap<i64, (Told, usize)>, start: i64) -> Vec<usize> {
     let (mut places, mut at) = (Vec::new(), start);
     while let Some(&((next, j), i)) = after.get(&at) {

@@ -1,4 +1,4 @@
-//! Chains: clusters that compare-and-sets glue together.
+//! Joins the clusters that successful compare-and-sets link into chains, and checks each chain.
 
 use std::collections::BTreeMap;
 
@@ -8,8 +8,8 @@ use super::clusters::{Cluster, NONE};
 use super::decide::{Decider, Suspects};
 
 impl Decider<'_> {
-    /// Joins the clusters of compare-and-sets that happened into chains: returns the successor of
-    /// each. Members keep `from`, so that they are told from heads.
+    /// Links the clusters of effective compare-and-sets and returns the successor of each cluster.
+    /// Members keep `from`, which distinguishes them from heads.
     pub(super) fn glue(&mut self) -> Vec<u32> {
         self.spread_sight();
         let count = self.clusters.all.len();
@@ -40,8 +40,8 @@ impl Decider<'_> {
         next
     }
 
-    /// A compare-and-set with unknown outcome whose value was seen did happen, and so it saw the
-    /// value before it.
+    /// A compare-and-set with unknown outcome whose value was seen took effect, so it saw its
+    /// input.
     fn spread_sight(&mut self) {
         for id in 0..self.clusters.all.len() {
             let mut cluster = self.clusters.all[id];
@@ -124,7 +124,7 @@ fn links(from: u32, to: u32, next: &[u32]) -> Vec<u32> {
     ids
 }
 
-/// A cluster and all that were glued behind it.
+/// A cluster and all its successors.
 pub(super) fn downstream(id: u32, next: &[u32]) -> Vec<u32> {
     let mut ids = vec![id];
     let mut id = next.get(id as usize).copied().unwrap_or(NONE);

@@ -1,4 +1,4 @@
-//! Clusters: all operations that see one value, gathered in one pass.
+//! Groups the operations by value into clusters, in one pass over the history.
 
 use std::collections::HashMap;
 use std::hash::BuildHasherDefault;
@@ -58,7 +58,7 @@ pub(super) enum Index {
     Hashed(HashMap<(u32, u64), u32, BuildHasherDefault<Fingerprint>>),
 }
 
-/// Two keys share a value, or one was read that nobody wrote: start again with the other index.
+/// Two keys share a value, or a value was read but never written: retry with the hashed index.
 pub(super) struct NotDense;
 
 pub(super) struct Clusters {
@@ -69,11 +69,11 @@ pub(super) struct Clusters {
 
 #[derive(Clone, Copy, Default)]
 pub(super) struct KeyState {
-    /// How many values it had, beside the initial one.
+    /// The number of its values, not counting the initial one.
     pub(super) values: u32,
     pub(super) touched: bool,
-    /// A value was written twice, or the initial one was written, so clusters mean nothing; or no
-    /// dates were found.
+    /// The key needs the exact search: a value (or the initial one) was written twice, or no
+    /// install times were found.
     pub(super) ambiguous: bool,
     pub(super) has_cas: bool,
     pub(super) has_failed_cas: bool,
@@ -118,7 +118,7 @@ impl Clusters {
             self.keys[key as usize].has_failed_cas = true;
         }
         if outcome == Outcome::Fail {
-            // What it expected may be any value: it is looked up when it is placed.
+            // The expected value may be anything; it is looked up later.
             return self.write(key, columns.argument[i], i, columns.sent[i], columns.done[i], outcome).map(drop);
         }
         let from = self.cluster_of(key, columns.expected[i])?;

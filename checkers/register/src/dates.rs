@@ -1,14 +1,13 @@
-//! Dates: since when each value was there, so that failed compare-and-sets found others than they
-//! expected.
+//! Assigns each value an install time, such that every failed compare-and-set can have seen a value
+//! other than the one that it expected.
 //!
-//! A value comes at an instant at which its mutation is open, when all operations on those before
-//! it were invoked, and not after the first completion of itself or of anything behind it. A
-//! compare-and-set that failed though it expected this value was invoked before it came, or
-//! answered after the next one did. So each value comes as late as it may, which leaves the fewest
-//! such compare-and-sets to the next one; their earliest answer is its *deadline*. Where the next
-//! value is written too late for that, another one comes between: one that is written by then and
-//! can be gone in time. For an order of the values there are no better dates than these; if they do
-//! not suffice, another order may still do.
+//! A value is installed while its mutation is open, after all operations on earlier values were
+//! invoked, and no later than the first completion on it or on any later value. A failed
+//! compare-and-set that expected it must be invoked before that time, or complete after the next
+//! value is installed. So each value is installed as late as possible, and the earliest completion
+//! of the remaining such compare-and-sets is the *deadline* of the next value. If that one is
+//! written too late, another value that fits in between is installed first. These times are optimal
+//! for a given order of values; if they fail, another order may still work.
 
 use check_report::AnomalyKind;
 use check_types::sort::nearly_sorted;
@@ -20,13 +19,13 @@ use super::decide::{Decider, Suspects};
 use super::zones::{Zone, Zones};
 use crate::witness;
 
-/// A value, or values that follow each other.
+/// One value, or values linked by compare-and-sets.
 #[derive(Clone, Copy)]
 struct Chain {
-    /// When the first value must have come. `NEVER` of a mutation without an answer whose value
-    /// nobody saw: it need not come.
+    /// The latest install time of the first value. `NEVER` for an unobserved mutation with unknown
+    /// outcome, which need not take effect.
     by: u64,
-    /// Among those that come by the same instant, the one that stays comes last.
+    /// Whether the zone is forward. Among chains with equal `by`, the forward one comes last.
     forward: bool,
     /// The latest invocation.
     s: u64,
@@ -36,15 +35,15 @@ struct Chain {
 
 const NEVER: u64 = u64::MAX;
 
-/// How many values on each side of one that does not fit are suspects with it.
+/// How many values on each side of a misfit become suspects too.
 const AROUND: usize = 4;
 
-/// How many chains can be put in another order, once they came.
+/// How many of the last installed chains may be reordered.
 const RECENT: usize = 8;
 
 impl Decider<'_> {
-    /// Dates the values of the keys that need it: for failed compare-and-sets, or for an order.
-    /// Those whose dates are not found are left to the search.
+    /// Finds install times for the keys that have failed compare-and-sets or need an order. Keys
+    /// for which that fails go to the exact search.
     pub(super) fn date(&mut self, zones: &Zones, next: &[u32]) {
         let wants = |key: &KeyState| {
             key.touched && !key.broken && !key.ambiguous && (key.has_failed_cas || self.options.certificate)
@@ -77,10 +76,9 @@ impl Decider<'_> {
         self.shard.since = since.iter().map(row).collect();
     }
 
-    /// There are no dates for these values: they are a contradiction, or it is left to the search.
+    /// No install times exist for these values: reports a violation, or defers to the search.
     fn doubt(&mut self, key: u32, around: &[u32], misses: &Misses) {
-        // Seen before and after: that is certain, and needs no look at the whole history for each
-        // key.
+        // The value was seen before and after, so this is certain without a scan of the history.
         let refused = |&id: &u32| {
             let Cluster { f, s, .. } = self.clusters.all[id as usize];
             let inside = |&i: &usize| f < self.columns.sent[i] && self.columns.done[i] < s;
@@ -124,7 +122,7 @@ impl Decider<'_> {
         misses
     }
 
-    /// Of each key, the mutations that may have happened unseen.
+    /// Per key: the mutations that may have taken effect unobserved.
     fn spare(&self) -> Vec<Vec<u32>> {
         let mut spare = vec![Vec::new(); self.clusters.keys.len()];
         for (cluster, id) in self.clusters.all.iter().zip(0..) {
@@ -136,7 +134,7 @@ impl Decider<'_> {
     }
 }
 
-/// The chains of a key in the order in which they come.
+/// The chains of a key, in order of installation.
 fn chains(zones: &[Zone], spare: &[u32]) -> Vec<Chain> {
     let forward: Vec<&Zone> = zones.iter().filter(|zone| zone.forward).collect();
     let mut behind = 0;
@@ -145,7 +143,7 @@ fn chains(zones: &[Zone], spare: &[u32]) -> Vec<Chain> {
             behind += 1;
             return Chain { by: zone.low, forward: true, s: zone.high, head: zone.cluster };
         }
-        // A value that is seen while another one stays comes before that.
+        // A backward zone that overlaps a forward one comes before it.
         let ends = |stays: &&Zone| stays.high <= zone.high;
         let later = &forward[behind..];
         let later = if later.first().is_some_and(ends) { &later[later.partition_point(ends)..] } else { later };
@@ -160,14 +158,14 @@ fn chains(zones: &[Zone], spare: &[u32]) -> Vec<Chain> {
 
 /// Failed compare-and-sets.
 struct Misses {
-    /// Of each cluster, the latest one that expected its value.
+    /// Per cluster: the latest failed compare-and-set that expected its value.
     latest: Vec<u32>,
-    /// Its operation, and which one is before it.
+    /// Linked lists: the operation, and the previous entry.
     all: Vec<(u32, u32)>,
 }
 
 impl Misses {
-    /// Those that expected the value of a cluster.
+    /// The failed compare-and-sets that expected the value of a cluster.
     fn of(&self, id: u32) -> impl Iterator<Item = usize> + '_ {
         let mut at = self.latest[id as usize];
         std::iter::from_fn(move || {
@@ -178,14 +176,14 @@ impl Misses {
     }
 }
 
-/// Since when the value of a cluster was there.
+/// The install time of a cluster's value.
 pub(super) struct Dated {
     pub(super) key: u32,
     pub(super) id: u32,
     pub(super) since: u64,
 }
 
-/// The dates of a key so far.
+/// The install times of one key, under construction.
 struct Dates<'a, 'b> {
     decider: &'a Decider<'b>,
     next: &'a [u32],
@@ -195,7 +193,7 @@ struct Dates<'a, 'b> {
     /// Its first row.
     begin: usize,
     now: State,
-    /// The chains that came last, each with the state before.
+    /// The chains installed last, each with the state before it.
     came: Vec<(usize, State)>,
     /// The values around the latest one that did not fit.
     around: Vec<u32>,
@@ -203,16 +201,16 @@ struct Dates<'a, 'b> {
 
 #[derive(Clone, Copy)]
 struct State {
-    /// How many values came.
+    /// The number of installed values.
     rows: usize,
     /// The latest invocation on one of them.
     latest: u64,
-    /// When the next value must have come.
+    /// The latest install time of the next value.
     deadline: u64,
 }
 
 impl Dates<'_, '_> {
-    /// `false`: none were found.
+    /// Returns false if no install times were found.
     fn fill(&mut self, key: u32) -> bool {
         let mut waiting = Waiting::new(self.chains);
         let mut moved = vec![false; self.chains.len()];
@@ -243,7 +241,7 @@ impl Dates<'_, '_> {
         true
     }
 
-    /// Notes the values before this row, and others, unless others are to be mended already.
+    /// Records the values before `row`, and `others`, as suspects, unless there are some already.
     fn does_not_fit(&mut self, row: usize, others: impl Iterator<Item = u32>) {
         if self.around.is_empty() {
             let latest = self.rows[row.saturating_sub(AROUND).max(self.begin)..row].iter().map(|row| row.id);
@@ -251,7 +249,7 @@ impl Dates<'_, '_> {
         }
     }
 
-    /// When a chain must have come, if there is one.
+    /// The latest install time of a chain, if there is one.
     fn by(&self, chain: Option<usize>) -> u64 {
         chain.map_or(NEVER, |chain| self.chains[chain].by)
     }
@@ -264,8 +262,8 @@ impl Dates<'_, '_> {
         self.put(self.chains[chain].head, before)
     }
 
-    /// Lets the chain that came last, and must be gone too soon, come before some of those before
-    /// it. Each can do so once.
+    /// Moves the last chain, which must be replaced too soon, before some of its predecessors. Each
+    /// chain is moved at most once.
     fn hasten(&mut self, before: u64, moved: &mut [bool]) -> bool {
         let kept = self.came.len().saturating_sub(RECENT);
         let tail = self.came.split_off(kept);
@@ -293,7 +291,7 @@ impl Dates<'_, '_> {
         &self.decider.clusters.all[id as usize]
     }
 
-    /// The earliest instant at which the value of a cluster can come now.
+    /// The earliest time at which a cluster's value can be installed now.
     fn earliest(&self, id: u32) -> u64 {
         match self.cluster(id).write {
             NONE => self.now.latest,
@@ -301,8 +299,7 @@ impl Dates<'_, '_> {
         }
     }
 
-    /// The earliest answer of those that expected the value of a cluster, which came at this
-    /// instant.
+    /// The deadline that failed compare-and-sets impose if the value is installed at `since`.
     fn left(&self, id: u32, since: u64) -> u64 {
         let columns = self.decider.columns;
         let initial = self.cluster(id).writer == Writer::Initial;
@@ -310,7 +307,7 @@ impl Dates<'_, '_> {
         left.map(|i| columns.done[i]).min().unwrap_or(NEVER)
     }
 
-    /// The values of a chain come, before what comes after that. `false`: one cannot.
+    /// Installs the values of a chain no later than `before`. Returns false if one does not fit.
     fn put(&mut self, head: u32, before: u64) -> bool {
         let (begin, mut id) = (self.rows.len(), head);
         while id != NONE {
@@ -339,13 +336,13 @@ impl Dates<'_, '_> {
     }
 }
 
-/// The chains that have not come.
+/// The chains that are not installed yet.
 struct Waiting<'a> {
     chains: &'a [Chain],
     over: Vec<bool>,
     /// All chains by invocation, once that is needed.
     by_sent: Vec<u32>,
-    /// How many of them were invoked so far, and which of these have not come.
+    /// How many of them are invoked by now, and which of those are not installed.
     begun: usize,
     open: Vec<u32>,
 }
@@ -355,19 +352,19 @@ impl<'a> Waiting<'a> {
         Waiting { chains, over: vec![false; chains.len()], by_sent: Vec::new(), begun: 0, open: Vec::new() }
     }
 
-    /// The first chain, from this one on.
+    /// The first waiting chain at or after `from`.
     fn first(&self, from: usize) -> Option<usize> {
         (from..self.chains.len()).find(|&at| !self.over[at])
     }
 
-    /// The first cluster of some.
+    /// The head clusters of a few waiting chains.
     fn some(&self) -> impl Iterator<Item = u32> {
         let waiting = self.chains.iter().zip(&self.over).skip_while(|(_, over)| **over);
         waiting.filter(|(_, over)| !**over).take(AROUND).map(|(chain, _)| chain.head)
     }
 
-    /// A chain that can come by the deadline and be gone before the one that is `due`: that which
-    /// leaves the most time then.
+    /// Picks the chain that leaves the most time, among those that can be installed by the deadline
+    /// and replaced before the one that is `due`.
     fn choose(&mut self, dates: &Dates, due: Option<usize>) -> Option<usize> {
         let before = dates.by(due);
         let head = |at: u32| dates.cluster(self.chains[at as usize].head);
@@ -384,14 +381,14 @@ impl<'a> Waiting<'a> {
         let since = before.min(dates.now.deadline);
         let comes = |&&at: &&u32| {
             let chain = &self.chains[at as usize];
-            // A compare-and-set comes behind what it found.
+            // A compare-and-set must follow the value that it found.
             let from = head(at).from;
             let follows = from == NONE || dates.rows.last().is_some_and(|last| last.id == from);
             follows && Some(at as usize) != due && dates.earliest(chain.head) <= since && chain.s <= before
         };
         let leaves = |&&at: &&u32| {
             let chain = &self.chains[at as usize];
-            // A compare-and-set that nobody saw can come now or never.
+            // An unobserved compare-and-set can take effect now or never.
             (dates.left(chain.head, since), head(at).from != NONE, std::cmp::Reverse(chain.by))
         };
         self.open.iter().filter(comes).max_by_key(leaves).map(|&at| at as usize)
@@ -409,7 +406,7 @@ mod tests {
     use super::super::{Keys, Part, refute};
     use check_types::Options;
 
-    /// Nearly all linearizable histories have dates: the search is for the rest.
+    /// Install times are found for nearly all linearizable histories; the search handles the rest.
     #[test]
     fn finds_dates_where_there_are_some() {
         let mut rng = Rng::new(Seed(3).derive("dates"));

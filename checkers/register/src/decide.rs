@@ -1,4 +1,5 @@
-//! The keys of one thread: from clusters to what is wrong with each key.
+//! Runs the stages of the register checker on one thread's keys: clusters, chains, zones, install
+//! times, and the exact search for the rest.
 
 use std::cell::OnceCell;
 use std::collections::{BTreeMap, HashMap};
@@ -14,8 +15,8 @@ use super::suspects::ByKey;
 use crate::exact::{self, Op, Search};
 use crate::witness;
 
-/// Decides the keys of one part, and names the suspects of so many as are `told` at most.
-/// `greatest`: of the values written, if those are small.
+/// Checks the keys of one part and collects suspects for at most `max_explained` of them.
+/// `greatest` is the greatest written value, if values are dense.
 pub(super) fn decide_shard(
     columns: &Columns,
     keys: &Keys,
@@ -33,29 +34,29 @@ pub(super) fn decide_shard(
     Decider { columns, keys, part, options, clusters, shard, by_key: OnceCell::new() }.decide(told)
 }
 
-/// What was found of the keys of a thread.
+/// The results for one thread's keys.
 #[derive(Default)]
 pub(super) struct Shard {
     pub(super) troubles: Vec<Trouble>,
-    /// By key, when asked for.
+    /// Linearization orders by key, for searched keys or on request.
     pub(super) orders: BTreeMap<u32, Vec<u32>>,
-    /// Since when each value was there, of the keys with failed compare-and-sets that are right.
+    /// The install times of the values, for valid keys with failed compare-and-sets.
     pub(super) since: Vec<Since>,
 }
 
-/// What is wrong with a key.
+/// A key that is not shown to be linearizable.
 pub(super) struct Trouble {
     pub(super) key: u32,
     pub(super) what: What,
 }
 
 pub(super) enum What {
-    /// These are a contradiction.
+    /// The suspects contain a violation.
     Broken(AnomalyKind, Suspects),
     Undecided(String),
 }
 
-/// Which operations a contradiction is looked for among.
+/// The operations among which a witness is searched.
 pub(super) enum Suspects {
     /// Those that see one of these values.
     Values(Vec<u32>),
@@ -66,7 +67,7 @@ pub(super) enum Suspects {
     Named(Vec<u32>),
 }
 
-/// The keys of a thread, half decided: each stage has a file of its own.
+/// The state of checking one thread's keys. Each stage is implemented in its own file.
 pub(super) struct Decider<'a> {
     pub(super) columns: &'a Columns,
     pub(super) keys: &'a Keys<'a>,
@@ -74,7 +75,7 @@ pub(super) struct Decider<'a> {
     pub(super) options: &'a Options,
     pub(super) clusters: Clusters,
     pub(super) shard: Shard,
-    /// Made when it is asked for.
+    /// Built on first use.
     pub(super) by_key: OnceCell<ByKey>,
 }
 
@@ -102,7 +103,7 @@ impl Decider<'_> {
         }
     }
 
-    /// Decides by search what the zones could not.
+    /// Runs the exact search on the keys that the zones could not decide.
     fn search_the_rest(&mut self) {
         let open = |key: &u32| {
             let state = self.clusters.keys[*key as usize];
@@ -119,7 +120,7 @@ impl Decider<'_> {
                 Search::Order(order) => drop(self.shard.orders.insert(self.key_name(key), order)),
                 Search::None { at } => {
                     let all = indices.partition_point(|&i| self.columns.sent[i as usize] <= at);
-                    // The latest few are mostly enough, and soon made minimal.
+                    // The last few operations usually suffice, and are quick to shrink.
                     let few = [32, 256, 2048].into_iter().filter(|few| *few < all);
                     let mut latest = few.map(|few| &indices[all - few..all]);
                     let suspects = latest.find(|latest| witness::is_contradiction(self.columns, &indices, latest));

@@ -1,8 +1,8 @@
-//! Exact search on one register, for what the zones cannot decide: values written more than once,
-//! and failed compare-and-sets.
+//! The exact search on one register, for what zones cannot decide: values that are written more
+//! than once, and some failed compare-and-sets.
 //!
-//! The search itself is [`linearize`]; here a register becomes a [`SequentialModel`]. Values that
-//! nobody sees are one value to the search.
+//! This file turns a register into a [`SequentialModel`] for [`linearize`]. All unobserved values
+//! are merged into one.
 
 use std::collections::BTreeSet;
 
@@ -12,7 +12,7 @@ use history::{Columns, ErrorKind, Function, Outcome};
 /// One operation of a key, as the search needs it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Op {
-    /// Its place in the history.
+    /// Its index in the history.
     pub index: u32,
     /// What it did, or would have done.
     pub step: Step,
@@ -52,7 +52,7 @@ impl Step {
         }
     }
 
-    /// The value that it tells from others.
+    /// The value that it compares the register with.
     fn names(self) -> Option<u64> {
         match self {
             Step::Not(value) => Some(value),
@@ -60,7 +60,7 @@ impl Step {
         }
     }
 
-    /// The same, with a value that is not `named` replaced by `unseen`.
+    /// The step with every value that is not `named` replaced by `unseen`.
     fn merged(self, named: &BTreeSet<u64>, unseen: u64) -> Step {
         let merge = |value| if named.contains(&value) { value } else { unseen };
         match self {
@@ -81,8 +81,7 @@ impl Step {
 }
 
 impl Op {
-    /// The operation at `index`, or `None` if it constrains nothing: no answer, or certainly no
-    /// effect.
+    /// The operation at `index`, or `None` if it constrains nothing, such as a failed write.
     pub fn of(columns: &Columns, index: u32) -> Option<Op> {
         let i = index as usize;
         let (argument, expected) = (columns.argument[i], columns.expected[i]);
@@ -130,8 +129,7 @@ pub fn search(ops: &[Op], initial: u64, budget: impl Into<Budget>) -> Search {
         return Search::None { at: phantom.done };
     }
     let denied = ops.iter().any(|op| matches!(op.step, Step::Not(_)));
-    // Without a denial, nothing can tell a pending mutation whose value is unseen from one that did
-    // not happen.
+    // Without a failed compare-and-set, a pending mutation of an unobserved value is irrelevant.
     let relevant = |op: &&Op| denied || !op.is_pending() || op.step.sets().is_some_and(|value| named.contains(&value));
     let kept: Vec<&Op> = ops.iter().filter(relevant).collect();
     let unseen = (0..=u64::MAX).find(|value| !named.contains(value)).unwrap_or(initial);
@@ -150,7 +148,7 @@ pub fn search(ops: &[Op], initial: u64, budget: impl Into<Budget>) -> Search {
     }
 }
 
-/// The operation that returned first of those that found a value which nobody set.
+/// The first operation to return a value that nobody wrote.
 fn phantom(ops: &[Op], initial: u64) -> Option<&Op> {
     let mut set: BTreeSet<u64> = ops.iter().filter_map(|op| op.step.sets()).collect();
     set.insert(initial);

@@ -1,12 +1,12 @@
-//! Which keys a thread decides: keys are shared out by their lowest bits.
+//! Partitions the keys among threads by their lowest bits.
 
 use std::borrow::Cow;
 use std::thread;
 
 use history::Columns;
 
-/// What each part gives, each on a thread of its own, the first on this one: while it works, no
-/// other is put on its core.
+/// Runs `decide` on each part, one thread per part. The first runs on the calling thread, which
+/// keeps the scheduler from putting another on its core.
 pub(super) fn in_parallel<T: Send>(parts: &[Part], decide: impl Fn(Part) -> T + Sync) -> Vec<T> {
     let Some((first, others)) = parts.split_first() else { return Vec::new() };
     thread::scope(|scope| {
@@ -18,10 +18,10 @@ pub(super) fn in_parallel<T: Send>(parts: &[Part], decide: impl Fn(Part) -> T + 
     })
 }
 
-/// Keys as dense numbers: their own when those are dense enough, else their rank.
+/// Dense key numbers: the keys themselves if they are dense enough, otherwise their ranks.
 pub(super) struct Keys<'a> {
     pub(super) count: usize,
-    /// That of each operation.
+    /// The dense key of each operation.
     pub(super) dense: Cow<'a, [u32]>,
     ranked: Option<Vec<u32>>,
 }
@@ -39,7 +39,7 @@ impl Keys<'_> {
         Keys { count: ranked.len(), dense: Cow::Owned(dense), ranked: Some(ranked) }
     }
 
-    /// A part for each thread, or nearly.
+    /// About one part per thread.
     pub(super) fn parts(&self, threads: usize) -> Vec<Part> {
         let bits = threads.clamp(1, 64).min(self.count.max(1)).next_power_of_two().trailing_zeros();
         (0..1 << bits).map(|shard| Part { shard, bits }).collect()
@@ -64,14 +64,14 @@ impl Part {
         (dense as usize & ((1 << self.bits) - 1) == self.shard).then_some(dense >> self.bits)
     }
 
-    /// One more than the local number of one of its keys.
+    /// The local number of one of its keys, plus 1.
     #[inline(always)]
     pub(super) fn key(self, dense: u32) -> u32 {
         (dense >> self.bits) + 1
     }
 
-    /// Every operation on its keys, with the local number of its key. Which thread a key belongs to
-    /// is as good as random, so nothing branches on it.
+    /// Visits every operation on its keys, with the local key number. Branch-free, because which
+    /// thread owns a key is unpredictable.
     #[inline]
     pub(super) fn operations<E>(self, keys: &Keys, mut see: impl FnMut(usize, u32) -> Result<(), E>) -> Result<(), E> {
         if self.bits == 0 {

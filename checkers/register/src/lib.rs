@@ -1,37 +1,29 @@
-//! Linearizability of key-value registers with compare-and-set, in linear time when the values
-//! written to a key are unique.
+//! Checks linearizability of key-value registers with compare-and-set, in linear time when the
+//! values written to a key are unique.
 //!
-//! All operations that see one value form its *cluster*: the write, the reads, the compare-and-set
-//! that replaces it. Let `f` be the earliest completion in it and `s` the latest invocation. If
-//! `f < s` the register must hold the value from `f` to `s` (a *forward* zone); otherwise it needs
-//! the value at one instant between `s` and `f` only (a *backward* zone). The key is linearizable
-//! if and only if no read completes before its write is invoked, forward zones do not overlap, and
-//! no backward zone lies inside a forward one (Gibbons & Korach, *Testing Shared Memories*, SIAM J.
-//! Comput. 26, 1997).
+//! All operations that see one value form its *cluster*: the write, the reads, and the
+//! compare-and-set that replaces it. Let `f` be the earliest completion in it and `s` the latest
+//! invocation. If `f < s`, the register must hold the value from `f` to `s` (a *forward* zone);
+//! otherwise it needs the value only at one instant between `s` and `f` (a *backward* zone). The
+//! key is linearizable if and only if no read completes before its write is invoked, forward zones
+//! do not overlap, and no backward zone lies inside a forward one (Gibbons & Korach, *Testing
+//! Shared Memories*, SIAM J. Comput. 26, 1997).
 //!
-//! - A write with unknown outcome never completes. If nobody saw its value it is left out; else it
-//!   happened.
-//! - A successful compare-and-set glues its cluster behind that of the value it found. Glued
-//!   clusters form a *chain*, which is one zone, after its inner order has been checked.
-//! - A failed compare-and-set says only what the value was *not*. Each value is dated: it is given
-//!   an instant from which it was there, so that every compare-and-set that failed can have found
-//!   another one than it expected. Where no dates are found, the few operations around may be a
-//!   contradiction by themselves. If not, and whenever a value was written twice, `exact` search
-//!   decides within its budget.
-//! - Nearly all histories of unique values need no zones, if they are linearizable: `single_pass`
-//!   shows it.
-//!
-//! Zones touch leniently: an operation that completes at the instant at which another is invoked is
-//! concurrent with it.
+//! - A write with unknown outcome never completes. It took effect if its value was seen, and is
+//!   left out otherwise.
+//! - A successful compare-and-set links its cluster to that of the value it found. Linked clusters
+//!   form a *chain*, which counts as one zone once its inner order is checked.
+//! - A failed compare-and-set says only what the value was *not*. Each value gets an install time
+//!   such that every failed compare-and-set can have seen another value. If no such times are
+//!   found, or a value was written twice, the `exact` search decides within its budget.
+//! - An operation that completes at the instant at which another is invoked is concurrent with it.
 //!
 //! # The map
 //!
-//! - `single_pass` shows most histories at once. Where only some failed compare-and-sets do not
-//!   fit, what is `around` each of them is decided alone;
-//! - `keys` shares the others out among threads, which `decide` each key in stages: `clusters`
-//!   gathers, `chains` glues, `zones` are made and swept, `dates` make room for failed
-//!   compare-and-sets, `orders` are made of them;
-//! - `suspects` finds the operations that a contradiction is told by.
+//! - `single_pass` is the fast path: it proves most valid histories without building zones.
+//! - Otherwise `keys` partitions the keys among threads, and `decide` runs the stages `clusters`,
+//!   `chains`, `zones`, `install_times` and `orders`.
+//! - `suspects` collects the operations around a violation, and `witness` shrinks them.
 
 #![forbid(unsafe_code)]
 
@@ -58,8 +50,8 @@ use clusters::greatest_dense;
 use decide::{Shard, Suspects, Trouble, What, decide_shard};
 use keys::{Keys, Part, in_parallel};
 
-/// Decides linearizability, key by key (it is a local property), on `options.threads` threads.
-/// Linear in the history, but for keys that need the exact search.
+/// Checks linearizability key by key (it is a local property), on `options.threads` threads. Linear
+/// in the history, except for keys that need the exact search.
 pub fn linearizable(history: &History, options: &Options) -> Report {
     let Some(mut decided) = decide(&history.operations, options.anomalies.max(1), options) else {
         return Report::new("linearizable", Verdict::Valid, history.len());
@@ -86,13 +78,12 @@ pub fn is_linearizable(history: &History, options: &Options) -> bool {
     decide(columns, 0, options).is_none_or(|shards| right(&shards) && doubt(columns, &shards, options).is_none())
 }
 
-/// What is known of the keys, with the suspects of so many as are `told`; `None`: all are right,
-/// which was seen at once.
+/// The results per shard, with suspects for `max_explained` keys. `None`: the fast path proved all.
 fn decide(columns: &Columns, told: usize, options: &Options) -> Option<Vec<Shard>> {
     let keys = Keys::of(columns);
     let shown = match options {
         Options { certificate: true, .. } => false,
-        // An order that was replayed says as much, and is looked at once.
+        // The verifier's own pass proves as much as the fast path, so only one of them runs.
         Options { recheck: true, .. } => verifier::values::refute(columns, None, evidence).is_none(),
         _ => single_pass::shows(columns, &keys, options.threads),
     };
@@ -135,8 +126,8 @@ fn refute(columns: &Columns, decided: &[Shard]) -> Option<String> {
     verifier::evidence::refute(columns, &collect_evidence(decided), evidence)
 }
 
-/// Turns troubles into a verdict. A witness that is no contradiction alone is a bug of ours and
-/// makes the key unknown.
+/// Builds the report. A witness that is not a violation by itself is a bug in assize, and makes its
+/// key `unknown`.
 fn judge(history: &History, troubles: Vec<Trouble>, order: Option<Vec<u32>>, options: &Options) -> Report {
     let mut verdict = Verdict::Valid;
     let mut anomalies = Vec::new();
@@ -180,8 +171,8 @@ mod tests {
     use super::{Keys, evidence, single_pass, undecided};
     use verifier::values;
 
-    /// Both who look only around what does not fit say what a look at everything says, and nearly
-    /// as often that all is right.
+    /// The two passes that look only at windows around failed compare-and-sets never contradict the
+    /// full check, and prove nearly as many histories.
     #[test]
     fn a_part_says_what_the_whole_does() {
         let mut rng = Rng::new(Seed(5).derive("around"));
@@ -191,7 +182,7 @@ mod tests {
             let mix = [mix, Mix { keys: 1, ..mix }, Mix { cas: 0.4, lies: 0.02, ..mix }][round % 3];
             let length = rng.within(8..=90);
             let mut operations = random_history(&mut rng, Mix { operations: length, ..mix });
-            // On a coarse clock much happens at one instant.
+            // A coarse clock makes many events simultaneous.
             let coarse = [1, 1, 3, 8][round % 4];
             let rounded = |time: Time| Time(if time == Time::MAX { time.0 } else { time.0 / coarse * coarse });
             for operation in &mut operations {

@@ -1,4 +1,4 @@
-//! Orders: what the dates of the values say of operations.
+//! Builds a linearization order from the install times of the values.
 
 use check_types::sort::nearly_sorted;
 
@@ -8,8 +8,8 @@ use super::decide::Decider;
 use crate::exact::{Op, Step};
 
 impl Decider<'_> {
-    /// An order of the operations of each key whose values are dated: in the time of each value its
-    /// mutation first, then what changed nothing, by invocation.
+    /// Orders the operations of each key that has install times. For each value, its mutation comes
+    /// first, then the operations that changed nothing, by invocation.
     pub(super) fn orders(&mut self, dated: &[Dated]) {
         let mut rows = vec![NONE; self.clusters.all.len()];
         dated.iter().zip(0..).for_each(|(dated, row)| rows[dated.id as usize] = row);
@@ -35,9 +35,8 @@ impl Decider<'_> {
     }
 }
 
-/// The row of a key in whose time an operation takes effect that was invoked at `sent` and found
-/// another value than that of one row, if that value was there at all. `begin`: the first row of
-/// the key.
+/// The row during which a failed compare-and-set takes effect. It was invoked at `sent` and
+/// expected the value of `row`, if that was ever installed. `begin` is the key's first row.
 fn without(dated: &[Dated], begin: u32, row: u32, sent: u64) -> u32 {
     let key = dated[begin as usize].key;
     let begun = dated[begin as usize..].partition_point(|dated| dated.key == key && dated.since <= sent) as u32;

@@ -1,19 +1,18 @@
-//! Whether a history of unique values is linearizable, in one pass in order of invocation: nothing
-//! is sorted, and of a value no more than its earliest completion is kept. What is not shown right
-//! here (values written twice, whatever is wrong) is left to the zones.
+//! The fast path: proves a history of unique values linearizable in one pass in order of
+//! invocation, without sorting. Whatever it cannot prove (repeated values, any violation) is left
+//! to the zones.
 //!
-//! Two values cannot both have been there if and only if each completed first (at its `f`) before
-//! the latest invocation of the other. That is seen at the later of these two invocations, of an
-//! operation `y`: since the `f` of its value another value was seen by an operation invoked then,
-//! and that value completed first before `y` was invoked. So only operations between an `f` and a
-//! later one on the same value are looked at, and mostly none of these saw another value: of each
-//! key it is known when the latest one was invoked that saw another than the last few did.
+//! Two values conflict if and only if each one's first completion `f` precedes the other's latest
+//! invocation. That shows at the later of those two invocations, say of operation `y`: an operation
+//! invoked after the `f` of `y`'s value saw another value, whose own `f` precedes `y`'s invocation.
+//! So only operations between an `f` and a later operation on the same value need a look. Usually
+//! none of them saw another value, which each key's record of its last change of value tells at
+//! once.
 //!
-//! On two threads each half of a history has a pass of its own (`halves`).
+//! With two threads, each half of the history gets its own pass (`halves`).
 //!
-//! What this takes are wrong guesses of the processor, and memory: which operations are reads,
-//! which values are new, and whose they are is as good as random, so nothing branches on it; and
-//! what comes next is asked for long before.
+//! The pass is limited by branch mispredictions and cache misses. It therefore does not branch on
+//! an operation's function, key or value, and it prefetches far ahead.
 
 use std::hint::select_unpredictable;
 use std::ops::Range;
@@ -32,7 +31,7 @@ use batch::{Batch, Ids, Row};
 use halves::Halves;
 use misses::Misses;
 
-/// Whether all keys are shown to be linearizable.
+/// Whether the pass proves all keys linearizable.
 pub(super) fn shows(columns: &Columns, keys: &Keys, threads: usize) -> bool {
     if columns.len().max(keys.count) >= GONE as usize / 4 {
         return false;
@@ -51,27 +50,26 @@ pub(super) fn shows(columns: &Columns, keys: &Keys, threads: usize) -> bool {
 
 const NEVER: u64 = u64::MAX;
 
-/// The cluster that stands for none: it never completes.
+/// The sentinel cluster, which never completes.
 const NOBODY: u32 = 0;
 
-/// Of the owner of a value that was written.
+/// A flag in `Cluster::owner`: the value was written.
 const WRITTEN: u32 = 1 << 29;
 
-/// The owner of a value whose mutation failed, which nobody must see. With a key: that of a
-/// compare-and-set without an answer, whose value nobody saw so far; if somebody does, it happened.
+/// Alone in `Cluster::owner`: the mutation failed, so nobody may see the value. With a key: the
+/// value of a compare-and-set with unknown outcome, which took effect if the value is seen later.
 const GONE: u32 = 1 << 31;
 
-/// All operations that see one value. The first cluster is `NOBODY`, then come those of the initial
-/// values, and those of all others, by value: values are small and belong to one key each, or
-/// nothing is shown.
+/// All operations that see one value. `NOBODY` comes first, then the initial values, then all
+/// others by value. The pass gives up unless values are small and belong to one key each.
 #[derive(Clone, Copy)]
 struct Cluster {
     /// The earliest completion; of the whole chain, if this is its root.
     f: u64,
-    /// One more than the key, and `WRITTEN` if the value was; 0 if nobody saw it so far.
+    /// The key plus 1, with `WRITTEN` if the value was written; 0 if the value is unseen so far.
     owner: u32,
-    /// One more than the latest operation of the whole chain, if this is its root; one more than
-    /// the compare-and-set that wrote this value if not.
+    /// In a root: the index of the chain's latest operation, plus 1. Otherwise: the index of the
+    /// compare-and-set that wrote this value, plus 1.
     place: u32,
     /// The first cluster of the chain, if not this one.
     root: u32,
@@ -82,80 +80,76 @@ struct Cluster {
 impl Cluster {
     const NEW: Cluster = Cluster { f: NEVER, owner: 0, place: 0, root: NOBODY, next: NOBODY };
 
-    /// One more than the key.
+    /// The key plus 1.
     #[inline(always)]
     fn key(&self) -> u32 {
         self.owner & !(WRITTEN | GONE)
     }
 
-    /// Whether its value was seen or found, but not written so far.
+    /// Whether the value was observed but not yet written.
     fn is_unwritten(&self) -> bool {
         (1..WRITTEN).contains(&self.owner)
     }
 }
 
-/// What is known of a key so far.
+/// The state of one key.
 #[derive(Clone, Copy, Default)]
 struct Key {
     /// When the latest operation was invoked, or just after.
     now: u64,
-    /// The same of the latest one before it that was on another chain.
+    /// Like `now`, for the latest earlier operation on another chain.
     before: u64,
     /// The chain of the latest operation.
     root: u32,
-    /// One more than the place of the latest operation.
+    /// The index of the latest operation, plus 1.
     latest: u32,
-    /// The chain that was the last to have an operation invoked after its `f`.
+    /// The last chain with an operation invoked after its `f`, that is, with a forward zone.
     holder: u32,
 }
 
-/// What was seen when the operations of a key were looked through for the last time.
+/// The cached result of the last backward scan of a key.
 #[derive(Clone, Copy, Default)]
 struct Look {
-    /// For the sake of this chain.
+    /// The chain for which the scan was made.
     root: u32,
-    /// One more than the place of the earliest operation that may be on another chain, of those
-    /// invoked after the `f` of this one.
+    /// The index plus 1 of the earliest operation after this chain's `f` that may be on another.
     since: u32,
-    /// One more than the place of the latest operation by then.
+    /// The index plus 1 of the latest operation scanned.
     until: u32,
     /// The earliest completion of another chain with one of these operations.
     open: u64,
 }
 
-/// With or without compare-and-sets, which make chains of clusters.
+/// One pass. `CHAINS` says whether the history has compare-and-sets.
 struct Pass<'a, const CHAINS: bool> {
     columns: &'a Columns,
     all: &'a Keys<'a>,
     part: Part,
     clusters: Vec<Cluster>,
     ids: Ids,
-    /// By one more than the key, as are the looks.
+    /// Indexed by key plus 1, like the cached scans.
     keys: Vec<Key>,
     looks: Vec<Look>,
-    /// The operations before this are not looked at.
+    /// The index of the first operation of this pass.
     begin: u32,
-    /// Of each operation from there on, by one more than its place after that, one more than the
-    /// place of the one before it on the same key.
+    /// `previous[i - begin + 1]` is the index plus 1 of the operation before `i` on the same key.
     previous: Vec<u32>,
     /// How many values were seen but not written so far.
     unwritten: u32,
-    /// Clusters less than this stand for all values that were written before `begin`; 0 if there
-    /// are none.
+    /// Each cluster below this stands for all values of a key written before `begin`; 0 if none.
     old: u32,
-    /// The values that compare-and-sets made of old ones.
+    /// The values that compare-and-sets wrote over values from before `begin`.
     entered: Vec<u32>,
-    /// The values of compare-and-sets without an answer.
+    /// The values of compare-and-sets with unknown outcome.
     unsure: Vec<u32>,
-    /// Steps from one operation or cluster to another, which are few in all histories but very odd
-    /// ones.
+    /// Counts pointer-chasing steps, which are few except in pathological histories.
     steps: usize,
     misses: Misses,
 }
 
 impl<'a, const CHAINS: bool> Pass<'a, CHAINS> {
-    /// Before the operations from `begin` on. Values less than `least` were written before, and are
-    /// taken for one value of each key.
+    /// A pass that starts at `begin`. Values below `least` count as written earlier, and are merged
+    /// into one value per key.
     fn new(columns: &'a Columns, keys: &'a Keys, part: Part, begin: usize, least: u64) -> Pass<'a, CHAINS> {
         let count = part.count(keys.count) as u32;
         let room = columns.len() - begin + count as usize + STEP;
@@ -183,13 +177,13 @@ impl<'a, const CHAINS: bool> Pass<'a, CHAINS> {
         pass
     }
 
-    /// Of the whole history.
+    /// Runs one pass over the whole history.
     fn shows(columns: &'a Columns, keys: &'a Keys, part: Part) -> bool {
         let mut pass = Self::new(columns, keys, part, 0, 0);
         pass.run(0..columns.len()).is_some() && pass.unwritten == 0 && pass.misses_fit()
     }
 
-    /// The next operations. `None`: left to the zones.
+    /// Processes the next operations. `None`: the zones must decide.
     fn run(&mut self, operations: Range<usize>) -> Option<()> {
         let (mut batch, mut late) = (Batch::new(), [0; batch::LENGTH]);
         for start in operations.clone().step_by(batch::LENGTH) {
@@ -219,8 +213,7 @@ impl<'a, const CHAINS: bool> Pass<'a, CHAINS> {
         Some(())
     }
 
-    /// Asks for the next lines of each column of the batch that starts here, and of its clusters,
-    /// long before they are used.
+    /// Prefetches the columns and clusters of the batch at `start`.
     #[inline(always)]
     fn fetch(&self, start: usize, group: usize) {
         for line in [2 * group, 2 * group + 1] {
@@ -234,8 +227,7 @@ impl<'a, const CHAINS: bool> Pass<'a, CHAINS> {
         }
     }
 
-    /// The next operation. `comes`: told whether it comes late, after an earliest completion on its
-    /// chain.
+    /// Processes one operation. `comes` learns whether it was invoked after its chain's `f`.
     #[inline(always)]
     fn see(&mut self, row: Row, comes: impl FnOnce(bool)) -> Option<()> {
         let Row { place, sent, done, key, writes, id } = row;
@@ -260,8 +252,8 @@ impl<'a, const CHAINS: bool> Pass<'a, CHAINS> {
         self.reach((root, f), key, place, sent)
     }
 
-    /// Of an operation on a value that is another key's, or gone, or written twice (`None`), or of
-    /// a compare-and-set without an answer: whether that is known to have happened.
+    /// The slow path for an unusual value. `None` if it is another key's, failed, or written twice.
+    /// For a compare-and-set with unknown outcome: whether it is known to have taken effect.
     #[cold]
     fn claim(&mut self, key: u32, id: u32, writes: u32) -> Option<bool> {
         let owner = &mut self.clusters[id as usize].owner;
@@ -271,30 +263,29 @@ impl<'a, const CHAINS: bool> Pass<'a, CHAINS> {
         *owner |= writes;
         match writes {
             0 => self.happened(key, id)?,
-            // It is counted among those written, but nobody saw it.
+            // It was counted as written, but nobody saw it.
             _ => self.unwritten = self.unwritten.wrapping_add(1),
         }
         Some(writes == 0)
     }
 
-    /// The next operation of a key, which saw a value of a chain, or wrote it, that had completed
-    /// first at `f` before.
+    /// Records the next operation of a key, on the `chain` given as (root, `f`).
     #[inline(always)]
     fn reach(&mut self, chain: (u32, u64), key: u32, place: u32, sent: u64) -> Option<()> {
         let state = &mut self.keys[key as usize];
         let before = select_unpredictable(state.root == chain.0, state.before, state.now);
         let latest = std::mem::replace(&mut state.latest, place);
-        // Only what the initial value was there before is invoked at 0.
+        // Time 0 is reserved for the initial value.
         (state.now, state.before, state.root) = (sent | 1, before, chain.0);
         self.previous[(place - self.begin) as usize] = latest;
         if chain.1 < before { self.look_back(chain, key, latest, sent) } else { Some(()) }
     }
 
-    /// An operation that was invoked after an earliest completion on its chain: a forward zone.
+    /// Processes an operation that was invoked after its chain's `f`, which makes a forward zone.
     #[inline(always)]
     fn see_late(&mut self, row: Row) -> Option<()> {
         let Cluster { f, next, .. } = self.clusters[row.id as usize];
-        // Somebody saw the value before it was written?
+        // Was the value seen before it was written?
         if f < row.sent & u64::from(row.writes / WRITTEN).wrapping_neg() {
             return None;
         }
@@ -305,9 +296,8 @@ impl<'a, const CHAINS: bool> Pass<'a, CHAINS> {
         Some(())
     }
 
-    /// Looks whether another chain was there since this one completed first: one with an operation
-    /// that was invoked after that, and that completed before this operation, invoked at `sent`.
-    /// `latest`: one more than the place of the one before it on the key.
+    /// Fails if another chain has an operation invoked after this chain's `f`, and completed first
+    /// before `sent`. `latest` is the index plus 1 of the previous operation on the key.
     #[inline(never)]
     fn look_back(&mut self, chain: (u32, u64), key: u32, latest: u32, sent: u64) -> Option<()> {
         let last = self.looks[key as usize];
@@ -317,20 +307,19 @@ impl<'a, const CHAINS: bool> Pass<'a, CHAINS> {
         if last.since <= last.until {
             look.since = last.since;
         }
-        // What was another chain then may be of this one now.
+        // A chain that was separate at the last scan may have joined this one since.
         if look.open < sent {
             look = self.look_from(look.since, chain, key, latest)?;
         }
         self.looks[key as usize] = look;
         if look.since > latest {
-            // There is none any more.
+            // No other chain is left.
             self.keys[key as usize].before = 0;
         }
         (look.open >= sent).then_some(())
     }
 
-    /// Looks for other chains than this one among the operations on a key from `since` on, up to
-    /// the `latest`.
+    /// Scans the operations of a key from `since` to `latest` for other chains.
     #[inline]
     fn look_from(&mut self, since: u32, (root, f): (u32, u64), key: u32, latest: u32) -> Option<Look> {
         // The initial value was there before everything.
@@ -354,7 +343,7 @@ impl<'a, const CHAINS: bool> Pass<'a, CHAINS> {
         self.root_of(self.ids.of(key, self.value_at(place as usize - 1)) as u32)
     }
 
-    /// The value that an operation read or wrote: whichever it did not is `NIL`, all ones.
+    /// The value that an operation read or wrote; the other column holds `NIL`, which is all ones.
     #[inline(always)]
     fn value_at(&self, i: usize) -> u64 {
         self.columns.argument[i] & self.columns.result[i]
@@ -366,7 +355,7 @@ impl<'a, const CHAINS: bool> Pass<'a, CHAINS> {
         (self.steps <= 16 * self.columns.len() + 1024).then_some(())
     }
 
-    /// The cluster of a value, unless that is too great.
+    /// The cluster of a value; `None` if the value is too large.
     #[inline(always)]
     fn id_of(&mut self, key: u32, value: u64) -> Option<u32> {
         let id = self.ids.of(key, value);
@@ -382,8 +371,7 @@ impl<'a, const CHAINS: bool> Pass<'a, CHAINS> {
         (id < room).then(|| self.make_room(id as usize))
     }
 
-    /// Some clusters at a time, shortly before they are used: all at once they would leave the
-    /// caches before.
+    /// Grows the clusters a few at a time, so that they are still in the cache when used.
     fn make_room(&mut self, id: usize) {
         let count = (id + 1).next_multiple_of(STEP);
         self.clusters.resize(count, Cluster::NEW);
@@ -396,34 +384,31 @@ fn claimed(owner: u32, key: u32, writes: u32) -> u32 {
     select_unpredictable(owner == 0, key, owner).wrapping_add(writes)
 }
 
-/// Whether the value is another key's, or written twice, or by a mutation of which more must be
-/// known.
+/// Whether the value needs the slow path: another key's, written twice, failed or uncertain.
 #[inline(always)]
 fn is_odd(owner: u32, key: u32, writes: u32) -> bool {
     (claimed(owner, key, writes) ^ key) & !WRITTEN != 0
 }
 
-/// 1 of the owner of a value that nobody saw before, 0 of others: a comparison would become a
-/// branch.
+/// 1 if nobody saw the value before, else 0. A comparison would compile to a branch.
 #[inline(always)]
 fn is_new(owner: u32) -> u32 {
     owner.wrapping_sub(1) >> 31
 }
 
-/// The lesser of two. In a pass without chains a plain `min` becomes a branch, which is as good as
-/// random; so does every comparison that the compiler knows for one. With chains it does not, and
-/// takes less.
+/// `min` without a branch. Without chains, the compiler turns every comparison that it recognises
+/// into an unpredictable branch. With chains it does not, and the plain `min` is faster.
 #[inline(always)]
 fn lesser<const CHAINS: bool>(a: u64, b: u64) -> u64 {
     if CHAINS {
         return a.min(b);
     }
-    // All ones if `a` is.
+    // All ones if `a < b`.
     let borrowed = (u128::from(a).wrapping_sub(u128::from(b)) >> 64) as u64;
     b ^ ((a ^ b) & borrowed)
 }
 
-/// How many clusters are made at a time; histories of tests are short.
+/// How many clusters are added at a time. Small in tests, whose histories are short.
 const STEP: usize = if cfg!(test) { 2 } else { 128 };
 
 #[cfg(test)]
@@ -434,8 +419,8 @@ mod tests {
 
     use super::*;
 
-    /// A random history, whose values may come in the opposite order of their numbers, and whether
-    /// it is shown.
+    /// A random history, possibly with its values in descending order, and whether the pass proves
+    /// it.
     fn random(rng: &mut Rng, mix: Mix) -> (Vec<history::Operation>, bool) {
         let mut operations = random_history(rng, mix);
         if rng.chance(0.3) {
@@ -454,7 +439,7 @@ mod tests {
 
     const MIX: Mix = Mix { operations: 8, keys: 1, unique: true, cas: 0.0, pending: 0.15, lies: 0.15 };
 
-    /// Whatever is linearizable is shown, where no compare-and-set failed and values are unique.
+    /// With unique values and no failed compare-and-sets, the pass is exact.
     #[test]
     fn shows_all_that_is_linearizable_and_nothing_else() {
         let mut rng = Rng::new(Seed(7).derive("single pass"));
@@ -476,7 +461,7 @@ mod tests {
         assert!((20_000..160_000).contains(&shown), "{shown}");
     }
 
-    /// A write with a result is not what a history says it holds: it is left to the zones.
+    /// A write with a result is malformed, and is left to the zones.
     #[test]
     fn shows_no_operation_with_two_values() {
         let mut rng = Rng::new(Seed(6).derive("single pass"));
@@ -491,7 +476,7 @@ mod tests {
         assert!(!shows(&operations));
     }
 
-    /// Where compare-and-sets failed, nothing else is shown, and nearly all of it.
+    /// With failed compare-and-sets, the pass is sound and proves nearly all valid histories.
     #[test]
     fn shows_failed_compare_and_sets() {
         let mut rng = Rng::new(Seed(8).derive("single pass"));

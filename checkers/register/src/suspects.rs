@@ -1,4 +1,4 @@
-//! Suspects: the operations that a contradiction is looked for among.
+//! Collects the suspects of a violation: the operations among which a witness is searched.
 
 use history::{Function, NIL, Outcome};
 
@@ -7,7 +7,7 @@ use super::decide::{Decider, Suspects, What};
 use super::keys::{Keys, Part};
 
 impl Decider<'_> {
-    /// Names those of the first keys that are broken, as many as are told.
+    /// Collects the suspects of the first `max_explained` invalid keys.
     pub(super) fn name_suspects(&mut self, told: usize) {
         let mut troubles = std::mem::take(&mut self.shard.troubles);
         troubles.sort_by_key(|trouble| trouble.key);
@@ -63,7 +63,7 @@ impl Decider<'_> {
             match self.columns.function[at] {
                 Function::Read => self.columns.outcome[at] == Outcome::Ok && sees(self.columns.result[at]),
                 Function::Write => sees(argument),
-                // What one that failed expected belongs to another matter.
+                // The expected value of a failed compare-and-set does not count.
                 _ => sees(argument) || self.columns.outcome[at] != Outcome::Fail && sees(expected),
             }
         };
@@ -75,7 +75,7 @@ impl Decider<'_> {
             return Some(key);
         }
         match &self.clusters.index {
-            // What was not seen may be the value of another key.
+            // An unseen value may belong to another key.
             Index::Dense(ids) => {
                 let id = ids.get(value as usize).copied().filter(|id| *id != NONE)?;
                 (self.clusters.all[id as usize].key == key).then_some(id)
@@ -103,8 +103,7 @@ impl ByKey {
         mine().for_each(|(_, key)| begin[key + 2] += 1);
         (2..begin.len()).for_each(|key| begin[key] += begin[key - 1]);
         let mut all = vec![0; mine().count()];
-        // The place of the next operation of a key is one further on: when all have theirs, that is
-        // where the next key begins.
+        // Each key's cursor is stored one slot further on, so that it ends as the next key's start.
         for (i, key) in mine() {
             all[begin[key + 1] as usize] = i;
             begin[key + 1] += 1;

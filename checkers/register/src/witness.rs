@@ -1,9 +1,9 @@
-//! From suspects to a witness: operations that are a contradiction alone, and no longer one when
-//! any is taken away.
+//! Shrinks suspects to a witness: operations that violate linearizability by themselves, and no
+//! longer do if any is removed.
 //!
-//! A value that is seen keeps the writes that could have made it: without them every read would be
-//! a contradiction, which explains nothing. A compare-and-set makes its value whatever it replaced,
-//! unless that is in question, too: else each would bring all before it.
+//! An observed value keeps the writes that could have produced it; without them every read would be
+//! a trivial violation. A compare-and-set counts as a plain write unless its expected value is
+//! involved too, or each would pull in its whole chain.
 
 use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -18,17 +18,15 @@ use crate::exact::{self, Op, Search, Step};
 
 /// Configurations of one search.
 const BUDGET: usize = 1_000_000;
-/// Operations searched for one witness, over all searches: enough to make thousands of suspects
-/// minimal in a second. When it runs out the witness is what it is then: a contradiction, but
-/// perhaps not the smallest.
+/// The total number of operations that the searches for one witness may visit: enough to shrink
+/// thousands of suspects in a second. When it runs out, the witness may not be minimal.
 const WORK: usize = 1_000_000;
-/// Configurations of one search while shrinking: a piece whose absence makes the rest hard to
-/// decide stays.
+/// The search budget while shrinking. A piece stays if removing it makes the rest hard to decide.
 const SHRINK_BUDGET: usize = 2_000;
 
-/// Shrinks the suspects (of one key) and confirms that what is left is a contradiction by itself,
-/// by search, which shares no reasoning with the zones that raised the suspicion. `Err`: it is not;
-/// the key is undecided and the bench has a bug.
+/// Shrinks the suspects of one key, and confirms the result by the exact search, which shares no
+/// reasoning with the zones. `Err`: it is not a violation; the key is undecided and assize has a
+/// bug.
 pub fn confirm(history: &History, kind: AnomalyKind, suspects: &[u32]) -> Result<Anomaly, String> {
     let columns = &history.operations;
     let Some(&first) = suspects.first() else {
@@ -50,7 +48,7 @@ pub fn confirm(history: &History, kind: AnomalyKind, suspects: &[u32]) -> Result
     indices.extend(failed_writes(columns, key, &witness));
     let indices: Vec<u32> = indices.into_iter().collect();
     let operations: Vec<_> = indices.iter().map(|&i| columns.get(i as usize)).collect();
-    // What is left may be simpler than what raised the suspicion.
+    // The witness may be of a simpler kind than the original violation.
     let reads: BTreeSet<u64> = witness.iter().filter_map(|op| op.step.needs()).collect();
     let kind = match kind {
         AnomalyKind::SplitBrain if reads.len() < 2 => AnomalyKind::StaleRead,
@@ -62,8 +60,7 @@ pub fn confirm(history: &History, kind: AnomalyKind, suspects: &[u32]) -> Result
     Ok(Anomaly { kind, title, story, operations, indices, drawing })
 }
 
-/// Whether some operations of one key are a contradiction by themselves, which is found at once.
-/// `of_key`: all of its operations.
+/// Whether a short search shows `suspects` to be a violation. `of_key`: all operations of the key.
 pub fn is_contradiction(columns: &Columns, of_key: &[u32], suspects: &[u32]) -> bool {
     let (shrinker, start) = Shrinker::of(columns, of_key.iter().copied(), suspects);
     shrinker.is_contradiction(&start)
@@ -91,7 +88,7 @@ fn is_inside(op: &Op, seen: Option<&(u64, u64)>) -> bool {
 struct Shrinker {
     /// The mutations of the key, in order of invocation.
     mutations: Vec<Op>,
-    /// What each of them made, and which: in order of the values.
+    /// (value written, index of the mutation), sorted by value.
     made: Vec<(u64, u32)>,
     work: Cell<usize>,
     /// Configurations of one search.
@@ -99,7 +96,7 @@ struct Shrinker {
 }
 
 impl Shrinker {
-    /// With some operations of a key, and what belongs to them.
+    /// A shrinker for one key, and the suspects with the writes that they depend on.
     fn of(columns: &Columns, of_key: impl Iterator<Item = u32>, suspects: &[u32]) -> (Shrinker, Vec<Op>) {
         let mutations = of_key.filter_map(|i| Op::of(columns, i)).filter(|op| op.step.sets().is_some()).collect();
         let shrinker = Shrinker::new(mutations);
@@ -117,20 +114,20 @@ impl Shrinker {
         Shrinker { mutations, made, work: Cell::new(WORK), budget: BUDGET }
     }
 
-    /// The mutations that may have made a value.
+    /// The mutations that may have written a value.
     fn makers(&self, value: u64) -> impl Iterator<Item = &Op> {
         let from = self.made.partition_point(|(made, _)| *made < value);
         let those = self.made[from..].iter().take_while(move |(made, _)| *made == value);
         those.map(|(_, at)| &self.mutations[*at as usize])
     }
 
-    /// Fewer of them that are a contradiction, with what belongs to them.
+    /// A smaller violation among `ops`, with the writes that it depends on.
     fn shrink(&self, ops: Vec<Op>) -> Vec<Op> {
         let contradicts = |ops: &[Op]| (self.work.get() > 0).then(|| self.is_contradiction(ops));
         minimal(ops, |ops| self.closed(ops), contradicts)
     }
 
-    /// A read of nothing contradicts every write before it: the last of them says most.
+    /// A read of the empty register contradicts every earlier write; the last is the clearest.
     fn with_last_write(&self, witness: Vec<Op>) -> Vec<Op> {
         let read = witness.iter().find(|op| op.step == Step::Read(NIL)).filter(|_| witness.len() == 2).copied();
         let last = read.and_then(|read| {
@@ -140,8 +137,8 @@ impl Shrinker {
         last.filter(|last| self.is_contradiction(last)).unwrap_or(witness)
     }
 
-    /// Adds the writes of all values that are seen; of a value that was not found, whatever may
-    /// have stood in its place, unless it was seen before and after. `O(n log n)`.
+    /// Adds the writes of all observed values. For a failed compare-and-set, adds the writes that
+    /// may have replaced its expected value, unless that was seen before and after. `O(n log n)`.
     fn closed(&self, ops: Vec<Op>) -> Vec<Op> {
         let missed = self.missed(&ops);
         let in_place = |mutation: &&Op| {
@@ -160,8 +157,8 @@ impl Shrinker {
         chosen
     }
 
-    /// When values that were not found may have been replaced: since when, in order, and until when
-    /// at the latest of all so far.
+    /// The intervals in which expected values may have been replaced: sorted starts, each with the
+    /// running maximum of the ends.
     fn missed(&self, ops: &[Op]) -> Vec<(u64, u64)> {
         let written = |value| match value {
             NIL => Some(0),
@@ -182,8 +179,7 @@ impl Shrinker {
         missed
     }
 
-    /// Of each value that was there once only, the earliest completion and the latest invocation of
-    /// these operations on it.
+    /// For each value written only once: the earliest completion and the latest invocation on it.
     fn seen(&self, ops: &[Op]) -> BTreeMap<u64, (u64, u64)> {
         let mut seen = BTreeMap::from([(NIL, (0, 0))]);
         // What never returned may not have happened.
@@ -197,8 +193,8 @@ impl Shrinker {
         seen
     }
 
-    /// Whether a compare-and-set failed while the value that it expected was there all the time: as
-    /// that was seen again, or no other could have replaced it.
+    /// Whether a compare-and-set failed although its expected value was there throughout, because
+    /// it was seen again or no other value could have replaced it.
     fn is_refused(&self, ops: &[Op]) -> bool {
         let seen = self.seen(ops);
         let alone = |value| ops.iter().all(|op| op.step.sets().is_none_or(|set| set == value));

@@ -1,5 +1,4 @@
-//! Zones: when a value, or a chain of values, must be there; and whether those of a key contradict
-//! each other.
+//! Builds the zones (when a value or chain must be in the register) and checks them for overlaps.
 
 use check_report::AnomalyKind;
 use check_types::sort::nearly_sorted;
@@ -26,18 +25,16 @@ impl Zone {
     }
 }
 
-/// The zones of each key. They come almost in order of `low`, so putting them beside each other by
-/// key and an insertion sort within each key are linear; where they are not, the library's sort
-/// takes over.
+/// The zones of each key. They arrive nearly sorted by `low`, so grouping them by key and an
+/// insertion sort take linear time.
 pub(super) struct Zones {
-    /// Those of a key stand together, with room for as many as it had values.
+    /// Grouped by key, with room for one zone per value.
     pub(super) all: Vec<Zone>,
-    /// Of each key, where its zones begin and end.
+    /// Per key: where its zones begin and end.
     pub(super) bounds: Vec<(u32, u32)>,
 }
 
 impl Zones {
-    /// Room for the zones of these keys.
     fn new(keys: &[KeyState]) -> Zones {
         let mut end = 0;
         let mut bound = |key: &KeyState| {
@@ -61,7 +58,6 @@ impl Zones {
         }
     }
 
-    /// Those of a key.
     #[inline]
     pub(super) fn of(&self, key: u32) -> &[Zone] {
         let (start, end) = self.bounds[key as usize];
@@ -70,8 +66,7 @@ impl Zones {
 }
 
 impl Decider<'_> {
-    /// The zones of every key that is whole so far; breaks keys whose reads cannot be explained at
-    /// all.
+    /// Builds the zones of all keys that are valid so far, and flags keys with unexplainable reads.
     pub(super) fn zones(&mut self, next: &[u32]) -> Zones {
         let mut zones = Zones::new(&self.clusters.keys);
         for id in 0..self.clusters.all.len() as u32 {

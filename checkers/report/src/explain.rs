@@ -1,4 +1,4 @@
-//! A witness in words that a tired person can follow.
+//! Explains a counterexample on one register in plain sentences.
 
 use std::collections::BTreeMap;
 
@@ -7,13 +7,12 @@ use history::{Function, History, NIL, Operation, Outcome};
 use crate::AnomalyKind;
 use crate::words::Words;
 
-/// Tells why the operations (of one key, in order of invocation) are a contradiction, one sentence
-/// each.
+/// Explains why the operations (of one key, in order of invocation) contradict each other.
 pub fn story(kind: AnomalyKind, operations: &[Operation]) -> Vec<String> {
     story_in(&History::default(), kind, operations)
 }
 
-/// The same in the words of the history that they are of.
+/// Like [`explain_anomaly`], but with the names that `history` gives to values and processes.
 pub fn story_in(history: &History, kind: AnomalyKind, operations: &[Operation]) -> Vec<String> {
     let words = Words::of(history);
     match kind {
@@ -28,7 +27,7 @@ pub fn story_in(history: &History, kind: AnomalyKind, operations: &[Operation]) 
     .unwrap_or_else(|| no_order(words, operations))
 }
 
-/// A value as people read it.
+/// Formats a value for people.
 pub fn show_value(value: u64) -> String {
     Words::of(&History::default()).value(value)
 }
@@ -114,19 +113,18 @@ fn lost_update(words: Words<'_>, operations: &[Operation]) -> Option<Vec<String>
     ])
 }
 
-/// Two values, each of which had to be there before the other; or two chains of values that
-/// compare-and-sets put in each other's place.
+/// Two values, or two chains of compare-and-sets, each of which must precede the other.
 pub(crate) struct Clash<'a> {
-    /// The first value of each.
+    /// The first value of each chain.
     values: (u64, u64),
     /// Why the first value came before the second.
     forth: Pair<'a>,
-    /// Why the second came before the first; ends with the later invocation, the surprise.
+    /// Why the second came before the first. Ends with the later invocation, which is the anomaly.
     back: Pair<'a>,
 }
 
-/// An operation that had ended before another was invoked; without the former, the other found the
-/// key no longer empty.
+/// An operation that completed before another was invoked. Without the first, the second operation
+/// found the key no longer empty.
 type Pair<'a> = (Option<&'a Operation>, &'a Operation);
 
 impl<'a> Clash<'a> {
@@ -138,7 +136,7 @@ impl<'a> Clash<'a> {
         })
     }
 
-    /// The clash between values that have different first ones.
+    /// The clash between two chains; `first` maps a value to the head of its chain.
     fn between(operations: &'a [Operation], first: impl Fn(u64) -> u64) -> Option<Clash<'a>> {
         let seen = operations.iter().flat_map(|op| [sees(op), makes(op)]).flatten();
         let mut values: Vec<u64> = seen.map(&first).collect();
@@ -152,7 +150,7 @@ impl<'a> Clash<'a> {
         pairs.into_iter().find_map(clash)
     }
 
-    /// The two precedences between operations, the surprise last.
+    /// The two precedences between operations, the anomalous one last.
     pub(crate) fn arrows(&self) -> impl Iterator<Item = (&'a Operation, &'a Operation)> {
         [self.forth, self.back].into_iter().filter_map(|(early, late)| Some((early?, late)))
     }
@@ -174,7 +172,7 @@ fn precedence(operations: &[Operation], first: impl Fn(u64) -> u64, a: u64, b: u
     (early.done < late.sent).then_some((Some(early), late))
 }
 
-/// The value that was there before compare-and-sets put one value after the other in its place.
+/// Follows compare-and-sets backwards from `value` to the head of its chain.
 fn first_of_chain(operations: &[Operation], mut value: u64) -> u64 {
     for _ in operations {
         let replaced = |op: &&Operation| op.request.function == Function::Cas && makes(op) == Some(value);
@@ -183,7 +181,7 @@ fn first_of_chain(operations: &[Operation], mut value: u64) -> u64 {
     value
 }
 
-/// The value whose cluster an operation belongs to: what a read saw, what a mutation made.
+/// The value whose cluster an operation belongs to: what it read, or what it wrote.
 fn sole_value(operation: &Operation) -> Option<u64> {
     makes(operation).or_else(|| sees(operation))
 }
@@ -226,8 +224,8 @@ fn contradiction(words: Words<'_>, operations: &[Operation], Clash { forth, back
     story
 }
 
-/// `at 0.017000 s p2 asked n1 and read 4, 10.0 ms after p0's write of 5 had returned`, as far as
-/// the history says that.
+/// `at 0.017000 s p2 asked n1 and read 4, 10.0 ms after p0's write of 5 had returned`; parts that
+/// the history lacks are left out.
 fn afterwards(words: Words<'_>, early: &Operation, late: &Operation) -> String {
     let (process, begins, past) = (words.process(late), begins(words, late), past(words, early));
     if !words.has_times() {
@@ -237,7 +235,7 @@ fn afterwards(words: Words<'_>, early: &Operation, late: &Operation) -> String {
     format!("at {} {process} {begins}, {gap} after {past}", words.instant(late.sent))
 }
 
-/// `asked n1 and read 4`, `wrote 5 on n1`: an invocation and what came of it.
+/// `asked n1 and read 4`, `wrote 5 on n1`: an invocation and its result.
 fn begins(words: Words<'_>, operation: &Operation) -> String {
     let deed = words.deed(operation);
     match (operation.request.function, words.node(operation)) {

@@ -1,4 +1,5 @@
-//! Values that a history reads and nobody wrote, because the registers began with them.
+//! Suggests the setting `initial` when a history reads a value that nobody wrote, and that value
+//! may be what the registers started with.
 
 use check_types::Class;
 use history::txn::{INITIAL, Kind, Micro, NEVER, Transactions};
@@ -6,17 +7,17 @@ use history::{Columns, Function, History, NIL, Outcome};
 
 use crate::{Anomaly, AnomalyKind, Report};
 
-/// Where a user says what registers hold at first.
+/// Where the user sets the initial value of registers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Setting {
-    /// An option of the command that judges a file.
+    /// An option of `assize check`.
     Option,
     /// The plan of a run.
     Plan,
 }
 
 impl Setting {
-    /// What to write there.
+    /// The setting as the user must write it.
     pub fn told(self, value: &str) -> String {
         let plain = |c: char| c.is_alphanumeric() || "-_.:/".contains(c);
         match self {
@@ -26,7 +27,7 @@ impl Setting {
         }
     }
 
-    /// The advice, for a value that nobody wrote.
+    /// The hint for a value that nobody wrote.
     pub fn advice(self, value: &str) -> String {
         let setting = self.told(value);
         format!(
@@ -35,7 +36,7 @@ impl Setting {
     }
 }
 
-/// Adds to an anomaly what to say if the value that nobody wrote was there from the beginning.
+/// Adds the hint to a phantom read whose value may have been the initial one.
 pub fn suggest_initial(report: &mut Report, history: &History, setting: Setting) {
     let unwritten = |anomaly: &&mut Anomaly| anomaly.kind == AnomalyKind::PhantomRead;
     let Some(anomaly) = report.anomalies.iter_mut().find(unwritten) else { return };
@@ -50,7 +51,7 @@ pub fn suggest_initial(report: &mut Report, history: &History, setting: Setting)
     }
 }
 
-/// The same of transactions on registers.
+/// Like [`suggest_initial`], for transactions on registers.
 pub fn suggest_initial_of_transactions(report: &mut Report, history: &Transactions) {
     let Some(anomaly) = report.anomalies.iter_mut().find(|anomaly| anomaly.title == Class::GarbageRead.name()) else {
         return;
@@ -62,8 +63,7 @@ pub fn suggest_initial_of_transactions(report: &mut Report, history: &Transactio
     }
 }
 
-/// Whether nobody wrote the version, and whoever saw it had begun before the first write to its key
-/// was over.
+/// Whether nobody wrote the version, and all its readers began before the key's first write ended.
 fn is_read_first(history: &Transactions, seen: &Micro) -> bool {
     let (mut first_write, mut last_read) = (NEVER, 0);
     for t in 0..history.len() as u32 {
@@ -80,8 +80,7 @@ fn is_read_first(history: &Transactions, seen: &Micro) -> bool {
     last_read <= first_write
 }
 
-/// Whether nobody tried to write the value to the key, and whoever saw it had asked before the
-/// first write was over.
+/// Whether nobody tried to write the value, and all its readers began before the first write ended.
 fn is_read_before_writes_only(columns: &Columns, key: u32, value: u64) -> bool {
     let (mut first_write, mut last_read) = (u64::MAX, 0);
     for at in (0..columns.len()).filter(|at| columns.key[*at] == key) {

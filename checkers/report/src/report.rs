@@ -1,30 +1,32 @@
+//! What a check returns: the verdict, the anomalies with their witnesses, and the proof.
+
 use check_types::{Commits, TxnAnomaly, Verdict};
 use history::Operation;
 
-/// What a check found.
+/// The result of a check.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Report {
     /// The name of the model.
     pub model: &'static str,
-    /// Whether the history keeps it.
+    /// Whether the history satisfies the model.
     pub verdict: Verdict,
     /// The reasons of an `invalid` verdict, one per key at most, by key. Beyond
     /// [`Options::anomalies`](check_types::Options) they are only counted.
     pub anomalies: Vec<Anomaly>,
-    /// Keys (or other parts) that break the model.
+    /// The number of keys (or other parts) that violate the model.
     pub broken: usize,
-    /// Operations judged.
+    /// The number of operations checked.
     pub operations: usize,
     /// An order in which the operations took effect, as indices into the history: the certificate
     /// of a `valid` verdict. Keys one after another; real time holds within a key, which is enough
     /// because linearizability is local (Herlihy & Wing, 1990). Only if
     /// [`Options::certificate`](check_types::Options) asked for it.
     pub order: Option<Vec<u32>>,
-    /// Of transactions: every level, and everything that was found.
+    /// For transactions: the verdict of every level, and all anomalies.
     pub isolation: Option<Box<Isolation>>,
 }
 
-/// What a history of transactions keeps and what it breaks, whatever level was asked for.
+/// The levels that a history of transactions satisfies and violates, whichever one was requested.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Isolation {
     /// Every level and whether it holds.
@@ -35,9 +37,9 @@ pub struct Isolation {
     pub weakest_violated: Vec<&'static str>,
     /// Every kind of anomaly that was found, by name.
     pub found: Vec<IsolationAnomaly>,
-    /// Those that the level in question forbids, with the edges of their cycles.
+    /// The anomalies that the requested level forbids, with the edges of their cycles.
     pub evidence: Vec<TxnAnomaly>,
-    /// Orders that prove what holds, where there is none for all levels.
+    /// Commit orders that prove the satisfied levels, when no single order proves them all.
     pub commits: Vec<Commits>,
 }
 
@@ -46,7 +48,7 @@ pub struct Isolation {
 pub struct IsolationAnomaly {
     /// As Elle calls it: `G-single-realtime`.
     pub name: String,
-    /// How many were seen; of cycles, one.
+    /// How many were seen. Cycles count as one.
     pub count: usize,
     /// The first of them.
     pub witness: Option<Anomaly>,
@@ -58,7 +60,7 @@ impl Report {
         Report { model, verdict, anomalies: Vec::new(), broken: 0, operations, order: None, isolation: None }
     }
 
-    /// The same, with giant values cut short in all its text.
+    /// Truncates huge values in all text of the report.
     pub fn with_excerpts(mut self) -> Report {
         let shorten = |text: &mut String| *text = history::excerpt(text).into_owned();
         let found = self.isolation.iter_mut().flat_map(|isolation| &mut isolation.found);
@@ -126,25 +128,25 @@ pub struct Anomaly {
     pub kind: AnomalyKind,
     /// The kind and where: `stale read, key 3`.
     pub title: String,
-    /// The reason in sentences.
+    /// The explanation, in sentences.
     pub story: Vec<String>,
-    /// The witness: operations that are a contradiction alone, in order of invocation.
+    /// The witness: operations that violate the model by themselves, in order of invocation.
     pub operations: Vec<Operation>,
-    /// Their places in the checked history.
+    /// Their indices in the checked history.
     pub indices: Vec<u32>,
-    /// The witness as a picture, if it is not one of `operations`.
+    /// The witness as an SVG, if it cannot be drawn from `operations` alone.
     pub drawing: Option<String>,
 }
 
 impl Anomaly {
-    /// The witness as a picture: a self-contained SVG that reads on light and on dark ground.
+    /// The witness as a self-contained SVG that is legible on light and dark backgrounds.
     pub fn svg(&self) -> String {
         self.drawing.clone().unwrap_or_else(|| crate::picture::svg(&self.title, &self.operations))
     }
 }
 
 impl Report {
-    /// The same, but no promise is kept where nothing was observed.
+    /// Turns `valid` into `unknown` if `why` gives a reason why the history proves nothing.
     pub fn unless_unobserved(mut self, why: impl FnOnce() -> Option<String>) -> Report {
         let Some(reason) = (self.verdict == Verdict::Valid).then(why).flatten() else { return self };
         let unknown = Verdict::unknown(reason);

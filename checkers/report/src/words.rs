@@ -1,5 +1,5 @@
-//! What stories and pictures call the processes, values, nodes and times of a history: as its
-//! source does, and nothing that it does not say.
+//! Formats processes, values, nodes and times for explanations and diagrams. It uses the names of
+//! the history's source, and leaves out what the source does not record.
 
 use base::Time;
 use history::{Function, History, Labels, NIL, Operation, Outcome};
@@ -10,7 +10,7 @@ pub fn process(name: &str) -> String {
     if is_number { format!("process {name}") } else { format!("process {name:?}") }
 }
 
-/// The same; in a run of ours, which names the nodes too, `p9` as everywhere in its report.
+/// Like [`process`], but `p9` in an assize run, as everywhere in its report.
 pub fn client(labels: &Labels, number: u32) -> String {
     let name = labels.process_name(number);
     if labels.has_nodes() && name == number.to_string() { format!("p{number}") } else { process(&name) }
@@ -21,7 +21,7 @@ pub fn title(history: &History, what: &str, key: u32) -> String {
     if history.labels.has_keys() { format!("{what}, key {}", history.key_name(key)) } else { what.to_string() }
 }
 
-/// Operations on registers, in the words of their history.
+/// Formats operations on registers with the names of their history.
 #[derive(Clone, Copy)]
 pub struct Words<'a> {
     history: &'a History,
@@ -32,7 +32,7 @@ impl<'a> Words<'a> {
         Words { history }
     }
 
-    /// A value as people read it.
+    /// Formats a value; the empty register is `nothing`.
     pub fn value(self, value: u64) -> String {
         match self.history.value_name(value) {
             name if value == NIL && name == "nil" => "nothing".to_string(),
@@ -40,12 +40,12 @@ impl<'a> Words<'a> {
         }
     }
 
-    /// What every key holds at first.
+    /// The initial value of every key.
     pub fn initial(self) -> String {
         self.value(NIL)
     }
 
-    /// Why no two updates can both find what was there at first.
+    /// A clause that says why two updates cannot both find the initial value.
     pub fn only_at_first(self) -> String {
         match self.initial().as_str() {
             "nothing" => "a key is empty only once".to_string(),
@@ -64,12 +64,12 @@ impl<'a> Words<'a> {
         client(&self.history.labels, operation.process.0)
     }
 
-    /// The node that was asked, if the history says so.
+    /// The node that received the request, if the history records it.
     pub fn node(self, operation: &Operation) -> Option<String> {
         self.history.has_nodes().then(|| operation.node.to_string())
     }
 
-    /// Whether the history tells times; without, they only put operations in order.
+    /// Whether the history has real times, and not only an order of events.
     pub fn has_times(self) -> bool {
         self.history.has_times()
     }
@@ -104,7 +104,7 @@ impl<'a> Words<'a> {
         }
     }
 
-    /// Seconds, with as many digits as tell instants of a network apart.
+    /// Formats a time in seconds, to the microsecond.
     pub fn instant(self, time: Time) -> String {
         format!("{:.6} s", time.seconds())
     }

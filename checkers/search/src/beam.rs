@@ -1,13 +1,11 @@
-//! Many orders side by side, and of those only the best.
+//! Beam search: follows several candidate orders in lockstep and keeps only the best.
 //!
-//! A pending operation that took effect is missed only much later, where the sums or the contents
-//! no longer fit, and a dive must then come back from far. Here all configurations that are kept
-//! have explained the same returns, so that one is better than another only by what it used for
-//! that: fewer pending operations, and fewer that took effect before they had to; and by the open
-//! reads that it has explained already. Cost is linear in the history. The beam is narrow, and
-//! where it ends it comes back from a little before, wider, until it is past that place: from
-//! further and wider each time. What was dropped might have been right, so the end of all proves
-//! nothing.
+//! A wrong guess about a pending operation shows only much later, when sums or contents no longer
+//! match, so a best-first search must backtrack far. Here all kept configurations have explained
+//! the same returns, so they are ranked only by what that cost: fewer pending operations used,
+//! fewer operations linearized early, more open reads explained. The cost is linear in the history.
+//! When the beam dies, it restarts a little earlier, further back and wider each time. A dropped
+//! configuration might have been right, so failure proves nothing.
 
 use std::cmp::Reverse;
 
@@ -18,25 +16,23 @@ use super::space::{Config, Space};
 use super::walk::Walk;
 use super::{Budget, SequentialModel};
 
-/// Configurations kept at a return, at first. Each time that the beam ends at one place, twice as
-/// many.
+/// The initial width of the beam. It doubles each time the beam dies at the same return.
 const NARROW: usize = 16;
-/// How often it may end at one place.
+/// How often the beam may die at the same return.
 const ENDS: usize = 4;
-/// Returns between configurations that are saved to come back to.
+/// The number of returns between checkpoints.
 const SAVED: usize = 32;
-/// Configurations looked at for each that is kept, at most.
+/// The maximum number of configurations visited for each one kept.
 const LOOKS: usize = 20;
-/// Looks in all for each configuration of the budget: a look names no new state in most cases.
+/// Visits allowed per configuration of the budget; most visits create no new state.
 const PATIENCE: usize = 2;
-/// What a used pending operation costs, in operations that took effect early or reads that were
-/// explained early.
+/// The cost of a used pending operation, relative to an operation linearized early.
 const USED: usize = 4;
-/// The trail is swept when it has grown to so many steps.
+/// The step log is garbage-collected when it reaches this length.
 const SWEEP: usize = 1 << 22;
 
-/// An order of all operations from `starts`, which explain all returns before `level`, where the
-/// space is, and will be afterwards. `Err`: how far it came.
+/// Searches for an order from `starts`, which explain all returns before `level`. The space is at
+/// `level` before and after. `Err` holds the level that was reached.
 pub(super) fn beam<M: SequentialModel>(
     space: &mut Space<'_, M>,
     events: &Events,
@@ -62,10 +58,10 @@ pub(super) fn beam<M: SequentialModel>(
 struct Beam {
     width: usize,
     configs: Vec<Config>,
-    /// By level. The first are where it began.
+    /// Checkpoints, by level. The first is the start.
     saved: Vec<(usize, Vec<Config>)>,
     seen: Seen,
-    /// Configurations that may still be looked at.
+    /// How many configurations may still be visited.
     patience: usize,
     sweep_at: usize,
 }
@@ -99,7 +95,7 @@ impl Beam {
         self.configs.first().map(|config| walk.space.order(config)).ok_or(walk.level)
     }
 
-    /// Begins again, so many returns before or more, and twice as wide.
+    /// Restarts at least `returns` returns earlier, twice as wide.
     fn come_back<M: SequentialModel>(&mut self, walk: &mut Walk<'_, '_, M>, returns: usize) {
         let before = self.saved.partition_point(|(level, _)| level + returns <= walk.level).max(1);
         self.saved.truncate(before);
@@ -109,8 +105,8 @@ impl Beam {
         walk.go(*level);
     }
 
-    /// The best configurations in which `operation`, which now returns, has taken effect. None when
-    /// patience or memory ends.
+    /// The best configurations in which the returning `operation` has taken effect. Empty when the
+    /// budget or memory runs out.
     fn complete<M: SequentialModel>(&mut self, space: &mut Space<'_, M>, operation: u32, budget: &Budget) {
         let bit = space.bit(operation);
         let mut heap = Best::default();
@@ -160,7 +156,7 @@ impl Beam {
     }
 }
 
-/// The less it used for what it explained, the better.
+/// A configuration that used less to explain the same returns ranks higher.
 fn rank<M: SequentialModel>(space: &Space<'_, M>, config: &Config) -> Reverse<isize> {
     let early = (config.mask & !space.slots.reads).count_ones() as isize;
     let explained = (config.mask & space.slots.reads).count_ones() as isize;

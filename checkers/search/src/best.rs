@@ -1,9 +1,9 @@
-//! What is most promising comes out first.
+//! A priority queue that pops the highest rank first.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 
-/// Items by how promising they are; of equals the older one first.
+/// Items by rank; among equals, the older comes first.
 pub struct Best<K, T> {
     heap: BinaryHeap<Item<K, T>>,
     pushed: u64,

@@ -1,8 +1,7 @@
-//! One order to the end: the most promising configuration first.
+//! Best-first search: follows the most promising configuration to the end of the history.
 //!
-//! Promising is what explains more returns, with fewer operations that took effect before they had
-//! to, and far fewer pending ones. All others wait in a heap. When it is empty, every order has
-//! been tried and there is none.
+//! A configuration is promising if it explains many returns with few operations linearized early
+//! and very few pending ones. All others wait in a heap. If the heap runs empty, no order exists.
 
 use super::best::Best;
 use super::search::Events;
@@ -11,23 +10,23 @@ use super::space::{Config, Space};
 use super::walk::Walk;
 use super::{Budget, SequentialModel};
 
-/// What came of a dive. A level is a return.
+/// The result of a best-first search. A level is the index of a return.
 pub(super) enum Dive {
     /// An order of all operations.
     Order(Vec<u32>),
-    /// There is none: the return of this level cannot be explained.
+    /// No order explains the return at this level.
     Contradiction(usize),
-    /// It took too long; so far it came.
+    /// The budget ran out at this level.
     GaveUp(usize),
 }
 
-/// What a return explained is worth, and what an early operation and a used pending one cost.
+/// The ranking weights of an explained return, an early operation and a used pending one.
 const RETURN: i64 = 1;
 const EARLY: i64 = 1;
 const USED: i64 = 8;
 
-/// Follows orders from `starts`, which explain all returns before `level`, where the space is. It
-/// is there again afterwards.
+/// Searches from `starts`, which explain all returns before `level`. The space is at `level` before
+/// and after.
 pub(super) fn dive<M: SequentialModel>(
     space: &mut Space<'_, M>,
     events: &Events,
@@ -72,8 +71,8 @@ impl<M: SequentialModel> Diver<'_, '_, M> {
         Dive::Contradiction(self.walk.reached)
     }
 
-    /// Explains returns as long as nothing must be chosen, then puts the choices on the heap. The
-    /// configuration that explains all.
+    /// Advances while there is no choice, then pushes the choices. Returns a complete
+    /// configuration.
     fn follow(&mut self, mut config: Config) -> Option<Config> {
         loop {
             let Some((_, operation)) = self.walk.events.returned(self.walk.level) else { return Some(config) };
@@ -106,7 +105,7 @@ impl<M: SequentialModel> Diver<'_, '_, M> {
     }
 }
 
-/// States, steps and used vectors that a dive may name.
+/// The maximum number of states, steps and used vectors that one search may intern.
 const NAMES: usize = 1 << 21;
 
 fn rank<M: SequentialModel>(space: &Space<'_, M>, level: usize, config: &Config, reads: u128) -> (i64, u32) {

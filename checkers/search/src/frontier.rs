@@ -1,4 +1,4 @@
-//! All configurations at once, return by return.
+//! Breadth-first search: advances the set of all possible configurations, one return at a time.
 
 use check_types::Limit;
 
@@ -6,10 +6,10 @@ use super::seen::{Seen, Slots};
 use super::space::{Config, Space};
 use super::{Budget, SequentialModel};
 
-/// The trail, and the names of states, are swept when they have grown to so many.
+/// The step log and the interned states are garbage-collected when they reach this size.
 const SWEEP: usize = 1 << 20;
 
-/// Every configuration that explains all returns so far, but those that another dominates.
+/// All undominated configurations that explain the returns so far.
 pub(super) struct Frontier<'a> {
     configs: Vec<Config>,
     seen: Seen,
@@ -19,9 +19,9 @@ pub(super) struct Frontier<'a> {
     limit: &'a Limit,
 }
 
-/// Why a return was not completed. The frontier is then what it was before.
+/// Why a return was not completed. The frontier is left unchanged.
 pub(super) enum Stopped {
-    /// It takes more configurations than the caller has patience for.
+    /// It needs more configurations than the caller allows for one return.
     Impatient,
     Budget(&'static str),
 }
@@ -59,8 +59,7 @@ impl<'a> Frontier<'a> {
         let bit = space.bit(operation);
         self.seen.clear();
         let mut next = Vec::new();
-        // By the number of pending operations used, so that what dominates comes before what it
-        // dominates.
+        // Grouped by pending operations used, so that dominating configurations come first.
         let mut waiting: Vec<Vec<Config>> = Vec::new();
         self.configs.iter().for_each(|config| put(space, &mut waiting, *config));
         let mut used = 0;
@@ -102,7 +101,7 @@ impl<'a> Frontier<'a> {
         Ok(())
     }
 
-    /// Keeps those of `configs` that no other dominates; `bit` is of no use any more.
+    /// Keeps the undominated `configs` and clears `bit`, whose slot is now free.
     fn undominated<M: SequentialModel>(&mut self, space: &Space<'_, M>, mut configs: Vec<Config>, bit: u128) {
         let mut slots = space.slots;
         slots.reads &= !bit;
@@ -113,7 +112,7 @@ impl<'a> Frontier<'a> {
         self.configs = configs;
     }
 
-    /// Forgets what no configuration needs, so that memory does not grow with the history.
+    /// Frees what no configuration needs, so that memory does not grow with the history.
     fn sweep<M: SequentialModel>(&mut self, space: &mut Space<'_, M>) {
         if space.trail.len() >= self.sweep_at {
             space.forget_steps(&mut self.configs);
@@ -133,7 +132,7 @@ fn put<M: SequentialModel>(space: &Space<'_, M>, waiting: &mut Vec<Vec<Config>>,
     waiting[used].push(config);
 }
 
-/// What can dominate comes first: it `used` fewer pending operations, and hides and has read more.
+/// Sorts dominating configurations first: fewer pending operations `used`, more hidden or read.
 fn dominating_first(configs: &mut [Config], slots: Slots, used: &dyn Fn(&Config) -> usize) {
     configs.sort_by_key(|config| {
         let reads = (config.mask & slots.reads).count_ones();

@@ -1,5 +1,4 @@
-//! Operations that ask the same and get the same answer are of one kind, and values have dense
-//! names.
+//! Groups operations with equal input and output into kinds, and interns values as dense ids.
 
 use std::collections::HashMap;
 use std::hash::{BuildHasherDefault, Hash};
@@ -10,20 +9,19 @@ use super::{IntervalOf, SequentialModel};
 
 pub type Map<K, V> = HashMap<K, V, BuildHasherDefault<Fingerprint>>;
 
-/// No kind, no place.
+/// Marks a missing kind or slot.
 pub(super) const FREE: u32 = u32::MAX;
 
 /// The kinds of a history.
 pub(super) struct Kinds {
     /// The kind of each operation; `FREE`: it constrains nothing.
     pub(super) of: Vec<u32>,
-    /// Of each kind: an operation, what it asks (dense), whether it only reads, whether it
-    /// overwrites.
+    /// Per kind: an example operation, the id of its input, whether it is a read or a blind write.
     pub(super) example: Vec<u32>,
     pub(super) asks: Vec<u32>,
     pub(super) reads: Vec<bool>,
     pub(super) overwrites: Vec<bool>,
-    /// Of each kind, its pending operations in order of invocation.
+    /// Per kind: its pending operations, in order of invocation.
     pub(super) pending: Vec<Vec<u32>>,
 }
 
@@ -67,12 +65,12 @@ impl Kinds {
     }
 }
 
-/// Sorts places of operations by invocation; not generic in these, so that it is compiled once.
+/// Sorts operation indices by invocation. Not generic, so that the sort is compiled once.
 pub(super) fn by_invocation(places: &mut [u32], invoked: &dyn Fn(u32) -> u64) {
     places.sort_unstable_by_key(|&i| (invoked(i), i));
 }
 
-/// Values with dense names.
+/// Interns values as dense ids.
 pub struct Table<T> {
     pub all: Vec<T>,
     place: Map<T, u32>,
@@ -97,7 +95,7 @@ impl<T: Clone + Eq + Hash> Table<T> {
 }
 
 impl Table<Vec<u16>> {
-    /// Whether the counts named `a` are nowhere greater than those named `b`; what is missing is 0.
+    /// Whether vector `a` is componentwise at most vector `b`; missing components are 0.
     pub fn no_more(&self, a: u32, b: u32) -> bool {
         let (a_counts, b_counts) = (&self.all[a as usize], &self.all[b as usize]);
         a == b || a_counts.iter().enumerate().all(|(i, &n)| n <= b_counts.get(i).copied().unwrap_or(0))

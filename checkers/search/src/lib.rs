@@ -1,4 +1,5 @@
-//! The exact linearizability search over any [`SequentialModel`]; `check::sequential` has an example.
+//! The exact linearizability search over any [`SequentialModel`]. [`linearize`] finds an order, and
+//! [`contradiction`] a small counterexample. `check::sequential` has an example.
 
 #![forbid(unsafe_code)]
 
@@ -51,7 +52,7 @@ impl<C, A> Recording<C, A> {
         answer
     }
 
-    /// Runs `operate` as an operation of which nobody will know whether it happened.
+    /// Runs `operate` as an operation with unknown outcome (Jepsen's `info`).
     pub fn unknown(&self, process: u32, call: C, operate: impl FnOnce()) {
         let invoked = self.clock.fetch_add(1, Ordering::SeqCst);
         operate();

@@ -1,9 +1,9 @@
-//! From a contradiction to one that is none any more when any piece of it is taken away.
+//! Delta debugging: shrinks a counterexample until no piece of it can be removed.
 
-/// Takes away ever smaller pieces while the rest still contradicts itself (Zeller & Hildebrandt,
+/// Removes ever smaller pieces while the rest is still a counterexample (Zeller & Hildebrandt,
 /// *Simplifying and Isolating Failure-Inducing Input*, IEEE Trans. Softw. Eng. 28, 2002). `closed`
-/// adds what must stay with some of them. `contradicts`: `None` if no more may be spent; what is
-/// left then is a contradiction, but perhaps not the smallest.
+/// adds the items that the rest depends on. `contradicts` returns `None` when the budget is spent;
+/// the result is then a counterexample, but perhaps not a minimal one.
 pub fn minimal<T: Clone>(
     mut all: Vec<T>,
     closed: impl Fn(Vec<T>) -> Vec<T>,
@@ -22,7 +22,7 @@ pub fn minimal<T: Clone>(
                 _ => at = end,
             }
         }
-        // What is gone may have been all that another one was needed for.
+        // Removing one item may have made another unnecessary, so repeat until nothing changes.
         piece = if piece == 1 && all.len() < before { 1 } else { piece / 2 };
     }
     all

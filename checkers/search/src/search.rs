@@ -1,27 +1,24 @@
 //! The exact search: just-in-time linearization (Lowe, *Testing for linearizability*, 2017) of any
 //! [`SequentialModel`].
 //!
-//! Walk over the events in time. A configuration is a state and what has already taken effect: a
-//! bit for each open operation that will return, and a count for each kind of pending operation,
-//! which never returns. An operation takes effect only when one must return. What keeps the
-//! configurations few:
+//! It walks over the events in time order. A configuration is a state plus what has already taken
+//! effect: a bit for each open operation that will return, and a count for each kind of pending
+//! operation, which never returns. Operations take effect only when one must return. These rules
+//! keep the configurations few:
 //!
 //! - Reads take effect as soon as they fit, because they change nothing.
-//! - Of open operations that do the same, the one that returns first goes first: exchanging them
-//!   makes no order worse. A pending one goes after all open ones that ask the same.
-//! - Pending operations of a kind are counted, so hundreds of them cost no slots.
-//! - An overwriting operation that nobody saw hides: at its return it is put just before the last
-//!   operation that overwrote it, so whether it took effect earlier need not be guessed.
-//! - Dominance (`seen`): of two configurations that can do the same, the one that can do more is
-//!   enough.
+//! - Among equal open operations, the one that returns first goes first; swapping them never hurts.
+//!   A pending operation goes after all open ones with the same input.
+//! - Pending operations of a kind are counted, so hundreds of them need no slots.
+//! - A blind write that nobody saw *hides*: at its return it is placed just before the last
+//!   operation that overwrote it, so there is no need to guess when it took effect.
+//! - A configuration that another dominates is dropped (`seen`).
 //!
-//! While few configurations are possible, all are followed at once (`frontier`): memory does not
-//! grow with the history, and a contradiction is certain where none is left. When they become many,
-//! one promising order is followed to the end instead, with all others kept for the case that it
-//! fails (`dive`): a valid history is explained long before all its explanations are known. If that
-//! takes too long too, the best few are followed side by side, and a few more from a little before
-//! where they end (`beam`); then all again, until the budget ends. Cost grows with what is open at
-//! once, not with the length of the history.
+//! While configurations are few, all are followed at once (`frontier`): memory does not grow with
+//! the history, and a violation is certain when none is left. When they become many, the most
+//! promising one is followed to the end (`best_first`), which explains a valid history long before
+//! all its orders are known. If that takes too long too, a `beam` search is tried, and then the
+//! frontier again until the budget ends. The cost grows with concurrency, not with length.
 
 use super::beam::beam;
 use super::dive::{Dive, dive};
@@ -33,27 +30,27 @@ use super::{Budget, Interval, IntervalOf, Searched, SequentialModel};
 /// What the search found. Times are in the unit of the operations.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Linearized {
-    /// An order that explains everything, as places in the operations.
+    /// A linearization order, as indices into the operations.
     Order(Vec<u32>),
     /// No order explains the operations up to this return. Before it, everything is explained.
     Contradiction {
-        /// When it became certain.
+        /// The time at which the violation became certain.
         at: u64,
         /// The operation that returned then.
         operation: u32,
     },
-    /// The budget ran out, or too much is open at once.
+    /// The budget ran out, or too many operations are open at once.
     Undecided {
-        /// The last instant at which nothing was open: the window that is too hard begins here.
+        /// The last quiescent instant, where the hard window begins.
         from: u64,
         /// How far the search came: up to here everything is explained.
         at: u64,
-        /// Why.
+        /// Which limit was exceeded.
         reason: &'static str,
     },
 }
 
-/// Searches an order of `operations` within `budget`.
+/// Searches for a linearization order of `operations` within `budget`.
 pub fn linearize<M: SequentialModel>(model: &M, operations: &[IntervalOf<M>], budget: impl Into<Budget>) -> Linearized {
     let budget = budget.into();
     match model.search(operations, &budget) {
@@ -67,8 +64,8 @@ pub fn linearize<M: SequentialModel>(model: &M, operations: &[IntervalOf<M>], bu
     }
 }
 
-/// The first return up to which no order explains operations of which none explains all: what is
-/// explained up to a return is so up to every return before it.
+/// The first return at which a non-linearizable history becomes so. Linearizability is
+/// prefix-closed, so bisection finds it.
 fn certain_from<M: SequentialModel>(model: &M, operations: &[IntervalOf<M>], budget: &Budget) -> (u64, u32) {
     let returned = |(i, op): (usize, &IntervalOf<M>)| op.completed.map(|completed| (completed, i as u32));
     let mut returns: Vec<(u64, u32)> = operations.iter().enumerate().filter_map(returned).collect();
@@ -85,7 +82,7 @@ fn certain_from<M: SequentialModel>(model: &M, operations: &[IntervalOf<M>], bud
     returns.get(at).or(returns.last()).copied().unwrap_or_default()
 }
 
-/// `patience`: configurations that one return may take before a dive is tried.
+/// `per_return`: the configurations that one return may take before best-first search is tried.
 pub(super) fn with_patience<M: SequentialModel>(
     model: &M,
     operations: &[IntervalOf<M>],
@@ -96,8 +93,8 @@ pub(super) fn with_patience<M: SequentialModel>(
     let events = Events::of(operations, &kinds);
     let mut space = Space::new(model, operations, &kinds);
     let mut frontier = Frontier::new(&mut space, budget);
-    // The last quiescent instant, the next return, and the first return before which a dive is
-    // useless.
+    // The last quiescent instant, the next return, and where best-first search is next worth
+    // trying.
     let (mut from, mut level, mut dive_from) = (0, 0, 0);
     let too_many = |at| Linearized::Undecided { from: 0, at, reason: "more than 128 operations are open at once" };
     if let Err(at) = events.enter(&mut space, 0) {
@@ -142,15 +139,14 @@ pub(super) fn with_patience<M: SequentialModel>(
     Linearized::Order(frontier.configs().first().map_or_else(Vec::new, |config| space.order(config)))
 }
 
-/// Enough for every return of an easy history, and few enough that a hard one is soon known as
-/// such.
+/// Enough for every return of an easy history, and few enough to recognise a hard one soon.
 const PATIENCE: usize = 100;
 
 /// Invocations and returns in time. At one instant invocations come first: operations that touch
 /// are concurrent.
 pub(super) struct Events {
     all: Vec<(u64, bool, u32)>,
-    /// The places of returns: a *level* is a place here.
+    /// The indices of the returns. A *level* is an index into this vector.
     returns: Vec<u32>,
 }
 
@@ -166,7 +162,7 @@ impl Events {
         Events { all, returns }
     }
 
-    /// The return of a level: when, of what.
+    /// The time and the operation of the return at `level`.
     pub(super) fn returned(&self, level: usize) -> Option<(u64, u32)> {
         self.returns.get(level).map(|&at| (self.all[at as usize].0, self.all[at as usize].2))
     }
@@ -182,7 +178,7 @@ impl Events {
         &self.all[begin..self.returns.get(level).map_or(self.all.len(), |&end| end as usize)]
     }
 
-    /// Moves past the invocations before the return of a level. `Err`: when too many are open.
+    /// Applies the invocations before the return at `level`. `Err`: too many operations are open.
     pub(super) fn enter<M: SequentialModel>(&self, space: &mut Space<'_, M>, level: usize) -> Result<(), u64> {
         let mut result = Ok(());
         for &(at, _, operation) in self.invocations(level) {
@@ -193,7 +189,7 @@ impl Events {
         result
     }
 
-    /// Moves back before them.
+    /// Undoes [`Events::enter`].
     pub(super) fn leave<M: SequentialModel>(&self, space: &mut Space<'_, M>, level: usize) {
         self.invocations(level).iter().rev().for_each(|&(.., operation)| space.uninvoke(operation));
     }

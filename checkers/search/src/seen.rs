@@ -1,24 +1,23 @@
-//! Which configurations are worth keeping.
+//! The visited set of the search, which also drops dominated configurations.
 //!
-//! Dominance: with the same state, having more reads behind, more operations that can hide, and
-//! fewer pending ones used is never worse.
+//! With the same state, more reads done, more writes that can hide and fewer pending operations
+//! used are never worse.
 
 use check_types::Limit;
 
 use super::kinds::{FREE, Map, Table};
 use super::space::Config;
 
-/// Configurations of which none dominates another, by the return that they wait for, by state and
-/// by what must agree.
+/// Mutually undominated configurations, indexed by next return, state and the bits that must match.
 #[derive(Default)]
 pub(super) struct Seen {
     first: Map<(u128, u32, u32), u32>,
     chain: Vec<Known>,
-    /// Configurations that were compared with others, since it was asked last.
+    /// Comparisons since the last call of `cost`.
     compared: usize,
 }
 
-/// So many comparisons take as long as a configuration.
+/// This many comparisons take as long as one configuration.
 const COMPARISONS: usize = 64;
 
 struct Known {
@@ -41,16 +40,15 @@ impl Seen {
         self.chain.clear();
     }
 
-    /// What the comparisons since the last call cost, in configurations: where states are few and
-    /// what is open is much, they are most of the work.
+    /// The cost of the comparisons since the last call, in configurations. With few states and high
+    /// concurrency they are most of the work.
     pub(super) fn cost(&mut self) -> usize {
         let cost = self.compared / COMPARISONS;
         self.compared %= COMPARISONS;
         cost
     }
 
-    /// Asks for the memory that the next configuration needs, if any: the chain doubles, and the
-    /// map and the lists of configurations grow with it.
+    /// Reserves memory for the next configuration, if the chain, the map and the lists must grow.
     pub(super) fn room(&self, limit: &Limit) -> Result<(), &'static str> {
         let each = size_of::<Known>() + 2 * size_of::<((u128, u32, u32), u32)>() + 3 * size_of::<Config>();
         let full = self.chain.len() == self.chain.capacity();
@@ -60,7 +58,7 @@ impl Seen {
         Ok(())
     }
 
-    /// False: a configuration like this, or a better one, waits for the same return.
+    /// Returns false if an equal or better configuration already waits for the same return.
     pub(super) fn insert(&mut self, config: &Config, level: u32, slots: Slots, used: &Table<Vec<u16>>) -> bool {
         let next = self.chain.len() as u32;
         // Reads and operations that overwrite need not agree.
@@ -82,9 +80,9 @@ impl Seen {
 }
 
 impl Known {
-    /// Whether whatever can follow `config` can follow this, pending operations apart. What can
-    /// hide is as good as taken and as good as not taken; a read that is taken is as good as one
-    /// that is not; a write that is taken differs from one that is not.
+    /// Whether every continuation of `config` is one of this too, ignoring pending operations. A
+    /// write that can hide counts as both taken and not taken, and a taken read also counts as not
+    /// taken. Other writes must match.
     fn dominates(&self, config: &Config, reads: u128) -> bool {
         let lacks_hiding = config.hidden & !self.hidden;
         let lacks = config.mask & !self.mask & !self.hidden;

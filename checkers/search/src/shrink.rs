@@ -1,4 +1,4 @@
-//! From a contradiction to its few operations.
+//! Shrinks a non-linearizable history of any object to a small witness.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,14 +9,13 @@ use super::search::{Linearized, linearize};
 use super::{Budget, IntervalOf, SequentialModel};
 use crate::minimal;
 
-/// Operations searched for one witness, over all searches.
+/// The total number of operations that the searches for one witness may visit.
 const WORK: usize = 5_000_000;
 
-/// Operations (as places in `operations`, in order of invocation) that no order explains, although
-/// (if that can be told) one explains them without the operation at whose return it became certain.
-/// They can no longer be made fewer by leaving out one read, one value with all its operations, or
-/// what a process did and undid. `None`: an order explains everything, or that is not decided in
-/// `budget`.
+/// Returns the indices, in order of invocation, of operations that no order explains. Where
+/// possible, they become linearizable without the operation whose return made the violation
+/// certain. No read, no value with all its operations, and no do-undo pair of a process can be
+/// removed. `None`: the history is linearizable, or `budget` did not suffice.
 pub fn contradiction<M: SequentialModel>(
     model: &M,
     operations: &[IntervalOf<M>],
@@ -24,7 +23,7 @@ pub fn contradiction<M: SequentialModel>(
 ) -> Option<Vec<u32>> {
     let budget = budget.into();
     let Linearized::Contradiction { at, operation } = linearize(model, operations, budget.clone()) else { return None };
-    // Whoever returned later may have seen what is not among these.
+    // An operation that returned later may have observed one that is not included.
     let known_by_then = |i: &u32| {
         let mut operation = operations[*i as usize].clone();
         if operation.completed.is_none_or(|completed| completed > at) {
@@ -48,8 +47,8 @@ pub fn contradiction<M: SequentialModel>(
     Some(left)
 }
 
-/// What may be left out together: the operations of a value; what a process did and what it did
-/// next, if that is something else (an acquire and its release); single reads.
+/// The units that shrinking removes together: the operations on one value; two consecutive,
+/// different operations of a process (an acquire and its release); single reads.
 fn groups<M: SequentialModel>(model: &M, operations: &[IntervalOf<M>], kept: &[u32]) -> Vec<Vec<u32>> {
     let mut values: BTreeMap<u64, Vec<u32>> = BTreeMap::new();
     let mut undone: BTreeMap<u32, u32> = BTreeMap::new();
@@ -74,7 +73,7 @@ fn groups<M: SequentialModel>(model: &M, operations: &[IntervalOf<M>], kept: &[u
     values.into_values().chain(groups).collect()
 }
 
-/// What has to stay with operations that only see values: whatever puts these in or takes them out.
+/// The dependencies of read-only operations: the operations that insert or remove what they saw.
 struct Needs {
     seen: BTreeMap<u32, Vec<u64>>,
     changes: BTreeMap<u64, Vec<u32>>,
@@ -95,7 +94,7 @@ impl Needs {
         needs
     }
 
-    /// Whether these operations, ascending, have all that they need among them.
+    /// Whether these operations (ascending) include all their dependencies.
     fn are_met(&self, operations: &[u32]) -> bool {
         let seen: BTreeSet<u64> = operations.iter().filter_map(|i| self.seen.get(i)).flatten().copied().collect();
         let mut needed = seen.iter().filter_map(|value| self.changes.get(value)).flatten();
@@ -103,21 +102,20 @@ impl Needs {
     }
 }
 
-/// Leaves out what is not needed; knows the object only through what can be asked of it.
+/// Removes unneeded operations. It knows the object only through `search`, so it is compiled once.
 struct Shrinker<'a> {
-    /// Searches for an order of the operations at these places.
+    /// Searches for an order of the operations with these indices.
     search: &'a dyn Fn(&[u32]) -> Linearized,
     is_read: &'a dyn Fn(u32) -> bool,
     needs: Needs,
     limit: &'a Limit,
     work: usize,
-    /// The operation at whose return the contradiction became certain, if an order explains the
-    /// others.
+    /// The operation whose return made the violation certain, if the others are linearizable.
     last: Option<u32>,
 }
 
 impl Shrinker<'_> {
-    /// Leaves out what a contradiction does not need: first groups, then reads within them.
+    /// Removes whole groups first, then reads within them.
     fn shrink(&mut self, groups: Vec<Vec<u32>>) -> Vec<Vec<u32>> {
         let groups = self.leave_out(groups);
         let (reads, fixed): (Vec<u32>, Vec<u32>) = groups.into_iter().flatten().partition(|&i| (self.is_read)(i));
@@ -133,7 +131,7 @@ impl Shrinker<'_> {
         left.into_iter().map(|at| groups[at].clone()).collect()
     }
 
-    /// `None`: no more may be spent.
+    /// `None`: the budget is spent.
     fn contradicts(&mut self, mut rest: Vec<u32>) -> Option<bool> {
         if self.limit.exceeded().is_some() {
             return None;

@@ -1,23 +1,23 @@
-//! Configurations and the steps between them, at some moment of the history, which can be moved
-//! forwards and backwards.
+//! The search space: configurations and their transitions at one moment of the history. The moment
+//! can be moved forwards and backwards.
 
 use super::kinds::{FREE, Kinds, Map, Table};
 use super::seen::Slots;
 use super::{Interval, IntervalOf, SequentialModel};
 
-/// Most operations that will return and are open at once.
+/// The maximum number of concurrently open operations, not counting pending ones.
 const SLOTS: usize = 128;
-/// In a step of the trail: the operation hides before the last one that overwrote.
+/// A flag in the step log: the operation hides before the last overwrite.
 const HIDES: u32 = 1 << 31;
 
-/// A state, the open operations that have taken effect, those that can hide, which pending ones
-/// have taken effect; `trail` says how it came about.
+/// A state, plus which open operations have taken effect or can hide, and which pending ones were
+/// used. `trail` points into the step log.
 #[derive(Clone, Copy)]
 pub(super) struct Config {
     pub(super) mask: u128,
     pub(super) hidden: u128,
     pub(super) state: u32,
-    /// How many of each kind of pending operation, as a name in [`Space::used`].
+    /// The count used of each kind of pending operation, as an id in [`Space::used`].
     pub(super) used: u32,
     pub(super) trail: u32,
 }
@@ -31,8 +31,7 @@ pub(super) struct Open {
     slot: u8,
 }
 
-/// All that is known at a moment: what is open, what is pending, and every state and step met so
-/// far.
+/// The open and pending operations at one moment, and all states and steps found so far.
 pub(super) struct Space<'a, M: SequentialModel> {
     model: &'a M,
     operations: &'a [IntervalOf<M>],
@@ -40,8 +39,7 @@ pub(super) struct Space<'a, M: SequentialModel> {
     open: Vec<Open>,
     free: u128,
     pub(super) slots: Slots,
-    /// Kinds of which pending operations have been invoked, with how many; a place here is a place
-    /// in a used vector.
+    /// The kinds with invoked pending operations, and their counts. Indexed like a used vector.
     pending: Vec<(u32, u16)>,
     pending_at: Map<u32, u32>,
     pub(super) states: Table<M::State>,
@@ -68,13 +66,13 @@ impl<'a, M: SequentialModel> Space<'a, M> {
         }
     }
 
-    /// Before the first operation.
+    /// The configuration before the first operation.
     pub(super) fn start(&mut self) -> Config {
         let (state, used) = (self.states.place(self.model.initial()), self.used.place(Vec::new()));
         Config { mask: 0, hidden: 0, state, used, trail: 0 }
     }
 
-    /// Whether nothing is open that will return.
+    /// Whether the moment is quiescent: no open operation will return.
     pub(super) fn is_quiet(&self) -> bool {
         self.open.is_empty()
     }
@@ -84,7 +82,7 @@ impl<'a, M: SequentialModel> Space<'a, M> {
         self.steps.len() + self.states.all.len() + self.used.all.len()
     }
 
-    /// Moves past an invocation. False: too many are open.
+    /// Moves past an invocation. Returns false if too many operations are open.
     pub(super) fn invoke(&mut self, operation: u32) -> bool {
         let kind = self.kinds.of[operation as usize];
         let Some(completed) = self.operations[operation as usize].completed else {
@@ -114,7 +112,7 @@ impl<'a, M: SequentialModel> Space<'a, M> {
         }
     }
 
-    /// Moves past a return: the slot that the operation had.
+    /// Moves past a return, and returns the slot that the operation had.
     pub(super) fn close(&mut self, operation: u32) -> u8 {
         let Some(at) = self.open.iter().position(|open| open.operation == operation) else { return 0 };
         let Open { slot, .. } = self.open.remove(at);
@@ -151,7 +149,7 @@ impl<'a, M: SequentialModel> Space<'a, M> {
         self.used.all[config.used as usize].iter().map(|&n| usize::from(n)).sum()
     }
 
-    /// Lets every open read take effect that fits.
+    /// Linearizes every open read that fits.
     pub(super) fn observe(&mut self, mut config: Config) -> Config {
         let mut left = self.slots.reads & !config.mask;
         for i in 0..self.open.len() {
@@ -174,7 +172,7 @@ impl<'a, M: SequentialModel> Space<'a, M> {
         Config { hidden: config.hidden & !bit, trail: (self.trail.len() - 1) as u32, ..config }
     }
 
-    /// Lets each kind of operation that fits take effect, one per new configuration.
+    /// Produces one new configuration for each kind of operation that fits.
     pub(super) fn branch(&mut self, config: Config, mut each: impl FnMut(&Self, Config)) {
         let mut tried = FREE;
         let mut asked: Vec<(u32, u32)> = Vec::new();
@@ -198,8 +196,7 @@ impl<'a, M: SequentialModel> Space<'a, M> {
                 continue;
             }
             let asks = self.kinds.asks[kind as usize];
-            // A pending operation that changes nothing, or only what an open one would, need not
-            // happen.
+            // A pending operation is useless if it changes nothing, or only what an open one would.
             let needed = |state: &u32| *state != config.state && !asked.contains(&(asks, *state));
             if let Some(state) = self.step(config.state, kind).filter(needed) {
                 let config = self.use_pending(config, place, kind, used, state);
@@ -242,7 +239,7 @@ impl<'a, M: SequentialModel> Space<'a, M> {
         next
     }
 
-    /// Forgets the names that these configurations do not need.
+    /// Frees the interned values that these configurations do not need.
     pub(super) fn forget_names(&mut self, configs: &mut [Config]) {
         self.steps.clear();
         let (mut states, mut used) = (Table::default(), Table::default());
@@ -253,7 +250,7 @@ impl<'a, M: SequentialModel> Space<'a, M> {
         (self.states, self.used) = (states, used);
     }
 
-    /// Forgets the steps that these configurations did not take.
+    /// Frees the steps that these configurations did not take.
     pub(super) fn forget_steps(&mut self, configs: &mut [Config]) {
         const DEAD: u32 = u32::MAX;
         let mut place = vec![DEAD; self.trail.len()];
@@ -288,7 +285,7 @@ impl<'a, M: SequentialModel> Space<'a, M> {
             steps.push(step);
             at = before;
         }
-        // Walking back, what hides waits for the operation that overwrote it.
+        // Walking backwards, a hidden write waits for the operation that overwrote it.
         let (mut order, mut hiding) = (Vec::with_capacity(steps.len()), Vec::new());
         for step in steps {
             if step & HIDES != 0 {

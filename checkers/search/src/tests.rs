@@ -1,3 +1,5 @@
+//! Tests of the search on registers with repeated values and on sums with pending additions.
+
 use base::{Rng, Seed};
 
 use super::beam::beam;
@@ -13,7 +15,7 @@ struct Register;
 enum Call {
     Read,
     Write(u8),
-    /// Answers 1 if it found the first and set the second, else 0.
+    /// Returns 1 if it found the first value and set the second, else 0.
     Cas(u8, u8),
 }
 
@@ -54,8 +56,8 @@ impl SequentialModel for Register {
     }
 }
 
-/// A closed loop of `clients` on one register with values 0-4, of whose mutations `cas` are
-/// compare-and-sets: an execution, so linearizable.
+/// A linearizable closed-loop run of `clients` on one register with values 0-4. The fraction `cas`
+/// of the mutations are compare-and-sets.
 fn ambiguous(seed: u64, count: usize, clients: usize, unknown: f64, cas: f64) -> Vec<IntervalOf<Register>> {
     let mut rng = Rng::new(Seed(seed));
     let mut free = vec![0u64; clients];
@@ -197,7 +199,7 @@ fn a_dive_finds_what_the_frontier_finds() {
     assert!(valid > 4_000 && invalid > 4_000, "{valid} {invalid}");
 }
 
-/// What is found by following the best orders side by side.
+/// Runs the beam search alone.
 fn beamed<M: SequentialModel>(model: &M, operations: &[IntervalOf<M>]) -> Result<Vec<u32>, usize> {
     let kinds = Kinds::of(model, operations);
     let events = Events::of(operations, &kinds);
@@ -231,8 +233,7 @@ impl SequentialModel for Sum {
     }
 }
 
-/// An addition without an answer that took effect is missed when the sums no longer fit, which is
-/// long after.
+/// A pending addition that took effect is noticed only much later, when the sums no longer match.
 #[test]
 fn a_beam_explains_sums_of_any_amounts() {
     for seed in 0..3 {

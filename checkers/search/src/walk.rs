@@ -1,26 +1,25 @@
-//! A space that moves over the returns of a history, forwards and backwards.
+//! A cursor that moves the search space forwards and backwards over the returns of a history.
 
 use super::SequentialModel;
 use super::search::Events;
 use super::space::Space;
 
-/// The space, and where it is. A level is a return.
+/// The space and its position. A level is the index of a return.
 pub(super) struct Walk<'s, 'a, M: SequentialModel> {
     pub(super) space: &'s mut Space<'a, M>,
     pub(super) events: &'s Events,
-    /// Where the space is.
     pub(super) level: usize,
     /// The slots of the operations that returned, from level `start` on.
     slots: Vec<u8>,
     start: usize,
-    /// The last level that it was at.
+    /// The highest level so far.
     pub(super) reached: usize,
     /// More operations were open at once than there are slots.
     pub(super) overfull: bool,
 }
 
 impl<'s, 'a, M: SequentialModel> Walk<'s, 'a, M> {
-    /// The space is at `level`.
+    /// The space must be at `level`.
     pub(super) fn new(space: &'s mut Space<'a, M>, events: &'s Events, level: usize) -> Self {
         Walk { space, events, level, slots: Vec::new(), start: level, reached: level, overfull: false }
     }

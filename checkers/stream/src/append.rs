@@ -1,17 +1,15 @@
-//! Transactions that append to lists and read them, strictly serializable, while the load runs.
+//! The online checker of strict serializability for list-append transactions.
 //!
-//! Every so many completions the transactions that are kept are checked by [`check_txn`]. If they
-//! are in order, that gives a serial order of them that keeps real time, and its beginning can be
-//! cut off: whoever is still under way, or will come, was invoked after everything in it had ended.
-//! What is left of it is the *base* of each list: its length and a hash. A read that does not begin
-//! with the base is a contradiction; what follows the base is checked with the rest.
+//! At intervals, [`check_txn`] checks the retained transactions. That yields a serial order, whose
+//! prefix is dropped once every open or future transaction is invoked after it. The prefix is
+//! summarised as the *base* of each list: a length and a hash. A read that does not start with the
+//! base is a violation; the rest of the read is checked with the retained transactions.
 //!
-//! Appends that nobody has read yet have an order only by real time. Those cut off become the
-//! *loose* end of the base, in the order found; if a read shows another one later, the stream is
-//! undecided. A cut never divides loose appends to one list that may go either way round.
+//! Unread appends are ordered only by real time. When dropped, they form the *loose* end of the
+//! base; if a later read shows another order, the stream is undecided. A cut never separates loose
+//! appends to one list that could go in either order.
 //!
-//! An alarm comes with the next check after the completion that made it certain, and names that
-//! completion.
+//! An alarm comes with the first check after the completion that made it certain, and names it.
 
 use std::collections::{BTreeMap, HashMap};
 use std::hash::{BuildHasherDefault, Hasher};
@@ -25,55 +23,55 @@ use history::txn::{Builder, Kind, Transactions};
 use super::open::Open;
 use super::{Alarm, Progress, Ticket};
 
-/// One step of a transaction, as it is asked.
+/// One micro-operation of a transaction, as invoked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Step {
     /// Appends a value, unique in its list.
     Append {
-        /// To which list.
+        /// The list.
         key: u32,
-        /// What.
+        /// The value.
         value: i64,
     },
     /// Reads a whole list.
     Read {
-        /// Which.
+        /// The list.
         key: u32,
     },
 }
 
-/// List-append transactions, told event by event.
+/// The online checker of list-append transactions.
 #[derive(Debug)]
 pub struct Appends {
     every: usize,
     open: Open<u64>,
     now: u64,
-    /// Transactions that are not cut off, by the rank of their invocation.
+    /// The retained transactions, by the rank of their invocation.
     kept: BTreeMap<u64, Kept>,
     bases: HashMap<u32, Base, BuildHasherDefault<Fingerprint>>,
     /// Completions since the last check.
     fresh: Vec<u64>,
     /// How many transactions the last check left.
     rest: usize,
-    /// What was under way at the last check was invoked from here on. What ended before can be cut
-    /// off; later, so that appends have been read by then.
+    /// The oldest invocation that was open at the last check. Earlier completions can be dropped;
+    /// the delay gives their appends time to be read.
     watermark: u64,
     over: bool,
     progress: Progress,
 }
 
-/// A transaction.
+/// A retained transaction.
 #[derive(Debug)]
 struct Kept {
     process: u32,
     steps: Vec<Step>,
     /// Rank, time and outcome of its end.
     ended: Option<(u64, u64, Outcome)>,
-    /// What its reads returned: how much was cut off in front, and the rest.
+    /// Per read: the length of the dropped prefix, and the rest of the list.
     lists: Vec<(usize, Vec<i64>)>,
 }
 
-/// The part of a list that all transactions cut off have written.
+/// The prefix of a list that the dropped transactions wrote.
 #[derive(Debug, Default)]
 struct Base {
     length: usize,
@@ -81,11 +79,10 @@ struct Base {
     loose: Vec<i64>,
 }
 
-/// Most transactions that are kept.
 const MOST: usize = 200_000;
 const NEVER: u64 = u64::MAX;
 
-/// Whose append an element is: key and value.
+/// An append, as (key, value).
 type Element = (u32, i64);
 
 impl Default for Appends {
@@ -95,8 +92,8 @@ impl Default for Appends {
 }
 
 impl Appends {
-    /// Empty lists. They are checked after so many completions, or half as many as had to be kept,
-    /// if that is more.
+    /// Starts with empty lists. Checks after `every` completions, or after half as many as are
+    /// retained, if that is more.
     pub fn new(every: usize) -> Appends {
         Appends {
             every,
@@ -122,8 +119,8 @@ impl Appends {
         self.open.begin(self.now, self.now)
     }
 
-    /// A transaction ends at `at`, with what its reads returned, in order. Returns the first
-    /// contradiction, of this completion or an earlier one; its key says nothing.
+    /// Completes a transaction at time `at`, with the results of its reads in order. Returns the
+    /// first violation, of this or an earlier completion; the alarm's key is meaningless.
     pub fn complete(&mut self, ticket: Ticket, outcome: Outcome, lists: &[&[i64]], at: u64) -> Option<Alarm> {
         let (invoked, _) = self.open.end(ticket)?;
         self.now += 1;
@@ -143,7 +140,7 @@ impl Appends {
         }
     }
 
-    /// Nothing more comes: checks what was not checked yet.
+    /// Ends the stream and checks the rest.
     pub fn finish(&mut self) -> Option<Alarm> {
         if self.over {
             return None;
@@ -182,8 +179,7 @@ impl Appends {
         self.bases.clear();
     }
 
-    /// Cuts off what the base says of the lists that were read. The error is the reason; `None`: it
-    /// cannot be decided.
+    /// Strips the base from the lists that were read. `Err(None)` means undecided.
     fn read(&mut self, invoked: u64, lists: &[&[i64]]) -> Result<(), Option<String>> {
         let Some(kept) = self.kept.get_mut(&invoked) else { return Ok(()) };
         let reads = kept.steps.iter().filter_map(|step| match step {
@@ -200,7 +196,7 @@ impl Appends {
         Ok(())
     }
 
-    /// Checks all that is kept, and cuts off what can be.
+    /// Checks the retained transactions, and drops what it can.
     fn check(&mut self) -> Option<Alarm> {
         let report = self.judge(NEVER);
         match verdict(&report) {
@@ -221,7 +217,7 @@ impl Appends {
         None
     }
 
-    /// The completion that makes it wrong: everything before is not.
+    /// Finds the first completion at which the history is invalid.
     fn first_wrong(&mut self) -> Option<Alarm> {
         let wrong = |rank: &u64| verdict(&self.judge(*rank)) == Verdict::Invalid;
         let first = self.fresh.partition_point(|rank| !wrong(rank)).min(self.fresh.len() - 1);
@@ -233,7 +229,7 @@ impl Appends {
         self.alarm(at, "not strictly serializable", because)
     }
 
-    /// What is known of the transactions kept, after the event of this rank.
+    /// Checks the retained transactions as of the event with this rank.
     fn judge(&self, rank: u64) -> TxnReport {
         check_transactions(&self.transactions(rank))
     }
@@ -271,7 +267,7 @@ impl Appends {
         builder.finish().unwrap_or_default()
     }
 
-    /// Cuts off the beginning of a serial order.
+    /// Drops a prefix of a serial order.
     fn cut(&mut self, order: &[u32]) {
         let ranks: Vec<u64> = self.kept.keys().copied().collect();
         let seen = self.seen();
@@ -321,8 +317,7 @@ impl Appends {
         }
     }
 
-    /// How much of an order can be cut off: no append that nobody read may stay behind which could
-    /// come before one that goes.
+    /// The longest prefix that can be dropped: no retained unread append may precede a dropped one.
     fn undivided(&self, order: &[u64], seen: &HashMap<Element, u64, BuildHasherDefault<Fingerprint>>) -> usize {
         let mut part = order.len();
         loop {
@@ -348,7 +343,6 @@ impl Appends {
     }
 }
 
-/// The level that is promised.
 const LEVEL: &str = "strict-serializable";
 
 fn verdict(report: &TxnReport) -> Verdict {
@@ -374,8 +368,8 @@ impl Base {
         self.hash.write_u64(value as u64);
     }
 
-    /// How much of a list that was read is the base. The error is the reason why it does not begin
-    /// with that; `None`: it may.
+    /// The length of the base within a list that was read. `Err`: why the list does not start with
+    /// the base, or `None` if that is undecided.
     fn cut(&mut self, key: u32, list: &[i64]) -> Result<usize, Option<String>> {
         let mut hash = Fingerprint::default();
         list.iter().take(self.length).for_each(|value| hash.write_u64(*value as u64));

@@ -1,14 +1,12 @@
-//! Counters while the load runs: the bounds and the order of [`check_object::counter`].
+//! The online checker of counters, by bounds on each read.
 //!
-//! A read sees at least what a read before it saw, and what was added between the two; and at most
-//! what had been asked for before it ended. The first is known when it is invoked: of earlier reads
-//! (and the start, where nothing was there) one counts as long as none before it can demand as
-//! much. The second may shrink: an increment that was under way when the read ended can fail later.
-//! So a read keeps the *slack* between both until everything that was under way with it has ended;
-//! of two reads only the one with less slack or the one that ended earlier counts.
+//! The lower bound is an earlier read plus what was added in between, and is known at invocation.
+//! The upper bound is all increments invoked before the read ended; it may shrink when one of them
+//! fails later. So a read keeps its *slack* to the upper bound until all concurrent operations have
+//! ended. Only reads that no other read dominates are kept.
 //!
-//! Exact for increments of one that answer nothing. Other amounts are bounded, which is necessary;
-//! they leave the counter undecided.
+//! This is exact for increments by one without a result. Other amounts are still bounded, but leave
+//! the counter undecided.
 
 use history::object::{Action, NOTHING};
 
@@ -16,16 +14,15 @@ use super::Span;
 use super::object::{Answer, Asked, Follow, Left};
 
 pub(super) struct Counter {
-    /// Certainly added.
+    /// The sum of the acknowledged increments.
     added: i64,
-    /// Asked for and not failed.
+    /// The sum of the invoked increments that have not failed.
     asked: i64,
-    /// Earlier reads by the rank of their end, and what each demands by now: both grow.
+    /// Earlier reads as (rank of completion, lower bound implied now); both ascend.
     floors: Vec<(u64, i64)>,
-    /// Reads that a failure can still contradict, by the rank of their end and how much may fail:
-    /// both grow.
+    /// Reads that a failure can still contradict, as (rank of completion, slack); both ascend.
     reads: Vec<(u64, i64)>,
-    /// Something else than increments of one was asked.
+    /// Whether something other than an increment by one was invoked.
     other: bool,
 }
 
@@ -63,8 +60,7 @@ impl Counter {
         self.floors.last().map_or(0, |(_, demanded)| *demanded)
     }
 
-    /// An increment that was invoked at `invoked` did happen: after every read that had ended by
-    /// then.
+    /// An increment invoked at `invoked` succeeded, after every read that had ended by then.
     fn add(&mut self, amount: i64, invoked: u64) {
         self.added += amount;
         let until = self.floors.partition_point(|(ended, _)| *ended < invoked);
@@ -122,8 +118,7 @@ impl Follow for Counter {
     fn settle(&mut self, watermark: u64) -> Result<(), Left> {
         let settled = self.reads.partition_point(|(ended, _)| *ended < watermark);
         self.reads.drain(..settled);
-        // All that is added from now on comes after these: the one that demands most will always do
-        // so.
+        // All future increments follow these reads, so the highest lower bound stays the highest.
         let settled = self.floors.partition_point(|(ended, _)| *ended < watermark);
         self.floors.drain(..settled.saturating_sub(1));
         Ok(())

@@ -1,11 +1,9 @@
-//! The exact search of objects with a small state, event by event: every state that the object can
-//! be in, and which of the operations under way have taken effect in it (just-in-time
-//! linearization, Lowe, *Testing for linearizability*, 2017).
+//! The online exact search for objects with a small state. It tracks every possible state, and
+//! which open operations have taken effect in it (just-in-time linearization; Lowe, 2017).
 //!
-//! An operation takes effect as late as possible: when one completes, others under way are let in
-//! before it only where it needs them. A configuration that can do all that another can, and more,
-//! makes that one superfluous. Operations of unknown outcome stay under way for ever; memory is
-//! bounded by [`MOST`] configurations, and what needs more is undecided.
+//! Operations take effect as late as possible, and dominated configurations are dropped. Operations
+//! with unknown outcome stay open forever. A history that needs more than [`MAX_CONFIGURATIONS`] is
+//! undecided.
 
 use super::object::Left;
 
@@ -22,7 +20,7 @@ pub(super) trait Small {
     fn covers(&self, one: &Self::State, other: &Self::State) -> bool;
 }
 
-/// All that the object may be in.
+/// All configurations that the object may be in.
 #[derive(Debug)]
 pub(super) struct Frontier<M: Small> {
     model: M,
@@ -40,9 +38,8 @@ struct Configuration<S> {
     done: u64,
 }
 
-/// Most configurations that are kept.
 const MOST: usize = 2048;
-/// Most operations under way at once: bits of a word.
+/// The maximum number of open operations: the bits of a word.
 const SLOTS: usize = 64;
 
 impl<M: Small> Frontier<M> {
@@ -64,8 +61,8 @@ impl<M: Small> Frontier<M> {
         Ok(slot)
     }
 
-    /// The operation took effect; `answered` says what state that leaves, if the answer fits to it.
-    /// False: there is no way.
+    /// Completes an operation; `answered` gives the next state if the result fits. False: a
+    /// violation.
     pub(super) fn complete(
         &mut self,
         slot: usize,
@@ -85,21 +82,21 @@ impl<M: Small> Frontier<M> {
         Ok(!self.configurations.is_empty())
     }
 
-    /// Something that changes nothing was seen in a state that `fits`. False: there is no way.
+    /// Applies a read that requires a state that `fits`. False: a violation.
     pub(super) fn observe(&mut self, now: u64, fits: impl Fn(&M::State) -> bool) -> Result<bool, Left> {
         self.reach(now, |configuration| fits(&configuration.state))?;
         self.thin_out()?;
         Ok(!self.configurations.is_empty())
     }
 
-    /// The operation did not happen. False: it must have.
+    /// The operation failed. False: it must have taken effect, which is a violation.
     pub(super) fn fail(&mut self, slot: usize) -> bool {
         self.configurations.retain(|configuration| configuration.done & (1 << slot) == 0);
         self.calls[slot] = None;
         !self.configurations.is_empty()
     }
 
-    /// Nobody will ever know.
+    /// The operation's outcome is unknown.
     pub(super) fn give_up(&mut self, slot: usize) {
         self.unknown |= 1 << slot;
     }
@@ -119,8 +116,7 @@ impl<M: Small> Frontier<M> {
         self.configurations.len() + self.calls.len()
     }
 
-    /// Lets operations under way take effect, in every order, until a configuration is as wanted.
-    /// Those that never are fall away.
+    /// Applies open operations in every order until a configuration is `wanted`; drops the others.
     fn reach(&mut self, now: u64, wanted: impl Fn(&Configuration<M::State>) -> bool) -> Result<(), Left> {
         let mut left = std::mem::take(&mut self.configurations);
         let mut tried: Vec<Configuration<M::State>> = Vec::new();
@@ -155,14 +151,14 @@ impl<M: Small> Frontier<M> {
         }
     }
 
-    /// Whether one can do all that the other can: its state covers the other's, and the operations
-    /// that only the other has used up will never complete.
+    /// Whether `one` dominates `other`: its state covers the other's, and the operations that only
+    /// the other has used will never complete.
     fn beats(&self, one: &Configuration<M::State>, other: &Configuration<M::State>) -> bool {
         let spared = other.done & !one.done;
         one.done & !other.done == 0 && spared & !self.unknown == 0 && self.model.covers(&one.state, &other.state)
     }
 
-    /// Drops superfluous configurations, and operations of unknown outcome that took effect in all.
+    /// Drops dominated configurations, and unknown operations that took effect in all of them.
     fn thin_out(&mut self) -> Result<(), Left> {
         for configuration in std::mem::take(&mut self.configurations) {
             if self.configurations.iter().any(|known| self.beats(known, &configuration)) {

@@ -1,26 +1,24 @@
-//! Checkers that run while the load runs: told of one event after another, they say at which one
-//! the promise was certainly broken, and keep only what a later event can still contradict.
+//! Online checkers, which run during the load. They take one event at a time, report the event at
+//! which a violation became certain, and keep only what a later event can still contradict.
 //!
-//! - [`Registers`]: registers with compare-and-set, by key.
-//! - [`Calls`]: queues, sets, counters and locks.
-//! - [`Appends`]: transactions that append to lists and read them.
-//! - [`Recorded`]: whichever of these a run asks, as its recorder writes it down.
-//! - [`Ticket`]: an operation under way; [`Alarm`]: the first contradiction of an object.
+//! - [`RegisterStream`]: registers with compare-and-set, by key.
+//! - [`ObjectStream`]: queues, sets, counters and locks.
+//! - [`AppendStream`]: list-append transactions.
+//! - [`OnlineChecker`]: whichever of these a workload needs, fed in the recorder's format.
+//! - [`Ticket`]: an open operation; [`Alarm`]: the first violation of an object.
 //!
-//! # What they are told
+//! # Input
 //!
-//! Invocations and completions in the order of real time, of all processes. Events at the same
-//! instant: invocations first, because operations that touch are concurrent. A completion that is
-//! told late is harmless: the operation then seems to have lasted longer, which allows more. An
-//! invocation must never be told late.
+//! Invocations and completions of all processes, in real-time order; at the same instant,
+//! invocations come first. A late completion is harmless, because a longer operation allows more.
+//! An invocation must never be late.
 //!
-//! # What they promise
+//! # Guarantees
 //!
-//! An alarm is a proof: the events told so far, with everything under way counted as unknown, break
-//! the promise. Where nothing else is said, it comes with the first event of which that is true.
-//! What leaves the case that a checker can follow (a value written again while the first may still
-//! be seen) makes its object undecided: [`Verdict::Unknown`] at the end, and the whole history
-//! decides. Nothing undecided is ever called valid.
+//! An alarm is a proof: the events so far, with all open operations counted as unknown, violate the
+//! model. Unless stated otherwise, it comes with the first such event. A history that a checker
+//! cannot follow (such as a value written again while it may still be seen) leaves its object
+//! [`Verdict::Unknown`], and the offline check decides.
 
 #![forbid(unsafe_code)]
 
@@ -49,17 +47,17 @@ pub use register::Registers;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Ticket(u32);
 
-/// When an operation was invoked and when it ended, as ranks: numbers of events.
+/// The invocation and completion of an operation, as ranks (event numbers).
 #[derive(Clone, Copy, Debug)]
 struct Span {
     invoked: u64,
     now: u64,
 }
 
-/// The first contradiction of one object.
+/// The first violation of one object.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Alarm {
-    /// The time of the completion that made it certain, as the stream was told.
+    /// The time of the completion that made it certain.
     pub at: u64,
     /// The key of the object.
     pub key: u32,
@@ -75,14 +73,14 @@ impl fmt::Display for Alarm {
     }
 }
 
-/// What a stream knows at some point.
+/// The state of an online check.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Progress {
     /// Operations that have ended.
     pub checked: u64,
     /// Objects with a contradiction.
     pub broken: u64,
-    /// Objects that it cannot follow.
+    /// Objects that the checker cannot follow.
     pub undecided: u64,
     /// The reason of the first of those.
     pub reason: Option<String>,

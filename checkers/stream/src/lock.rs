@@ -1,4 +1,4 @@
-//! Locks and semaphores while the load runs, by search: their states are few.
+//! The online checker of locks and semaphores, by exact search over their few states.
 
 use history::Outcome;
 use history::object::{Action, NOTHING};
@@ -20,14 +20,14 @@ pub(super) enum Kind {
     Semaphore { permits: u32 },
 }
 
-/// Who holds it, how often, in order; and the last token.
+/// The holders, sorted and with repetitions, and the last fencing token.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct Held {
     by: Vec<(u32, u32)>,
     token: i64,
 }
 
-/// Nobody in particular.
+/// The holder of a lock without an owner.
 const ANYONE: u32 = 0;
 
 impl Small for Kind {
@@ -80,7 +80,7 @@ impl Follow for Lock {
             return Err(Left::Undecided(format!("`{}` of a lock", asked.action)));
         }
         if matches!(self.kind, Kind::Fenced) && self.frontier.calls().any(|(process, _)| *process == asked.process) {
-            // Its token would have to be known before it comes.
+            // The token of its open acquire would have to be known in advance.
             return Err(Left::Undecided(format!("p{} does two things at once", asked.process)));
         }
         self.frontier.begin((asked.process, asked.action)).map(|slot| slot as i64)

@@ -1,4 +1,4 @@
-//! Objects other than registers, key by key: what all of their checkers have in common.
+//! The common part of the online checkers of queues, sets, counters and locks: one checker per key.
 
 use std::collections::HashMap;
 use std::hash::BuildHasherDefault;
@@ -10,7 +10,7 @@ use history::object::Action;
 use super::open::Open;
 use super::{Alarm, Progress, Span, Ticket, counter, lock, queue, set};
 
-/// An object told event by event: see [`Calls::of`].
+/// The online checker of an object other than a register; see [`ObjectStream::for_object`].
 pub struct Calls {
     make: Make,
     keys: Vec<Kept>,
@@ -20,21 +20,21 @@ pub struct Calls {
     progress: Progress,
 }
 
-/// What is kept of one key.
+/// The state of one key.
 struct Kept {
     key: u32,
     /// `None`: broken or undecided.
     object: Option<Box<dyn Follow>>,
-    /// That it will not be decided was told.
+    /// Whether the key is already counted as undecided.
     doubted: bool,
 }
 
-/// One object of one key.
+/// The online checker of one key.
 pub(super) trait Follow: Send {
-    /// An operation is invoked at rank `now`. Returns what is to be remembered of it.
+    /// An operation is invoked at rank `now`. Returns a note that is passed back at its completion.
     fn begin(&mut self, asked: &Asked, now: u64) -> Result<i64, Left>;
 
-    /// It ends.
+    /// An operation completes.
     fn end(&mut self, asked: &Asked, answer: &Answer<'_>, span: Span) -> Result<(), Left>;
 
     /// Everything that will end from now on was invoked after `watermark`, except for what has an
@@ -48,18 +48,18 @@ pub(super) trait Follow: Send {
     fn entries(&self) -> usize;
 }
 
-/// An operation under way.
+/// An open operation.
 #[derive(Debug)]
 pub(super) struct Asked {
     pub(super) process: u32,
     key: u32,
     pub(super) action: Action,
     pub(super) argument: i64,
-    /// What the object wanted to remember.
+    /// The note that [`KeyChecker::begin`] returned.
     pub(super) note: i64,
 }
 
-/// What came of an operation.
+/// The result of an operation.
 pub(super) struct Answer<'a> {
     pub(super) outcome: Outcome,
     pub(super) result: i64,
@@ -72,19 +72,18 @@ impl Answer<'_> {
     }
 }
 
-/// Why an object is not followed any more.
+/// Why the check of a key stops.
 #[derive(Debug)]
 pub(super) enum Left {
-    /// A contradiction: title and reason.
+    /// A violation: title and reason.
     Broken(&'static str, String),
-    /// It left the case that can be followed.
+    /// The checker cannot follow this history.
     Undecided(String),
 }
 
-/// Makes what follows one object.
 type Make = fn() -> Box<dyn Follow>;
 
-/// The objects that can be told event by event: the names of [`crate::OBJECTS`].
+/// The objects that have an online checker, under their names in `check::OBJECTS`.
 const OBJECTS: &[(&str, Make)] = &[
     ("fifo-queue", || Box::new(queue::Queue::new())),
     ("linearizable-set", || Box::new(set::Set::new())),
@@ -97,15 +96,15 @@ const OBJECTS: &[(&str, Make)] = &[
 ];
 
 impl Calls {
-    /// A stream of the object of this name in [`crate::OBJECTS`]; `None` if it can only be judged
-    /// afterwards.
+    /// The checker of the object with this name in `check::OBJECTS`; `None` if it has no online
+    /// one.
     pub fn of(name: &str) -> Option<Calls> {
         let (_, make) = OBJECTS.iter().find(|(known, _)| *known == name)?;
         let (index, open, progress) = (HashMap::default(), Open::new(), Progress::default());
         Some(Calls { make: *make, keys: Vec::new(), index, open, now: 0, progress })
     }
 
-    /// The names of all objects that can be told event by event.
+    /// The names of all objects that have an online checker.
     pub fn names() -> impl Iterator<Item = &'static str> {
         OBJECTS.iter().map(|(name, _)| *name)
     }
@@ -127,9 +126,9 @@ impl Calls {
         self.open.begin(asked, self.now)
     }
 
-    /// An operation ends at `at`, with the list that came back, if any. Returns the first
-    /// contradiction of its key. An operation of unknown outcome ends when its client gives up; a
-    /// ticket that has ended is ignored.
+    /// Completes an operation at time `at`, with the returned list, if any. Returns the first
+    /// violation of its key. Complete an unknown outcome when its client gives up. A used ticket is
+    /// ignored.
     pub fn complete(&mut self, ticket: Ticket, outcome: Outcome, result: i64, list: &[i64], at: u64) -> Option<Alarm> {
         let (asked, invoked) = self.open.end(ticket)?;
         self.now += 1;
@@ -166,8 +165,7 @@ impl Calls {
         }
     }
 
-    /// Nothing more comes: what was waited for is judged as it is. Returns the contradictions that
-    /// this shows.
+    /// Ends the stream, checks what was deferred, and returns the violations that this reveals.
     pub fn finish(&mut self, at: u64) -> Vec<Alarm> {
         let mut alarms = Vec::new();
         for place in 0..self.keys.len() as u32 {

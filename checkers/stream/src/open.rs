@@ -1,11 +1,10 @@
-//! The operations under way, in the order of their invocations.
+//! Tracks the open operations in order of invocation, and the watermark that they define.
 
 use super::Ticket;
 
 const END: u32 = u32::MAX;
 
-/// A slab of operations with a list through it, oldest first: everything takes constant time, and
-/// no more room than operations were ever under way at once.
+/// A slab with a linked list through it, oldest first. All methods take constant time.
 #[derive(Debug)]
 pub(super) struct Open<T> {
     slots: Vec<Slot<T>>,
@@ -53,7 +52,8 @@ impl<T> Open<T> {
         Ticket(place)
     }
 
-    /// It is over: what it was and the rank of its invocation. `None` if it already was.
+    /// Removes an operation and returns it with its invocation rank. `None` if it has already
+    /// ended.
     pub(super) fn end(&mut self, ticket: Ticket) -> Option<(T, u64)> {
         let slot = self.slots.get_mut(ticket.0 as usize)?;
         let held = slot.held.take()?;
@@ -72,8 +72,8 @@ impl<T> Open<T> {
         Some(held)
     }
 
-    /// The rank of the oldest invocation, or `now` if nothing is under way: everything that ended
-    /// before is seen by all that will end.
+    /// The rank of the oldest open invocation, or `now`. Every future completion belongs to an
+    /// operation invoked at or after it.
     pub(super) fn watermark(&self, now: u64) -> u64 {
         self.slots.get(self.oldest as usize).and_then(|slot| slot.held.as_ref()).map_or(now, |(_, rank)| *rank)
     }

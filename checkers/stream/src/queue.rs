@@ -1,14 +1,13 @@
-//! A queue, first in, first out, while the load runs: the conditions of [`check_object::queue`].
+//! The online checker of FIFO queues.
 //!
-//! - Whoever dequeues a value that is not in the queue, or no more, is in the wrong.
-//! - When `b` is dequeued, every `a` whose enqueue had ended before that of `b` began, and which is
-//!   still there, is *overdue*: a dequeue that was under way at that moment must have taken it.
-//!   There must be one for each, which ends as dequeues end otherwise.
-//! - A dequeue that found nothing needs an instant at which no value was certainly in the queue.
-//!   That is known once everything that was under way then has ended, so it is judged so much
-//!   later, and left undecided if a dequeue of unknown outcome may have emptied the queue.
+//! - Dequeuing a value that is not in the queue, or no longer, is a violation.
+//! - When `b` is dequeued, every remaining `a` whose enqueue ended before `b`'s began is *overdue*:
+//!   a dequeue open at that moment must have taken it, and each needs its own.
+//! - An empty dequeue needs an instant at which no value was certainly in the queue. That is
+//!   checked once all concurrent operations have ended, and is undecided if a dequeue with unknown
+//!   outcome may have emptied the queue.
 //!
-//! Values leave memory when they are dequeued and their enqueue has ended.
+//! A value is forgotten when it is dequeued and its enqueue has ended.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap, HashMap};
@@ -42,11 +41,10 @@ struct Value {
     gone: bool,
 }
 
-/// When values were certainly in the queue, up to the watermark.
+/// Tracks when the queue was certainly not empty, up to the watermark.
 #[derive(Default)]
 struct Fullness {
-    /// Changes that lie ahead: at this rank, so many more or less, or a dequeue that began at some
-    /// rank found nothing.
+    /// Events beyond the watermark, by rank: changes in size, and empty dequeues.
     ahead: BinaryHeap<Reverse<(u64, Change)>>,
     count: u64,
     /// The last rank up to which no value was certainly there.
@@ -133,8 +131,8 @@ impl Queue {
 }
 
 impl Fullness {
-    /// Goes on to the watermark. Returns the first dequeue that found nothing though some value was
-    /// there all the time.
+    /// Advances to the watermark. Returns the first empty dequeue during which the queue was never
+    /// empty.
     fn advance(&mut self, watermark: u64) -> Option<u64> {
         let mut wrong = None;
         while let Some(Reverse((rank, change))) =

@@ -1,11 +1,11 @@
-//! Whatever object a run asks, told as its recorder writes it down.
+//! Selects the online checker of a workload, and feeds it events in the recorder's format.
 
 use history::{Completion, Datum, Function, Request, object};
 
 use super::{Alarm, Appends, Calls, Progress, Registers, Step, Ticket};
 
-/// The object of a run: an event is a [`Request`] or a [`Completion`], and beside it whatever is no
-/// number.
+/// The online checker of a run. An event is a [`Request`] or [`Completion`], plus a body for
+/// non-numeric values.
 pub struct Recorded(Object);
 
 enum Object {
@@ -14,8 +14,7 @@ enum Object {
     Appends(Appends),
 }
 
-/// Workloads that can be told event by event when they are held against linearizability, and which
-/// of [`Calls::names`] each is.
+/// The workloads with an online linearizability checker, and their [`ObjectStream::names`].
 const CALLS: &[(&str, &str)] = &[
     ("set", "linearizable-set"),
     ("counter", "linearizable-counter"),
@@ -24,8 +23,7 @@ const CALLS: &[(&str, &str)] = &[
 ];
 
 impl Recorded {
-    /// The operations of a [workload](crate::Workload), held against this model; `None` if they can
-    /// only be judged afterwards.
+    /// The checker of a workload and model; `None` if they can only be checked offline.
     pub fn of(workload: &str, model: &str) -> Option<Recorded> {
         match (workload, model) {
             ("register" | "cas-register", "linearizable") => Some(Recorded(Object::Registers(Registers::new()))),
@@ -38,7 +36,7 @@ impl Recorded {
         }
     }
 
-    /// An operation is invoked; `body` is its argument if that is no number.
+    /// Invokes an operation; `body` is its argument if that is not a number.
     pub fn invoke(&mut self, process: u32, request: &Request, body: &Datum) -> Ticket {
         match &mut self.0 {
             Object::Registers(registers) => registers.invoke(process, request),
@@ -53,8 +51,8 @@ impl Recorded {
         }
     }
 
-    /// It ends at `at`; `body` is its result if that is no number. Returns the first contradiction
-    /// of its object.
+    /// Completes an operation at time `at`; `body` is its result if that is not a number. Returns
+    /// the first violation of its object.
     pub fn complete(&mut self, ticket: Ticket, completion: &Completion, body: &Datum, at: u64) -> Option<Alarm> {
         match &mut self.0 {
             Object::Registers(registers) => registers.complete(ticket, completion, at),
@@ -81,7 +79,7 @@ impl Recorded {
 }
 
 fn action(function: Function) -> object::Action {
-    // What an object does not know leaves it undecided.
+    // An unknown function leaves the object undecided.
     object::Action::find(function.name()).unwrap_or(object::Action::Watch)
 }
 

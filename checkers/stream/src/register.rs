@@ -1,25 +1,21 @@
-//! Registers with compare-and-set while the load runs: the zones of [`check_register`], told event
-//! by event.
+//! The online checker of registers with compare-and-set. It maintains the zones of the offline
+//! checker (`check_register`) incrementally.
 //!
-//! A value is *seen* at the first completion that proves it was written: `f` of its zone. From then
-//! on each completed operation that sees it moves `s`, the latest invocation. Two zones contradict
-//! each other exactly if each was seen before the other's `s` (`f(a) < s(b)` and `f(b) < s(a)`),
-//! and because `f` is always the present when it is set, only a growing `s` can make it so. A
-//! compare-and-set whose value is seen is glued behind the value that it found; both are one zone
-//! then. Reads of the first after the second was seen are stale.
+//! A value is *seen* at the first completion that proves it was written: the `f` of its zone. Each
+//! later operation on it may raise `s`, the latest invocation. Two zones conflict exactly if
+//! `f(a) < s(b)` and `f(b) < s(a)`; since `f` is the present when it is set, only a growing `s` can
+//! cause that. A seen compare-and-set joins the zone of the value that it found, and later reads of
+//! that value are stale.
 //!
-//! Let the *watermark* be the oldest invocation under way (operations of unknown outcome do not
-//! count). Whoever completes from now on was invoked after it. So a zone that was first seen below
-//! the watermark needs no `f` of its own: of all of these only the greatest `s` is kept. And a
-//! value that was overwritten, certainly, below the watermark can be forgotten: whoever sees it
-//! again is in the wrong, just as one who sees a value that nobody wrote. What stays for each key
-//! are the values that were written since, those that may be the present one, and writes of unknown
-//! outcome that nobody saw.
+//! The *watermark* is the oldest open invocation, not counting unknown outcomes. Of the zones first
+//! seen below it, only the greatest `s` is kept. A value certainly overwritten below it is
+//! forgotten: reading it again is a violation, like reading a value that nobody wrote. So each key
+//! keeps only recent values, possibly current ones, and unseen writes with unknown outcome.
 //!
-//! - A value may be written again after it was forgotten; before, the key becomes undecided.
-//! - A failed compare-and-set says that a value was gone. It is exact where the value was certainly
-//!   seen to go, or not yet certainly there. Else later sights of the value are contradictions, and
-//!   if none comes the key stays undecided.
+//! - A value may be written again once it is forgotten; before that, the key becomes undecided.
+//! - A failed compare-and-set says that a value was absent. That is exact if the value was
+//!   certainly replaced, or not yet certainly written. Otherwise a later read of the value is a
+//!   violation, and without one the key stays undecided.
 
 use std::collections::HashMap;
 use std::hash::BuildHasherDefault;
@@ -32,9 +28,9 @@ use super::open::Open;
 use super::zones::Zones;
 use super::{Alarm, Progress, Span, Ticket};
 
-/// Linearizability of key-value registers, told event by event. A completion costs the logarithm of
-/// how many values of its key were written since the oldest invocation under way; memory holds
-/// those, two words of history for each key, and unseen writes of unknown outcome.
+/// The online linearizability checker of registers. A completion costs O(log n), where n values of
+/// its key were written since the oldest open invocation. Memory holds those values, two words per
+/// key, and unseen writes with unknown outcome.
 #[derive(Debug)]
 pub struct Registers {
     keys: Vec<Key>,
@@ -45,11 +41,11 @@ pub struct Registers {
     progress: Progress,
 }
 
-/// An operation under way.
+/// An open operation.
 #[derive(Debug)]
 struct Asked {
     process: u32,
-    /// Place in `keys`.
+    /// Its index in `keys`.
     key: u32,
     function: Function,
     argument: u64,
@@ -64,11 +60,11 @@ struct Key {
     zones: Zones,
     /// Values that can still be seen.
     values: Vec<Value>,
-    /// Place of each in `values`, once they are many.
+    /// The index of each in `values`, once they are many.
     places: HashMap<u64, u32, BuildHasherDefault<Fingerprint>>,
-    /// Look for values to forget when there are so many.
+    /// The number of values at which old ones are forgotten.
     sweep_at: usize,
-    /// A failed compare-and-set was left open.
+    /// A failed compare-and-set could not be decided.
     unsettled: bool,
 }
 
@@ -88,20 +84,19 @@ struct Value {
     value: u64,
     /// Rank of the write's invocation.
     written: u64,
-    /// What the write, a compare-and-set, must have found.
+    /// The value that the write expected, if it is a compare-and-set.
     from: Option<u64>,
-    /// The zone: rank of the first completion that proves that its first value was written.
-    /// `NEVER`: not seen.
+    /// The `f` of its zone, as a rank; `NEVER` if it is unseen.
     zone: u64,
-    /// The same of this value.
+    /// The first completion that proves this value was written.
     seen: u64,
     /// When the next value of the zone was seen.
     closed: u64,
-    /// A failed compare-and-set had found it gone by then.
+    /// The rank by which a failed compare-and-set found it replaced.
     gone: u64,
 }
 
-/// What contradicts what was told before.
+/// A violation on one key.
 struct Trouble {
     kind: AnomalyKind,
     because: String,
@@ -109,7 +104,7 @@ struct Trouble {
 
 type Sight = Result<(), Trouble>;
 
-/// Values of a key that are looked through one by one.
+/// Up to this many values of a key are searched linearly.
 const FEW: usize = 16;
 
 impl Default for Registers {
@@ -144,9 +139,8 @@ impl Registers {
         self.open.begin(Asked { process, key: place, function, argument, expected }, self.now)
     }
 
-    /// An operation ends at `at` (told back in the alarm). Returns the first contradiction of its
-    /// key. An operation of unknown outcome ends when its client gives up, whatever the history
-    /// says; a ticket that has ended is ignored.
+    /// Completes an operation at time `at`, and returns the first violation of its key. Complete an
+    /// unknown outcome when its client gives up. A used ticket is ignored.
     pub fn complete(&mut self, ticket: Ticket, completion: &Completion, at: u64) -> Option<Alarm> {
         let (asked, invoked) = self.open.end(ticket)?;
         self.now += 1;
@@ -168,8 +162,7 @@ impl Registers {
         Some(Alarm { at, key: key.name, title: kind.title(), because: format!("p{} {because}", asked.process) })
     }
 
-    /// What is known so far. Its verdict is that of everything told: `valid` if it is, with all
-    /// that is under way counted as unknown.
+    /// The state of the check, with all open operations counted as unknown.
     pub fn progress(&self) -> &Progress {
         &self.progress
     }
@@ -194,13 +187,13 @@ impl Key {
         }
     }
 
-    /// Nothing more can be learnt.
+    /// Stops checking this key and frees its memory.
     fn leave(&mut self) {
         let unsettled = self.unsettled;
         *self = Key { state: State::Left, values: Vec::new(), unsettled, ..Key::new(self.name) };
     }
 
-    /// A value is about to be written; false if it could still be seen.
+    /// Records the invocation of a write; false if an earlier write of the value can still be seen.
     fn write(&mut self, value: u64, from: Option<u64>, now: u64) -> bool {
         if self.find(value).is_some() {
             return false;
@@ -269,8 +262,8 @@ impl Key {
         Ok(())
     }
 
-    /// The value is seen for the first time, so it was written. If a compare-and-set wrote it, so
-    /// was what that found, and so on. Returns the latest invocation of all these writes.
+    /// Marks a value as seen for the first time, and transitively what its compare-and-set found.
+    /// Returns the latest invocation of these writes.
     fn reveal(&mut self, place: usize, now: u64) -> Result<u64, Trouble> {
         let Value { from: None, written, .. } = self.values[place] else { return self.reveal_chain(place, now) };
         let value = &mut self.values[place];
@@ -342,7 +335,7 @@ impl Key {
         Ok(())
     }
 
-    /// A compare-and-set did not find the value, at some instant of its span.
+    /// A compare-and-set failed: the value was absent at some instant of its span.
     fn miss(&mut self, value: u64, span: Span) -> Sight {
         let Some(place) = self.find(value) else { return Ok(()) };
         let Value { zone, seen, closed, .. } = self.values[place];

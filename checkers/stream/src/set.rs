@@ -1,11 +1,10 @@
-//! Sets while the load runs.
+//! The online checker of sets.
 //!
-//! A set that is asked for single elements is one small object for each element, decided by search.
-//! A set that only grows and is read as a whole is exact too: reads must be a chain (of any two,
-//! one holds all that the other holds), and each read holds every element that was *known* before
-//! it took effect: acknowledged, or seen by a read that had ended. A read takes effect after its
-//! own invocation and after those of all its elements. The chain is kept as *groups*: elements that
-//! every read holds together. Sets that are asked both ways are left undecided.
+//! With only single-element operations, each element is a small object that is searched exactly. A
+//! grow-only set with whole reads is exact too: the reads must form a chain under inclusion, and
+//! each must contain every element that was acknowledged or read before it took effect. A read
+//! takes effect after its own invocation and after those of all its elements. The chain is stored
+//! as *groups* of elements that always appear together. A set used in both ways is undecided.
 
 use std::collections::BTreeMap;
 
@@ -17,7 +16,7 @@ use super::frontier::{Frontier, Small};
 use super::object::{Answer, Asked, Follow, Left};
 
 pub(super) struct Set {
-    /// How the set is asked, once that is known.
+    /// How the set is used, once that is known.
     way: Way,
     elements: BTreeMap<i64, Element>,
     whole: Whole,
@@ -30,8 +29,7 @@ enum Way {
     Whole,
 }
 
-/// One element. Of a set that is read as a whole only the ranks are used, of one that is asked for
-/// elements only the frontier.
+/// One element. Whole reads use only the ranks, and single-element operations only the frontier.
 struct Element {
     frontier: Frontier<Presence>,
     /// The invocation of its addition.
@@ -46,7 +44,7 @@ struct Element {
 
 const NEVER: u64 = u64::MAX;
 
-/// An element is in the set or not, and was last the other at some rank.
+/// The model of one element: whether it is present, and the last rank at which it was not so.
 #[derive(Debug)]
 struct Presence;
 
@@ -77,7 +75,7 @@ impl Set {
         Ok(())
     }
 
-    /// An element is added or removed, or its presence asked for.
+    /// Completes an add, remove or contains.
     fn of_element(&mut self, asked: &Asked, answer: &Answer<'_>, span: Span) -> Result<(), Left> {
         let Some(element) = self.elements.get_mut(&asked.argument) else { return Ok(()) };
         element.open -= 1;
@@ -167,13 +165,12 @@ impl Follow for Set {
     }
 }
 
-/// What reads of the whole set say.
+/// The state of a set with whole reads.
 #[derive(Default)]
 struct Whole {
     /// When elements became known, in order.
     known: Vec<u64>,
-    /// How many elements each group has. A read holds all groups up to one, and nothing of those
-    /// behind.
+    /// The size of each group. A read contains a prefix of the groups.
     groups: Vec<usize>,
 }
 
@@ -236,8 +233,8 @@ impl Whole {
         Ok(())
     }
 
-    /// Puts a read into the chain: all of some groups, perhaps a part of the next, nothing of the
-    /// others.
+    /// Inserts a read into the chain. It must be a prefix of the groups, plus a part of the next
+    /// one.
     fn fit(&mut self, elements: &mut BTreeMap<i64, Element>, seen: &[i64]) -> Result<(), Left> {
         let mut counts = vec![0; self.groups.len()];
         let mut fresh = 0;
@@ -267,7 +264,7 @@ impl Whole {
         Ok(())
     }
 
-    /// What was seen of a group becomes a group of its own, before the rest.
+    /// Splits a group into the part that was seen and the rest.
     fn split(&mut self, elements: &mut BTreeMap<i64, Element>, seen: &[i64], group: usize, part: usize) {
         self.groups.insert(group, part);
         self.groups[group + 1] -= part;

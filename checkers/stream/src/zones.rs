@@ -1,8 +1,7 @@
-//! The zones of one key in the order in which their values were first seen, with the greatest `s`
-//! of any prefix in logarithmic time.
+//! Stores the zones of one key in order of `f`, and finds the greatest `s` of any prefix in
+//! logarithmic time.
 
-/// The greatest `s` of some zones, whose it is, and the greatest of the others: so that one of them
-/// can be left out.
+/// The greatest `s` of some zones, its zone, and the runner-up, so that one zone can be excluded.
 #[derive(Clone, Copy, Debug, Default)]
 struct Top {
     most: u64,
@@ -11,7 +10,7 @@ struct Top {
 }
 
 impl Top {
-    /// A zone is among these, with at least this `s`.
+    /// Adds the zone `f`, or raises its `s`.
     #[inline]
     fn raise(&mut self, f: u64, s: u64) {
         if self.whose == f {
@@ -23,14 +22,14 @@ impl Top {
         }
     }
 
-    /// These zones and those.
+    /// Merges in another set of zones.
     #[inline]
     fn with(&mut self, those: Top) {
         self.raise(those.whose, those.most);
         self.other = self.other.max(those.other);
     }
 
-    /// The greatest of all but one.
+    /// The greatest `s` excluding the zone `f`.
     #[inline]
     fn but(self, f: u64) -> u64 {
         if self.whose == f { self.other } else { self.most }
@@ -42,15 +41,14 @@ impl Top {
 struct Zone {
     f: u64,
     s: u64,
-    /// A node of a Fenwick tree: of this zone and as many before it as the lowest bit of its place
-    /// says.
+    /// A Fenwick tree node, covering as many zones as the lowest bit of its position.
     top: Top,
 }
 
 /// The zones of a key.
 #[derive(Debug, Default)]
 pub(super) struct Zones {
-    /// Those that were first seen before everything under way was invoked.
+    /// The summary of the zones first seen below the watermark.
     settled: Top,
     /// The greatest `f` of these.
     last_settled: u64,
@@ -76,7 +74,7 @@ impl Zones {
         self.list[place - 1].top = top;
     }
 
-    /// The zone was seen by an operation that was invoked at `s`. False if that is no news.
+    /// Records an operation invoked at `s` on zone `f`. False if that changes nothing.
     pub(super) fn raise(&mut self, f: u64, s: u64) -> bool {
         let Ok(index) = self.list.binary_search_by_key(&f, |zone| zone.f) else {
             self.settled.raise(f, s);
@@ -124,7 +122,7 @@ impl Zones {
         others.take(2).find(|other| *other != f).is_some_and(|other| other < self.list[index].s)
     }
 
-    /// Forgets the single zones below the watermark; amortised, constant time for each.
+    /// Merges the zones below the watermark into the summary, in amortised constant time each.
     pub(super) fn settle(&mut self, watermark: u64) {
         let below = self.list.partition_point(|zone| zone.f < watermark);
         if below == 0 || 2 * below < self.list.len() {

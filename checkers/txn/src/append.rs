@@ -1,9 +1,9 @@
-//! List-append: reads of whole lists tell the order of versions (Kingsbury & Alvaro, 2020).
+//! Infers dependencies between list-append transactions. Reads of whole lists reveal the version
+//! order (Kingsbury & Alvaro, 2020).
 //!
 //! Pass 1 finds the longest read of every key and the writer of every element; pass 2 walks along
-//! the longest reads; pass 3 compares every read with them. O(micro-operations + elements), except
-//! that appends that nobody read are ordered after every read of the whole list: readers times such
-//! appends per key.
+//! the longest reads; pass 3 compares every read with them. O(micro-operations + elements), plus,
+//! per key, the unread appends times the readers of the whole list.
 
 use check_types::{Class, Edge, EdgeKind};
 use history::Outcome;
@@ -45,12 +45,11 @@ pub fn facts(transactions: &Transactions) -> Facts {
     reading.facts
 }
 
-/// What the reads of one transaction say about a key, while the transaction is looked at.
+/// What the current transaction has read of a key.
 #[derive(Clone, Copy)]
 struct View {
     transaction: u32,
-    /// Where the list begins that others had made, and how long it is; [`NONE`] while it is not
-    /// known.
+    /// The start and length of the list without its own appends; [`NONE`] while unknown.
     base: u32,
     length: u32,
     /// Own appends so far.
@@ -132,7 +131,7 @@ impl<'a> Reading<'a> {
         view
     }
 
-    /// A list as others had made it: without the transaction's own appends at its end.
+    /// A list that was read, without the transaction's own appends at its end.
     fn foreign(&self, transaction: u32, op: &Micro) -> &'a [u32] {
         let (list, own) = (self.transactions.list(op), self.views[op.key as usize].own as usize);
         if own > 0 && self.ends_with_own(transaction, op, own, list) { &list[..list.len() - own] } else { list }
@@ -220,7 +219,7 @@ impl<'a> Reading<'a> {
         });
     }
 
-    /// Two neighbours in a list by the same transaction stand as it appended them.
+    /// Checks that two adjacent appends of one transaction are in program order.
     fn program_order(&mut self, key: u32, writer: u32, earlier: u32, later: u32) {
         let transactions = self.transactions;
         let appends = || transactions.ops(writer).iter().filter(|op| op.kind == Kind::Append);
@@ -318,7 +317,7 @@ impl<'a> Reading<'a> {
             self.internal(transaction, op, list);
             self.own_missed(transaction, op, view.own as usize);
         }
-        // What it appended itself stands in the list, too: whoever reads it tells where.
+        // Its own appends are in the list too, and other reads reveal their position.
         let fits = self.longest_list(op.key).starts_with(list);
         if view.base != NONE {
             let before = &self.transactions.elements[view.base as usize..(view.base + view.length) as usize];
@@ -346,7 +345,7 @@ impl<'a> Reading<'a> {
         list.len() >= own && appends.take(own).map(|append| &append.value).eq(&list[list.len() - own..])
     }
 
-    /// The edges of a read whose list others had made.
+    /// Adds the edges of a read; `base` is the list without its own appends.
     fn depend(&mut self, transaction: u32, op: &Micro, base: &[u32], fits: bool) {
         if let Some(last) = base.last() {
             let version = self.versions[*last as usize];
@@ -379,8 +378,7 @@ impl<'a> Reading<'a> {
         }
     }
 
-    /// Garbage and aborted elements. Looked for in the longest reads, of which every other good
-    /// read is a prefix, and in strays.
+    /// Finds garbage and aborted elements. Only longest reads and non-prefixes need this check.
     fn judge_elements(&mut self, transaction: u32, key: u32, list: &[u32]) {
         let transactions = self.transactions;
         let key = &transactions.keys[key as usize];
@@ -411,8 +409,7 @@ impl<'a> Reading<'a> {
         });
     }
 
-    /// A list that ends with an own element which is not an earlier append in its place: one that
-    /// was yet to be made.
+    /// Reports a list that ends with an own element which the transaction appended only later.
     fn own_element(&mut self, transaction: u32, op: &Micro, base: &[u32]) {
         let transactions = self.transactions;
         let own = self.views[op.key as usize].own as usize;
@@ -490,8 +487,8 @@ impl<'a> Reading<'a> {
         self.facts.unread = unread;
     }
 
-    /// Transactions that read a list and appended to it, with another's append in between, or in an
-    /// unknown order with another that did the same.
+    /// Finds read-then-append transactions with another's append in between, or in unknown order
+    /// with another such transaction.
     fn find_lost_updates(&mut self) {
         // By key, the last transaction whose append to the whole list nobody read.
         let mut last = vec![NONE; self.longest.len()];
@@ -541,8 +538,7 @@ impl<'a> Reading<'a> {
     }
 }
 
-/// Every read as a read of the last element's writer, for the levels that look at who read from
-/// whom.
+/// Treats every read as a read from its last element's writer, as the weak levels need.
 pub fn reads(transactions: &Transactions, facts: &Facts) -> Reads {
     let mut writer = vec![NONE; transactions.sizes().1];
     for t in (0..transactions.len() as u32).filter(|t| facts.live[*t as usize]) {

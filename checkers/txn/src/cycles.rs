@@ -1,9 +1,9 @@
-//! Cycles of dependencies by class, and the shortest of each as a witness.
+//! Searches the dependency graph for cycles of each anomaly class, and returns a short one of each.
 //!
-//! A class is a small automaton over the kinds of edges. Whether a cycle of the class exists is a
-//! question of strongly connected components in the product of graph and automaton, which is
-//! linear; the shortest is then searched from a bounded number of edges of that component. Only
-//! "exactly one anti-dependency" needs a search per anti-dependency, under a budget.
+//! A class is a small automaton over edge kinds. A cycle of the class exists if the product of
+//! graph and automaton has a suitable strongly connected component, which takes linear time; a
+//! shortest cycle is then searched from a bounded number of its edges. Only "exactly one
+//! anti-dependency" needs one search per anti-dependency, under a budget.
 
 use std::collections::VecDeque;
 
@@ -13,10 +13,9 @@ use history::txn::{NEVER, Transactions};
 use super::{statements, updates};
 use crate::graph::{Adjacency, components};
 
-/// Edges looked at in searches of one class before giving up.
+/// The maximum number of edges visited per class.
 const BUDGET: usize = 30_000_000;
 
-/// What is looked for.
 const CLASSES: [Class; 9] = [
     Class::G0,
     Class::G1c,
@@ -29,8 +28,7 @@ const CLASSES: [Class; 9] = [
     Class::GUpdate,
 ];
 
-/// The part of the graph that has no order: transactions and, between them, real time as a chain of
-/// instants.
+/// The transactions that cannot be sorted topologically, with real time as a chain of instants.
 pub struct Core {
     /// The transaction of a node; nodes beyond are instants.
     transactions: Vec<u32>,
@@ -42,16 +40,16 @@ pub struct Core {
 pub struct Found {
     /// Its class.
     pub class: Class,
-    /// The order it needs.
+    /// The graph in which it was found.
     pub variant: Variant,
     /// Its edges between transactions.
     pub cycle: Vec<Edge>,
 }
 
-/// What the cycles of a core say.
+/// The cycles of a [`Core`].
 #[derive(Default)]
 pub struct Cycles {
-    /// One witness per class and variant; none for a variant if a smaller one has it.
+    /// One witness per class, in the weakest variant that has one.
     pub found: Vec<Found>,
     /// Classes that were not decided within the budget.
     pub undecided: Vec<(Class, Variant)>,
@@ -60,9 +58,8 @@ pub struct Cycles {
     pub components: Vec<(u32, u32)>,
 }
 
-/// Every class of cycle in what `order` could not place.
-///
-/// Stops early when the limit says so: then what was not found is not known to be absent.
+/// Finds every class of cycle among the transactions that are not `placed`. If the limit stops it
+/// early, a class that was not found is undecided.
 pub fn cycles(transactions: &Transactions, live: &[bool], placed: &[bool], edges: &[Edge], limit: &Limit) -> Cycles {
     let core = Core::new(transactions, live, placed, edges);
     let mut cycles = Cycles::default();
@@ -84,7 +81,7 @@ pub fn shortest_cycle(count: usize, edges: Vec<Edge>) -> Option<Vec<Edge>> {
     [EdgeKind::Ww, EdgeKind::Wr].into_iter().find_map(|needs| part.shortest_with(needs))
 }
 
-/// A shortest way between two nodes; empty if there is none.
+/// A shortest path between two nodes; empty if there is none.
 pub fn shortest_way(count: usize, edges: Vec<Edge>, from: u32, to: u32) -> Vec<Edge> {
     let part = Part::of(count, count, edges);
     let way = Search::new(count).path(&part, 1, from, to, u32::MAX, |_, _| Some(0));
@@ -183,8 +180,7 @@ impl Core {
         }
     }
 
-    /// Classes that need more than the edges between transactions: their statements, and which of
-    /// them write.
+    /// Searches the classes that depend on statements, or on which transactions write.
     fn look_inside(&self, transactions: &Transactions, graph: &Part, cycles: &mut Cycles) {
         // Transactions on cycles, and the edges between those of one component.
         let component = components(&graph.adjacency);
@@ -230,7 +226,7 @@ impl Core {
         }
     }
 
-    /// The edges between transactions: a walk along instants is one real-time edge.
+    /// Collapses each walk along instants into one real-time edge.
     fn tell(&self, cycle: &[Edge]) -> Vec<Edge> {
         let count = self.transactions.len() as u32;
         let begin = cycle.iter().position(|edge| edge.from < count).unwrap_or(0);
@@ -294,14 +290,13 @@ fn automaton(class: Class) -> Automaton {
 /// A graph in which cycles are searched.
 pub struct Part {
     nodes: usize,
-    /// Nodes from here on are instants, or statements: leaving one by the order of time or of a
-    /// process is free.
+    /// Nodes from here on are instants or statements; leaving one by time or session order costs 0.
     instants: u32,
     edges: Vec<Edge>,
     adjacency: Adjacency,
 }
 
-/// A search took more than it may.
+/// A search exceeded its budget.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct OutOfBudget;
 
@@ -321,8 +316,8 @@ impl Part {
         edge.from >= self.instants && matches!(edge.kind(), EdgeKind::Rt | EdgeKind::So)
     }
 
-    /// What makes one walk a worse witness than another: edges between transactions, real time
-    /// counted once however many instants it passes; then keys.
+    /// The cost of a witness: its edges between transactions (a run of instants is one), then its
+    /// keys.
     fn cost(&self, cycle: &[Edge]) -> (u32, usize) {
         let mut keys: Vec<u32> = cycle
             .iter()
@@ -363,7 +358,7 @@ impl Part {
         let mut search = Search::new(self.nodes * states as usize);
         let mut best: Option<Vec<Edge>> = None;
         for (from, to, root) in roots {
-            // One more: another as short may be of fewer keys.
+            // Plus 1, because an equally short cycle may involve fewer keys.
             let limit = best.as_ref().map_or(u32::MAX, |best| self.cost(best).0 + 1);
             let step = |edge: &Edge, state: u32| inside(edge, state).map(|(_, to)| to % states);
             if let Some(path) = search.path(self, states, to, from, limit, step) {
@@ -385,7 +380,7 @@ impl Part {
         self.detour(|edge| edge.kind() == EdgeKind::Rw, |edge| edge.kind() != EdgeKind::Rw)
     }
 
-    /// The shortest cycle of an edge that may begin one and others that may lead back.
+    /// The shortest cycle made of one permitted first edge and a permitted path back.
     pub fn detour(
         &self,
         begins: impl Fn(&Edge) -> bool,

@@ -1,10 +1,10 @@
-//! Levels that nothing contradicts, and that nothing proves either: they become `unknown`.
+//! Downgrades to `unknown` the levels that are neither violated nor proven.
 
 use check_types::{Class, Level, Variant, Verdict};
 use history::txn::Transactions;
 
-/// Where an order of versions had to be searched for, some classes were not: a level that forbids
-/// them holds if one holds that contains it and forbids what is in every such anomaly.
+/// When the version order had to be searched, some classes were not checked. A level that forbids
+/// one holds only if a level holds that contains it and forbids a more general class.
 pub fn searched(levels: &mut [(&'static Level, Verdict)]) {
     const LARGER: [(Class, &[Class]); 4] = [
         (Class::LostUpdate, &[Class::GSingle]),
@@ -28,8 +28,8 @@ pub fn searched(levels: &mut [(&'static Level, Verdict)]) {
     }
 }
 
-/// Levels of an order that was not recorded are at best not contradicted. Real time contains the
-/// order of every process, named or not.
+/// A level that depends on an order which was not recorded is at best `unknown`. Real time implies
+/// session order, even without process names.
 pub fn unrecorded(transactions: &Transactions, levels: &mut [(&'static Level, Verdict)]) {
     let proofs: Vec<&'static Level> = (levels.iter())
         .filter(|(level, verdict)| {

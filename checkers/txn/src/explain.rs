@@ -1,4 +1,4 @@
-//! A cycle of transactions in sentences: who did what, and why each must precede the next.
+//! Explains a cycle of transactions in sentences: what each did, and why it must precede the next.
 
 use check_report::words;
 use check_types::{Edge, EdgeKind, TxnAnomaly};

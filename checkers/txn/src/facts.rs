@@ -1,8 +1,8 @@
-//! What a workload's reading of the data hands to the graph passes.
+//! The dependencies and direct anomalies that are inferred from a history, before any graph search.
 
 use check_types::{Class, Edge, TxnAnomaly, Variant};
 
-/// Dependencies of transactions, and what is wrong without any cycle.
+/// The dependency edges, and the anomalies that need no cycle.
 #[derive(Default)]
 pub struct Facts {
     /// Which transactions certainly happened: `ok`, or unknown and observed.
@@ -13,16 +13,16 @@ pub struct Facts {
     pub direct: Vec<TxnAnomaly>,
     /// How many there are of each kind.
     pub counts: std::collections::BTreeMap<(Class, Variant), usize>,
-    /// Why nothing can be called valid, if so: the data does not determine who wrote what.
+    /// Set if the data does not determine who wrote what; then no level is `valid`.
     pub ambiguous: Option<String>,
-    /// Why the order of versions is not known, if so: then it is searched for.
+    /// Set if the version order is unknown and must be searched.
     pub unordered: Option<String>,
     /// Key and writer of versions that nobody read; sorted, each once. Those of a key have no known
     /// order.
     pub unread: Vec<(u32, u32)>,
 }
 
-/// Anomalies of one kind that are told; the rest is counted.
+/// How many anomalies of one kind are explained; the rest are only counted.
 pub const TOLD: usize = 4;
 
 impl Facts {

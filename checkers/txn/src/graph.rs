@@ -1,5 +1,5 @@
-//! Dependency graphs of transactions, flat: edges, order by Kahn with the real-time order as a
-//! cursor, strongly connected components.
+//! Graph algorithms on flat arrays: adjacency lists, topological sort (Kahn) with real time as a
+//! cursor, and strongly connected components.
 
 use check_types::Edge;
 use history::txn::{NEVER, Transactions};
@@ -7,8 +7,7 @@ use history::txn::{NEVER, Transactions};
 /// Successors of every node in one array.
 pub struct Adjacency {
     first: Vec<u32>,
-    /// The successors, and at the same place the edge they come by, as an index into the edges
-    /// given.
+    /// The successors and, in parallel, the indices of their edges.
     to: Vec<u32>,
     edge: Vec<u32>,
 }
@@ -49,12 +48,11 @@ impl Adjacency {
     }
 }
 
-/// An order of the live transactions that keeps every edge and, if intervals are known, real time;
-/// or, in order, those that were placed before no other could be. O(transactions + edges).
+/// A topological order of the live transactions that also respects real time, if it is known. `Err`
+/// holds the prefix that could be placed. O(transactions + edges).
 ///
-/// Real-time edges are never made. One cursor walks over invocations and completions: it releases
-/// what was invoked, and stops at the completion of a transaction that is not placed yet, because
-/// nothing invoked later may come before that one.
+/// Real-time edges are never built. A cursor walks over the events, releases invoked transactions,
+/// and stops at the completion of one that is not placed yet.
 pub fn order(transactions: &Transactions, live: &[bool], edges: &[Edge]) -> Result<Vec<u32>, Vec<u32>> {
     let count = transactions.len();
     let (first, to) = successors(count, edges);

@@ -1,22 +1,18 @@
-//! Isolation of transactions: which levels hold, which are violated, and why.
+//! Checks transactions against every isolation level at once, like Elle, and explains violations.
 //!
-//! - [`check_transactions`]: a history against every level at once gives a [`TxnReport`].
-//! - [`LEVELS`]: the registry of levels; [`Class`]: the anomalies that they forbid.
-//! - `schedule`: an order that explains every read proves all levels at once, in linear time; what
-//!   follows is for histories without one.
-//! - `append`: what list-append transactions say about the order of versions; [`register`]: the
-//!   same of registers; `facts`: the form in which a workload says it.
-//! - `graph`: dependencies and how far they can be ordered; `cycles`: what stands in the way.
-//! - [`solve`]: a search for the order of versions where the data does not tell it.
-//! - `doubt`: levels that nothing contradicts and nothing proves.
-//! - `statements`: levels that look inside a transaction; `updates`: one that looks at which of
-//!   them write.
-//! - [`weak`]: read committed, read atomic and causal consistency without the order of versions.
-//! - `prove`: orders that show again what holds where there is no schedule.
-//! - [`explain`]: a cycle in sentences; `overwrites`: why one version came before another;
-//!   `picture`: as an SVG.
-//! - `witness`: the few transactions that show an anomaly alone, of those that `support` proposes;
-//!   `part`: a history of them.
+//! - [`check_transactions`] returns a [`TxnReport`]. [`LEVELS`] lists the levels, and [`Class`] the
+//!   anomalies that they forbid.
+//! - `schedule`: the linear-time fast path; a serial order that explains every read proves all
+//!   levels.
+//! - `append`, [`register`]: infer dependencies (`facts`) from lists and from registers.
+//! - `graph`: topological sort; `cycles`: the cycles that prevent it; `statements`, `updates`: the
+//!   classes that look inside transactions.
+//! - [`weak`]: read committed, read atomic and causal consistency, which need no version order.
+//! - [`solve`]: searches for a version order when the data does not reveal it.
+//! - `undecided`: levels that are neither violated nor proven; `prove`: commit orders for the
+//!   verifier.
+//! - `witness`, `support`, `part`: shrink an anomaly to a few transactions that show it alone.
+//! - [`explain`], `overwrites`: a cycle in sentences; `picture`: as an SVG.
 
 #![forbid(unsafe_code)]
 
@@ -56,7 +52,7 @@ use facts::Facts;
 use prove::Material;
 use witness::Witnesses;
 
-/// What is known about the levels of a history.
+/// The verdict of every isolation level on one history.
 #[derive(Clone, Debug, PartialEq)]
 pub struct TxnReport {
     /// Every level and whether it holds, as in [`LEVELS`].
@@ -64,14 +60,14 @@ pub struct TxnReport {
     /// The anomalies found, worst first: a witness of each cycle's class, the first few of the
     /// others.
     pub anomalies: Vec<TxnAnomaly>,
-    /// How many anomalies of each name were seen. Of cycles, one.
+    /// The number of anomalies of each name. Cycles count as one.
     pub counts: BTreeMap<String, usize>,
-    /// Transactions judged.
+    /// The number of transactions checked.
     pub transactions: usize,
     /// An order that explains everything, if there is one that keeps real time: the certificate.
     pub order: Option<Vec<u32>>,
-    /// Orders that prove levels where there is none for all: together they show that what these
-    /// forbid is absent. Only with [`Options::recheck`] or [`Options::certificate`].
+    /// Commit orders that together prove the valid levels, when no single order proves all. Only
+    /// with [`Options::recheck`] or [`Options::certificate`].
     pub commits: Vec<Commits>,
 }
 
@@ -98,7 +94,7 @@ impl TxnReport {
         broken.iter().filter(bottom).copied().collect()
     }
 
-    /// The answer to one question: whether `level` holds, with the anomalies that it forbids.
+    /// The report for one level, with the anomalies that it forbids.
     pub fn answer(&self, transactions: &Transactions, level: &str) -> Report {
         let (name, verdict) = match Level::find(level) {
             Some(level) => (level.name, self.verdict(level.name)),
@@ -145,15 +141,14 @@ impl TxnReport {
         }
     }
 
-    /// Whether an anomaly is a special look at transactions that another, of a more usual name,
-    /// consists of.
+    /// Whether an anomaly is a special case of another one on the same transactions.
     fn told_otherwise(&self, anomaly: &TxnAnomaly) -> bool {
         let members = |anomaly: &TxnAnomaly| anomaly.transactions.iter().copied().collect::<BTreeSet<u32>>();
         let other = |other: &TxnAnomaly| !other.class.is_aspect() && members(other) == members(anomaly);
         anomaly.class.is_aspect() && self.anomalies.iter().any(other)
     }
 
-    /// Replays the order; if it does not hold, what rests on it becomes `unknown`.
+    /// Replays the order; if it fails, the verdicts that rest on it become `unknown`.
     fn replay(&mut self, transactions: &Transactions) {
         let doubt = self.order.as_ref().and_then(|order| verifier::transaction::refute_order(transactions, order));
         if let Some(doubt) = doubt {
@@ -167,8 +162,7 @@ impl TxnReport {
         }
     }
 
-    /// Shows again what holds without an order for all levels; what an order was to show that does
-    /// not becomes `unknown`.
+    /// Proves the valid levels by commit orders; a level whose order is rejected becomes `unknown`.
     fn prove(&mut self, transactions: &Transactions, material: &Material) {
         let valid = |levels: &[(&'static Level, Verdict)]| {
             let valid = levels.iter().filter(|(_, verdict)| *verdict == Verdict::Valid);
@@ -196,14 +190,13 @@ impl TxnReport {
     }
 }
 
-/// Decides every level of [`LEVELS`]. Linear in micro-operations and list elements if everything is
-/// fine and versions are ordered; see [`weak`] and `cycles` for the rest.
+/// Checks every level of [`LEVELS`]. Linear in micro-operations and list elements for a valid
+/// history with a known version order; see [`weak`] and [`solve`] for other histories.
 pub fn check_transactions(transactions: &Transactions) -> TxnReport {
     check_transactions_with(transactions, &Options::default())
 }
 
-/// The same within `options.limit`: levels that are not decided when it stops the check are
-/// `unknown`.
+/// Like [`check_transactions`], with options. Levels that the limit leaves undecided are `unknown`.
 pub fn check_transactions_with(transactions: &Transactions, options: &Options) -> TxnReport {
     if let Some(order) = schedule::schedule(transactions) {
         let mut found = report(transactions, Facts::default(), Undecided::default(), Some(order));
@@ -222,7 +215,7 @@ pub fn check_transactions_with(transactions: &Transactions, options: &Options) -
     found
 }
 
-/// What stands in the way of a schedule.
+/// The slow path, for histories without a serial schedule.
 fn search(transactions: &Transactions, options: &Options) -> (TxnReport, Material) {
     let lists = is_list_append(transactions);
     let (mut facts, mut reads) = if lists {
@@ -235,8 +228,7 @@ fn search(transactions: &Transactions, options: &Options) -> (TxnReport, Materia
     let (mut undecided, mut loose, mut stock) = (Vec::new(), false, Vec::new());
     let mut components = Vec::new();
     let placed = ordered(transactions, &facts);
-    // An order with every version in its place proves the weak levels too; nothing else that takes
-    // long comes before them.
+    // A complete order proves the weak levels too. Otherwise they run first, being the cheapest.
     if placed.is_err() || facts.unordered.is_some() {
         let reads = reads.get_or_insert_with(|| append::reads(transactions, &facts));
         stock.extend(weak_levels(transactions, &mut facts, reads, &mut undecided, (lists, limit)));
@@ -274,8 +266,7 @@ fn search(transactions: &Transactions, options: &Options) -> (TxnReport, Materia
     (report(transactions, facts, Undecided { classes: undecided, open }, order), material)
 }
 
-/// Versions of a key that nobody read, one behind another, in an order of the components: `placed`
-/// come first, then components by descending number.
+/// Orders each key's unread versions along the components: `placed` first, then descending numbers.
 fn order_unread(facts: &mut Facts, placed: &[u32], components: &[(u32, u32)]) {
     if !facts.unread.windows(2).any(|pair| pair[0].0 == pair[1].0) {
         return;
@@ -291,8 +282,7 @@ fn order_unread(facts: &mut Facts, placed: &[u32], components: &[(u32, u32)]) {
     }
 }
 
-/// Whether the order of two versions that nobody read can matter: only if their writers are on
-/// cycles together. All others may be put in an order of the components without making a new cycle.
+/// Whether the order of two unread versions can matter, which needs their writers in one component.
 fn is_loose(facts: &Facts, components: &[(u32, u32)]) -> bool {
     let component = |t: u32| components.binary_search_by_key(&t, |(t, _)| *t).ok().map(|at| components[at].1);
     facts.unread.chunk_by(|a, b| a.0 == b.0).any(|group| {
@@ -302,12 +292,11 @@ fn is_loose(facts: &Facts, components: &[(u32, u32)]) -> bool {
     })
 }
 
-/// Shows every anomaly again from the history. One that cannot be shown is forgotten, and whatever
-/// no other forbids becomes `unknown`.
+/// Has the verifier confirm every anomaly. One that it rejects is dropped, and all levels that
+/// nothing else violates become `unknown`.
 ///
-/// A search for an order of versions comes later: its distinction of cases is taken as told. So are
-/// cycles through versions that contradict themselves, which show nothing: those versions are an
-/// anomaly of their own.
+/// The case analysis of a version order search is taken on trust. So are cycles through
+/// self-contradictory versions, which are an anomaly of their own.
 fn refute_anomalies(transactions: &Transactions, facts: &mut Facts) {
     let nonsense = [Class::FutureRead, Class::CyclicVersions, Class::Internal, Class::OwnWriteMissed];
     if facts.counts.keys().any(|(class, _)| nonsense.contains(class)) {
@@ -325,8 +314,7 @@ fn refute_anomalies(transactions: &Transactions, facts: &mut Facts) {
     }
 }
 
-/// The levels that need the order of versions where it is not known: a search for one. An order of
-/// transactions if it keeps real time.
+/// Searches for a version order for the levels that need one. Returns a real-time order if found.
 fn unordered(
     transactions: &Transactions,
     facts: &mut Facts,
@@ -348,8 +336,7 @@ fn unordered(
     decided.order
 }
 
-/// Steps of a search for an order of versions, for each unit of [`Options::budget`]: seconds rather
-/// than minutes by default.
+/// Solver steps per unit of [`Options::budget`]; the default takes seconds rather than minutes.
 const STEPS: u64 = 1000;
 
 /// What was not decided.
@@ -366,8 +353,8 @@ fn note_cycle(transactions: &Transactions, facts: &mut Facts, found: cycles::Fou
     }
 }
 
-/// Causal consistency; and if it does not hold, read atomic and monotonic atomic view, with the
-/// order of each process and without it. The orders of commits that explain those that hold.
+/// Checks causal consistency and, if that fails, read atomic and monotonic atomic view, with and
+/// without session order. Returns the commit orders of those that hold.
 fn weak_levels(
     transactions: &Transactions,
     facts: &mut Facts,
@@ -385,7 +372,7 @@ fn weak_levels(
         (ReadCommitted, Class::VanishedTransaction, Variant::Process, Rule::MonotonicAtomic),
         (ReadCommitted, Class::VanishedTransaction, Variant::Plain, Rule::MonotonicAtomic),
     ] {
-        // What holds proves what asks for less, and for no more order.
+        // A rule that holds implies all weaker rules and variants.
         if shown.iter().any(|commits: &Commits| commits.rule <= rule && commits.keep >= variant) {
             continue;
         }
@@ -405,7 +392,7 @@ fn weak_levels(
             }
         }
     }
-    // The fewest orders that are needed: a witness without that of processes is one with it, too.
+    // Keep the weakest variant: a witness without session order is one with it, too.
     let plain: Vec<Class> =
         broken.iter().filter(|found| found.variant == Variant::Plain).map(|found| found.class).collect();
     broken.retain(|found| found.variant == Variant::Plain || !plain.contains(&found.class));
@@ -413,8 +400,7 @@ fn weak_levels(
     shown
 }
 
-/// Histories without intervals need the order of each process as edges; real time contains it
-/// elsewhere.
+/// Sorts topologically. Without times, session order needs explicit edges.
 fn ordered(transactions: &Transactions, facts: &Facts) -> Result<Vec<u32>, Vec<u32>> {
     if transactions.timed {
         return graph::order(transactions, &facts.live, &facts.edges);

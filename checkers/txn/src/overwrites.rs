@@ -1,4 +1,4 @@
-//! Why a key had one transaction's version before another's, in words: who saw it.
+//! Explains a ww edge in words: which read shows that one version preceded the other.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -6,8 +6,7 @@ use check_types::Edge;
 use history::Outcome;
 use history::txn::{INITIAL, Kind, Micro, Transactions, UNREAD};
 
-/// The order of the versions of a key that two transactions wrote, and who tells it. Linear in the
-/// history, so best told of a part.
+/// Why one version of a key precedes the other. Linear in the history, so pass a small one.
 pub fn reason(transactions: &Transactions, edge: &Edge) -> String {
     let order = Order::new(transactions, edge);
     let told = order.by_replacement().or_else(|| order.by_list()).or_else(|| order.by_reader());
@@ -88,8 +87,7 @@ impl<'a> Order<'a> {
         Some(format!("{reader} read {} = {list}, with {last} of {from} and not yet {unseen} of {to}", self.key))
     }
 
-    /// Somebody had the first transaction behind it and read what the second wrote: then that came
-    /// later.
+    /// A transaction that depends on the first writer read the second version, so that came later.
     fn by_reader(&self) -> Option<String> {
         let saw = |op: &Micro| match op.kind {
             Kind::Read => self.second.contains(&op.value),
@@ -108,7 +106,7 @@ impl<'a> Order<'a> {
         Some(format!("{way}, yet {reader} read {key} = {read} of {to}: so {key} had the version of {from} before that"))
     }
 
-    /// How one of these transactions has the first behind it, and which it is: the nearest.
+    /// The nearest of `readers` that depends on the first writer, and how it does.
     fn way(&self, readers: &BTreeMap<u32, &Micro>) -> Option<(String, u32)> {
         let mut steps: BTreeMap<u32, String> = BTreeMap::new();
         let mut queue = VecDeque::from([(self.edge.from, String::new())]);
@@ -130,7 +128,7 @@ impl<'a> Order<'a> {
         None
     }
 
-    /// Why a transaction has another behind it: it read from it, or followed it in its process.
+    /// Why `after` directly depends on `before`: it read from it, or followed it in its session.
     fn step(&self, before: u32, after: u32) -> Option<String> {
         let transactions = self.transactions;
         if transactions.outcome[after as usize] != Outcome::Ok {

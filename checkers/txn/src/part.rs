@@ -1,11 +1,11 @@
-//! Some transactions of a history as a history of their own.
+//! Extracts some transactions of a history as a history of their own.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use check_types::{Edge, TxnAnomaly};
 use history::txn::{INITIAL, Kind, Micro, NEVER, Transactions, UNREAD};
 
-/// A part of a history, and what its numbers are in the whole.
+/// A sub-history, and the mapping back to the whole.
 pub struct Part {
     /// The part. Its transactions, keys and versions are numbered anew.
     pub alone: Transactions,
@@ -15,8 +15,8 @@ pub struct Part {
 }
 
 impl Part {
-    /// These transactions, ascending, with the values that `keep` lets stand in what they read: of
-    /// others nothing is known, or no such element was in the list.
+    /// Extracts `members` (ascending). A value that `keep` rejects becomes unknown in a register
+    /// read, and is removed from a list.
     pub fn of(whole: &Transactions, members: &[u32], keep: impl Fn(u32) -> bool) -> Part {
         let mut part = Numbering { whole, keys: Numbers::default(), versions: Numbers::default() };
         let mut alone = Transactions {
@@ -43,7 +43,7 @@ impl Part {
         Part { alone, members: members.to_vec(), keys: part.keys.all }
     }
 
-    /// An anomaly of the whole among members of the part, in the numbers of the part.
+    /// Renumbers an anomaly of the whole history for the part.
     pub fn inside(&self, anomaly: &TxnAnomaly) -> TxnAnomaly {
         let member = |t: u32| self.members.binary_search(&t).unwrap_or(0) as u32;
         let key = |key: u32| self.keys.iter().position(|outside| *outside == key).unwrap_or(0) as u32;
@@ -55,7 +55,7 @@ impl Part {
         }
     }
 
-    /// Transactions of the part, in the numbers of the whole.
+    /// Renumbers transactions of the part for the whole history.
     pub fn outside(&self, transactions: &[u32]) -> Vec<u32> {
         transactions.iter().map(|t| self.members[*t as usize]).collect()
     }
@@ -100,7 +100,7 @@ impl Numbering<'_> {
         Micro { kind: op.kind, key, value, length }
     }
 
-    /// What keys and values are called.
+    /// Copies the names of keys and values.
     fn name(&self, alone: &mut Transactions) {
         alone.keys = self.keys.all.iter().map(|key| self.whole.keys[*key as usize].clone()).collect();
         alone.texts.extend(self.whole.texts.get(&INITIAL).map(|initial| (INITIAL, initial.clone())));
@@ -115,7 +115,7 @@ impl Numbering<'_> {
     }
 }
 
-/// Places in time without gaps.
+/// Renumbers the events without gaps.
 fn rank(whole: &Transactions, members: &[u32], alone: &mut Transactions) {
     let times = members.iter().flat_map(|t| [whole.invoked[*t as usize], whole.completed[*t as usize]]);
     let times: BTreeSet<u32> = times.filter(|time| *time != NEVER).collect();

@@ -1,11 +1,10 @@
-//! Orders for the levels that hold where no schedule proves them all: found here, believed only
-//! after [`isolation`](verifier::isolation) has replayed them.
+//! Finds commit orders for the valid levels when no serial schedule proves them all. Each order
+//! counts only after [`isolation`](verifier::isolation) has replayed it.
 //!
-//! Levels are sets of forbidden anomalies, so what has to be shown is that each of these is absent.
-//! The strongest question comes first, as its order answers most of the others. Where the order of
-//! versions is known, an order is one that keeps the edges which the rule has: begun with the order
-//! of time, which nearly all of them keep. Elsewhere it is what the checkers of weak levels and the
-//! solver found.
+//! A level is a set of forbidden anomalies, each of which must be shown absent. The strongest goal
+//! comes first, because its order settles most others. With a known version order, the order is a
+//! topological sort of the rule's edges, starting from time order; otherwise it comes from the weak
+//! checkers and the solver.
 
 use check_types::{Class, Classes, Commits, Edge, EdgeKind, Rule, Variant, class_bit};
 use history::txn::{Kind, NEVER, Transactions};
@@ -14,7 +13,7 @@ use verifier::isolation::{NONE, Replay, excluded, previous, replay};
 use super::statements;
 use super::weak::windows::{Edges, Order};
 
-/// What is known of a history.
+/// What the checker found out about a history.
 pub struct Material {
     /// Which transactions happened.
     pub live: Vec<bool>,
@@ -33,11 +32,11 @@ pub struct Proven {
     pub commits: Vec<Commits>,
     /// The anomalies that are absent then.
     pub absent: Classes,
-    /// Orders that were refused, what they should have shown, and why they do not.
+    /// For each rejected order: what it should have excluded, and why it does not.
     pub refused: Vec<(Classes, String)>,
 }
 
-/// Questions, strongest first, and the rule whose orders answer each.
+/// The anomalies to exclude, strongest first, and the rule that excludes each.
 const QUESTIONS: [(Class, Rule); 13] = [
     (Class::G2Item, Rule::Serial),
     (Class::GNonadjacent, Rule::Snapshot),
@@ -54,8 +53,7 @@ const QUESTIONS: [(Class, Rule); 13] = [
     (Class::G0, Rule::Written),
 ];
 
-/// Shows that none of the `wanted` anomalies is there, as far as orders can; those that are
-/// `broken` are.
+/// Proves the `wanted` anomalies absent, as far as orders can. The `broken` ones are present.
 pub fn prove(transactions: &Transactions, (wanted, broken): (Classes, Classes), material: &Material) -> Proven {
     let mut proven = Proven::default();
     for (class, rule) in QUESTIONS {
@@ -70,7 +68,7 @@ pub fn prove(transactions: &Transactions, (wanted, broken): (Classes, Classes), 
     proven
 }
 
-/// A question, what may answer it, and what no answer may contradict.
+/// An anomaly to exclude, the rule to try, and the anomalies that an order must not exclude.
 struct Asked {
     question: Classes,
     rule: Rule,
@@ -125,7 +123,7 @@ fn order(transactions: &Transactions, material: &Material, rule: Rule, keep: Var
     let time = Time::new(&nodes, material, keep);
     let mut order = Order::given(time.at);
     order.keep(&Known { nodes: &nodes, edges: &material.edges, time: &time.edges }).ok()?;
-    // One or two nodes each: a division takes much longer.
+    // A shift instead of a division by the width, which is 1 or 2.
     let inside = |node: &u32| material.live.get((node >> (nodes.width - 1)) as usize).copied().unwrap_or(false);
     Some(order.at.into_iter().filter(inside).collect())
 }
@@ -164,8 +162,7 @@ impl Nodes<'_> {
     #[inline(always)]
     fn edges(&self, edges: &[Edge], mut visit: impl FnMut(Edge, bool)) {
         let writes = |t: u32| self.transactions.ops(t).iter().any(|op| matches!(op.kind, Kind::Append | Kind::Write));
-        // From the start or the commit of the one to those of the other, by kind, which is as good
-        // as random: so nothing branches on it.
+        // A table of endpoints (start or commit) by edge kind avoids an unpredictable branch.
         let (start, commit) = (0, self.width - 1);
         let ends = [EdgeKind::Ww, EdgeKind::Wr, EdgeKind::Rw, EdgeKind::So, EdgeKind::Rt].map(|kind| match kind {
             EdgeKind::Rw => (start, commit, self.rule <= Rule::Prefix),
@@ -185,7 +182,7 @@ impl Nodes<'_> {
     }
 }
 
-/// What is known without the data.
+/// The constraints of time and sessions.
 struct Time {
     /// The nodes in order of time; where real time counts, instants behind completions too.
     at: Vec<u32>,
@@ -201,8 +198,7 @@ impl Time {
             return time;
         }
         for (t, completion) in events(nodes.transactions) {
-            // Which of two comes next is as good as random, so a start and a commit are put down
-            // alike.
+            // Starts and commits are handled alike, to avoid an unpredictable branch.
             if nodes.width == 2 || completion {
                 time.at.push(t * nodes.width + (nodes.width - 1) * u32::from(completion));
             }
@@ -216,8 +212,7 @@ impl Time {
         time
     }
 
-    /// An instant behind completions that no invocation comes between: what is invoked later comes
-    /// behind it.
+    /// Adds an instant after each run of completions; later invocations follow it.
     fn instants(&mut self, nodes: &Nodes, live: &[bool]) {
         let transactions = nodes.transactions;
         // The next instant, whether it is still to come, and the last one.

@@ -1,11 +1,10 @@
-//! Transactions on registers with unique values: who read from whom, and the order of versions as
-//! far as read-modify-writes tell it.
+//! Infers dependencies between transactions on registers with unique values: who read from whom,
+//! and the version order as far as read-modify-writes reveal it.
 //!
-//! A transaction that reads a key before it writes to it puts its version right behind the one it
-//! read (Tan et al., "mini-transactions", 2025): if all do, the versions of a key are a chain, and
-//! serializability and snapshot isolation are decided exactly, in linear time. The initial version
-//! comes before all others. A write without a read leaves the order open: then cycles that are
-//! found are real, but that there is none proves nothing.
+//! A transaction that reads a key and then writes it puts its version right after the one it read
+//! (Tan et al., "mini-transactions", 2025). If all do, each key's versions form a chain, and
+//! serializability and snapshot isolation are decided in linear time. A blind write leaves the
+//! order open: cycles that are found are real, but their absence proves nothing.
 
 use check_types::{Class, Edge, EdgeKind};
 use history::Outcome;
@@ -25,7 +24,7 @@ pub fn facts(transactions: &Transactions) -> (Facts, Reads) {
     reading.finish()
 }
 
-/// The same without the order of versions and its edges: enough for the weak levels.
+/// Like [`facts`], but without the version order, which the weak levels do not need.
 pub fn reads(transactions: &Transactions) -> (Facts, Reads) {
     let mut reading = Reading::new(transactions);
     reading.find_writers();
@@ -168,8 +167,7 @@ impl<'a> Reading<'a> {
         }
     }
 
-    /// Versions behind versions, by transactions that read a key and then wrote to it: ww and rw
-    /// edges.
+    /// Derives ww and rw edges from the read-modify-writes.
     fn order_versions(&mut self) {
         let mut links = self.link_versions();
         self.cyclic_versions(&links.before);
@@ -240,8 +238,7 @@ impl<'a> Reading<'a> {
         }
     }
 
-    /// Versions that replaced each other in turn. Each replaced one at most, so every walk ends or
-    /// comes back.
+    /// Finds cycles of replacement. Each version replaced at most one, so every walk ends or loops.
     fn cyclic_versions(&mut self, before: &[u32]) {
         let mut walked = vec![NONE; before.len()];
         for start in 0..before.len() as u32 {

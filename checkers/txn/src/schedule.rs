@@ -1,17 +1,15 @@
-//! One schedule that explains every read and keeps real time, found without any graph: then every
-//! level holds.
+//! The fast path: finds a serial schedule that explains every read and respects real time, without
+//! building a graph. If there is one, every level holds.
 //!
-//! A transaction runs as soon as it was invoked, nothing that had completed before that is still to
-//! run, and the store looks as its reads say: every key holds the version it read, and whoever else
-//! read the versions it replaces has run. Each of these conditions, once true, stays true until the
-//! transaction has run, so the order in which they are tried is of no importance: if nothing can
-//! run there is no schedule (Kahn, 1962, with edges that are never made). Whatever else is odd
-//! about the data also says "no schedule"; what it is, the slower passes of
-//! [`append`](super::append) and [`register`](super::register) tell.
+//! A transaction runs once it is invoked, all that completed earlier have run, every key holds the
+//! version that it read, and all other readers of the versions it replaces have run. These
+//! conditions stay true until it runs, so the order of trying does not matter: if nothing can run,
+//! there is no schedule (Kahn, 1962, with implicit edges). Any other oddity also gives "no
+//! schedule", and [`append`](super::append) or [`register`](super::register) diagnoses it.
 //!
-//! Pass 1 compares every read with the longest one of its key, pass 2 runs the transactions. Both
-//! are linear in micro-operations and list elements; a transaction waits for one version at a time
-//! and is woken at most twice for each.
+//! Pass 1 compares every read with the longest one of its key, and pass 2 runs the transactions.
+//! Both are linear; a transaction waits for one version at a time and is woken at most twice for
+//! each.
 
 use std::collections::BTreeMap;
 use std::hint::select_unpredictable;
@@ -20,13 +18,13 @@ use history::Outcome;
 use history::txn::{INITIAL, Kind, Micro, NEVER, Transactions, UNREAD};
 
 const NONE: u32 = u32::MAX;
-/// Of what a micro-operation needs: nothing.
+/// In `needs`: the micro-operation needs nothing.
 const NOTHING: u32 = u32::MAX;
-/// Of a write: the first of its transaction to its key.
+/// A flag of a write: it is its transaction's first to the key.
 const FIRST: u32 = 1 << 31;
-/// Of a first write: the transaction is one of the readers of the version it replaces.
+/// A flag of a first write: the transaction also read the version that it replaces.
 const READER: u32 = 1 << 30;
-/// Set beside the place of a transaction in a list of waiting ones.
+/// In `Runner::next`: the transaction has run.
 const DONE: u32 = u32::MAX - 1;
 
 /// The live transactions in an order that explains all reads and keeps real time (of histories
@@ -53,7 +51,7 @@ struct Node {
     waiting: u32,
 }
 
-/// What is known of a key. While reading: by the transaction at hand.
+/// The state of one key; in pass 1, as seen by the current transaction.
 #[derive(Clone, Copy)]
 struct Slot {
     /// The longest list that was read: its place in the elements and its length.
@@ -78,8 +76,8 @@ struct Store<'a> {
     /// Versions, then the initial versions of the keys.
     nodes: Vec<Node>,
     slots: Vec<Slot>,
-    /// What each micro-operation needs: of a read the version that the key must hold; of a first
-    /// write flags; of a further write to a list the version that it must follow.
+    /// Per micro-operation: for a read, the version that the key must hold; for a first write,
+    /// flags; for a further append, the version that it must follow.
     needs: Vec<u32>,
 }
 
@@ -313,8 +311,8 @@ impl<'a> Store<'a> {
         }
     }
 
-    /// The version that a transaction must wait for; [`NOTHING`] if it can never run. Which of its
-    /// operations read is as good as random, so nothing branches on it.
+    /// The version that a transaction must wait for; [`NOTHING`] if it can never run. Does not
+    /// branch on whether an operation reads, which is unpredictable.
     fn obstacle(&self, t: u32) -> Option<u32> {
         let first = self.transactions.first[t as usize] as usize;
         let ops = self.transactions.ops(t);

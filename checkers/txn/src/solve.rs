@@ -1,26 +1,18 @@
-//! Levels of histories whose order of versions is not known: blind writes to registers, appends
-//! that nobody read.
+//! Decides levels when the version order is unknown, because of blind writes or unread appends.
 //!
-//! Whether such a history is serializable, or of a snapshot, is NP-complete (Papadimitriou 1979;
-//! Biswas & Enea 2019). A level holds if *some* order of the versions of every key leaves a graph
-//! without the cycles that the level forbids; [`form`] says which graphs these are.
+//! Serializability and snapshot isolation are then NP-complete (Papadimitriou 1979; Biswas & Enea
+//! 2019). A level holds if *some* version order leaves a graph without the cycles that it forbids;
+//! [`form`] defines these graphs. Only `ok` transactions and observed unknown ones are considered.
 //!
-//! - [`greedy`]: an order that is guessed and mended, which proves nearly every history that has
-//!   one in near-linear time.
-//! - [`windows`]: an order that is wrong in few places, mended there; what cannot be mended
+//! - [`greedy`]: guesses and repairs an order; proves nearly every valid history in near-linear
+//!   time.
+//! - [`windows`]: repairs an almost correct order locally; a window that cannot be repaired
 //!   refutes.
-//! - [`problem`]: what is known: who read from whom, the order of processes or real time, per key
-//!   the versions and their readers.
-//! - [`saturate`], [`rules`], [`clocks`]: orders of versions that every solution has, to a
-//!   fixpoint; mostly few pairs are left, or a contradiction.
-//! - [`search`], [`clauses`], [`acyclic`]: the rest, by conflict-driven clause learning over a
-//!   graph that stays acyclic.
-//! - [`replay`]: an order that was found is replayed on the history before a level is said to hold.
-//! - [`story`]: why there is none, told by a smallest set of transactions that has none by itself.
-//!
-//! What is decided: whether the transactions that happened (`ok`, and those of unknown outcome that
-//! were observed; one that was not can be left out of every order) have an order of versions
-//! without the cycles of the level, each in the plain, the process or the real-time graph.
+//! - [`problem`]: the input: reads-from, session or real-time order, versions and their readers.
+//! - [`saturate`], [`rules`], [`clocks`]: derive the version orders that every solution shares.
+//! - [`search`], [`clauses`], [`acyclic`]: conflict-driven clause learning for the remaining pairs.
+//! - [`replay`]: checks an order against the history before a level is called valid.
+//! - [`explain`]: why no order exists, for a minimal set of transactions.
 
 pub mod acyclic;
 pub mod clauses;
@@ -50,25 +42,25 @@ use search::Searched;
 /// Whether the transactions have an order of one form and variant.
 #[derive(Clone, Debug)]
 pub enum Solution {
-    /// They have: transactions if the form is serial or parallel, else starts (`2 t`) and commits
-    /// (`2 t + 1`). It was replayed.
+    /// A replayed order: of transactions for the serial and parallel forms, else of starts (`2 t`)
+    /// and commits (`2 t + 1`).
     Order(Vec<u32>),
-    /// They have none, and already these transactions have none.
+    /// No order exists, not even of these transactions alone.
     None(Vec<u32>),
-    /// It was not found out, for this reason.
+    /// Undecided, for this reason.
     Unknown(String),
 }
 
-/// How much may be spent.
+/// The budget of the solver.
 #[derive(Clone, Debug, Default)]
 pub struct Effort {
     /// Steps of one search: edges and literals looked at, some nanoseconds each.
     pub steps: u64,
-    /// Stops everything.
+    /// Cancels the search.
     pub limit: Limit,
 }
 
-/// What is known about all forms and variants that were asked for.
+/// The results for all requested forms and variants.
 #[derive(Default)]
 pub struct Decided {
     /// Those without an order, and a smallest part of the transactions that has none by itself.
@@ -81,8 +73,8 @@ pub struct Decided {
     pub commits: Vec<Commits>,
 }
 
-/// Decides whatever the levels ask that are not `broken` yet; the strongest questions first, so
-/// that an order answers the weaker ones too.
+/// Decides the forms that `levels` need, strongest first, so that one order settles weaker ones
+/// too.
 pub fn decide(transactions: &Transactions, data: &Data, levels: &[&'static Level], effort: &Effort) -> Decided {
     let mut decided = Decided::default();
     let mut valid: Vec<(Form, Variant)> = Vec::new();
@@ -116,8 +108,8 @@ pub fn decide(transactions: &Transactions, data: &Data, levels: &[&'static Level
     decided
 }
 
-/// What the levels ask, strongest first: of each form the largest variant that one of them forbids.
-/// Without intervals, real time is the order of processes.
+/// The goals, strongest first: for each form, the strongest variant that a level needs. Without
+/// times, session order stands for real time.
 fn questions(transactions: &Transactions, levels: &[&'static Level]) -> Vec<(Form, Variant)> {
     let mut questions = Vec::new();
     for form in [Form::Serial, Form::Snapshot, Form::Prefix, Form::Parallel] {
@@ -161,15 +153,14 @@ pub fn solve(transactions: &Transactions, data: &Data, form: Form, variant: Vari
     }
 }
 
-/// The transactions of starts and commits, in the order of the latter.
+/// Reduces starts and commits to the order of commits.
 fn commits(events: Vec<u32>) -> Vec<u32> {
     events.into_iter().filter(|event| event % 2 == 1).map(|event| event / 2).collect()
 }
 
-/// Without any order beside the data there are few chains and little to begin with. So that of
-/// processes is supposed, less what contradictions blame, so many times. An attempt takes as long
-/// as there are transactions times chains, and both grow: of many transactions there are fewer. So
-/// few that clocks of one bit for each are small need no such help.
+/// How many attempts assume session order (minus the edges that contradictions blame) in the plain
+/// variant, which otherwise has little to start from. An attempt costs transactions times chains,
+/// so large histories get fewer. Small ones use bit-set clocks and need none.
 fn guesses(transactions: usize, form: Form) -> usize {
     // Contradictions of the parallel form are found late, and each attempt takes longer.
     let most = if form == Form::Parallel { 8 } else { 64 };
@@ -212,8 +203,7 @@ fn order(graph: &mut Graph, effort: &Effort) -> Searched {
     }
 }
 
-/// A smallest part of transactions without an order, none of which can be left out; `None` if
-/// `core` does not stand alone.
+/// A minimal subset of `core` without an order; `None` if `core` by itself has one.
 fn shrink(
     transactions: &Transactions,
     data: &Data,

@@ -1,14 +1,11 @@
-//! Anomalies between the statements of one transaction: what it read first against what it read
-//! later.
+//! Finds anomalies between the statements of one transaction.
 //!
-//! Transactions are unfolded (Adya, 1999, the unfolded serialization graph): every micro-operation
-//! is a node, in program order, and the commit is the last one. A read follows the commit that it
-//! saw and precedes the commit that it missed.
+//! It uses Adya's unfolded serialization graph (1999): every micro-operation is a node, in program
+//! order, followed by the commit. A read follows the commit that it saw and precedes the one it
+//! missed.
 //!
-//! - G-monotonic: a cycle with one anti-dependency. Something was missed that an earlier
-//!   statement's data already depended on.
-//! - G-MSR: any cycle; overwrites order commits only. No sequence of ever later states of the
-//!   database was read.
+//! - G-monotonic: a cycle with one anti-dependency: a read missed what an earlier one depended on.
+//! - G-MSR: any cycle, with ww edges between commits only: the reads fit no monotonic snapshots.
 
 use check_types::{Class, Edge, EdgeKind, Variant};
 use history::txn::{Kind, Micro, Transactions};

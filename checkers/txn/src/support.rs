@@ -1,11 +1,9 @@
-//! What the order in a cycle may rest on beside its own transactions: proposals, which
-//! [`witness`](super::witness) judges.
+//! Proposes the transactions outside a cycle on which its edges may depend;
+//! [`witness`](super::witness) decides which are needed.
 //!
-//! - Of lists: a read that shows an element of the one transaction before one of the other, or not
-//!   yet one of the other.
-//! - Of registers: a reader of the later version that had the writer of the earlier one behind it,
-//!   and the way from the one to the other.
-//! - Whoever wrote what the transactions read, and whoever saw a transaction of unknown outcome.
+//! - For lists: a read that shows the order of two appends.
+//! - For registers: a reader of the later version that depends on the earlier writer, and the path.
+//! - The writers of what was read, and the readers of transactions with unknown outcome.
 
 use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -169,8 +167,8 @@ impl<'a> Support<'a> {
         reads.iter().filter_map(rank).min().map(|(.., reader)| reader)
     }
 
-    /// Somebody who had one transaction behind it and read the version of the other, with the
-    /// transactions between.
+    /// A reader of the later version that depends on the earlier writer, with the path between
+    /// them.
     fn way_to_reader(&self, order: Precedes, reads: &[(u32, &Micro)]) -> Vec<u32> {
         let versions = self.written(order.after, order.key);
         let saw = |op: &Micro| match op.kind {
@@ -233,7 +231,7 @@ impl<'a> Support<'a> {
         }
     }
 
-    /// Somebody who saw what a transaction did: the one who read least.
+    /// The smallest read that saw a write of `t`.
     fn witness_of(&self, t: u32, readers: &BTreeMap<u32, Vec<(u32, &Micro)>>) -> Option<u32> {
         let saw = |(_, op): &&(u32, &Micro)| self.shows(op, t);
         readers.values().flatten().filter(saw).min_by_key(|(_, op)| op.length).map(|(reader, _)| *reader)

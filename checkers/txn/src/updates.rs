@@ -1,5 +1,5 @@
-//! Update serializability (Adya, 1999, PL-3U): transactions that write can be put in one order, and
-//! each that only reads fits into such an order, though not all into the same one.
+//! Checks update serializability (Adya, 1999, PL-3U): the updating transactions are serializable,
+//! and each read-only transaction is serializable together with them.
 
 use check_types::{Class, Edge, EdgeKind, Variant};
 use history::txn::{Kind, Transactions};

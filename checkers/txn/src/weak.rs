@@ -1,11 +1,9 @@
-//! Read committed, read atomic and causal consistency, by the axioms of Biswas & Enea (2019) with
-//! the algorithms of AWDIT (2025), on flat arrays: n micro-operations in all, k sessions.
+//! Checks read committed, read atomic and causal consistency, by the axioms of Biswas & Enea (2019)
+//! and the algorithms of AWDIT (2025), for n micro-operations and k sessions.
 //!
-//! Each level says which writes must have been committed before the one that was read. With session
-//! order and reads, these orders must be acyclic. Read committed and read atomic look at the
-//! smaller of two key sets each time: O(n^1.5); causal keeps a clock of one entry per session for
-//! every transaction: O(n k). Nearly all edges go forward in time, so cycles are looked for only
-//! where some go back. Session order is part of all three.
+//! Each level forces some writes to commit before the one that was read. Together with session
+//! order and reads-from, these edges must be acyclic. Read committed and read atomic take O(n^1.5),
+//! and causal consistency O(n k). Cycles are searched only where edges go back in time.
 
 mod causal;
 mod reads;
@@ -29,15 +27,13 @@ pub enum Weak {
     Causal,
 }
 
-/// The orders that contradict each other, as a short cycle of `so`, `wr` and forced `ww` edges; or,
-/// if a write was missed by a read of the initial version, the way from the one to the other and
-/// back. `known`: further edges that must be kept.
+/// A short cycle of `so`, `wr` and forced `ww` edges, or through a read of the initial version that
+/// missed a write. `known`: further edges that must hold.
 pub fn violation(reads: &Reads, level: Weak, known: &[Edge]) -> Option<Vec<Edge>> {
     arrangement(reads, level, known).err()
 }
 
-/// The same, or an order of all transactions, those too that never happened, that keeps all of it:
-/// an order of commits that explains the level.
+/// Like [`violation`], but returns a commit order of all transactions if the level holds.
 pub fn arrangement(reads: &Reads, level: Weak, known: &[Edge]) -> Result<Vec<u32>, Vec<Edge>> {
     let mut order = Order::identity(reads.len());
     let mut edges = Vec::new();

@@ -1,10 +1,9 @@
-//! Witnesses that stand alone: a few transactions that show an anomaly even if nothing else is
-//! known of the history, none of which can be left out.
+//! Shrinks an anomaly to a minimal set of transactions that shows it without the rest of the
+//! history.
 //!
-//! A cycle names those that must precede each other, and often rests on others: the read that shows
-//! in which order two values were written, the reader that saw half of a transaction. [`support`]
-//! proposes them; whoever the anomaly does not need is taken away again. What is left is judged
-//! like any history, so a witness that is told was found twice.
+//! A cycle often depends on transactions outside it, such as the read that orders two writes.
+//! [`support`] proposes those, and shrinking removes the unneeded ones. The rest is checked like
+//! any history, so every reported witness was found twice.
 
 use std::cell::Cell;
 
@@ -18,15 +17,13 @@ use super::part::Part;
 use super::support::Support;
 use super::{check_transactions_with, picture};
 
-/// Micro-operations judged for the witnesses of one report: a second or less. When they are used
-/// up, a witness is what it is then.
+/// The micro-operations checked for all witnesses of a report: a second's work at most.
 const WORK: usize = 1_000_000;
-/// Micro-operations that are judged to find what one anomaly rests on, if nobody who was proposed
-/// shows it.
+/// The sizes of the neighbourhoods tried, in micro-operations, if no proposal shows the anomaly.
 const NEAR: [usize; 3] = [300, 3_000, 30_000];
-/// Transactions that are looked at for the sake of what others read.
+/// The maximum number of transactions added as writers of what others read.
 const SOURCES: usize = 200;
-/// Steps of a search for an order of versions among so few.
+/// The solver's budget on such small histories.
 const BUDGET: usize = 100;
 
 /// An anomaly in a history of its own.
@@ -38,7 +35,7 @@ pub struct Witness {
 }
 
 impl Witness {
-    /// In words and as a picture, with the places of the transactions in the whole history.
+    /// Explains and draws the witness, with indices into the whole history.
     pub fn tell(&self) -> Anomaly {
         Anomaly {
             kind: AnomalyKind::Isolation,
@@ -68,12 +65,11 @@ impl<'a> Witnesses<'a> {
     pub fn of(&self, found: &TxnAnomaly) -> Witness {
         let members = self.complete(found).unwrap_or_else(|| sorted(found.transactions.clone()));
         let part = Part::of(self.transactions, &members, |_| true);
-        // What is wrong without a cycle is told from the whole, where it is known what nobody
-        // wrote.
+        // An anomaly without a cycle is explained from the whole, where all writes are known.
         let again = if found.cycle.is_empty() { None } else { self.judge(&part, found) };
         let mut anomaly = again.unwrap_or_else(|| part.inside(found));
         let others: Vec<u32> = (0..members.len() as u32).filter(|t| !anomaly.transactions.contains(t)).collect();
-        // The story of a cycle begins with its transactions.
+        // The explanation of a cycle begins with its transactions.
         let listed = if found.cycle.is_empty() { 0 } else { anomaly.transactions.len() };
         anomaly.transactions.extend(others);
         let rest = anomaly.transactions[listed..].iter().map(|t| show_transaction(&part.alone, *t));
@@ -87,8 +83,7 @@ impl<'a> Witnesses<'a> {
         let sources = self.support.with_sources(&support, SOURCES);
         let near = NEAR.iter().map(|operations| self.support.near(found, *operations));
         let proposed = [found.transactions.clone(), support.clone(), sources].into_iter().chain(near).map(sorted);
-        // A history that has all that the transactions read shows the same again. Where that is too
-        // much, they are enough without it.
+        // Prefer a witness that includes all its writers; if that is too large, do without them.
         self.fewest(found, proposed, |some| self.shows(some, found))
             .or_else(|| self.fewest(found, [support].into_iter(), |some| self.shows_strictly(some, found)))
     }
@@ -106,14 +101,14 @@ impl<'a> Witnesses<'a> {
         Some(sorted(minimal(enough, |some| some, |some| shows(&sorted(some.to_vec())))))
     }
 
-    /// Whether some transactions show an anomaly, both with all that they read and without what
-    /// others wrote. `None`: no more may be spent.
+    /// Whether some transactions show an anomaly, both with and without outside writes in their
+    /// reads. `None`: the budget is spent.
     fn shows(&self, some: &[u32], found: &TxnAnomaly) -> Option<bool> {
         let strictly = self.shows_strictly(some, found)?;
         Some(strictly && self.judge(&Part::of(self.transactions, some, |_| true), found).is_some())
     }
 
-    /// The same without what others wrote.
+    /// Like `shows`, only without outside writes.
     fn shows_strictly(&self, some: &[u32], found: &TxnAnomaly) -> Option<bool> {
         // What nobody wrote stays: that is wrong by itself.
         let is_known = |version| self.support.writer(version).is_none_or(|writer| some.binary_search(&writer).is_ok());
@@ -122,7 +117,7 @@ impl<'a> Witnesses<'a> {
         Some(self.judge(&part, found).is_some())
     }
 
-    /// The same anomaly in a part, in its numbers.
+    /// Finds the same anomaly in a part, with the part's numbering.
     fn judge(&self, part: &Part, found: &TxnAnomaly) -> Option<TxnAnomaly> {
         let options = Options { budget: BUDGET, ..Options::default() };
         let judged = check_transactions_with(&part.alone, &options);

@@ -1,5 +1,4 @@
-//! What can be wrong with transactions, by the names of the field (Adya 1999; Kingsbury & Alvaro
-//! 2020).
+//! The anomalies of transactions, under their usual names (Adya 1999; Kingsbury & Alvaro 2020).
 
 use crate::{Edge, EdgeKind};
 
@@ -14,15 +13,15 @@ pub enum Class {
     /// Two reads of a list are not prefixes of each other, or contradict the order inside a
     /// transaction.
     IncompatibleOrder,
-    /// Versions of a key precede each other.
+    /// The inferred version order of a key has a cycle.
     CyclicVersions,
-    /// A cycle of overwrites.
+    /// A cycle of ww edges (dirty write).
     G0,
     /// A read saw the write of a transaction that failed.
     G1a,
     /// A read saw a write that its own transaction overwrote.
     G1b,
-    /// A cycle of overwrites and reads of them.
+    /// A cycle of ww and wr edges (circular information flow).
     G1c,
     /// A committed write followed the write of a transaction that failed.
     DirtyUpdate,
@@ -40,15 +39,14 @@ pub enum Class {
     StaleCausal,
     /// Two transactions read the same version and both replaced it.
     LostUpdate,
-    /// A transaction missed something that what it had seen or written before depended on.
+    /// A transaction missed a write on which one of its earlier reads or writes depended.
     GMonotonic,
-    /// What a transaction read first and later is of no two states of the database, one after the
-    /// other.
+    /// The reads of a transaction do not come from a monotonic sequence of database states.
     GMsr,
     /// A cycle with one anti-dependency (read skew).
     GSingle,
-    /// A cycle in which every anti-dependency follows a read or the order of a process: no prefix
-    /// of one order was read.
+    /// A cycle in which every anti-dependency follows a wr or session edge: some transaction did
+    /// not read a prefix of the commit order.
     PrefixCycle,
     /// A cycle with several anti-dependencies, no two of them adjacent (long fork).
     GNonadjacent,
@@ -122,8 +120,7 @@ impl Class {
 }
 
 impl Class {
-    /// The word for it that says what happened, if there is one. Beside the order of processes or
-    /// of time, it may be something else.
+    /// The common name, such as "write skew". Only the plain variant has one.
     pub fn in_plain_words(self, variant: Variant) -> Option<&'static str> {
         match self {
             _ if variant != Variant::Plain => None,
@@ -135,20 +132,21 @@ impl Class {
         }
     }
 
-    /// Whether its cycles are of more usual classes too, looked at for the sake of one level.
+    /// Whether this class is a special case of a more usual one, searched for only to decide one
+    /// level.
     pub fn is_aspect(self) -> bool {
         matches!(self, Class::VanishedTransaction | Class::GMonotonic | Class::GMsr | Class::GUpdate)
     }
 }
 
-/// Which order of transactions an anomaly needs beside their data.
+/// The edges that a dependency graph has besides the data dependencies.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Variant {
     /// None.
     Plain,
-    /// That of each process.
+    /// Session order: the order of each process.
     Process,
-    /// Real time (which contains that of each process).
+    /// Real-time order, which contains session order.
     Realtime,
 }
 
@@ -175,27 +173,27 @@ impl Variant {
 pub struct TxnAnomaly {
     /// Its kind.
     pub class: Class,
-    /// What order it needs.
+    /// The graph in which it was found.
     pub variant: Variant,
-    /// The reason in sentences.
+    /// The explanation, in sentences.
     pub story: Vec<String>,
     /// The transactions of the witness: first those of a cycle, in its order.
     pub transactions: Vec<u32>,
-    /// The edges of the cycle, between transactions; empty if the anomaly is none.
+    /// The edges of the cycle; empty if the anomaly is not a cycle.
     pub cycle: Vec<Edge>,
 }
 
 impl TxnAnomaly {
-    /// `G-single-realtime`
+    /// The name as Elle writes it: `G-single-realtime`.
     pub fn name(&self) -> String {
         format!("{}{}", self.class.name(), self.variant.suffix())
     }
 }
 
-/// A set of anomalies, each in its variants.
+/// A bit set of (class, variant) pairs.
 pub type Classes = u128;
 
-/// The set of one anomaly in one variant.
+/// The bit of one class in one variant.
 pub fn class_bit(class: Class, variant: Variant) -> Classes {
     1 << (class as u32 * 3 + variant as u32)
 }

@@ -2,7 +2,7 @@
 
 use crate::anomaly::Variant;
 
-/// What a transaction sees of those before it.
+/// A visibility rule: which earlier transactions a transaction must see.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Rule {
     /// All of them.
@@ -11,25 +11,24 @@ pub enum Rule {
     Snapshot,
     /// Those that committed before it started.
     Prefix,
-    /// What it read from, followed or replaced, and all that these saw, followed or replaced.
+    /// The transitive closure of its wr, ww and session predecessors.
     Parallel,
-    /// The same, but it need not agree with itself.
+    /// Like `Parallel`, but without internal consistency.
     Consistent,
-    /// If it writes, all that write; else what must come before anything that it read from, among
-    /// those that write.
+    /// An update sees all earlier updates. A read-only transaction sees the updates that must
+    /// precede one that it read from.
     Updates,
-    /// What it read from and followed in its process, and all that these did.
+    /// The transitive closure of its wr and session predecessors.
     Causal,
-    /// What it read from, and what it followed in its process.
+    /// Its direct wr and session predecessors.
     Atomic,
-    /// At each statement all that had committed at some instant, not before that of the statement
-    /// before.
+    /// Each statement sees a snapshot, and none sees an older one than the statement before it.
     Statements,
-    /// At each statement what it had seen or replaced until then, and all that these had.
+    /// Each statement sees the transitive closure of what was read or overwritten before it.
     MonotonicView,
-    /// At each statement the writers that it had read from before.
+    /// Each statement sees the transactions that earlier statements read from.
     MonotonicAtomic,
-    /// Any version that was committed, but it replaces the one that it read.
+    /// Any committed version, but a write must replace the version that was read.
     Cursor,
     /// Any version that was committed.
     Committed,
@@ -56,7 +55,7 @@ impl Rule {
         Rule::Written,
     ];
 
-    /// Its name in a file.
+    /// The name in a certificate file.
     pub fn name(self) -> &'static str {
         match self {
             Rule::Serial => "serial",
@@ -81,24 +80,23 @@ impl Rule {
         Self::ALL.into_iter().find(|rule| rule.name() == name)
     }
 
-    /// Whether its order is one of starts (`2 t`) and commits (`2 t + 1`).
+    /// Whether the order consists of starts (`2 t`) and commits (`2 t + 1`) of transactions `t`.
     pub fn is_split(self) -> bool {
         matches!(self, Rule::Snapshot | Rule::Prefix)
     }
 
-    /// Whether a transaction must see its own writes behind those of others, and a version again
-    /// once it has read it.
+    /// Whether the rule requires internal consistency: own writes are seen last, and reads repeat.
     pub fn is_strict(self) -> bool {
         self <= Rule::Parallel || matches!(self, Rule::Causal | Rule::Atomic)
     }
 }
 
-/// An order of all transactions that happened, and what it is said to explain.
+/// An order of all committed transactions, and the visibility rule that it is claimed to satisfy.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Commits {
     /// What each transaction sees.
     pub rule: Rule,
-    /// Which order of transactions it keeps, beside their data.
+    /// Whether the order respects session order or real time.
     pub keep: Variant,
     /// Transactions; or their starts and commits, if the rule [splits](Rule::is_split) them.
     pub order: Vec<u32>,

@@ -41,24 +41,24 @@ pub struct Edge {
 }
 
 impl Edge {
-    /// `from` before `to`, because of `key`.
+    /// An edge from `from` to `to`, caused by `key`.
     pub fn new(kind: EdgeKind, from: u32, to: u32, key: u32) -> Edge {
         Edge { from, to, tag: (kind as u32) << 29 | key & 0x1fff_ffff }
     }
 
-    /// Why.
+    /// The kind of dependency.
     pub fn kind(self) -> EdgeKind {
-        // In memory, so that nothing branches on what is as good as random.
+        // A table lookup, because a branch on the kind would often be mispredicted.
         static KINDS: [EdgeKind; 5] = [EdgeKind::Ww, EdgeKind::Wr, EdgeKind::Rw, EdgeKind::So, EdgeKind::Rt];
         KINDS[(self.tag >> 29) as usize]
     }
 
-    /// The key; of no meaning for `so` and `rt`.
+    /// The key; meaningless for `so` and `rt`.
     pub fn key(self) -> u32 {
         self.tag & 0x1fff_ffff
     }
 
-    /// The same edge between other numbers.
+    /// An edge of the same kind and key between other nodes.
     pub fn between(self, from: u32, to: u32) -> Edge {
         Edge { from, to, tag: self.tag }
     }

@@ -1,8 +1,8 @@
-//! Isolation levels: the map, and what each forbids.
+//! The registry of isolation levels, and the anomalies that each one forbids.
 //!
 //! Every level is a set of forbidden anomalies, each in the plain, the process or the real-time
 //! graph (Adya 1999; Cerone, Bernardi & Gotsman 2015; the model graph of Elle). A level that
-//! forbids an anomaly in one variant forbids it in the smaller ones.
+//! forbids an anomaly in one variant forbids it in the weaker variants too.
 
 use std::sync::LazyLock;
 
@@ -13,7 +13,7 @@ use crate::{Class, Classes, Variant, class_bit};
 pub struct Level {
     /// The usual name.
     pub name: &'static str,
-    /// Other names of it, and of levels that no client can tell from it.
+    /// Other names, including those of levels that a client cannot distinguish from this one.
     pub aliases: &'static [&'static str],
     /// What it promises, in a sentence.
     pub summary: &'static str,
@@ -37,8 +37,7 @@ macro_rules! levels {
             name: $name, aliases: &[$($($alias),*)?], summary: $summary, forbids: &[$(($class, $variant)),*], above: &[$($above),*],
         },)+];
 
-        /// The names of all levels, other names too, and first the one that is asked for if none is
-        /// named.
+        /// The names and aliases of all levels. The default level comes first.
         pub static NAMES: &[&str] = &["strict-serializable", $($name, $($($alias,)*)?)+];
     };
 }
@@ -101,9 +100,8 @@ levels! {
         [G2Item Realtime], above ["strong-session-serializable", "strong-snapshot-isolation"];
 }
 
-/// What tools call their levels which keep the order of sessions at all of them, and what these
-/// levels are called here. Their read committed is an axiom by which the reads of a transaction do
-/// not go back either.
+/// Some tools include session order in all their levels; this maps their names to ours. Their read
+/// committed also forbids the reads of a transaction to go back in time.
 const OF_TOOLS: [(&str, &str); 7] = [
     ("read-uncommitted", "strong-session-read-uncommitted"),
     ("read-committed", "strong-session-monotonic-atomic-view"),
@@ -114,13 +112,13 @@ const OF_TOOLS: [(&str, &str); 7] = [
     ("serializable", "strong-session-serializable"),
 ];
 
-/// The level that such a tool means by a name; the same name if it is no other one.
+/// Our name for the level `name` of a tool whose levels all include session order.
 pub fn with_sessions(name: &'static str) -> &'static str {
     let level = Level::find(name).map_or(name, |level| level.name);
     OF_TOOLS.iter().find(|(theirs, _)| *theirs == level).map_or(name, |(_, ours)| *ours)
 }
 
-/// What such a tool calls a level, if it has another name for it.
+/// The inverse of [`with_sessions`]: the tool's name for one of our levels, if it differs.
 pub fn of_tools(name: &str) -> Option<&'static str> {
     OF_TOOLS.iter().find(|(_, ours)| *ours == name).map(|(theirs, _)| *theirs)
 }
@@ -132,7 +130,7 @@ impl std::fmt::Debug for Level {
 }
 
 impl Level {
-    /// The level of this name, or of this other name, in upper or lower case.
+    /// The level with this name or alias, ignoring case.
     pub fn find(name: &str) -> Option<&'static Level> {
         let is = |known: &&str| known.eq_ignore_ascii_case(name);
         LEVELS.iter().find(|level| is(&level.name) || level.aliases.iter().any(is))
@@ -143,14 +141,14 @@ impl Level {
         self == other || self.above.iter().filter_map(|name| Level::find(name)).any(|level| level.contains(other))
     }
 
-    /// Which order of transactions it needs beside their data.
+    /// The strongest order that the level requires: none, session order or real time.
     pub fn variant(&self) -> Variant {
         let own = self.forbids.iter().map(|(_, variant)| *variant);
         let above = self.above.iter().filter_map(|name| Level::find(name)).map(Level::variant);
         own.chain(above).max().unwrap_or(Plain)
     }
 
-    /// All that breaks this level, as a set.
+    /// The set of all anomalies that violate this level.
     pub fn forbidden(&'static self) -> Classes {
         static ALL: LazyLock<Vec<Classes>> = LazyLock::new(|| LEVELS.iter().map(forbidden).collect());
         let place = LEVELS.iter().position(|level| std::ptr::eq(level, self));

@@ -1,15 +1,15 @@
-//! How a check is stopped from outside, and how its progress is seen from there.
+//! Cancels a running check and reports its progress.
 //!
-//! This crate reads no clock and no memory counters. Whoever does (a watchdog thread) holds a clone
-//! of the [`Limit`] and calls [`Limit::stop`]; a search that can take long asks [`Limit::exceeded`]
-//! every thousand steps or so, and answers `unknown` with what it knows by then. Linear passes
-//! (tens of nanoseconds an operation) are not interrupted.
+//! The checkers read no clock and no memory counters. A watchdog thread does: it holds a clone of
+//! the [`Limit`] and calls [`Limit::stop`]. A long search polls [`Limit::exceeded`] about every
+//! thousand steps and then returns `unknown`. Linear passes (tens of nanoseconds per operation) are
+//! not interrupted.
 
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, OnceLock};
 
-/// A handle that is cheap to clone and to ask. The default one never stops anything.
+/// A cancellation handle that is cheap to clone and to poll. The default never stops a check.
 #[derive(Clone, Debug, Default)]
 pub struct Limit {
     shared: Option<Arc<Shared>>,
@@ -23,37 +23,36 @@ struct Shared {
     total: AtomicU64,
     /// Bytes in use, as the watchdog saw them last.
     used: AtomicU64,
-    /// Most bytes, and what is said when they are not enough.
+    /// The memory limit in bytes, and the reason to report when it is reached.
     memory: Option<(u64, &'static str)>,
 }
 
 impl Limit {
-    /// One that a watchdog can set.
+    /// A limit that a watchdog can trigger.
     pub fn new() -> Limit {
         Limit { shared: Some(Arc::default()) }
     }
 
-    /// One that a watchdog can set, and that also refuses to [`reserve`](Limit::reserve) what would
-    /// take the process beyond `most` bytes: then it stops the check because of `reason`.
+    /// Like [`Limit::new`], but a [`reserve`](Limit::reserve) that would take the process beyond
+    /// `most` bytes also stops the check, with `reason`.
     pub fn with_memory(most: u64, reason: &'static str) -> Limit {
         Limit { shared: Some(Arc::new(Shared { memory: Some((most, reason)), ..Shared::default() })) }
     }
 
-    /// Asks everyone who holds a clone to stop, because of `reason`:
-    /// `the time limit of 10 s was reached`. The first reason stays.
+    /// Stops every holder of a clone. Only the first `reason` is kept.
     pub fn stop(&self, reason: &'static str) {
         if let Some(shared) = &self.shared {
             let _ = shared.reason.set(reason);
         }
     }
 
-    /// Why to stop, if so. One load of memory that hardly ever changes.
+    /// The reason to stop, if there is one. Costs one load of a value that rarely changes.
     #[inline]
     pub fn exceeded(&self) -> Option<&'static str> {
         self.shared.as_ref()?.reason.get().copied()
     }
 
-    /// Tells how far the check is: so many of so many operations (or what else is counted).
+    /// Reports progress: `done` of `total` units of work, usually operations.
     #[inline]
     pub fn progress(&self, done: u64, total: u64) {
         if let Some(shared) = &self.shared {
@@ -62,7 +61,7 @@ impl Limit {
         }
     }
 
-    /// Tells that so many more are to be done: for work that is found out as it goes.
+    /// Adds to the total, for work that is discovered during the check.
     #[inline]
     pub fn expect(&self, more: u64) {
         if let Some(shared) = &self.shared {
@@ -70,7 +69,7 @@ impl Limit {
         }
     }
 
-    /// Tells that so many more are done: for threads that share the work.
+    /// Adds to the work done, for threads that share the work.
     #[inline]
     pub fn advance(&self, more: u64) {
         if let Some(shared) = &self.shared {
@@ -78,20 +77,19 @@ impl Limit {
         }
     }
 
-    /// What [`progress`](Limit::progress) was told last: done, total.
+    /// The latest progress: (done, total).
     pub fn done(&self) -> (u64, u64) {
         self.shared.as_ref().map_or((0, 0), |shared| (shared.done.load(Relaxed), shared.total.load(Relaxed)))
     }
 
-    /// Tells how many bytes the process uses.
+    /// Records how many bytes the process uses.
     pub fn note_used(&self, bytes: u64) {
         if let Some(shared) = &self.shared {
             shared.used.store(bytes, Relaxed);
         }
     }
 
-    /// To be asked before a big allocation: false, and the check is stopped, if there is no room
-    /// for so many bytes more.
+    /// Call before a large allocation. If it does not fit, stops the check and returns false.
     #[must_use]
     pub fn reserve(&self, bytes: u64) -> bool {
         let Some(shared) = &self.shared else { return true };

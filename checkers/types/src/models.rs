@@ -1,7 +1,6 @@
 //! The names of the consistency models of registers, and which model implies which.
 
-/// Which model implies which directly, stronger first: every history of the one is a history of the
-/// other.
+/// Direct implications between models, as (stronger, weaker).
 pub static MAP: &[(&str, &str)] = &[
     ("linearizable", "sequential"),
     ("sequential", "causal-convergence"),
@@ -21,7 +20,7 @@ pub static MAP: &[(&str, &str)] = &[
     ("linearizable", "bounded-staleness"),
 ];
 
-/// Whether whatever keeps the first model keeps the second.
+/// Whether every history that satisfies `strong` satisfies `weak`.
 pub fn implies(strong: &str, weak: &str) -> bool {
     strong == weak || MAP.iter().any(|(stronger, weaker)| *weaker == weak && implies(strong, stronger))
 }

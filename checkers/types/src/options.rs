@@ -5,24 +5,24 @@ use crate::limit::Limit;
 /// How to check.
 #[derive(Clone, Debug)]
 pub struct Options {
-    /// Threads to use; 1 keeps to the caller's.
+    /// The number of threads; with 1, everything runs on the caller's thread.
     pub threads: usize,
-    /// The history is of a run of ours: a function that was asked and never `ok` makes a valid
-    /// verdict `unknown`, because nothing of it was tested. An imported history is judged as it is.
+    /// The history comes from an assize run: a function that was invoked but never `ok` turns
+    /// `valid` into `unknown`, because it was not tested. Imported histories are checked as they
+    /// are.
     pub own_run: bool,
     /// Return an order as the certificate of a valid verdict.
     pub certificate: bool,
-    /// Return no verdict that was not checked by the definitions, apart from the checker
-    /// (`check::certificate`); one that does not hold becomes `unknown`. An order
-    /// that is found at once and holds decides alone.
+    /// Have the independent verifier confirm every verdict; one that it rejects becomes `unknown`.
+    /// If an order is found cheaply and verifies, the checker is not run at all.
     pub recheck: bool,
-    /// Explain at most so many anomalies; the rest is counted.
+    /// The maximum number of anomalies to explain; the rest are only counted.
     pub anomalies: usize,
-    /// Give up an exact search of one key after so many configurations.
+    /// The maximum number of configurations in the exact search of one key.
     pub budget: usize,
     /// The bounds of bounded staleness.
     pub staleness: Bound,
-    /// What every register holds at first, as the history calls it; nothing if `None`.
+    /// The initial value of every register, as the history writes it; `None` means empty.
     pub initial: Option<String>,
     /// Stops the check from outside, with verdict `unknown`.
     pub limit: Limit,
@@ -44,11 +44,11 @@ impl Default for Options {
     }
 }
 
-/// The most that is allowed.
+/// The bounds of bounded staleness.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Bound {
-    /// Nanoseconds.
+    /// The maximum age of a read, in nanoseconds.
     pub time_ns: Option<u64>,
-    /// Writes that a read may have missed.
+    /// The maximum number of writes that a read may miss.
     pub versions: Option<u64>,
 }

@@ -1,16 +1,15 @@
-//! Memory that is asked for before it is needed: what a pass over long columns waits for is the
-//! first touch of each cache line, where it does other things in between than the processor expects
-//! of a scan.
+//! Software prefetching for passes over long columns. Such passes are limited by cache misses,
+//! because they do too much between accesses for the hardware prefetcher to follow.
 
 use history::Columns;
 
-/// Bytes that come at once.
+/// The size of a cache line in bytes.
 const LINE: usize = 64;
 
-/// How many numbers of 64 bits they are.
+/// The number of 64-bit words in a cache line.
 pub const NUMBERS: usize = LINE / 8;
 
-/// Asks for what is looked at of all operations, of the next `NUMBERS` from this place on.
+/// Prefetches the hot columns of the `WORDS_PER_LINE` operations from `place` on.
 #[inline(always)]
 pub fn fetch_operations(columns: &Columns, place: usize) {
     fetch(&columns.sent, place);
@@ -22,14 +21,13 @@ pub fn fetch_operations(columns: &Columns, place: usize) {
     fetch(&columns.outcome, place);
 }
 
-/// Asks for the elements from this place on, as many as one line of the cache holds. It may be
-/// beyond the end.
+/// Prefetches the cache line of `elements[place]`. The index may be out of bounds.
 #[inline(always)]
 pub fn fetch<T>(elements: &[T], place: usize) {
     ask::<false>(elements.as_ptr().wrapping_add(place).cast());
 }
 
-/// Asks for the whole of one element, which may be in two lines of the cache.
+/// Prefetches one whole element, which may span two cache lines.
 #[inline(always)]
 pub fn fetch_whole<T>(elements: &[T], place: usize) {
     let element: *const u8 = elements.as_ptr().wrapping_add(place).cast();
@@ -37,8 +35,7 @@ pub fn fetch_whole<T>(elements: &[T], place: usize) {
     ask::<false>(element.wrapping_add(size_of::<T>() - 1));
 }
 
-/// Asks for room for a number of elements, that many `after` the last one there is: to write to
-/// memory is to read it first.
+/// Prefetches for writing `number` elements, beginning `after` elements past the end.
 #[inline(always)]
 pub fn fetch_room<T>(elements: &[T], after: usize, number: usize) {
     let room: *const u8 = elements.as_ptr().wrapping_add(elements.len() + after).cast();

@@ -6,16 +6,16 @@ use std::hash::Hash;
 use crate::limit::Limit;
 use crate::options::Options;
 
-/// What an object does, one operation at a time.
+/// The sequential specification of an object.
 ///
 /// The object is deterministic: `step` without an answer must allow whatever `step` with any answer
 /// allows, and lead to the same state.
 pub trait SequentialModel {
-    /// All that the object remembers. Two equal states must behave alike.
+    /// The state of the object. Two equal states must behave alike.
     type State: Clone + Eq + Hash;
-    /// What is asked: function and argument.
+    /// The input of an operation: function and argument.
     type Call: Clone + Eq + Hash + Debug;
-    /// What comes back.
+    /// The output of an operation.
     type Answer: Clone + Eq + Hash + Debug;
 
     /// The state before the first operation.
@@ -37,8 +37,7 @@ pub trait SequentialModel {
         false
     }
 
-    /// A search of one's own, where the general one is slow. `None`: there is none for these
-    /// operations.
+    /// A specialised search, for objects on which the general one is slow; `None` uses the latter.
     fn search(&self, _operations: &[IntervalOf<Self>], _budget: &Budget) -> Option<Searched>
     where
         Self: Sized,
@@ -46,27 +45,27 @@ pub trait SequentialModel {
         None
     }
 
-    /// The value that an operation puts in or sees. Operations of one value stay together in a
-    /// witness, so that it shows no value that nobody put in.
+    /// The value that an operation inserts or observes. Shrinking keeps the operations on one value
+    /// together, so that a witness never shows a value that nobody inserted.
     fn value(&self, _call: &Self::Call, _answer: Option<&Self::Answer>) -> Option<u64> {
         None
     }
 
-    /// The values that an operation sees which has none of its own. In a witness it has all
-    /// operations on them beside it.
+    /// The values observed by an operation that has no `value`. A witness that includes it also
+    /// includes all operations on these values.
     fn sees(&self, _call: &Self::Call, _answer: Option<&Self::Answer>) -> Vec<u64> {
         Vec::new()
     }
 }
 
-/// One operation: what was asked, what came back, and between which instants it took effect.
+/// One operation: its input, its output, and the interval in which it took effect.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Interval<C, A> {
-    /// Who asked.
+    /// The client process.
     pub process: u32,
-    /// What was asked.
+    /// The input.
     pub call: C,
-    /// What came back; `None`: unknown.
+    /// The output; `None` if unknown.
     pub answer: Option<A>,
     /// The invocation, in any unit.
     pub invoked: u64,
@@ -78,30 +77,28 @@ pub struct Interval<C, A> {
 /// The operation of a model.
 pub type IntervalOf<M> = Interval<<M as SequentialModel>::Call, <M as SequentialModel>::Answer>;
 
-/// What a search for one kind of object found
-/// ([`SequentialModel::search`](super::SequentialModel::search)).
+/// The result of a specialised search ([`SequentialModel::search`]).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Searched {
-    /// An order that explains everything, as places in the operations.
+    /// A linearization order, as indices into the operations.
     Order(Vec<u32>),
-    /// There is none.
+    /// No order exists.
     None,
-    /// It took too much.
+    /// The search exceeded its budget.
     GaveUp {
-        /// How far it came, about.
+        /// Roughly the time up to which the history is explained.
         at: u64,
-        /// Why.
+        /// Which limit was exceeded.
         reason: &'static str,
     },
 }
 
-/// How much a search may take: so many configurations between quiescent instants, until the limit
-/// stops it.
+/// The resources that a search may use.
 #[derive(Clone, Debug)]
 pub struct Budget {
-    /// Configurations between quiescent instants.
+    /// The maximum number of configurations between two quiescent instants.
     pub configurations: usize,
-    /// Asked at every configuration.
+    /// Polled at every configuration.
     pub limit: Limit,
 }
 

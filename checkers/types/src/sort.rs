@@ -1,8 +1,8 @@
-//! Sorting what is nearly in order, as histories are: they come in order of invocation, and
-//! operations are short.
+//! An insertion sort for nearly sorted data. Histories are nearly sorted by any of their times,
+//! because they come in order of invocation and operations are short.
 
-/// Sorts by `key`: linear where every item is a bounded number of places from where it belongs.
-/// Where it is not, the library's sort takes over.
+/// Sorts by `key`, in linear time if every item is close to its final position. Otherwise it falls
+/// back to the standard sort.
 pub fn nearly_sorted<T: Copy, K: Ord>(items: &mut [T], key: impl Fn(&T) -> K) {
     let mut moves = 16 * items.len();
     for i in 1..items.len() {

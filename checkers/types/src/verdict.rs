@@ -1,27 +1,29 @@
+//! The three-valued result of a check: `valid`, `unknown` or `invalid`.
+
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-/// Stands in the reason of a verdict that a bug of ours has made `unknown`.
+/// Marks the reason of a verdict that is `unknown` because of a bug in assize.
 pub const BUG: &str = "(a bug in assize)";
 
 /// What a checker, an objective or a whole run found. `Unknown` is never rounded up to `Valid`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "verdict", rename_all = "lowercase")]
 pub enum Verdict {
-    /// The promise was kept.
+    /// The model holds.
     Valid,
-    /// Undecided: out of budget, or nothing to judge.
+    /// Undecided: out of budget, or nothing to check.
     Unknown {
         /// Why it could not be decided, and where.
         reason: String,
     },
-    /// The promise was broken.
+    /// The model is violated.
     Invalid,
 }
 
 impl Verdict {
-    /// An undecided verdict and why it is.
+    /// An `unknown` verdict with its reason.
     pub fn unknown(reason: impl Into<String>) -> Verdict {
         Verdict::Unknown { reason: reason.into() }
     }
@@ -40,13 +42,12 @@ impl Verdict {
         Verdict::unknown(format!("{what} {BUG}"))
     }
 
-    /// Whether it is undecided because of a bug of ours, rather than for want of time or memory.
+    /// Whether the verdict is `unknown` because of a bug in assize, and not for lack of resources.
     pub fn is_bug(&self) -> bool {
         matches!(self, Verdict::Unknown { reason } if reason.contains(BUG))
     }
 
-    /// The worse of two: `invalid` before `unknown` before `valid` (Jepsen's `merge-valid`). Of two
-    /// `unknown`, both reasons.
+    /// The worse of two verdicts (Jepsen's `merge-valid`). Two `unknown` keep both reasons.
     pub fn merge(self, other: Verdict) -> Verdict {
         match (self, other) {
             (Verdict::Invalid, _) | (_, Verdict::Invalid) => Verdict::Invalid,

@@ -1,13 +1,12 @@
-//! Failed compare-and-sets that do not fit the plain instants of the values: other instants are
-//! looked for around each of them alone.
+//! Decides the failed compare-and-sets that do not fit the default install times of the values, by
+//! cutting a small window out of the history around each.
 //!
-//! The plain instants put the *chains* of a key (a value, and those that compare-and-sets made of
-//! it) in the order of `low`, the lesser of the earliest completion `f` and the latest invocation
-//! `s`. One that lasts, from `f` to a later `s`, comes at its `f` then, and everything before it is
-//! gone. So what is there between the `f` of two chains that last can be put in another order, and
-//! at other instants, and nothing else notices: it is a history of its own, in which only what is
-//! open in between counts. A compare-and-set that began before or ended after that can have failed
-//! there.
+//! The default times order the *chains* of a key (a value and its compare-and-set descendants) by
+//! `low = min(f, s)`, where `f` is the earliest completion and `s` the latest invocation. A chain
+//! with a forward zone (`f < s`) is installed at its `f`, when everything before it is replaced. So
+//! whatever lies between the `f` of two such chains can be reordered without affecting the rest: it
+//! is a history of its own, of the operations open in between. A compare-and-set that extends
+//! beyond the window can have failed outside it.
 
 use std::cell::Cell;
 use std::collections::BTreeSet;
@@ -15,45 +14,43 @@ use std::collections::BTreeSet;
 use base::Time;
 use history::{Columns, ErrorKind, Function, Operation, Outcome};
 
-/// What is known of a value that was there, and of its chain.
+/// The zone of an installed value, and of its chain.
 #[derive(Clone, Copy)]
 pub struct Zone {
-    /// The earliest completion on the value, or on one that came of it.
+    /// The earliest completion on the value or on one of its descendants.
     pub by: u64,
-    /// The earliest one on the chain, which is 0 if that began with the initial value.
+    /// The earliest completion on the chain; 0 if the chain starts with the initial value.
     pub f: u64,
     /// The latest invocation on the chain.
     pub s: u64,
-    /// Whether its first value was there from `f` on for some time.
+    /// Whether the chain's first value has a forward zone.
     pub lasts: bool,
 }
 
 impl Zone {
-    /// By this the chains of a key come in order.
+    /// The key by which chains are ordered.
     pub fn low(&self) -> u64 {
         self.f.min(self.s)
     }
 }
 
-/// How many operations before those in between are looked at for mutations that were open then.
-/// Where one is missed, no instants are found.
+/// How many operations before a window are scanned for mutations still open in it. Missing one only
+/// makes the proof fail.
 const BEFORE: usize = 256;
 
-/// How many chains that last are left on each side of one that does not fit, and what may be spent
-/// on a search; and how many more, where these are too few.
+/// The attempts: how many forward zones to add on each side of a window, and the search budget.
 const LEFT: [(usize, usize); 3] = [(1, 100), (2, 1000), (8, 10_000)];
 
-/// Where half of the operations are around such compare-and-sets, and more than these, all are
-/// decided together.
+/// If windows cover half of the history plus this many operations, the whole history is checked.
 const MANY: usize = 1024;
 
 type Undecided<'a> = &'a dyn Fn(&Columns, usize) -> BTreeSet<u32>;
 
 const NEVER: u64 = u64::MAX;
 
-/// Whether some failed compare-and-sets fit other instants, in a history that is linearizable but
-/// for these. `zone`: of a value of the key of an operation, if it was there. `undecided`: the keys
-/// of a small history that are not proven linearizable within a search budget.
+/// Whether `misses` fit other install times, in a history that is otherwise linearizable.
+/// `zone(i, value)` is the zone of `value` on the key of operation `i`. `undecided` returns the
+/// keys of a small history that are not proven linearizable within a search budget.
 pub fn fit(
     columns: &Columns,
     misses: &[u32],
@@ -69,7 +66,7 @@ pub fn fit(
     left.is_empty() || around.fit(left, undecided).is_some()
 }
 
-/// What is between the `f` of two chains of a key that last.
+/// The time between the `f` of two forward zones of a key.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct Span {
     key: u32,
@@ -77,7 +74,7 @@ struct Span {
     until: u64,
 }
 
-/// In order, those that overlap as one.
+/// Sorts windows and merges those that overlap.
 fn merged(mut spans: Vec<Span>) -> Vec<Span> {
     spans.sort_unstable();
     spans.dedup_by(|next, span| {
@@ -91,15 +88,14 @@ fn merged(mut spans: Vec<Span>) -> Vec<Span> {
 struct Around<'a> {
     columns: &'a Columns,
     zone: &'a dyn Fn(usize, u64) -> Option<Zone>,
-    /// How many operations were looked at.
+    /// The number of operations scanned so far.
     steps: Cell<usize>,
 }
 
 impl Around<'_> {
-    /// Whether the chain of the value that a compare-and-set expected can come later than by the
-    /// plain instants: from this value on, only when the compare-and-set had been invoked, or else
-    /// when the next chain comes. What was there before it stays longer then, which no other one
-    /// that failed must have expected.
+    /// Whether the expected value of miss `i` can be installed later than by default: after the
+    /// miss was invoked, or with the next chain. Its predecessor then stays longer, so no other
+    /// miss may have expected that.
     fn can_wait(&self, i: usize) -> bool {
         let columns = self.columns;
         let (expected, until) = (columns.expected[i], columns.sent[i]);
@@ -107,8 +103,8 @@ impl Around<'_> {
         let Some(mine) = (self.zone)(i, expected).filter(|mine| mine.by >= until && self.has_time().is_some()) else {
             return false;
         };
-        // A chain that comes before this one, and the latest of those that others expected
-        // meanwhile: it must be gone by then.
+        // An earlier chain, and the latest chain that other misses expected meanwhile, which must
+        // be replaced by then.
         let (mut before, mut needed) = (0, 0);
         for j in (i.saturating_sub(BEFORE)..i).rev().filter(|&j| columns.key[j] == columns.key[i]) {
             self.steps.set(self.steps.get() + 1);
@@ -129,7 +125,7 @@ impl Around<'_> {
         false
     }
 
-    /// `None`: there are no other instants, or that takes too long.
+    /// `None`: no other install times exist, or finding them takes too long.
     fn fit(&self, mut wrong: Vec<Span>, undecided: Undecided<'_>) -> Option<()> {
         let mut right = BTreeSet::new();
         for (chains, budget) in LEFT {
@@ -147,7 +143,7 @@ impl Around<'_> {
         None
     }
 
-    /// With so many more chains that last on each side, in order. `None`: that takes too long.
+    /// Widens each window by `chains` forward zones on each side. `None`: that takes too long.
     fn widen(&self, mut spans: Vec<Span>, chains: usize) -> Option<Vec<Span>> {
         let sent = |instant: u64| self.columns.sent.partition_point(|sent| *sent <= instant);
         let mut wide: Vec<Span> = Vec::with_capacity(spans.len());
@@ -172,15 +168,14 @@ impl Around<'_> {
         (self.steps.get() <= 4 * self.columns.len() + MANY).then_some(())
     }
 
-    /// The `f` of the chain that an operation of a key saw, if that lasts.
+    /// The `f` of the chain that operation `i` saw, if it is on `key` and has a forward zone.
     fn lasts(&self, key: u32, i: usize) -> Option<u64> {
         self.steps.set(self.steps.get() + 1);
         let value = seen(self.columns, i).filter(|_| self.columns.key[i] == key)?;
         (self.zone)(i, value).filter(|zone| zone.lasts).map(|zone| zone.f)
     }
 
-    /// The operations in each of these places, as another key. `None`: they are too many to be
-    /// looked at apart.
+    /// A history with one key per window. `None`: the windows are too large to be worth it.
     fn operations(&self, spans: &[Span]) -> Option<Columns> {
         let mut operations = Vec::new();
         for (place, span) in (0..).zip(spans) {
@@ -200,7 +195,7 @@ impl Around<'_> {
         Some(operations.as_slice().into())
     }
 
-    /// What of an operation is to be looked at in a place.
+    /// Operation `i` clipped to a window, if it matters there.
     fn inside(&self, &Span { key, since, until }: &Span, i: usize) -> Option<Operation> {
         let (columns, sent, done) = (self.columns, self.columns.sent[i], self.columns.done[i]);
         if columns.key[i] != key || done < since {
@@ -213,7 +208,7 @@ impl Around<'_> {
         };
         let zone = zone(value)?;
         let mut operation = columns.get(i);
-        // Those that are not looked at may have seen the value before its mutation completed.
+        // An operation outside the window may have seen the value before its mutation completed.
         let done = if operation.request.function == Function::Read { done } else { done.min(zone.by) };
         (operation.sent, operation.done) = (Time(sent.max(since)), Time(done.min(until)));
         operation.completion.outcome = Outcome::Ok;

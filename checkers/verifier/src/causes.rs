@@ -1,12 +1,10 @@
-//! An order of operations on registers as the models see it that are weaker than linearizability:
-//! what each process did, one operation after another, and whose value each operation saw. Real
-//! time plays no part.
+//! Derives session order and the reads-from relation from a proposed order of register operations,
+//! for verifying the models that ignore real time.
 //!
-//! What an operation saw is the last write of that value before it in the order. Where every value
-//! is written once there is no other; elsewhere the order makes a choice, which is all that a proof
-//! needs: a history keeps a model if it does by some choice. So does a compare-and-set that found
-//! another value than it wanted: it saw what its process knows of the key by its last operation on
-//! it, if it can, else the last write of another value.
+//! An operation reads from the last write of its value before it in the order. With unique values
+//! that is the only choice; otherwise the order makes a choice, which suffices, because a model
+//! holds if it holds for some choice. A failed compare-and-set reads from the write that its
+//! process last knew of the key, if that fits, and otherwise from the last write of another value.
 
 use std::collections::HashMap;
 use std::hash::BuildHasherDefault;
@@ -19,18 +17,18 @@ use super::register::must_happen;
 
 /// No operation.
 pub(super) const NONE: u32 = u32::MAX;
-/// In place of a write: the value that the key held at first.
+/// Stands in for the write of a key's initial value.
 pub(super) const INITIAL: u32 = u32::MAX - 1;
 
 type Map<K, V> = HashMap<K, V, BuildHasherDefault<Fingerprint>>;
 
-/// How far an order has come in each process.
+/// How far an order has advanced in each session.
 pub(super) struct Progress<'a> {
     columns: &'a Columns,
-    /// The session of each operation: a process, until it does not know the outcome of something.
-    /// What it does later need not come later.
+    /// The session of each operation. A session ends at an operation with unknown outcome, because
+    /// later operations of the process need not follow it.
     session: Vec<u32>,
-    /// Of each session, one more than the last operation in the order.
+    /// Per session: the last operation taken, plus 1.
     next: Vec<u32>,
     taken: Vec<bool>,
 }
@@ -52,8 +50,8 @@ impl<'a> Progress<'a> {
         Progress { columns, session, next: vec![0; count as usize], taken: vec![false; columns.len()] }
     }
 
-    /// The session of the next operation in the order; `None`: it does not exist, or does not come
-    /// after what its process did before.
+    /// Takes operation `i` and returns its session. `None`: it does not exist, or breaks session
+    /// order.
     pub fn take(&mut self, i: u32) -> Option<u32> {
         let session = *self.session.get(i as usize)?;
         let next = &mut self.next[session as usize];
@@ -64,27 +62,26 @@ impl<'a> Progress<'a> {
         Some(session)
     }
 
-    /// What happened and is not in the order.
+    /// An operation that took effect but was not taken.
     pub fn missing(&self) -> Option<u32> {
         let missing = |i: &usize| !self.taken[*i] && must_happen(self.columns, *i);
         (0..self.taken.len()).find(missing).map(|i| i as u32)
     }
 }
 
-/// What each operation of an order came after. Operations go by their places in the order, and each
-/// column has a row for each.
+/// The predecessors of each operation. All columns are indexed by position in the order.
 #[derive(Default)]
 pub(super) struct Causes {
     pub session: Vec<u32>,
     /// The operation before it in its session, or [`NONE`].
     pub previous: Vec<u32>,
-    /// The write whose value it saw, [`INITIAL`], or [`NONE`] if it did not look.
+    /// The write that it read from, [`INITIAL`], or [`NONE`] if it read nothing.
     pub source: Vec<u32>,
     /// Keys are numbered in order of appearance.
     pub key: Vec<u32>,
     pub writes: Vec<bool>,
     sight: Vec<Sight>,
-    /// The value that it left behind.
+    /// The value that it wrote.
     value: Vec<u64>,
     /// The operations of each session.
     pub sessions: Vec<Vec<u32>>,
@@ -92,14 +89,11 @@ pub(super) struct Causes {
 }
 
 impl Causes {
-    /// Linear.
-    ///
-    /// # Errors
-    /// If the order does not keep that of each process, lacks something that happened, or has
-    /// somebody see what nobody wrote before it.
+    /// Takes linear time. Fails if the order breaks session order, omits an operation that took
+    /// effect, or has a read of a value that was not written before.
     pub fn of(columns: &Columns, order: &[u32]) -> Result<Causes, Doubt> {
         let (mut progress, mut writes) = (Progress::new(columns), Writes::default());
-        // By session and key, the write that the process knows of by its last operation.
+        // By session and key: the write that the process last saw or made.
         let mut known: Map<(u32, u32), u32> = Map::default();
         let mut causes = Causes { sessions: vec![Vec::new(); progress.next.len()], ..Causes::default() };
         for (place, &i) in order.iter().enumerate() {
@@ -139,13 +133,12 @@ impl Causes {
         self.value.get(write as usize).copied().unwrap_or(NIL)
     }
 
-    /// Whether a write, or the initial value, shows what an operation saw.
+    /// Whether a write (or the initial value) is consistent with what `op` observed.
     pub fn shows(&self, write: u32, op: u32) -> bool {
         self.sight[op as usize].fits(self.value_of(write))
     }
 
-    /// The sessions, those together that follow each other. As many groups as there are sessions at
-    /// a time.
+    /// Groups sessions that do not overlap, giving as many groups as there are concurrent sessions.
     pub fn one_after_another(&self) -> Vec<Vec<u32>> {
         let ends = |own: &Vec<u32>| Some((*own.first()?, *own.last()?));
         let sessions = self.sessions.iter().zip(0..);
@@ -153,7 +146,7 @@ impl Causes {
         sessions.sort_unstable();
         let mut groups: Vec<(u32, Vec<u32>)> = Vec::new();
         for ((first, last), session) in sessions {
-            // Most likely the process of the session that ended last goes on under another name.
+            // The session that ended last is most likely the same client under a new process id.
             match groups.iter_mut().filter(|(end, _)| *end < first).max_by_key(|(end, _)| *end) {
                 Some((end, group)) => {
                     *end = last;
@@ -165,7 +158,7 @@ impl Causes {
         groups.into_iter().map(|(_, group)| group).collect()
     }
 
-    /// By write, the one that its process wrote to the same key before it, or [`NONE`].
+    /// Per write: the previous write of its process to the same key, or [`NONE`].
     pub fn older(&self) -> Vec<u32> {
         let mut older = vec![NONE; self.key.len()];
         let mut last = vec![(NONE, NONE); self.keys];
@@ -180,12 +173,12 @@ impl Causes {
     }
 }
 
-/// What an operation saw of its key.
+/// What an operation observed of its key.
 #[derive(Clone, Copy)]
 enum Sight {
     Nothing,
     Value(u64),
-    /// Another value than this.
+    /// Any value but this.
     Not(u64),
 }
 
@@ -199,8 +192,7 @@ impl Sight {
     }
 }
 
-/// What an operation saw, and the value that it left behind; `None`: it did not happen, or nothing
-/// is known of it.
+/// What an operation observed and what it wrote. `None`: it had no effect and observed nothing.
 fn effect(columns: &Columns, i: usize) -> Option<(Sight, Option<u64>)> {
     let (argument, expected) = (columns.argument[i], columns.expected[i]);
     match (columns.function[i], columns.outcome[i]) {
@@ -220,7 +212,7 @@ struct Writes {
     keys: Map<u32, u32>,
     /// The last write of each value.
     of_value: Map<(u32, u64), u32>,
-    /// Of each key, the last write and the last one of another value than that.
+    /// Per key: the last write, and the last write of a different value.
     last: Vec<[(u64, u32); 2]>,
 }
 
@@ -243,7 +235,7 @@ impl Writes {
         self.of_value.insert((key, value), place);
     }
 
-    /// The last write that shows this.
+    /// The last write that is consistent with an observation.
     fn source(&self, key: u32, sight: Sight) -> Option<u32> {
         match sight {
             Sight::Nothing => Some(NONE),

@@ -1,13 +1,12 @@
-//! Which anomalies a cycle is, by its edges alone, whatever it is called: Adya's cycles, and what
-//! the weak levels forbid (Cerone, Bernardi & Gotsman 2015; Biswas & Enea 2019).
+//! Classifies a dependency cycle by its edges, ignoring the name that the checker gave it: Adya's
+//! cycles, and those that weak levels forbid (Cerone, Bernardi & Gotsman 2015; Biswas & Enea 2019).
 
 use check_types::{Class, Edge, EdgeKind, Variant};
 use history::txn::Transactions;
 
 use super::cycle::{Order, weakest_order};
 
-/// Every class that the cycle is of, with the order of transactions that it needs. Its edges were
-/// shown before.
+/// Every (class, variant) of a cycle whose edges are already verified.
 pub(super) fn of_cycle(transactions: &Transactions, cycle: &[Edge]) -> Vec<(Class, Variant)> {
     let kind = |at: usize| cycle[at % cycle.len()].kind();
     let count = |kind| cycle.iter().filter(|edge| edge.kind() == kind).count();
@@ -25,8 +24,8 @@ pub(super) fn of_cycle(transactions: &Transactions, cycle: &[Edge]) -> Vec<(Clas
     };
     let mut classes = Vec::new();
     let mut is = |holds: bool, class: Class| classes.extend(holds.then_some((class, variant)));
-    // What statements saw one after the other says nothing to read committed, and is an order of
-    // versions to all that contains monotonic atomic view.
+    // A version order inferred from successive statements does not bind read committed, but binds
+    // every level that contains monotonic atomic view.
     let by_data = order <= Order::Statements;
     is(missing == 0 && by_data, Class::VanishedTransaction);
     is(missing + count(EdgeKind::Wr) == 0 && order == Order::Versions, Class::G0);

@@ -1,21 +1,16 @@
-//! Why a few operations speak for a whole history: whatever could explain what they saw is among
-//! them.
+//! Checks that a witness is *closed*: it includes every operation that could explain what it saw.
 //!
-//! A witness is a contradiction alone, but a part of a good history can be one too: a read without
-//! the write of what it saw. Of a part that is *closed*, this cannot be: take any order that
-//! explains the history, leave out all others, and it explains the part. What must be in a part for
-//! that depends on the object, and no operation that was invoked when all of the part were over
-//! need be.
+//! A part of a valid history can look invalid, such as a read without its write. A closed part
+//! cannot: restricting any order of the history to it gives an order of the part. What a closed
+//! part must include depends on the object; operations invoked after all of it completed never
+//! count.
 //!
-//! - Registers, one or many, and strings: whatever may have written what was read. For a
-//!   compare-and-set that found another value than it expected, whatever may have stood in the
-//!   place of that value.
-//! - Queues and stacks: all operations on the values of the part, and whatever may have taken one
-//!   of unknown outcome.
-//! - Sets: all changes of its elements; whole reads are looked at for these elements alone.
-//! - Locks of an owner, permits: what is left out of a process are pairs, an acquire and the
-//!   release that follows.
-//! - All else: whatever had been invoked.
+//! - Registers and strings: every possible writer of a value that was read. For a failed
+//!   compare-and-set, every write that may have replaced the expected value.
+//! - Queues and stacks: all operations on its values, and removals with unknown outcome.
+//! - Sets: all changes to its elements. Whole reads are compared on these elements only.
+//! - Owned locks and semaphores: only acquire-release pairs of a process may be left out.
+//! - Everything else: every operation that had been invoked.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -25,23 +20,23 @@ use history::{Columns, ErrorKind, Function, NIL, Outcome};
 use super::definition::{State, elements, words};
 use super::witness::{self, register_contradicts};
 
-/// What came of a witness.
+/// The result of checking a witness.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Trial {
-    /// It is a contradiction, and speaks for the history.
+    /// It is closed and no order explains it, so the whole history is invalid.
     Contradiction,
     /// An order explains it.
     Explained,
-    /// It lacks these operations.
+    /// It is not closed without these operations.
     Lacks(Vec<u32>),
-    /// There are too many operations to try.
+    /// It has too many operations to try all orders.
     TooMany,
 }
 
-/// Most operations of a witness.
+/// The maximum size of a witness.
 pub const MOST: usize = 128;
 
-/// A witness with all that it lacks, if that is a contradiction.
+/// Adds missing operations to a witness until it is closed, and returns it if it is a violation.
 pub fn completed(start: &[u32], trial: &dyn Fn(&[u32]) -> Trial) -> Result<Vec<u32>, Trial> {
     let mut witness: BTreeSet<u32> = start.iter().copied().collect();
     loop {
@@ -54,7 +49,7 @@ pub fn completed(start: &[u32], trial: &dyn Fn(&[u32]) -> Trial) -> Result<Vec<u
     }
 }
 
-/// Whether an order explains operations on an object, with all that they lack.
+/// Whether an order explains the closure of these operations on an object.
 pub fn explains(history: &Objects, first: &State, witness: &[u32]) -> bool {
     completed(witness, &|witness| objects(history, first, witness)) == Err(Trial::Explained)
 }
@@ -67,8 +62,7 @@ fn judged(contradicts: Option<bool>) -> Trial {
     }
 }
 
-/// Whether operations on a register contradict each other, and speak for the whole history. All are
-/// of one key.
+/// Checks a witness on one register.
 pub fn registers(columns: &Columns, witness: &[u32]) -> Trial {
     let inside: BTreeSet<u32> = witness.iter().copied().collect();
     let key = witness.first().map(|&i| columns.key[i as usize]);
@@ -108,7 +102,7 @@ fn done(columns: &Columns, i: usize) -> u64 {
     if columns.outcome[i] == Outcome::Info { u64::MAX } else { columns.done[i] }
 }
 
-/// The value that an operation found, if it tells.
+/// The value that an operation observed, if any.
 fn seen(columns: &Columns, i: usize) -> Option<u64> {
     let answered = columns.outcome[i] == Outcome::Ok;
     match columns.function[i] {
@@ -124,7 +118,7 @@ fn are_sequential<'a>(mut calls: impl Iterator<Item = &'a Call>) -> bool {
     calls.all(|call| busy.insert(call.process, call.completed).is_none_or(|until| until < call.invoked))
 }
 
-/// Whether operations on an object contradict each other, and speak for the whole history.
+/// Checks a witness on an object.
 pub fn objects(history: &Objects, first: &State, witness: &[u32]) -> Trial {
     let calls: Vec<(u32, &Call)> = witness.iter().map(|&i| (i, &history.calls[i as usize])).collect();
     let key = calls.first().map(|(_, call)| call.key);
@@ -149,7 +143,7 @@ struct Part<'a> {
 }
 
 impl<'a> Part<'a> {
-    /// What may have happened before the end of the witness, and is not in it.
+    /// The operations outside the witness that may have taken effect before it ended.
     fn others(&self) -> impl Iterator<Item = (u32, &'a Call)> {
         let inside: BTreeSet<u32> = self.calls.iter().map(|(i, _)| *i).collect();
         let end = self.calls.iter().filter(|(_, call)| call.is_ok()).map(|(_, call)| call.completed).max().unwrap_or(0);
@@ -207,8 +201,8 @@ impl<'a> Part<'a> {
         list.filter(move |access| access[0] == kind).map(|access| (access[1], access[2]))
     }
 
-    /// The elements of a set that the witness is about: those that its operations name; of what
-    /// reads saw, what nobody had added, and what others did not see.
+    /// The set elements that the witness is about: those that its operations name, and those that a
+    /// read saw although nobody added them or another read missed them.
     fn elements(&self) -> BTreeSet<i64> {
         let named = self.calls.iter().filter(|(_, call)| call.action != Action::Read).map(|(_, call)| call.argument);
         let mut all: BTreeSet<i64> = named.collect();
@@ -224,8 +218,8 @@ impl<'a> Part<'a> {
         all
     }
 
-    /// What some whole reads of the witness see and others do not. Of a set that only grows, one
-    /// such element between two reads says as much as all.
+    /// The elements that only some whole reads saw. In a grow-only set, one per pair of reads
+    /// suffices.
     fn differences(&self) -> BTreeSet<i64> {
         let reads = self.calls.iter().filter(|(_, call)| call.action == Action::Read && call.is_ok());
         let mut reads: Vec<BTreeSet<i64>> =
@@ -237,8 +231,8 @@ impl<'a> Part<'a> {
         between.flat_map(|(one, other)| one.difference(other).copied().take(most)).collect()
     }
 
-    /// Of the processes of the witness, what is neither in it nor an acquire with the release that
-    /// follows.
+    /// The operations of the witness's processes that are neither in it nor in an acquire-release
+    /// pair.
     fn unpaired(&self) -> Vec<u32> {
         let processes: BTreeSet<u32> = self.calls.iter().map(|(_, call)| call.process).collect();
         let mut open: BTreeMap<u32, u32> = BTreeMap::new();
@@ -267,8 +261,8 @@ impl<'a> Part<'a> {
         lacks
     }
 
-    /// Of counters: what was read is out of bounds, or went back. All additions are counted, none
-    /// is in the witness.
+    /// For counters: whether a read is out of bounds or went backwards. All additions count,
+    /// although none is in the witness.
     fn counted(&self) -> Option<Trial> {
         if !matches!(self.first, State::Counter(_)) {
             return None;
@@ -287,7 +281,7 @@ impl<'a> Part<'a> {
         adds.filter(move |call| Some(call.key) == key)
     }
 
-    /// The least and the most that a read can have found.
+    /// The range of values that a read can return.
     fn bounds(&self, read: &Call) -> std::ops::RangeInclusive<i128> {
         let (mut low, mut high) = (0, 0);
         for add in self.additions() {
@@ -305,7 +299,7 @@ impl<'a> Part<'a> {
     /// Tries all orders.
     fn explained(&self) -> Trial {
         let set = matches!(self.first, State::Set(_)).then(|| self.elements());
-        // Elements beside those of the witness are of no interest, but no read shows one twice.
+        // Other elements do not matter, but no read may show one twice.
         let twice = |call: &Call| {
             let list = elements(self.history, call);
             list.iter().copied().collect::<BTreeSet<_>>().len() < list.len()

@@ -1,6 +1,6 @@
-//! Eventual convergence, by the definition: when all writing of a key had ended, every read saw the
-//! same value, and no acknowledged write was invoked after the last write of that value had
-//! completed. What a write of unknown outcome may have made proves nothing, whoever sees it.
+//! Verifies eventual convergence by its definition: after all writes to a key ended, every read saw
+//! the same value, and no acknowledged write was invoked after that value's last write completed. A
+//! read of a value whose write has unknown outcome proves nothing.
 
 use std::collections::{BTreeSet, HashMap};
 use std::hash::BuildHasherDefault;
@@ -8,8 +8,7 @@ use std::hash::BuildHasherDefault;
 use base::Fingerprint;
 use history::{Columns, Function, NIL, Outcome, Phase};
 
-/// Why the keys for which `broken` says so are not those that do not converge; `None`: they are.
-/// Linear.
+/// Returns `None` if exactly the `broken` keys fail to converge, and otherwise why not. Linear.
 pub fn refute(columns: &Columns, broken: impl Fn(u32) -> bool) -> Option<String> {
     let keys = gather(columns);
     let wrong = keys.iter().filter(|(key, known)| known.converges() == Some(broken(**key)));
@@ -17,16 +16,15 @@ pub fn refute(columns: &Columns, broken: impl Fn(u32) -> bool) -> Option<String>
     Some(format!("by the definition, key {key} {}", if broken(key) { "converges" } else { "does not converge" }))
 }
 
-/// What the definition asks of a key.
+/// The facts about one key that the definition needs.
 #[derive(Default)]
 struct Key {
     /// When all acknowledged writes had completed, and the last of them was invoked.
     ended: u64,
     latest: Option<u64>,
-    /// What writes of unknown outcome may have made.
+    /// The values of writes with unknown outcome.
     open: BTreeSet<u64>,
-    /// Whether a final read was invoked while there was still a write: of that the definition does
-    /// not speak.
+    /// Whether a final read overlapped a write, which the definition does not cover.
     early: bool,
     /// What final reads saw: the first value, and whether there is another.
     seen: Option<u64>,

@@ -1,9 +1,7 @@
-//! Counters that are only ever incremented by one: the increments in an order.
+//! Verifies a counter that is only incremented by one, given an order of the increments.
 //!
-//! After `k` increments a read finds `k`. So the reads of `k` stand between the `k`-th increment
-//! and the next, in order of invocation, and two instants of them are enough, the earliest
-//! completion and the latest invocation: the latest invocation so far must never be beyond what
-//! completes next.
+//! Reads of `k` belong between the `k`-th increment and the next. So their earliest completion and
+//! latest invocation suffice: the latest invocation so far must never exceed the next completion.
 
 use history::object::{Action, Call, NEVER, NOTHING};
 
@@ -11,7 +9,7 @@ use history::object::{Action, Call, NEVER, NOTHING};
 pub struct Counts {
     /// Invocation and completion of each increment, in order of invocation.
     pub adds: Vec<(u64, u64)>,
-    /// The same of the reads of each number: the latest, and the earliest.
+    /// Per value read: the latest invocation and the earliest completion of its reads.
     pub reads: Vec<(u64, u64)>,
     /// How many increments certainly happened.
     happened: usize,
@@ -21,8 +19,8 @@ pub struct Counts {
 const UNREAD: (u64, u64) = (0, NEVER);
 
 impl Counts {
-    /// `None`: other amounts are added, or additions are answered, or a read finds what cannot be.
-    /// In order of invocation.
+    /// Takes the calls in order of invocation. `None`: an addition is not of one or returns a
+    /// value, or a read returns an impossible count.
     pub fn of<'a>(calls: impl Iterator<Item = &'a Call>, count: usize) -> Option<Counts> {
         let mut counts = Counts { adds: Vec::with_capacity(count / 2), reads: vec![UNREAD], happened: 0 };
         for call in calls {

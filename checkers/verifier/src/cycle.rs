@@ -1,17 +1,15 @@
-//! Cycles of dependencies between transactions: every edge is shown again from the history.
+//! Verifies a dependency cycle between transactions by deriving each edge again from the history.
 //!
-//! `a` before `b` because of a key, if both committed and
+//! There is an edge from `a` to `b` on a key if both committed and
 //!
 //! - *wr*: `b` read what `a` wrote;
-//! - *rw*: `b` wrote what the read of `a` does not have yet: of lists, an element that is not in
-//!   what `a` read (lists only grow); of registers, the version that replaced it;
-//! - *ww*: some list that was read has an element of `a` before one of `b`, or does not have one of
-//!   `b` yet; or `b` read what `a` wrote and replaced it;
-//! - *so*: one process asked for them in this order; *rt*: `a` was over when `b` began.
+//! - *rw*: `b` appended an element that `a`'s read lacks, or replaced the version that `a` read;
+//! - *ww*: some read list has an element of `a` before one of `b`, or still lacks `b`'s; or `b`
+//!   read what `a` wrote and replaced it;
+//! - *so*: one process ran them in this order; *rt*: `a` completed before `b` was invoked.
 //!
-//! What the weak levels infer of the order of versions (a read that missed a write which it should
-//! have seen) is an *ww* of another kind: `b` was read, of the same key, by one that had `a` behind
-//! it.
+//! The weak levels infer another kind of *ww* edge: a transaction that depends on `a` read the same
+//! key from `b`.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -21,8 +19,7 @@ use history::txn::{INITIAL, Kind, Micro, NEVER, Transactions, UNREAD};
 
 use super::single;
 
-/// Why the anomaly is none, for all that the history says; `None`: it is one. Linear in the history
-/// if there is an edge *ww* in it.
+/// Why the history does not show the anomaly; `None` if it does. Linear if there is a *ww* edge.
 pub fn refute(transactions: &Transactions, anomaly: &TxnAnomaly) -> Option<String> {
     if anomaly.cycle.is_empty() {
         return single::refute(transactions, anomaly);
@@ -32,7 +29,7 @@ pub fn refute(transactions: &Transactions, anomaly: &TxnAnomaly) -> Option<Strin
     if (0..cycle.len()).any(|at| cycle[at].to != next(at).from || cycle[at].from == cycle[at].to) {
         return Some("the edges are no cycle".to_string());
     }
-    // The order of each process belongs to causality in any variant.
+    // Session order is part of causality in every variant.
     let belongs = |kind| anomaly.variant.has(kind) || anomaly.class == Class::StaleCausal && kind == EdgeKind::So;
     if let Some(edge) = cycle.iter().find(|edge| !belongs(edge.kind())) {
         return Some(format!("an edge {} does not belong to this anomaly", edge.kind().name()));
@@ -59,33 +56,33 @@ fn has_shape(class: Class, cycle: &[Edge]) -> bool {
     }
 }
 
-/// What shows that one version of a key came before another.
+/// The kind of evidence that one version of a key precedes another, strongest first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Order {
-    /// A list, or who replaced what it had read.
+    /// A list that was read, or a read-modify-write.
     Versions,
-    /// Somebody read from the writer of the one, and in the same transaction after that the other:
-    /// read committed is enough to conclude.
+    /// A transaction read from the first writer, and later read the second version (read
+    /// committed).
     Statements,
-    /// Somebody read from the writer of the one, and read the other: read atomic is.
+    /// A transaction read from the first writer, and also read the second version (read atomic).
     Direct,
-    /// Somebody followed the writer of the one in its process, and read the other.
+    /// A transaction followed the first writer in its session, and read the second version.
     Session,
-    /// Somebody had the writer of the one behind it: causality is.
+    /// A transaction causally followed the first writer, and read the second version.
     Causal,
 }
 
-/// What the order of versions in a cycle rests on; `None`: there is no such order in it, or one
-/// that is not shown.
+/// The weakest evidence for a *ww* edge of the cycle. `None`: there is no such edge, or no
+/// evidence.
 pub(super) fn weakest_order(transactions: &Transactions, cycle: &[Edge]) -> Option<Order> {
     let history = Readers::of(transactions, cycle);
     cycle.iter().filter(|edge| edge.kind() == EdgeKind::Ww).map(|edge| history.versions_of(edge)).max().flatten()
 }
 
-/// What was done to the keys of a cycle, by transaction.
+/// The reads of the keys of a cycle.
 struct Readers<'a> {
     transactions: &'a Transactions,
-    /// Of each key, who read what of it.
+    /// Per key: each reader and its read.
     reads: BTreeMap<u32, Vec<(u32, &'a Micro)>>,
 }
 
@@ -111,8 +108,7 @@ impl<'a> Readers<'a> {
         let (from, to) = (edge.from, edge.to);
         let t = self.transactions;
         match edge.kind() {
-            // What failed has no place, and the order of a process ends with what is not known to
-            // have happened.
+            // Failed transactions have no session order, and a session ends at an unknown outcome.
             EdgeKind::So => {
                 self.ok(from) && self.committed(to) && t.process[from as usize] == t.process[to as usize] && from < to
             }
@@ -126,7 +122,7 @@ impl<'a> Readers<'a> {
         }
     }
 
-    /// What shows the order of the versions that two transactions wrote, if anything does.
+    /// The evidence for a *ww* edge, if there is any.
     fn versions_of(&self, edge: &Edge) -> Option<Order> {
         let (before, after, key) = (edge.from, edge.to, edge.key());
         if self.overwrote(after, before, key) {
@@ -140,8 +136,7 @@ impl<'a> Readers<'a> {
         self.transactions.outcome[t as usize] == Outcome::Ok
     }
 
-    /// Whether the effects of a transaction count: it is `ok`, or of unknown outcome (which of its
-    /// effects were seen is the reader's word).
+    /// Whether a transaction may have committed: it is `ok`, or its outcome is unknown.
     fn committed(&self, t: u32) -> bool {
         self.transactions.outcome[t as usize] != Outcome::Fail
     }
@@ -189,9 +184,9 @@ impl<'a> Readers<'a> {
         false
     }
 
-    /// Whether a list shows an element of `before` and behind it, or not yet, one of `after`; or a
-    /// register was read from one and written by the other. A transaction that appends twice may
-    /// well be both before and after another: that is a cycle by itself.
+    /// Whether a list has an element of `before`, and one of `after` later or not yet; or `after`
+    /// replaced the register version of `before`. With two appends this can hold both ways, which
+    /// is a cycle by itself.
     fn overwrote(&self, after: u32, before: u32, key: u32) -> bool {
         let (first, second): (BTreeSet<u32>, BTreeSet<u32>) =
             (self.writes(before, key).collect(), self.writes(after, key).collect());
@@ -210,7 +205,7 @@ impl<'a> Readers<'a> {
         self.reads.get(&key).is_some_and(|reads| reads.iter().any(shows))
     }
 
-    /// How somebody who read the key from `seen` had `missed` behind it.
+    /// How a transaction that read the key from `seen` depends on `missed`.
     fn read_after(&self, seen: u32, missed: u32, key: u32) -> Option<Order> {
         let reads = self.reads.get(&key).into_iter().flatten();
         let others = reads.filter(|(reader, op)| ![seen, missed].contains(reader) && self.stops_at(op, seen, missed));
@@ -251,7 +246,7 @@ impl<'a> Readers<'a> {
         keys.into_iter().any(|key| self.saw(reader, writer, key))
     }
 
-    /// Everything that has a transaction behind it: by its process, by reading, and so on.
+    /// All transactions that causally follow `start`, through session order and reads.
     fn behind(&self, start: u32) -> BTreeSet<u32> {
         let t = self.transactions;
         let mut writer: BTreeSet<u32> = BTreeSet::new();
@@ -261,7 +256,7 @@ impl<'a> Readers<'a> {
             written.for_each(|op| _ = writer.insert(op.value));
         };
         note(start, &mut writer);
-        // A cause is mostly invoked before its effect; where it is not, another round finds it.
+        // A cause is usually invoked before its effect; otherwise another round finds it.
         loop {
             let before = found.len();
             for next in 0..t.len() as u32 {

@@ -1,45 +1,44 @@
-//! What each object does, one operation at a time, in place: the definitions by which orders are
-//! replayed and witnesses tried. The checkers have their own.
+//! The verifier's own sequential specification of every object, used to replay orders and to try
+//! witnesses. The checkers have separate specifications.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use history::object::{Action, Call, NOTHING, Objects};
 
-/// An object at some time.
+/// The state of an object.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum State {
     /// First in, first out.
     Queue(VecDeque<i64>),
     /// Last in, first out.
     Stack(Vec<i64>),
-    /// The least first, and how often each is there.
+    /// A priority queue: each value and its count.
     Least(BTreeMap<i64, u32>),
-    /// All elements.
+    /// A set.
     Set(BTreeSet<i64>),
-    /// One element: whether it is there. Whole reads are looked at for this element alone.
+    /// Whether one element of a set is present. Whole reads are compared on this element only.
     Element(bool),
-    /// A number.
+    /// A counter.
     Counter(i128),
-    /// Whether it is held, by anybody.
+    /// Whether a lock without an owner is held.
     Lock(bool),
-    /// The holder, how often it holds, and how often it may.
+    /// A lock that only its holder may release.
     Owned { owner: u32, times: u32, most: u32 },
     /// The holder and the last token.
     Fenced(Option<u32>, i64),
-    /// How many permits each process holds, how many are held, how many there are.
+    /// A semaphore.
     Permits { held: BTreeMap<u32, u32>, all: u32, most: u32 },
     /// A string.
     Text(String),
-    /// What each register holds, if it is known; and all others.
+    /// The known value of each register, and the value of all others.
     Registers(BTreeMap<i64, i64>, Option<i64>),
 }
 
-/// A setting by name.
+/// The settings of a workload, by name.
 pub type Settings = BTreeMap<String, String>;
 
 impl State {
-    /// The first state of what a model of a workload promises; `None`: no order can prove that
-    /// promise.
+    /// The initial state for a workload and model. `None`: no order can prove that model.
     pub fn first(workload: &str, model: &str, settings: &Settings) -> Option<State> {
         let number = |name: &str| settings.get(name).and_then(|text| text.parse::<i64>().ok());
         let owned = |most: u32| State::Owned { owner: 0, times: 0, most };
@@ -71,8 +70,7 @@ impl State {
         matches!(self, State::Registers(..))
     }
 
-    /// Runs an operation. `false`: it cannot have answered so, or the object knows no such
-    /// operation.
+    /// Applies an operation. Returns false if its result is impossible or the object lacks it.
     pub fn run(&mut self, history: &Objects, call: &Call) -> bool {
         let ok = call.is_ok();
         match (self, call.action) {
@@ -186,13 +184,12 @@ fn permit(held: &mut BTreeMap<u32, u32>, all: &mut u32, most: u32, action: Actio
     }
 }
 
-/// A string as the history calls it.
+/// The string that a value stands for.
 pub(crate) fn words(history: &Objects, value: i64) -> String {
     if value == NOTHING { String::new() } else { history.show(value) }
 }
 
-/// Reads and writes of several registers. A register of which nothing is known holds what the first
-/// read of it finds.
+/// Applies a multi-register transaction. An unknown register takes the value of its first read.
 fn transact(known: &mut BTreeMap<i64, i64>, others: Option<i64>, history: &Objects, call: &Call) -> bool {
     for access in history.list(call).chunks_exact(3) {
         let (writes, key, value) = (access[0] == 1, access[1], access[2]);

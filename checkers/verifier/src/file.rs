@@ -1,4 +1,4 @@
-//! A certificate as text: a line for each thing it says. `docs/reference/certificates.md` has the format.
+//! The certificate type and its text format, which `docs/reference/certificates.md` specifies.
 
 use std::collections::BTreeMap;
 use std::fmt::{self, Write};
@@ -9,53 +9,51 @@ use super::isolation::Rule;
 
 /// The first line.
 const HEAD: &str = "assize-certificate 1";
-/// Numbers in a line.
 const WIDTH: usize = 32;
-/// The names of variants.
 const VARIANTS: [&str; 3] = ["plain", "process", "realtime"];
 
 /// A verdict and what proves it.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Certificate {
-    /// What the operations are of.
+    /// The name of the workload.
     pub workload: String,
-    /// What was asked of it.
+    /// The name of the model.
     pub model: String,
-    /// What else was said about it.
+    /// The settings of the workload.
     pub settings: BTreeMap<String, String>,
     /// How many operations or transactions the history has.
     pub operations: usize,
-    /// That of [`HistoryRef::fingerprint`](crate::HistoryRef::fingerprint).
+    /// The history's [fingerprint](crate::HistoryRef::fingerprint).
     pub fingerprint: u64,
-    /// What is proven.
+    /// The verdict that it proves.
     pub verdict: Verdict,
     /// The proof.
     pub proof: Proof,
-    /// What people read: of no meaning.
+    /// Comments for people; the verifier ignores them.
     pub remarks: Vec<String>,
 }
 
-/// What proves a verdict.
+/// The proof of a verdict.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Proof {
     /// An order of all operations that happened.
     Order(Numbers),
-    /// Orders of transactions that explain a level, each with its rule.
+    /// Commit orders that together prove an isolation level, each with its rule.
     Commits(Vec<(Rule, Variant, Numbers)>),
     /// Operations that contradict each other.
     Witness(Numbers),
     /// Transactions that no order explains.
     Anomalies(Vec<Shown>),
-    /// Nothing here, because of this.
+    /// There is no proof, for this reason.
     None(String),
 }
 
-/// Places of operations, and the lines on which they stand.
+/// A list of operation indices that remembers its line numbers in the file.
 #[derive(Clone, Debug, Default)]
 pub struct Numbers {
-    /// The places.
+    /// The indices into the history.
     pub all: Vec<u32>,
-    /// Of each line of the file its number and the first of `all` behind it.
+    /// Per line: its number, and the length of `all` up to its end.
     lines: Vec<(usize, usize)>,
 }
 
@@ -72,23 +70,23 @@ impl From<Vec<u32>> for Numbers {
 }
 
 impl Numbers {
-    /// The line on which a number stands; the last if there is none such.
+    /// The line of the entry at `place`, or the last line.
     pub(crate) fn line(&self, place: usize) -> usize {
         let at = self.lines.partition_point(|(_, behind)| *behind <= place).min(self.lines.len().saturating_sub(1));
         self.lines.get(at).map_or(0, |(line, _)| *line)
     }
 }
 
-/// An anomaly of transactions.
+/// An anomaly of transactions, as a certificate states it.
 #[derive(Clone, Debug)]
 pub struct Shown {
     /// Its kind.
     pub class: Class,
-    /// What order it needs.
+    /// The graph in which it was found.
     pub variant: Variant,
     /// The transactions.
     pub transactions: Vec<u32>,
-    /// Of a cycle: kind, from, to, and the name of the key.
+    /// The edges of a cycle: kind, from, to, and the name of the key.
     pub edges: Vec<(String, u32, u32, String)>,
     /// The line of the file.
     pub(crate) line: usize,
@@ -107,14 +105,14 @@ impl Shown {
 }
 
 impl PartialEq for Shown {
-    /// Wherever they stand.
+    /// Ignores the line number.
     fn eq(&self, other: &Shown) -> bool {
         (self.class, self.variant, &self.transactions, &self.edges)
             == (other.class, other.variant, &other.transactions, &other.edges)
     }
 }
 
-/// What is wrong with numbers of a proof, at which of them, and of which operation.
+/// A flaw in a proposed order or witness.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Doubt {
     pub place: usize,
@@ -136,10 +134,10 @@ impl Doubt {
     }
 }
 
-/// Why a certificate proves nothing, and where.
+/// Why the verifier rejects a certificate.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Refused {
-    /// The line; 0 if it is in memory.
+    /// The line in the file; 0 if there is none.
     pub line: usize,
     /// The reason.
     pub why: String,
@@ -185,8 +183,7 @@ fn one_line(text: &str) -> String {
     text.replace(['\n', '\r'], " ")
 }
 
-/// A count, and lines of numbers: the first as it is, each other as what has to be added to the one
-/// before it.
+/// Writes a count, then delta-encoded lines: the first number of each line is absolute.
 fn numbers(f: &mut fmt::Formatter<'_>, name: &str, all: &[u32]) -> fmt::Result {
     writeln!(f, "{name} {}", all.len())?;
     let mut line = String::new();

@@ -1,33 +1,31 @@
-//! Models by which a process sees *some* write of a key that nothing it must know of replaces:
-//! causal consistency (CC; Bouajjani et al., 2017, definition 1) and the session guarantees (Terry
-//! et al., 1994).
+//! Verifies the models in which a read may return any write that is not superseded by one that it
+//! must know of: causal consistency (CC; Bouajjani et al., 2017, definition 1) and the session
+//! guarantees (Terry et al., 1994).
 //!
 //! | model | what a read must know of |
 //! | --- | --- |
-//! | `causal` | the causes of the operation |
-//! | `read-your-writes` | what its process wrote before |
-//! | `monotonic-reads` | what its process saw so far |
-//! | `monotonic-writes` | that, and what the writers of that had written before |
-//! | `writes-follow-reads` | that, and what the writers of that had seen before, and so on |
+//! | `causal` | its causal past |
+//! | `read-your-writes` | the earlier writes of its process |
+//! | `monotonic-reads` | the writes that its process has seen |
+//! | `monotonic-writes` | those, and the earlier writes of their processes |
+//! | `writes-follow-reads` | those, and what their processes had seen, transitively |
 //!
-//! One write replaces another of the same key if its process wrote both in this order, or
-//! (`causal`, `writes-follow-reads`) had to know of the other or one that replaces it. A read is
-//! explained by an order of the writes of its key in which the one that it saw is the last of those
-//! that it must know of. So none of these may replace it, and the initial value is seen only where
-//! there are none. That is enough for `causal`, where each operation has an order of its own, and
-//! for `read-your-writes`, where only writes of the same process are known. For the others all
-//! reads of a process share the order: so what was known already when it saw something else cannot
-//! come back. Then "comes before" has no cycle: along one, each read would have to be later than
-//! the one before.
+//! A write supersedes another of the same key if one process wrote both in this order, or
+//! (`causal`, `writes-follow-reads`) its process had to know of the other or of one that supersedes
+//! it. No known write may supersede the one that was read, and the initial value may be read only
+//! if no write is known. That suffices for `causal`, where each operation has its own order, and
+//! for `read-your-writes`. In the other models all reads of a process share one order, so a write
+//! that was already known when another was read cannot be read later. This rules out cycles: along
+//! one, each read would have to be later than the one before.
 
 use super::causes::{Causes, INITIAL, NONE};
 use super::models::Reader;
 use super::walk::{Viewer, Walk};
 
-/// Most writes that others replace, over all processes.
+/// The maximum total number of superseded writes that are recorded.
 const MOST: usize = 1 << 28;
 
-/// What a process must know of.
+/// Which writes a process must know of.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Rule {
     Causal,
@@ -37,44 +35,43 @@ pub(super) enum Rule {
     WritesFollowReads,
 }
 
-/// What processes know of, one after another.
+/// Replays the knowledge of one process after another.
 pub(super) struct Known<'a> {
     causes: &'a Causes,
     rule: Rule,
     replay: u32,
-    /// Whether what was seen is judged; else it is only found out what each write replaces.
+    /// Whether reads are checked. If not, the replay only computes what each write supersedes.
     judges: bool,
-    /// By write, the one that its process wrote to the key before it, or [`NONE`].
+    /// Per write: the previous write of its process to the key, or [`NONE`].
     older: Vec<u32>,
-    /// By write, which of `replaced` its process had to know of and the older one had not replaced.
+    /// Per write: the range of `replaced` that it supersedes beyond what the older write did.
     replaces: Vec<(u32, u32)>,
     replaced: Vec<u32>,
-    /// By write, the last replays in which it was known, which writes are newer was looked up, and
-    /// it was known to be replaced.
+    /// Per write: the last replays in which it was known, was expanded, and was superseded.
     since: Vec<Since>,
     keys: Vec<Key>,
     /// How many writes have become known.
     count: u32,
 }
 
-/// What a replay knows of a write.
+/// The state of one write in a replay.
 #[derive(Clone, Copy, Default)]
 struct Since {
     known: u32,
-    /// Its number among those that are known.
+    /// Its rank among the known writes.
     count: u32,
     passed: u32,
     replaced: u32,
 }
 
-/// What a replay knows of a key.
+/// The state of one key in a replay.
 #[derive(Clone, Default)]
 struct Key {
     replay: u32,
     /// Writes that became known since the process wrote to the key itself.
     fresh: Vec<u32>,
     is_written: bool,
-    /// What was seen last, and how much was known then.
+    /// The write that was read last, and how many writes were known then.
     seen: u32,
     count: u32,
 }
@@ -172,7 +169,7 @@ impl<'a> Known<'a> {
         known
     }
 
-    /// A write becomes known, and with it what it replaces.
+    /// Marks a write as known, and what it supersedes as superseded.
     fn learn(&mut self, write: u32) {
         let (replay, judges) = (self.replay, self.judges);
         let since = &mut self.since[write as usize];
@@ -199,7 +196,7 @@ impl<'a> Known<'a> {
         }
     }
 
-    /// Whether the process can see this write, or the initial value.
+    /// Whether the process may read this write, or the initial value.
     fn may_see(&mut self, key: u32, source: u32) -> bool {
         let (count, replay) = (self.count, self.replay);
         let shares = !matches!(self.rule, Rule::Causal | Rule::ReadYourWrites);

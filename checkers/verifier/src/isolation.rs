@@ -1,20 +1,17 @@
-//! Orders that prove levels of isolation where no serial order that keeps real time does.
+//! Verifies commit orders, which prove isolation levels below strict serializability.
 //!
-//! A [`Commits`] is an order of commits, or of starts and commits, and a [`Rule`]: what a
-//! transaction must see of what comes before it. It is replayed by the definition of the rule, and
-//! the anomalies that no history of this rule has are then known to be absent. A level holds if all
-//! that it forbids is absent.
+//! A [`Commits`] is an order of commits (or of starts and commits) with a visibility [`Rule`]. If
+//! the order replays under the rule, all anomalies that the rule excludes are absent. A level holds
+//! if everything that it forbids is absent.
 //!
-//! - `serial` ([`transaction`](super::transaction)): one after another.
-//! - `snapshot`: a state of the store for each transaction, the one at its start.
-//! - `written`: nothing but the order of writes.
-//! - `visible`: the latest version of those that a transaction knows of (Biswas & Enea 2019; Adya
-//!   1999).
-//! - `store`: what is in the store, and which state of it a read shows; `sessions`: the order of
-//!   processes and of real time.
+//! - [`transaction`](super::transaction): serial execution.
+//! - `snapshot`: each transaction reads the store as it was at its start.
+//! - `written`: only the order of writes counts.
+//! - `visible`: a read returns the latest version visible to it (Biswas & Enea 2019; Adya 1999).
+//! - `store`: the committed versions; `sessions`: session order and real time.
 //!
-//! All replays are linear in micro-operations and list elements, but for versions that were
-//! committed and not seen: for these, who knew of what is looked up between the one and the other.
+//! Replays are linear in micro-operations and list elements, except that a read which misses a
+//! committed version needs a visibility search between that commit and its own.
 
 mod sessions;
 mod snapshot;
@@ -32,14 +29,14 @@ use check_types::{Class, Level, Variant};
 use check_types::{Classes, class_bit};
 pub use check_types::{Commits, Rule};
 
-/// What a replay found.
+/// The result of a replay.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Replay {
     /// The order explains the history.
     Fits,
-    /// It does not, because of this.
+    /// It does not.
     Doubt(Doubt),
-    /// Looking up who knew of what takes too long.
+    /// The visibility search took too long.
     TooLong,
 }
 
@@ -69,16 +66,15 @@ pub fn replay(transactions: &Transactions, commits: &Commits) -> Replay {
     }
 }
 
-/// Whether orders show together that a level holds: each of them was replayed on these
-/// transactions.
+/// Whether these orders, which must have been replayed, together prove `level`.
 pub fn proves(_: &Transactions, commits: &[Commits], level: &'static Level) -> bool {
     let absent = commits.iter().fold(0, |all, one| all | excluded(one.rule, one.keep));
     level.forbidden() & !absent == 0
 }
 
-/// The anomalies that no history has which an order of this rule explains.
+/// The anomalies that cannot occur in a history with a commit order under this rule.
 pub fn excluded(rule: Rule, keep: Variant) -> Classes {
-    // What a transaction must see that does not write is found by the data alone.
+    // Under this rule, what a read-only transaction must see depends on data dependencies only.
     let keep = if rule == Rule::Updates { Variant::Plain } else { keep };
     let up_to = |class: Class, most: Variant| {
         Variant::ALL.into_iter().filter(|variant| *variant <= most).map(|variant| class_bit(class, variant)).sum()
@@ -100,7 +96,7 @@ pub fn excluded(rule: Rule, keep: Variant) -> Classes {
     Class::ALL.into_iter().map(excludes).fold(0, |all, one| all | one)
 }
 
-/// Whether the rule leaves no room for a class, in the variants that its order keeps.
+/// Whether the rule excludes a class, in the variants that its order respects.
 fn holds(rule: Rule, class: Class) -> bool {
     use Rule::{
         Causal, Committed, Consistent, Cursor, MonotonicView, Parallel, Prefix, Serial, Snapshot, Statements, Updates,

@@ -1,34 +1,22 @@
-//! Certificates: what makes a verdict worth believing without believing the checker.
+//! Verifies verdicts without trusting the checker. This crate cannot import a checker; it shares
+//! only histories and plain data types with them, and a test of the workspace enforces that.
 //!
-//! A `valid` verdict rests on an order of the operations, or on what an order would say, and an
-//! `invalid` one on a few operations that contradict each other. Both are checked here by the
-//! definitions, apart from the checkers: only the histories themselves are shared. What does not
-//! hold is a bug of ours, and the verdict becomes `unknown`
-//! ([`Verdict::is_bug`](check_types::Verdict::is_bug)).
+//! A `valid` verdict rests on an order of the operations (or a summary of one), and an `invalid`
+//! one on a few operations that contradict each other. Both are checked against the definition of
+//! the model. [`verify()`] does so for a [`Certificate`] file. With
+//! [`Options::recheck`](check_types::Options) the checkers call the modules below directly, and a
+//! verdict that fails becomes `unknown`. By convention `refute` returns the reason why a proof
+//! fails, and `None` if it holds.
 //!
-//! - `values`: registers by an order of their values; [`register`]: by since when each was there,
-//!   and by orders of their operations.
-//! - [`object`]: orders of any [`SequentialModel`](check_types::SequentialModel); `queue`: what goes
-//!   through queues, without an order.
-//! - [`transaction`]: orders of transactions, that prove every isolation level; [`isolation`]:
-//!   orders that prove the weaker ones.
-//! - [`cycle`]: cycles of dependencies, each of which is shown again from the history, [`single`]:
-//!   anomalies that need no cycle.
-//! - [`witness`]: a few operations on a register, by trying all orders; `weaker`: the same for the
-//!   models that are weaker than linearizability.
-//! - `models`: orders that prove the models of registers which are weaker than linearizability.
-//!   `causes`: who saw what, by an order; `walk`: what a process must know of; `views` and
-//!   `guarantees`: what it then can see.
-//! - `two_atomicity`: orders of writes of which a read may miss the latest; `staleness`: how old
-//!   reads may have been, by moving them; `convergence`: what they saw in the end.
-//!
-//! [`Options::recheck`](check_types::Options) asks for all that. Replays of linearizability are linear
-//! and sort nothing.
-//!
-//! A [`Certificate`] takes the proof out of the process, as a file: [`certify`] makes one,
-//! [`verify`] checks it again from the history ([`Subject`]) alone. `find` makes orders where a
-//! fast check decided without one, `definition` says what each object does, `replay` and `closed`
-//! judge orders and witnesses by that.
+//! - Registers: [`values`] (an order of values), [`register`] (install times, or an order of
+//!   operations), [`evidence`] (any of these, per key), [`windows`] (failed compare-and-sets).
+//! - Weaker models of registers: [`models`], [`two_atomicity`], [`staleness`], [`convergence`].
+//! - Objects: [`definition`] specifies them and [`replay`] replays an order; [`queue`] and
+//!   [`counter`] are faster special cases; [`object`] takes a user's model.
+//! - Transactions: [`transaction`] (a serial order), [`isolation`] (commit orders), [`cycle`] and
+//!   [`single`] (anomalies with and without a cycle).
+//! - Witnesses: [`witness`] and [`weaker`] try all orders; [`closed`] checks that nothing is
+//!   missing.
 
 #![forbid(unsafe_code)]
 

@@ -1,4 +1,4 @@
-//! What an order of operations on registers proves.
+//! Verifies that an order of register operations proves a given consistency model.
 
 use check_types::models::implies;
 use history::Columns;
@@ -10,8 +10,7 @@ use super::register;
 use super::views::{self, View};
 use super::walk::Walk;
 
-/// Why an order does not prove a model; `None`: it does, by the definition of the model or of one
-/// that implies it and is looked at sooner.
+/// Why an order does not prove `model`. `None`: it proves the model, or a stronger one.
 pub fn doubt(columns: &Columns, order: &[u32], model: &str) -> Option<Doubt> {
     let linearizable = register::doubt(columns, order, |_| true);
     if linearizable.is_none() {
@@ -38,14 +37,14 @@ pub fn doubt(columns: &Columns, order: &[u32], model: &str) -> Option<Doubt> {
     }
 }
 
-/// What a process can have seen, by some rule.
+/// Checks what a process may read under some model.
 pub(super) trait Reader {
-    /// Whether these sessions, one after another, can have seen what they saw; else an operation
-    /// that cannot. What explains several sessions explains each of them.
+    /// Checks the reads of consecutive sessions as one; `Err` is an impossible operation. What
+    /// explains several sessions together explains each of them.
     fn explain(&mut self, sessions: &[u32], walk: &mut Walk) -> Result<(), u32>;
 }
 
-/// Linear for each process at a time and replay.
+/// Linear per concurrent process and replay.
 fn each(causes: &Causes, order: &[u32], reader: &mut impl Reader) -> Result<(), Doubt> {
     let mut walk = Walk::new(causes);
     let groups = causes.one_after_another();
@@ -58,7 +57,7 @@ fn each(causes: &Causes, order: &[u32], reader: &mut impl Reader) -> Result<(), 
     })
 }
 
-/// Explains sessions together; where that cannot be, in two parts.
+/// Explains sessions together, and splits them in two where that fails.
 fn cover(causes: &Causes, sessions: &[u32], reader: &mut impl Reader, walk: &mut Walk) -> Result<(), u32> {
     let Err(place) = reader.explain(sessions, walk) else { return Ok(()) };
     if sessions.len() == 1 || walk.is_too_long() {

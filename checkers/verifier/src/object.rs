@@ -1,4 +1,4 @@
-//! Orders of any object: replayed one operation at a time.
+//! Verifies orders and witnesses against a user's [`SequentialModel`].
 
 use check_types::{IntervalOf, SequentialModel};
 
@@ -22,7 +22,7 @@ pub fn refute_order<M: SequentialModel>(model: &M, operations: &[IntervalOf<M>],
     (0..operations.len()).find(missing).map(|i| format!("operation {i} is not in the order"))
 }
 
-/// Whether no order explains the operations at these places; `None`: too many to tell.
+/// Whether no order explains the operations with these indices. `None`: too many to try.
 pub fn contradicts<M: SequentialModel>(model: &M, operations: &[IntervalOf<M>], places: &[u32]) -> Option<bool> {
     let witness: Vec<&IntervalOf<M>> = places.iter().map(|&i| &operations[i as usize]).collect();
     let intervals: Vec<_> = witness.iter().map(|op| (op.invoked, op.completed)).collect();

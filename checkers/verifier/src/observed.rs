@@ -1,23 +1,23 @@
-//! Whether anything of a history succeeded.
+//! Detects histories in which no operation succeeded.
 //!
-//! A history in which nothing did keeps every promise by saying nothing. Its verdict is `unknown`.
-//! It may still be `invalid`: a value that somebody read may have been written by nobody.
+//! Such a history satisfies every model vacuously, so `valid` becomes `unknown`. It may still be
+//! `invalid`, if a value was read that nobody wrote.
 
 use history::object::Objects;
 use history::txn::Transactions;
 use history::{Columns, Outcome};
 
-/// Why nothing is known of these registers; `None`: something succeeded.
+/// The reason why these register operations prove nothing; `None` if one succeeded.
 pub fn registers(columns: &Columns) -> Option<String> {
     why(&columns.outcome)
 }
 
-/// The same of another object.
+/// Like [`registers`], for other objects.
 pub fn objects(history: &Objects) -> Option<String> {
     why(history.calls.iter().map(|call| &call.outcome))
 }
 
-/// The same of transactions.
+/// Like [`registers`], for transactions.
 pub fn transactions(history: &Transactions) -> Option<String> {
     why(&history.outcome)
 }

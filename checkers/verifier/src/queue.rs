@@ -1,16 +1,12 @@
-//! Queues, first in first out: the values in the order in which they go through.
+//! Verifies FIFO queues of unique values, given the order in which the values pass through.
 //!
-//! Let each value that is taken out go in at the earliest instant that is neither before its
-//! enqueue was invoked nor before the value ahead of it went in, and come out at the earliest that
-//! is neither before its dequeue was invoked, nor before the value ahead of it came out, nor before
-//! it went in itself; values that stay go in after all of these. If every operation is still open
-//! at its instant, and a dequeue that found nothing is at one where all ahead of it is out and all
-//! behind it is not in, then the operations by instant, and those of one instant by the values'
-//! order, are an order of the queue: each is within its interval, and what comes out went in first
-//! of what is inside.
+//! Each value is enqueued at the earliest instant after its enqueue's invocation and the previous
+//! value's enqueue. It is dequeued at the earliest instant after its dequeue's invocation, the
+//! previous value's dequeue and its own enqueue. Values that stay are enqueued last. If every
+//! operation is still open at its instant, and every empty dequeue has an instant at which all
+//! earlier values are out and no later one is in, then sorting by instant gives a linearization.
 //!
-//! The order comes with no promise ([`find`](super::find)): [`Queues::refute`] believes nothing of
-//! it.
+//! The order comes from the checker, and [`Queues::refute`] does not trust it.
 
 use std::collections::{BTreeSet, HashMap};
 use std::hash::BuildHasherDefault;
@@ -23,31 +19,30 @@ use history::object::{Action, Call, NEVER, NOTHING, Objects};
 /// No operation.
 pub const NONE: u32 = u32::MAX;
 
-/// What is known of a value: going in first, then coming out.
+/// The enqueue (index 0) and the dequeue (index 1) of one value.
 #[derive(Clone, Copy)]
 pub struct Item {
     /// Invocation and completion.
     pub spans: [(u64, u64); 2],
     /// The operations, or [`NONE`].
     pub operations: [u32; 2],
-    /// The place of its key.
+    /// The index of its key.
     key: u32,
 }
 
 /// Queues of unique values.
 pub struct Queues<'a> {
     history: &'a Objects,
-    /// In order of appearance, but those of a key in runs, so that what looks at one key after
-    /// another finds them together.
+    /// In order of appearance, but allocated in runs per key, for locality.
     pub items: Vec<Item>,
-    /// The places of small values, or [`NONE`].
+    /// The item of each small value, or [`NONE`].
     places: Vec<u32>,
-    /// How great a value may be to be found by that, and sixteen times a key to be its own place.
+    /// The bound on values in `places`; a sixteenth of it bounds keys that are their own index.
     room: u64,
     names: Option<Names>,
     /// By key, or in order of appearance.
     pub keys: Vec<Key>,
-    /// The keys that are no queue of unique values: nothing on them is looked at.
+    /// The keys that are not queues of unique values, and are skipped.
     pub others: BTreeSet<u32>,
     /// How many operations happened.
     happened: usize,
@@ -56,10 +51,10 @@ pub struct Queues<'a> {
 /// The operations on a queue, in order of invocation.
 #[derive(Default)]
 pub struct Key {
-    /// The items that go in, and how many there are.
+    /// The enqueued items, and their count.
     entering: Vec<u32>,
     count: usize,
-    /// Dequeues of unknown outcome, and dequeues that found nothing.
+    /// The dequeues with unknown outcome.
     pub pending: Vec<u32>,
     pub empties: Vec<u32>,
     /// The rest of its latest run of items.
@@ -67,12 +62,12 @@ pub struct Key {
 }
 
 impl Key {
-    /// The items that go in.
+    /// The enqueued items.
     pub fn entering(&self) -> &[u32] {
         &self.entering[..self.count]
     }
 
-    /// Which operations enqueue is as good as random, so nothing branches on it.
+    /// Branch-free, because whether an operation enqueues is unpredictable.
     #[inline(always)]
     fn enter(&mut self, item: u32, enters: bool) {
         match self.entering.get_mut(self.count) {
@@ -83,17 +78,17 @@ impl Key {
     }
 }
 
-/// Most items of a key that are given room at a time.
+/// The maximum length of a run of items.
 const RUN: usize = 64;
 
-/// The places of values that are not small; those of keys, with the value [`NOTHING`].
+/// The indices of large values, and of keys (under the value [`NOTHING`]).
 type Names = HashMap<(u32, i64), u32, BuildHasherDefault<Fingerprint>>;
 
 /// Values or keys are not small, or two keys share a value.
 struct Unusual;
 
 impl<'a> Queues<'a> {
-    /// All queues of a history, or those of the operations at these places. Linear.
+    /// Gathers all queues of a history, or only the operations in `places`. Linear.
     pub fn of(history: &'a Objects, places: Option<&[u32]>) -> Queues<'a> {
         let mut queues = Queues::new(history, None, BTreeSet::new());
         loop {
@@ -102,7 +97,7 @@ impl<'a> Queues<'a> {
             if usual && others.len() == known {
                 return Queues { others, ..queues };
             }
-            // Everything has a name.
+            // With a hash map, every value and key fits.
             let names = if usual { queues.names.map(|_| Names::default()) } else { Some(Names::default()) };
             queues = Queues::new(history, names, others);
         }
@@ -133,7 +128,7 @@ impl<'a> Queues<'a> {
         let key = self.key(call.key)?;
         self.happened += usize::from(call.is_ok());
         let enters = call.action == Action::Enqueue;
-        // What a dequeue of unknown outcome took is not known.
+        // The result of a dequeue with unknown outcome means nothing.
         let value =
             select_unpredictable(enters, call.argument, select_unpredictable(call.is_ok(), call.result, NOTHING));
         if value == NOTHING || !(enters | (call.action == Action::Dequeue)) {
@@ -147,7 +142,7 @@ impl<'a> Queues<'a> {
             return Err(Unusual);
         }
         if item.operations[side] != NONE {
-            // What comes out twice happened, but goes not through.
+            // A second dequeue of a value counts as having happened, but is not in any order.
             if enters {
                 self.others.insert(call.key);
             }
@@ -168,7 +163,7 @@ impl<'a> Queues<'a> {
         }
     }
 
-    /// The place of a value; a new one gets the next of its key.
+    /// The item of a value; a new value gets the next item of its key's run.
     #[inline(always)]
     fn place(&mut self, key: usize, name: u32, value: i64) -> Result<u32, Unusual> {
         if self.keys[key].run.is_empty() {
@@ -189,7 +184,7 @@ impl<'a> Queues<'a> {
         Ok(*place)
     }
 
-    /// Room for as many more items of a key as it has, within bounds.
+    /// Allocates a run that doubles the key's items, within bounds.
     #[cold]
     fn begin_run(&mut self, key: usize) {
         let (start, more) = (self.items.len(), self.keys[key].count.clamp(1, RUN));
@@ -198,7 +193,7 @@ impl<'a> Queues<'a> {
         self.keys[key].run = start as u32..(start + more) as u32;
     }
 
-    /// The place of a key.
+    /// The index of a key.
     #[inline(always)]
     fn key(&mut self, key: u32) -> Result<usize, Unusual> {
         if self.names.is_none() && (key as usize) < self.keys.len() { Ok(key as usize) } else { self.new_key(key) }
@@ -223,19 +218,18 @@ impl<'a> Queues<'a> {
     }
 }
 
-/// What goes through the queues, those of each key together.
+/// The order in which values pass through the queues, grouped by key.
 #[derive(Default)]
 pub struct Order {
-    /// The items, and dequeues that found nothing, which stand [`NOTHING_HERE`] further than their
-    /// place in the history.
+    /// Items, and empty dequeues as their history index plus [`EMPTY_DEQUEUE`].
     pub through: Vec<u64>,
-    /// Of each key, by its place, where those end.
+    /// Per key: the end of its part of `through`.
     pub ends: Vec<usize>,
-    /// Items that nobody is known to have taken out, and the dequeues of unknown outcome that did.
+    /// (item, dequeue) for items that are claimed to be taken by a dequeue with unknown outcome.
     pub taken: Vec<(u32, u32)>,
 }
 
-/// More than there are items.
+/// An offset that is greater than any item index.
 pub const NOTHING_HERE: u64 = 1 << 32;
 
 #[cold]
@@ -247,10 +241,10 @@ fn grow(places: &mut Vec<u32>, value: u64, room: u64) -> Result<(), Unusual> {
     Ok(())
 }
 
-/// Replaying it.
+/// Replay.
 impl Queues<'_> {
-    /// Why an order of what goes through the queues does not prove them linearizable; `None`: it
-    /// does. Linear, but for dequeues without a value.
+    /// Why `order` does not prove the queues linearizable; `None` if it does. Linear, except for
+    /// dequeues without a value.
     pub fn refute(mut self, order: &Order) -> Option<String> {
         let Some(mut used) = self.take_out(&order.taken) else {
             return Some("an operation takes something out twice, or from another queue".to_string());
@@ -273,8 +267,8 @@ impl Queues<'_> {
         (self.happened > 0).then(|| format!("{} operations go not through the queues", self.happened))
     }
 
-    /// Lets dequeues of unknown outcome take items that no other did. The dequeues; `None`: that
-    /// cannot be.
+    /// Assigns dequeues with unknown outcome to items, and returns them. `None`: that is
+    /// impossible.
     fn take_out(&mut self, taken: &[(u32, u32)]) -> Option<BTreeSet<u32>> {
         let mut used = BTreeSet::new();
         for &(at, dequeue) in taken {
@@ -291,7 +285,7 @@ impl Queues<'_> {
         Some(used)
     }
 
-    /// Whether an item of this key goes through, for the first time.
+    /// Whether an item of this key can pass next, and has not passed before.
     #[inline(always)]
     fn passes(&mut self, key: usize, at: usize, queue: &mut Queue) -> bool {
         let Some(item) = self.items.get_mut(at) else { return false };
@@ -320,9 +314,9 @@ struct Queue {
     /// When the last value went in, and out.
     entered: u64,
     left: u64,
-    /// Whether a value stays.
+    /// Whether some value is never dequeued.
     stays: bool,
-    /// How many operations that happened went through.
+    /// The number of successful operations replayed.
     answered: usize,
 }
 
@@ -341,7 +335,7 @@ impl Queue {
         self.entered <= entered_by && self.left <= left_by && !before
     }
 
-    /// A dequeue finds nothing.
+    /// Whether a dequeue can find the queue empty here.
     fn is_empty(&mut self, (invoked, completed): (u64, u64)) -> bool {
         self.answered += 1;
         self.left = self.left.max(self.entered).max(invoked);
@@ -357,8 +351,7 @@ mod tests {
 
     use super::*;
 
-    /// Without operations of unknown outcome, what goes through is known, and only in which order
-    /// is not.
+    /// Without unknown outcomes, the values that pass are known, and only their order is open.
     #[test]
     fn some_order_of_passages_holds_if_and_only_if_the_queue_is_linearizable() {
         let actions = &[Action::Enqueue, Action::Dequeue];

@@ -1,12 +1,10 @@
-//! Registers: since when each value was there.
+//! Verifies registers, given the install time of each value or an order of all operations.
 //!
-//! Let the values of a key follow each other, each from an instant `since` on until the next one's.
-//! If every operation overlaps the time of the value that it sees (`sent <= until` and
-//! `since <= done`), every mutation is open at the `since` of its value, and every compare-and-set
-//! found the value before it, then the key is linearizable: put operations in the order of their
-//! values, in each the mutation first. Two operations of values `a` before `b` are then in
-//! real-time order, because the one was sent before the time of `a` had ended, which is not after
-//! that of `b` began, which is not after the other was done.
+//! Each value of a key holds from its `since` until the next value's. The key is linearizable if
+//! every operation overlaps the time of the value that it sees (`sent <= until` and
+//! `since <= done`), every mutation is open at its value's `since`, and every compare-and-set found
+//! the previous value. Proof: order the operations by value, the mutation first. For values `a`
+//! before `b`, an operation on `a` was sent before `a` ended, hence before one on `b` was done.
 
 use std::collections::{BTreeMap, HashMap};
 use std::hash::BuildHasherDefault;
@@ -18,8 +16,8 @@ use history::{Columns, ErrorKind, Function, History, NIL, Outcome};
 use super::causes::Progress;
 use super::file::Doubt;
 
-/// A value of a key and the instant from which it was there, until that of the next row of the same
-/// key. The rows of a key stand together, in order of time, the first is `NIL` since 0.
+/// A value and the time at which it was installed. Rows are grouped by key and sorted by time; each
+/// key's first row is `NIL` since 0.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Since {
     /// The key.
@@ -30,8 +28,7 @@ pub struct Since {
     pub since: u64,
 }
 
-/// Why the rows do not prove that the keys for which `certified` says so are linearizable; `None`:
-/// they do. One pass over rows and operations.
+/// Why the rows do not prove the `certified` keys linearizable; `None` if they do. One pass.
 pub fn refute(columns: &Columns, rows: &[Since], certified: impl Fn(u32) -> bool) -> Option<String> {
     let wrong_row = |pair: &[Since]| {
         let starts = pair[1].value == NIL && pair[1].since == 0;
@@ -46,7 +43,6 @@ pub fn refute(columns: &Columns, rows: &[Since], certified: impl Fn(u32) -> bool
     let mut replay = Replay { columns, rows, index, written: vec![false; rows.len()] };
     let wrong = (0..columns.len()).find(|&i| {
         if i % NUMBERS == 0 {
-            // What comes next is asked for long before.
             fetch_operations(columns, i + 16 * NUMBERS);
         }
         !replay.fits(i) && certified(columns.key[i])
@@ -96,7 +92,7 @@ impl Index {
             }
             match index.dense.get_mut(row.value as usize) {
                 Some(place) if *place == NONE => *place = at,
-                // Values of several keys: those that come later are looked up by key.
+                // A value that several keys share is looked up by key after its first row.
                 _ => {
                     if index.find(rows, row.key, row.value).is_some() {
                         return None;
@@ -126,7 +122,7 @@ struct Replay<'a> {
     columns: &'a Columns,
     rows: &'a [Since],
     index: Index,
-    /// Of each row, whether a mutation has claimed it.
+    /// Per row: whether a mutation has claimed it.
     written: Vec<bool>,
 }
 
@@ -152,7 +148,7 @@ impl Replay<'_> {
         }
     }
 
-    /// Until when a value was there.
+    /// The time at which the value of a row was replaced.
     #[inline]
     fn until(&self, row: usize) -> u64 {
         match self.rows.get(row + 1) {
@@ -179,21 +175,20 @@ impl Replay<'_> {
     }
 }
 
-/// Why an order does not prove that the keys in it are linearizable; `None`: it does. Keys stand
-/// one after another or mixed: what must hold must hold in each.
+/// Why an order does not prove the history linearizable; `None` if it does. Each key is checked
+/// separately, so keys may be interleaved or not.
 pub fn refute_order(history: &History, order: &[u32]) -> Option<String> {
     refute_orders(&history.operations, order, |_| true)
 }
 
-/// The same for some keys only: what else happened is not looked at.
+/// Like [`refute_order`], but only the `certified` keys must be complete.
 pub(crate) fn refute_orders(columns: &Columns, order: &[u32], certified: impl Fn(u32) -> bool) -> Option<String> {
     doubt(columns, order, certified).map(|doubt| doubt.why)
 }
 
-/// The same, and at which place of the order.
+/// Like `refute_orders`, with the position of the flaw.
 pub(super) fn doubt(columns: &Columns, order: &[u32], certified: impl Fn(u32) -> bool) -> Option<Doubt> {
-    // Of each key its value and the latest invocation so far: whatever follows must not have been
-    // done before that.
+    // Per key: its value, and the latest invocation so far, which no later completion may precede.
     let mut registers = Registers::of(columns);
     let mut seen = vec![false; columns.len()];
     for (place, &at) in order.iter().enumerate() {
@@ -213,8 +208,8 @@ pub(super) fn doubt(columns: &Columns, order: &[u32], certified: impl Fn(u32) ->
     (0..columns.len()).find(missing).map(|i| Doubt::at(order.len(), i as u32, "is not in the order"))
 }
 
-/// Why an order does not prove that a history is sequentially consistent (Lamport, 1979): one of
-/// everything that keeps the order of each process, whatever the time.
+/// Why an order does not prove sequential consistency (Lamport, 1979). The order must respect each
+/// process, but not real time.
 pub fn sequential(columns: &Columns, order: &[u32]) -> Option<Doubt> {
     let (mut progress, mut registers) = (Progress::new(columns), Registers::of(columns));
     for (place, &i) in order.iter().enumerate() {
@@ -248,7 +243,7 @@ impl Registers {
     }
 }
 
-/// The value after an operation that finds this one; `None`: it cannot have found it.
+/// The value after operation `i` finds `value`; `None` if it cannot have found it.
 fn after(columns: &Columns, i: usize, value: u64) -> Option<u64> {
     let (argument, expected) = (columns.argument[i], columns.expected[i]);
     match (columns.function[i], columns.outcome[i]) {

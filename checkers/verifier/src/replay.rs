@@ -1,5 +1,5 @@
-//! Orders of the operations on an object, replayed by its definition. Linear, but for what the
-//! object's own state costs.
+//! Replays an order of operations against the object's definition, in linear time plus the cost of
+//! the object's own state.
 
 use std::collections::HashMap;
 use std::hash::BuildHasherDefault;
@@ -10,14 +10,13 @@ use history::object::{Action, Call, Objects};
 use super::definition::State;
 use super::file::Doubt;
 
-/// Why the order does not prove that the operations are linearizable; `None`: it does. What is
-/// independent (keys; elements of a set that nobody reads as a whole) may be mixed or follow each
-/// other: what must hold must hold in each.
+/// Why the order does not prove linearizability; `None` if it does. Independent parts (keys, or the
+/// elements of a set without whole reads) are checked separately.
 pub fn refute(history: &Objects, first: &State, order: &[u32]) -> Option<Doubt> {
     refute_some(history, first, order, |_| true)
 }
 
-/// The same for some keys only: what else happened is not looked at.
+/// Like [`refute`], but only the `certified` keys must be complete.
 pub fn refute_some(history: &Objects, first: &State, order: &[u32], certified: impl Fn(u32) -> bool) -> Option<Doubt> {
     let (mut parts, mut answered) = Parts::of(history, first);
     let mut seen = vec![false; history.len()];
@@ -38,29 +37,28 @@ pub fn refute_some(history: &Objects, first: &State, order: &[u32], certified: i
     (0..seen.len()).find(missing).map(|i| Doubt::at(order.len(), i as u32, "is not in the order"))
 }
 
-/// An object and the latest invocation so far: whatever follows must not have been over before
-/// that.
+/// An object, and the latest invocation so far, which no later completion may precede.
 type Replayed = (State, u64);
 
-/// What is independent of each other.
+/// The independent parts of a history.
 struct Parts {
     first: State,
     all: Vec<Replayed>,
     name: Name,
 }
 
-/// The number of the part that an operation belongs to.
+/// How an operation is mapped to its part.
 enum Name {
     One,
     Key,
-    /// The element, of a set of small numbers.
+    /// By its element, in a set of small numbers.
     Element,
-    /// By operation.
+    /// By a table.
     Numbers(Vec<u32>),
 }
 
 impl Parts {
-    /// And how many operations were answered.
+    /// Also returns the number of successful operations.
     fn of(history: &Objects, first: &State) -> (Parts, usize) {
         let all = || history.calls.iter();
         let look = |(greatest, ok): (u32, usize), call: &Call| (greatest.max(call.key), ok + usize::from(call.is_ok()));

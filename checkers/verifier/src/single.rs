@@ -1,5 +1,5 @@
-//! Anomalies of transactions that are no cycles: by their definitions, in the transactions of the
-//! witness.
+//! Verifies the anomalies of transactions that are not cycles, such as G1a, G1b and lost updates,
+//! by their definitions.
 
 use std::collections::BTreeSet;
 
@@ -9,7 +9,7 @@ use history::txn::{Kind, Micro, Transactions};
 
 use super::cycle::is_read;
 
-/// Why the anomaly is none; `None`: it is one, or of a class that is taken as told.
+/// Why the history does not show the anomaly. `None`: it does, or its class is taken on trust.
 pub fn refute(transactions: &Transactions, anomaly: &TxnAnomaly) -> Option<String> {
     let scene = Scene { transactions };
     let holds = match (anomaly.class, &anomaly.transactions[..]) {
@@ -29,7 +29,7 @@ pub fn refute(transactions: &Transactions, anomaly: &TxnAnomaly) -> Option<Strin
     (!holds).then(|| format!("transactions {:?} show no {}", anomaly.transactions, anomaly.class.name()))
 }
 
-/// Whether [`refute`] leaves nothing to what is told: the definition is checked whole.
+/// Whether [`refute`] checks the whole definition of this anomaly, taking nothing on trust.
 pub(super) fn is_whole(transactions: &Transactions, anomaly: &TxnAnomaly) -> bool {
     let scene = Scene { transactions };
     match (anomaly.class, &anomaly.transactions[..]) {
@@ -95,7 +95,7 @@ impl<'a> Scene<'a> {
         })
     }
 
-    /// Whether a read differs from what the transaction itself had made of the key before.
+    /// Whether a read contradicts the transaction's own earlier writes or reads of the key.
     fn contradicts_itself(&self, t: u32) -> bool {
         let mut known: std::collections::BTreeMap<u32, (bool, Vec<u32>)> = std::collections::BTreeMap::new();
         for op in self.transactions.ops(t) {
@@ -132,8 +132,8 @@ impl<'a> Scene<'a> {
         })
     }
 
-    /// Whether a read shows a version of the second behind one of the first, or the second wrote to
-    /// what it read of the first.
+    /// Whether a read shows a version of `second` after one of `first`, or `second` overwrote what
+    /// it read from `first`.
     fn saw_both(&self, reader: u32, first: u32, second: u32) -> bool {
         let in_order = |op: &'a Micro| {
             let by = |writer, version: &u32| self.writes(writer).any(|write| write.value == *version);
@@ -149,7 +149,7 @@ impl<'a> Scene<'a> {
         replaced() || self.reads(reader).any(in_order)
     }
 
-    /// Whether both transactions read the same of a key first, and then wrote to it.
+    /// Whether both transactions first read the same version of a key, and then wrote to it.
     fn replace_the_same(&self, a: u32, b: u32) -> bool {
         self.updates(a).any(|one| {
             a != b && self.updates(b).any(|other| one.key == other.key && self.shows(one) == self.shows(other))
@@ -171,8 +171,8 @@ impl<'a> Scene<'a> {
             .map(|(_, op)| op)
     }
 
-    /// Whether two reads of a list are no beginnings of each other, or one shows appends of a
-    /// transaction the other way round.
+    /// Whether two reads of a list are not prefixes of each other, or one reverses the appends of a
+    /// transaction.
     fn disagree(&self, those: &[u32]) -> bool {
         let reads = || those.iter().flat_map(|&t| self.reads(t)).filter(|op| op.kind == Kind::ReadList);
         let forks = |a: &Micro, b: &Micro| {
@@ -190,8 +190,8 @@ impl<'a> Scene<'a> {
         reads().any(|a| reads().any(|b| a.key == b.key && forks(a, b))) || reads().any(|op| turned(&op))
     }
 
-    /// Whether both transactions wrote to one key. That they started from one version is taken as
-    /// told: it rests on the order of versions.
+    /// Whether both transactions wrote to one key. That they replaced the same version is taken on
+    /// trust, because it depends on the version order.
     fn write_to_the_same(&self, a: u32, b: u32) -> bool {
         self.writes(a).any(|one| self.writes(b).any(|other| other.key == one.key))
     }

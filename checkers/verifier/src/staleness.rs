@@ -1,12 +1,11 @@
-//! How stale reads were, by the definition. Shares no zones and no counting with the checker.
+//! Verifies bounded staleness by its definition, sharing no algorithm with the checker.
 //!
-//! **Seconds**: no read was staler than Δ if the history is linearizable when every read was
-//! invoked Δ earlier. So that history is made, a successful compare-and-set as a read and a write,
-//! and [`values`] shows it, or [`witness`](super::witness) that some of it contradict each other.
+//! **Seconds**: no read was staler than Δ if the history is linearizable with every read invoked Δ
+//! earlier. That history is built, with each successful compare-and-set as a read and a write, and
+//! checked by [`values`] or refuted by a [`witness`](super::witness).
 //!
-//! **Versions**: a read missed the writes that were invoked after the first completion on the value
-//! it saw, and completed before it was invoked. It missed more than `k` if it was invoked after the
-//! `k + 1` earliest completions of writes that were invoked since.
+//! **Versions**: a read missed the writes that were invoked after the first completion on its value
+//! and completed before its own invocation. It missed more than `k` if `k + 1` of them did.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeSet, BinaryHeap, HashMap};
@@ -19,7 +18,7 @@ use super::evidence::no_proof;
 use super::values;
 use super::witness::register_contradicts;
 
-/// Why reads do not keep the bound; `None`: they do. `O(n log n)`.
+/// Why the reads exceed the bound; `None` if they do not. `O(n log n)`.
 pub fn refute(columns: &Columns, bound: Bound) -> Option<String> {
     let late = |slack| {
         let reads = columns.iter().filter_map(|op| read(op, slack));
@@ -31,9 +30,8 @@ pub fn refute(columns: &Columns, bound: Bound) -> Option<String> {
     bound.time_ns.and_then(late).or_else(|| bound.versions.and_then(far))
 }
 
-/// Whether no order explains these operations although their reads were invoked earlier by `slack`;
-/// `None`: too many to tell. Whatever may have written what they saw is taken to them, so that it
-/// holds of the whole history.
+/// Whether no order explains these operations even with their reads invoked `slack` earlier.
+/// `None`: too many to try. Possible writers are added, so that this holds for the whole history.
 pub fn contradicts(columns: &Columns, places: &[u32], slack: u64) -> Option<bool> {
     let reads: Vec<Operation> = places.iter().filter_map(|&i| read(columns.get(i as usize), slack)).collect();
     let seen: BTreeSet<(u32, u64)> = reads.iter().map(|op| (op.request.key, op.completion.result)).collect();
@@ -64,8 +62,8 @@ fn too_far(columns: &Columns, most: u64) -> Option<usize> {
             *first = columns.done[i].min(*first);
         }
     }
-    // Writes by invocation and reads by the first completion on their value, from the last to the
-    // first. At the same instant the read does not miss the write.
+    // Sweeps backwards over writes by invocation and reads by the first completion on their value.
+    // On a tie, the read does not miss the write.
     let place = |i: usize| match (columns.function[i], columns.outcome[i]) {
         (_, Outcome::Fail) | (Function::Read, Outcome::Info) => None,
         (Function::Read, _) => Some((first.get(&(columns.key[i], columns.result[i])).copied(), false)),
@@ -97,7 +95,7 @@ fn touched(columns: &Columns, i: usize) -> [Option<u64>; 2] {
     [read(op, 0).map(|read| read.completion.result), write(op).map(|write| write.request.argument)]
 }
 
-/// What an operation read, as a read that was invoked earlier.
+/// The read half of an operation, invoked `slack` earlier.
 pub(super) fn read(op: Operation, slack: u64) -> Option<Operation> {
     let value = match op.request.function {
         Function::Read => op.completion.result,
@@ -109,7 +107,7 @@ pub(super) fn read(op: Operation, slack: u64) -> Option<Operation> {
     (op.completion.outcome == Outcome::Ok).then_some(read)
 }
 
-/// What an operation wrote, as a write.
+/// The write half of an operation.
 pub(super) fn write(op: Operation) -> Option<Operation> {
     let request = Request::write(op.request.key, op.request.argument);
     let happened = op.request.function.is_mutation() && op.completion.outcome != Outcome::Fail;

@@ -37,7 +37,7 @@ impl HistoryRef<'_> {
         }
     }
 
-    /// How many operations or transactions.
+    /// The number of operations or transactions.
     pub fn len(self) -> usize {
         match self {
             HistoryRef::Registers(history) => history.len(),
@@ -46,12 +46,12 @@ impl HistoryRef<'_> {
         }
     }
 
-    /// Whether there are none.
+    /// Whether the history is empty.
     pub fn is_empty(self) -> bool {
         self.len() == 0
     }
 
-    /// Why nothing is known of the history, if nothing was observed: then it proves no promise.
+    /// The reason why the history proves nothing, if no operation succeeded.
     pub fn unobserved(self) -> Option<String> {
         match self {
             HistoryRef::Registers(history) => observed::registers(&history.operations),
@@ -60,8 +60,7 @@ impl HistoryRef<'_> {
         }
     }
 
-    /// A number that another history hardly has: over all that is judged, in order. It tells a
-    /// mistake, it does not stop a forger.
+    /// A hash of everything that is checked. It detects a mix-up of histories, but not a forgery.
     pub fn fingerprint(self) -> u64 {
         let mut all = Fingerprint::new();
         match self {

@@ -1,7 +1,7 @@
-//! Orders of transactions: run one after another, on lists and registers that hold what was put in.
+//! Verifies a serial order of transactions by executing it on lists and registers.
 //!
-//! An order that explains every read, and keeps real time (of histories without intervals: the
-//! order of each process), makes the history strict serializable, and with that every level holds.
+//! If the order explains every read and respects real time (or session order, in a history without
+//! times), the history is strict serializable, and so every level holds.
 
 use check_types::Variant;
 use history::Outcome;
@@ -16,7 +16,7 @@ pub fn refute_order(transactions: &Transactions, order: &[u32]) -> Option<String
     doubt(transactions, order, Variant::Realtime).map(|doubt| doubt.why)
 }
 
-/// The same, and at which place of the order.
+/// Like [`refute_order`], with the position of the flaw.
 pub(super) fn doubt(transactions: &Transactions, order: &[u32], keep: Variant) -> Option<Doubt> {
     let mut store = Store::new(transactions);
     let mut keep = Keep::new(transactions, keep);
@@ -35,18 +35,18 @@ pub(super) fn doubt(transactions: &Transactions, order: &[u32], keep: Variant) -
     keep.missing().map(|t| Doubt::of_transaction(order.len(), t, "is not in the order"))
 }
 
-/// What every key holds.
+/// The current value of every key.
 struct Store<'a> {
     transactions: &'a Transactions,
-    /// The elements of all lists, those of a key together.
+    /// The elements of all lists, grouped by key.
     elements: Vec<u32>,
-    /// Of each key, where its list begins, and ends so far.
+    /// Per key: the start and the current end of its list.
     lists: Vec<(u32, u32)>,
     registers: Vec<u32>,
 }
 
 impl<'a> Store<'a> {
-    /// With room for everything that is appended, so that no list ever moves.
+    /// Allocates room for all appends, so that no list ever moves.
     fn new(transactions: &'a Transactions) -> Store<'a> {
         let keys = transactions.keys.len();
         let mut lists = vec![(0, 0); keys];
@@ -61,7 +61,7 @@ impl<'a> Store<'a> {
         Store { transactions, elements: vec![0; end as usize], lists, registers: vec![INITIAL; keys] }
     }
 
-    /// False: a read returned something else.
+    /// Applies a micro-operation. Returns false if a read returned something else.
     #[inline]
     fn run(&mut self, op: &Micro) -> bool {
         let key = op.key as usize;

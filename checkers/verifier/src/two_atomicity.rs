@@ -1,8 +1,8 @@
-//! 2-atomicity, by the definition. Shares nothing with the checker.
+//! Verifies 2-atomicity by its definition, sharing no algorithm with the checker.
 //!
-//! Let the writes of a key have an order, and let each take effect as soon as it can: when it and
-//! all before it were invoked, and everything that was invoked on a value but the latest two. The
-//! order explains all reads if nothing on a value had completed by then.
+//! Given an order of a key's writes, each takes effect as early as it can: once it and all earlier
+//! writes are invoked, as well as all reads of values older than the latest two. The order explains
+//! all reads if no operation on the written value has completed by then.
 
 use std::collections::BTreeMap;
 
@@ -10,8 +10,7 @@ use history::{Columns, NIL};
 
 use super::staleness::{read, write};
 
-/// All that is kept of the operations on a value: the invocation of its write, the earliest
-/// completion and the latest invocation of a read.
+/// The summary of one value: its write's invocation, the earliest completion, the latest read.
 #[derive(Clone, Copy)]
 struct Value {
     written: u64,
@@ -22,7 +21,7 @@ struct Value {
 
 const UNKNOWN: Value = Value { written: u64::MAX, first: u64::MAX, read: 0, happened: false };
 
-/// How far the writes of a key came.
+/// The state of one key during a replay.
 #[derive(Clone, Copy, Default)]
 struct Now {
     /// When the latest write took effect.
@@ -33,7 +32,7 @@ struct Now {
 }
 
 impl Now {
-    /// After the next write. `None`: it completed, or was seen, too early.
+    /// The state after the next write. `None`: it completed, or was seen, too early.
     fn after(self, value: &Value) -> Option<Now> {
         let instant = self.instant.max(value.written).max(self.before);
         (instant <= value.first).then_some(Now { instant, latest: value.read, before: self.before.max(self.latest) })
@@ -60,12 +59,12 @@ pub fn refute(columns: &Columns, orders: &BTreeMap<u32, Vec<u64>>) -> Option<Str
     None
 }
 
-/// Whether no order of their writes explains these operations of one key; `None`: too many to tell.
+/// Whether no order of their writes explains these operations of one key. `None`: too many to try.
 pub fn contradicts(columns: &Columns, places: &[u32]) -> Option<bool> {
     const MOST: usize = 9;
     let operations: Vec<_> = places.iter().map(|&i| columns.get(i as usize)).collect();
     let keys = gather(&operations.as_slice().into());
-    // What is seen of a value whose write is not among them says nothing.
+    // A read whose write is not included proves nothing.
     let counts = |value: &Value| value.happened && value.written < u64::MAX;
     let values = |values: BTreeMap<u64, Value>| values.into_iter().filter(|(_, value)| counts(value)).collect();
     let keys: Vec<Vec<(u64, Value)>> = keys.into_values().map(values).collect();

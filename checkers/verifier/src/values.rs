@@ -1,22 +1,18 @@
-//! Registers whose values are unique: the values of each key in an order.
+//! Verifies registers with unique values by finding and replaying an order of each key's values.
 //!
-//! Let the values of a key follow each other, the initial one first. The key is linearizable if
-//! nothing that saw or wrote a value was over before something of an earlier value was invoked, no
-//! value was seen to an end before its mutation was invoked, and every compare-and-set found the
-//! value before its own: put the operations in the order of their values, in each the mutation
-//! first, then the reads by invocation. So two instants of a value are enough, its earliest
-//! completion `f` and its latest invocation `s`: the latest `s` so far must never be beyond the
-//! next `f`.
+//! A key is linearizable if, in that order, no operation on a value completed before one on an
+//! earlier value was invoked, no read completed before its mutation was invoked, and every
+//! compare-and-set found the previous value. (Order the operations by value: the mutation first,
+//! then the reads by invocation.) So two instants per value suffice, its earliest completion `f`
+//! and its latest invocation `s`: the latest `s` so far must never exceed the next `f`.
 //!
-//! The order comes with no promise: [`Values::refute`] believes nothing of it. There is one if the
-//! order by the lesser of `f` and `s` is one, where at the same instant values with `s <= f` come
-//! first: whoever must precede another, `f < s'`, and need not follow it, `f' >= s`, is before it
-//! in that. Compare-and-sets follow the value that they found, and count as one with it.
+//! If any order works, so does the order by `min(f, s)`, with `s <= f` first on ties and each
+//! compare-and-set chain treated as one value. The replay does not rely on that argument.
 //!
-//! In an order that holds a value can come as soon as everything that was invoked on those before
-//! it was, but not before the lesser of its own `f` and `s`; until then the one before it is there.
-//! A failed compare-and-set must be open when the value that it expected was not there. If it is
-//! not, it might be for other instants: those are looked for [`around`] it.
+//! By default a value is installed once all operations on earlier values are invoked, but not
+//! before `min(f, s)`. A failed compare-and-set must be open while its expected value is absent.
+//! Those that are not get a second chance in [`windows`], where an untrusted [`Prover`] proposes
+//! evidence that is then verified.
 
 use std::collections::HashMap;
 use std::hash::BuildHasherDefault;
@@ -30,9 +26,8 @@ use history::{Columns, ErrorKind, Function, NIL, Outcome};
 use crate::around::{self, Zone};
 use crate::evidence::{self, Prover};
 
-/// Why the values of these keys do not show that they are linearizable; `None`: they do. Keys are
-/// left out for which `elsewhere` says so; of the others, failed compare-and-sets may fit all the
-/// same. One pass over the operations and two over the values.
+/// Why the values do not prove the keys linearizable; `None` if they do. Skips the keys for which
+/// `elsewhere` is true. One pass over the operations and two over the values.
 pub fn refute(columns: &Columns, elsewhere: Option<&dyn Fn(u32) -> bool>, prover: Prover) -> Option<String> {
     let values = Values::gather(columns, Names::Own, elsewhere);
     let values = values.or_else(|_| Values::gather(columns, Names::Given(HashMap::default()), elsewhere));
@@ -46,17 +41,17 @@ pub fn refute(columns: &Columns, elsewhere: Option<&dyn Fn(u32) -> bool>, prover
     }
 }
 
-/// How many operations ahead memory is asked for; and how many values get room at a time.
+/// The prefetch distance in operations, and the number of values allocated at a time.
 const AHEAD: usize = 128;
 
-/// How many failed compare-and-sets ahead the values that they expected are asked for.
+/// The prefetch distance in failed compare-and-sets.
 const SOON: usize = 16;
 
-/// Where a value stands, and a key.
+/// How values and keys are mapped to indices.
 enum Names {
-    /// At their own numbers: values are small and belong to one key each.
+    /// They are their own indices: values are small and belong to one key each.
     Own,
-    /// In order of appearance.
+    /// By a hash map, in order of appearance.
     Given(HashMap<(u32, u64), u32, BuildHasherDefault<Fingerprint>>),
 }
 
@@ -68,9 +63,9 @@ enum Stop {
     Wrong(usize),
 }
 
-/// The value was there, because its mutation is `ok` or somebody saw it; the mutation is known; it
-/// is a compare-and-set; the value is named by one; it was there because one found it; it has its
-/// place in the order.
+/// Flags of a value. `LIVE`: its mutation is `ok`, or it was read. `WRITTEN`: its mutation is
+/// known. `CAS`: that is a compare-and-set. `NAMED`: a compare-and-set expected it. `FOUND`: an
+/// effective one did. `PLACED`: it has its position in the order.
 const LIVE: u32 = 1;
 const WRITTEN: u32 = 2;
 const CAS: u32 = 4;
@@ -78,14 +73,14 @@ const NAMED: u32 = 8;
 const FOUND: u32 = 16;
 const PLACED: u32 = 32;
 
-/// What an operation says of its value, by function and outcome. Nothing, if it failed.
+/// The flags that an operation sets on its value, by function and outcome.
 const SAYS: [[u32; 3]; 3] = [[LIVE, 0, 0], [WRITTEN | LIVE, 0, WRITTEN], [WRITTEN | LIVE | CAS, 0, WRITTEN | CAS]];
 
 /// The initial value of every key.
 const INITIAL: u32 = u32::MAX;
 const NONE: u32 = u32::MAX - 1;
 
-/// All that is kept of the operations on a value.
+/// The summary of the operations on one value.
 #[derive(Clone, Copy)]
 struct Value {
     /// The earliest completion.
@@ -98,13 +93,13 @@ struct Value {
 
 const UNKNOWN: Value = Value { f: u64::MAX, s: 0, key: 0, says: 0 };
 
-/// What a key holds after some of its values.
+/// The state of one key during the replay.
 #[derive(Clone, Copy)]
 struct Key {
     /// The latest invocation so far.
     latest: u64,
     value: u32,
-    /// When its initial value was gone.
+    /// When its initial value was replaced.
     gone: u64,
 }
 
@@ -113,18 +108,18 @@ const UNTOUCHED: Key = Key { latest: 0, value: INITIAL, gone: u64::MAX };
 /// All values of some keys.
 struct Values {
     all: Vec<Value>,
-    /// How great a value may be to be its own place.
+    /// The bound on values that are their own index.
     room: usize,
     names: Names,
     keys: Vec<Key>,
-    /// The value that each compare-and-set found, by the place of its own; empty without any.
+    /// Per value: the one that its compare-and-set found. Empty without compare-and-sets.
     found: Vec<u32>,
-    /// How many happened.
+    /// The number of `LIVE` values.
     live: usize,
     /// The compare-and-sets that failed because they found another value.
     misses: Vec<u32>,
-    /// Where there are some, the zones of the values in an order, while their own `f` and `s` say
-    /// from when to when they were there.
+    /// With misses: the zones of the values, in order. The replay then overwrites each value's own
+    /// `f` and `s` with the times at which it was installed and replaced.
     zones: Vec<Zone>,
 }
 
@@ -142,12 +137,11 @@ impl Values {
         let all = Vec::with_capacity(count + AHEAD);
         let mut values =
             Values { all, room, names, keys, found: Vec::new(), live: 0, misses: Vec::new(), zones: Vec::new() };
-        // Slices of one length, which need no check each.
+        // Slices of equal length need no separate bounds checks.
         let (sent, done, key) = (&columns.sent[..count], &columns.done[..count], &columns.key[..count]);
         let (result, argument) = (&columns.result[..count], &columns.argument[..count]);
         let (function, outcome) = (&columns.function[..count], &columns.outcome[..count]);
-        // The compare-and-sets of the last operations and the places of their values: which
-        // operations are some is as good as random, so they are looked at together.
+        // Compare-and-sets are buffered and handled together, to avoid an unpredictable branch.
         let (mut swaps, mut swapped) = ([(0, 0); AHEAD], 0);
         let mut now = 0;
         for i in 0..count {
@@ -155,7 +149,6 @@ impl Values {
                 values.find(columns, &swaps[..std::mem::take(&mut swapped)])?;
             }
             if i % NUMBERS == 0 {
-                // What comes next is asked for long before.
                 fetch_operations(columns, i + AHEAD);
                 fetch_room(&values.all, i % AHEAD, NUMBERS);
             }
@@ -197,8 +190,8 @@ impl Values {
         self.keys[key as usize].latest = sent;
     }
 
-    /// An operation on a value. `false`: a mutation that is not the first, or comes after its value
-    /// was seen to an end.
+    /// Records an operation on a value. Returns false for a second mutation, or for one invoked
+    /// after a read of its value completed.
     #[inline(always)]
     fn see(&mut self, at: u32, says: u32, sent: u64, done: u64) -> bool {
         let seen = &mut self.all[at as usize];
@@ -208,7 +201,7 @@ impl Values {
         again == 0
     }
 
-    /// Compare-and-sets, with the places of the values that they made, found what they expected.
+    /// Records the expected values of these compare-and-sets, given as (operation, value written).
     #[inline]
     fn find(&mut self, columns: &Columns, swaps: &[(u32, u32)]) -> Result<(), Stop> {
         for (i, at) in swaps {
@@ -223,7 +216,7 @@ impl Values {
         Ok(())
     }
 
-    /// The place of a value.
+    /// The index of a value.
     #[inline(always)]
     fn place(&mut self, key: u32, value: u64) -> Result<u32, Stop> {
         if let Names::Own = self.names {
@@ -257,7 +250,7 @@ impl Values {
         at
     }
 
-    /// The number of a key.
+    /// The index of a key.
     fn key(&mut self, key: u32) -> u32 {
         let Names::Given(names) = &mut self.names else { return key };
         let next = self.keys.len() as u32;
@@ -271,7 +264,7 @@ impl Values {
 
 /// Finding an order.
 impl Values {
-    /// All values that were there, if there is an order of them.
+    /// All installed values, in an order that works if any does.
     fn order(&mut self) -> Vec<u32> {
         if self.found.is_empty() {
             return self.alone();
@@ -289,12 +282,12 @@ impl Values {
         order
     }
 
-    /// Without compare-and-sets.
+    /// The order of a history without compare-and-sets.
     fn alone(&self) -> Vec<u32> {
         let mut order = vec![0; self.live + 1];
         let mut count = 0;
         for (value, at) in self.all.iter().zip(0..) {
-            // Which were there is as good as random, so nothing branches on it.
+            // Branch-free, because which values are live is unpredictable.
             order[count] = at;
             count += (value.says & LIVE) as usize;
         }
@@ -306,11 +299,11 @@ impl Values {
         order
     }
 
-    /// The values that found no other, in order.
+    /// The heads of the chains, in order.
     fn heads(&self, next: &[u32]) -> Vec<(u64, u32)> {
         let mut heads = Vec::with_capacity(self.live);
         for (value, at) in self.all.iter().zip(0..) {
-            // What was not there counts as if it had found another.
+            // A value that was never installed is skipped like one inside a chain.
             let found = select_unpredictable(value.says & (LIVE | FOUND) != 0, self.found[at as usize], 0);
             if found < NONE {
                 continue;
@@ -322,19 +315,18 @@ impl Values {
                 (f, s) = (f.min(value.f), s.max(value.s));
                 last = next[last as usize];
             }
-            // What found the initial value comes before everything, also before what began at the
-            // first instant.
+            // A chain from the initial value comes first, even before one that starts at time 0.
             heads.push((if found == INITIAL { 0 } else { rank(f, s) + 1 }, at));
         }
         nearly_sorted(&mut heads, |head| *head);
         heads
     }
 
-    /// Of each value, the one whose compare-and-set found it.
+    /// Per value: the value whose compare-and-set replaced it.
     fn followers(&mut self) -> Vec<u32> {
         let count = self.all.len();
         self.found.resize(count, NONE);
-        // The last one is for what found none, so that nothing branches on it.
+        // The extra slot absorbs values without a predecessor, to avoid a branch.
         let mut next = vec![NONE; count + 1];
         for at in 0..count {
             let found = self.found[at] as usize;
@@ -348,7 +340,7 @@ impl Values {
         next
     }
 
-    /// A value that nobody saw was there, since one came of it; and what it came of, and so on.
+    /// Marks an unread value as installed because a compare-and-set found it, and so on backwards.
     #[cold]
     fn was_there(&mut self, mut at: usize, next: &mut [u32]) {
         while self.all[at].says & (LIVE | FOUND) == 0 {
@@ -363,16 +355,15 @@ impl Values {
     }
 }
 
-/// The order of values, or of values that follow each other, with this earliest completion and
-/// latest invocation.
+/// The sort key of a value or chain.
 #[inline(always)]
 fn rank(f: u64, s: u64) -> u64 {
     (f.min(s) << 1) | u64::from(f < s)
 }
 
-/// Replaying it.
+/// Replay.
 impl Values {
-    /// Why the values do not show in this order that the keys are linearizable; `None`: they do.
+    /// Why this order of values does not prove the keys linearizable; `None` if it does.
     fn refute(&mut self, order: impl Iterator<Item = u32>) -> Option<String> {
         let mut placed = 0;
         self.zones.reserve(if self.misses.is_empty() { 0 } else { self.live });
@@ -386,8 +377,7 @@ impl Values {
             if value.f < key.latest {
                 return Some(format!("value {at} was there before the one before it was gone"));
             }
-            // Which values are of compare-and-sets is as good as random, so that is no branch of
-            // its own.
+            // One combined test, because a branch on `CAS` alone is unpredictable.
             let found = self.found.get(at as usize).map_or(NONE, |found| *found);
             if (value.says / CAS) & u32::from(found != key.value) != 0 {
                 return Some(format!("the compare-and-set of value {at} found another value"));
@@ -404,8 +394,7 @@ impl Values {
         (placed < self.live).then(|| format!("{} values are not in the order", self.live - placed))
     }
 
-    /// After an order that holds: whether some failed compare-and-sets fit neither the instants of
-    /// the values, nor others around them.
+    /// After a successful replay: why a miss fits neither the default install times nor its window.
     fn refute_misses(&mut self, columns: &Columns, order: &[u32], prover: Prover) -> Option<String> {
         let mut misses = Vec::new();
         for (place, &i) in self.misses.iter().enumerate() {
@@ -437,7 +426,7 @@ impl Values {
         (!fit).then(|| format!("operation {} does not fit the instants of the values", misses[0]))
     }
 
-    /// Whether a failed compare-and-set fits the instants of the values.
+    /// Whether a failed compare-and-set fits the default install times.
     fn fits(&self, columns: &Columns, i: usize) -> bool {
         let (key, expected) = (columns.key[i], columns.expected[i]);
         let (sent, done) = (columns.sent[i], columns.done[i]);
@@ -448,14 +437,14 @@ impl Values {
             };
             return key.and_then(|key| self.keys.get(key as usize)).is_some_and(|key| done >= key.gone);
         }
-        // What has no place was never there.
+        // A value without a position was never installed.
         self.at(key, expected).is_none_or(|at| {
             let Value { f: since, s: until, says, .. } = self.all[at];
             says & PLACED == 0 || sent <= since || until <= done
         })
     }
 
-    /// The place of a value of a key, if it is known.
+    /// The index of a value of a key, if it is known.
     #[inline]
     fn at(&self, key: u32, value: u64) -> Option<usize> {
         match &self.names {
@@ -464,8 +453,7 @@ impl Values {
         }
     }
 
-    /// Makes the zones of values those of their chains, in an order that holds: there a value comes
-    /// behind the one that its compare-and-set found.
+    /// Widens each value's zone to its chain's. In a verified order, chains are contiguous.
     fn join_chains(&mut self, order: &[u32]) {
         let follows = |next: u32| self.all[next as usize].says & CAS != 0 && self.found[next as usize] != INITIAL;
         let mut zones = &mut self.zones[..];
@@ -510,8 +498,7 @@ mod tests {
         [MIX, Mix { cas: 0.4, keys: 1, ..MIX }, Mix { cas: 0.8, pending: 0.4, lies: 0.1, ..MIX }]
     }
 
-    /// Whatever is linearizable is shown, by numbers of their own and by given ones, and nothing
-    /// else.
+    /// Exactly the linearizable histories are proven, with direct and with hashed indices.
     #[test]
     fn an_order_is_found_and_holds_if_and_only_if_there_is_one() {
         let mut shown = 0;
@@ -529,8 +516,7 @@ mod tests {
         assert!((4_000..18_000).contains(&shown), "{shown}");
     }
 
-    /// With failed compare-and-sets too, nothing is shown that is not linearizable, and nearly all
-    /// that is.
+    /// With failed compare-and-sets, the proof is sound and nearly complete.
     #[test]
     fn failed_compare_and_sets_fit_the_instants_of_the_values() {
         let mut rng = Rng::new(Seed(3));
@@ -553,7 +539,7 @@ mod tests {
         assert!(shown > linearizable * 9 / 10 && linearizable < 18_000, "{shown} of {linearizable}");
     }
 
-    /// Whatever order is offered for an invalid history is refused, and of a valid one some are.
+    /// Every order of an invalid history is rejected, and some orders of valid ones are accepted.
     #[test]
     fn no_order_of_values_proves_an_invalid_history() {
         let (mut rng, mut accepted, mut refused) = (Rng::new(Seed(2)), 0, 0);

@@ -1,4 +1,4 @@
-//! A certificate against its history, by the definitions alone.
+//! Verifies a certificate file against its history, by dispatching on the kind of proof.
 
 use check_types::models::is_model;
 use check_types::{Edge, EdgeKind, Level, TxnAnomaly, Variant, Verdict};
@@ -11,18 +11,17 @@ use super::isolation::{self, Commits, Replay, Rule};
 use super::subject::HistoryRef;
 use super::{classes, cycle, models, replay, single, transaction, weaker};
 
-/// What a certificate that is not refused is worth.
+/// The result for a certificate that is not rejected.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Standing {
     /// It proves its verdict.
     Proven,
-    /// It holds no proof of its verdict, because of this.
+    /// It contains no proof of its verdict, for this reason.
     Unproven(String),
 }
 
-/// Checks a certificate again, from the history and nothing else: by the definition of each object,
-/// by replaying an order, by trying all orders of a witness, by showing each edge of a cycle.
-/// Linear in the history, but for the few operations of a witness.
+/// Verifies a certificate using only the history and the definition of the model. Takes linear
+/// time, except for the few operations of a witness, whose orders are all tried.
 pub fn verify(subject: HistoryRef<'_>, certificate: &Certificate) -> Result<Standing, Refused> {
     if certificate.operations != subject.len() {
         let (said, are) = (certificate.operations, subject.len());
@@ -119,8 +118,7 @@ fn witness_of(subject: HistoryRef<'_>, certificate: &Certificate, witness: &Numb
     })
 }
 
-/// Every order must be one of its rule, and together they must leave nothing of what the level
-/// forbids.
+/// Every order must satisfy its rule, and together they must exclude all that the level forbids.
 fn commits(history: &Transactions, level: &str, all: &[(Rule, Variant, Numbers)]) -> Result<Standing, Refused> {
     let level = Level::find(level).ok_or_else(|| Refused::at(0, format!("there is no level `{level}`")))?;
     let mut shown = Vec::new();
@@ -136,7 +134,7 @@ fn commits(history: &Transactions, level: &str, all: &[(Rule, Variant, Numbers)]
     Ok(if isolation::proves(history, &shown, level) { Standing::Proven } else { Standing::Unproven(other()) })
 }
 
-/// Every anomaly must be one, and the level must forbid one that is shown whole.
+/// Every anomaly must be real, and the level must forbid one that is verified completely.
 fn anomalies(history: &Transactions, level: &str, all: &[Shown]) -> Result<Standing, Refused> {
     let level = Level::find(level).ok_or_else(|| Refused::at(0, format!("there is no level `{level}`")))?;
     let mut proven = false;

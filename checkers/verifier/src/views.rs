@@ -1,50 +1,47 @@
-//! Models by which a process sees the last write that it knows of, in some order: the one of all,
-//! or one of its own.
+//! Verifies the models in which a read returns the last write that its process knows of.
 //!
-//! - Causal convergence (CCv; Bouajjani et al., 2017, definition 3): of what a process knows of a
-//!   key it sees the write that is last in the order of all.
-//! - Causal memory (CM; definition 2) and PRAM (Lipton & Sandberg, 1988): the replay *is* an order
-//!   of what the process knows, in which it must always see the last write. If it saw an older one,
-//!   the last must come before that: so it is put there, and the replay begins anew. That assumes
-//!   nothing, for the last write is there only because the process must know of it. What is never
-//!   needed may follow in the end. So either there is an order at last, which is the proof, or some
-//!   write would have to come before itself.
+//! - Causal convergence (CCv; Bouajjani et al., 2017, definition 3): "last" refers to one global
+//!   order.
+//! - Causal memory (CM; definition 2) and PRAM (Lipton & Sandberg, 1988): each process has its own
+//!   order, which the replay builds. If a read returns an older write, the newer one is forced
+//!   before it and the replay restarts. This loses nothing, because a write is in the order only
+//!   when the process must know of it. It ends with an order, which is the proof, or with a write
+//!   that must precede itself.
 
 use super::causes::{Causes, INITIAL, NONE};
 use super::models::Reader;
 use super::walk::{Viewer, Walk};
 
-/// What a process sees.
+/// Which writes a process sees, and in which order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Rule {
-    /// Causes, and of each key the last write in the order of all.
+    /// Its causal past, in the global order.
     Convergence,
-    /// Causes, and the last write in an order of its own.
+    /// Its causal past, in an order of its own.
     Memory,
-    /// What others did in the order in which they did it, and the last write in an order of its
-    /// own.
+    /// Each other process's writes in program order, merged in an order of its own.
     Pram,
 }
 
-/// What processes see, one after another.
+/// Replays the view of one process after another.
 pub(super) struct View<'a> {
     causes: &'a Causes,
     rule: Rule,
     replay: u32,
-    /// By key, the last write that was shown, and in which replay.
+    /// Per key: the last write applied, and in which replay.
     last: Vec<(u32, u32)>,
-    /// By write, the one of its key before it.
+    /// Per write: the previous write of its key.
     below: Vec<u32>,
-    /// By session, the last replay that has to explain what it saw.
+    /// Per session: the last replay that must explain its reads.
     reader: Vec<u32>,
     forced: Forced,
 }
 
-/// That one write comes before another in the eyes of a process.
+/// Forced orderings between writes, in the view of one process.
 struct Forced {
-    /// By the later one, its last pair.
+    /// Per later write: its last entry in `pairs`.
     last: Vec<u32>,
-    /// The earlier one, and the pair before it of the same later one.
+    /// Linked lists: the earlier write, and the previous entry.
     pairs: Vec<(u32, u32)>,
 }
 
@@ -96,7 +93,7 @@ impl Viewer for View<'_> {
 
 impl Reader for View<'_> {
     fn explain(&mut self, sessions: &[u32], walk: &mut Walk) -> Result<(), u32> {
-        // Other processes mostly have the same order of writes, but need not.
+        // Other processes usually need the same order of writes, but not always.
         let known = !self.forced.pairs.is_empty();
         self.settle(sessions, walk).or_else(|place| {
             self.forced.clear();
@@ -119,7 +116,7 @@ impl<'a> View<'a> {
         }
     }
 
-    /// Replays until nothing more has to come before anything else.
+    /// Replays until no further ordering is forced.
     fn settle(&mut self, sessions: &[u32], walk: &mut Walk) -> Result<(), u32> {
         loop {
             let known = self.forced.pairs.len();
@@ -140,8 +137,7 @@ impl<'a> View<'a> {
         self.reader[self.causes.session[op as usize] as usize] == self.replay
     }
 
-    /// Everything from `last` down to this write has to come before it; so it is the last from now
-    /// on.
+    /// Forces every write from `last` down to `write` before it, making `write` the latest.
     fn raise(&mut self, write: u32, last: u32) {
         let mut above = last;
         loop {

@@ -1,25 +1,25 @@
-//! Replays of what one process can have seen: each shows it the operations of others as late as it
-//! can, behind everything that they need.
+//! A lazy depth-first traversal for replaying one process's view: another process's operation is
+//! applied as late as possible, after all its dependencies.
 
 use super::causes::Causes;
 
-/// Operations reached in all replays of an order.
+/// The maximum number of operations visited in all replays of an order.
 const MOST: usize = 1_000_000_000;
 
-/// Something that operations are shown to.
+/// Receives the operations of a traversal.
 pub(super) trait Viewer {
-    /// Adds what has to be shown before an operation.
+    /// Adds the dependencies of `op` to `needed`.
     fn before(&self, op: u32, needed: &mut Vec<u32>);
 
-    /// The next operation; `false`: that cannot be.
+    /// Applies the next operation; false if that is impossible.
     fn show(&mut self, op: u32) -> bool;
 }
 
-/// What has been shown in the replay at hand.
+/// Which operations the current replay has applied.
 pub(super) struct Walk {
     /// The number of the replay, from 1.
     pub replay: u32,
-    /// By operation, twice the last replay in which it was shown; one less if it waited for others.
+    /// Per operation: `2 r` if replay `r` applied it; `2 r - 1` while it waits for dependencies.
     state: Vec<u32>,
     waiting: Vec<u32>,
     left: usize,
@@ -30,23 +30,22 @@ impl Walk {
         Walk { replay: 0, state: vec![0; causes.key.len()], waiting: Vec::new(), left: MOST }
     }
 
-    /// Whether too much has been reached.
+    /// Whether the budget is spent.
     pub fn is_too_long(&self) -> bool {
         self.left == 0
     }
 
-    /// Whatever else would be shown is too much.
+    /// Spends the rest of the budget.
     pub fn give_up(&mut self) {
         self.left = 0;
     }
 
-    /// Another replay begins. Nothing has been shown.
+    /// Starts a new replay, with nothing applied.
     pub fn begin(&mut self) {
         self.replay += 1;
     }
 
-    /// Shows an operation behind everything that it needs. False: that cannot be, or takes too
-    /// long.
+    /// Applies `op` after its dependencies. False: that is impossible, or takes too long.
     pub fn to(&mut self, op: u32, viewer: &mut impl Viewer) -> bool {
         let (open, shown) = (self.replay * 2 - 1, self.replay * 2);
         self.waiting.clear();
@@ -63,7 +62,7 @@ impl Walk {
             for at in length..self.waiting.len() {
                 let before = self.waiting[at];
                 match self.state[before as usize] {
-                    // It waits for this one.
+                    // A dependency cycle.
                     state if state == open => return false,
                     state if state == shown => {}
                     _ => {

@@ -1,19 +1,17 @@
-//! Witnesses against the models of registers that are weaker than linearizability: a few
-//! operations, judged by the definitions alone, trying all orders. Sequential consistency (Lamport,
-//! 1979), PRAM (Lipton & Sandberg, 1988), causal consistency, memory and convergence (Bouajjani et
-//! al., 2017, definitions 1 to 3), session guarantees (Terry et al., 1994).
+//! Verifies a witness against a model weaker than linearizability, by trying all orders. The models
+//! are sequential consistency (Lamport, 1979), PRAM (Lipton & Sandberg, 1988), causal consistency,
+//! memory and convergence (Bouajjani et al., 2017, definitions 1 to 3), and the session guarantees
+//! (Terry et al., 1994).
 //!
-//! What can be explained stays so when operations are left out that nobody left saw. So it is a
-//! proof against the whole history if what the witness saw was written in the witness, and by
-//! nobody else.
+//! Removing operations that no remaining one read from keeps a valid history valid. So a witness
+//! refutes the whole history if every value that it read was written in it, and nowhere else.
 
 use std::collections::{BTreeMap, HashSet};
 
 use history::{Columns, Function, NIL, Outcome};
 
-/// Most operations of a witness.
 const MOST: usize = 24;
-/// Steps of all searches.
+/// The total number of steps of all searches.
 const STEPS: usize = 200_000;
 
 /// Whether these operations (ascending) contradict the model by themselves. `None`: it cannot be
@@ -35,19 +33,19 @@ pub fn contradicts(columns: &Columns, model: &str, witness: &[u32]) -> Option<bo
     (scene.steps > 0).then_some(!kept)
 }
 
-/// Something that happened.
+/// An operation that took effect.
 struct Op {
     index: u32,
     session: (u32, u32),
     key: u32,
     needs: Option<u64>,
     sets: Option<u64>,
-    /// It saw only what a value was not.
+    /// It is a failed compare-and-set, which observed only what the value was not.
     unclear: bool,
     unknown: bool,
 }
 
-/// What happened for certain; an operation of unknown outcome if it was seen, and it ends its
+/// The operations that took effect. One with unknown outcome counts if it was seen, and ends its
 /// session.
 fn operations(columns: &Columns, witness: &[u32]) -> Vec<Op> {
     let mut lives: BTreeMap<u32, u32> = BTreeMap::new();
@@ -78,7 +76,7 @@ fn operations(columns: &Columns, witness: &[u32]) -> Vec<Op> {
 
 /// Who wrote what an operation saw.
 enum Source {
-    /// One of the witness; `None`: it saw nothing, or the initial value.
+    /// An operation of the witness; `None` if it read nothing, or the initial value.
     Known(Option<usize>),
     Nobody,
     Unclear,
@@ -116,7 +114,7 @@ impl Scene {
         }
     }
 
-    /// Whether the model holds; `None`: it is none of these.
+    /// Whether the model holds; `None` for an unknown model.
     fn keeps(&mut self, model: &str) -> Option<bool> {
         let all: Vec<usize> = (0..self.ops.len()).collect();
         let order = self.matrix(|scene, a, b| scene.precedes(a, b));
@@ -160,7 +158,7 @@ impl Scene {
         self.ops.iter().map(|other| other.session == self.ops[op].session).collect()
     }
 
-    /// Whether some order of these that keeps `before` explains what those in scope saw.
+    /// Whether some order of `those` that respects `before` explains the reads in `scope`.
     fn fits(&mut self, those: &[usize], before: &Matrix, scope: impl Fn(usize) -> bool) -> bool {
         let mut tried: HashSet<(u32, BTreeMap<u32, u64>)> = HashSet::new();
         let mut open = vec![(0u32, BTreeMap::new())];
@@ -186,7 +184,7 @@ impl Scene {
         false
     }
 
-    /// Whether one order of everything explains what each saw by the causes of each.
+    /// Whether one global order explains each read from its causal past.
     fn converges(&mut self, causes: &Matrix, order: &mut Vec<usize>) -> bool {
         if order.len() == self.ops.len() {
             return true;
@@ -209,8 +207,8 @@ impl Scene {
         false
     }
 
-    /// Whether each process has an order of the writes of each key by which the latest of those
-    /// that are visible to it is what it read.
+    /// Whether each process can order each key's writes so that it always read the latest visible
+    /// one.
     fn has_views(&mut self, model: &str) -> bool {
         let writes = |scene: &Scene, i: usize| scene.ops[i].sets.is_some();
         let needed = closure(self.matrix(|scene, a, b| match model {
@@ -230,7 +228,7 @@ impl Scene {
             })
     }
 
-    /// The writes that are visible to a read, if it is one of the same session and key as another.
+    /// The writes visible to `read`, if it has the same session and key as `other`.
     fn visible(&self, model: &str, needed: &Matrix, other: usize, read: usize) -> Option<Vec<bool>> {
         let (one, same) = (&self.ops[read], &self.ops[other]);
         if one.needs.is_none() || one.session != same.session || one.key != same.key {
@@ -251,7 +249,8 @@ impl Scene {
         let writes: Vec<usize> =
             (0..self.ops.len()).filter(|i| self.ops[*i].key == key && self.ops[*i].sets.is_some()).collect();
         if order.len() == writes.len() {
-            // By the write, not by its value: a compare-and-set of 2 by 2 cannot have seen itself.
+            // Compared by write, not by value: a compare-and-set from 2 to 2 cannot have seen
+            // itself.
             return sees.iter().zip(&self.sources).all(|(sees, source)| {
                 let latest = sees.as_ref().map(|sees| order.iter().rev().find(|write| sees[**write]));
                 latest.is_none_or(|latest| latest.copied() == *source)

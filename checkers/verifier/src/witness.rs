@@ -1,19 +1,16 @@
-//! A few operations: is there any order that explains them? By trying (Wing & Gong, 1993), with the
-//! states that were tried kept (Lowe, 2017). Nothing is left out to make it faster.
+//! Checks a small witness by trying all orders (Wing & Gong, 1993), with memoised states (Lowe,
+//! 2017). It deliberately has no other optimisation.
 
 use std::collections::HashSet;
 use std::hash::Hash;
 
 use history::{Columns, ErrorKind, Function, NIL, Outcome};
 
-/// Most operations of a witness that are tried.
 const MOST: usize = 128;
-/// States tried before giving up.
 const STATES: usize = 100_000;
 
-/// Whether no order explains these operations, given as invocation and completion (`None`: never),
-/// where `step` is the state after the operation at a place, if it can happen then. `None`: too
-/// many to tell.
+/// Whether no order explains these operations, given as (invocation, completion or never).
+/// `step(i, state)` applies operation `i`, if it is possible. `None`: too many to try.
 pub fn contradicts<S: Clone + Eq + Hash>(
     operations: &[(u64, Option<u64>)],
     initial: S,
@@ -26,7 +23,7 @@ pub fn contradicts<S: Clone + Eq + Hash>(
     let mut open = vec![(0u128, initial)];
     while let Some((taken, state)) = open.pop() {
         let left = || (0..operations.len()).filter(move |i| taken & (1 << i) == 0);
-        // What returns first must be in before anything that is invoked later.
+        // The first operation to return must precede everything invoked after that.
         let Some(first) = left().filter_map(|i| operations[i].1).min() else { return Some(false) };
         if tried.len() > STATES {
             return None;
@@ -39,9 +36,8 @@ pub fn contradicts<S: Clone + Eq + Hash>(
     Some(true)
 }
 
-/// Whether no order explains the operations on a register at these places, all of one key; `None`:
-/// too many to tell. A compare-and-set that replaced a value which others wrote, too, counts as a
-/// write.
+/// Whether no order explains these operations on one register. `None`: too many to try. A
+/// compare-and-set whose expected value was also written outside the witness counts as a write.
 pub fn register_contradicts(columns: &Columns, places: &[u32]) -> Option<bool> {
     let refused = |i: usize| columns.function[i] == Function::Cas && columns.error[i] == ErrorKind::Precondition;
     let says_something = |i: &usize| match columns.outcome[*i] {

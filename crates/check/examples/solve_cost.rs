@@ -1,6 +1,6 @@
-//! What the search for an order of versions costs: blind writes to registers, four micro-operations
-//! a transaction, half of them reads, twenty processes. `solve_cost [transactions] [which] [seed]`:
-//! all sorts of histories, or the one of this number.
+//! Measures the version order solver on blind writes to registers: four micro-operations per
+//! transaction, half of them reads, twenty processes. Usage:
+//! `solve_cost [transactions] [which] [seed]`, where `which` selects one kind of history.
 
 use std::time::Instant;
 

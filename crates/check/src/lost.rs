@@ -1,16 +1,14 @@
-//! Lost writes: a number for people who ask "did we lose data?".
+//! Counts lost writes of registers, for people who ask "did we lose data?".
 //!
-//! **Definition.** A write is *lost* if it was acknowledged (`ok`), and no order that is consistent
-//! with the final reads contains it. The final reads run when faults are healed and the load has
-//! ended, so a value that they contradict cannot come back: the write of `v` to a key is lost if a
-//! final read of the key returned a value `u` whose write had certainly been replaced by `v`
-//! (somebody completed an operation on `u` before the write of `v` was invoked, or the key was
-//! still empty), although nothing else can have put `u` there after `v`. So every order holds `v`
-//! after `u`, and the final read says that `v` never was.
+//! The final reads run after faults are healed and the load has ended. An acknowledged write of `v`
+//! is *lost* if a final read of its key returned a value `u` that `v` had certainly replaced (an
+//! operation on `u` completed before the write was invoked, or the key was still empty), and
+//! nothing can have written `u` again. Every order then has `v` after `u`, yet the final read shows
+//! `u`.
 //!
 //! Overwriting is not losing: if the final value may have been written after `v`, then `v` is not
-//! lost. Final reads that disagree among each other are each taken at its word. Unique values are
-//! assumed: writes of values written more than once are left out.
+//! lost. Final reads that disagree are each taken at face value. Values that were written more than
+//! once are left out.
 
 use std::collections::BTreeMap;
 

@@ -1,14 +1,13 @@
-//! Imported histories: which object or transaction they are of, and the promises that can be asked
-//! of it.
+//! Checks imported histories by workload, such as `set` or `list-append`.
 //!
-//! - [`WORKLOADS`]: the registry. A new workload is one entry in the file of its family and one
-//!   line there: its name, the models it can be held against (the first is the default), and the
-//!   function that turns [`Events`] into columns and asks the checker.
-//! - `shape`: what is no history of an object.
-//! - The families: `register`, `transaction`, `object`, `scenario`.
-//! - [`observed`]: whether a history says anything at all; [`unread`]: whether its writes were
-//!   looked for.
-//! - [`readings`]: the workloads that a history may be of; [`recognise()`]: the likeliest.
+//! - [`WORKLOADS`]: the registry. A new workload is one entry in its family's file (`register`,
+//!   `transaction`, `object`, `scenario`) and one line there: its name, its models (the first is
+//!   the default), and the function that converts [`Events`] and calls the checker.
+//! - `shape`: rejects histories with operations that the object does not have.
+//! - [`observed`], [`unread`]: detect histories that prove nothing, because nothing succeeded or
+//!   nothing read the writes.
+//! - [`interpretations`]: the workloads that a history may belong to; [`recognise()`]: the
+//!   likeliest.
 
 mod object;
 mod recognise;
@@ -31,24 +30,24 @@ pub(crate) use register::registers_of;
 pub use recognise::{Reading, readings, recognise};
 pub use verifier::observed;
 
-/// What is asked of a history.
+/// What to check a history for, and how.
 #[derive(Clone, Debug, Default)]
 pub struct Question {
     /// The model; the workload's default if `None`.
     pub model: Option<String>,
-    /// What the workload needs to know: `permits=3`.
+    /// The workload's settings, such as `permits=3`.
     pub settings: BTreeMap<String, String>,
     /// How to check.
     pub options: Options,
 }
 
 impl Question {
-    /// What every register holds at first.
+    /// The initial value of every register.
     fn initial(&self) -> Option<&String> {
         self.settings.get(INITIAL)
     }
 
-    /// The report, unless it says `valid` of an imported history whose writes nobody looked for.
+    /// Turns `valid` into `unknown` if nothing read the writes of an imported history.
     fn unless_unread(&self, report: Report, why: impl FnOnce() -> Option<String>) -> Report {
         if self.options.own_run { report } else { report.unless_unobserved(why) }
     }
@@ -62,7 +61,7 @@ impl Question {
     }
 }
 
-/// Why there is no report.
+/// Why a history could not be checked.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Refusal {
     /// An event that means nothing to this workload.
@@ -77,17 +76,17 @@ impl From<Wrong> for Refusal {
     }
 }
 
-/// An object or kind of transaction whose histories can be judged.
+/// A kind of history that can be checked, such as `set` or `list-append`.
 pub struct Workload {
-    /// The name on the command line and in tables of questions.
+    /// The name on the command line and in the corpus.
     pub name: &'static str,
     /// Other names of it in use.
     pub aliases: &'static [&'static str],
     /// What its operations do, in a sentence.
     pub summary: &'static str,
-    /// The models it can be held against; the first is the default.
+    /// The models that it can be checked against; the first is the default.
     pub models: &'static [&'static str],
-    /// What it can be told: name and meaning.
+    /// Its settings: name and meaning.
     pub settings: &'static [(&'static str, &'static str)],
     pub(crate) decide: fn(&Events, &str, &Question) -> Result<Report, Refusal>,
 }
@@ -97,8 +96,7 @@ pub const INITIAL: &str = "initial";
 const BEGINS: (&str, &str) =
     (INITIAL, "what every register holds at first, as the history writes it: `0`, `abc`; nothing if not told");
 
-/// The model of workloads whose promise is the set of rules that Jepsen's checker of the same name
-/// holds them against.
+/// The model that applies the rules of Jepsen's checker of the same name as the workload.
 pub const JEPSEN: &str = "jepsen";
 
 /// Every workload of imported histories.
@@ -141,7 +139,7 @@ impl Workload {
         WORKLOADS.iter().copied().find(|workload| workload.name == name || workload.aliases.contains(&name))
     }
 
-    /// How a history was understood where it could be understood otherwise, and how to say so.
+    /// A note on how an ambiguous history was interpreted, and how to override that.
     pub fn remark(&self, events: &Events, question: &Question) -> Option<String> {
         if self.name == "counter" && !events.functions().any(|function| function == "read") {
             return Some("the history has no read, so it cannot show a lost addition".to_string());
@@ -150,9 +148,8 @@ impl Workload {
         (is_register && !question.settings.contains_key(register::TUPLES)).then(|| register::remark(events)).flatten()
     }
 
-    /// Answers the question. A checker that panics says `unknown`. Where the history is of a tool
-    /// whose levels keep the order of sessions, that is the level which is judged, and named in the
-    /// report.
+    /// Checks a history. A checker that panics gives `unknown`. If the history comes from a tool
+    /// whose levels include session order, that stronger level is checked and named in the report.
     pub fn judge(&self, events: &Events, question: &Question) -> Result<Report, Refusal> {
         let model = question.model.as_deref().unwrap_or(self.models[0]);
         let Some(model) = self.models.iter().copied().find(|known| *known == model) else {

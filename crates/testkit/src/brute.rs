@@ -1,3 +1,5 @@
+//! Decides linearizability of registers by trying every order, as an oracle for the checkers.
+
 use std::collections::BTreeMap;
 
 use history::{ErrorKind, Function, NIL, Operation, Outcome};
@@ -11,8 +13,8 @@ pub fn linearizable(operations: &[Operation]) -> bool {
     extend(&relevant, 0, &mut BTreeMap::new())
 }
 
-/// Failed mutations did not happen, and reads without an answer say nothing; but a cas that found
-/// another value is an observation.
+/// Failed mutations and unanswered reads do not count, but a failed compare-and-set is an
+/// observation.
 fn matters(op: &Operation) -> bool {
     match (op.request.function, op.completion.outcome) {
         (Function::Read, outcome) => outcome == Outcome::Ok,

@@ -1,11 +1,10 @@
-//! Consistency models of registers decided from their definitions, by trying every choice of who
-//! saw whose value and every order. Only for small histories. Shares nothing with the checkers.
+//! Decides the consistency models of registers from their definitions, by trying every reads-from
+//! relation and every order. Only for small histories. Shares nothing with the checkers.
 //!
 //! - Sequential consistency: Lamport, 1979. PRAM: Lipton & Sandberg, 1988.
 //! - Causal consistency, causal convergence and causal memory: CC, CCv and CM of Bouajjani, Enea,
 //!   Guerraoui & Hamza, POPL 2017, definitions 1 to 3 (not their bad patterns).
-//! - Session guarantees: what is visible and in which order, after Terry et al., 1994 and Viotti &
-//!   Vukolić, 2016.
+//! - Session guarantees: Terry et al., 1994, as formalised by Viotti & Vukolić, 2016.
 
 use history::{ErrorKind, Function, NIL, Operation, Outcome};
 
@@ -13,14 +12,14 @@ mod random;
 
 pub use random::{Sessions, random_sessions};
 
-/// Something that happened.
+/// An operation that may have taken effect.
 #[derive(Clone, Copy)]
 struct Op {
     session: usize,
     key: u32,
     needs: Option<Need>,
     sets: Option<u64>,
-    /// The only thing after it in its session is nothing, and it need not have happened.
+    /// Its outcome is unknown: it ends its session, and need not have happened.
     pending: bool,
 }
 

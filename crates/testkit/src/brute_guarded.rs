@@ -1,5 +1,4 @@
-//! Files that are written under locks with leases, from their definition, and small histories of
-//! them.
+//! The definition of a file that is written under leased locks, and a generator of small histories.
 
 use base::Rng;
 use history::Outcome;
@@ -28,8 +27,7 @@ pub fn guarded(contents: &mut Contents, call: &Call, _list: &[i64]) -> bool {
     }
 }
 
-/// A random history: an execution in which locks are lost without a word, with intervals around the
-/// instants of effect; some of it falsified.
+/// A random execution in which leases expire silently; the share `lies` of it is falsified.
 pub fn random_guarded(rng: &mut Rng, lies: f64) -> Objects {
     let (mut last, mut content) = (0, NOTHING);
     // The name, the token and the last instant of each process.

@@ -1,5 +1,5 @@
-//! Objects decided from their definitions by trying every order, and the small histories to try it
-//! on. Shares nothing with the checkers.
+//! Decides linearizability of objects by trying every order, and generates small histories for
+//! that. Shares nothing with the checkers.
 
 use base::Rng;
 use history::Outcome;
@@ -14,8 +14,7 @@ pub struct Contents {
     pub number: i64,
 }
 
-/// What an object does: changes its contents and says whether the answer fits. `list`: the list
-/// that came back.
+/// The definition of an object: applies a call, and returns whether its result (or `list`) fits.
 pub type Rule = fn(&mut Contents, call: &Call, list: &[i64]) -> bool;
 
 /// Whether some order of the operations respects real time and keeps the rule (Herlihy & Wing,
@@ -179,12 +178,12 @@ pub fn registers(contents: &mut Contents, call: &Call, list: &[i64]) -> bool {
     })
 }
 
-/// What random histories of an object are made of.
+/// The parameters of [`random_objects`].
 #[derive(Clone, Copy, Debug)]
 pub struct ObjectMix {
     /// The rule of the object.
     pub rule: Rule,
-    /// What is asked of it.
+    /// The actions to draw from.
     pub actions: &'static [Action],
     /// Operations, at most.
     pub operations: u64,
@@ -194,7 +193,7 @@ pub struct ObjectMix {
     pub pending: f64,
     /// Share of answers or times that are falsified after the execution.
     pub lies: f64,
-    /// A process has one operation at a time, and goes on under another name when it heard nothing.
+    /// Each process runs one operation at a time, and gets a new id after an unknown outcome.
     pub sequential: bool,
 }
 

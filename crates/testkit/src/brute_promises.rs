@@ -1,5 +1,5 @@
-//! Banks, logs, deliveries, ids, forks and sums decided from their definitions, pair by pair, and
-//! the small histories to try it on. Shares nothing with the checkers.
+//! Brute-force definitions and history generators for the workloads that are checked by invariants:
+//! banks, logs, at-least-once queues, unique ids, long forks and PN-counters.
 
 use base::Rng;
 use history::Outcome;

@@ -1,5 +1,4 @@
-//! Broadcasts, leaders and watchers decided from their definitions, and the small histories to try
-//! it on. Shares nothing with the checkers.
+//! Brute-force definitions and history generators for broadcasts, leader elections and watches.
 
 use base::Rng;
 use history::Outcome;

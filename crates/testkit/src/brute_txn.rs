@@ -1,11 +1,9 @@
-//! Isolation levels decided from their definitions, by trying every schedule or every commit order.
-//! Only for a handful of transactions.
+//! Decides isolation levels from their definitions, by trying every schedule or commit order. Only
+//! for a handful of transactions.
 //!
-//! Serializability (Papadimitriou, 1979) and snapshot isolation (Berenson et al., 1995; prefix
-//! consistency is the same without the conflict rule) replay schedules; monotonic snapshot reads do
-//! so statement by statement; parallel snapshot isolation tries every visibility; the levels of
-//! Adya (1999) try every order of versions; read committed, read atomic and causal consistency are
-//! the axioms of Biswas & Enea (2019).
+//! Serializability (Papadimitriou, 1979), snapshot isolation (Berenson et al., 1995) and prefix
+//! consistency replay schedules. Read committed, read atomic and causal consistency use the axioms
+//! of Biswas & Enea (2019). The submodules have Adya's levels and parallel snapshot isolation.
 
 use std::collections::BTreeMap;
 
@@ -24,12 +22,12 @@ pub use parallel::parallel;
 pub use random::{Shape, random_transactions};
 pub use statements::statement_snapshots;
 
-/// Which order beside the data must be kept.
+/// The order that a level must respect besides data dependencies.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Keep {
     /// None.
     Nothing,
-    /// That of every process.
+    /// Session order.
     Sessions,
     /// Real time.
     RealTime,

@@ -1,4 +1,4 @@
-//! What every encoding of messages is held to.
+//! The common test of message codecs: round trips, truncation and corruption.
 
 use base::{Bytes, Rng, Seed};
 use proto::Message;
@@ -13,12 +13,11 @@ pub fn encoded<M: Message>(message: &M) -> Bytes {
     buffer.into()
 }
 
-/// Holds a codec to its samples, which should show every kind of message: each comes back as it
-/// was, none passes for the whole when it is cut off, and no corruption of up to three bytes makes
-/// the decoder panic.
+/// Tests a codec on samples, which should cover every kind of message: each survives a round trip,
+/// no truncation decodes, and no corruption of up to three bytes makes the decoder panic.
 ///
 /// # Panics
-/// If one does not.
+/// If one of these fails.
 pub fn check<M: Message + PartialEq>(samples: &[M]) {
     let mut rng = Rng::new(Seed(3));
     for message in samples {

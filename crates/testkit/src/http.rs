@@ -1,5 +1,5 @@
-//! An HTTP server of raw bytes: a test decides what each answer looks like and what becomes of the
-//! connection.
+//! A scriptable HTTP server for tests: the test supplies each response's raw bytes, and decides
+//! whether the connection stays open.
 
 use std::collections::BTreeMap;
 use std::io::{BufRead, BufReader, Write};

@@ -1,23 +1,16 @@
-//! For tests only.
+//! Helpers for the tests of the workspace.
 //!
-//! - [`timeline`]: a history as one draws it on a whiteboard.
-//! - [`brute`]: models decided from their definitions, by trying every order.
-//! - [`brute_consistency`]: models of registers that are weaker than linearizability, and random
-//!   histories of them.
-//! - [`brute_objects`]: the same for queues, stacks, sets, counters, locks, and random histories of
-//!   them.
-//! - [`brute_guarded`]: the same for files that are written under locks.
-//! - [`brute_seen`]: the same for what is only seen: broadcasts, leaders, watchers.
-//! - [`brute_promises`]: the same for banks, logs, deliveries, ids, forks and sums.
-//! - [`brute_txn`]: isolation levels of transactions, likewise.
-//! - [`every_history`], [`random_history`]: what checkers are compared on.
-//! - [`available`]: whether a test that needs a program or root can run here; no skip goes unseen.
-//! - [`http`]: a server of raw bytes, which answers as a test wants it to.
-//! - [`codec`]: what every encoding of messages is held to.
-//! - [`store_txn`]: what a store with transactions on registers does, in histories of any size.
-//! - [`script`]: folders of scenarios, played and compared with what they say.
+//! - [`timeline()`]: parses a history that is drawn as ASCII art.
+//! - Brute-force oracles for the checkers, with generators of small histories: [`brute`]
+//!   (linearizable registers), [`brute_consistency`] (weaker models), [`brute_objects`] (queues,
+//!   stacks, sets, counters, locks), [`brute_guarded`] (fenced files), [`brute_observers`]
+//!   (broadcasts, leaders, watches), [`brute_invariants`] (banks, logs and more), [`brute_txn`].
+//! - [`every_history`], [`random_history`]: register histories; [`store_txn`]: long transactional
+//!   ones.
+//! - [`available`]: skips a test that needs a missing program or root, and records the skip.
+//! - [`http`]: a scriptable HTTP server; [`codec`]: the common test of message codecs.
+//! - [`script`]: runs folders of transcript tests.
 
-/// Models decided from their definitions, by trying every order. Only for small histories.
 pub mod brute;
 pub mod brute_consistency;
 pub mod brute_guarded;

@@ -1,4 +1,4 @@
-//! Tests that need more than Rust: a program, or root.
+//! Skips tests that need a missing program or root, and makes every skip visible.
 
 use std::io::Write as _;
 

@@ -1,4 +1,4 @@
-//! Folders of scripts: one scenario a file, commands and what they answer, reviewed like code.
+//! Runs transcript tests: each file in a folder holds commands and their expected output.
 
 use std::path::Path;
 

@@ -1,3 +1,5 @@
+//! Generates small register histories, exhaustively or at random, for comparison with brute force.
+
 use base::{NodeId, ProcessId, Rng, Time};
 use history::{Completion, ErrorKind, Function, NIL, Operation, Outcome, Phase, Request};
 
@@ -114,7 +116,7 @@ fn with_span(mut op: Operation, (sent, done): (u64, u64)) -> Operation {
     op
 }
 
-/// What random histories are made of.
+/// The parameters of [`random_history`].
 #[derive(Clone, Copy, Debug)]
 pub struct Mix {
     /// Operations, at most.

@@ -1,5 +1,5 @@
-//! What a store with transactions on registers does: a history of blind writes of any size,
-//! serializable or of snapshots, or nearly so.
+//! Generates long histories of a transactional register store with blind writes: serializable,
+//! snapshot isolated, or slightly broken.
 
 use std::collections::BTreeMap;
 

@@ -1,3 +1,5 @@
+//! Parses histories that tests draw as ASCII timelines.
+
 use base::{NodeId, ProcessId, Time};
 use history::{Completion, ErrorKind, Function, History, NIL, Operation, Outcome, Phase, Request};
 

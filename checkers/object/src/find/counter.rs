@@ -1,8 +1,8 @@
-//! A counter that is only ever incremented by one.
+//! Builds the order of a counter that is only incremented by one.
 //!
-//! The k-th increment happens between the latest beginning of a read of less than `k` and the
-//! earliest end of a read of `k` or more. Of those that have begun by then, the one that ended
-//! first goes.
+//! The k-th increment falls between the latest invocation of a read below `k` and the earliest
+//! completion of a read of at least `k`. Of the increments invoked by then, the first to complete
+//! goes.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
@@ -13,8 +13,7 @@ use verifier::counter::Counts;
 
 use super::Part;
 
-/// Why a counter is not shown by an order of its increments; `None`: it is. `Err`: it is not of
-/// this kind.
+/// Why an order of increments does not prove the counter. `Err`: not all increments are by one.
 pub(super) fn refute(part: Part<'_>) -> Result<Option<String>, ()> {
     let counts = Counts::of(part.calls().map(|(_, call)| call), part.places.len()).ok_or(())?;
     Ok(counts.refute(&increments(&counts)))
@@ -31,7 +30,7 @@ pub(super) fn order(part: Part<'_>) -> Option<Vec<u32>> {
     Some(merged(&reads, &adds))
 }
 
-/// The increments in order; those that need not happen last, or nowhere.
+/// The increments in order; optional ones come last or are left out.
 fn increments(counts: &Counts) -> Vec<u32> {
     let mut latest: Vec<u64> = counts.reads.iter().map(|(_, end)| *end).collect();
     for k in (1..latest.len()).rev() {
@@ -52,7 +51,7 @@ fn increments(counts: &Counts) -> Vec<u32> {
     order
 }
 
-/// Every read of `v` behind `v` increments.
+/// Places every read of `v` after the `v`-th increment.
 fn merged(reads: &[(i64, u64, u32)], adds: &[u32]) -> Vec<u32> {
     let mut order = Vec::with_capacity(reads.len() + adds.len());
     let mut reads = reads.iter().peekable();

@@ -1,4 +1,5 @@
-//! Locks of an owner and permits: every acquire as late, every release as early as it can be.
+//! Builds the order of an owned lock or a semaphore: acquires as late, releases as early as
+//! possible.
 
 use check_types::sort::nearly_sorted;
 use history::object::{Action, NEVER, NOTHING};
@@ -34,7 +35,7 @@ pub(super) fn order(part: Part<'_>) -> Option<Vec<u32>> {
     Some(instants.into_iter().map(|(.., i)| i).collect())
 }
 
-/// Holders in order of their tokens. `None`: somebody has none.
+/// Orders the holders by their fencing tokens. `None`: one has no token.
 pub(super) fn order_by_token(part: Part<'_>) -> Option<Vec<u32>> {
     let mut processes = Values::new(part.places.len());
     let mut holding: Vec<Option<usize>> = Vec::new();

@@ -1,12 +1,10 @@
-//! A queue, first in, first out, whose values are unique.
+//! Builds the order of a FIFO queue with unique values.
 //!
-//! A value goes in within `[ei, er]` and out within `[di, dr]`. A dequeue that found nothing is a
-//! value that goes in and out at an instant at which nothing is certainly in the queue. Values come
-//! in order of `ei`, and each overtakes those before it that nobody began to take until it was out,
-//! `dr < di`: they must come after it. What one of those must precede is overtaken too: it began to
-//! be taken after that, or it began to go in when that was in, which is a contradiction, because
-//! this one began even later. So whatever must precede another does, if there is an order at all.
-//! Values that nobody takes come last.
+//! A value is enqueued within `[ei, er]` and dequeued within `[di, dr]`. An empty dequeue counts as
+//! a value that passes at an instant at which nothing is certainly in the queue. Values are taken
+//! in order of `ei`, and each overtakes the earlier ones whose dequeue began after its own ended
+//! (`dr < di`). Whatever must follow an overtaken value is overtaken too, or no order exists.
+//! Values that are never dequeued come last.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BinaryHeap, VecDeque};
@@ -17,15 +15,14 @@ use verifier::queue::{Key, NONE, NOTHING_HERE, Order, Queues};
 
 use super::Part;
 
-/// Why the queues of a history are not shown by what goes through them; `None`: they are, but for
-/// those whose values are not unique.
+/// Why the order of values does not prove the queues; `None` if it proves all with unique values.
 pub(crate) fn refute(history: &Objects) -> Option<String> {
     let queues = Queues::of(history, None);
     let order = passages(&queues);
     queues.refute(&order)
 }
 
-/// Whether what goes through the queues shows all of them.
+/// Whether the order of values proves all queues.
 pub(super) fn shows(history: &Objects) -> bool {
     let queues = Queues::of(history, None);
     let order = passages(&queues);
@@ -42,7 +39,7 @@ fn passages(queues: &Queues) -> Order {
     order
 }
 
-/// An order of the operations on one key. `None`: something is there twice, or came from nowhere.
+/// An order of the operations on one key. `None`: a value is duplicated or was never enqueued.
 pub(super) fn order(part: Part<'_>) -> Option<Vec<u32>> {
     let queues = Queues::of(part.history, Some(part.places));
     if !queues.others.is_empty()
@@ -54,7 +51,7 @@ pub(super) fn order(part: Part<'_>) -> Option<Vec<u32>> {
     Some(operations(&queues, order))
 }
 
-/// One thing that goes through.
+/// A value or an empty dequeue.
 #[derive(Clone, Copy)]
 struct Through {
     ei: u64,
@@ -67,7 +64,7 @@ struct Through {
 struct Finder<'a> {
     queues: &'a Queues<'a>,
     key: &'a Key,
-    /// Since when items that nobody is known to have taken out can have come out.
+    /// The earliest dequeue time of each item assigned to a dequeue with unknown outcome.
     taken: BTreeMap<u32, u64>,
     /// Dequeues that found nothing, each at an instant.
     empties: Vec<Through>,
@@ -128,8 +125,8 @@ impl<'a> Finder<'a> {
         self.empties.sort_unstable_by_key(|empty| empty.ei);
     }
 
-    /// When values are certainly in the queue, as far as a dequeue that found nothing was open
-    /// then, by the beginning.
+    /// The intervals, sorted by start, in which a value is certainly queued during an empty
+    /// dequeue.
     fn certain(&self) -> Vec<(u64, u64)> {
         let mut empties = self.key.empties.iter().map(|&dequeue| self.queues.span(dequeue)).peekable();
         let mut certain: Vec<(u64, u64)> = Vec::new();
@@ -146,7 +143,7 @@ impl<'a> Finder<'a> {
         certain
     }
 
-    /// All that comes out, in order of `ei`.
+    /// Visits everything that is dequeued, in order of `ei`.
     #[inline]
     fn each(&self, mut see: impl FnMut(Through) -> Option<()>) -> Option<()> {
         let mut empties = self.empties.iter().peekable();
@@ -171,7 +168,7 @@ impl<'a> Finder<'a> {
         self.add_what_stays(start, order);
     }
 
-    /// The items that nobody takes and that certainly went in come last.
+    /// Appends the items that were certainly enqueued and never dequeued.
     fn add_what_stays(&self, start: usize, order: &mut Vec<u64>) {
         let stays = |at: &u32| self.leaves(*at).is_none() && self.queues.items[*at as usize].spans[0].1 != NEVER;
         if order.len() - start < self.key.entering().len() + self.empties.len() {
@@ -220,8 +217,8 @@ impl<'a> Finder<'a> {
         Some(())
     }
 
-    /// The same order of any values, in `O(n log n)`: of those that begin to come out before any
-    /// that is left has ended to, the one that begins to go in first.
+    /// The general `O(n log n)` version: among the values whose dequeue begins before any remaining
+    /// one ends, the one whose enqueue begins first goes next.
     fn first_come(&self, order: &mut Vec<u64>) {
         let mut all: Vec<Through> = Vec::new();
         let _all = self.each(|through| {
@@ -250,7 +247,7 @@ impl<'a> Finder<'a> {
     }
 }
 
-/// What is in line.
+/// A value that can still be overtaken.
 #[derive(Clone, Copy)]
 struct Waiting {
     di: u64,
@@ -263,8 +260,8 @@ struct Waiting {
 fn operations(queues: &Queues, order: Order) -> Vec<u32> {
     let taken: BTreeMap<u32, u32> = order.taken.into_iter().collect();
     let mut all = Vec::new();
-    // Dequeues of what is in, with the instants at which they can be; when the last value went in
-    // and out.
+    // The queued values' dequeues with their earliest instants; the last enqueue and dequeue
+    // instants.
     let (mut inside, mut entered, mut left): (VecDeque<(u64, u32)>, u64, u64) = (VecDeque::new(), 0, 0);
     for place in order.through {
         let nothing = place.checked_sub(NOTHING_HERE).map(|dequeue| dequeue as u32);
@@ -328,7 +325,7 @@ mod tests {
         order
     }
 
-    /// Queues of unique values are shown without a search, those of unknown outcome among them.
+    /// Queues of unique values are proven without a search, even with unknown outcomes.
     #[test]
     fn every_linearizable_queue_is_shown_by_what_goes_through_and_no_other() {
         let mut shown = 0;
@@ -343,7 +340,7 @@ mod tests {
         assert!((2_000..19_000).contains(&shown), "{shown}");
     }
 
-    /// Whatever is left out of what goes through, goes twice or takes something else, is noticed.
+    /// Omitting, duplicating or changing any entry of the order is detected.
     #[test]
     fn an_order_is_refused_when_anything_in_it_is_changed() {
         let mut changed = 0;
@@ -377,8 +374,8 @@ mod tests {
         assert!(changed > 2_000, "{changed}");
     }
 
-    /// Ten thousand dequeues that are open all the time are shown again like few, and a value of
-    /// theirs that comes too late is noticed.
+    /// Ten thousand concurrent dequeues are proven too, and a value that comes too late is
+    /// detected.
     #[test]
     fn many_open_dequeues_are_looked_at() {
         let enqueue = |value: i64, at: u64| Call { argument: value, ..Call::new(0, Action::Enqueue, at, at + 1) };

@@ -1,5 +1,5 @@
-//! Sets. Without whole reads every element by itself, if it is added at most once and removed at
-//! most once; with whole reads, sets that only grow.
+//! Builds the order of a set: element by element if there are no whole reads and each is added and
+//! removed at most once, or of a grow-only set with whole reads.
 
 use history::object::{Action, Call, NEVER};
 use verifier::definition::elements;

@@ -1,18 +1,14 @@
-//! Stacks where it is known which pop took which push: exact, in `O(nd)` for `n` operations on a
-//! stack that is `d` high.
+//! Decides a stack whose pops are matched to their pushes, in `O(nd)` for `n` operations and depth
+//! `d`.
 //!
-//! A value is certainly there between the return of its push and the invocation of its pop. (Lee &
-//! Mathur, *Efficient decrease-and-conquer linearizability monitoring*, 2024, and Abdulla et al.,
-//! PLDI 2025, take histories apart in like ways.)
+//! A value is certainly on the stack between its push's return and its pop's invocation. (Compare
+//! Lee & Mathur, *Efficient decrease-and-conquer linearizability monitoring*, 2024.)
 //!
-//! - A value that is certainly there at no time is pushed and popped at one instant, which disturbs
-//!   nobody.
-//! - At an instant at which no value is certainly there, the stack may as well be empty: what must
-//!   be before and what may be after are judged apart. Pops that found nothing need such an
-//!   instant.
-//! - Between two such instants some value lies at the bottom: its push can come before all others,
-//!   and its pop after all others. Any such value may lie there, since what is left when it is
-//!   taken away must fit without it.
+//! - A value without such an interval is pushed and popped at one instant, which affects nothing.
+//! - At an instant outside all these intervals the stack may be empty, so the history splits there.
+//!   Empty pops need such an instant.
+//! - Between two such instants, some value must be able to be pushed first and popped last. Any
+//!   such value can be the bottom, because the rest must fit without it.
 
 /// When a value was pushed and popped, from invocation to return; `u64::MAX`: never.
 #[derive(Clone, Copy, Debug)]
@@ -25,7 +21,7 @@ pub(super) struct Value {
 }
 
 impl Value {
-    /// Whether it is certainly there at no time.
+    /// Whether its push and pop overlap.
     fn is_thin(&self) -> bool {
         self.pushed.1 >= self.popped.0
     }
@@ -36,8 +32,7 @@ type Placed = (u64, u32);
 
 enum Task {
     Emit(Placed),
-    /// Values of which some is certainly there all the time, in order of the returns of their
-    /// pushes.
+    /// Values whose intervals leave no gap, in order of their pushes' returns.
     Nest(Vec<u32>),
 }
 
@@ -64,8 +59,8 @@ pub(super) fn nest(values: &[Value], empties: &[(u64, u64, u32)]) -> Option<Vec<
     with_thin(values, order)
 }
 
-/// The parts of the history between instants at which the stack may be empty, and what found it so;
-/// the first last.
+/// The parts between instants at which the stack may be empty, and the empty pops; in reverse
+/// order.
 fn first_tasks(values: &[Value], empties: &[(u64, u64, u32)]) -> Option<Vec<Task>> {
     let mut thick: Vec<u32> = (0..values.len() as u32).filter(|&i| !values[i as usize].is_thin()).collect();
     thick.sort_by_key(|&i| values[i as usize].pushed.1);
@@ -85,8 +80,7 @@ fn first_tasks(values: &[Value], empties: &[(u64, u64, u32)]) -> Option<Vec<Task
     Some(tasks.into_iter().map(|(.., task)| task).collect())
 }
 
-/// Takes values apart at the instants at which none is certainly there: from when to when each part
-/// is, and its values.
+/// Splits values at the gaps between their intervals, giving each part's interval and values.
 fn apart(values: &[Value], sorted: Vec<u32>) -> Vec<((u64, u64), Vec<u32>)> {
     let mut parts: Vec<((u64, u64), Vec<u32>)> = Vec::new();
     for i in sorted {
@@ -110,7 +104,7 @@ fn bottom(values: &[Value], inside: &[u32]) -> Option<usize> {
     all().position(|value| value.pushed.0 <= first && value.popped.1 >= last)
 }
 
-/// The order with the values in it that are pushed and popped at one instant.
+/// Inserts the values that are pushed and popped at one instant.
 fn with_thin(values: &[Value], order: Vec<Placed>) -> Option<Vec<u32>> {
     let mut thin: Vec<(u64, &Value)> = Vec::new();
     for value in values.iter().filter(|value| value.is_thin() && value.pop != u32::MAX) {

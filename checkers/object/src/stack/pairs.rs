@@ -1,24 +1,18 @@
-//! Which pop took which push, where values repeat.
+//! A beam search for which pop took which push, when values repeat.
 //!
-//! Walk over the returns in time, with [`WIDTH`] configurations at a time, the most promising ones.
-//! How each stack may have come about stays open as long as it can ([`Stacks`]). So the order of
-//! operations that overlap is not guessed, but follows from what is popped.
+//! It walks over the returns with the [`WIDTH`] best configurations. The order of overlapping
+//! pushes is not guessed, but stays open in [`Stacks`] until a pop decides it.
 //!
 //! - A push goes on the stack when it returns. A pop may take the value of a push that is still
-//!   open: that disturbs nobody.
-//! - A pop takes effect when it returns, or earlier: where its value is in the way of another, or
-//!   would be buried when the other has gone first.
-//! - A push of unknown outcome is as one that is open for ever. A pop of unknown outcome takes a
-//!   value where one is in the way.
+//!   open.
+//! - A pop takes effect when it returns, or earlier if its value is in the way or would be buried.
+//! - A push with unknown outcome stays open forever; such a pop removes a value that is in the way.
 //!
-//! Promising is what needed few operations of unknown outcome, and few that had not returned. Of
-//! configurations that agree on the top of their stacks one is followed, because the others differ
-//! in what will not matter for long. Where none can go on, something was wrong some while ago: the
-//! walk goes back, farther each time and later with more configurations, and takes others by
-//! chance.
+//! Configurations rank higher if they used fewer unknown and unreturned operations. Of those with
+//! the same top of the stack, one is kept. At a dead end the search backs up, further each time and
+//! later wider, and randomises its choices.
 //!
-//! This is a search for what is likely. What it finds is judged apart, and that it finds nothing
-//! proves nothing.
+//! This is a heuristic: `nest` verifies what it finds, and failure proves nothing.
 
 use check_search::{Budget, Map, Table};
 
@@ -26,22 +20,21 @@ use super::spans::{Cell, EMPTY, Stacks};
 use super::{Done, Problem};
 use crate::cut::Cut;
 
-/// Configurations at a return, and how many are followed at it for each of them.
+/// The width of the beam, and the configurations expanded for each one kept.
 const WIDTH: usize = 16;
 const CHOICES: usize = 8;
-/// How many are followed for each return, and in all.
+/// The maximum number of expansions per return, and in total.
 const PATIENCE: usize = 100;
 const MOST: usize = 2_000_000;
-/// How many values from the top tell configurations apart.
+/// How many values from the top distinguish configurations.
 const TOP: usize = 4;
-/// Returns after which a way back is kept, and the length of the shortest one.
+/// The returns between checkpoints, and the shortest distance to back up.
 const KEPT: usize = 32;
 const BACK: usize = 128;
-/// How much less promising an operation of unknown outcome makes a configuration that needs it, and
-/// how much less chance can, after a way back.
+/// The rank penalty of an unknown operation, and the maximum random penalty after backing up.
 const UNKNOWN: u32 = 16;
 const CHANCE: u32 = 24;
-/// Operations that may be open at a time, and values that may be in the way of one.
+/// The maximum number of open operations, and of values in the way of one.
 const OPEN: usize = 128;
 const DEEP: usize = 16;
 
@@ -81,11 +74,10 @@ struct Config {
     /// Pushes and pops that were dealt with.
     pushes: Cut,
     pops: Cut,
-    /// The last pop, and the last that found nothing, were not before.
+    /// Lower bounds on the instants of the last pop and of the last empty pop.
     popped: u64,
     floor: u64,
-    /// Operations of unknown outcome that took effect: pushes, as the name of a [`Used`], and how
-    /// many pops.
+    /// The unknown operations that took effect: pushes as the id of a [`Used`], pops as a count.
     used: u32,
     took: u32,
     trail: u32,
@@ -102,10 +94,10 @@ impl Config {
 /// How many pushes of unknown outcome were popped, by value, where there are any.
 type Used = Vec<(u32, u32)>;
 
-/// What follows at a return.
+/// The configurations being expanded at one return.
 struct Step {
     now: u64,
-    /// Those that have dealt with it, and those that have not.
+    /// Those that have processed the return, and those that have not.
     next: Vec<Config>,
     todo: Vec<Config>,
     seen: Map<(u32, Cut, Cut, u64, u32, u32), ()>,
@@ -188,7 +180,7 @@ impl Search<'_> {
         best
     }
 
-    /// The less the more promising.
+    /// Lower is better.
     fn rank(&self, config: &Config) -> u32 {
         let early = config.pops.mask.count_ones() + config.pushes.mask.count_ones();
         let chance = (config.top ^ config.trail).wrapping_mul(0x9E37_79B1).wrapping_add(self.chance) >> 16;
@@ -230,7 +222,8 @@ impl Search<'_> {
         self.dig(config, kind, at, step)
     }
 
-    /// Open pops go first whose value would be buried, or which would find something.
+    /// Lets open pops go first if their value would be buried, or if they must find the stack
+    /// empty.
     fn hurry(&mut self, config: Config, kind: Kind, at: usize, step: &mut Step) {
         let problem = self.problem;
         let asked = if kind == Kind::Pop { problem.pops[at] } else { problem.empties[at] };
@@ -252,7 +245,7 @@ impl Search<'_> {
         }
     }
 
-    /// Open pops take what is in the way of one, and those of unknown outcome where no other does.
+    /// Removes the values that are in the way of a pop, by open pops or else by unknown ones.
     fn dig(&mut self, mut config: Config, kind: Kind, at: usize, step: &mut Step) -> Option<()> {
         let problem = self.problem;
         let before = step.next.len();

@@ -1,17 +1,17 @@
-//! Stacks of which is known in which span of time each value was pushed.
+//! Persistent stacks in which each value carries the interval in which it was pushed.
 //!
-//! Nobody saw when a push took effect, so that stays open as long as it can. When a value is
-//! popped, every other must have been pushed before it or after the pop, and its span ends or
-//! begins there; a value that can be neither is in the way.
+//! The order of pushes stays open as long as possible. When a value is popped, every other must
+//! have been pushed before it or after the pop, which narrows its interval; one that can be neither
+//! is in the way.
 
 use check_search::Table;
 
 use super::Done;
 
-/// The name of an empty stack.
+/// The id of the empty stack.
 pub(super) const EMPTY: u32 = u32::MAX;
 
-/// A value on a stack, which is its name. Values lie in order of the ends of their spans.
+/// The top cell of a stack, whose id names the stack. Cells are ordered by the ends of their spans.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 pub(super) struct Cell {
     pub(super) push: u32,
@@ -21,7 +21,7 @@ pub(super) struct Cell {
     pub(super) below: u32,
 }
 
-/// All stacks that were built, which share what is the same below.
+/// All stacks built so far, sharing their common tails.
 #[derive(Default)]
 pub(super) struct Stacks(Table<Cell>);
 

@@ -1,6 +1,5 @@
-//! Some hundred operations at a time: what each pass wants to know of all of them is found
-//! together, and which of them matter. Most of it the compiler does for several at once. What is as
-//! good as random (whose key it is, whether it failed) is never branched on.
+//! Decodes a few hundred operations at a time for the single pass: their clusters, and bit sets of
+//! those that matter. The loops vectorise, and none branches on a key or an outcome.
 
 use std::hint::select_unpredictable;
 
@@ -8,26 +7,26 @@ use history::{Columns, Function, NIL, Outcome};
 
 use super::{Keys, NEVER, Part, WRITTEN};
 
-/// How many operations are looked at together; histories of tests are short.
+/// The number of operations in a batch. Small in tests, whose histories are short.
 pub(super) const LENGTH: usize = if cfg!(test) { 8 } else { 256 };
 
-/// How many of them are two lines of the cache.
+/// The number of operations whose 64-bit columns fill two cache lines.
 pub(super) const GROUP: usize = if cfg!(test) { 4 } else { 16 };
 
-/// Values from here on are looked at one by one.
+/// Values from here on take the scalar path.
 const GREATEST: u64 = 1 << 30;
 
 /// An operation that happened, or may have.
 #[derive(Clone, Copy)]
 pub(super) struct Row {
-    /// One more than its place in the history.
+    /// Its index in the history, plus 1.
     pub(super) place: u32,
     /// When it was invoked, and when it completed, if it did.
     pub(super) sent: u64,
     pub(super) done: u64,
-    /// One more than the key.
+    /// The key plus 1.
     pub(super) key: u32,
-    /// `WRITTEN` of a mutation, 0 of a read.
+    /// `WRITTEN` for a mutation, 0 for a read.
     pub(super) writes: u32,
     /// The cluster of the value that it read or wrote.
     pub(super) id: u32,
@@ -43,12 +42,12 @@ pub(super) struct Swap {
     pub(super) from: u64,
 }
 
-/// Some operations of a batch: a bit each.
+/// A bit set of operations in a batch.
 #[derive(Clone, Copy, Default)]
 pub(super) struct Places([u64; LENGTH.div_ceil(64)]);
 
 impl Places {
-    /// In order, so many at a time.
+    /// The members in order, `SIZE` bits at a time.
     #[inline(always)]
     pub(super) fn groups<const SIZE: usize>(self) -> impl Iterator<Item = Group> {
         (0..LENGTH)
@@ -56,14 +55,14 @@ impl Places {
             .map(move |first| Group { first, places: self.0[first / 64] >> (first % 64) & (u64::MAX >> (64 - SIZE)) })
     }
 
-    /// In order.
+    /// Visits the members in order.
     #[inline(always)]
     pub(super) fn try_each(self, mut see: impl FnMut(usize) -> Option<()>) -> Option<()> {
         self.groups::<{ if LENGTH < 64 { LENGTH } else { 64 } }>().try_for_each(|group| group.try_each(&mut see))
     }
 }
 
-/// Some of these, from the `first` on.
+/// The bits of an [`OperationSet`] from `first` on.
 pub(super) struct Group {
     first: usize,
     places: u64,
@@ -83,7 +82,7 @@ impl Group {
 /// A column of a batch.
 type Column<T> = [T; LENGTH];
 
-/// Operations one after another.
+/// Consecutive operations, decoded.
 pub(super) struct Batch {
     start: usize,
     length: usize,
@@ -94,9 +93,9 @@ pub(super) struct Batch {
     key: Column<u32>,
     writes: Column<u32>,
     id: Column<u32>,
-    /// Those of a part that happened or may have.
+    /// The operations of this part that took effect, or may have.
     pub(super) happened: Places,
-    /// Which of these are compare-and-sets: known to have happened, and not.
+    /// The compare-and-sets among them: successful ones, and those with unknown outcome.
     pub(super) swapped: Places,
     pub(super) unsure: Places,
     /// Mutations that failed.
@@ -122,8 +121,8 @@ impl Batch {
         }
     }
 
-    /// The operations from `start` on, but not past the `end`. `None`: they are not in order of
-    /// invocation, or one completed before that, or some value is no number of a cluster.
+    /// Decodes the operations from `start`, up to `end` at most. `None`: they are not in order of
+    /// invocation, one completes before its invocation, or a value has no cluster.
     #[inline(always)]
     pub(super) fn read<const CHAINS: bool>(
         &mut self,
@@ -149,11 +148,11 @@ impl Batch {
         (is_ordered && self.find(ids, &columns.argument[start..end], &columns.result[start..end])).then_some(())
     }
 
-    /// Whether they are in order of invocation, and nothing completed before it was invoked.
-    /// `last`: the latest invocation before them.
+    /// Whether the operations are in order of invocation, and none completes before its invocation.
+    /// `last` is the latest invocation before them.
     #[inline(always)]
     fn take_times(&mut self, mut last: u64, sent: &[u64], done: &[u64]) -> bool {
-        // Where a difference is less than 0, its highest bit is set. No time is as late as that.
+        // A negative difference has its top bit set; no real time is that large.
         let mut wrong = 0;
         for (((own_sent, own_done), &sent), &done) in self.sent.iter_mut().zip(&mut self.done).zip(sent).zip(done) {
             wrong |= sent | sent.wrapping_sub(last) | (done & (NEVER >> 1)).wrapping_sub(sent);
@@ -162,7 +161,7 @@ impl Batch {
         wrong >> 63 == 0
     }
 
-    /// Whether all values are numbers of clusters.
+    /// Maps values to clusters, and returns whether all have one.
     #[inline(always)]
     fn find(&mut self, ids: Ids, argument: &[u64], result: &[u64]) -> bool {
         let (mut all, mut either) = (0, NIL);
@@ -175,7 +174,7 @@ impl Batch {
         either == NIL && (all < GREATEST.min(NIL - ids.least) || self.find_each(ids, argument, result))
     }
 
-    /// The same where some values are great, or those that a key held before.
+    /// The scalar version of `find`, for large values and those from before the pass.
     fn find_each(&mut self, ids: Ids, argument: &[u64], result: &[u64]) -> bool {
         let mut all = 0;
         for (((id, key), argument), result) in self.id.iter_mut().zip(self.key).zip(argument).zip(result) {
@@ -188,11 +187,11 @@ impl Batch {
     /// The greatest cluster of a value.
     #[inline(always)]
     pub(super) fn greatest(&self) -> u32 {
-        // There are vectors for the greater of signed numbers, not for that of others.
+        // SSE has a signed maximum, but no unsigned one.
         self.id[..self.length].iter().fold(0, |greatest: i32, id| greatest.max(*id as i32)) as u32
     }
 
-    /// Which operations are of a part, and what came of them.
+    /// Computes the bit sets of this part's operations, by outcome.
     #[inline(always)]
     fn pick<const CHAINS: bool>(&mut self, part: Part, keys: &[u32], function: &[Function], outcome: &[Outcome]) {
         let mut kinds = [0; LENGTH];
@@ -236,7 +235,7 @@ impl Batch {
     }
 }
 
-/// Those with this bit of their kind set.
+/// The operations whose kind has `BIT` set.
 #[inline(always)]
 fn bits<const BIT: u32>(kinds: &Column<u8>) -> Places {
     const EACH: u64 = 0x0101_0101_0101_0101;
@@ -249,20 +248,19 @@ fn bits<const BIT: u32>(kinds: &Column<u8>) -> Places {
     places
 }
 
-/// Which cluster is that of a value: the first ones are those of what each key held before, then
-/// come all others by value.
+/// Maps values to clusters: each key's earlier value comes first, then all others by value.
 #[derive(Clone, Copy)]
 pub(super) struct Ids {
     /// The cluster of the least value.
     pub(super) first: u32,
-    /// Whatever is less was written before.
+    /// Smaller values were written before the pass.
     pub(super) least: u64,
 }
 
 impl Ids {
     #[inline(always)]
     pub(super) fn of(self, key: u32, value: u64) -> u64 {
-        // Less than the least is more than all others.
+        // A value below `least` wraps around to a huge one.
         let place = value.wrapping_sub(self.least);
         select_unpredictable(place >= NIL - self.least, key.into(), place.saturating_add(self.first.into()))
     }

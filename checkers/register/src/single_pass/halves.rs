@@ -1,21 +1,20 @@
-//! Both halves of a history at once, each in a pass of its own: the second does not know what was
-//! written before, and the first goes on into the second half until nothing else can be wrong.
+//! Runs the single pass on both halves of a history in parallel. The second pass does not know
+//! earlier writes; the first continues into the second half until no violation can be missed.
 //!
-//! Compare-and-sets make chains of values; without any, each value is a chain. Say that *shared*
-//! chains are those with operations in both halves, and that the latest of these operations on a
-//! key was invoked at `u`. Once the first pass is past `u` it has seen all operations on chains of
-//! the first half, and the second pass all those on the others. So what can be wrong with one chain
-//! alone is seen. Two chains conflict if and only if each completed first before the latest
-//! invocation of the other: of chains in different halves only a shared one can conflict with
-//! another. Let `B` of the second half conflict with a shared chain, so that it completed first
-//! before `u`, and let the first pass have seen a forward zone that began after `u`, of a chain
-//! `C`. Then it has seen all of `B` too, or `B` was invoked again after that: it conflicts with
-//! `C`, which the second pass sees.
+//! Call a chain *shared* if it has operations in both halves, and let `u` be the latest invocation
+//! on a key's shared chains. Once the first pass is past `u`, it has seen all operations on chains
+//! of the first half, and the second pass sees all operations on the others. So every violation
+//! within one chain is seen. Two chains conflict if and only if each completed first before the
+//! latest invocation of the other, so across the halves only a shared chain can conflict. Let `B`
+//! of the second half conflict with a shared chain, so that it completed first before `u`, and let
+//! the first pass have seen a forward zone of a chain `C` that began after `u`. Then either the
+//! first pass has seen all of `B`, or `B` was invoked again later and conflicts with `C`, which the
+//! second pass sees.
 //!
-//! Where the second half has failed compare-and-sets, `u` is not before the middle. What was there
-//! up to `u` is gone once there was `C`, so the second pass is right on those that the first pass
-//! has not seen. Both may leave some: for these each chain is known to the first pass if it comes
-//! by `u`, and to the second if it comes later.
+//! If the second half has failed compare-and-sets, `u` is at least the middle. Every value up to
+//! `u` is replaced once `C` is installed, so the second pass is right about the failures that the
+//! first has not seen. For failures that neither pass resolves, the first pass knows the chains
+//! installed by `u`, and the second pass the later ones.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::iter::successors;
@@ -32,19 +31,16 @@ use super::{Cluster, GONE, Keys, Part, Pass, WRITTEN};
 pub(super) struct Halves {
     /// Where the second begins.
     pub(super) middle: usize,
-    /// What is less is taken to be written in the first half; if it is written in the second, one
-    /// pass must do.
+    /// Smaller values count as written in the first half. If one is not, a single pass is needed.
     pub(super) least: u64,
-    /// How many operations of the second half the first pass looks at while there is another pass
-    /// for them.
+    /// How far the first pass runs into the second half while the second pass is still running.
     pub(super) ahead: usize,
-    /// How many more it looks at before it asks again whether that is enough.
+    /// How many more operations it processes before it checks again whether it can stop.
     pub(super) step: usize,
 }
 
 impl Halves {
-    /// `None` if they are too short for a thread each, many keys are written too seldom, or chains
-    /// hardly end.
+    /// `None` if the history is too short, many keys are rarely written, or chains rarely end.
     pub(super) fn of(columns: &Columns, keys: &Keys) -> Option<Halves> {
         let step = 1024 + 4 * keys.count;
         let ahead = (4 * step).min(columns.len() / 8);
@@ -52,7 +48,7 @@ impl Halves {
         let soon = middle..columns.len().min(middle + (1 << 12));
         let count = |function| columns.function[soon.clone()].iter().filter(|other| **other == function).count();
         let is_long = columns.len() >= (1 << 14).max(64 * keys.count);
-        // Only what is simply written ends a chain.
+        // Only a plain write ends a chain.
         if !is_long || 8 * count(Function::Write) < count(Function::Cas) {
             return None;
         }
@@ -60,7 +56,7 @@ impl Halves {
         Some(Halves { middle, least: first.saturating_sub(1 << 12), ahead, step })
     }
 
-    /// Whether the keys of this part are shown to be linearizable, on two threads.
+    /// Whether two threads prove the keys of this part linearizable.
     pub(super) fn show<const CHAINS: bool>(&self, columns: &Columns, keys: &Keys, part: Part) -> bool {
         let (first, second) = thread::scope(|scope| {
             let second = scope.spawn(|| self.second::<CHAINS>(columns, keys, part));
@@ -69,7 +65,7 @@ impl Halves {
         self.agree(first, second.unwrap_or_else(|panic| std::panic::resume_unwind(panic))).0
     }
 
-    /// The first pass, which is `ahead` of the middle, and what it knew there.
+    /// Runs the first pass to `ahead` past the middle, and returns its state at the middle too.
     fn first<'a, const CHAINS: bool>(
         &self,
         columns: &'a Columns,
@@ -93,8 +89,8 @@ impl Halves {
         pass.run(self.middle..columns.len()).map(|()| pass)
     }
 
-    /// Lets the first pass look at the second half as far as must be: whether all is shown then,
-    /// and how many operations it has seen.
+    /// Continues the first pass as far as needed. Returns whether the history is proven, and how
+    /// many operations the first pass has seen.
     fn agree<const CHAINS: bool>(
         &self,
         first: Option<(Pass<CHAINS>, Middle)>,
@@ -120,18 +116,17 @@ impl Halves {
     }
 }
 
-/// What the first pass knew in the middle.
+/// The state of the first pass at the middle.
 struct Middle {
     /// The clusters of the values that may be written in the second half, too.
     clusters: Vec<Cluster>,
-    /// The values that were seen or found but not written.
+    /// The values that were observed but not yet written.
     unwritten: BTreeSet<u32>,
-    /// Whether a compare-and-set without an answer may have found a value that was not written.
+    /// Whether a compare-and-set with unknown outcome may have found an unwritten value.
     is_open: bool,
 }
 
-/// The keys of chains with operations in both halves, and one more than the latest of these
-/// operations.
+/// For each key with shared chains: the index plus 1 of the latest operation on them.
 type Shared = BTreeMap<u32, usize>;
 
 impl Middle {
@@ -172,8 +167,8 @@ impl Middle {
 }
 
 impl<const CHAINS: bool> Pass<'_, CHAINS> {
-    /// Whether the value of a compare-and-set without an answer, which nobody saw so far, may have
-    /// come of one that is still to be written.
+    /// Whether an unobserved compare-and-set with unknown outcome may descend from a value that is
+    /// not written yet.
     fn may_come_of_unwritten(&self, id: u32) -> bool {
         let cluster = self.clusters[id as usize];
         let expected = || self.columns.expected[cluster.place as usize - 1];
@@ -181,13 +176,12 @@ impl<const CHAINS: bool> Pass<'_, CHAINS> {
         cluster.owner > GONE && !is_written(self.ids.of(cluster.key(), expected()))
     }
 
-    /// Whether a forward zone of each of these keys began after the last operation on its shared
-    /// chains, and was seen.
+    /// Whether the pass has seen, for each key, a forward zone that began after its shared chains.
     fn is_past(&self, shared: &Shared, seen: usize) -> bool {
         shared.iter().all(|(key, until)| *until <= seen && self.lasts_after(*key, self.columns.sent[*until - 1]))
     }
 
-    /// Whether a forward zone of a key began after this, and was seen.
+    /// Whether the pass has seen a forward zone of `key` that began after `instant`.
     fn lasts_after(&self, key: u32, instant: u64) -> bool {
         let sent = |place: u32| self.columns.sent[place as usize - 1];
         let before = |place: &u32| place.checked_sub(self.begin).map(|i| self.previous[i as usize]);
@@ -196,26 +190,24 @@ impl<const CHAINS: bool> Pass<'_, CHAINS> {
         places.any(|at| (instant + 1..sent(at)).contains(&self.clusters[self.root_at(at, key) as usize].f))
     }
 
-    /// Whether what was `seen`, past all shared chains, is right together with what the second pass
-    /// knows.
+    /// Whether this pass, having `seen` past all shared chains, is consistent with the second.
     fn agrees_with(&mut self, second: &mut Self, shared: &Shared, seen: usize) -> bool {
         let is_written = |id| second.like(id).is_some_and(|id| second.clusters[id as usize].owner & WRITTEN != 0);
         self.unwritten_before(seen).into_iter().all(is_written) && self.misses_fit_with(second, shared, seen)
     }
 
-    /// The cluster that another pass, which looks at everything, has under this number; `None` if
-    /// there is no such cluster here.
+    /// Translates a cluster id of a pass over the whole history; `None` if this pass lacks it.
     fn like(&self, id: u32) -> Option<u32> {
         let own = u64::from(id).checked_sub(self.ids.least)?;
         (own >= self.ids.first.into() && own < self.clusters.len() as u64).then_some(own as u32)
     }
 
-    /// The values of the operations before this one that were seen or found but not written.
+    /// The values that were observed but not written before the operation `end`.
     fn unwritten_before(&self, end: usize) -> BTreeSet<u32> {
         self.unwritten_in((0..end).step_by(batch::LENGTH).rev(), end)
     }
 
-    /// Those of the batches that start here, which are looked at until all are found.
+    /// Like `unwritten_before`, scanning the batches at `starts` until all are found.
     fn unwritten_in(&self, starts: impl Iterator<Item = usize>, end: usize) -> BTreeSet<u32> {
         let (mut found, mut batch) = (BTreeSet::new(), Batch::new());
         for start in starts {
@@ -237,7 +229,7 @@ impl<const CHAINS: bool> Pass<'_, CHAINS> {
         found
     }
 
-    /// Whether there is an instant for each compare-and-set that failed.
+    /// Whether every failed compare-and-set has a linearization point.
     fn misses_fit_with(&mut self, second: &mut Self, shared: &Shared, seen: usize) -> bool {
         let mut left = self.misses_since(0);
         left.extend(second.misses_since(seen));
@@ -249,7 +241,7 @@ impl<const CHAINS: bool> Pass<'_, CHAINS> {
         left.is_empty() || around::fit(self.columns, &left, &zone, &crate::undecided)
     }
 
-    /// The zone of a value of the key of an operation, if it comes after all shared chains.
+    /// The zone of `value` on the key of operation `i`, if it follows all shared chains.
     fn zone_after(&self, shared: &Shared, i: usize, value: u64) -> Option<Zone> {
         let key = self.key_of(i);
         let is_after = |zone: &Zone| shared.get(&key).is_none_or(|until| zone.low() > self.columns.sent[*until - 1]);
@@ -282,8 +274,8 @@ mod tests {
         history
     }
 
-    /// Whether the whole is shown, and for each of these whether it is by two halves, and whether
-    /// the first pass had to see all.
+    /// Whether one pass proves the history; and for each split, whether two halves do and whether
+    /// the first pass had to see everything.
     fn shows<const CHAINS: bool>(history: &[Operation], halves: &[Halves]) -> (bool, Vec<(bool, bool)>) {
         let columns = History::from_operations(history.iter().copied()).operations;
         let (keys, part) = (Keys::of(&columns), Part { shard: 0, bits: 0 });
@@ -296,7 +288,7 @@ mod tests {
         (whole, halves.iter().map(agree).collect())
     }
 
-    /// Mostly of a kind that needs no more than some of the second half.
+    /// A random split, mostly one in which the first pass can stop early.
     fn random_halves(rng: &mut Rng, count: u64) -> Halves {
         let (middle, near) = (rng.below(count / 2 + 1), rng.chance(0.5));
         let least = if near { middle.saturating_sub(rng.below(5)) } else { rng.below(count + 2) };
@@ -323,7 +315,7 @@ mod tests {
         assert!((40_000..180_000).contains(&shown) && early > shown / 10, "{early} of {shown}");
     }
 
-    /// Where compare-and-sets failed, nothing else is shown, and nearly as much.
+    /// With failed compare-and-sets, two halves are sound and prove nearly as much as one pass.
     #[test]
     fn two_halves_show_failed_compare_and_sets() {
         let mut rng = Rng::new(Seed(10).derive("halves"));

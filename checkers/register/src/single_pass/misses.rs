@@ -1,16 +1,15 @@
-//! Failed compare-and-sets: instants at which another value was there than they expected.
+//! Finds, within the single pass, a linearization point for each failed compare-and-set (a *miss*):
+//! an instant at which the register held a value other than the expected one.
 //!
-//! The chains of a key come in the order of `low`, the lesser of their earliest completion `f` and
-//! their latest invocation `s`: each when the one before it need not be there any more, but not
-//! before its own `low`. In a chain each value but the first comes as late as those behind it
-//! allow. A compare-and-set can fail before the instant of the value that it expected, and from the
-//! instant of the value behind that on.
+//! The chains of a key are installed in order of `low = min(f, s)`: each as soon as the previous
+//! one is no longer needed, but not before its own `low`. Within a chain, each value but the first
+//! is installed as late as its successors allow. A compare-and-set can fail before its expected
+//! value is installed, or once the next value is.
 //!
-//! For most of them that is known soon: their value is gone. What that takes is looked at some time
-//! after it was asked for, as the value may be an old one. Of nearly all others it is enough to
-//! know one chain that comes after that of their value, which some operation nearby saw. By the
-//! time at which they are looked at, a later chain mostly holds the key, so nothing changes any
-//! more there. For the few that are left other instants are looked for, [`around`] each alone.
+//! Most misses are resolved quickly, because their value is already replaced. The cluster may be
+//! old, so it is prefetched and examined later. For nearly all others it suffices to know one later
+//! chain that a nearby operation saw; by then a later chain usually holds the key, so nothing
+//! changes any more. The few that remain are decided in small [`windows`].
 
 use std::hint::select_unpredictable;
 
@@ -21,11 +20,10 @@ use verifier::around::{self, Zone};
 use super::batch::Row;
 use super::{Cluster, GONE, NEVER, NOBODY, Pass, WRITTEN};
 
-/// How many wait for each other; histories of tests are short.
+/// How many misses are queued before they are examined. Small in tests.
 const FEW: usize = if cfg!(test) { 1 } else { 128 };
 
-/// How many operations before and after a compare-and-set are looked at for a chain that came after
-/// that of its value.
+/// How many operations on each side of a miss are scanned for a later chain.
 const NEAR: isize = 32;
 
 /// A failed compare-and-set, and the cluster of what it expected.
@@ -41,26 +39,25 @@ struct Miss {
 /// Failed compare-and-sets.
 #[derive(Default)]
 pub(super) struct Misses {
-    /// Those of which the cluster was asked for.
+    /// Stage one: the cluster was prefetched.
     first: Vec<Miss>,
-    /// Those of which what is around the cluster was asked for, too.
+    /// Stage two: the neighbouring clusters were prefetched too.
     second: Vec<Miss>,
-    /// Those whose value may still be seen.
+    /// Misses whose expected value may still be seen.
     open: Vec<Miss>,
-    /// Those that may have found what they expected.
+    /// Misses without a linearization point so far.
     left: Vec<u32>,
-    /// Which keys have some, by one more than the key.
+    /// Which keys have misses, indexed by key plus 1.
     pub(super) keys: Vec<bool>,
 }
 
 impl Misses {
-    /// None of so many keys.
     pub(super) fn of(keys: usize) -> Misses {
         Misses { keys: vec![false; keys], ..Misses::default() }
     }
 }
 
-/// Keeps some without a branch on whether it does.
+/// A branch-free `retain`.
 #[inline(always)]
 fn keep(misses: &mut Vec<Miss>, keeps: impl Fn(&Miss) -> bool) {
     let mut count = 0;
@@ -73,7 +70,7 @@ fn keep(misses: &mut Vec<Miss>, keeps: impl Fn(&Miss) -> bool) {
 }
 
 impl<const CHAINS: bool> Pass<'_, CHAINS> {
-    /// A mutation that failed: nobody must see its value, before or after.
+    /// Records a failed mutation: nobody may see its value, before or after.
     #[inline]
     pub(super) fn fail(&mut self, row: Row) -> Option<()> {
         let (i, key) = (row.place as usize - 1, row.key);
@@ -83,7 +80,7 @@ impl<const CHAINS: bool> Pass<'_, CHAINS> {
         }
         *owner = GONE;
         if CHAINS && self.columns.error[i] == ErrorKind::Precondition && self.columns.function[i] == Function::Cas {
-            // It may be written later in this batch. What is too great for a cluster never is.
+            // The value may be written later in this batch; one too large for a cluster never is.
             if let Ok(id) = u32::try_from(self.ids.of(key, self.columns.expected[i])) {
                 fetch_whole(&self.clusters, id as usize);
                 let holder = self.keys[key as usize].holder;
@@ -94,7 +91,7 @@ impl<const CHAINS: bool> Pass<'_, CHAINS> {
         Some(())
     }
 
-    /// Looks at those that wait, if they are many.
+    /// Examines the queued misses, if there are enough of them.
     #[inline]
     pub(super) fn look_at_many(&mut self) {
         if self.misses.first.len() >= FEW {
@@ -102,12 +99,11 @@ impl<const CHAINS: bool> Pass<'_, CHAINS> {
         }
     }
 
-    /// Looks at the failed compare-and-sets that wait: a second time at those that were looked at
-    /// once.
+    /// Advances the queued misses by one stage.
     fn look(&mut self) {
         let mut second = std::mem::take(&mut self.misses.second);
         keep(&mut second, |miss| !self.is_gone(miss));
-        // Each looks at more than the one before, and is for fewer.
+        // Each test is costlier than the one before, and runs on fewer misses.
         keep(&mut second, |miss| !self.fits_near(miss, self.settled(miss), [-1]));
         keep(&mut second, |miss| !self.fits_near(miss, self.settled(miss), [1, 2]));
         second.retain(|miss| !self.fits(miss, self.settled(miss)));
@@ -127,38 +123,37 @@ impl<const CHAINS: bool> Pass<'_, CHAINS> {
             fetch_whole(&self.clusters, root as usize);
             fetch_whole(&self.clusters, next as usize);
             second[count] = miss;
-            // The values of the others are never written to this key, or were not so far.
+            // The others expected values that were not written to this key, at least so far.
             count += usize::from(owner & !WRITTEN == miss.key);
         }
         second.truncate(count);
         self.misses.second = second;
     }
 
-    /// Whether the value that was expected is known to have been replaced, at some instant before
-    /// the answer.
+    /// Whether the expected value is known to be replaced before the miss completed.
     #[inline]
     fn is_gone(&self, miss: &Miss) -> bool {
         let (root, next) = (self.root_of(miss.id), self.clusters[miss.id as usize].next);
         let f = |id: u32| self.clusters[id as usize].f;
-        // By a chain whose forward zone began after its own had, or by the value behind it.
+        // Replaced by a chain whose forward zone began later, or by its own successor.
         (f(root) < f(miss.holder)) | (f(next) < self.columns.done[miss.i as usize])
     }
 
-    /// Nothing is invoked any more on a chain of its key that completed first before this: the
-    /// holder would be inside its zone.
+    /// Chains of the key whose `f` precedes this time get no more invocations, because the holder
+    /// would lie inside their zone.
     #[inline]
     fn settled(&self, miss: &Miss) -> u64 {
         self.clusters[self.keys[miss.key as usize].holder as usize].f
     }
 
-    /// Whether there is an instant for each of them, once everything is known.
+    /// Whether every miss has a linearization point. Called at the end of the pass.
     pub(super) fn misses_fit(&mut self) -> bool {
         let mut left = self.misses_since(0);
         left.retain(|i| !self.finds_instant(*i));
         left.is_empty() || around::fit(self.columns, &left, &|i, value| self.zone(i, value), &crate::undecided)
     }
 
-    /// Those from an operation on that may have found what they expected.
+    /// The unresolved misses from operation `since` on.
     pub(super) fn misses_since(&mut self, since: usize) -> Vec<u32> {
         self.look();
         self.look();
@@ -166,8 +161,7 @@ impl<const CHAINS: bool> Pass<'_, CHAINS> {
         self.misses.left.drain(..).chain(open).filter(|i| *i as usize >= since).collect()
     }
 
-    /// Whether a compare-and-set can have failed by the plain instants, where everything is known
-    /// of the value that it expected.
+    /// Whether a miss fits the default install times, once all about its expected value is known.
     pub(super) fn finds_instant(&self, i: u32) -> bool {
         let key = self.key_of(i as usize);
         let id = self.ids.of(key, self.columns.expected[i as usize]) as u32;
@@ -175,22 +169,22 @@ impl<const CHAINS: bool> Pass<'_, CHAINS> {
         self.fits(&miss, NEVER) || self.comes_late(&miss)
     }
 
-    /// Whether a compare-and-set certainly failed before the value that it expected came, or when
-    /// that was gone. Chains that did not complete before some instant are not `settled`.
+    /// Whether a miss certainly fits before its expected value was installed, or after it was
+    /// replaced. Chains whose `f` is not before `settled` may still change.
     fn fits(&self, miss: &Miss, settled: u64) -> bool {
         let key = |by: isize| self.all.dense.get((miss.i as usize).wrapping_add_signed(by));
         let mut near = (1..=NEAR).flat_map(|far| [-far, far]).filter(|by| key(*by) == key(0));
         self.fits_near(miss, settled, []) || near.any(|by| self.fits_near(miss, settled, [by]))
     }
 
-    /// By a look at the operations that are so many behind it.
+    /// Like `fits`, using the operations at the offsets `near`.
     #[inline(always)]
     fn fits_near<const N: usize>(&self, miss: &Miss, settled: u64, near: [isize; N]) -> bool {
         let (sent, done) = (self.columns.sent[miss.i as usize], self.columns.done[miss.i as usize]);
         let (f, s) = self.extent(miss.id);
         let comes_later = (miss.id >= self.ids.first) & (sent <= f.min(s));
-        // The next value of the same chain comes before the last one can. The next chain comes when
-        // this one need not be there any more, and by the `low` of all that come later.
+        // The next value of the same chain precedes the last one. The next chain is installed when
+        // this one is no longer needed, and by the `low` of all later ones.
         let mut is_replaced = self.clusters[miss.id as usize].next != NOBODY;
         for by in near {
             let (other, low) = self.near(miss, by);
@@ -199,8 +193,8 @@ impl<const CHAINS: bool> Pass<'_, CHAINS> {
         (f < settled) & (comes_later | (s <= done) & is_replaced)
     }
 
-    /// The earliest completion and the `low` of a chain that an operation so many behind a
-    /// compare-and-set may have seen; 0 if that is of another key.
+    /// The `f` and `low` of the chain seen by the operation at offset `by` from the miss; 0 if that
+    /// operation is on another key.
     #[inline(always)]
     fn near(&self, miss: &Miss, by: isize) -> (u64, u64) {
         let i = (miss.i as usize).wrapping_add_signed(by).min(self.columns.len() - 1);
@@ -210,7 +204,7 @@ impl<const CHAINS: bool> Pass<'_, CHAINS> {
         (f, select_unpredictable(counts, f.min(s), 0))
     }
 
-    /// Whether the value that was expected came never, or late in its chain.
+    /// Whether the expected value was never installed, or late in its chain.
     fn comes_late(&self, miss: &Miss) -> bool {
         let (f, s) = self.extent(miss.id);
         f == NEVER || self.root_of(miss.id) != miss.id && self.columns.sent[miss.i as usize] <= self.instant(miss.id, s)
@@ -224,13 +218,13 @@ impl<const CHAINS: bool> Pass<'_, CHAINS> {
         (root.f, self.columns.sent[latest as usize])
     }
 
-    /// One more than the key of an operation.
+    /// The key of an operation, plus 1.
     #[inline]
     pub(super) fn key_of(&self, i: usize) -> u32 {
         self.part.key(self.all.dense[i])
     }
 
-    /// The zone of a value of the key of an operation.
+    /// The zone of `value` on the key of operation `i`.
     pub(super) fn zone(&self, i: usize, value: u64) -> Option<Zone> {
         let key = self.key_of(i);
         let id = self.ids.of(key, value);
@@ -245,14 +239,14 @@ impl<const CHAINS: bool> Pass<'_, CHAINS> {
         (f != NEVER).then(|| Zone { by: by(), f, s, lasts: f < s })
     }
 
-    /// The least instant of a value that is not the first of its chain, where the last one comes at
-    /// `last` or later.
+    /// The earliest install time of a non-head value, if its chain's last value comes at `last` or
+    /// later.
     fn instant(&self, id: u32, last: u64) -> u64 {
         let (mut instant, mut at) = (last, id);
         while at != NOBODY {
             let cluster = self.clusters[at as usize];
             instant = instant.min(cluster.f);
-            // Whatever is behind it completes after it was invoked.
+            // All its successors complete after it was invoked.
             if self.columns.sent[cluster.place as usize - 1] >= instant {
                 break;
             }

@@ -1,10 +1,10 @@
-//! Compare-and-sets that happened: each joins the chain of its value to that of the value it found,
-//! whose first cluster, the *root*, stands for the zone of the whole chain. Nothing of the joined
-//! chain can have completed before that (its values come from this compare-and-set), so it has no
-//! forward zone yet. No operation on a value is invoked after one that came of it has completed.
+//! Handles successful compare-and-sets in the single pass. Each joins the chain of its new value to
+//! the chain of the value that it found, whose first cluster (the *root*) holds the zone of the
+//! whole chain. The joined chain descends from this compare-and-set, so it has no forward zone yet.
+//! No operation on a value may be invoked after one on a descendant has completed.
 //!
-//! The compare-and-sets of a batch are joined before its operations are looked at one by one: which
-//! value came of which is a fact at any time.
+//! The compare-and-sets of a batch are joined before its operations are processed, because which
+//! value replaced which does not depend on time.
 
 use std::hint::select_unpredictable;
 
@@ -12,7 +12,7 @@ use super::batch::{Row, Swap};
 use super::{Cluster, GONE, NEVER, NOBODY, Pass, WRITTEN, claimed, is_new, is_odd};
 
 impl<const CHAINS: bool> Pass<'_, CHAINS> {
-    /// A compare-and-set of this batch that happened.
+    /// Links a successful compare-and-set.
     #[inline(always)]
     pub(super) fn link(&mut self, swap: Swap) -> Option<()> {
         if swap.from >= self.clusters.len() as u64 {
@@ -21,8 +21,7 @@ impl<const CHAINS: bool> Pass<'_, CHAINS> {
         self.join(swap.key, swap.id, swap.from as u32, swap.place)
     }
 
-    /// One without an answer, once all are joined that happened: it did if its value was seen. If
-    /// not, it did if that is seen later.
+    /// Links one with unknown outcome, after the successful ones, if its value has been seen.
     pub(super) fn link_unsure(&mut self, swap: Swap) -> Option<()> {
         let cluster = &mut self.clusters[swap.id as usize];
         if cluster.owner != 0 {
@@ -33,8 +32,8 @@ impl<const CHAINS: bool> Pass<'_, CHAINS> {
         Some(())
     }
 
-    /// Somebody saw the value of a compare-and-set without an answer: it happened, and so did that
-    /// whose value it found, and so on.
+    /// The value of a compare-and-set with unknown outcome was seen, so it took effect, and so did
+    /// the one that wrote its expected value, and so on.
     pub(super) fn happened(&mut self, key: u32, mut id: u32) -> Option<()> {
         let mut joined = Vec::new();
         while self.clusters[id as usize].owner > GONE {
@@ -54,7 +53,7 @@ impl<const CHAINS: bool> Pass<'_, CHAINS> {
     #[inline(always)]
     fn join(&mut self, key: u32, id: u32, from: u32, place: u32) -> Option<()> {
         if from < self.old {
-            // Nothing is known of the chain that it goes on with.
+            // The chain that it continues began before this pass.
             self.entered.push(id);
             self.clusters[id as usize].place = place;
             return Some(());
@@ -65,7 +64,7 @@ impl<const CHAINS: bool> Pass<'_, CHAINS> {
             found = &mut self.clusters[from as usize];
         }
         let root = select_unpredictable(found.root == NOBODY, from, found.root);
-        // Two cannot have found one value, nor can a value have come of itself.
+        // Two compare-and-sets cannot replace the same value, and a chain cannot be a cycle.
         if found.next != NOBODY || root == id {
             return None;
         }
@@ -78,7 +77,7 @@ impl<const CHAINS: bool> Pass<'_, CHAINS> {
             let first = &mut self.clusters[root as usize];
             first.f = first.f.min(f);
         }
-        // Seldom came more than one of it so far; that there is none does no harm.
+        // There is rarely more than one descendant so far, and the sentinel is harmless.
         let next = &mut self.clusters[next as usize];
         next.root = root;
         let mut at = next.next;
@@ -96,17 +95,16 @@ impl<const CHAINS: bool> Pass<'_, CHAINS> {
         select_unpredictable(root == NOBODY, id, root)
     }
 
-    /// Whether neither the `next` value nor one that came of it completed before an operation was
-    /// invoked.
+    /// Fails if `next` or one of its descendants completed before `row` was invoked.
     #[inline(always)]
     pub(super) fn is_followed(&mut self, next: u32, row: Row) -> Option<()> {
         let mut at = next;
         loop {
-            // There are seldom more than two: to look at both takes less than a wrong guess whether
-            // there are.
+            // There are rarely more than two, and reading both is cheaper than a mispredicted
+            // branch.
             let near = self.clusters[at as usize];
             let far = self.clusters[near.next as usize];
-            // Where the mutation to a value was still to come, so was what came of that.
+            // If a value's mutation is still to come, so are those of its descendants.
             let is_near = near.place <= row.place;
             let is_far = is_near & (far.place <= row.place);
             let f = |counts: bool, cluster: Cluster| select_unpredictable(counts, cluster.f, NEVER);

@@ -1,13 +1,12 @@
-//! A graph that stays acyclic while edges come and go: Pearce & Kelly, "A dynamic topological sort
-//! algorithm for directed acyclic graphs" (2007).
+//! Keeps a graph acyclic while edges are added and removed (Pearce & Kelly, "A dynamic topological
+//! sort algorithm for directed acyclic graphs", 2007).
 //!
-//! An order of the nodes is kept. An edge along the order costs nothing; one against it looks at
-//! the nodes between its ends only, and moves those that must. Taking edges away leaves the order
-//! as it is.
+//! It maintains a topological order. A forward edge costs nothing; a backward edge searches and
+//! reorders only the nodes between its ends. Removing edges leaves the order as it is.
 
 use crate::graph::Adjacency;
 
-/// See above. Edges have labels, which are handed back as the explanation of a cycle.
+/// An incrementally sorted graph. A cycle is reported as the labels of its edges.
 pub struct Acyclic {
     /// The place of every node in the order.
     place: Vec<u32>,

@@ -103,9 +103,8 @@ impl Clauses {
         None
     }
 
-    /// Learns from a conflict, whose literals are all false, and goes back to where the lesson
-    /// applies: the length of what is left of the trail before it. `None` if there is nothing to go
-    /// back to.
+    /// Learns a clause from a conflict and backjumps. Returns the remaining length of the trail, or
+    /// `None` if the problem is unsatisfiable.
     pub fn learn(&mut self, mut conflict: Vec<u32>) -> Option<usize> {
         conflict.sort_unstable();
         conflict.dedup();
@@ -129,8 +128,8 @@ impl Clauses {
         Some(left)
     }
 
-    /// Forgets all decisions, and the lessons that span the most levels if there are too many. The
-    /// length of what is left of the trail.
+    /// Undoes all decisions, prunes the learned clauses if they are too many, and returns the
+    /// length of the trail.
     pub fn restart(&mut self) -> usize {
         self.go_back(0);
         if self.clauses.len() > self.most {
@@ -198,8 +197,8 @@ impl Clauses {
         true
     }
 
-    /// The lesson of a conflict at the deepest level: its first literal is the one that it implies
-    /// one level up, its second one of the deepest of the others.
+    /// The learned clause of a conflict: the asserting literal first, then one of the next deepest
+    /// level.
     fn analyse(&mut self, conflict: &[u32], deepest: u32) -> Vec<u32> {
         let mut lesson = vec![NONE];
         let (mut open, mut at) = (0, self.trail.len());
@@ -277,8 +276,7 @@ impl Clauses {
         self.heap.iter().for_each(|(activity, _, variable)| self.queued[*variable as usize] = *activity);
     }
 
-    /// Keeps the half of the lessons that span the fewest levels. Nothing is decided, so none is a
-    /// reason that matters.
+    /// Keeps the half of the learned clauses that span the fewest levels. Safe only at level 0.
     fn forget(&mut self) {
         let mut spans: Vec<u32> = self.clauses.iter().map(|clause| clause.2).collect();
         spans.sort_unstable();

@@ -1,10 +1,8 @@
-//! Who precedes whom, by clocks: the transactions are covered by chains, and every node knows how
-//! much of each chain precedes it.
+//! Answers reachability queries with vector clocks over a chain cover of the transactions.
 //!
-//! O((nodes + edges) chains) time, nodes times chains numbers of memory; a question is one
-//! comparison. Chains are the processes where their order counts, and few in real time: no more
-//! than transactions are ever open at once, and those of unknown outcome. Where there are many, a
-//! clock has one bit for each node instead.
+//! It takes O((nodes + edges) × chains) time and nodes × chains words; a query is one comparison.
+//! Chains are the sessions, or in real time about as many as the concurrent transactions. With many
+//! chains, a clock is a bit set over the nodes instead.
 
 use std::collections::BTreeSet;
 
@@ -16,7 +14,7 @@ use super::problem::Problem;
 use crate::graph::Adjacency;
 
 const NONE: u32 = u32::MAX;
-/// Chains that are always taken.
+/// Up to this many chains, bit sets are never used.
 const MANY: u32 = 64;
 
 /// A cover of the transactions by chains: each precedes the next.
@@ -135,7 +133,7 @@ impl<'a> Clocks<'a> {
         before.is_none_or(|before| before.row(node) != self.row(node))
     }
 
-    /// Whether it does about one chain.
+    /// Whether a node's clock has advanced in one chain since `before`.
     #[inline]
     pub fn news(&self, before: Option<&Clocks>, node: u32, chain: u32) -> bool {
         // The start of a transaction may be in another number than its commit.

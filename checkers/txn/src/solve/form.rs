@@ -1,15 +1,12 @@
-//! Which graph has to be acyclic for a level.
+//! Defines, for each level, the graph that must be acyclic.
 //!
-//! *Serial*: a node per transaction; all dependencies (Papadimitriou 1979; Adya 1999). *Snapshot*:
-//! a node for the start `s` and one for the commit `c` of a transaction. What it depends on (`ww`,
-//! `wr`, order of the process, real time) committed before it started, `c -> s`; what overwrote its
-//! reads committed after that, `s -> c`. A cycle of this graph is a cycle of dependencies without
-//! adjacent anti-dependencies, which is what snapshot isolation excludes (Cerone, Bernardi &
-//! Gotsman 2015, theorem 4.1). *Prefix*: the same, but of two writers of a key the second only
-//! commits later: `ww` is `c -> c` (Biswas & Enea 2019, axiom Prefix). *Parallel*: a node per
-//! transaction and no anti-dependencies; besides, no transaction may read a version when a later
-//! one of that key precedes it in this graph: parallel snapshot isolation (Cerone et al., axiom set
-//! of PSI), and with other orders Adya's consistent views.
+//! - *Serial*: a node per transaction, with all dependencies (Papadimitriou 1979; Adya 1999).
+//! - *Snapshot*: nodes `s` (start) and `c` (commit). ww, wr, session and real-time edges go
+//!   `c -> s`, and rw edges `s -> c`. Its cycles are those without adjacent anti-dependencies,
+//!   which snapshot isolation forbids (Cerone, Bernardi & Gotsman 2015, theorem 4.1).
+//! - *Prefix*: the same, but ww edges go `c -> c` (Biswas & Enea 2019, axiom Prefix).
+//! - *Parallel*: a node per transaction and no rw edges; no transaction may read a version if a
+//!   later one precedes it. This is parallel snapshot isolation, or Adya's consistent view.
 
 use check_types::{Class, Edge, EdgeKind, Rule};
 
@@ -96,7 +93,7 @@ impl Layout {
         t * self.width() + self.width() - 1
     }
 
-    /// What an earlier version of the same key must have been committed before.
+    /// The node of `t` that the commit of an earlier version of the same key must precede.
     pub fn head(&self, t: u32) -> u32 {
         if self.form == Form::Prefix { self.commit(t) } else { self.start(t) }
     }

@@ -1,15 +1,13 @@
-//! An order that is guessed and mended: a proof in near-linear time for nearly every history that
-//! has one. That none is found says nothing.
+//! Guesses an order and repairs it by backtracking. This proves nearly every valid history in
+//! near-linear time, but failure proves nothing.
 //!
-//! Everything runs as late as it may: when it completes, or when something that must run needs it.
-//! To run, a transaction needs the versions that it reads, and to overwrite a version, everyone who
-//! reads that one must have run. Of two writers that may run, one comes first if it completes
-//! before somebody is invoked who reads the other one's version. Where this leads nowhere, somebody
-//! cannot run that must, because a version is there too early: its writer is put behind, and the
-//! run goes back to where that one ran. In real time that is a few transactions ago.
+//! Each transaction runs as late as possible: at its completion, or when another needs it. It needs
+//! the versions that it reads, and all readers of the versions that it overwrites. Of two writers,
+//! one goes first if it completes before a reader of the other is invoked. At a dead end, a version
+//! was installed too early: its writer is postponed, and the run rewinds to it, which in real time
+//! is only a few transactions back.
 //!
-//! Without real time (or where it need not be kept) completions say in which order to try, and
-//! nothing must have been invoked.
+//! Where real time need not be respected, completions only suggest the order of trying.
 
 use std::collections::BTreeMap;
 
@@ -23,7 +21,7 @@ use crate::graph::Adjacency;
 use crate::weak::NOBODY;
 
 const NONE: u32 = u32::MAX;
-/// Needs of needs that are followed.
+/// The maximum recursion depth of dependencies.
 const DEPTH: usize = 1000;
 /// Steps for each transaction before it is given up.
 const STEPS: usize = 16;
@@ -47,8 +45,7 @@ pub fn schedule(
     }
 }
 
-/// All transactions in an order that may be wrong here and there: who cannot run when it completes
-/// does so all the same.
+/// An approximate order of all transactions: one that cannot run at its completion runs anyway.
 pub fn sketch(transactions: &Transactions, data: &Data, variant: Variant, limit: &Limit) -> Vec<u32> {
     let mut greedy = Greedy::new(transactions, data, Form::Serial, variant);
     for (now, t, completion) in greedy.events().0 {
@@ -60,7 +57,7 @@ pub fn sketch(transactions: &Transactions, data: &Data, variant: Variant, limit:
         let made = greedy.log.len();
         let is_done = greedy.done[t as usize * 2 + 1];
         if !is_done && (limit.exceeded().is_some() || greedy.demand(t * 2 + 1, 0).is_err()) {
-            // What ran for its sake did so in vain, and may be in the way of others.
+            // Undo what ran only for its sake, which may block others.
             let vain = greedy.log.split_off(made);
             vain.into_iter().rev().for_each(|(step, _)| greedy.unmake(step));
             greedy.make(t * 2 + 1);
@@ -69,11 +66,10 @@ pub fn sketch(transactions: &Transactions, data: &Data, variant: Variant, limit:
     greedy.log.into_iter().map(|(step, _)| step / 2).collect()
 }
 
-/// Why a step cannot be made: of one of these pairs the first must commit before the second, or
-/// nobody knows.
+/// Why a step is blocked: in one of these pairs the first must commit first. Empty if unknown.
 type Stuck = Vec<(u32, u32)>;
 
-/// What must be done first; and if that cannot be, who is there too early.
+/// The step that must come first, and which writer is too early if that is impossible.
 struct Obstacle {
     step: u32,
     early: u32,
@@ -115,8 +111,7 @@ struct Greedy<'a> {
     busy: Vec<bool>,
     /// Who must commit before a transaction does, as was found out.
     before: BTreeMap<u32, Vec<u32>>,
-    /// Where there were several ways to mend: the pair that was chosen, and those that are left to
-    /// try.
+    /// Choice points: the chosen pair, and the alternatives left.
     choices: Vec<(Option<(u32, u32)>, Stuck)>,
     /// Steps and the event at which each was made; the slots that commits replaced.
     log: Vec<(u32, usize)>,
@@ -188,8 +183,8 @@ impl<'a> Greedy<'a> {
         Some(self.log.into_iter().map(|(step, _)| step).collect())
     }
 
-    /// Place in time, transaction, whether it completes; in the end everyone completes, from the
-    /// second of the answer on.
+    /// The events as (time, transaction, is completion), and the index from which the remaining
+    /// transactions are completed artificially.
     fn events(&self) -> (Vec<(u32, u32, bool)>, usize) {
         let members = &self.data.members;
         let mut events: Vec<(u32, u32, bool)> = Vec::with_capacity(members.len() * 3);
@@ -371,8 +366,7 @@ impl<'a> Greedy<'a> {
         }
     }
 
-    /// Puts the first of these pairs in order that was not tried yet; if there is none, tries the
-    /// next one where the last choice was.
+    /// Orders the first untried pair; if there is none, backtracks to the last choice point.
     fn mend(&mut self, mut stuck: Stuck) -> Option<()> {
         stuck.retain(|(earlier, later)| earlier != later && !self.knows(*earlier, *later));
         stuck.reverse();
@@ -398,7 +392,7 @@ impl<'a> Greedy<'a> {
         self.before.get(&later).is_some_and(|known| known.contains(&earlier))
     }
 
-    /// To before a transaction committed; where writers must not overlap: started.
+    /// Rewinds to before a transaction's commit, or its start if writers must not overlap.
     fn go_back(&mut self, later: u32) {
         let until = if self.form == Form::Snapshot { later * 2 } else { later * 2 + 1 };
         while self.done[until as usize] {

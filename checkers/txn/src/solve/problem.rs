@@ -1,5 +1,4 @@
-//! What is known and what is open: transactions, the orders that must be kept, and per key who
-//! wrote and who read what.
+//! The input of the solver: the transactions, the known edges, and each key's versions and readers.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
@@ -22,12 +21,12 @@ pub struct Data {
     /// Key, writer ([`NOBODY`] for the initial version) and reader of the reads of those; sorted,
     /// each once.
     pub reads: Vec<(u32, u32, u32)>,
-    /// A number for each member: where to look for an order first. Time, if there are none.
+    /// A hint for the position of each member. If empty, time is used.
     pub places: Vec<u64>,
 }
 
 impl Data {
-    /// Of registers: who read from whom is known, nothing else.
+    /// For registers, where only the reads-from relation is known.
     pub fn of_registers(facts: &Facts, reads: &Reads) -> Data {
         let mut data = Data::living(facts);
         for t in &data.members {
@@ -38,7 +37,7 @@ impl Data {
         data.sorted()
     }
 
-    /// Of lists: everything but the order of appends that nobody read.
+    /// For lists, where everything is known but the order of unread appends.
     pub fn of_lists(transactions: &Transactions, facts: &Facts) -> Data {
         let mut data = Data::living(facts);
         data.edges = facts.edges.clone();
@@ -62,7 +61,7 @@ impl Data {
         Data { members: live.map(|(t, _)| t as u32).collect(), ..Data::default() }
     }
 
-    /// The same, as the fields promise it.
+    /// Sorts and deduplicates the fields.
     pub fn sorted(mut self) -> Data {
         self.writes.sort_unstable();
         self.writes.dedup();
@@ -71,8 +70,8 @@ impl Data {
         self
     }
 
-    /// The same without some transactions, and without the reads of what they wrote: whatever has
-    /// an order keeps one.
+    /// Removes transactions, and the reads of their writes. That preserves the existence of an
+    /// order.
     pub fn without(&self, gone: &dyn Fn(u32) -> bool) -> Data {
         let here = |t: u32| t == NOBODY || !gone(t);
         Data {
@@ -157,9 +156,8 @@ impl Problem {
         problem
     }
 
-    /// A problem without any order, to which that of processes was added but for some pairs of
-    /// transactions (their small numbers). Few chains make it easier; if it has no solution because
-    /// of an order that was added, that says nothing.
+    /// The plain problem plus session order, except for the pairs in `but`. Fewer chains make it
+    /// easier, but a contradiction that uses an added edge proves nothing.
     pub fn with_sessions(transactions: &Transactions, data: &Data, but: &BTreeSet<(u32, u32)>) -> Problem {
         let mut problem = Problem::new(transactions, data, Variant::Plain);
         problem.session_order(transactions, but);

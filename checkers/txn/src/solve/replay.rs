@@ -1,5 +1,5 @@
-//! Certificates are replayed before a level is said to hold: from the history and the definitions
-//! alone, knowing nothing of graphs.
+//! Replays the solver's orders on the history, by the definitions and without graphs, before a
+//! level is called valid.
 
 use std::collections::HashMap;
 
@@ -7,7 +7,7 @@ use check_types::{Limit, Variant};
 use history::Outcome;
 use history::txn::{INITIAL, Kind, Micro, NEVER, Transactions, UNREAD};
 
-/// Numbers in the clocks of [`parallel`], at most: 1 GB.
+/// The maximum number of words in the clocks of [`parallel`] (1 GB).
 const MOST: usize = 1 << 28;
 
 /// Replays starts (`2 t`) and commits (`2 t + 1`) of all `members`: a transaction reads what was

@@ -1,4 +1,4 @@
-//! One round of saturation: what follows from what the clocks newly say.
+//! The inference rules of one saturation round: the edges that follow from clocks that advanced.
 
 use check_types::{Edge, EdgeKind};
 
@@ -10,7 +10,7 @@ use crate::graph::Adjacency;
 /// Nobody: see [`Reason::via`](super::saturate::Reason::via).
 pub const NOBODY: u32 = u32::MAX;
 
-/// The versions, where the rules find them. Made once for all rounds.
+/// An index of the versions by key and chain, built once for all rounds.
 pub struct Rules<'a> {
     problem: &'a Problem,
     layout: Layout,
@@ -57,8 +57,8 @@ impl<'a> Rules<'a> {
         Rules { problem, layout, by_chain, groups, first_group, written, read, key_of }
     }
 
-    /// Edges that follow from what is new since the clocks of the round `before`, and by whom; or
-    /// an anti-dependency that a path goes back.
+    /// The edges implied by what changed since `before`, each with its cause. `Err`: an
+    /// anti-dependency that closes a cycle.
     pub fn derive(&self, clocks: &Clocks, before: Option<&Clocks>, barred: &[Edge]) -> Result<Vec<(Edge, u32)>, Edge> {
         let layout = self.layout;
         let back = |edge: &&Edge| clocks.reaches(layout.commit(edge.to), layout.start(edge.from));
@@ -192,8 +192,7 @@ impl<'a> Rules<'a> {
     }
 }
 
-/// How many of a chain are before, which are the first ones; looked for from where it was `near`
-/// last.
+/// Like `partition_point`, but starts from the previous result `near`.
 fn partition_near(chain: &[u32], near: &mut usize, before: impl Fn(&u32) -> bool) -> usize {
     let (mut low, mut high, mut step) = (*near + 1, chain.len(), 1);
     if *near < high && before(&chain[*near]) {

@@ -20,9 +20,8 @@ use super::problem::Problem;
 use super::rules::{NOBODY, Rules};
 use crate::graph::{Adjacency, components};
 
-/// Numbers in the clocks, at most: 1 GB.
+/// The maximum number of words in the clocks (1 GB).
 const CLOCKS: usize = 1 << 28;
-/// Rounds, at most.
 const ROUNDS: usize = 1000;
 /// Edges from which a shortest cycle is searched in each part of the graph that has one, and parts
 /// that are looked at.
@@ -32,8 +31,8 @@ const PARTS: usize = 256;
 /// Why an edge must be there.
 #[derive(Clone, Copy, Debug)]
 pub struct Reason {
-    /// Of `b -> w`: the reader of `w` whose past has `b`. Of an anti-dependency: who wrote what was
-    /// read. Else nobody.
+    /// For `b -> w`: the reader of `w` that has `b` in its past. For an anti-dependency: the writer
+    /// of what was read. Otherwise nobody.
     pub via: u32,
     /// How many edges were there when it was derived: they prove it.
     pub horizon: u32,
@@ -47,7 +46,7 @@ pub struct Graph<'a> {
     pub layout: Layout,
     /// Its edges between transactions: the known ones, then those that follow.
     pub edges: Vec<Edge>,
-    /// Of *parallel*: anti-dependencies that no path may go back.
+    /// In the parallel form: the anti-dependencies that no path may reverse.
     pub barred: Vec<Edge>,
     /// How many edges were known from the beginning.
     pub known: usize,
@@ -91,7 +90,7 @@ impl<'a> Graph<'a> {
         Graph { problem, layout, known: edges.len(), edges, barred, reasons: Vec::new() }
     }
 
-    /// Takes an order of two versions for known. Nothing was derived yet.
+    /// Assumes an order of two versions. Call this before saturating.
     pub fn suppose(&mut self, order: Edge) {
         self.edges.push(order);
         self.known += 1;
@@ -269,7 +268,7 @@ impl<'a> Graph<'a> {
         edge.kind() == EdgeKind::So && edge.from != self.problem.root()
     }
 
-    /// Between which nodes there is a path that proves an edge.
+    /// The endpoints of the path that justifies an edge.
     fn ground(&self, edge: &Edge, via: u32) -> (u32, u32) {
         let layout = &self.layout;
         match edge.kind() {

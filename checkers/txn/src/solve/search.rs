@@ -1,11 +1,9 @@
-//! The search for an order of the pairs of versions that saturation left open: conflict-driven
-//! clause learning, with acyclicity of the graph as its theory (as in MonoSAT, which PolySI and
-//! Viper hand their graphs to).
+//! Orders the pairs of versions that saturation left open, by conflict-driven clause learning with
+//! graph acyclicity as the theory (like MonoSAT, which PolySI and Viper use).
 //!
-//! A variable is a pair of transactions that wrote to the same keys: which comes first. It puts
-//! edges into a graph that keeps itself in order; a cycle is a clause. Whatever is not forced is
-//! decided as it was last, at first as time has it, from early to late: in a history that has an
-//! order, hardly any decision is wrong.
+//! A variable says which of two writers of the same keys comes first. Setting it adds edges, and a
+//! cycle becomes a clause. Decisions go from early to late and initially follow time, so in a valid
+//! history few are wrong.
 
 use check_types::Limit;
 
@@ -16,7 +14,7 @@ use super::saturate::Graph;
 
 /// Conflicts before the first restart.
 const RESTART: u64 = 256;
-/// Pairs, at most: 2 GB or so.
+/// The maximum number of pairs (about 2 GB).
 const PAIRS: usize = 1 << 24;
 
 /// How a search ended.
@@ -191,7 +189,7 @@ impl<'a> Search<'a> {
         }
     }
 
-    /// That not all of these edges are there together.
+    /// The clause that forbids these edges together.
     fn clause(&mut self, path: &[u32]) -> Vec<u32> {
         let mut clause = Vec::new();
         for label in path {

@@ -1,5 +1,5 @@
-//! Why some transactions have no order, in sentences: what follows from what, case by case where
-//! two orders of versions are possible, until each case ends in a cycle.
+//! Explains why some transactions have no order: a case analysis over version orders in which each
+//! case ends in a cycle.
 
 use check_types::{Edge, EdgeKind, TxnAnomaly, Variant};
 use history::txn::Transactions;
@@ -11,7 +11,7 @@ use super::rules::NOBODY;
 use super::saturate::{Contradiction, Graph, Saturated};
 use crate::explain::{precedence, show_transaction};
 
-/// Sentences, at most: a story that needs more is cut short.
+/// The maximum number of sentences; a longer explanation is cut short.
 const LINES: usize = 60;
 /// Pairs that are tried for the shortest distinction of cases.
 const TRIED: usize = 40;
@@ -60,7 +60,7 @@ impl<'a> Teller<'a> {
         (graph, saturated)
     }
 
-    /// Either order of two versions: of a pair that ends the matter one way or, better, both.
+    /// Splits on the order of two versions, preferring a pair that closes one case, or both.
     fn cases(&mut self, supposed: &[Edge], open: &[(u32, u32)]) {
         let with = |edge: Edge| supposed.iter().copied().chain([edge]).collect::<Vec<Edge>>();
         let closes = |edge| matches!(self.saturated(&with(edge)).1, Saturated::Contradiction(_));
@@ -70,7 +70,7 @@ impl<'a> Teller<'a> {
             .map(|pair| self.both(*pair))
             .max_by_key(|[one, other]| usize::from(closes(*one)) + usize::from(closes(*other)));
         let Some([one, other]) = best else { return };
-        // The case that ends at once is told first.
+        // The case that closes at once comes first.
         let (one, other) = if closes(other) && !closes(one) { (other, one) } else { (one, other) };
         for (word, edge) in [("Suppose", one), ("Suppose instead", other)] {
             let (from, to) = (self.name(edge.from), self.name(edge.to));

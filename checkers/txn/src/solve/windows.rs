@@ -1,13 +1,11 @@
-//! An order of transactions that is wrong in few places, mended there.
+//! Repairs an almost correct order of transactions locally.
 //!
-//! One after another, in the order that [`greedy`] makes of them, most transactions read what they
-//! did read. Where one does not, a *window* is opened: from the transaction that comes too early to
-//! the one that comes too late. Everything before it comes before everything in it, so what is
-//! known and open inside is a small problem of its own, which is solved exactly:
-//! - if it has a solution in which the versions that are read later come last, the window is put in
-//!   that order;
-//! - if it has none even without its surroundings, neither has the whole;
-//! - else the window was too small.
+//! In the order from [`greedy`], most reads are explained. Around each that is not, a *window*
+//! spans from the transaction that is too early to the one that is too late, and is solved exactly:
+//!
+//! - if it has a solution in which the versions that are read later come last, that order is used;
+//! - if it has none even without its surroundings, neither has the whole history;
+//! - otherwise the window was too small.
 
 use check_types::{Edge, EdgeKind, Variant};
 use history::txn::Transactions;
@@ -25,8 +23,7 @@ pub const WIDEST: usize = 4000;
 /// Steps of the search in one window.
 const STEPS: u64 = 1 << 19;
 
-/// An order of all transactions, or some that have none; `None` if windows do not tell. Of
-/// registers only.
+/// An order of all transactions, or a subset without one; `None` if undecided. Registers only.
 pub fn mend(
     transactions: &Transactions,
     data: &Data,
@@ -183,8 +180,7 @@ impl<'a> Windows<'a> {
         self.data.writes.get(slot as usize).copied().unwrap_or_else(initial)
     }
 
-    /// For every read of something else than the latest version, from where to where something must
-    /// change.
+    /// For every read of a version other than the latest: the range in which the order must change.
     fn conflicts(&self) -> Vec<(usize, usize)> {
         let versions = self.data.writes.len();
         let slots = versions + self.transactions.keys.len();
@@ -212,7 +208,7 @@ impl<'a> Windows<'a> {
         conflicts
     }
 
-    /// What is known of some transactions if all others are left out.
+    /// The dependencies among `members` alone.
     fn alone(&self, members: &[u32]) -> Data {
         let places = members.iter().map(|t| self.places[*t as usize] as u64).collect();
         let mut data = Data { members: members.to_vec(), places, ..Data::default() };
@@ -225,8 +221,7 @@ impl<'a> Windows<'a> {
         data.sorted()
     }
 
-    /// What is known of the transactions of a window if others come before, and others after its
-    /// `end`.
+    /// The dependencies within a window, given what precedes it and what follows its `end`.
     fn between(&self, members: &[u32], end: usize) -> Data {
         let mut data = self.alone(members);
         for t in members {

@@ -1,10 +1,10 @@
-//! What the weak levels look at: sessions, who read from whom, and who wrote which keys.
+//! The input of the weak levels: sessions, the reads-from relation, and the keys written.
 
 use history::Outcome;
 use history::txn::{Kind, Transactions};
 
 const NONE: u32 = u32::MAX;
-/// The writer of what was there before every transaction.
+/// The writer of the initial versions.
 pub const NOBODY: u32 = u32::MAX;
 
 /// Sessions, reads and writes, flat. Whoever makes one fills `first_read` and `reads`, and adds the

@@ -1,19 +1,17 @@
-//! Whether edges have a cycle, given an order that nearly all of them keep: in a recorded history
-//! nearly everything goes forward in time.
+//! Detects cycles in a graph that is nearly sorted already, as recorded histories are by time.
 //!
-//! An edge that goes back spans a window of the order. A cycle has an edge back over every gap
-//! between its first and its last node, so it lies inside one window, where windows that overlap
-//! are one. Everything outside keeps its place; only the inside is sorted.
+//! A backward edge spans a window of the order. Every cycle lies within one union of overlapping
+//! windows, so only those are sorted, and everything outside keeps its position.
 
 use check_types::Edge;
 
 use super::super::cycles::shortest_cycle;
 use crate::graph::{components_of, topological};
 
-/// Edges that can be looked at several times.
+/// A set of edges that can be visited repeatedly.
 pub trait Edges {
-    /// Shows every edge, the same each time, and whether it counts: which do is as good as random,
-    /// so that is no reason to leave one out.
+    /// Visits the same edges each time, with a flag for whether each counts (a branch would be
+    /// slower).
     fn each(&self, visit: impl FnMut(Edge, bool));
 }
 

@@ -1,4 +1,4 @@
-//! The order of processes and of real time, that an order of transactions may have to keep.
+//! Checks that an order of transactions respects session order or real-time order.
 
 use std::collections::BTreeMap;
 
@@ -9,28 +9,28 @@ use history::txn::{NEVER, Transactions};
 /// No transaction.
 pub const NONE: u32 = u32::MAX;
 
-/// What an order so far says about time.
+/// Tracks the ordering constraints while an order is replayed.
 pub(crate) struct Keep<'a> {
     transactions: &'a Transactions,
     variant: Variant,
-    /// The `ok` transaction before each in its process, where that order counts. What follows an
-    /// unknown outcome need not follow that transaction.
+    /// Per transaction: the previous `ok` one of its process, if session order counts. A
+    /// transaction need not follow one with unknown outcome.
     previous: Vec<u32>,
-    /// Who has committed.
+    /// Which transactions have committed.
     over: Vec<bool>,
     /// The latest invocation of one that has started.
     latest: u32,
 }
 
 impl<'a> Keep<'a> {
-    /// Without intervals, the order of processes takes the place of real time.
+    /// In a history without times, session order takes the place of real time.
     pub(crate) fn new(transactions: &'a Transactions, variant: Variant) -> Keep<'a> {
         let variant = if transactions.timed { variant } else { variant.min(Variant::Process) };
         let previous = if variant == Variant::Process { previous(transactions) } else { Vec::new() };
         Keep { transactions, variant, previous, over: vec![false; transactions.len()], latest: 0 }
     }
 
-    /// The same, and who precedes whom in a process is known even if real time contains that order.
+    /// Like `new`, but also records session order when real time already implies it.
     pub(crate) fn with_sessions(transactions: &'a Transactions, variant: Variant) -> Keep<'a> {
         let keep = Keep::new(transactions, variant);
         if keep.is_real_time() { Keep { previous: previous(transactions), ..keep } } else { keep }
@@ -48,7 +48,7 @@ impl<'a> Keep<'a> {
         }
     }
 
-    /// Whether it may commit here, once: it was not over before another began that has started.
+    /// Whether `t` may commit here: only once, and it did not complete before a started one began.
     pub(crate) fn commit(&mut self, t: u32) -> bool {
         let over = self.transactions.completed[t as usize];
         let late = self.variant == Variant::Realtime && over != NEVER && over < self.latest;
@@ -77,7 +77,7 @@ impl<'a> Keep<'a> {
     }
 }
 
-/// Of each transaction the last one before it in its process that is `ok`, or [`NONE`].
+/// Per transaction: the previous `ok` transaction of its process, or [`NONE`].
 pub fn previous(transactions: &Transactions) -> Vec<u32> {
     let most = transactions.process.iter().max().map_or(0, |most| *most as usize);
     let (mut dense, mut sparse) = (Vec::new(), BTreeMap::new());

@@ -1,4 +1,5 @@
-//! Starts and commits: a transaction sees what was committed before it started, and its own writes.
+//! Replays starts and commits under snapshot isolation: a transaction sees what was committed
+//! before its start, and its own writes.
 
 use check_types::Variant;
 use history::Outcome;
@@ -10,16 +11,15 @@ use super::store::{ELSEWHERE, State, Store, is_write};
 
 const NONE: u32 = u32::MAX;
 
-/// What is wrong with starts (`2 t`) and commits (`2 t + 1`). With `conflicts`, nobody else commits
-/// to the keys of a transaction between its start and its commit. O(micro-operations + list
-/// elements).
+/// The first flaw in an order of starts (`2 t`) and commits (`2 t + 1`). With `conflicts`, the
+/// first committer wins. O(micro-operations + list elements).
 pub(super) fn doubt(transactions: &Transactions, events: &[u32], conflicts: bool, variant: Variant) -> Option<Doubt> {
     let mut replay = Snapshots {
         transactions,
         store: Store::new(transactions),
         keep: Keep::new(transactions, variant),
         started: vec![NONE; transactions.len()],
-        // One more than the place of the last commit to each key.
+        // Per key: the position of its last commit, plus 1.
         committed: vec![0; transactions.keys.len()],
         conflicts,
     };
@@ -42,7 +42,7 @@ struct Snapshots<'a> {
     transactions: &'a Transactions,
     store: Store<'a>,
     keep: Keep<'a>,
-    /// By transaction, the place of its start.
+    /// Per transaction: the position of its start.
     started: Vec<u32>,
     committed: Vec<u32>,
     conflicts: bool,
@@ -83,13 +83,13 @@ impl Snapshots<'_> {
         if !self.keep.commit(t) {
             return Err("commits twice, or was over before another began that has started");
         }
-        // Each write is looked at once: which operations are writes is as good as random.
+        // One pass over the writes, because a branch on the kind of operation is unpredictable.
         let (now, mut hindered) = (place as u32 + 1, false);
         let is_new = self.store.commit(t, |key| {
             let last = std::mem::replace(&mut self.committed[key as usize], now);
             hindered |= last > started && last != now;
         });
-        // If nobody else writes to its keys, its appends stand where it read them.
+        // Without write conflicts, its appends land where it read them.
         let ok = self.transactions.outcome[t as usize] == Outcome::Ok;
         match (is_new, hindered && self.conflicts) {
             (_, true) => Err("writes to a key that another has written to since its start"),

@@ -1,50 +1,47 @@
-//! What is in the store while transactions commit one after another: of every key its versions so
-//! far, oldest first.
+//! A multi-version store for replays: the versions of each key, in commit order.
 
 use history::txn::{INITIAL, Kind, Micro, Transactions};
 
 const NONE: u32 = u32::MAX;
 
-/// Why a transaction does not fit whose [lists](Store::keeps_lists) are not kept.
+/// The flaw of a transaction that fails [`VersionStore::keeps_lists`].
 pub(super) const ELSEWHERE: &str = "read its own append in another place than it has";
 
-/// The versions of all keys. What the transaction at hand has written stands behind them until it
-/// commits.
+/// The versions of all keys. The current transaction's writes follow the committed ones.
 pub(super) struct Store<'a> {
     transactions: &'a Transactions,
-    /// The versions, those of a key together; beside each who wrote it.
+    /// The versions, grouped by key, and in parallel their writers.
     versions: Vec<u32>,
     writers: Vec<u32>,
     slots: Vec<Slot>,
-    /// By version: who committed it and its place among those of its key.
+    /// Per version: its committer, and its position among the versions of its key.
     committed: Vec<(u32, u32)>,
 }
 
-/// A key.
+/// The state of one key.
 #[derive(Clone, Copy, Default)]
 struct Slot {
     /// Where its versions begin, and where those end that are committed.
     begin: u32,
     end: u32,
-    /// The reader at hand, one more than its number; how much it has written to the key, and which
-    /// state it has read.
+    /// The current transaction plus 1; how much it wrote to the key, and which state it read.
     reader: u32,
     own: u32,
     read: u32,
 }
 
-/// What a read shows of a key, if it can be: so many of the versions that are committed.
+/// The state of a key that a read observed.
 pub(super) enum State {
-    /// Of others.
+    /// This many committed versions of other transactions.
     Committed(u32),
-    /// Its own transaction's.
+    /// The transaction's own write.
     Own,
     /// No state that was ever committed.
     Never,
 }
 
 impl<'a> Store<'a> {
-    /// With room for everything that is written, so that nothing ever moves.
+    /// Allocates room for all writes, so that nothing ever moves.
     pub(super) fn new(transactions: &'a Transactions) -> Store<'a> {
         let (keys, versions) = transactions.sizes();
         let mut slots = vec![Slot::default(); keys];
@@ -66,7 +63,7 @@ impl<'a> Store<'a> {
         slot.end - slot.begin
     }
 
-    /// Who committed the versions of a key that are missing in one of its states.
+    /// The committers of the versions that came after `state`.
     pub(super) fn behind(&self, key: u32, state: u32) -> &[u32] {
         let slot = &self.slots[key as usize];
         &self.writers[(slot.begin + state) as usize..slot.end as usize]
@@ -78,9 +75,8 @@ impl<'a> Store<'a> {
         state.checked_sub(1).map(|last| self.writers[(slot.begin + last) as usize])
     }
 
-    /// Whether the lists that a transaction read are beginnings of what is committed now, with what
-    /// it had appended itself. Of others' appends they were found to be; so the last element of
-    /// each tells.
+    /// Whether each list that `t` read, with its own appends, is a prefix of the committed list.
+    /// The appends of others are already verified, so the last element decides.
     pub(super) fn keeps_lists(&self, t: u32) -> bool {
         let lists = self.transactions.ops(t).iter().map(|op| self.transactions.list(op));
         lists.filter_map(|list| Some((list.last()?, list.len()))).all(|(last, length)| {
@@ -101,12 +97,12 @@ impl<'a> Store<'a> {
         self.behind(key, 0).last().copied()
     }
 
-    /// Who committed a version; nobody the initial one, and one that is not committed.
+    /// The committer of a version; `None` for the initial version and uncommitted ones.
     pub(super) fn writer_of(&self, version: u32) -> Option<u32> {
         self.committed.get(version as usize).map(|(writer, _)| *writer).filter(|writer| *writer != NONE)
     }
 
-    /// The transaction at hand writes.
+    /// Applies a write of the current transaction.
     #[inline]
     pub(super) fn write(&mut self, t: u32, op: &Micro) {
         let slot = self.slot(t, op.key);
@@ -117,13 +113,12 @@ impl<'a> Store<'a> {
         }
     }
 
-    /// The transaction at hand reads, and sees all that it has written. `strict`: behind what it
-    /// had read of others before.
+    /// Applies a read of the current transaction, which must see its own writes. With `strict`,
+    /// they must follow what it read of others before.
     #[inline]
     pub(super) fn read(&mut self, t: u32, op: &Micro, strict: bool) -> State {
         self.slot(t, op.key);
-        // Not copied: parts of it may just have been written, and the processor would wait for
-        // them.
+        // Not copied: loading fields that were just stored would stall store forwarding.
         let slot = &self.slots[op.key as usize];
         let state = match op.kind {
             Kind::ReadList => self.list(op, slot, strict),
@@ -135,7 +130,7 @@ impl<'a> Store<'a> {
                 let before = std::mem::replace(read, state);
                 if before == NONE || before == state { State::Committed(state) } else { State::Never }
             }
-            // A register that was written shows that from then on.
+            // After its own write, a transaction reads that write.
             state => state,
         }
     }
@@ -177,14 +172,13 @@ impl<'a> Store<'a> {
         if known && self.is_whole(slot, place + 1) { State::Committed(place + 1) } else { State::Never }
     }
 
-    /// Whether a state has all or nothing of each transaction.
+    /// Whether a state includes all or none of each transaction's writes to the key.
     fn is_whole(&self, slot: &Slot, state: u32) -> bool {
         let at = (slot.begin + state) as usize;
         state == 0 || at == slot.end as usize || self.writers[at] != self.writers[at - 1]
     }
 
-    /// The transaction at hand commits what it writes, each time to a `key`. False: a version was
-    /// committed already.
+    /// Commits the writes of `t`, calling `key` for each. False: a version was already committed.
     #[inline]
     pub(super) fn commit(&mut self, t: u32, mut key: impl FnMut(u32)) -> bool {
         let transactions = self.transactions;

@@ -1,9 +1,9 @@
-//! An order of commits: of each key a transaction reads a version such that no later one is visible
-//! to it, by one rule or another.
+//! Replays a commit order under a visibility rule: each read must return a version such that no
+//! later one is visible to it.
 //!
-//! What is visible was committed before, so whoever knew of it stands between the two in the order.
-//! There is mostly nothing to look up: few reads miss a version that was committed before their
-//! transaction was, and then only by a little.
+//! A visible write committed earlier, so the chain that makes it visible lies between it and the
+//! reader in the order. That search is rarely needed: few reads miss a version committed before
+//! their own transaction, and those miss it narrowly.
 
 use check_types::Variant;
 use history::Outcome;
@@ -15,10 +15,10 @@ use super::store::{ELSEWHERE, State, Store, is_write};
 use super::{Replay, Rule};
 
 const NONE: u32 = u32::MAX;
-/// Transactions looked at for each of the history, on average, to find out who knew of what.
+/// The visibility searches may visit this many transactions per transaction of the history.
 const PATIENCE: usize = 400;
 
-/// Replays the order by a rule that looks at commits alone.
+/// Replays an order of commits (without starts).
 pub(super) fn replay(transactions: &Transactions, rule: Rule, keep: Variant, order: &[u32]) -> Replay {
     let mut visible = Visible::new(transactions, rule, keep, order);
     for (place, &t) in order.iter().enumerate() {
@@ -40,14 +40,13 @@ struct Visible<'a> {
     rule: Rule,
     store: Store<'a>,
     keep: Keep<'a>,
-    /// By transaction, its place in the order.
+    /// Per transaction: its position in the order.
     place: Vec<u32>,
-    /// By transaction: one more than the last one that it was found visible to.
+    /// Per transaction: the last one to which it was found visible, plus 1.
     seen: Vec<u32>,
-    /// By key: one more than the last reader before whose reads somebody must have written it, and
-    /// read it.
+    /// Per key: the last reader (plus 1) whose predecessors wrote it, and read it.
     touched: Vec<(u32, u32)>,
-    /// The reads of the transaction at hand: statement, key, and how much of the key they saw.
+    /// The current transaction's reads: statement, key, and the number of versions seen.
     reads: Vec<(usize, u32, u32)>,
     spent: usize,
 }
@@ -55,7 +54,7 @@ struct Visible<'a> {
 impl<'a> Visible<'a> {
     fn new(transactions: &'a Transactions, rule: Rule, keep: Variant, order: &'a [u32]) -> Visible<'a> {
         let all = vec![NONE; transactions.len()];
-        // What a transaction has read so far is all that counts by this rule.
+        // Under this rule, only what a transaction has read so far counts.
         let of = if rule == Rule::MonotonicAtomic { Keep::new } else { Keep::with_sessions };
         Visible {
             transactions,
@@ -91,7 +90,7 @@ impl<'a> Visible<'a> {
         if ok && !self.store.keeps_lists(t) { Err(ELSEWHERE) } else { Ok(()) }
     }
 
-    /// What the transaction reads: states of the store.
+    /// Maps the transaction's reads to states of the store.
     fn look(&mut self, t: u32) -> Result<(), &'static str> {
         self.reads.clear();
         for (statement, op) in self.transactions.ops(t).iter().enumerate() {
@@ -131,8 +130,7 @@ impl<'a> Visible<'a> {
         if stale { Err("does not read the last version that is visible to it") } else { Ok(()) }
     }
 
-    /// Whether somebody came between what was read first of a key, and the transaction's own write
-    /// to it.
+    /// Whether another commit came between the transaction's first read of a key and its write.
     fn loses_update(&self, t: u32) -> bool {
         let mut ops = self.transactions.ops(t).iter().filter(|op| is_write(op));
         ops.any(|op| {
@@ -141,8 +139,7 @@ impl<'a> Visible<'a> {
         })
     }
 
-    /// Whether no states of the store, none older than the one before, explain the reads one after
-    /// another.
+    /// Whether no monotonic sequence of store states explains the reads.
     fn goes_back(&self) -> bool {
         let after = |writer: u32| self.place[writer as usize] + 1;
         let mut commits = 0;
@@ -156,10 +153,8 @@ impl<'a> Visible<'a> {
         self.transactions.ops(t).iter().any(is_write)
     }
 
-    /// Whether something that these reads missed comes before something that they saw in every
-    /// serial order of the transactions that write. These are serial here, so one must come before
-    /// another if they touch the same key and one of them writes it, or if there are such steps
-    /// between them.
+    /// Whether a missed update precedes a seen one in every serial order of the updating
+    /// transactions. One precedes another if they conflict on a key, or transitively.
     fn misses_update(&mut self, t: u32, reads: &[(usize, u32, u32)]) -> bool {
         for (_, key, state) in reads {
             if let Some(writer) = self.store.shown(*key, *state) {
@@ -208,14 +203,13 @@ impl<'a> Visible<'a> {
         })
     }
 
-    /// The first place in the order of what these reads missed.
+    /// The earliest position in the order of a version that these reads missed.
     fn oldest(&self, reads: &[(usize, u32, u32)]) -> u32 {
         let missed = reads.iter().flat_map(|(_, key, state)| self.store.behind(*key, *state));
         missed.map(|writer| self.place[*writer as usize]).min().unwrap_or(NONE)
     }
 
-    /// Marks what is visible to the transaction at one of its statements, as far back as a place in
-    /// the order.
+    /// Marks the transactions visible to `t` at `statement`, back to position `oldest`.
     fn mark(&mut self, t: u32, statement: usize, oldest: u32) {
         let until = match self.rule {
             Rule::MonotonicAtomic => statement,
@@ -249,7 +243,7 @@ impl<'a> Visible<'a> {
         }
     }
 
-    /// Marks for `t` what `earlier` read from, followed, or replaced before one of its statements.
+    /// Marks as visible to `t` the wr, session and ww predecessors of `earlier` before `until`.
     fn mark_direct(&mut self, t: u32, earlier: u32, until: usize) {
         let ops = self.transactions.ops(earlier);
         let reads = self.transactions.outcome[earlier as usize] == Outcome::Ok;
@@ -273,7 +267,7 @@ impl<'a> Visible<'a> {
         matches!(self.rule, Rule::Parallel | Rule::Consistent | Rule::MonotonicView)
     }
 
-    /// Who wrote the last version that a read shows, of those that others wrote.
+    /// The last writer, other than the reader, of the versions that a read shows.
     fn read_from(&self, reader: u32, op: &Micro) -> Option<u32> {
         let single = std::slice::from_ref(&op.value);
         let list = if op.kind == history::txn::Kind::ReadList { self.transactions.list(op) } else { single };

@@ -1,8 +1,8 @@
-//! Read uncommitted: what is read was written by somebody, and writes to each key are in the order
-//! of the transactions; nothing else is asked of reads.
+//! Replays an order under read uncommitted: every value read was written, and the writes to each
+//! key follow the order of the transactions.
 //!
-//! A list that was read says in which order its elements were written, whoever wrote them; a
-//! register that was read and then written, that the one write follows the other.
+//! A list that was read reveals the order of its appends. A register that was read and then written
+//! reveals that the second write follows the first.
 
 use check_types::Variant;
 use history::Outcome;
@@ -14,7 +14,7 @@ use super::store::is_write;
 
 const NONE: u32 = u32::MAX;
 
-/// What is wrong with the order. O(micro-operations + list elements).
+/// The first flaw in the order. O(micro-operations + list elements).
 pub(super) fn doubt(transactions: &Transactions, order: &[u32], variant: Variant) -> Option<Doubt> {
     let mut keep = Keep::new(transactions, variant);
     for (place, &t) in order.iter().enumerate() {
@@ -37,14 +37,14 @@ pub(super) fn doubt(transactions: &Transactions, order: &[u32], variant: Variant
 
 struct Written<'a> {
     transactions: &'a Transactions,
-    /// Who wrote each version; failed ones count where nobody else did.
+    /// The writer of each version; a failed transaction counts only if there is no other.
     writer: Vec<u32>,
     /// The place of each version in the longest list of its key that was read.
     place: Vec<u32>,
     longest: Vec<&'a [u32]>,
-    /// By key, the place of the last write so far.
+    /// Per key: the position of the last write so far.
     last: Vec<u32>,
-    /// Who has been passed.
+    /// Which transactions were replayed.
     passed: Vec<bool>,
 }
 
@@ -63,7 +63,7 @@ impl<'a> Written<'a> {
         Written { transactions, writer, place: vec![NONE; versions], longest, last: vec![0; keys], passed }
     }
 
-    /// The lists that a transaction read; and whether all that it read was written.
+    /// Records the lists that `t` read, and returns whether all that it read was written.
     fn note(&mut self, t: u32) -> bool {
         let transactions = self.transactions;
         transactions.ops(t).iter().all(|op| {
@@ -81,7 +81,7 @@ impl<'a> Written<'a> {
         ops.all(|op| self.longest[op.key as usize].starts_with(self.transactions.list(op)))
     }
 
-    /// Whether every element of the longest lists was written, and stands there once.
+    /// Whether every element of the longest lists was written, and occurs once.
     fn has_places(&mut self) -> bool {
         let lists = std::mem::take(&mut self.longest);
         let mut all = lists.iter().flat_map(|list| list.iter().zip(0..));
@@ -90,8 +90,7 @@ impl<'a> Written<'a> {
         })
     }
 
-    /// Whether all that a transaction writes comes behind what was written to the same key before;
-    /// what no list shows comes last.
+    /// Whether the writes of `t` follow all earlier writes to their keys. Unread appends come last.
     fn follows(&mut self, t: u32) -> bool {
         self.passed[t as usize] = true;
         let ops = self.transactions.ops(t);
@@ -99,7 +98,7 @@ impl<'a> Written<'a> {
         ops.iter().filter(|op| is_write(op)).all(|op| {
             let place = self.place[op.value as usize];
             let before = std::mem::replace(&mut self.last[op.key as usize], place);
-            // What it did to the key first, if that is a read.
+            // Its first access to the key, if that is a read.
             let replaced = ops.iter().find(|first| first.key == op.key).filter(|first| ok && first.kind == Kind::Read);
             let writer = replaced.and_then(|read| self.writer.get(read.value as usize));
             let known = |writer: &u32| {

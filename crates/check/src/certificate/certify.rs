@@ -1,4 +1,4 @@
-//! Makes certificates: what a check found, brought into a form that is checked again without it.
+//! Produces certificates: turns a checker's report into a proof that the verifier accepts.
 
 use std::collections::BTreeMap;
 
@@ -14,8 +14,8 @@ use verifier::{Certificate, HistoryRef, Numbers, Proof, Shown, Standing, isolati
 
 use super::{Subject, verify};
 
-/// The certificate of a report on this history, which was asked for with [`Options::certificate`].
-/// What cannot be proven it says so; a proof that does not hold is none.
+/// The certificate of a report that was made with [`Options::certificate`]. It is verified at once;
+/// if there is no valid proof, the certificate says why.
 pub fn certify(
     subject: &Subject,
     workload: &str,
@@ -46,7 +46,7 @@ pub fn certify(
     certificate
 }
 
-/// The words of the report; of transactions what holds and what does not.
+/// The report's explanations and level verdicts, as comments.
 fn remarks(report: &Report) -> Vec<String> {
     let told = report.anomalies.iter().flat_map(|anomaly| std::iter::once(&anomaly.title).chain(&anomaly.story));
     let levels = report.isolation.iter().flat_map(|isolation| &isolation.levels);
@@ -68,7 +68,7 @@ fn order(subject: HistoryRef<'_>, workload: &str, settings: &Settings, report: &
     found.map_or_else(|| Proof::None(why()), |order| Proof::Order(order.into()))
 }
 
-/// The orders that prove a level together, as few as do.
+/// A minimal set of commit orders that proves the level.
 fn commits(subject: HistoryRef<'_>, report: &Report) -> Option<Vec<(Rule, Variant, Numbers)>> {
     let (HistoryRef::Transactions(history), Some(isolation)) = (subject, &report.isolation) else { return None };
     let level = Level::find(report.model)?;
@@ -85,7 +85,7 @@ fn commits(subject: HistoryRef<'_>, report: &Report) -> Option<Vec<(Rule, Varian
     Some(needed.into_iter().map(|one| (one.rule, one.keep, one.order.into())).collect())
 }
 
-/// What is linearizable keeps whatever linearizability implies.
+/// A linearization order also proves every model that linearizability implies.
 fn of_register(history: &History, report: &Report, options: &Options) -> Option<Vec<u32>> {
     if report.order.is_some() || !check_types::models::implies("linearizable", report.model) {
         return report.order.clone();
@@ -124,12 +124,12 @@ fn of_object(history: &Objects, workload: &str, settings: &Settings, report: &Re
     widened(report, &|witness| closed::objects(history, &first, witness), beside)
 }
 
-/// The first witness that is a proof, with whatever it lacked.
+/// The first witness that is a proof once it is closed.
 fn witness(report: &Report, trial: &dyn Fn(&[u32]) -> Trial) -> Option<Vec<u32>> {
     report.anomalies.iter().find_map(|anomaly| closed::completed(&anomaly.indices, trial).ok())
 }
 
-/// The witness; if that proves nothing, all operations on its key.
+/// The witness or, if that proves nothing, all operations on its key.
 fn widened(report: &Report, trial: &dyn Fn(&[u32]) -> Trial, beside: impl Fn(u32) -> Vec<u32>) -> Option<Vec<u32>> {
     let wide = || {
         let first = report.anomalies.first()?.indices.first()?;
@@ -138,7 +138,7 @@ fn widened(report: &Report, trial: &dyn Fn(&[u32]) -> Trial, beside: impl Fn(u32
     witness(report, trial).or_else(wide)
 }
 
-/// The anomalies that the history shows.
+/// The anomalies that the verifier confirms.
 fn anomalies(history: &Transactions, report: &Report) -> Proof {
     let evidence = report.isolation.iter().flat_map(|isolation| &isolation.evidence);
     let shown = evidence.filter(|anomaly| verifier::cycle::refute(history, anomaly).is_none());

@@ -1,4 +1,4 @@
-//! What a certificate speaks of: a history in the form in which its promise is judged.
+//! Converts an imported history into the form that certificates refer to.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +10,7 @@ use verifier::HistoryRef;
 
 use crate::workload::{Refusal, Workload, registers_of};
 
-/// A history, ready to be judged. Operations are numbered in order of invocation, from 0.
+/// The history that a certificate is about. Operations are numbered in order of invocation, from 0.
 #[derive(Debug)]
 #[allow(clippy::large_enum_variant, reason = "there is one at a time, and what it holds is public")]
 pub enum Subject {
@@ -23,13 +23,13 @@ pub enum Subject {
 }
 
 impl Subject {
-    /// The history of a workload.
+    /// Converts the events of a workload.
     pub fn of(events: &Events, workload: &Workload) -> Result<Subject, Refusal> {
         Subject::with(events, workload, &BTreeMap::new())
     }
 
-    /// The same, where something is told of the history
-    /// ([`Question::settings`](crate::Question::settings)).
+    /// Like [`Subject::from_events`], with the workload's
+    /// [settings](crate::CheckRequest::settings).
     pub fn with(events: &Events, workload: &Workload, settings: &BTreeMap<String, String>) -> Result<Subject, Refusal> {
         Ok(match workload.name {
             "register" | "cas-register" => Subject::Registers(Box::new(registers_of(events, settings)?)),

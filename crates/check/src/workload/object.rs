@@ -1,4 +1,4 @@
-//! Queues, stacks, sets, counters, locks, banks, logs: workloads whose models are [`Object`]s.
+//! The workloads of queues, stacks, sets, counters, locks, banks and logs, and their [`Object`]s.
 
 use check_object::{self as object, Findings, Object, check_object, conclude};
 use check_report::Report;
@@ -7,7 +7,7 @@ use history::object::{Action, Objects, from_events};
 
 use super::{JEPSEN, Question, Refusal, Workload, observed, unread};
 
-/// Workloads by name, with the object that each of their models is.
+/// Defines workloads, mapping each of their models to an object.
 macro_rules! workloads {
     ($($workload:ident, $name:literal, $aliases:expr, $summary:literal, { $($model:expr => $object:path),+ } $(, settings $settings:expr)?;)+) => {$(
         pub(super) static $workload: Workload = Workload {
@@ -141,7 +141,7 @@ fn searched(
     Ok(with_evidence(report, &history, workload, question))
 }
 
-/// The report, but `unknown` in place of a `valid` that rests on nothing.
+/// Turns a vacuous `valid` into `unknown`.
 fn with_evidence(report: Report, history: &Objects, object: &str, question: &Question) -> Report {
     let report = report.unless_unobserved(|| observed::objects(history));
     question.unless_unread(report, || unread::objects(history, object))

@@ -1,20 +1,20 @@
-//! Which workload a history is of, by its functions and by the values of the whole file.
+//! Guesses the workload of a history from its functions and values.
 //!
-//! Most functions are of one workload only. `read`, `write` and `add` are of several, which the
-//! values tell apart; where they do not, there are several [`Reading`]s, and only people know which
-//! is right.
+//! Most functions belong to one workload. `read`, `write` and `add` belong to several, which the
+//! values usually tell apart; otherwise there are several [`Interpretation`]s and the user must
+//! choose.
 
 use std::collections::BTreeSet;
 
 use history::event::{Event, Events, Interner, Kind, Value};
 use history::register;
 
-/// A workload that a history may be of.
+/// A workload that a history may belong to.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Reading {
     /// Its name.
     pub workload: &'static str,
-    /// What speaks for it.
+    /// The evidence for it.
     pub because: String,
 }
 
@@ -24,13 +24,13 @@ impl Reading {
     }
 }
 
-/// The name of the workload that the events look like most, whether or not it can be judged; `None`
-/// if they look like none. Where [`readings`] has more than one, this is a guess.
+/// The likeliest workload of the events, or `None`. If there are several [`interpretations`], this
+/// is a guess.
 pub fn recognise(events: &Events) -> Option<&'static str> {
     readings(events).first().map(|reading| reading.workload)
 }
 
-/// Functions that are of one workload only; the first that occurs decides.
+/// Functions that belong to only one workload; the first that occurs decides.
 const PROOFS: &[(&str, &str)] = &[
     ("drain", "total-queue"),
     ("enqueue", "fifo-queue"),
@@ -57,8 +57,8 @@ const PROOFS: &[(&str, &str)] = &[
     ("submit", "scenario"),
 ];
 
-/// Every workload that the events may be of, the likeliest first; none if they look like none.
-/// Linear, but stops at the first event that decides.
+/// Every workload that the events may belong to, the likeliest first. Linear, but stops at the
+/// first event that decides.
 pub fn readings(events: &Events) -> Vec<Reading> {
     let functions: BTreeSet<&str> = events.functions().collect();
     let has = |name: &str| functions.contains(name);
@@ -88,7 +88,7 @@ pub fn readings(events: &Events) -> Vec<Reading> {
 fn micro_operations(events: &Events) -> &'static str {
     let mut found = "rw-register";
     if !["append", "send", "poll", "read", "write"].iter().any(|name| events.mention(name)) {
-        // Nothing is written: what is read tells whether it is of lists.
+        // Without writes, the reads show whether the values are lists.
         let is_list = |step: Value<'_>| step.tuple().is_some_and(|[_, _, value]: [Value<'_>; 3]| value.is_sequence());
         let lists = !events.mention("w") && events.iter().flat_map(|event| event.value().items()).any(is_list);
         return if lists { "list-append" } else { found };
@@ -125,9 +125,8 @@ enum Rows {
     No,
 }
 
-/// Whether reads see everything that was written, as a list. One that shows several rows, and in a
-/// history where nothing is read that was not written, is certain. Other lists may be what a
-/// register gave in place of its value.
+/// Whether reads return lists of all written values. That is certain if one shows several rows and
+/// nothing unwritten is read; otherwise a list may be a register's value.
 fn rows_are_read(events: &Events) -> Rows {
     let lists = || answers(events, "read").filter(|value| !value.is_nil());
     let is_row = |value: Value<'_>| !value.is_sequence() && !value.is_map();
@@ -141,7 +140,7 @@ fn rows_are_read(events: &Events) -> Rows {
     if are_written && together { Rows::Certainly } else { Rows::Perhaps }
 }
 
-/// Nobody changed anything: the values alone speak.
+/// Without mutations, only the values decide.
 fn only_reads(events: &Events) -> Vec<Reading> {
     let register = Reading::new("register", "it has `read` of values");
     let some = values(events, "read").next().is_some();
@@ -161,12 +160,12 @@ fn is_micro_operations(value: Value<'_>) -> bool {
     value.is_sequence() && value.items().next().is_some() && value.items().all(micro)
 }
 
-/// What is said with a function, asked or answered.
+/// The values of a function's invocations and completions.
 fn values<'a>(events: &'a Events, function: &'a str) -> impl Iterator<Item = Value<'a>> {
     events.iter().filter(move |event| event.function() == function).map(Event::value).filter(|value| !value.is_nil())
 }
 
-/// What came back.
+/// The results of a function.
 fn answers<'a>(events: &'a Events, function: &'a str) -> impl Iterator<Item = Value<'a>> {
     events.iter().filter(move |event| event.function() == function && event.kind() == Kind::Ok).map(Event::value)
 }

@@ -1,4 +1,4 @@
-//! Registers, one or one for each key.
+//! The workloads `register` and `cas-register`, on one key or many.
 
 use std::collections::BTreeMap;
 
@@ -30,10 +30,9 @@ pub(super) static CAS_REGISTER: Workload = Workload {
     decide,
 };
 
-/// The setting that says what a list of two is.
+/// The setting that says whether a pair is `[key value]` or just a value.
 pub(super) const TUPLES: &str = "tuples";
 
-/// What registers can be told.
 const SETTINGS: &[(&str, &str)] = &[
     BEGINS,
     (TUPLES, "`keys` if a list of two is a key and its value, `values` if it is a value; the whole history tells it"),
@@ -51,7 +50,7 @@ fn decide(events: &Events, model: &str, question: &Question) -> Result<Report, R
     Ok(question.unless_unread(report, || unread::registers(&history.operations)))
 }
 
-/// The registers of these events. Whether a list of two is a key and its value can be told.
+/// Converts events to a register history, honouring the setting `tuples`.
 pub(crate) fn registers_of(events: &Events, settings: &BTreeMap<String, String>) -> Result<History, Refusal> {
     let keyed = match settings.get(TUPLES).map(String::as_str) {
         None => is_keyed(events),
@@ -64,7 +63,7 @@ pub(crate) fn registers_of(events: &Events, settings: &BTreeMap<String, String>)
     Ok(from_events_with(events, keyed)?)
 }
 
-/// Said of a history in which every value is a list of two, and was taken for a value.
+/// The note for a history whose values are all pairs and were not taken as `[key value]`.
 pub(super) fn remark(events: &Events) -> Option<String> {
     let mut values =
         events.iter().filter(|event| event.function() != "cas").map(Event::value).filter(|value| !value.is_nil());

@@ -1,9 +1,8 @@
-//! Scenarios: whether the answers were as the plan expects, and whether what the steps mean fits
-//! together.
+//! Checks HTTP scenarios: whether the responses were as the plan expects, and whether the
+//! operations behind the steps are consistent.
 //!
-//! The history has steps (`visit`, `submit`). Each says which operations it `means`, on accounts,
-//! stock or any object that assize judges. Accounts and stock are judged here (`ledger`); the
-//! operations on every other object are judged as a history of it from elsewhere (`others`).
+//! Each step (`visit`, `submit`) declares the operations that it `means`. Those on accounts and
+//! stock are checked by `ledger`; those on any other object go to that object's checker (`others`).
 
 use check_report::{Anomaly, AnomalyKind, Report};
 use check_types::Verdict;
@@ -18,9 +17,9 @@ mod others;
 
 use act::{Act, Step};
 
-/// The answers of all steps, and all that they mean.
+/// The model that checks the responses and the operations.
 const CONSISTENT: &str = "consistent";
-/// The answers alone: of a plan whose steps mean nothing to a judge.
+/// The model that checks only the responses, for plans whose steps declare no operations.
 const ANSWERS: &str = "expected-answers";
 
 pub(super) static SCENARIO: Workload = Workload {
@@ -63,7 +62,7 @@ fn decide(events: &Events, model: &str, question: &Question) -> Result<Report, R
     Ok(Report { anomalies: found, broken, ..Report::new(CONSISTENT, verdict, steps.len()) })
 }
 
-/// Answers that were not as the plan expects: one anomaly a step, with the first of them.
+/// One anomaly for each step with unexpected responses, showing the first.
 fn unexpected(steps: &[Step]) -> Vec<Anomaly> {
     let mut found: Vec<(&Step, &str, usize)> = Vec::new();
     for step in steps {
@@ -83,7 +82,7 @@ fn unexpected(steps: &[Step]) -> Vec<Anomaly> {
     found.into_iter().map(tell).collect()
 }
 
-/// A contradiction that these steps show.
+/// An anomaly with these steps as its witness.
 fn anomaly(title: &'static str, place: String, story: Vec<String>, steps: &[&Step]) -> Anomaly {
     let title_and_place = format!("{title}, {place}");
     let bars: Vec<_> = steps.iter().map(|step| step.bar()).collect();

@@ -1,16 +1,15 @@
-//! What the operations of an object are called, and what its reads give. A history of something
-//! else is refused: whatever of it the object does not know would be passed over, and its promise
-//! kept by chance.
+//! Validates that a history has only the functions and result types of its object. A checker would
+//! skip unknown operations, and so call a history of something else valid.
 
 use history::Outcome;
 use history::event::{Event, Events, Kind, Value, Wrong};
 use history::object::is_keyed;
 
-/// The operations of an object in a history.
+/// The functions and result types of an object.
 pub(super) struct Shape {
     /// All functions that it knows; `txn` stands for lists of operations.
     functions: &'static [&'static str],
-    /// What an `ok` read gives, and whether a value is so. Nil is always allowed.
+    /// What an `ok` read must return: a description and a test. Nil is always allowed.
     reads: Option<(&'static str, IsSo)>,
 }
 
@@ -40,8 +39,8 @@ const COUNTER: Shape = Shape {
 };
 
 impl Shape {
-    /// That of a workload held against a model; registers and transactions are refused where they
-    /// are read.
+    /// The shape for a workload and model. Registers and transactions are validated by their
+    /// parsers.
     pub(super) fn of(workload: &str, model: &str) -> Option<&'static Shape> {
         Some(match workload {
             "register" | "cas-register" | "list-append" | "rw-register" | "scenario" => return None,
@@ -63,7 +62,7 @@ impl Shape {
         })
     }
 
-    /// The first event that is none of this object, if there is one.
+    /// Fails at the first event that does not fit the object.
     pub(super) fn check(&self, events: &Events, workload: &str) -> Result<(), Wrong> {
         let foreign = events.functions().find(|function| !self.functions.contains(function));
         if let Some(event) = foreign.and_then(|name| events.iter().find(|event| event.function() == name)) {

@@ -1,4 +1,4 @@
-//! Transactions, held against isolation levels.
+//! The workloads `list-append` and `rw-register`, which are checked against isolation levels.
 
 use std::collections::BTreeSet;
 
@@ -22,7 +22,7 @@ pub(super) static LIST_APPEND: Workload = Workload {
 
 pub(super) static RW_REGISTER: Workload = Workload {
     name: "rw-register",
-    // Whose scans are transactions that read.
+    // Its scans are read-only transactions.
     aliases: &["ycsb-e"],
     summary: "transactions that write and read registers, every value once",
     models: level::NAMES,

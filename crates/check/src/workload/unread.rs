@@ -1,4 +1,4 @@
-//! Whether anybody looked for the acknowledged writes of an imported history.
+//! Detects imported histories whose acknowledged writes were never read back.
 //!
 //! A write that no read could have seen contradicts nothing, so the verdict is `unknown`. Each
 //! function returns the reason. A run has a stricter rule of its own, because it knows its plan.
@@ -21,7 +21,7 @@ pub fn registers(columns: &Columns) -> Option<String> {
     (columns.function.contains(&Function::Read) && !(0..columns.len()).any(saw_value)).then(|| NO_READ.to_string())
 }
 
-/// Transactions of which none that reads was committed.
+/// Transactions among which no reading one committed.
 pub(super) fn transactions(history: &Transactions) -> Option<String> {
     let reads = |at: &usize| history.ops(*at as u32).iter().any(|op| op.kind.is_read());
     let mut readers = (0..history.outcome.len()).filter(reads).peekable();
@@ -31,7 +31,7 @@ pub(super) fn transactions(history: &Transactions) -> Option<String> {
 /// What the reads of an object must achieve.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Need {
-    /// As of registers: if there are reads, one succeeds.
+    /// As for registers: if there are reads, one succeeds.
     NotAllFail,
     /// One succeeds that does not end before the first acknowledged write begins.
     OneRead,

@@ -1,5 +1,5 @@
-//! The register checker against brute force from the definition: no false alarm, no miss, and every
-//! verdict carries its proof.
+//! Compares the register checker with brute force: no false alarm, no miss, and a proof for every
+//! verdict.
 
 use base::{Rng, Seed};
 use check::{AnomalyKind, LINEARIZABLE, Options, Verdict, check, explain};
@@ -196,8 +196,7 @@ fn refuse_falsely(operations: &mut [Operation]) -> bool {
     })
 }
 
-/// Dates decide them: the search alone gives up where thousands of operations follow each other
-/// without a pause.
+/// Install times decide these; the search alone gives up on thousands of overlapping operations.
 #[test]
 fn long_histories_with_failed_compare_and_sets_are_decided() {
     let mix = Mix { operations: 30_000, keys: 1, unique: true, cas: 0.6, pending: 0.01, lies: 0.0 };

@@ -1,5 +1,5 @@
-//! Certificates themselves on trial: whatever is offered for an invalid history is refused, and
-//! what is true is accepted.
+//! Tests the verifier in memory: it rejects every proof of an invalid history, and accepts true
+//! ones.
 
 use base::{Rng, Seed};
 use check::certificate::isolation::{self, Commits, Rule};

@@ -1,6 +1,5 @@
-//! Certificates as files on trial: every verdict that has a proof survives the way to text and
-//! back, nothing false is ever proven, and whatever is changed in a proof is refused, with its
-//! place.
+//! Tests certificate files: proofs survive a round trip through text, nothing false is proven, and
+//! every tampering is rejected with its line.
 
 use std::collections::BTreeMap;
 use std::path::Path;

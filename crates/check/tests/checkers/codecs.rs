@@ -1,5 +1,4 @@
-//! Histories written as text and read again: the same operations, the same verdict; and what bad
-//! files are told.
+//! Tests that histories survive a round trip through text, and the error messages for bad files.
 
 use base::{NodeId, Rng, Seed, Time};
 use check::{LINEARIZABLE, Options, check};

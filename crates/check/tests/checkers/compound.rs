@@ -1,4 +1,4 @@
-//! Strings, several registers at once and comments against brute force from their definitions.
+//! Compares the checkers of strings, multi-registers and comments with brute force.
 
 use base::{Rng, Seed};
 use check::{Object, Options, Verdict, check_object};

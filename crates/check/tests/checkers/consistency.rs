@@ -1,5 +1,5 @@
-//! The models weaker than linearizability against brute force from their definitions, and against
-//! each other along the map.
+//! Compares the weaker register models with brute force, and with each other along their
+//! implications.
 
 use base::{Rng, Seed};
 use check::certificate::{Certificate, Proof, Standing, Subject, certify, verify};

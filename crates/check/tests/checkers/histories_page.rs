@@ -1,4 +1,4 @@
-//! The examples of `docs/reference/histories.md` are read and judged as the page says.
+//! Tests that the examples in `docs/reference/histories.md` get the verdicts that the page states.
 
 use check::Verdict;
 use check::workload::{Question, WORKLOADS, Workload, recognise};

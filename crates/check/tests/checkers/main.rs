@@ -1,5 +1,4 @@
-//! The checkers beside brute force, recorded histories and planted anomalies; their stories,
-//! certificates and pages.
+//! The integration tests of all checkers, in one binary to save link time.
 
 mod brute_force;
 mod certificates;

@@ -1,5 +1,5 @@
-//! `docs/reference/models.md` shows what the registries hold. After a change of them: `ASSIZE_BLESS=1 cargo
-//! test -p assize-check --test checkers models_page`.
+//! Tests that `docs/reference/models.md` matches the registries. To update it: `ASSIZE_BLESS=1
+//! cargo test -p assize-check --test checkers models_page`.
 
 use std::fmt::Write;
 

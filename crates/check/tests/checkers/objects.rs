@@ -1,5 +1,4 @@
-//! Objects against brute force from the definition: no false alarm, no miss; and what each checker
-//! says.
+//! Compares the object checkers with brute force, and tests their explanations.
 
 use base::{Rng, Seed};
 use check::{Object, Options, Verdict, check_object, object};

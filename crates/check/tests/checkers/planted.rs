@@ -1,5 +1,5 @@
-//! Large valid histories: they stay valid when less is known of them, and one planted contradiction
-//! in them is found.
+//! Tests large object histories: they stay valid when outcomes become unknown, and a planted
+//! anomaly is found.
 
 use base::{Rng, Seed};
 use check::{Object, Options, Verdict, check_object};

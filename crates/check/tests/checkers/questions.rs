@@ -1,7 +1,5 @@
-//! The histories in `corpus/histories`, whose verdicts are known: every question
-//! is answered so, and every workload is asked for every model, with an answer of each kind.
-//!
-//! `ASSIZE_QUESTIONS=TABLE` asks another table instead.
+//! Checks the histories in `corpus/histories` against their known verdicts, and that the corpus has
+//! a valid and an invalid history for every model of every workload.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};

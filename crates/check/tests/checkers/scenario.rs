@@ -1,5 +1,4 @@
-//! What the steps of users mean together: money, stock and everything else, and what is told when
-//! it does not fit.
+//! Tests the scenario checker on money, stock and other objects, with its explanations.
 
 use check::workload::{Question, Workload};
 use expect_test::{Expect, expect};

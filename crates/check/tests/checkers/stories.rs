@@ -1,4 +1,4 @@
-//! What people are told: verdicts, witnesses in words, lost writes.
+//! Tests the text of register verdicts, counterexamples and lost writes.
 
 use check::{LINEARIZABLE, Model, Options, Report, Verdict, check, lost_writes};
 use expect_test::{Expect, expect};

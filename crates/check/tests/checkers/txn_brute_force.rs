@@ -1,7 +1,4 @@
-//! The transaction checkers against the definitions of the levels, on random small histories.
-//!
-//! `ASSIZE_HISTORIES=1000000 cargo test --release -p assize-check --test checkers txn_brute_force`
-//! compares a million of each type.
+//! Compares the transaction checkers with the definitions of the levels, on small histories.
 
 use base::{Rng, Seed};
 use check::Options;

@@ -1,4 +1,4 @@
-//! What is said of levels that the history does not record enough for.
+//! Tests the verdicts of levels that need times or processes which the history does not record.
 
 use check::txn::{LEVELS, Variant, check_transactions, check_transactions_with};
 use check::{Limit, Options, Verdict};

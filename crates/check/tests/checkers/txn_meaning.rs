@@ -1,5 +1,5 @@
-//! One meaning for each level, of lists and of registers: which order of transactions it keeps, and
-//! what a read says about versions.
+//! Tests that each level means the same for lists and registers, especially regarding session
+//! order.
 
 use base::{Rng, Seed};
 use check::txn::{LEVELS, Level, check_transactions, check_transactions_with};

@@ -1,8 +1,5 @@
-//! Every named anomaly, planted into the middle of a large valid history: it is found, and its
-//! witness is the shortest one and names the planted transactions alone.
-//!
-//! `ASSIZE_TRANSACTIONS=1000000 cargo test --release -p assize-check --test checkers txn_planted`
-//! does the same in a million transactions.
+//! Plants every named anomaly in a large valid history, and tests that it is found with a shortest
+//! witness of planted transactions only.
 
 use std::collections::BTreeSet;
 

@@ -1,5 +1,4 @@
-//! Why a history whose versions have no known order breaks a level: what is told, and that it
-//! stands alone.
+//! Tests the version order solver: its verdicts, its explanations and their minimality.
 
 use base::{Rng, Seed};
 use check::Limit;

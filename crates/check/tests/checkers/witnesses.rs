@@ -1,7 +1,5 @@
-//! A witness stands alone: the operations that an anomaly names, written to a history of their own,
-//! are `invalid` again, for the same reason.
-//!
-//! `ASSIZE_QUESTIONS=TABLE` takes the histories of another table.
+//! Tests that witnesses are self-contained: an anomaly's operations alone are `invalid` for the
+//! same reason.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};

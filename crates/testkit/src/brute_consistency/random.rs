@@ -1,7 +1,10 @@
+//! Generates random histories of lagging replicas, which satisfy some weak models and violate
+//! others.
+
 use base::{NodeId, ProcessId, Rng, Time};
 use history::{Completion, ErrorKind, NIL, Operation, Phase, Request};
 
-/// What random histories of processes that keep at it are made of.
+/// The parameters of [`random_sessions`].
 #[derive(Clone, Copy, Debug)]
 pub struct Sessions {
     /// Operations, at most.
@@ -32,7 +35,7 @@ pub struct Sessions {
 pub fn random_sessions(rng: &mut Rng, mix: Sessions) -> Vec<Operation> {
     let count = rng.within(2..=mix.operations);
     let mut replicas = vec![vec![NIL; mix.keys as usize]; mix.processes as usize];
-    // On the way: to whom, from whom, key, value.
+    // Writes in flight: receiver, sender, key, value.
     let mut wires: Vec<(usize, usize, usize, u64)> = Vec::new();
     let mut ids: Vec<u64> = (0..mix.processes).collect();
     let mut free = vec![0; mix.processes as usize];

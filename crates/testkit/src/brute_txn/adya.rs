@@ -1,3 +1,5 @@
+//! Decides Adya's isolation levels by trying every version order and looking for forbidden cycles.
+
 use history::Outcome;
 use history::txn::{INITIAL, Kind, Micro, Transactions, UNREAD};
 

@@ -1,3 +1,5 @@
+//! Enumerates all histories of transactions of a given small size.
+
 use base::Time;
 use history::Outcome;
 use history::txn::{Builder, Kind, Transactions};

@@ -1,3 +1,5 @@
+//! Decides parallel snapshot isolation by trying every arbitration order and visibility relation.
+
 use history::Outcome;
 use history::txn::{INITIAL, Kind, Transactions};
 

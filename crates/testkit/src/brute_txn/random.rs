@@ -1,10 +1,12 @@
+//! Generates small random histories of transactions that cover all isolation levels.
+
 use std::collections::BTreeMap;
 
 use base::{Rng, Time};
 use history::Outcome;
 use history::txn::{Builder, Kind, Transactions};
 
-/// What random transactions are made of.
+/// The parameters of [`random_transactions`].
 #[derive(Clone, Copy, Debug)]
 pub struct Shape {
     /// Transactions, at most.

@@ -1,3 +1,5 @@
+//! Decides monotonic snapshot reads by trying every interleaving of statements and commits.
+
 use std::collections::BTreeMap;
 
 use history::Outcome;

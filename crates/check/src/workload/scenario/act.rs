@@ -1,4 +1,4 @@
-//! Steps of a history, and the operations that they mean.
+//! The steps of a scenario history, and the operations that each step declares.
 
 use base::Time;
 use check_report::picture::Bar;
@@ -8,16 +8,16 @@ use history::event::{Events, Paired, Value};
 /// A step that a user took.
 pub(super) struct Step<'a> {
     pub pair: Paired<'a>,
-    /// Its place among all steps, in order of invocation.
+    /// Its index among all steps, in order of invocation.
     pub place: u32,
-    /// Who, as in all reports.
+    /// The name of the user, as in all reports.
     who: String,
-    /// When it was sent, and when the answer came; never, if nobody knows what came of it.
+    /// When it was sent and answered; an unknown outcome is never answered.
     pub sent: u64,
     pub done: u64,
 }
 
-/// One operation that a step means.
+/// One operation that a step declares.
 #[derive(Clone, Copy)]
 pub(super) struct Act<'a> {
     pub step: &'a Step<'a>,
@@ -43,7 +43,7 @@ impl<'a> Step<'a> {
         self.pair.invoke.value()
     }
 
-    /// What the answer says beside that it happened.
+    /// A value that was extracted from the response.
     fn answer(&self, name: &str) -> Option<Value<'a>> {
         self.pair.complete.filter(|_| self.pair.outcome == Outcome::Ok)?.value().get(name)
     }
@@ -102,13 +102,12 @@ impl<'a> Step<'a> {
 }
 
 impl<'a> Act<'a> {
-    /// One of the things that the plan says of it, or that the answer says if it is to be found
-    /// there.
+    /// A field of the operation, from the plan or from the response.
     pub(super) fn field(&self, name: &str) -> Option<Value<'a>> {
         self.means.get(name).filter(|value| !value.is_nil())
     }
 
-    /// What the answer says: a balance, an id.
+    /// The result in the response, such as a balance or an id.
     pub(super) fn answer(&self) -> Option<Value<'a>> {
         self.step.answer("took")?.get(self.means.get("answer")?.word()?)
     }

@@ -1,10 +1,9 @@
-//! Accounts and stock: what changed them must explain what was read of them. `O(n log n)`.
+//! Checks accounts and stock in scenarios: the changes must explain the reads. `O(n log n)`.
 //!
-//! Say an account held `c` at first. A read of `v` says that `v - c` is a sum of changes: of all
-//! that had ended before it began, and of any that overlap it or were never answered. That gives
-//! the least and the most that `c` can be. If the least of one read is above the most of another,
-//! no order explains both: money was made or lost between them. And stock never falls below
-//! nothing: more cannot have been sold than was there.
+//! Let an account start at `c`. A read of `v` means that `v - c` is the sum of all changes that
+//! ended before it began, plus any that overlap it or have unknown outcome. That bounds `c`. If the
+//! bounds of two reads are disjoint, money was created or lost between them. Stock must also never
+//! fall below zero.
 
 use std::collections::BTreeMap;
 
@@ -14,12 +13,12 @@ use history::event::Value;
 use super::act::{Act, Step};
 use super::anomaly;
 
-/// Whether its operations are judged here.
+/// Whether this module checks the operations on `object`.
 pub(super) fn judges(object: &str) -> bool {
     ["bank", "stock"].contains(&object)
 }
 
-/// What was found.
+/// The result of the check.
 #[derive(Default)]
 pub(super) struct Books {
     pub found: Vec<Anomaly>,
@@ -65,7 +64,7 @@ pub(super) fn decide(acts: &[Act<'_>]) -> Books {
             None => books.undecided.extend(account.doubt(&name)),
         }
     }
-    // One doubt says it for all.
+    // One reason stands for all.
     let more = books.undecided.len().saturating_sub(1);
     books.undecided.truncate(1);
     if let Some(doubt) = books.undecided.first_mut().filter(|_| more > 0) {
@@ -94,7 +93,7 @@ fn enter<'a>(act: &Act<'a>, accounts: &mut BTreeMap<(&'a str, String), Account<'
     };
     let amount = act.field("amount").and_then(amount).ok_or("`amount` is no number")?;
     let names = changes.iter().map(|(field, _)| name(field)).collect::<Result<Vec<String>, String>>()?;
-    // Who sends money to himself changes nothing.
+    // A transfer to the same account changes nothing.
     if names.len() == 2 && names[0] == names[1] {
         return Ok(());
     }
@@ -122,10 +121,10 @@ fn show(amount: Amount) -> String {
     format!("{}{whole}{part}", if amount < 0 { "-" } else { "" })
 }
 
-/// Sums of what had been added by some time.
+/// Prefix sums of changes, in time order.
 struct Sums {
     times: Vec<u64>,
-    /// `sums[i]`: of the first `i`.
+    /// `sums[i]` is the sum of the first `i` changes.
     sums: Vec<Amount>,
 }
 
@@ -137,18 +136,18 @@ impl Sums {
         Sums { times: added.into_iter().map(|(time, _)| time).collect(), sums }
     }
 
-    /// Of all before `time`.
+    /// The sum of the changes before `time`.
     fn before(&self, time: u64) -> Amount {
         self.sums[self.times.partition_point(|&at| at < time)]
     }
 
-    /// Of all up to `time`.
+    /// The sum of the changes up to and including `time`.
     fn until(&self, time: u64) -> Amount {
         self.sums[self.times.partition_point(|&at| at <= time)]
     }
 }
 
-/// What a read says of the beginning.
+/// The bounds that one read puts on the initial balance.
 #[derive(Clone, Copy)]
 struct Bound<'a> {
     read: Read<'a>,
@@ -232,7 +231,7 @@ impl<'a> Account<'a> {
         Some(anomaly("oversold", name.to_string(), story, &steps))
     }
 
-    /// Tells two changes of which one may have undone the other, if there are any.
+    /// Mentions two concurrent changes, of which one may have overwritten the other.
     fn tell_at_once(&self, amount: Amount, story: &mut Vec<String>, steps: &mut Vec<&'a Step<'a>>) {
         let Some(both) = self.at_once(amount) else { return };
         story.push("these two were done at the same time, and one may have undone the other:".to_string());
@@ -257,7 +256,7 @@ impl<'a> Account<'a> {
         pairs().find(|pair| pair.iter().any(|change| change.amount == amount)).or_else(|| pairs().next())
     }
 
-    /// Changes that no two reads enclose are explained by nothing.
+    /// Why the account is undecided: some changes are not enclosed by two reads.
     fn doubt(&self, name: &str) -> Option<String> {
         let done = || self.changes.iter().filter(|change| change.ok);
         let first = done().map(|change| change.step.sent).min()?;

@@ -1,4 +1,5 @@
-//! Every other object: its operations are a history of it, which its own judge is asked about.
+//! Checks the scenario operations on all other objects, by handing each object's operations to its
+//! workload as a history of their own.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -12,7 +13,7 @@ use history::{Datum, Outcome};
 use super::act::Act;
 use crate::workload::{Question, Refusal, Workload};
 
-/// Judges each object by itself.
+/// Checks each object separately.
 pub(super) fn decide(acts: &[Act<'_>], question: &Question) -> Result<Vec<Report>, Refusal> {
     let mut by_object: BTreeMap<&str, Vec<&Act>> = BTreeMap::new();
     acts.iter().for_each(|act| by_object.entry(act.object).or_default().push(act));
@@ -44,7 +45,7 @@ fn malformed(act: &Act<'_>, expected: &str) -> Report {
     Report::new("", Verdict::unknown(reason), 0)
 }
 
-/// The operation as JSON Lines have it.
+/// The operation as a line of JSON Lines.
 fn line(act: &Act<'_>) -> String {
     let step = act.step;
     let mut line = format!("{{\"process\":{},\"f\":\"{}\"", step.pair.process, act.function);
@@ -72,7 +73,7 @@ fn datum(value: Value<'_>) -> Datum {
     }
 }
 
-/// Adds the steps behind the operations of a witness, as their users know them.
+/// Adds the scenario steps that caused the operations of a witness.
 fn in_words(mut found: Anomaly, acts: &[&Act<'_>]) -> Anomaly {
     let steps: Vec<_> = found.indices.iter().filter_map(|place| Some(acts.get(*place as usize)?.step)).collect();
     found.story.extend(steps.iter().map(|step| step.told()));

@@ -1,3 +1,5 @@
+//! Compares the online list-append checker with the offline one on every prefix.
+
 use base::{Rng, Seed, Time};
 use check::Verdict;
 use check::stream::{Appends, Step};

@@ -1,6 +1,5 @@
-//! Checkers that run while the load runs, against those that see the whole history and against
-//! brute force: the same verdict, and an alarm at the first event of which the prefix is already
-//! wrong.
+//! Compares the online checkers with the offline ones and with brute force: the same verdict, and
+//! an alarm at the first event whose prefix is invalid.
 
 mod appends;
 mod objects;

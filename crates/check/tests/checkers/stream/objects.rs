@@ -1,3 +1,6 @@
+//! Compares the online checkers of queues, sets, counters and locks with brute force on every
+//! prefix.
+
 use base::{Rng, Seed};
 use check::stream::Calls;
 use check::{Object, Options, Verdict, check_object, object};

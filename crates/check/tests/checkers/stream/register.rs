@@ -1,3 +1,5 @@
+//! Compares the online register checker with the offline one, and tests that its memory is bounded.
+
 use base::{Rng, Seed, Time};
 use check::stream::Registers;
 use check::{LINEARIZABLE, Options, Verdict, check};
