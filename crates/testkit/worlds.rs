@@ -1,6 +1,6 @@
-// What the tests of protocols in the simulated world share. A file and no module of this crate:
-// `check` and `sim` use the crate in their own tests.
-// `#[path = "../../../../crates/testkit/worlds.rs"]` takes it in.
+// Helpers that the simulation tests of all protocols share. This is not a module of `testkit`,
+// because it needs `check` and `sim`, whose own tests use `testkit`. A test includes it with
+// `#[path = "../../../../crates/testkit/worlds.rs"]`.
 
 use std::collections::BTreeMap;
 use std::ops::Range;

@@ -12,25 +12,25 @@
 
 use check_types::Limit;
 
+use super::check_patterns;
 use super::clocks::{Edges, Graph, Reason};
-use super::judge_by;
+use super::counterexample::Refutation;
 use super::saturate::once;
 use super::sessions::Sessions;
-use super::story::Refutation;
 use crate::model::Model;
 
 /// Causal consistency (CC). `O(n k)` with k processes at a time; exact where values are unique.
 pub static CAUSAL: Model = Model {
     name: "causal",
     summary: "whoever sees a value has seen everything that caused it, and nothing that was replaced among its causes",
-    decide: |history, options| judge_by(history, options, "causal", consistent),
+    decide: |history, options| check_patterns(history, options, "causal", consistent),
 };
 
 /// Causal convergence (CCv, "causal+"). `O(n k)`; exact where values are unique.
 pub static CAUSAL_CONVERGENCE: Model = Model {
     name: "causal-convergence",
     summary: "causal, and all agree on the order of concurrent writes: replicas that know the same show the same",
-    decide: |history, options| judge_by(history, options, "causal-convergence", convergent),
+    decide: |history, options| check_patterns(history, options, "causal-convergence", convergent),
 };
 
 fn consistent(sessions: &Sessions, _limit: &Limit) -> Result<Option<Refutation>, Reason> {

@@ -10,7 +10,7 @@ use super::sessions::{INITIAL, NONE, Sessions};
 pub(super) type Reason = String;
 
 /// The maximum size of one table; beyond it the verdict is `unknown`.
-const TABLE: usize = 4 << 30;
+const MAX_TABLE_BYTES: usize = 4 << 30;
 
 /// Edges besides session order and reads-from, indexed by target.
 #[derive(Clone, Debug, Default)]
@@ -122,10 +122,10 @@ pub(super) struct Clocks {
 
 impl Clocks {
     /// Computes the clocks in `O(n k)`. Fails if too many sessions are concurrent to fit in memory.
-    pub fn of(graph: &Graph<'_>, order: &[u32]) -> Result<Clocks, Reason> {
+    pub fn from_graph(graph: &Graph<'_>, order: &[u32]) -> Result<Clocks, Reason> {
         let mut width = graph.sessions.sessions.clamp(1, 32).next_multiple_of(8);
         loop {
-            if width.saturating_mul(order.len()) > TABLE / size_of::<u32>() {
+            if width.saturating_mul(order.len()) > MAX_TABLE_BYTES / size_of::<u32>() {
                 return Err(format!("too many sessions at a time ({width}) for {} operations", order.len()));
             }
             match Clocks::with_width(graph, order, width) {

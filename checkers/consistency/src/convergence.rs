@@ -13,7 +13,7 @@ use check_report::{Anomaly, AnomalyKind, Report};
 use check_types::{Options, Verdict};
 use history::{Columns, Function, History, NIL, Outcome, Phase};
 
-use super::story::plain;
+use super::counterexample::plain;
 use crate::model::Model;
 
 /// Eventual convergence. Linear; exact. `unknown` without final reads.
@@ -25,7 +25,7 @@ pub static CONVERGENCE: Model = Model {
 
 fn decide(history: &History, options: &Options) -> Report {
     let columns = &history.operations;
-    let keys = Keys::of(columns);
+    let keys = KeyWrites::from_columns(columns);
     let finals: Vec<usize> = (0..columns.len()).filter(|&i| is_read(columns, i) && keys.is_final(columns, i)).collect();
     let report = Report::new("eventual-convergence", Verdict::Valid, history.len());
     if finals.is_empty() {
@@ -36,15 +36,15 @@ fn decide(history: &History, options: &Options) -> Report {
     for i in finals {
         let key = columns.key[i];
         if let std::collections::btree_map::Entry::Vacant(place) = broken.entry(key)
-            && let Some(anomaly) = keys.trouble(history, i, &mut agreed)
+            && let Some(anomaly) = keys.anomaly_of(history, i, &mut agreed)
         {
             place.insert(anomaly);
         }
     }
     if options.recheck
-        && let Some(doubt) = verifier::convergence::refute(columns, |key| broken.contains_key(&key))
+        && let Some(rejection) = verifier::convergence::refute(columns, |key| broken.contains_key(&key))
     {
-        return Report { verdict: Verdict::bug(doubt), ..report };
+        return Report { verdict: Verdict::bug(rejection), ..report };
     }
     let verdict = if broken.is_empty() { Verdict::Valid } else { Verdict::Invalid };
     let count = broken.len();
@@ -58,7 +58,7 @@ fn is_read(columns: &Columns, i: usize) -> bool {
 
 /// The writes of one value.
 #[derive(Clone, Copy)]
-struct Written {
+struct ValueWrites {
     /// The latest completion of its writes; `u64::MAX` if one has unknown outcome.
     by: u64,
     /// One of its writes.
@@ -68,25 +68,26 @@ struct Written {
 type Map<K, V> = HashMap<K, V, BuildHasherDefault<Fingerprint>>;
 
 /// The writes of each key.
-struct Keys {
+struct KeyWrites {
     /// Whether the run has a final phase.
     phase: bool,
     /// By key: when the last acknowledged mutation had completed, and the one that was invoked
     /// last.
     ended: Map<u32, (u64, usize)>,
-    written: Map<(u32, u64), Written>,
+    written: Map<(u32, u64), ValueWrites>,
 }
 
-impl Keys {
-    fn of(columns: &Columns) -> Keys {
-        let mut keys = Keys { phase: false, ended: Map::default(), written: Map::default() };
+impl KeyWrites {
+    fn from_columns(columns: &Columns) -> KeyWrites {
+        let mut keys = KeyWrites { phase: false, ended: Map::default(), written: Map::default() };
         for i in 0..columns.len() {
             keys.phase |= is_read(columns, i) && columns.phase[i] == Phase::Final;
             if !columns.function[i].is_mutation() || columns.outcome[i] == Outcome::Fail {
                 continue;
             }
             let by = if columns.outcome[i] == Outcome::Info { u64::MAX } else { columns.done[i] };
-            let written = keys.written.entry((columns.key[i], columns.argument[i])).or_insert(Written { by, write: i });
+            let written =
+                keys.written.entry((columns.key[i], columns.argument[i])).or_insert(ValueWrites { by, write: i });
             written.by = written.by.max(by);
             if columns.outcome[i] == Outcome::Ok {
                 let ended = keys.ended.entry(columns.key[i]).or_insert((by, i));
@@ -109,12 +110,12 @@ impl Keys {
     }
 
     /// The anomaly of a final read, if any. `agreed` holds each key's first final read.
-    fn trouble(&self, history: &History, i: usize, agreed: &mut BTreeMap<u32, usize>) -> Option<Anomaly> {
+    fn anomaly_of(&self, history: &History, i: usize, agreed: &mut BTreeMap<u32, usize>) -> Option<Anomaly> {
         let columns = &history.operations;
         let (key, value) = (columns.key[i], columns.result[i]);
         let written = self.written.get(&(key, value)).copied();
         if written.is_none() && value != NIL {
-            return Some(super::from_nowhere(history, i as u32));
+            return Some(super::thin_air_read(history, i as u32));
         }
         let by = written.map_or(0, |written| written.by);
         if by == u64::MAX {

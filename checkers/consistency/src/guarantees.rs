@@ -18,7 +18,7 @@ pub(super) struct BySession {
 
 impl BySession {
     /// Linear.
-    pub fn of(sessions: &Sessions) -> BySession {
+    pub fn from_sessions(sessions: &Sessions) -> BySession {
         let mut start = vec![0u32; sessions.sessions + 1];
         sessions.session.iter().for_each(|session| start[*session as usize + 1] += 1);
         for session in 0..sessions.sessions {
@@ -41,14 +41,14 @@ impl BySession {
 }
 
 /// A table that is logically cleared whenever the session changes.
-pub(super) struct Stamped<T> {
+pub(super) struct SessionTable<T> {
     session: Vec<u32>,
     values: Vec<T>,
 }
 
-impl<T: Copy + Default> Stamped<T> {
-    pub fn new(places: usize) -> Stamped<T> {
-        Stamped { session: vec![NONE; places], values: vec![T::default(); places] }
+impl<T: Copy + Default> SessionTable<T> {
+    pub fn new(places: usize) -> SessionTable<T> {
+        SessionTable { session: vec![NONE; places], values: vec![T::default(); places] }
     }
 
     #[inline]
@@ -75,9 +75,9 @@ pub(super) struct Lanes {
 
 impl Lanes {
     /// Linear.
-    pub fn of(sessions: &Sessions, by_session: &BySession) -> Lanes {
+    pub fn from_sessions(sessions: &Sessions, by_session: &BySession) -> Lanes {
         let mut lanes = Lanes { of: vec![NONE; sessions.len()], next: vec![NONE; sessions.len()], first: Vec::new() };
-        let mut latest: Stamped<u32> = Stamped::new(sessions.keys);
+        let mut latest: SessionTable<u32> = SessionTable::new(sessions.keys);
         for (session, ops) in by_session.iter() {
             for &op in ops.iter().filter(|op| sessions.writes[**op as usize]) {
                 let key = sessions.key[op as usize];

@@ -13,7 +13,7 @@ use check_types::Limit;
 use history::NIL;
 
 use super::clocks::Edges;
-use super::sessions::{INITIAL, NONE, Sessions, Sight};
+use super::sessions::{INITIAL, NONE, Observation, Sessions};
 
 /// What the search found.
 pub(super) enum Interleaving {
@@ -27,7 +27,7 @@ pub(super) enum Interleaving {
 
 /// Searches an order along `edges` within `budget` states.
 pub(super) fn interleave(sessions: &Sessions, edges: &[(u32, u32)], budget: usize, limit: &Limit) -> Interleaving {
-    Search::new(sessions, edges).run(budget, limit)
+    InterleavingSearch::new(sessions, edges).run(budget, limit)
 }
 
 /// What an operation must observe.
@@ -39,7 +39,7 @@ enum Need {
 }
 
 /// A choice point for backtracking.
-struct Fork {
+struct ChoicePoint {
     /// How many operations had been taken.
     taken: usize,
     /// The write that was tried last.
@@ -48,7 +48,7 @@ struct Fork {
     only: bool,
 }
 
-struct Search<'a> {
+struct InterleavingSearch<'a> {
     sessions: &'a Sessions,
     needs: Vec<Need>,
     /// The value that each operation sets, or [`NONE`].
@@ -72,7 +72,7 @@ struct Search<'a> {
     /// Per key: whether an operation distinguishes values other than by requiring one.
     subtle: Vec<bool>,
     /// Blocked read-only operations that require no specific value (failed compare-and-sets).
-    doubters: Vec<u32>,
+    blocked_misses: Vec<u32>,
     /// Session heads that write and have no untaken predecessor.
     ready: BTreeSet<u32>,
     /// The number of operations still to take.
@@ -83,10 +83,10 @@ struct Search<'a> {
     values_matter: bool,
 }
 
-impl<'a> Search<'a> {
-    fn new(sessions: &'a Sessions, edges: &[(u32, u32)]) -> Search<'a> {
+impl<'a> InterleavingSearch<'a> {
+    fn new(sessions: &'a Sessions, edges: &[(u32, u32)]) -> InterleavingSearch<'a> {
         let n = sessions.len();
-        let values = Values::of(sessions);
+        let values = ValueNumbers::from_sessions(sessions);
         let mut optional = vec![false; n];
         sessions.optional.iter().for_each(|op| optional[*op as usize] = true);
         let (mut next, mut heads, mut waits) = (vec![NONE; n], vec![NONE; sessions.sessions], vec![0; n]);
@@ -101,7 +101,7 @@ impl<'a> Search<'a> {
         let mut writes_left = vec![0; values.count];
         let mut subtle = vec![false; sessions.keys];
         let mut readers = Vec::new();
-        let mut doubters = Vec::new();
+        let mut blocked_misses = Vec::new();
         for op in 0..n {
             let key = sessions.key[op] as usize;
             match values.needs[op] {
@@ -111,7 +111,7 @@ impl<'a> Search<'a> {
             }
             match values.needs[op] {
                 Need::Value(value) => readers.push((op as u32, value)),
-                Need::Not(_) => doubters.push(op as u32),
+                Need::Not(_) => blocked_misses.push(op as u32),
                 Need::Anything => {}
             }
             if values.gives[op] != NONE {
@@ -119,7 +119,7 @@ impl<'a> Search<'a> {
             }
         }
         let swapped: Vec<(u32, u32)> = edges.iter().map(|(source, target)| (*target, *source)).collect();
-        let mut search = Search {
+        let mut search = InterleavingSearch {
             sessions,
             optional,
             next,
@@ -131,7 +131,7 @@ impl<'a> Search<'a> {
             writes_left,
             values_matter: !sessions.unsettled.is_empty() || subtle.contains(&true),
             subtle,
-            doubters,
+            blocked_misses,
             ready: BTreeSet::new(),
             left: 0,
             taken: Vec::with_capacity(n),
@@ -147,9 +147,9 @@ impl<'a> Search<'a> {
 
     fn run(mut self, budget: usize, limit: &Limit) -> Interleaving {
         let mut known: HashSet<u128> = HashSet::new();
-        let mut forks: Vec<Fork> = Vec::new();
+        let mut forks: Vec<ChoicePoint> = Vec::new();
         let all: Vec<u32> = self.heads.clone();
-        self.look(all);
+        self.take_reads(all);
         loop {
             if self.left == 0 {
                 return Interleaving::Order(self.taken.iter().map(|(op, _)| *op).collect());
@@ -171,9 +171,9 @@ impl<'a> Search<'a> {
                 }
             }
             let Some((op, taken)) = choice else { return Interleaving::None };
-            forks.push(Fork { taken, tried: op, only: self.harmless(op) });
+            forks.push(ChoicePoint { taken, tried: op, only: self.harmless(op) });
             self.take(op);
-            self.look_after(op);
+            self.take_reads_after(op);
         }
     }
 
@@ -201,7 +201,7 @@ impl<'a> Search<'a> {
     }
 
     /// Takes all read-only operations that fit, among these and their successors.
-    fn look(&mut self, mut candidates: Vec<u32>) {
+    fn take_reads(&mut self, mut candidates: Vec<u32>) {
         while let Some(op) = candidates.pop() {
             if op == NONE || self.gives[op as usize] != NONE || !self.is_head(op) || self.waits[op as usize] > 0 {
                 continue;
@@ -221,19 +221,19 @@ impl<'a> Search<'a> {
     }
 
     /// Takes the reads that a write enables.
-    fn look_after(&mut self, op: u32) {
+    fn take_reads_after(&mut self, op: u32) {
         let key = self.sessions.key[op as usize] as usize;
         let mut candidates = vec![self.next[op as usize]];
         candidates.extend_from_slice(self.after.to(op));
         let readers = self.readers.to(self.gives[op as usize]);
-        let doubtful = if self.subtle[key] { self.doubters.len() } else { 0 };
+        let doubtful = if self.subtle[key] { self.blocked_misses.len() } else { 0 };
         if readers.len() + doubtful > self.heads.len() {
             candidates.extend_from_slice(&self.heads);
         } else {
             candidates.extend_from_slice(readers);
-            candidates.extend_from_slice(&self.doubters[..doubtful]);
+            candidates.extend_from_slice(&self.blocked_misses[..doubtful]);
         }
-        self.look(candidates);
+        self.take_reads(candidates);
     }
 
     fn is_head(&self, op: u32) -> bool {
@@ -317,27 +317,27 @@ fn word(a: u64, b: u64) -> u128 {
 }
 
 /// Dense value numbers.
-struct Values {
+struct ValueNumbers {
     count: usize,
     needs: Vec<Need>,
     gives: Vec<u32>,
     initial: Vec<u32>,
 }
 
-impl Values {
-    fn of(sessions: &Sessions) -> Values {
-        if sessions.unsettled.is_empty() { Values::by_write(sessions) } else { Values::by_value(sessions) }
+impl ValueNumbers {
+    fn from_sessions(sessions: &Sessions) -> ValueNumbers {
+        if sessions.unsettled.is_empty() { ValueNumbers::by_write(sessions) } else { ValueNumbers::by_value(sessions) }
     }
 
     /// With unique values, a write stands for its value.
-    fn by_write(sessions: &Sessions) -> Values {
+    fn by_write(sessions: &Sessions) -> ValueNumbers {
         let n = sessions.len() as u32;
         let need = |(op, from): (usize, &u32)| match *from {
             NONE => Need::Anything,
             INITIAL => Need::Value(n + sessions.key[op]),
             from => Need::Value(from),
         };
-        Values {
+        ValueNumbers {
             count: sessions.len() + sessions.keys,
             needs: sessions.from.iter().enumerate().map(need).collect(),
             gives: (0..n).map(|op| if sessions.writes[op as usize] { op } else { NONE }).collect(),
@@ -345,26 +345,26 @@ impl Values {
         }
     }
 
-    fn by_value(sessions: &Sessions) -> Values {
+    fn by_value(sessions: &Sessions) -> ValueNumbers {
         let mut numbers: BTreeMap<(u32, u64), u32> = BTreeMap::new();
         let mut number = |key: u32, value: u64| {
             let fresh = numbers.len() as u32;
             *numbers.entry((key, value)).or_insert(fresh)
         };
         let initial = (0..sessions.keys as u32).map(|key| number(key, NIL)).collect();
-        let unsettled: BTreeMap<u32, Sight> = sessions.unsettled.iter().copied().collect();
+        let unsettled: BTreeMap<u32, Observation> = sessions.unsettled.iter().copied().collect();
         let (mut needs, mut gives) = (Vec::new(), Vec::new());
         for op in 0..sessions.len() {
             let key = sessions.key[op];
             needs.push(match (unsettled.get(&(op as u32)), sessions.from[op]) {
-                (Some(Sight::Value(value)), _) => Need::Value(number(key, *value)),
-                (Some(Sight::Not(value)), _) => Need::Not(number(key, *value)),
+                (Some(Observation::Value(value)), _) => Need::Value(number(key, *value)),
+                (Some(Observation::Not(value)), _) => Need::Not(number(key, *value)),
                 (None, NONE) => Need::Anything,
                 (None, INITIAL) => Need::Value(number(key, NIL)),
                 (None, from) => Need::Value(number(key, sessions.value(from))),
             });
             gives.push(if sessions.writes[op] { number(key, sessions.value(op as u32)) } else { NONE });
         }
-        Values { count: numbers.len(), needs, gives, initial }
+        ValueNumbers { count: numbers.len(), needs, gives, initial }
     }
 }

@@ -16,6 +16,7 @@
 mod causal;
 mod clocks;
 mod convergence;
+mod counterexample;
 mod guarantees;
 mod interleaving;
 mod memory;
@@ -25,13 +26,12 @@ mod monotonic_writes;
 mod overwritten;
 mod pram;
 mod read_your_writes;
+mod reads_from;
 mod saturate;
 mod sequential;
 mod sessions;
-mod settle;
 mod shrink;
 mod staleness;
-mod story;
 mod two_atomicity;
 mod writes_follow_reads;
 
@@ -55,38 +55,38 @@ use history::{History, Outcome};
 use verifier::weaker;
 
 use clocks::{Edges, Graph};
+use reads_from::{Refute, SessionVerdict, settle};
 use sessions::Sessions;
-use settle::{Refute, Settled, settle};
 
 /// The search budget while shrinking. An operation stays if the rest is hard to decide without it.
-const SMALL: usize = 20_000;
+const SHRINK_BUDGET: usize = 20_000;
 /// The largest history for which a recheck builds a proof when the checker found no order. That
 /// costs more than the check itself, up to 4 µs per operation.
-const SHOWN: usize = 20_000;
+const MAX_PROVEN_OPERATIONS: usize = 20_000;
 /// The search budget for the initial linearizability check.
-const FIRST_TRY: usize = 100_000;
+const LINEARIZABILITY_BUDGET: usize = 100_000;
 
 /// The decision procedure of a model.
 #[derive(Clone, Copy)]
-struct Theory<'a> {
+struct Decider<'a> {
     /// Checks sessions within a budget.
-    decide: &'a dyn Fn(&Sessions, usize) -> Settled,
+    decide: &'a dyn Fn(&Sessions, usize) -> SessionVerdict,
 }
 
 /// Checks a model that is given by its bad patterns for a known reads-from relation.
-fn judge_by(history: &History, options: &Options, model: &'static str, refute: Refute) -> Report {
+fn check_patterns(history: &History, options: &Options, model: &'static str, refute: Refute) -> Report {
     let decide =
         |sessions: &Sessions, effort: usize| settle(sessions, refute, &options.limit, effort.saturating_mul(20));
-    judge(history, options, model, Theory { decide: &decide })
+    check_model(history, options, model, Decider { decide: &decide })
 }
 
 /// Checks a model and, with [`Options::recheck`], has the verifier confirm the order or the
 /// witness.
-fn judge(history: &History, options: &Options, model: &'static str, theory: Theory<'_>) -> Report {
+fn check_model(history: &History, options: &Options, model: &'static str, decider: Decider<'_>) -> Report {
     if is_linearizable(history, options) {
         return Report::new(model, Verdict::Valid, history.len());
     }
-    let mut report = judge_once(history, options, model, theory);
+    let mut report = check_unverified(history, options, model, decider);
     let order = report.order.take();
     let explained =
         |anomaly: &Anomaly| weaker::contradicts(&history.operations, model, &anomaly.indices) == Some(false);
@@ -106,29 +106,29 @@ fn judge(history: &History, options: &Options, model: &'static str, theory: Theo
 /// the reads-from relation is unambiguous.
 fn refute(history: &History, model: &str, found: Option<&[u32]>) -> Option<String> {
     let columns = &history.operations;
-    let doubt = match found {
+    let rejection = match found {
         Some(order) => verifier::register::sequential(columns, order),
-        None if columns.len() > SHOWN => None,
-        None if model == "sequential" || !Sessions::of(history).0.unsettled.is_empty() => None,
-        None => verifier::models::doubt(columns, &order(history, model)?, model),
+        None if columns.len() > MAX_PROVEN_OPERATIONS => None,
+        None if model == "sequential" || !Sessions::from_history(history).0.unsettled.is_empty() => None,
+        None => verifier::models::flaw(columns, &order(history, model)?, model),
     };
     // A replay that takes too long does not count as a rejection.
-    doubt.filter(|doubt| doubt.operation != u32::MAX).map(|doubt| doubt.why)
+    rejection.filter(|rejection| rejection.operation != u32::MAX).map(|rejection| rejection.why)
 }
 
-fn judge_once(history: &History, options: &Options, model: &'static str, theory: Theory<'_>) -> Report {
+fn check_unverified(history: &History, options: &Options, model: &'static str, decider: Decider<'_>) -> Report {
     let report = Report::new(model, Verdict::Valid, history.len());
-    let (sessions, nowhere) = Sessions::of(history);
-    if !nowhere.is_empty() {
-        let anomalies = nowhere.iter().take(options.anomalies.max(1)).map(|&i| from_nowhere(history, i)).collect();
-        return Report { verdict: Verdict::Invalid, anomalies, broken: nowhere.len(), ..report };
+    let (sessions, thin_air) = Sessions::from_history(history);
+    if !thin_air.is_empty() {
+        let anomalies = thin_air.iter().take(options.anomalies.max(1)).map(|&i| thin_air_read(history, i)).collect();
+        return Report { verdict: Verdict::Invalid, anomalies, broken: thin_air.len(), ..report };
     }
-    match (theory.decide)(&sessions, options.budget) {
-        Settled::Kept(order) => Report { order, ..report },
-        Settled::Undecided(reason) => Report { verdict: Verdict::unknown(reason), ..report },
-        Settled::Broken(refutation) => {
+    match (decider.decide)(&sessions, options.budget) {
+        SessionVerdict::Holds(order) => Report { order, ..report },
+        SessionVerdict::Undecided(reason) => Report { verdict: Verdict::unknown(reason), ..report },
+        SessionVerdict::Broken(refutation) => {
             let suspects = refutation.map(|refutation| refutation.operations());
-            match witness(history, &sessions, suspects, theory) {
+            match witness(history, &sessions, suspects, decider) {
                 Some(anomaly) => Report { verdict: Verdict::Invalid, anomalies: vec![anomaly], broken: 1, ..report },
                 None => {
                     let reason = "a suspected contradiction could not be confirmed (a bug in assize)";
@@ -141,8 +141,8 @@ fn judge_once(history: &History, options: &Options, model: &'static str, theory:
 
 /// An order that proves a `valid` verdict of `model`, if any order does.
 pub fn order(history: &History, model: &str) -> Option<Vec<u32>> {
-    let (sessions, _) = Sessions::of(history);
-    let (from, kept) = settle::certain(&sessions);
+    let (sessions, _) = Sessions::from_history(history);
+    let (from, kept) = reads_from::certain(&sessions);
     let sessions = sessions.settled(&from, &kept);
     let graph = Graph { sessions: &sessions, from: &sessions.from, edges: &Edges::default() };
     let converges = matches!(model, "causal-convergence" | "causal" | "writes-follow-reads");
@@ -151,25 +151,31 @@ pub fn order(history: &History, model: &str) -> Option<Vec<u32>> {
 }
 
 fn is_linearizable(history: &History, options: &Options) -> bool {
-    let options = Options { certificate: false, budget: options.budget.min(FIRST_TRY), ..options.clone() };
+    let options = Options { certificate: false, budget: options.budget.min(LINEARIZABILITY_BUDGET), ..options.clone() };
     check_register::is_linearizable(history, &options)
 }
 
 /// Shrinks the suspects, or all operations, to a minimal witness.
-fn witness(history: &History, sessions: &Sessions, suspects: Option<Vec<u32>>, theory: Theory<'_>) -> Option<Anomaly> {
-    let decide = |sessions: &Sessions| (theory.decide)(sessions, SMALL);
-    let mut broken = |sessions: &Sessions| matches!(decide(sessions), Settled::Broken(_));
+fn witness(
+    history: &History,
+    sessions: &Sessions,
+    suspects: Option<Vec<u32>>,
+    decider: Decider<'_>,
+) -> Option<Anomaly> {
+    let decide = |sessions: &Sessions| (decider.decide)(sessions, SHRINK_BUDGET);
+    let mut broken = |sessions: &Sessions| matches!(decide(sessions), SessionVerdict::Broken(_));
     let all = || (0..sessions.len() as u32).collect();
     let suspects = suspects.map(|ops| sessions.closed(&ops)).filter(|ops| broken(&sessions.only(ops)));
     let suspected = sessions.only(&suspects.unwrap_or_else(all));
     let left = suspected.only(&shrink::shrink(&suspected, &mut broken));
-    let Settled::Broken(refutation) = decide(&left) else { return None };
-    let everything = || story::Refutation::new("no order explains what was seen", story::Argument::nothing_fits());
-    Some(story::anomaly(history, &refutation.unwrap_or_else(everything), &left.index))
+    let SessionVerdict::Broken(refutation) = decide(&left) else { return None };
+    let everything =
+        || counterexample::Refutation::new("no order explains what was seen", counterexample::Argument::nothing_fits());
+    Some(counterexample::anomaly(history, &refutation.unwrap_or_else(everything), &left.index))
 }
 
 /// A read of a value that nobody can have written.
-fn from_nowhere(history: &History, read: u32) -> Anomaly {
+fn thin_air_read(history: &History, read: u32) -> Anomaly {
     let columns = &history.operations;
     let operation = columns.get(read as usize);
     let seen = if operation.request.function == history::Function::Read {
@@ -188,6 +194,7 @@ fn from_nowhere(history: &History, read: u32) -> Anomaly {
     indices.sort_unstable();
     let operations: Vec<_> = indices.iter().map(|&i| columns.get(i as usize)).collect();
     let title = check_report::words::title(history, kind.title(), operation.request.key);
-    let (story, drawing) = (explain::story_in(history, kind, &operations), picture::of(history, &title, &operations));
+    let (story, drawing) =
+        (explain::explain_anomaly_in(history, kind, &operations), picture::of(history, &title, &operations));
     Anomaly { kind, title, story, operations, indices, drawing }
 }

@@ -7,11 +7,11 @@
 
 use check_types::Limit;
 
+use super::check_patterns;
 use super::clocks::{Edges, Graph, Reason};
-use super::judge_by;
-use super::saturate::{Rules, Saturated, saturate};
+use super::counterexample::Refutation;
+use super::saturate::{Rules, Saturation, saturate};
 use super::sessions::Sessions;
-use super::story::Refutation;
 use crate::model::Model;
 
 /// Causal memory (CM). `O(n k)` where all processes can agree, else at most `O(n k)` a process and
@@ -19,7 +19,7 @@ use crate::model::Model;
 pub static CAUSAL_MEMORY: Model = Model {
     name: "causal-memory",
     summary: "each process sees all writes in one order that contains causes and effects; concurrent writes in an order of its own",
-    decide: |history, options| judge_by(history, options, "causal-memory", refute),
+    decide: |history, options| check_patterns(history, options, "causal-memory", refute),
 };
 
 fn refute(sessions: &Sessions, limit: &Limit) -> Result<Option<Refutation>, Reason> {
@@ -35,13 +35,13 @@ pub(super) fn each_view(
 ) -> Result<Option<Refutation>, Reason> {
     let none = Edges::default();
     let all = Graph { sessions, from: &sessions.from, edges: &none };
-    if let Ok(Saturated::Open(_)) = saturate(&all, Rules { reader: None, one_order: false }, limit) {
+    if let Ok(Saturation::Open(_)) = saturate(&all, Rules { reader: None, one_order: false }, limit) {
         return Ok(None);
     }
     for session in 0..sessions.sessions as u32 {
         let from = known(session);
         let graph = Graph { sessions, from: &from, edges: &none };
-        if let Saturated::Broken(refutation) =
+        if let Saturation::Broken(refutation) =
             saturate(&graph, Rules { reader: Some(session), one_order: false }, limit)?
         {
             return Ok(Some(refutation));

@@ -1,7 +1,7 @@
 //! The registry of register models, and [`check`], which checks a history against one of them.
 
 use check_report::Report;
-use check_report::initial::{Setting, suggest_initial};
+use check_report::initial::{InitialSetting, suggest_initial};
 use check_types::{Options, Verdict};
 use history::{Function, History, Outcome};
 
@@ -62,17 +62,17 @@ impl Model {
 /// a violation of sequential consistency also violates linearizability.
 pub fn check(history: &History, model: &Model, options: &Options) -> Report {
     if let Some(other) = other_than_registers(history) {
-        let reason = format!("`{}` is no function of a register; another workload judges it", other.name());
+        let reason = format!("`{}` is not a register function; check it with another workload", other.name());
         return Report::new(model.name, Verdict::unknown(reason), history.len());
     }
-    if history.has_real_time() || !IN_REAL_TIME.contains(&model.name) {
-        return check_in_time(history, model, options);
+    if history.has_real_time() || !REAL_TIME_MODELS.contains(&model.name) {
+        return check_with_initial(history, model, options);
     }
     let sequential = if model.name == LINEARIZABLE.name { Some(&crate::SEQUENTIAL) } else { None };
-    match sequential.map(|weaker| check_in_time(history, weaker, options)) {
+    match sequential.map(|weaker| check_with_initial(history, weaker, options)) {
         Some(report) if report.verdict == Verdict::Invalid => Report { model: model.name, ..report },
         _ => {
-            let reason = "the history tells no times, only the order of each process; ask for `sequential`, `causal` or another model that \
+            let reason = "the history records no times, only the order of each process; choose `sequential`, `causal` or another model that \
                           needs no more";
             Report::new(model.name, Verdict::unknown(reason), history.len())
         }
@@ -90,9 +90,9 @@ fn other_than_registers(history: &History) -> Option<Function> {
 }
 
 /// The models that depend on real time.
-const IN_REAL_TIME: [&str; 4] = ["linearizable", "2-atomicity", "bounded-staleness", "eventual-convergence"];
+const REAL_TIME_MODELS: [&str; 4] = ["linearizable", "2-atomicity", "bounded-staleness", "eventual-convergence"];
 
-fn check_in_time(history: &History, model: &Model, options: &Options) -> Report {
+fn check_with_initial(history: &History, model: &Model, options: &Options) -> Report {
     if let Some(initial) = &options.initial {
         let mut report = decide(&history.beginning_with(initial), model, options);
         for anomaly in &mut report.anomalies {
@@ -101,7 +101,7 @@ fn check_in_time(history: &History, model: &Model, options: &Options) -> Report 
         return report.with_excerpts();
     }
     let mut report = decide(history, model, options);
-    suggest_initial(&mut report, history, if options.own_run { Setting::Plan } else { Setting::Option });
+    suggest_initial(&mut report, history, if options.own_run { InitialSetting::Plan } else { InitialSetting::Option });
     report.with_excerpts()
 }
 
@@ -127,7 +127,7 @@ fn untested(history: &History) -> Verdict {
         answered[*function as usize] |= *outcome == Outcome::Ok;
     }
     if history.is_empty() {
-        return Verdict::unknown("there are no operations to judge");
+        return Verdict::unknown("there are no operations to check");
     }
     let dead: Vec<&str> =
         Function::ALL.iter().filter(|f| asked[**f as usize] && !answered[**f as usize]).map(|f| f.name()).collect();

@@ -2,11 +2,11 @@
 
 use check_types::Limit;
 
+use super::check_patterns;
 use super::clocks::Reason;
-use super::guarantees::{BySession, Lanes, Stamped};
-use super::judge_by;
+use super::counterexample::{Argument, Refutation};
+use super::guarantees::{BySession, Lanes, SessionTable};
 use super::sessions::{INITIAL, NONE, Sessions};
-use super::story::{Argument, Refutation};
 use crate::model::Model;
 
 /// Monotonic reads (a session guarantee): what is visible to a read stays visible to the later ones
@@ -14,15 +14,15 @@ use crate::model::Model;
 pub static MONOTONIC_READS: Model = Model {
     name: "monotonic-reads",
     summary: "no process reads a version again that it has seen replaced, or one that its writer wrote earlier",
-    decide: |history, options| judge_by(history, options, "monotonic-reads", refute),
+    decide: |history, options| check_patterns(history, options, "monotonic-reads", refute),
 };
 
 fn refute(sessions: &Sessions, _limit: &Limit) -> Result<Option<Refutation>, Reason> {
-    let by_session = BySession::of(sessions);
-    let lanes = Lanes::of(sessions, &by_session);
+    let by_session = BySession::from_sessions(sessions);
+    let lanes = Lanes::from_sessions(sessions, &by_session);
     // By key: the last read that saw a write. By lane: the one that saw the latest write of it.
-    let mut last: Stamped<u32> = Stamped::new(sessions.keys);
-    let mut newest: Stamped<u32> = Stamped::new(lanes.first.len());
+    let mut last: SessionTable<u32> = SessionTable::new(sessions.keys);
+    let mut newest: SessionTable<u32> = SessionTable::new(lanes.first.len());
     for (session, ops) in by_session.iter() {
         for &op in ops.iter().filter(|op| sessions.from[**op as usize] != NONE) {
             let (key, from) = (sessions.key[op as usize], sessions.from[op as usize]);

@@ -3,11 +3,11 @@
 
 use check_types::Limit;
 
+use super::check_patterns;
 use super::clocks::Reason;
-use super::guarantees::{BySession, Lanes, Stamped};
-use super::judge_by;
+use super::counterexample::{Argument, Refutation};
+use super::guarantees::{BySession, Lanes, SessionTable};
 use super::sessions::{INITIAL, NONE, Sessions};
-use super::story::{Argument, Refutation};
 use crate::model::Model;
 
 /// Monotonic writes (a session guarantee), assuming monotonic reads, without which the order of
@@ -15,16 +15,16 @@ use crate::model::Model;
 pub static MONOTONIC_WRITES: Model = Model {
     name: "monotonic-writes",
     summary: "monotonic reads, and nobody sees a write before what its process had written before it",
-    decide: |history, options| judge_by(history, options, "monotonic-writes", refute),
+    decide: |history, options| check_patterns(history, options, "monotonic-writes", refute),
 };
 
 fn refute(sessions: &Sessions, _limit: &Limit) -> Result<Option<Refutation>, Reason> {
-    let by_session = BySession::of(sessions);
-    let lanes = Lanes::of(sessions, &by_session);
+    let by_session = BySession::from_sessions(sessions);
+    let lanes = Lanes::from_sessions(sessions, &by_session);
     let mut lanes_of_key: Vec<Vec<u32>> = vec![Vec::new(); sessions.keys];
     lanes.first.iter().for_each(|first| lanes_of_key[sessions.key[*first as usize] as usize].push(*first));
-    let mut view = View { sessions, seen: Stamped::new(sessions.sessions), growth: Vec::new() };
-    let mut last: Stamped<u32> = Stamped::new(sessions.keys);
+    let mut view = View { sessions, seen: SessionTable::new(sessions.sessions), growth: Vec::new() };
+    let mut last: SessionTable<u32> = SessionTable::new(sessions.keys);
     for (session, ops) in by_session.iter() {
         view.growth.clear();
         for &op in ops.iter().filter(|op| sessions.from[**op as usize] != NONE) {
@@ -70,7 +70,7 @@ fn disorder(argument: Argument) -> Refutation {
 struct View<'a> {
     sessions: &'a Sessions,
     /// Per writing session: its last index in `growth`, plus 1.
-    seen: Stamped<u32>,
+    seen: SessionTable<u32>,
     /// Linked lists of the reads that saw further into a session: the read, and the previous entry.
     growth: Vec<(u32, u32)>,
 }

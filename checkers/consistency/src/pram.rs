@@ -4,11 +4,11 @@
 
 use check_types::Limit;
 
+use super::check_patterns;
 use super::clocks::Reason;
-use super::judge_by;
+use super::counterexample::Refutation;
 use super::memory::each_view;
 use super::sessions::{NONE, Sessions};
-use super::story::Refutation;
 use crate::model::Model;
 
 /// PRAM. `O(n k)` where all processes can agree, else at most `O(n k)` a process and round; exact
@@ -16,7 +16,7 @@ use crate::model::Model;
 pub static PRAM: Model = Model {
     name: "pram",
     summary: "each process sees the writes of every other in the order in which that one wrote them",
-    decide: |history, options| judge_by(history, options, "pram", refute),
+    decide: |history, options| check_patterns(history, options, "pram", refute),
 };
 
 fn refute(sessions: &Sessions, limit: &Limit) -> Result<Option<Refutation>, Reason> {

@@ -2,11 +2,11 @@
 
 use check_types::Limit;
 
+use super::check_patterns;
 use super::clocks::Reason;
-use super::guarantees::{BySession, Stamped};
-use super::judge_by;
+use super::counterexample::{Argument, Refutation};
+use super::guarantees::{BySession, SessionTable};
 use super::sessions::{INITIAL, NONE, Sessions};
-use super::story::{Argument, Refutation};
 use crate::model::Model;
 
 /// Read your writes (a session guarantee): all earlier writes of the process are visible to its
@@ -14,14 +14,14 @@ use crate::model::Model;
 pub static READ_YOUR_WRITES: Model = Model {
     name: "read-your-writes",
     summary: "a process sees its own last write of a key, or one of another process",
-    decide: |history, options| judge_by(history, options, "read-your-writes", refute),
+    decide: |history, options| check_patterns(history, options, "read-your-writes", refute),
 };
 
 /// After writing a key, a process must not read it as empty or read an older write of its own. Any
 /// other process's write may be newer.
 fn refute(sessions: &Sessions, _limit: &Limit) -> Result<Option<Refutation>, Reason> {
-    let mut latest: Stamped<u32> = Stamped::new(sessions.keys);
-    for (session, ops) in BySession::of(sessions).iter() {
+    let mut latest: SessionTable<u32> = SessionTable::new(sessions.keys);
+    for (session, ops) in BySession::from_sessions(sessions).iter() {
         for &op in ops {
             let (key, from) = (sessions.key[op as usize], sessions.from[op as usize]);
             if let Some(own) = latest.get(session, key)

@@ -9,9 +9,9 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use check_types::Limit;
 
 use super::clocks::{Clocks, Edges, Graph, Reason};
+use super::counterexample::{Argument, Refutation};
 use super::overwritten::{must_precede, overwritten};
 use super::sessions::{INITIAL, NONE};
-use super::story::{Argument, Refutation};
 
 /// Which rules are applied.
 #[derive(Clone, Copy)]
@@ -23,7 +23,7 @@ pub(super) struct Rules {
 }
 
 /// The result of saturation.
-pub(super) enum Saturated {
+pub(super) enum Saturation {
     /// No contradiction: all edges that follow, (source, target).
     Open(Vec<(u32, u32)>),
     /// A contradiction.
@@ -31,34 +31,34 @@ pub(super) enum Saturated {
 }
 
 /// The maximum number of rounds, each `O(n k)`. A history that needs more is undecided.
-const ROUNDS: usize = 200;
+const MAX_ROUNDS: usize = 200;
 
 /// Applies the rules until a fixed point: `O(n k)` per round, and few rounds in practice. Fails if
 /// memory or rounds run out, or the check is cancelled.
-pub(super) fn saturate(graph: &Graph<'_>, rules: Rules, limit: &Limit) -> Result<Saturated, Reason> {
-    let mut derived = Derived::new(*graph);
-    for _ in 0..ROUNDS {
+pub(super) fn saturate(graph: &Graph<'_>, rules: Rules, limit: &Limit) -> Result<Saturation, Reason> {
+    let mut derived = Inference::new(*graph);
+    for _ in 0..MAX_ROUNDS {
         if let Some(reason) = limit.exceeded() {
             return Err(reason.to_string());
         }
         let edges = derived.as_edges();
         let order = match (Graph { edges: &edges, ..*graph }).order() {
             Ok(order) => order,
-            Err(cycle) => return Ok(Saturated::Broken(derived.argue(&Contradiction::Cycle(cycle)))),
+            Err(cycle) => return Ok(Saturation::Broken(derived.argue(&Contradiction::Cycle(cycle)))),
         };
         match derived.round(&edges, &order, rules)? {
-            Some(contradiction) => return Ok(Saturated::Broken(derived.argue(&contradiction))),
-            None if derived.nothing_new() => return Ok(Saturated::Open(derived.pairs())),
+            Some(contradiction) => return Ok(Saturation::Broken(derived.argue(&contradiction))),
+            None if derived.nothing_new() => return Ok(Saturation::Open(derived.pairs())),
             None => {}
         }
     }
-    Err(format!("{ROUNDS} rounds of reasoning did not come to an end"))
+    Err(format!("{MAX_ROUNDS} rounds of reasoning did not come to an end"))
 }
 
 /// Applies *before* once to all reads and, if `converging`, checks for cycles. Returns a violation
 /// if there is one. Fails if memory runs out.
 pub(super) fn once(graph: &Graph<'_>, converging: bool) -> Result<Option<Refutation>, Reason> {
-    let mut derived = Derived::new(*graph);
+    let mut derived = Inference::new(*graph);
     let none = Edges::default();
     let order = match (Graph { edges: &none, ..*graph }).order() {
         Ok(order) => order,
@@ -77,7 +77,7 @@ pub(super) fn once(graph: &Graph<'_>, converging: bool) -> Result<Option<Refutat
 /// A causal order of all operations that also arbitrates concurrent writes, if that is possible.
 /// `None`: causality has a cycle, or memory ran out.
 pub(super) fn arbitrate(graph: &Graph<'_>) -> Option<Vec<u32>> {
-    let mut derived = Derived::new(*graph);
+    let mut derived = Inference::new(*graph);
     let none = Edges::default();
     let order = (Graph { edges: &none, ..*graph }).order().ok()?;
     match derived.round(&none, &order, Rules { reader: None, one_order: false }) {
@@ -101,24 +101,24 @@ pub(super) enum Contradiction {
 
 /// An edge that a rule inferred from `read`.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-struct Edge {
+struct InferredEdge {
     source: u32,
     target: u32,
     read: u32,
 }
 
 /// What has been derived from a graph.
-pub(super) struct Derived<'a> {
+pub(super) struct Inference<'a> {
     base: Graph<'a>,
-    edges: Vec<Edge>,
+    edges: Vec<InferredEdge>,
     /// How many edges there were before each round.
     rounds: Vec<usize>,
 }
 
-impl<'a> Derived<'a> {
+impl<'a> Inference<'a> {
     /// The graph must have no extra edges yet.
-    pub fn new(base: Graph<'a>) -> Derived<'a> {
-        Derived { base, edges: Vec::new(), rounds: Vec::new() }
+    pub fn new(base: Graph<'a>) -> Inference<'a> {
+        Inference { base, edges: Vec::new(), rounds: Vec::new() }
     }
 
     fn pairs(&self) -> Vec<(u32, u32)> {
@@ -136,7 +136,7 @@ impl<'a> Derived<'a> {
     /// Applies the rules once to all that is known.
     fn round(&mut self, edges: &Edges, order: &[u32], rules: Rules) -> Result<Option<Contradiction>, Reason> {
         let graph = Graph { edges, ..self.base };
-        let clocks = Clocks::of(&graph, order)?;
+        let clocks = Clocks::from_graph(&graph, order)?;
         let in_scope = |op: u32| rules.reader.is_none_or(|session| graph.sessions.session[op as usize] == session);
         let mut new = Vec::new();
         let contradiction = overwritten(&graph, &clocks, order, in_scope, |read, over| {
@@ -145,13 +145,13 @@ impl<'a> Derived<'a> {
                 return Some(Contradiction::Replaced { over, read });
             }
             if !clocks.ordered(over, from) {
-                new.push(Edge { source: over, target: from, read });
+                new.push(InferredEdge { source: over, target: from, read });
             }
             None
         });
         if rules.one_order && contradiction.is_none() {
             must_precede(&graph, &clocks, order, |read, write| {
-                new.push(Edge { source: read, target: write, read });
+                new.push(InferredEdge { source: read, target: write, read });
             });
         }
         new.sort_unstable();
@@ -171,7 +171,7 @@ impl<'a> Derived<'a> {
                 let mut path = Vec::new();
                 let next = cycle.iter().cycle().skip(1);
                 for (late, early) in cycle.iter().zip(next) {
-                    let need = Need { early: *early, late: *late, until: all };
+                    let need = Claim { early: *early, late: *late, until: all };
                     // The cycle goes backwards.
                     path.splice(0..0, self.path(need, &ends, &mut used));
                 }
@@ -180,11 +180,11 @@ impl<'a> Derived<'a> {
             }
             Contradiction::Replaced { over, read } => {
                 let from = self.base.from[*read as usize];
-                let back = self.path(Need { early: *over, late: *read, until: all }, &ends, &mut used);
+                let back = self.path(Claim { early: *over, late: *read, until: all }, &ends, &mut used);
                 if from == INITIAL {
                     Refutation::new("a write was not seen", Argument::missed(back))
                 } else {
-                    let forth = self.path(Need { early: from, late: *over, until: all }, &ends, &mut used);
+                    let forth = self.path(Claim { early: from, late: *over, until: all }, &ends, &mut used);
                     Refutation::new("an overwritten value was read", Argument::stale(forth, back))
                 }
             }
@@ -219,12 +219,12 @@ impl<'a> Derived<'a> {
     }
 
     /// A shortest path from an operation to a later one.
-    pub fn way(&self, early: u32, late: u32) -> Vec<u32> {
-        self.path(Need { early, late, until: 0 }, &BTreeMap::new(), &mut BTreeSet::new())
+    pub fn shortest_path(&self, early: u32, late: u32) -> Vec<u32> {
+        self.path(Claim { early, late, until: 0 }, &BTreeMap::new(), &mut BTreeSet::new())
     }
 
     /// A shortest path, adding the inferred edges on it to `used`.
-    fn path(&self, need: Need, ends: &BTreeMap<u32, Vec<usize>>, used: &mut BTreeSet<usize>) -> Vec<u32> {
+    fn path(&self, need: Claim, ends: &BTreeMap<u32, Vec<usize>>, used: &mut BTreeSet<usize>) -> Vec<u32> {
         let mut reached: BTreeMap<u32, (u32, Option<usize>)> = BTreeMap::new();
         let mut queue = VecDeque::from([need.late]);
         'search: while let Some(op) = queue.pop_front() {
@@ -258,22 +258,22 @@ impl<'a> Derived<'a> {
     /// The argument for an inferred edge.
     fn reason(&self, edge: usize, ends: &BTreeMap<u32, Vec<usize>>, used: &mut BTreeSet<usize>) -> Argument {
         let until = self.rounds[self.rounds.partition_point(|start| *start <= edge) - 1];
-        let Edge { source, target, read } = self.edges[edge];
+        let InferredEdge { source, target, read } = self.edges[edge];
         if source != read {
-            let path = self.path(Need { early: source, late: read, until }, ends, used);
+            let path = self.path(Claim { early: source, late: read, until }, ends, used);
             return Argument::before(path, target);
         }
         let from = self.base.from[read as usize];
         if from == INITIAL || from == NONE {
             return Argument::before_first(read, target);
         }
-        Argument::after(self.path(Need { early: from, late: target, until }, ends, used), read)
+        Argument::after(self.path(Claim { early: from, late: target, until }, ends, used), read)
     }
 }
 
 /// A claim that one operation precedes another, using only the first so many inferred edges.
 #[derive(Clone, Copy)]
-struct Need {
+struct Claim {
     early: u32,
     late: u32,
     until: usize,

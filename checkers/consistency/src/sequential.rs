@@ -11,10 +11,10 @@ use history::History;
 
 use super::clocks::{Edges, Graph};
 use super::interleaving::{Interleaving, interleave};
-use super::saturate::{Rules, Saturated, saturate};
+use super::reads_from::{SessionVerdict, certain};
+use super::saturate::{Rules, Saturation, saturate};
 use super::sessions::Sessions;
-use super::settle::{Settled, certain};
-use super::{Theory, judge};
+use super::{Decider, check_model};
 use crate::model::Model;
 
 /// Sequential consistency. Exact; `unknown` when the search runs out of its budget.
@@ -25,31 +25,31 @@ pub static SEQUENTIAL: Model = Model {
 };
 
 fn decide(history: &History, options: &Options) -> Report {
-    let theory = |sessions: &Sessions, effort: usize| settle(sessions, options, effort);
-    judge(history, options, "sequential", Theory { decide: &theory })
+    let decider = |sessions: &Sessions, effort: usize| settle(sessions, options, effort);
+    check_model(history, options, "sequential", Decider { decide: &decider })
 }
 
-fn settle(sessions: &Sessions, options: &Options, budget: usize) -> Settled {
+fn settle(sessions: &Sessions, options: &Options, budget: usize) -> SessionVerdict {
     let (from, kept) = certain(sessions);
     let sure: Vec<u32> = (0..sessions.len() as u32).filter(|op| kept[*op as usize]).collect();
     let smaller = (sure.len() < sessions.len()).then(|| sessions.settled(&from, &kept));
     let graph_of = smaller.as_ref().unwrap_or(sessions);
     let graph = Graph { sessions: graph_of, from: &graph_of.from, edges: &Edges::default() };
     let edges = match saturate(&graph, Rules { reader: None, one_order: true }, &options.limit) {
-        Ok(Saturated::Broken(refutation)) => return Settled::Broken(smaller.is_none().then_some(refutation)),
-        Ok(Saturated::Open(edges)) => edges,
+        Ok(Saturation::Broken(refutation)) => return SessionVerdict::Broken(smaller.is_none().then_some(refutation)),
+        Ok(Saturation::Open(edges)) => edges,
         // The search works without inferred edges too.
         Err(reason) => match options.limit.exceeded() {
-            Some(_) => return Settled::Undecided(reason),
+            Some(_) => return SessionVerdict::Undecided(reason),
             None => Vec::new(),
         },
     };
     let edges: Vec<(u32, u32)> = edges.iter().map(|(a, b)| (sure[*a as usize], sure[*b as usize])).collect();
     match interleave(sessions, &edges, budget, &options.limit) {
         Interleaving::Order(order) => {
-            Settled::Kept(Some(order.iter().map(|op| sessions.index[*op as usize]).collect()))
+            SessionVerdict::Holds(Some(order.iter().map(|op| sessions.index[*op as usize]).collect()))
         }
-        Interleaving::None => Settled::Broken(None),
-        Interleaving::GaveUp(reason) => Settled::Undecided(reason.to_string()),
+        Interleaving::None => SessionVerdict::Broken(None),
+        Interleaving::GaveUp(reason) => SessionVerdict::Undecided(reason.to_string()),
     }
 }

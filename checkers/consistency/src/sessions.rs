@@ -20,7 +20,7 @@ pub(super) const INITIAL: u32 = u32::MAX - 1;
 
 /// What an operation observed, before its write is identified.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Sight {
+pub(super) enum Observation {
     /// This value.
     Value(u64),
     /// Any value but this.
@@ -45,7 +45,7 @@ pub(super) struct Sessions {
     /// How many keys there are; they are dense.
     pub keys: usize,
     /// The operations whose write is ambiguous.
-    pub unsettled: Vec<(u32, Sight)>,
+    pub unsettled: Vec<(u32, Observation)>,
     /// Mutations of unknown outcome: they happened only if somebody saw them; ascending.
     pub optional: Vec<u32>,
     /// The value that each operation sets. Only kept while something is unsettled.
@@ -53,12 +53,12 @@ pub(super) struct Sessions {
 }
 
 /// The history indices of operations that read a value which nobody wrote.
-pub(super) type Nowhere = Vec<u32>;
+pub(super) type ThinAir = Vec<u32>;
 
 impl Sessions {
     /// Reads the columns. Linear.
-    pub fn of(history: &History) -> (Sessions, Nowhere) {
-        Gather::new(&history.operations).run()
+    pub fn from_history(history: &History) -> (Sessions, ThinAir) {
+        SessionBuilder::new(&history.operations).run()
     }
 
     pub fn len(&self) -> usize {
@@ -84,7 +84,11 @@ impl Sessions {
             from: kept.iter().map(|op| moved(self.from[*op as usize])).collect(),
             sessions: self.sessions,
             keys: self.keys,
-            unsettled: self.unsettled.iter().filter_map(|(op, sight)| Some((*place.get(op)?, *sight))).collect(),
+            unsettled: self
+                .unsettled
+                .iter()
+                .filter_map(|(op, observation)| Some((*place.get(op)?, *observation)))
+                .collect(),
             optional: self.optional.iter().filter_map(|op| place.get(op).copied()).collect(),
             sets: if self.sets.is_empty() { Vec::new() } else { pick(kept, &self.sets) },
         }
@@ -100,8 +104,8 @@ impl Sessions {
             }
             let from = self.from[op as usize];
             wanted.extend((from < INITIAL).then_some(from));
-            if let Some(sight) = self.sight(op) {
-                wanted.extend(self.makers(op, sight));
+            if let Some(observation) = self.observation(op) {
+                wanted.extend(self.writers_of(op, observation));
             }
         }
         kept.into_iter().collect()
@@ -113,16 +117,16 @@ impl Sessions {
     }
 
     /// What an unsettled operation saw.
-    pub fn sight(&self, op: u32) -> Option<Sight> {
-        self.unsettled.iter().find(|(unsettled, _)| *unsettled == op).map(|(_, sight)| *sight)
+    pub fn observation(&self, op: u32) -> Option<Observation> {
+        self.unsettled.iter().find(|(unsettled, _)| *unsettled == op).map(|(_, observation)| *observation)
     }
 
     /// The writes that an operation may have read from, latest first. Linear.
-    pub fn makers(&self, op: u32, sight: Sight) -> Vec<u32> {
+    pub fn writers_of(&self, op: u32, observation: Observation) -> Vec<u32> {
         let key = self.key[op as usize];
         let fits = |maker: &u32| {
             let i = *maker as usize;
-            *maker != op && self.writes[i] && self.key[i] == key && shows(sight, self.sets[i])
+            *maker != op && self.writes[i] && self.key[i] == key && shows(observation, self.sets[i])
         };
         (0..self.len() as u32).rev().filter(fits).collect()
     }
@@ -141,26 +145,26 @@ impl Sessions {
 }
 
 /// Whether a value is consistent with an observation.
-pub(super) fn shows(sight: Sight, value: u64) -> bool {
-    match sight {
-        Sight::Value(seen) => value == seen,
-        Sight::Not(denied) => value != denied,
+pub(super) fn shows(observation: Observation, value: u64) -> bool {
+    match observation {
+        Observation::Value(seen) => value == seen,
+        Observation::Not(denied) => value != denied,
     }
 }
 
 /// What an operation observed and wrote; `None` if it had no effect and observed nothing.
-fn effect(columns: &Columns, i: usize) -> Option<(Option<Sight>, Option<u64>)> {
+fn effect(columns: &Columns, i: usize) -> Option<(Option<Observation>, Option<u64>)> {
     let (argument, expected) = (columns.argument[i], columns.expected[i]);
     Some(match (columns.function[i], columns.outcome[i]) {
-        (Function::Read, Outcome::Ok) => (Some(Sight::Value(columns.result[i])), None),
+        (Function::Read, Outcome::Ok) => (Some(Observation::Value(columns.result[i])), None),
         (Function::Read, _) => return None,
         (Function::Write, Outcome::Fail) => return None,
         (Function::Write, _) => (None, Some(argument)),
         (Function::Cas, Outcome::Fail) if columns.error[i] == ErrorKind::Precondition => {
-            (Some(Sight::Not(expected)), None)
+            (Some(Observation::Not(expected)), None)
         }
         (_, Outcome::Fail) => return None,
-        (_, _) => (Some(Sight::Value(expected)), Some(argument)),
+        (_, _) => (Some(Observation::Value(expected)), Some(argument)),
     })
 }
 
@@ -171,7 +175,7 @@ struct Dense {
 }
 
 impl Dense {
-    fn of(numbers: &[u32]) -> Dense {
+    fn from_numbers(numbers: &[u32]) -> Dense {
         let greatest = numbers.iter().max().map_or(0, |&number| number as usize + 1);
         if greatest <= numbers.len() * 2 + 64 {
             return Dense { count: greatest, ranked: None };
@@ -196,7 +200,7 @@ enum Writers {
 }
 
 impl Writers {
-    fn of(columns: &Columns, keys: &Dense) -> Writers {
+    fn from_columns(columns: &Columns, keys: &Dense) -> Writers {
         Writers::dense(columns).unwrap_or_else(|| Writers::hashed(columns, keys))
     }
 
@@ -257,21 +261,21 @@ impl Writers {
 
 /// The write that an operation read from, as far as it is certain.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Seen {
+enum ReadSource {
     Nothing,
     Of(u32),
-    Unsettled(Sight),
-    Nowhere,
+    Unsettled(Observation),
+    ThinAir,
 }
 
-struct Gather<'a> {
+struct SessionBuilder<'a> {
     columns: &'a Columns,
     keys: Dense,
     writers: Writers,
     /// By history index: whether a mutation with unknown outcome took effect, may have, or is
     /// unobserved.
     pending: BTreeMap<u32, Pending>,
-    nowhere: Nowhere,
+    thin_air: ThinAir,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -281,36 +285,36 @@ enum Pending {
     Happened,
 }
 
-impl<'a> Gather<'a> {
-    fn new(columns: &'a Columns) -> Gather<'a> {
-        let keys = Dense::of(&columns.key);
-        let writers = Writers::of(columns, &keys);
-        Gather { columns, keys, writers, pending: BTreeMap::new(), nowhere: Vec::new() }
+impl<'a> SessionBuilder<'a> {
+    fn new(columns: &'a Columns) -> SessionBuilder<'a> {
+        let keys = Dense::from_numbers(&columns.key);
+        let writers = Writers::from_columns(columns, &keys);
+        SessionBuilder { columns, keys, writers, pending: BTreeMap::new(), thin_air: Vec::new() }
     }
 
-    fn run(mut self) -> (Sessions, Nowhere) {
+    fn run(mut self) -> (Sessions, ThinAir) {
         self.find_pending();
         let mut sessions = self.collect();
         if sessions.unsettled.is_empty() {
             sessions.sets = Vec::new();
         }
-        (sessions, self.nowhere)
+        (sessions, self.thin_air)
     }
 
     /// Whose value the operation at `i` saw.
-    fn seen(&self, i: usize, sight: Option<Sight>) -> Seen {
+    fn seen(&self, i: usize, observation: Option<Observation>) -> ReadSource {
         let key = self.keys.number(self.columns.key[i]);
-        let value = match sight {
-            None => return Seen::Nothing,
-            Some(Sight::Value(value)) => value,
-            Some(denial) => return Seen::Unsettled(denial),
+        let value = match observation {
+            None => return ReadSource::Nothing,
+            Some(Observation::Value(value)) => value,
+            Some(denial) => return ReadSource::Unsettled(denial),
         };
         let writer = self.writers.first(self.columns, &self.keys, key, value, i as u32);
         match (value == NIL, writer) {
-            (true, NONE) => Seen::Of(INITIAL),
-            (false, NONE) => Seen::Nowhere,
-            (false, _) if self.writers.next(writer, i as u32) == NONE => Seen::Of(writer),
-            _ => Seen::Unsettled(Sight::Value(value)),
+            (true, NONE) => ReadSource::Of(INITIAL),
+            (false, NONE) => ReadSource::ThinAir,
+            (false, _) if self.writers.next(writer, i as u32) == NONE => ReadSource::Of(writer),
+            _ => ReadSource::Unsettled(Observation::Value(value)),
         }
     }
 
@@ -335,15 +339,15 @@ impl<'a> Gather<'a> {
 
     /// Marks what an operation saw, or may have seen, if it happened with this certainty.
     fn see(&self, i: usize, certainty: Pending, marks: &mut Vec<(u32, Pending)>) {
-        let Some((sight, _)) = effect(self.columns, i) else { return };
-        match self.seen(i, sight) {
-            Seen::Nothing | Seen::Nowhere | Seen::Of(INITIAL) => {}
-            Seen::Of(writer) => marks.push((writer, certainty)),
-            Seen::Unsettled(sight) => {
+        let Some((observation, _)) = effect(self.columns, i) else { return };
+        match self.seen(i, observation) {
+            ReadSource::Nothing | ReadSource::ThinAir | ReadSource::Of(INITIAL) => {}
+            ReadSource::Of(writer) => marks.push((writer, certainty)),
+            ReadSource::Unsettled(observation) => {
                 let key = self.columns.key[i];
                 let may_be = |writer: &u32| {
                     let w = *writer as usize;
-                    self.columns.key[w] == key && w != i && shows(sight, self.columns.argument[w])
+                    self.columns.key[w] == key && w != i && shows(observation, self.columns.argument[w])
                 };
                 marks.extend(self.pending.keys().copied().filter(may_be).map(|writer| (writer, Pending::Optional)));
             }
@@ -354,7 +358,7 @@ impl<'a> Gather<'a> {
         let columns = self.columns;
         let mut sessions = Sessions { keys: self.keys.count, ..Sessions::default() };
         sessions.reserve(columns.len());
-        let processes = Dense::of(&columns.process);
+        let processes = Dense::from_numbers(&columns.process);
         let mut session_of = vec![NONE; processes.count];
         let mut last = Vec::new();
         let mut place = vec![NONE; columns.len()];
@@ -369,23 +373,23 @@ impl<'a> Gather<'a> {
                 *session = NONE;
             }
             let pending = self.pending.get(&(i as u32)).copied().unwrap_or(Pending::Happened);
-            let Some((sight, sets)) = effect(columns, i).filter(|_| pending != Pending::Unseen) else { continue };
+            let Some((observation, sets)) = effect(columns, i).filter(|_| pending != Pending::Unseen) else { continue };
             let op = sessions.len() as u32;
-            let from = match self.seen(i, sight) {
-                Seen::Nothing => NONE,
-                Seen::Of(writer) => writer,
-                Seen::Unsettled(sight) => {
-                    sessions.unsettled.push((op, sight));
+            let from = match self.seen(i, observation) {
+                ReadSource::Nothing => NONE,
+                ReadSource::Of(writer) => writer,
+                ReadSource::Unsettled(observation) => {
+                    sessions.unsettled.push((op, observation));
                     NONE
                 }
                 // An operation with unknown outcome is not a violation by itself, but nobody may
                 // have seen it.
-                Seen::Nowhere if columns.outcome[i] == Outcome::Info => {
-                    sessions.unsettled.extend(sight.map(|sight| (op, sight)));
+                ReadSource::ThinAir if columns.outcome[i] == Outcome::Info => {
+                    sessions.unsettled.extend(observation.map(|observation| (op, observation)));
                     NONE
                 }
-                Seen::Nowhere => {
-                    self.nowhere.push(i as u32);
+                ReadSource::ThinAir => {
+                    self.thin_air.push(i as u32);
                     NONE
                 }
             };

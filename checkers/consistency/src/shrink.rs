@@ -5,12 +5,12 @@ use check_search::minimal;
 use super::sessions::Sessions;
 
 /// The total number of operations that all attempts may check.
-const WORK: usize = 2_000_000;
+const MAX_SHRINK_WORK: usize = 2_000_000;
 
 /// Returns the ascending indices of a smaller violation, including the writes that it read. If the
 /// budget runs out, the result may not be minimal.
 pub(super) fn shrink(sessions: &Sessions, broken: &mut dyn FnMut(&Sessions) -> bool) -> Vec<u32> {
-    let mut work = WORK;
+    let mut work = MAX_SHRINK_WORK;
     let broken = |places: &[u32]| {
         work = work.checked_sub(places.len())?;
         Some(broken(&sessions.only(places)))

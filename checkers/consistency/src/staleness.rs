@@ -17,14 +17,14 @@ use check_types::{Bound, Options, Verdict};
 use history::{Columns, Function, History, NIL, Outcome};
 use verifier::staleness::{contradicts, missed_by, refute};
 
-use super::story::plain;
+use super::counterexample::plain;
 use crate::model::Model;
 
 /// Bounded staleness, within [`Options::staleness`]. `O(n log n)`; the seconds are exact where
 /// values are unique.
 pub static BOUNDED_STALENESS: Model = Model {
     name: "bounded-staleness",
-    summary: "no read is staler than `max-staleness`, nor behind by more than `max-versions`; without a bound, tells how stale they were",
+    summary: "no read is staler than `max-staleness`, nor behind by more than `max-versions`; without a bound, reports how stale they were",
     decide,
 };
 
@@ -83,9 +83,9 @@ fn decide(history: &History, options: &Options) -> Report {
     };
     let bound = options.staleness;
     if options.recheck
-        && let Some(doubt) = doubt(&history.operations, bound, &found)
+        && let Some(rejection) = rejection(&history.operations, bound, &found)
     {
-        return Report { verdict: Verdict::bug(doubt), ..report };
+        return Report { verdict: Verdict::bug(rejection), ..report };
     }
     let mut anomalies = Vec::new();
     if bound.time_ns.is_some_and(|most| found.time_ns > most) {
@@ -108,7 +108,7 @@ fn decide(history: &History, options: &Options) -> Report {
 }
 
 /// Why the verifier rejects the measurement. Without a bound, the measured values are the bound.
-fn doubt(columns: &Columns, bound: Bound, found: &Staleness) -> Option<String> {
+fn rejection(columns: &Columns, bound: Bound, found: &Staleness) -> Option<String> {
     let measured = Bound { time_ns: Some(found.time_ns), versions: Some(found.versions) };
     let bound = if bound == Bound::default() { measured } else { bound };
     let late = bound.time_ns.filter(|most| found.time_ns > *most);
@@ -269,7 +269,7 @@ fn missed(columns: &Columns, key: u32, clusters: &[Cluster], worst: &mut Stalene
     let mut reads: Vec<usize> =
         (0..columns.len()).filter(|i| of_key(i) && columns.function[*i] == Function::Read).collect();
     reads.sort_by_key(|&i| columns.sent[i]);
-    let mut counts = Counts::new(invoked.len());
+    let mut counts = FenwickTree::new(invoked.len());
     let mut completed = writes.into_iter().peekable();
     for read in reads {
         while let Some((_, sent)) = completed.next_if(|(done, _)| *done < columns.sent[read]) {
@@ -285,14 +285,14 @@ fn missed(columns: &Columns, key: u32, clusters: &[Cluster], worst: &mut Stalene
 }
 
 /// A Fenwick tree of counts, with suffix sums (Fenwick, 1994).
-struct Counts {
+struct FenwickTree {
     tree: Vec<u64>,
     total: u64,
 }
 
-impl Counts {
-    fn new(places: usize) -> Counts {
-        Counts { tree: vec![0; places + 1], total: 0 }
+impl FenwickTree {
+    fn new(places: usize) -> FenwickTree {
+        FenwickTree { tree: vec![0; places + 1], total: 0 }
     }
 
     fn add(&mut self, place: usize) {

@@ -16,10 +16,10 @@ use check_types::{Limit, Options, Verdict};
 use history::{History, NIL, Operation};
 use verifier::two_atomicity::{contradicts, refute};
 
-use super::from_nowhere;
+use super::counterexample::plain;
 use super::sessions::Sessions;
 use super::staleness::{Cluster, clusters, witness};
-use super::story::plain;
+use super::thin_air_read;
 use crate::model::Model;
 
 /// 2-atomicity. Exact where values are unique, else `unknown`; `O(n log n + c n)` where `c` writes
@@ -37,9 +37,9 @@ fn decide(history: &History, options: &Options) -> Report {
     }
     let most = options.anomalies.max(1);
     let invalid = |anomalies, broken| Report { verdict: Verdict::Invalid, anomalies, broken, ..report.clone() };
-    let (_, nowhere) = Sessions::of(history);
-    if !nowhere.is_empty() {
-        return invalid(nowhere.iter().take(most).map(|&i| from_nowhere(history, i)).collect(), nowhere.len());
+    let (_, thin_air) = Sessions::from_history(history);
+    if !thin_air.is_empty() {
+        return invalid(thin_air.iter().take(most).map(|&i| thin_air_read(history, i)).collect(), thin_air.len());
     }
     let keys = match clusters(history) {
         Ok(keys) => keys,
@@ -47,36 +47,36 @@ fn decide(history: &History, options: &Options) -> Report {
     };
     let (mut orders, mut wrong) = (BTreeMap::new(), Vec::new());
     for (key, clusters) in keys {
-        let mut writes = Writes::of(&clusters, &options.limit);
+        let mut writes = Writes::from_clusters(&clusters, &options.limit);
         match writes.order() {
             Some(order) => drop(orders.insert(key, order)),
             None => wrong.push((key, writes.few())),
         }
     }
     let anomalies: Vec<Anomaly> =
-        wrong.iter().take(most).map(|(key, few)| tell(history, *key, few, &options.limit)).collect();
+        wrong.iter().take(most).map(|(key, few)| explain_violation(history, *key, few, &options.limit)).collect();
     // A cancelled search finds no order either.
     if let Some(reason) = options.limit.exceeded() {
         return Report { verdict: Verdict::unknown(reason), ..report };
     }
     let explained = |anomaly: &Anomaly| contradicts(&history.operations, &anomaly.indices) == Some(false);
-    let doubt = match wrong.is_empty() {
+    let rejection = match wrong.is_empty() {
         _ if !options.recheck => None,
         true => refute(&history.operations, &orders),
         false => anomalies.iter().any(explained).then(|| "an order explains the witness".to_string()),
     };
-    match doubt {
-        Some(doubt) => Report { verdict: Verdict::bug(doubt), ..report },
+    match rejection {
+        Some(rejection) => Report { verdict: Verdict::bug(rejection), ..report },
         None if wrong.is_empty() => report,
         None => invalid(anomalies, wrong.len()),
     }
 }
 
 /// The total number of operations that shrinking a witness may check.
-const WORK: usize = 1_000_000;
+const MAX_SHRINK_WORK: usize = 1_000_000;
 
 /// The smallest contradiction among the operations on these values.
-fn tell(history: &History, key: u32, few: &[Cluster], limit: &Limit) -> Anomaly {
+fn explain_violation(history: &History, key: u32, few: &[Cluster], limit: &Limit) -> Anomaly {
     let mut left = witness(&history.operations, key, few);
     left.sort_unstable();
     left.dedup();
@@ -86,9 +86,11 @@ fn tell(history: &History, key: u32, few: &[Cluster], limit: &Limit) -> Anomaly 
         // A read whose write is left out proves nothing.
         let written =
             |clusters: Vec<Cluster>| clusters.into_iter().filter(|cluster| cluster.written < u64::MAX).collect();
-        keys.into_values().map(written).any(|clusters: Vec<Cluster>| Writes::of(&clusters, limit).order().is_none())
+        keys.into_values()
+            .map(written)
+            .any(|clusters: Vec<Cluster>| Writes::from_clusters(&clusters, limit).order().is_none())
     };
-    let mut work = WORK;
+    let mut work = MAX_SHRINK_WORK;
     let contradict = |places: &[u32]| {
         work = work.checked_sub(places.len())?;
         Some(contradict(places))
@@ -125,7 +127,7 @@ enum Chain {
 }
 
 impl<'a> Writes<'a> {
-    fn of(all: &'a [Cluster], limit: &'a Limit) -> Writes<'a> {
+    fn from_clusters(all: &'a [Cluster], limit: &'a Limit) -> Writes<'a> {
         let by = |instant: &dyn Fn(&Cluster) -> u64| {
             let mut sorted: Vec<u32> = (0..all.len() as u32).collect();
             sorted.sort_by_key(|&at| std::cmp::Reverse(instant(&all[at as usize])));
@@ -225,7 +227,7 @@ impl<'a> Writes<'a> {
             some.into_iter().map(|at| self.all[at as usize]).collect::<Vec<Cluster>>()
         };
         let counts = (1..).map(|power| 1 << power).take_while(|count| *count < self.all.len());
-        let few = counts.map(latest).find(|few| Writes::of(few, self.limit).order().is_none());
+        let few = counts.map(latest).find(|few| Writes::from_clusters(few, self.limit).order().is_none());
         few.unwrap_or_else(|| latest(self.all.len()))
     }
 }

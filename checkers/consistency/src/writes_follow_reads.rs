@@ -7,13 +7,13 @@
 
 use check_types::Limit;
 
+use super::check_patterns;
 use super::clocks::{Clocks, Edges, Graph, Reason};
+use super::counterexample::{Argument, Refutation};
 use super::guarantees::{BySession, Lanes};
-use super::judge_by;
 use super::overwritten::Cursors;
-use super::saturate::Derived;
+use super::saturate::Inference;
 use super::sessions::{INITIAL, NONE, Sessions};
-use super::story::{Argument, Refutation};
 use crate::model::Model;
 
 /// Writes follow reads (a session guarantee), for processes whose reads are monotonic. `O(n k²)` at
@@ -21,11 +21,11 @@ use crate::model::Model;
 pub static WRITES_FOLLOW_READS: Model = Model {
     name: "writes-follow-reads",
     summary: "monotonic reads, and nobody sees a write before what its process had read before it",
-    decide: |history, options| judge_by(history, options, "writes-follow-reads", refute),
+    decide: |history, options| check_patterns(history, options, "writes-follow-reads", refute),
 };
 
 fn refute(sessions: &Sessions, _limit: &Limit) -> Result<Option<Refutation>, Reason> {
-    let reads = Reads::of(sessions);
+    let reads = ReadGraph::from_sessions(sessions);
     let none = Edges::default();
     let graph = Graph { sessions: &reads.graph, from: &reads.graph.from, edges: &none };
     let order = match graph.order() {
@@ -35,11 +35,11 @@ fn refute(sessions: &Sessions, _limit: &Limit) -> Result<Option<Refutation>, Rea
             return Ok(Some(unfollowed(Argument::cycle(path))));
         }
     };
-    let clocks = Clocks::of(&graph, &order)?;
-    let by_session = BySession::of(sessions);
-    let lanes = Lanes::of(sessions, &by_session);
+    let clocks = Clocks::from_graph(&graph, &order)?;
+    let by_session = BySession::from_sessions(sessions);
+    let lanes = Lanes::from_sessions(sessions, &by_session);
     let seen = first_seen(sessions, &reads, &lanes, &clocks);
-    Ok(Check { sessions, reads: &reads, graph, clocks: &clocks, lanes: &lanes, seen }.run(&order))
+    Ok(WritesFollowReadsCheck { sessions, reads: &reads, graph, clocks: &clocks, lanes: &lanes, seen }.run(&order))
 }
 
 fn unfollowed(argument: Argument) -> Refutation {
@@ -47,7 +47,7 @@ fn unfollowed(argument: Argument) -> Refutation {
 }
 
 /// The reads as sessions of their own, in which a read "reads from" the last read before its write.
-struct Reads {
+struct ReadGraph {
     graph: Sessions,
     /// The operation of each read.
     ops: Vec<u32>,
@@ -55,9 +55,9 @@ struct Reads {
     last: Vec<u32>,
 }
 
-impl Reads {
-    fn of(sessions: &Sessions) -> Reads {
-        let mut reads = Reads { graph: Sessions::default(), ops: Vec::new(), last: vec![NONE; sessions.len()] };
+impl ReadGraph {
+    fn from_sessions(sessions: &Sessions) -> ReadGraph {
+        let mut reads = ReadGraph { graph: Sessions::default(), ops: Vec::new(), last: vec![NONE; sessions.len()] };
         let mut latest = vec![NONE; sessions.sessions];
         for op in 0..sessions.len() {
             let latest = &mut latest[sessions.session[op] as usize];
@@ -83,7 +83,7 @@ impl Reads {
 
 /// For each write and chain, the place of the first read of it or of a later write of its lane;
 /// `NONE` if there is none.
-fn first_seen(sessions: &Sessions, reads: &Reads, lanes: &Lanes, clocks: &Clocks) -> Vec<u32> {
+fn first_seen(sessions: &Sessions, reads: &ReadGraph, lanes: &Lanes, clocks: &Clocks) -> Vec<u32> {
     let width = clocks.width;
     let mut seen = vec![NONE; sessions.len() * width];
     for (read, op) in reads.ops.iter().enumerate() {
@@ -105,16 +105,16 @@ fn first_seen(sessions: &Sessions, reads: &Reads, lanes: &Lanes, clocks: &Clocks
     seen
 }
 
-struct Check<'a> {
+struct WritesFollowReadsCheck<'a> {
     sessions: &'a Sessions,
-    reads: &'a Reads,
+    reads: &'a ReadGraph,
     graph: Graph<'a>,
     clocks: &'a Clocks,
     lanes: &'a Lanes,
     seen: Vec<u32>,
 }
 
-impl Check<'_> {
+impl WritesFollowReadsCheck<'_> {
     fn run(&self, order: &[u32]) -> Option<Refutation> {
         let width = self.clocks.width;
         let mut cursors = Cursors::new(self.sessions.keys, width, self.reads.ops.len());
@@ -219,7 +219,7 @@ impl Check<'_> {
         if early == late {
             return vec![self.reads.ops[early as usize]];
         }
-        let path = Derived::new(self.graph).way(early, late);
+        let path = Inference::new(self.graph).shortest_path(early, late);
         path.into_iter().map(|read| self.reads.ops[read as usize]).collect()
     }
 }

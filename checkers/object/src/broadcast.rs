@@ -9,17 +9,17 @@ use std::collections::{BTreeMap, BTreeSet};
 use check_types::Options;
 use history::object::{Action, NOTHING, Objects};
 
-use super::{Exactness, Findings, Object, Part, each_key};
+use super::{Exactness, Findings, KeyHistory, Object, each_key};
 
 /// A growing set that converges.
 pub static BROADCAST: Object = Object {
     name: "broadcast",
     summary: "nothing is seen before it is added, and once additions have ended every process's last read sees all that was acknowledged, the same as the others",
     exactness: Exactness::Exact,
-    decide: |history: &Objects, options: &Options| each_key(history, options, &judge),
+    decide: |history: &Objects, options: &Options| each_key(history, options, &check_key),
 };
 
-fn judge(part: Part<'_>) -> Findings {
+fn check_key(part: KeyHistory<'_>) -> Findings {
     let mut findings = Findings::default();
     let adds = additions(part);
     let acknowledged = part.happened().filter(|(_, call)| call.action == Action::Add && call.is_ok());
@@ -54,7 +54,7 @@ fn judge(part: Part<'_>) -> Findings {
 
 /// The addition of each element: the first that was acknowledged, else the first that may have
 /// happened.
-fn additions(part: Part<'_>) -> BTreeMap<i64, usize> {
+fn additions(part: KeyHistory<'_>) -> BTreeMap<i64, usize> {
     let mut adds: BTreeMap<i64, usize> = BTreeMap::new();
     for (i, call) in part.happened().filter(|(_, call)| call.action == Action::Add) {
         let known = adds.entry(call.argument).or_insert(i);
@@ -65,7 +65,7 @@ fn additions(part: Part<'_>) -> BTreeMap<i64, usize> {
     adds
 }
 
-fn seen_too_early(part: Part<'_>, adds: &BTreeMap<i64, usize>, read: usize, findings: &mut Findings) {
+fn seen_too_early(part: KeyHistory<'_>, adds: &BTreeMap<i64, usize>, read: usize, findings: &mut Findings) {
     let call = &part.history.calls[read];
     for element in part.history.list(call).iter().filter(|element| **element != NOTHING) {
         let begun = |i: &u32| {
@@ -91,7 +91,7 @@ fn seen_too_early(part: Part<'_>, adds: &BTreeMap<i64, usize>, read: usize, find
 }
 
 /// Reports last reads that differ in elements which were never acknowledged.
-fn disagree(part: Part<'_>, reads: Vec<usize>, findings: &mut Findings) {
+fn disagree(part: KeyHistory<'_>, reads: Vec<usize>, findings: &mut Findings) {
     let sorted = |read: usize| {
         let mut seen = part.history.list(&part.history.calls[read]).to_vec();
         seen.retain(|element| *element != NOTHING);

@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use check_types::Options;
 use history::object::{Action, NOTHING, Objects};
 
-use super::{Exactness, Findings, Object, Part, each_key};
+use super::{Exactness, Findings, KeyHistory, Object, each_key};
 
 /// Rows that are seen in the order in which they were acknowledged (Jepsen's comments).
 pub static COMMENTS: Object = Object {
@@ -23,7 +23,7 @@ fn decide(history: &Objects, options: &Options) -> Findings {
     each_key(history, options, &of_key)
 }
 
-fn of_key(part: Part<'_>) -> Findings {
+fn of_key(part: KeyHistory<'_>) -> Findings {
     let (history, mut findings) = (part.history, Findings::default());
     let insertions = part.happened().filter(|(_, call)| call.action == Action::Add && call.argument != NOTHING);
     let insertions: Vec<usize> = insertions.map(|(i, _)| i).collect();

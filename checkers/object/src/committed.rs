@@ -9,7 +9,7 @@ use history::object::{Action, Call, NOTHING, Objects};
 use super::Findings;
 
 /// Finds consumers that resumed too far ahead.
-pub(super) fn judge(history: &Objects, findings: &mut Findings) {
+pub(super) fn check_offsets(history: &Objects, findings: &mut Findings) {
     // A commit counts from its invocation, and a resume from its completion.
     let moment = |(i, call): (usize, &Call)| match call.action {
         Action::Commit => Some((call.invoked, i)),

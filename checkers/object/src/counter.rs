@@ -12,12 +12,12 @@ use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 
 use check_types::Options;
-use check_types::sort::nearly_sorted;
+use check_types::sort::sort_nearly_sorted;
 use history::object::{Action, NEVER, NOTHING, Objects};
 
 use super::model::Counter;
 use super::search::decide as search;
-use super::{Exactness, Findings, Object, Part, each_key};
+use super::{Exactness, Findings, KeyHistory, Object, each_key};
 
 /// A counter.
 pub static LINEARIZABLE_COUNTER: Object = Object {
@@ -45,9 +45,9 @@ pub static PN_COUNTER: Object = Object {
 
 fn linearizable(history: &Objects, options: &Options) -> Findings {
     each_key(history, options, &|part| {
-        let windows = Windows::of(part);
+        let windows = IncrementWindows::from_key(part);
         let by_one = windows.is_some();
-        if windows.is_some_and(Windows::each_have_an_increment) {
+        if windows.is_some_and(IncrementWindows::each_have_an_increment) {
             return Findings::default();
         }
         let mut findings = bounds(part);
@@ -67,20 +67,20 @@ fn linearizable(history: &Objects, options: &Options) -> Findings {
 }
 
 /// Prefix sums of additions, in time order.
-struct Sums {
+struct PrefixSums {
     times: Vec<u64>,
     /// `sums[i]` is the sum of the first `i` additions.
     sums: Vec<i128>,
 }
 
-impl Sums {
-    fn of(mut added: Vec<(u64, i64)>) -> Sums {
-        nearly_sorted(&mut added, |add| *add);
+impl PrefixSums {
+    fn from_additions(mut added: Vec<(u64, i64)>) -> PrefixSums {
+        sort_nearly_sorted(&mut added, |add| *add);
         let mut sums = vec![0];
         for (i, (_, amount)) in added.iter().enumerate() {
             sums.push(sums[i] + i128::from(*amount));
         }
-        Sums { times: added.into_iter().map(|(time, _)| time).collect(), sums }
+        PrefixSums { times: added.into_iter().map(|(time, _)| time).collect(), sums }
     }
 
     /// The sum of the additions before `time`.
@@ -94,13 +94,15 @@ impl Sums {
     }
 }
 
-fn bounds(part: Part<'_>) -> Findings {
+fn bounds(part: KeyHistory<'_>) -> Findings {
     let mut findings = Findings::default();
     let added = |sign: i64, end: bool| {
         let of_sign = part.happened().filter(move |(_, call)| {
             call.action == Action::Add && call.argument.signum() == sign && (call.is_ok() || !end)
         });
-        Sums::of(of_sign.map(|(_, call)| (if end { call.completed } else { call.invoked }, call.argument)).collect())
+        PrefixSums::from_additions(
+            of_sign.map(|(_, call)| (if end { call.completed } else { call.invoked }, call.argument)).collect(),
+        )
     };
     let (more_begun, more_ended, less_begun, less_ended) =
         (added(1, false), added(1, true), added(-1, false), added(-1, true));
@@ -122,7 +124,7 @@ fn bounds(part: Part<'_>) -> Findings {
     findings
 }
 
-fn reads_in_order(part: Part<'_>) -> Findings {
+fn reads_in_order(part: KeyHistory<'_>) -> Findings {
     let (history, mut findings) = (part.history, Findings::default());
     let mut reads: Vec<(i64, usize)> = part
         .happened()
@@ -146,7 +148,7 @@ fn reads_in_order(part: Part<'_>) -> Findings {
 }
 
 /// The window of each instant at which the counter grows.
-struct Windows {
+struct IncrementWindows {
     /// The bounds for `k` from 1, and one entry for everything beyond the greatest value read.
     earliest: Vec<u64>,
     latest: Vec<u64>,
@@ -154,9 +156,9 @@ struct Windows {
     adds: Vec<(u64, u64)>,
 }
 
-impl Windows {
+impl IncrementWindows {
     /// `None`: not all increments are by one, or a read is impossible.
-    fn of(part: Part<'_>) -> Option<Windows> {
+    fn from_key(part: KeyHistory<'_>) -> Option<IncrementWindows> {
         let (mut began, mut ended) = (vec![0; 2], vec![NEVER; 2]);
         let mut adds = Vec::with_capacity(part.places.len() / 2);
         for (_, call) in part.happened() {
@@ -183,12 +185,12 @@ impl Windows {
         for k in (1..ended.len()).rev() {
             ended[k - 1] = ended[k - 1].min(ended[k]);
         }
-        Some(Windows { earliest: began, latest: ended, adds })
+        Some(IncrementWindows { earliest: began, latest: ended, adds })
     }
 
     /// Whether no window is empty and each gets an increment, earliest deadline first.
     fn each_have_an_increment(self) -> bool {
-        let Windows { earliest, latest, adds } = self;
+        let IncrementWindows { earliest, latest, adds } = self;
         let last = earliest.len() - 1;
         let mut adds = adds.into_iter().peekable();
         let mut waiting = BinaryHeap::new();
@@ -207,9 +209,9 @@ impl Windows {
 }
 
 /// The maximum number of distinct possible sums; beyond it only the bounds are checked.
-const SUMS: usize = 1 << 16;
+const MAX_SUMS: usize = 1 << 16;
 
-fn converged(part: Part<'_>) -> Findings {
+fn converged(part: KeyHistory<'_>) -> Findings {
     let mut findings = Findings::default();
     let adds = || part.happened().filter(|(_, call)| call.action == Action::Add);
     let quiet = adds().filter(|(_, call)| call.is_ok()).map(|(_, call)| call.completed).max().unwrap_or(0);
@@ -223,7 +225,7 @@ fn converged(part: Part<'_>) -> Findings {
         (low, high) = (low + amount.min(0), high + amount.max(0));
         sums = sums
             .map(|sums| sums.iter().flat_map(|&sum| [sum, sum + amount]).collect())
-            .filter(|s: &std::collections::BTreeSet<_>| s.len() <= SUMS);
+            .filter(|s: &std::collections::BTreeSet<_>| s.len() <= MAX_SUMS);
     }
     for (i, call) in part.happened() {
         if call.action != Action::Read || !call.is_ok() || call.invoked < quiet {

@@ -7,14 +7,14 @@ use check_types::Options;
 use history::Outcome;
 use history::object::{Action, NOTHING};
 
-use super::{Exactness, Findings, Object, Part, each_key};
+use super::{Exactness, Findings, KeyHistory, Object, each_key};
 
 /// A queue that may deliver a value more than once, in the order of each producer.
 pub static AT_LEAST_ONCE_QUEUE: Object = Object {
     name: "at-least-once-queue",
     summary: "every acknowledged value is delivered at least once, nothing else is, and first deliveries keep each producer's order",
     exactness: Exactness::Conditions,
-    decide: |history, options: &Options| each_key(history, options, &|part| judge(part, true)),
+    decide: |history, options: &Options| each_key(history, options, &|part| check_key(part, true)),
 };
 
 /// Jepsen's `total-queue`: what goes in comes out, once all is drained.
@@ -22,7 +22,7 @@ pub static TOTAL_QUEUE: Object = Object {
     name: "total-queue",
     summary: "every acknowledged value is dequeued, and no value that nobody tried to enqueue (Jepsen's total-queue)",
     exactness: Exactness::Conditions,
-    decide: |history, options: &Options| each_key(history, options, &|part| judge(part, false)),
+    decide: |history, options: &Options| each_key(history, options, &|part| check_key(part, false)),
 };
 
 #[derive(Default)]
@@ -32,7 +32,7 @@ struct Value {
     deliveries: Vec<usize>,
 }
 
-fn judge(part: Part<'_>, in_order: bool) -> Findings {
+fn check_key(part: KeyHistory<'_>, in_order: bool) -> Findings {
     let (history, mut findings) = (part.history, Findings::default());
     let values = gather(part);
     let acknowledged = |value: &Value| value.enqueues.iter().any(|&i| history.calls[i].is_ok());
@@ -71,12 +71,12 @@ fn judge(part: Part<'_>, in_order: bool) -> Findings {
     findings
 }
 
-fn count(part: Part<'_>, action: Action, outcome: Outcome) -> usize {
+fn count(part: KeyHistory<'_>, action: Action, outcome: Outcome) -> usize {
     let calls = part.places.iter().map(|&i| &part.history.calls[i as usize]);
     calls.filter(|call| call.action == action && call.outcome == outcome).count()
 }
 
-fn gather(part: Part<'_>) -> BTreeMap<i64, Value> {
+fn gather(part: KeyHistory<'_>) -> BTreeMap<i64, Value> {
     let history = part.history;
     let mut values: BTreeMap<i64, Value> = BTreeMap::new();
     for i in part.places.iter().map(|&i| i as usize) {
@@ -98,7 +98,7 @@ fn gather(part: Part<'_>) -> BTreeMap<i64, Value> {
 }
 
 /// No delivery of a value may end before every delivery of the producer's value before it begins.
-fn producers_order(part: Part<'_>, values: &BTreeMap<i64, Value>, findings: &mut Findings) {
+fn producers_order(part: KeyHistory<'_>, values: &BTreeMap<i64, Value>, findings: &mut Findings) {
     let calls = &part.history.calls;
     let mut producers: BTreeMap<u32, Vec<Sent>> = BTreeMap::new();
     for Value { enqueues, deliveries } in values.values() {

@@ -5,9 +5,9 @@ use check_report::picture::{Bar, draw_in};
 use history::Outcome;
 use history::object::{Action, Call, NEVER, NOTHING, Objects};
 
-use super::tell::sentence;
+use super::describe::sentence;
 
-const LABEL: usize = 26;
+const MAX_LABEL_CHARS: usize = 26;
 
 /// Draws the calls with these indices, in order of invocation.
 pub(super) fn svg(history: &Objects, title: &str, places: &[u32]) -> String {
@@ -52,7 +52,11 @@ fn label(history: &Objects, call: &Call) -> String {
         action if call.is_ok() => format!("{action} {}", show(call.result)),
         action => action.to_string(),
     };
-    let what = if what.chars().count() > LABEL { what.chars().take(LABEL - 1).chain(['…']).collect() } else { what };
+    let what = if what.chars().count() > MAX_LABEL_CHARS {
+        what.chars().take(MAX_LABEL_CHARS - 1).chain(['…']).collect()
+    } else {
+        what
+    };
     match call.outcome {
         Outcome::Ok => what,
         Outcome::Fail => format!("{what} ✗"),

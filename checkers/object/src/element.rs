@@ -12,10 +12,10 @@ use history::object::{Action, Call, NEVER};
 use super::model::Set;
 use super::search::decide as search;
 use super::values::Values;
-use super::{Findings, Part};
+use super::{Findings, KeyHistory};
 
 /// Decides a set without whole reads.
-pub(super) fn each_element(part: Part<'_>, options: &Options) -> Findings {
+pub(super) fn each_element(part: KeyHistory<'_>, options: &Options) -> Findings {
     let mut values = Values::new(part.places.len());
     let mut elements: Vec<Element> = Vec::new();
     // The element of each operation, so that the second pass need not look it up.
@@ -45,7 +45,7 @@ pub(super) fn each_element(part: Part<'_>, options: &Options) -> Findings {
     }
     let mut findings = Findings::default();
     for places in open.iter().filter(|places| !places.is_empty()) {
-        findings.extend(search(Part { places, ..part }, options, &Set, false));
+        findings.extend(search(KeyHistory { places, ..part }, options, &Set, false));
     }
     findings
 }

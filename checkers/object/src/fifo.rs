@@ -13,23 +13,23 @@
 
 use std::collections::BTreeMap;
 
-use check_search::{Best, Budget, Interval, Map, Searched, Table};
+use check_search::{BestFirstQueue, Budget, Interner, Interval, Map, SearchResult};
 use history::object::{Action, NOTHING};
 
 use super::cut::Cut;
-use super::search::Asked;
+use super::search::ObjectCall;
 
-type Op = Interval<Asked, Vec<i64>>;
+type Op = Interval<ObjectCall, Vec<i64>>;
 
 /// Searches for an order of queue operations. `None`: there are operations of other kinds.
-pub(super) fn search(operations: &[Op], budget: &Budget) -> Option<Searched> {
-    let problem = Problem::of(operations)?;
-    let mut search = Search {
+pub(super) fn search(operations: &[Op], budget: &Budget) -> Option<SearchResult> {
+    let problem = FifoProblem::from_operations(operations)?;
+    let mut search = FifoSearch {
         problem: &problem,
-        open: Best::default(),
+        open: BestFirstQueue::default(),
         seen: Map::default(),
         known: Vec::new(),
-        used: Table::default(),
+        used: Interner::default(),
         trail: Vec::new(),
     };
     search.run(budget)
@@ -88,20 +88,20 @@ impl Side {
     }
 }
 
-struct Problem {
+struct FifoProblem {
     enqueues: Side,
     dequeues: Side,
     empties: Side,
     /// Per value: its enqueues with unknown outcome, as (invocation, operation), sorted.
     pending: Vec<Vec<(u64, u32)>>,
     /// Dequeues of unknown outcome.
-    takers: Vec<(u64, u32)>,
+    unknown_takes: Vec<(u64, u32)>,
 }
 
-impl Problem {
-    fn of(operations: &[Op]) -> Option<Problem> {
+impl FifoProblem {
+    fn from_operations(operations: &[Op]) -> Option<FifoProblem> {
         let (mut enqueues, mut dequeues, mut empties) = (Side::default(), Side::default(), Side::default());
-        let (mut pending, mut takers) = (Vec::<Vec<(u64, u32)>>::new(), Vec::new());
+        let (mut pending, mut unknown_takes) = (Vec::<Vec<(u64, u32)>>::new(), Vec::new());
         let mut names: BTreeMap<i64, u32> = BTreeMap::new();
         let mut order: Vec<u32> = (0..operations.len() as u32).collect();
         order.sort_by_key(|&i| operations[i as usize].invoked);
@@ -119,19 +119,19 @@ impl Problem {
             match (op.call.1, op.completed, seen) {
                 (Action::Enqueue, None, _) => pending[name as usize].push((op.invoked, i)),
                 (Action::Enqueue, Some(_), _) => enqueues.push(op, name, i),
-                (_, None, _) => takers.push((op.invoked, i)),
+                (_, None, _) => unknown_takes.push((op.invoked, i)),
                 (_, Some(_), None) => return None,
                 (_, Some(_), Some(NOTHING)) => empties.push(op, name, i),
                 (_, Some(_), Some(_)) => dequeues.push(op, name, i),
             }
         }
-        Some(Problem { enqueues, dequeues, empties, pending, takers })
+        Some(FifoProblem { enqueues, dequeues, empties, pending, unknown_takes })
     }
 }
 
 /// A search state: how much of the word is spelled, and by which operations.
 #[derive(Clone, Copy)]
-struct Config {
+struct FifoConfig {
     enqueues: Cut,
     dequeues: Cut,
     empties: Cut,
@@ -152,7 +152,7 @@ enum Step {
     Empty(u32),
 }
 
-impl Config {
+impl FifoConfig {
     /// Rewards letters, and penalises operations out of turn and those with unknown outcome.
     fn rank(&self) -> i64 {
         let early = self.enqueues.mask.count_ones() + self.dequeues.mask.count_ones();
@@ -162,7 +162,7 @@ impl Config {
 }
 
 /// A linked list of the visited states with the same enqueues and dequeues.
-struct Known {
+struct VisitedEntry {
     empties: Cut,
     used: u32,
     next: u32,
@@ -170,21 +170,21 @@ struct Known {
 
 const NONE: u32 = u32::MAX;
 
-struct Search<'a> {
-    problem: &'a Problem,
-    open: Best<i64, Config>,
+struct FifoSearch<'a> {
+    problem: &'a FifoProblem,
+    open: BestFirstQueue<i64, FifoConfig>,
     seen: Map<(Cut, Cut), u32>,
-    known: Vec<Known>,
-    used: Table<Vec<u16>>,
+    known: Vec<VisitedEntry>,
+    used: Interner<Vec<u16>>,
     trail: Vec<(u32, Step)>,
 }
 
-impl Search<'_> {
+impl FifoSearch<'_> {
     /// `None`: an operation is too far ahead of another for a [`Cut`].
-    fn run(&mut self, budget: &Budget) -> Option<Searched> {
+    fn run(&mut self, budget: &Budget) -> Option<SearchResult> {
         let (cut, used) = (Cut::default(), self.used.place(Vec::new()));
         let (enqueues, dequeues, empties) = (cut, cut, cut);
-        self.put(Config { enqueues, dequeues, empties, used, pended: 0, took: 0, latest: 0, trail: 0 });
+        self.put(FifoConfig { enqueues, dequeues, empties, used, pended: 0, took: 0, latest: 0, trail: 0 });
         let (mut reached, mut at) = (0, 0);
         while let Some(config) = self.open.pop() {
             let config = self.find_empty(config)?;
@@ -196,23 +196,23 @@ impl Search<'_> {
             }
             let (dequeues, empties) = (self.problem.dequeues.len(), self.problem.empties.len());
             if config.dequeues.low as usize == dequeues && config.empties.low as usize == empties {
-                return Some(Searched::Order(self.order(&config)));
+                return Some(SearchResult::Order(self.order(&config)));
             }
             if let Some(reason) = self.too_much(budget) {
-                return Some(Searched::GaveUp { at, reason });
+                return Some(SearchResult::GaveUp { at, reason });
             }
             self.branch(config)?;
         }
-        Some(Searched::None)
+        Some(SearchResult::None)
     }
 
-    fn put(&mut self, config: Config) {
+    fn put(&mut self, config: FifoConfig) {
         self.open.push(config.rank(), config);
     }
 
     fn too_much(&self, budget: &Budget) -> Option<&'static str> {
         let full = self.known.len() == self.known.capacity();
-        let each = 2 * size_of::<Known>() + 2 * size_of::<(Cut, Cut)>() + 4 * size_of::<Config>();
+        let each = 2 * size_of::<VisitedEntry>() + 2 * size_of::<(Cut, Cut)>() + 4 * size_of::<FifoConfig>();
         if self.known.len() > budget.configurations {
             return Some("the budget of the exact search ran out");
         }
@@ -223,8 +223,8 @@ impl Search<'_> {
     }
 
     /// Takes every empty dequeue that fits here, which excludes no order.
-    fn find_empty(&mut self, mut config: Config) -> Option<Config> {
-        let Problem { enqueues, dequeues, empties, .. } = self.problem;
+    fn find_empty(&mut self, mut config: FifoConfig) -> Option<FifoConfig> {
+        let FifoProblem { enqueues, dequeues, empties, .. } = self.problem;
         if config.empties.low as usize == empties.len() {
             return Some(config);
         }
@@ -243,24 +243,24 @@ impl Search<'_> {
 
     /// Whether no visited state dominates this one, with as many empty dequeues done and no more
     /// pending operations used.
-    fn is_new(&mut self, config: &Config) -> bool {
+    fn is_new(&mut self, config: &FifoConfig) -> bool {
         let first = self.seen.entry((config.enqueues, config.dequeues)).or_insert(NONE);
         let mut at = *first;
         while at != NONE {
             let known = &self.known[at as usize];
-            if known.empties.includes(config.empties) && self.used.no_more(known.used, config.used) {
+            if known.empties.includes(config.empties) && self.used.is_at_most(known.used, config.used) {
                 return false;
             }
             at = known.next;
         }
         let next = self.known.len() as u32;
-        self.known.push(Known { empties: config.empties, used: config.used, next: *first });
+        self.known.push(VisitedEntry { empties: config.empties, used: config.used, next: *first });
         *first = next;
         true
     }
 
     /// Branches on every possible next letter. `None`: one is too far ahead.
-    fn branch(&mut self, config: Config) -> Option<()> {
+    fn branch(&mut self, config: FifoConfig) -> Option<()> {
         let problem = self.problem;
         let until = problem.empties.first_return(config.empties);
         let dequeued_by = problem.dequeues.first_return(config.dequeues).min(until);
@@ -270,31 +270,31 @@ impl Search<'_> {
         for d in problem.dequeues.next(config.dequeues, dequeued_by) {
             let (value, dequeue) = (problem.dequeues.value[d], problem.dequeues.operation[d]);
             let latest = config.latest.max(problem.dequeues.invoked[d]);
-            let taken = Config { dequeues: config.dequeues.with(d)?, latest, ..config };
+            let taken = FifoConfig { dequeues: config.dequeues.with(d)?, latest, ..config };
             for &e in enqueues.iter().filter(|&&e| problem.enqueues.value[e] == value) {
                 self.pair(taken, e, dequeue)?;
             }
             self.pair_pending(taken, value, enqueued_by, dequeue);
         }
-        let taker = problem.takers.get(config.took as usize).filter(|taker| taker.0 <= dequeued_by);
+        let taker = problem.unknown_takes.get(config.took as usize).filter(|taker| taker.0 <= dequeued_by);
         if let Some(&(invoked, taker)) = taker {
-            let taken = Config { took: config.took + 1, latest: config.latest.max(invoked), ..config };
+            let taken = FifoConfig { took: config.took + 1, latest: config.latest.max(invoked), ..config };
             enqueues.iter().try_for_each(|&e| self.pair(taken, e, taker))?;
         }
         Some(())
     }
 
     /// The enqueue at `e` is the next letter, which `dequeue` takes.
-    fn pair(&mut self, config: Config, e: usize, dequeue: u32) -> Option<()> {
+    fn pair(&mut self, config: FifoConfig, e: usize, dequeue: u32) -> Option<()> {
         let side = &self.problem.enqueues;
         self.trail.push((config.trail, Step::Pair(side.operation[e], dequeue)));
         let (latest, trail) = (config.latest.max(side.invoked[e]), self.trail.len() as u32);
-        self.put(Config { enqueues: config.enqueues.with(e)?, latest, trail, ..config });
+        self.put(FifoConfig { enqueues: config.enqueues.with(e)?, latest, trail, ..config });
         Some(())
     }
 
     /// Like `pair`, with a pending enqueue of `value` that was invoked by `until`.
-    fn pair_pending(&mut self, config: Config, value: u32, until: u64, dequeue: u32) {
+    fn pair_pending(&mut self, config: FifoConfig, value: u32, until: u64, dequeue: u32) {
         let mut counts = self.used.all[config.used as usize].clone();
         counts.resize(counts.len().max(value as usize + 1), 0);
         let count = &mut counts[value as usize];
@@ -303,11 +303,11 @@ impl Search<'_> {
         *count += 1;
         self.trail.push((config.trail, Step::Pair(enqueue, dequeue)));
         let (used, latest, trail) = (self.used.place(counts), config.latest.max(invoked), self.trail.len() as u32);
-        self.put(Config { used, pended: config.pended + 1, latest, trail, ..config });
+        self.put(FifoConfig { used, pended: config.pended + 1, latest, trail, ..config });
     }
 
     /// All operations in order: each as early as those before it allow.
-    fn order(&self, config: &Config) -> Vec<u32> {
+    fn order(&self, config: &FifoConfig) -> Vec<u32> {
         let mut steps = Vec::new();
         let mut at = config.trail;
         while at != 0 {
@@ -315,12 +315,12 @@ impl Search<'_> {
             steps.push(step);
             at = before;
         }
-        let Problem { enqueues, dequeues, empties, pending, takers } = self.problem;
+        let FifoProblem { enqueues, dequeues, empties, pending, unknown_takes } = self.problem;
         let mut invoked: Map<u32, u64> = Map::default();
         for side in [enqueues, dequeues, empties] {
             invoked.extend(side.operation.iter().copied().zip(side.invoked.iter().copied()));
         }
-        invoked.extend(pending.iter().flatten().chain(takers).map(|(at, operation)| (*operation, *at)));
+        invoked.extend(pending.iter().flatten().chain(unknown_takes).map(|(at, operation)| (*operation, *at)));
         let at = |operation: u32| invoked.get(&operation).copied().unwrap_or(0);
         // The instants of the last enqueue and of the last dequeue, and the place of the last
         // letter.

@@ -11,20 +11,20 @@ mod set;
 
 use std::borrow::Cow;
 
-use check_search::{Interval, Linearized, SequentialModel, linearize};
+use check_search::{Interval, Linearization, SequentialModel, linearize};
 use check_types::Options;
 use history::object::{Action, Call, NEVER, Objects};
-use verifier::definition::State;
-use verifier::{Doubt, replay};
+use verifier::definition::ObjectState;
+use verifier::{Flaw, replay};
 
 /// Operations on one key that may have happened, in order of invocation.
 #[derive(Clone, Copy)]
-struct Part<'a> {
+struct KeyHistory<'a> {
     history: &'a Objects,
     places: &'a [u32],
 }
 
-impl<'a> Part<'a> {
+impl<'a> KeyHistory<'a> {
     fn calls(self) -> impl Iterator<Item = (u32, &'a Call)> {
         self.places.iter().map(move |&i| (i, &self.history.calls[i as usize]))
     }
@@ -32,42 +32,42 @@ impl<'a> Part<'a> {
 
 /// An order that proves a history linearizable. `None`: none was found, within the budget of
 /// `options`.
-pub fn order(history: &Objects, first: &State, options: &Options) -> Option<Vec<u32>> {
-    let mut found = Found::quickly(history, first);
+pub fn order(history: &Objects, first: &ObjectState, options: &Options) -> Option<Vec<u32>> {
+    let mut found = KeyOrders::without_search(history, first);
     found.search_others(options)?;
     found.settle(options).is_none().then(|| found.whole().into_owned())
 }
 
 /// Whether orders found without a search prove all keys. `None`: no key has such an order.
-pub fn shows(history: &Objects, first: &State) -> Option<bool> {
-    if matches!(first, State::Queue(_)) {
-        return Some(queue::shows(history));
+pub fn proves(history: &Objects, first: &ObjectState) -> Option<bool> {
+    if matches!(first, ObjectState::Queue(_)) {
+        return Some(queue::proves(history));
     }
-    if let (State::Counter(_), Ok(doubt)) = (first, counters(history)) {
+    if let (ObjectState::Counter(_), Ok(doubt)) = (first, counters(history)) {
         return Some(doubt.is_none());
     }
-    let found = Found::quickly(history, first);
+    let found = KeyOrders::without_search(history, first);
     let known = found.orders.iter().filter(|order| order.is_some()).count();
     let all = || known == found.orders.len() && replay::refute(history, first, &found.whole()).is_none();
     (known > 0).then(all)
 }
 
 /// Proves again by an order what was decided without one. Returns why a key cannot be proven.
-pub fn recheck(history: &Objects, first: &State, options: &Options) -> Option<String> {
-    if matches!(first, State::Queue(_)) {
+pub fn recheck(history: &Objects, first: &ObjectState, options: &Options) -> Option<String> {
+    if matches!(first, ObjectState::Queue(_)) {
         return queue::refute(history);
     }
-    if let (State::Counter(_), Ok(doubt)) = (first, counters(history)) {
+    if let (ObjectState::Counter(_), Ok(doubt)) = (first, counters(history)) {
         return doubt;
     }
-    let doubt = Found::quickly(history, first).settle(options)?;
+    let doubt = KeyOrders::without_search(history, first).settle(options)?;
     options.limit.exceeded().is_none().then_some(doubt.why)
 }
 
 /// Why an order of increments does not prove the counters. `Err`: not all increments are by one.
 fn counters(history: &Objects) -> Result<Option<String>, ()> {
     for places in by_key(history, false).iter().filter(|places| !places.is_empty()) {
-        if let Some(doubt) = counter::refute(Part { history, places })? {
+        if let Some(doubt) = counter::refute(KeyHistory { history, places })? {
             return Ok(Some(doubt));
         }
     }
@@ -75,25 +75,25 @@ fn counters(history: &Objects) -> Result<Option<String>, ()> {
 }
 
 /// The orders of the keys.
-struct Found<'a> {
+struct KeyOrders<'a> {
     history: &'a Objects,
-    first: &'a State,
+    first: &'a ObjectState,
     keys: Vec<Vec<u32>>,
     orders: Vec<Option<Vec<u32>>>,
 }
 
-impl<'a> Found<'a> {
+impl<'a> KeyOrders<'a> {
     /// Only the orders that need no search.
-    fn quickly(history: &'a Objects, first: &'a State) -> Found<'a> {
+    fn without_search(history: &'a Objects, first: &'a ObjectState) -> KeyOrders<'a> {
         let keys = by_key(history, first.spans_keys());
-        let orders = keys.iter().map(|places| quickly(Part { history, places }, first)).collect();
-        Found { history, first, keys, orders }
+        let orders = keys.iter().map(|places| without_search(KeyHistory { history, places }, first)).collect();
+        KeyOrders { history, first, keys, orders }
     }
 
     /// `None`: a key has no order.
     fn search_others(&mut self, options: &Options) -> Option<()> {
         for (places, order) in self.keys.iter().zip(&mut self.orders).filter(|(_, order)| order.is_none()) {
-            *order = Some(searched(Part { history: self.history, places }, self.first, options)?);
+            *order = Some(searched(KeyHistory { history: self.history, places }, self.first, options)?);
         }
         Some(())
     }
@@ -106,7 +106,7 @@ impl<'a> Found<'a> {
     }
 
     /// Replays the orders. A key whose order fails is searched instead.
-    fn settle(&mut self, options: &Options) -> Option<Doubt> {
+    fn settle(&mut self, options: &Options) -> Option<Flaw> {
         let mut searched_before = None;
         loop {
             let known = |key: u32| self.orders.get(self.place(key)).is_some_and(Option::is_some);
@@ -116,7 +116,8 @@ impl<'a> Found<'a> {
             if searched_before.replace(place).is_some_and(|before| before >= place) {
                 return Some(doubt);
             }
-            let Some(order) = searched(Part { history: self.history, places: &self.keys[place] }, self.first, options)
+            let Some(order) =
+                searched(KeyHistory { history: self.history, places: &self.keys[place] }, self.first, options)
             else {
                 return Some(doubt);
             };
@@ -138,13 +139,13 @@ impl<'a> Found<'a> {
     }
 }
 
-fn quickly(part: Part<'_>, first: &State) -> Option<Vec<u32>> {
+fn without_search(part: KeyHistory<'_>, first: &ObjectState) -> Option<Vec<u32>> {
     match first {
-        State::Queue(_) => queue::order(part),
-        State::Set(_) => set::order(part),
-        State::Counter(_) => counter::order(part),
-        State::Owned { .. } | State::Permits { .. } => lock::order(part),
-        State::Fenced(..) => lock::order_by_token(part),
+        ObjectState::Queue(_) => queue::order(part),
+        ObjectState::Set(_) => set::order(part),
+        ObjectState::Counter(_) => counter::order(part),
+        ObjectState::Owned { .. } | ObjectState::Permits { .. } => lock::order(part),
+        ObjectState::Fenced(..) => lock::order_by_token(part),
         _ => None,
     }
 }
@@ -173,21 +174,21 @@ fn by_key(history: &Objects, together: bool) -> Vec<Vec<u32>> {
 }
 
 /// Adapts the verifier's definition of an object to the exact search.
-struct Searched<'a> {
+struct DefinitionModel<'a> {
     history: &'a Objects,
-    first: &'a State,
+    first: &'a ObjectState,
 }
 
-impl SequentialModel for Searched<'_> {
-    type State = State;
+impl SequentialModel for DefinitionModel<'_> {
+    type State = ObjectState;
     type Call = u32;
     type Answer = ();
 
-    fn initial(&self) -> State {
+    fn initial(&self) -> ObjectState {
         self.first.clone()
     }
 
-    fn step(&self, state: &State, call: &u32, answer: Option<&()>) -> Option<State> {
+    fn step(&self, state: &ObjectState, call: &u32, answer: Option<&()>) -> Option<ObjectState> {
         let (mut next, call) = (state.clone(), &self.history.calls[*call as usize]);
         let unknown = Call { outcome: history::Outcome::Info, ..*call };
         next.run(self.history, if answer.is_some() { call } else { &unknown }).then_some(next)
@@ -199,7 +200,7 @@ impl SequentialModel for Searched<'_> {
     }
 }
 
-fn searched(part: Part<'_>, first: &State, options: &Options) -> Option<Vec<u32>> {
+fn searched(part: KeyHistory<'_>, first: &ObjectState, options: &Options) -> Option<Vec<u32>> {
     let interval = |(i, call): (u32, &Call)| Interval {
         process: call.process,
         call: i,
@@ -208,8 +209,8 @@ fn searched(part: Part<'_>, first: &State, options: &Options) -> Option<Vec<u32>
         completed: (call.completed != NEVER).then_some(call.completed),
     };
     let intervals: Vec<Interval<u32, ()>> = part.calls().map(interval).collect();
-    match linearize(&Searched { history: part.history, first }, &intervals, options) {
-        Linearized::Order(order) => Some(order.into_iter().map(|at| part.places[at as usize]).collect()),
+    match linearize(&DefinitionModel { history: part.history, first }, &intervals, options) {
+        Linearization::Order(order) => Some(order.into_iter().map(|at| part.places[at as usize]).collect()),
         _ => None,
     }
 }

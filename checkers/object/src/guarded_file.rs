@@ -15,14 +15,14 @@ use check_report::words::client;
 use check_types::Options;
 use history::object::{Action, Call, NOTHING, Objects};
 
-use super::{Exactness, Findings, Object, Part, each_key};
+use super::{Exactness, Findings, KeyHistory, Object, each_key};
 
 /// A file and its lock.
 pub static GUARDED_FILE: Object = Object {
     name: "guarded-file",
     summary: "every holder of a lock has a greater token, only the last holder writes, and a read sees the last write",
     exactness: Exactness::Exact,
-    decide: |history: &Objects, options: &Options| each_key(history, options, &judge),
+    decide: |history: &Objects, options: &Options| each_key(history, options, &check_key),
 };
 
 /// An operation and its position in the order. Equal positions may come in any order.
@@ -33,7 +33,7 @@ struct Placed<'a> {
     call: &'a Call,
 }
 
-fn judge(part: Part<'_>) -> Findings {
+fn check_key(part: KeyHistory<'_>) -> Findings {
     let mut findings = Findings::default();
     let calls: Vec<(usize, &Call)> = part.happened().collect();
     let acquires = calls.iter().filter(|(_, call)| call.action == Action::Acquire && call.is_ok());
@@ -44,7 +44,7 @@ fn judge(part: Part<'_>) -> Findings {
     given_twice(part, &acquires, &mut findings);
     let taken = acquires.iter().copied().chain(writes.values().copied()).collect();
     if let Some((early, late)) = contradiction(taken) {
-        tell_order(part, &acquires, early, late, &mut findings);
+        report_order(part, &acquires, early, late, &mut findings);
     }
     let mut seen: Vec<Placed<'_>> = writes.values().copied().collect();
     for (at, call) in reads {
@@ -59,7 +59,7 @@ fn judge(part: Part<'_>) -> Findings {
         }
     }
     if let Some((early, late)) = contradiction(seen) {
-        tell_read(part, &acquires, &writes, early, late, &mut findings);
+        report_read(part, &acquires, &writes, early, late, &mut findings);
     }
     findings
 }
@@ -67,7 +67,7 @@ fn judge(part: Part<'_>) -> Findings {
 /// The accepted writes by value, positioned by token and then by invocation. `None`: their order is
 /// unknown.
 fn writes_in_order<'a>(
-    part: Part<'a>,
+    part: KeyHistory<'a>,
     calls: &[(usize, &'a Call)],
     reads: &[(usize, &Call)],
     findings: &mut Findings,
@@ -99,7 +99,7 @@ fn writes_in_order<'a>(
     Some(placed)
 }
 
-fn given_twice(part: Part<'_>, acquires: &[Placed<'_>], findings: &mut Findings) {
+fn given_twice(part: KeyHistory<'_>, acquires: &[Placed<'_>], findings: &mut Findings) {
     let mut first: BTreeMap<i64, usize> = BTreeMap::new();
     for acquire in acquires {
         let earlier = *first.entry(acquire.call.result).or_insert(acquire.at);
@@ -136,7 +136,13 @@ fn acquire_of(acquires: &[Placed<'_>], operation: &Call) -> Option<usize> {
 }
 
 /// Reports acquires and writes that contradict the order of their tokens.
-fn tell_order(part: Part<'_>, acquires: &[Placed<'_>], early: Placed<'_>, late: Placed<'_>, findings: &mut Findings) {
+fn report_order(
+    part: KeyHistory<'_>,
+    acquires: &[Placed<'_>],
+    early: Placed<'_>,
+    late: Placed<'_>,
+    findings: &mut Findings,
+) {
     let [own, other] = [early, late].map(|placed| client(&part.history.labels, placed.call.process));
     let [token, newer] = [early, late].map(|placed| part.history.show(placed.call.result));
     let had = if late.call.action == Action::Acquire { "been given" } else { "written with" };
@@ -153,8 +159,8 @@ fn tell_order(part: Part<'_>, acquires: &[Placed<'_>], early: Placed<'_>, late: 
 }
 
 /// Reports reads that contradict the order of the writes.
-fn tell_read(
-    part: Part<'_>,
+fn report_read(
+    part: KeyHistory<'_>,
     acquires: &[Placed<'_>],
     writes: &BTreeMap<i64, Placed<'_>>,
     early: Placed<'_>,
@@ -188,7 +194,7 @@ fn tell_read(
 }
 
 /// Explains a stale value by its write still being open when the next holder had written.
-fn taken_late(part: Part<'_>, writes: &BTreeMap<i64, Placed<'_>>, old: i64, new: i64) -> Option<String> {
+fn taken_late(part: KeyHistory<'_>, writes: &BTreeMap<i64, Placed<'_>>, old: i64, new: i64) -> Option<String> {
     let (late, next) = (writes.get(&old)?.call, writes.get(&new)?.call);
     if next.completed >= late.completed || late.result >= next.result {
         return None;

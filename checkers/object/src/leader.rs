@@ -7,17 +7,17 @@ use std::collections::BTreeMap;
 use check_types::Options;
 use history::object::{Action, NOTHING, Objects};
 
-use super::{Exactness, Findings, Object, Part, each_key};
+use super::{Exactness, Findings, KeyHistory, Object, each_key};
 
 /// Leaders of terms.
 pub static LEADER: Object = Object {
     name: "leader",
     summary: "no term has two leaders",
     exactness: Exactness::Exact,
-    decide: |history: &Objects, options: &Options| each_key(history, options, &judge),
+    decide: |history: &Objects, options: &Options| each_key(history, options, &check_key),
 };
 
-fn judge(part: Part<'_>) -> Findings {
+fn check_key(part: KeyHistory<'_>) -> Findings {
     let mut findings = Findings::default();
     let mut terms: BTreeMap<i64, usize> = BTreeMap::new();
     for (i, call) in part.happened() {

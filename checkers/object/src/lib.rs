@@ -10,7 +10,6 @@
 
 #![forbid(unsafe_code)]
 
-mod alone;
 pub mod bank;
 pub mod broadcast;
 pub mod comments;
@@ -18,6 +17,7 @@ mod committed;
 pub mod counter;
 mod cut;
 pub mod delivery;
+mod describe;
 mod draw;
 mod element;
 mod fifo;
@@ -37,8 +37,8 @@ pub mod queue;
 mod search;
 pub mod set;
 mod stack;
+mod standalone;
 pub mod strings;
-mod tell;
 pub mod unique_ids;
 mod values;
 pub mod watch;
@@ -49,9 +49,9 @@ use check_report::{Anomaly, AnomalyKind, Report};
 use check_types::{BUG, Options, Verdict};
 use history::object::Objects;
 
-pub(crate) use part::{Part, each_key};
+pub use describe::sentence;
+pub(crate) use part::{KeyHistory, each_key};
 pub use search::linearizable;
-pub use tell::sentence;
 pub(crate) use values::Values;
 
 /// What a verdict of a checker means.
@@ -116,7 +116,7 @@ impl Object {
 /// What an object checker found: violations, undecided keys and orders.
 #[derive(Debug, Default)]
 pub struct Findings {
-    found: Vec<Found>,
+    found: Vec<Violation>,
     undecided: Vec<String>,
     /// The keys for which an order was found, and the orders, one after another.
     ordered: BTreeSet<u32>,
@@ -125,7 +125,7 @@ pub struct Findings {
 
 /// One violation: its kind, its location and its witness.
 #[derive(Debug)]
-struct Found {
+struct Violation {
     title: &'static str,
     place: String,
     because: String,
@@ -144,7 +144,7 @@ impl Findings {
         let mut witness: Vec<u32> = witness.into_iter().map(|i| i as u32).collect();
         witness.sort_unstable();
         witness.dedup();
-        self.found.push(Found { title, place, because, witness });
+        self.found.push(Violation { title, place, because, witness });
     }
 
     /// Adds the order that proves a key valid.
@@ -180,13 +180,13 @@ impl Findings {
 pub fn check_object(history: &Objects, object: &Object, options: &Options) -> Report {
     if object.exactness == Exactness::Conditions {
         let mut findings = (object.decide)(history, options);
-        alone::complete(history, object, &mut findings, options);
+        standalone::complete(history, object, &mut findings, options);
         return conclude(history, object.name, findings, options);
     }
     let workload = object.name.strip_prefix("linearizable-").unwrap_or(object.name);
     let decide = || {
         let mut findings = (object.decide)(history, options);
-        alone::complete(history, object, &mut findings, options);
+        standalone::complete(history, object, &mut findings, options);
         if options.recheck {
             recheck(history, object, workload, &mut findings, options);
         }
@@ -208,7 +208,7 @@ pub fn show(
     if !options.recheck {
         return decide();
     }
-    let shown = if options.certificate { Some(false) } else { prove::shows(history, workload, settings) };
+    let shown = if options.certificate { Some(false) } else { prove::proves(history, workload, settings) };
     if shown == Some(true) {
         return Findings::default();
     }
@@ -234,7 +234,7 @@ fn recheck(history: &Objects, object: &Object, workload: &str, findings: &mut Fi
             _ => (object.decide)(&history.part(&found.witness), options).is_empty(),
         };
         if at < options.anomalies && is_explained() {
-            findings.undecided(format!("{} is no contradiction {BUG}", found.title));
+            findings.undecided(format!("{} is not a contradiction {BUG}", found.title));
         } else {
             findings.found.push(found);
         }
@@ -250,15 +250,15 @@ pub fn conclude(history: &Objects, model: &'static str, mut findings: Findings, 
     let verdict = match findings.undecided.first() {
         _ if broken > 0 => Verdict::Invalid,
         Some(reason) => Verdict::unknown(reason.clone()),
-        None if options.own_run && history.is_empty() => Verdict::unknown("there are no operations to judge"),
+        None if options.own_run && history.is_empty() => Verdict::unknown("there are no operations to check"),
         None => Verdict::Valid,
     };
     let order = (options.certificate && whole && verdict == Verdict::Valid).then_some(order);
     Report { anomalies, broken, order, ..Report::new(model, verdict, history.len()) }.with_excerpts()
 }
 
-fn explain(history: &Objects, found: Found) -> Anomaly {
-    let Found { title, place, because, witness } = found;
+fn explain(history: &Objects, found: Violation) -> Anomaly {
+    let Violation { title, place, because, witness } = found;
     let (place, because) = (with_names(history, place), with_names(history, because));
     let calls = witness.iter().filter_map(|&i| history.calls.get(i as usize));
     let mut story: Vec<String> = calls.map(|call| sentence(history, call)).collect();

@@ -12,13 +12,13 @@
 use check_report::words::client;
 use check_search::SequentialModel;
 use check_types::Options;
-use check_types::sort::nearly_sorted;
+use check_types::sort::sort_nearly_sorted;
 use history::object::{Action, Call, NEVER, NOTHING, Objects};
 
 use super::model::{Fenced, Reentrant, Semaphore};
-use super::search::{Asked, decide as search};
+use super::search::{ObjectCall, decide as search};
 use super::values::Values;
-use super::{Exactness, Findings, Found, Object, Part, each_key};
+use super::{Exactness, Findings, KeyHistory, Object, Violation, each_key};
 
 /// A lock that its holder releases.
 pub static OWNED_MUTEX: Object = Object {
@@ -41,7 +41,7 @@ pub static FENCED_MUTEX: Object = Object {
     name: "fenced-mutex",
     summary: "a lock is held by one process at a time, and every holder has a greater token",
     exactness: Exactness::Exact,
-    decide: |history, options| judge(history, options, &Fenced, FENCED, by_token),
+    decide: |history, options| check_key(history, options, &Fenced, FENCED, by_token),
 };
 
 /// A semaphore of two permits (Jepsen's default).
@@ -54,19 +54,19 @@ pub static SEMAPHORE: Object = Object {
 
 /// Checks a lock that its holder may acquire up to `most` times.
 pub fn reentrant(history: &Objects, options: &Options, most: u32) -> Findings {
-    let rule = Rule { most, nested: true, tokens: false };
-    judge(history, options, &Reentrant { most }, rule, |holds| overlap(holds, 1))
+    let rule = LockRule { most, nested: true, tokens: false };
+    check_key(history, options, &Reentrant { most }, rule, |holds| overlap(holds, 1))
 }
 
 /// Checks a semaphore with this many permits.
 pub fn semaphore(history: &Objects, options: &Options, permits: u32) -> Findings {
-    let rule = Rule { most: u32::MAX, nested: false, tokens: false };
-    judge(history, options, &Semaphore { permits }, rule, |holds| overlap(holds, permits as usize))
+    let rule = LockRule { most: u32::MAX, nested: false, tokens: false };
+    check_key(history, options, &Semaphore { permits }, rule, |holds| overlap(holds, permits as usize))
 }
 
 /// What a process may do.
 #[derive(Clone, Copy)]
-struct Rule {
+struct LockRule {
     /// How often it may take the lock without giving it back.
     most: u32,
     /// Whether nested acquires count as one hold.
@@ -75,24 +75,24 @@ struct Rule {
     tokens: bool,
 }
 
-const FENCED: Rule = Rule { most: 1, nested: true, tokens: true };
+const FENCED: LockRule = LockRule { most: 1, nested: true, tokens: true };
 
-fn judge<M>(
+fn check_key<M>(
     history: &Objects,
     options: &Options,
     model: &M,
-    rule: Rule,
+    rule: LockRule,
     conflict: impl Fn(Vec<Hold>) -> Option<Conflict> + Sync,
 ) -> Findings
 where
-    M: SequentialModel<Call = Asked, Answer = Vec<i64>> + Sync,
+    M: SequentialModel<Call = ObjectCall, Answer = Vec<i64>> + Sync,
 {
     each_key(history, options, &|part| match Holds::gather(part, rule) {
         Some(holds) => {
-            let mut findings = told(part, options, model, conflict(holds));
+            let mut findings = search_witness(part, options, model, conflict(holds));
             // A semaphore may have several holders.
             if rule.nested {
-                findings.found.iter_mut().for_each(|found| in_words_of_locks(part.history, found));
+                findings.found.iter_mut().for_each(|found| reword_for_locks(part.history, found));
             }
             findings
         }
@@ -101,19 +101,19 @@ where
 }
 
 /// Searches for the witness among the processes of a conflict only.
-fn told<M>(part: Part<'_>, options: &Options, model: &M, conflict: Option<Conflict>) -> Findings
+fn search_witness<M>(part: KeyHistory<'_>, options: &Options, model: &M, conflict: Option<Conflict>) -> Findings
 where
-    M: SequentialModel<Call = Asked, Answer = Vec<i64>> + Sync,
+    M: SequentialModel<Call = ObjectCall, Answer = Vec<i64>> + Sync,
 {
     let Some(Conflict { processes, until }) = conflict else { return Findings::default() };
     let of_them = part.happened().filter(|(_, call)| call.invoked <= until && processes.contains(&call.process));
     let places: Vec<u32> = of_them.map(|(i, _)| i as u32).collect();
-    let findings = search(Part { places: &places, ..part }, options, model, true);
+    let findings = search(KeyHistory { places: &places, ..part }, options, model, true);
     if findings.is_empty() { search(part, options, model, true) } else { findings }
 }
 
 /// Rewords a violation between two holders: the lock was held twice, or tokens did not grow.
-fn in_words_of_locks(history: &Objects, found: &mut Found) {
+fn reword_for_locks(history: &Objects, found: &mut Violation) {
     let calls: Vec<&Call> = found.witness.iter().map(|&i| &history.calls[i as usize]).collect();
     let acquired: Vec<&Call> =
         calls.iter().copied().filter(|call| call.action == Action::Acquire && call.is_ok()).collect();
@@ -175,7 +175,7 @@ struct Holds {
 impl Holds {
     /// The holds of all processes. `None`: a process is not sequential, or does what no lock
     /// allows.
-    fn gather(part: Part<'_>, rule: Rule) -> Option<Vec<Hold>> {
+    fn gather(part: KeyHistory<'_>, rule: LockRule) -> Option<Vec<Hold>> {
         let mut holds =
             Holds { all: Vec::new(), open: Vec::new(), processes: Vec::new(), values: Values::new(part.places.len()) };
         for (_, call) in part.happened() {
@@ -184,7 +184,7 @@ impl Holds {
         Some(holds.all)
     }
 
-    fn add(&mut self, call: &Call, rule: Rule) -> Option<()> {
+    fn add(&mut self, call: &Call, rule: LockRule) -> Option<()> {
         let number = self.values.number(call.process.into());
         if number == self.processes.len() {
             self.processes.push(Process::default());
@@ -227,7 +227,7 @@ impl Holds {
 /// The first instant at which more than `permits` are certainly held.
 fn overlap(holds: Vec<Hold>, permits: usize) -> Option<Conflict> {
     let mut by_begin = holds;
-    nearly_sorted(&mut by_begin, |hold| hold.acquire.1);
+    sort_nearly_sorted(&mut by_begin, |hold| hold.acquire.1);
     // The holds that have not ended, by their ends.
     let mut held: Vec<(u64, u32)> = Vec::new();
     for hold in by_begin {
@@ -244,7 +244,7 @@ fn overlap(holds: Vec<Hold>, permits: usize) -> Option<Conflict> {
 /// The first holder that cannot come after one with a lesser token.
 fn by_token(holds: Vec<Hold>) -> Option<Conflict> {
     let mut by_token = holds;
-    nearly_sorted(&mut by_token, |hold| hold.token);
+    sort_nearly_sorted(&mut by_token, |hold| hold.token);
     let (mut now, mut latest) = (0, 0);
     for (i, hold) in by_token.iter().enumerate() {
         let same = i > 0 && by_token[i - 1].token == hold.token;

@@ -33,7 +33,7 @@ fn decide(history: &Objects, _options: &Options) -> Findings {
     let versions = versions(&records, &mut findings);
     values(history, &records, &mut findings);
     positions(history, &records, &versions, &mut findings);
-    committed::judge(history, &mut findings);
+    committed::check_offsets(history, &mut findings);
     findings
 }
 

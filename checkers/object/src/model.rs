@@ -4,10 +4,10 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::hash::Hash;
 
-use check_search::{Budget, IntervalOf, Searched, SequentialModel};
+use check_search::{Budget, IntervalOf, SearchResult, SequentialModel};
 use history::object::{Action, NOTHING};
 
-use super::search::{Asked, by_search};
+use super::search::{ObjectCall, by_search};
 use super::{Exactness, Object, fifo, priority, stack};
 
 macro_rules! searched {
@@ -24,10 +24,10 @@ macro_rules! searched {
 
 searched!(
     /// A stack.
-    STACK, "stack", "a pop returns the value that was pushed last and not popped yet, linearizably", Holding(Stack), owned: false);
+    STACK, "stack", "a pop returns the value that was pushed last and not popped yet, linearizably", ContainerModel(Stack), owned: false);
 searched!(
     /// A priority queue.
-    PRIORITY_QUEUE, "priority-queue", "a dequeue returns the least value in the queue, linearizably", Holding(PriorityQueue), owned: false);
+    PRIORITY_QUEUE, "priority-queue", "a dequeue returns the least value in the queue, linearizably", ContainerModel(PriorityQueue), owned: false);
 searched!(
     /// A lock that anyone may release, as in Knossos.
     MUTEX, "mutex", "a lock is acquired only when it is free and released only when it is held", Mutex, owned: false);
@@ -44,7 +44,7 @@ pub trait Container {
     fn take(values: &mut Self::Values) -> Option<i64>;
 
     /// Its own search, as [`SequentialModel::search`].
-    fn search(_operations: &[IntervalOf<Holding<Self>>], _budget: &Budget) -> Option<Searched>
+    fn search(_operations: &[IntervalOf<ContainerModel<Self>>], _budget: &Budget) -> Option<SearchResult>
     where
         Self: Sized,
     {
@@ -53,18 +53,18 @@ pub trait Container {
 }
 
 /// A container as a sequential model: enqueue and push insert, dequeue and pop remove.
-pub struct Holding<C>(pub C);
+pub struct ContainerModel<C>(pub C);
 
-impl<C: Container> SequentialModel for Holding<C> {
+impl<C: Container> SequentialModel for ContainerModel<C> {
     type State = C::Values;
-    type Call = Asked;
+    type Call = ObjectCall;
     type Answer = Vec<i64>;
 
     fn initial(&self) -> C::Values {
         C::Values::default()
     }
 
-    fn step(&self, state: &C::Values, call: &Asked, answer: Option<&Vec<i64>>) -> Option<C::Values> {
+    fn step(&self, state: &C::Values, call: &ObjectCall, answer: Option<&Vec<i64>>) -> Option<C::Values> {
         let mut next = state.clone();
         match call.1 {
             Action::Enqueue | Action::Push => C::put(&mut next, call.2),
@@ -77,15 +77,15 @@ impl<C: Container> SequentialModel for Holding<C> {
         Some(next)
     }
 
-    fn search(&self, operations: &[IntervalOf<Self>], budget: &Budget) -> Option<Searched> {
+    fn search(&self, operations: &[IntervalOf<Self>], budget: &Budget) -> Option<SearchResult> {
         C::search(operations, budget)
     }
 
-    fn is_read(&self, call: &Asked, answer: Option<&Vec<i64>>) -> bool {
+    fn is_read(&self, call: &ObjectCall, answer: Option<&Vec<i64>>) -> bool {
         matches!(call.1, Action::Dequeue | Action::Pop) && is_nothing(answer)
     }
 
-    fn value(&self, call: &Asked, answer: Option<&Vec<i64>>) -> Option<u64> {
+    fn value(&self, call: &ObjectCall, answer: Option<&Vec<i64>>) -> Option<u64> {
         match call.1 {
             Action::Enqueue | Action::Push => Some(call.2 as u64),
             _ => answer.and_then(|answer| answer.first()).filter(|value| **value != NOTHING).map(|value| *value as u64),
@@ -107,7 +107,7 @@ impl Container for Fifo {
         values.pop_front()
     }
 
-    fn search(operations: &[IntervalOf<Holding<Self>>], budget: &Budget) -> Option<Searched> {
+    fn search(operations: &[IntervalOf<ContainerModel<Self>>], budget: &Budget) -> Option<SearchResult> {
         fifo::search(operations, budget)
     }
 }
@@ -126,7 +126,7 @@ impl Container for Stack {
         values.pop()
     }
 
-    fn search(operations: &[IntervalOf<Holding<Self>>], budget: &Budget) -> Option<Searched> {
+    fn search(operations: &[IntervalOf<ContainerModel<Self>>], budget: &Budget) -> Option<SearchResult> {
         stack::search(operations, budget)
     }
 }
@@ -151,7 +151,7 @@ impl Container for PriorityQueue {
         Some(value)
     }
 
-    fn search(operations: &[IntervalOf<Holding<Self>>], budget: &Budget) -> Option<Searched> {
+    fn search(operations: &[IntervalOf<ContainerModel<Self>>], budget: &Budget) -> Option<SearchResult> {
         priority::search(operations, budget)
     }
 }
@@ -161,14 +161,14 @@ pub struct Set;
 
 impl SequentialModel for Set {
     type State = BTreeSet<i64>;
-    type Call = Asked;
+    type Call = ObjectCall;
     type Answer = Vec<i64>;
 
     fn initial(&self) -> BTreeSet<i64> {
         BTreeSet::new()
     }
 
-    fn step(&self, state: &BTreeSet<i64>, call: &Asked, answer: Option<&Vec<i64>>) -> Option<BTreeSet<i64>> {
+    fn step(&self, state: &BTreeSet<i64>, call: &ObjectCall, answer: Option<&Vec<i64>>) -> Option<BTreeSet<i64>> {
         let mut next = state.clone();
         match call.1 {
             Action::Add => drop(next.insert(call.2)),
@@ -180,15 +180,15 @@ impl SequentialModel for Set {
         Some(next)
     }
 
-    fn is_read(&self, call: &Asked, _answer: Option<&Vec<i64>>) -> bool {
+    fn is_read(&self, call: &ObjectCall, _answer: Option<&Vec<i64>>) -> bool {
         matches!(call.1, Action::Contains | Action::Read)
     }
 
-    fn value(&self, call: &Asked, _answer: Option<&Vec<i64>>) -> Option<u64> {
+    fn value(&self, call: &ObjectCall, _answer: Option<&Vec<i64>>) -> Option<u64> {
         (call.1 != Action::Read).then_some(call.2 as u64)
     }
 
-    fn sees(&self, call: &Asked, answer: Option<&Vec<i64>>) -> Vec<u64> {
+    fn sees(&self, call: &ObjectCall, answer: Option<&Vec<i64>>) -> Vec<u64> {
         let elements = answer.filter(|_| call.1 == Action::Read).into_iter().flatten();
         elements.filter(|element| **element != NOTHING).map(|element| *element as u64).collect()
     }
@@ -204,14 +204,14 @@ pub struct Counter;
 
 impl SequentialModel for Counter {
     type State = i64;
-    type Call = Asked;
+    type Call = ObjectCall;
     type Answer = Vec<i64>;
 
     fn initial(&self) -> i64 {
         0
     }
 
-    fn step(&self, state: &i64, call: &Asked, answer: Option<&Vec<i64>>) -> Option<i64> {
+    fn step(&self, state: &i64, call: &ObjectCall, answer: Option<&Vec<i64>>) -> Option<i64> {
         match call.1 {
             // An increment may answer with the new value.
             Action::Add => state.checked_add(call.2).filter(|next| is_nothing_or_none(answer) || fits(answer, *next)),
@@ -220,7 +220,7 @@ impl SequentialModel for Counter {
         }
     }
 
-    fn is_read(&self, call: &Asked, _answer: Option<&Vec<i64>>) -> bool {
+    fn is_read(&self, call: &ObjectCall, _answer: Option<&Vec<i64>>) -> bool {
         call.1 == Action::Read
     }
 }
@@ -230,14 +230,14 @@ pub struct Mutex;
 
 impl SequentialModel for Mutex {
     type State = bool;
-    type Call = Asked;
+    type Call = ObjectCall;
     type Answer = Vec<i64>;
 
     fn initial(&self) -> bool {
         false
     }
 
-    fn step(&self, held: &bool, call: &Asked, _answer: Option<&Vec<i64>>) -> Option<bool> {
+    fn step(&self, held: &bool, call: &ObjectCall, _answer: Option<&Vec<i64>>) -> Option<bool> {
         match call.1 {
             Action::Acquire => (!held).then_some(true),
             Action::Release => held.then_some(false),
@@ -255,14 +255,14 @@ pub struct Reentrant {
 impl SequentialModel for Reentrant {
     /// The holder and how often it holds; nobody holds zero times.
     type State = (u32, u32);
-    type Call = Asked;
+    type Call = ObjectCall;
     type Answer = Vec<i64>;
 
     fn initial(&self) -> (u32, u32) {
         (0, 0)
     }
 
-    fn step(&self, state: &(u32, u32), call: &Asked, _answer: Option<&Vec<i64>>) -> Option<(u32, u32)> {
+    fn step(&self, state: &(u32, u32), call: &ObjectCall, _answer: Option<&Vec<i64>>) -> Option<(u32, u32)> {
         let (process, (owner, times)) = (call.0, *state);
         match call.1 {
             Action::Acquire if times == 0 => Some((process, 1)),
@@ -282,14 +282,14 @@ pub struct Fenced;
 impl SequentialModel for Fenced {
     /// The holder, and the last token.
     type State = (Option<u32>, i64);
-    type Call = Asked;
+    type Call = ObjectCall;
     type Answer = Vec<i64>;
 
     fn initial(&self) -> Self::State {
         (None, NOTHING)
     }
 
-    fn step(&self, state: &Self::State, call: &Asked, answer: Option<&Vec<i64>>) -> Option<Self::State> {
+    fn step(&self, state: &Self::State, call: &ObjectCall, answer: Option<&Vec<i64>>) -> Option<Self::State> {
         let (holder, last) = *state;
         match call.1 {
             Action::Acquire if holder.is_none() => {
@@ -313,14 +313,14 @@ pub struct Semaphore {
 impl SequentialModel for Semaphore {
     /// How many each process holds.
     type State = BTreeMap<u32, u32>;
-    type Call = Asked;
+    type Call = ObjectCall;
     type Answer = Vec<i64>;
 
     fn initial(&self) -> Self::State {
         BTreeMap::new()
     }
 
-    fn step(&self, state: &Self::State, call: &Asked, _answer: Option<&Vec<i64>>) -> Option<Self::State> {
+    fn step(&self, state: &Self::State, call: &ObjectCall, _answer: Option<&Vec<i64>>) -> Option<Self::State> {
         let mut next = state.clone();
         match call.1 {
             Action::Acquire => {

@@ -4,7 +4,7 @@
 
 use std::collections::BTreeMap;
 
-use check_search::{Interval, Linearized, SequentialModel, linearize};
+use check_search::{Interval, Linearization, SequentialModel, linearize};
 use check_types::Options;
 use history::object::{Action, Call, NEVER, Objects};
 
@@ -23,8 +23,8 @@ pub static MULTI_REGISTER: Object = Object {
 /// Decides whether the transactions are strictly serializable; `initial`: what every register holds
 /// at first.
 pub fn decide(history: &Objects, options: &Options, initial: Option<i64>) -> Findings {
-    let transactions = Transactions::of(history);
-    let model = Registers { count: transactions.keys.len(), initial };
+    let transactions = MultiRegisterHistory::new(history);
+    let model = MultiRegisterModel { count: transactions.keys.len(), initial };
     let places: Vec<usize> = (0..history.len()).filter(|&i| transactions.has(i)).collect();
     let intervals: Vec<Transaction> = places.iter().map(|&i| transactions.interval(i)).collect();
     options.limit.expect(places.len() as u64);
@@ -32,7 +32,7 @@ pub fn decide(history: &Objects, options: &Options, initial: Option<i64>) -> Fin
         let mut some: Vec<Transaction> = some.iter().map(|&i| intervals[i as usize].clone()).collect();
         // With some writes left out, any read may be the first.
         some.iter_mut().for_each(|transaction| transaction.call.first = true);
-        matches!(linearize(&model, &some, options), Linearized::Contradiction { .. })
+        matches!(linearize(&model, &some, options), Linearization::Contradiction { .. })
     };
     let shrink = || shrink_with_needs(&transactions.sources(&places), contradicts);
     conclude(history, linearize(&model, &intervals, options), &places, String::new(), shrink)
@@ -43,23 +43,23 @@ type Access = (u32, Option<i64>);
 
 /// The input of a transaction.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-struct Asked {
+struct TxnCall {
     accesses: Vec<Access>,
     /// Whether it may be the first to read a register, and so reveal its initial value.
     first: bool,
 }
 
-type Transaction = Interval<Asked, Vec<i64>>;
+type Transaction = Interval<TxnCall, Vec<i64>>;
 
-struct Transactions<'a> {
+struct MultiRegisterHistory<'a> {
     history: &'a Objects,
     keys: BTreeMap<i64, u32>,
     /// When the first write of each register had been acknowledged.
     written: Vec<u64>,
 }
 
-impl<'a> Transactions<'a> {
-    fn of(history: &'a Objects) -> Transactions<'a> {
+impl<'a> MultiRegisterHistory<'a> {
+    fn new(history: &'a Objects) -> MultiRegisterHistory<'a> {
         let mut keys = BTreeMap::new();
         let mut written = Vec::new();
         for call in history.calls.iter().filter(|call| call.action == Action::Transact) {
@@ -72,7 +72,7 @@ impl<'a> Transactions<'a> {
                 }
             }
         }
-        Transactions { history, keys, written }
+        MultiRegisterHistory { history, keys, written }
     }
 
     /// Whether the operation matters: it happened, or may have and writes.
@@ -92,7 +92,7 @@ impl<'a> Transactions<'a> {
         let seen = self.accesses(call).filter(|(writes, ..)| !writes).map(|(_, _, value)| value);
         Interval {
             process: call.process,
-            call: Asked { accesses, first },
+            call: TxnCall { accesses, first },
             answer: call.is_ok().then(|| seen.collect()),
             invoked: call.invoked,
             completed: (call.completed != NEVER).then_some(call.completed),
@@ -115,22 +115,22 @@ impl<'a> Transactions<'a> {
     }
 }
 
-struct Registers {
+struct MultiRegisterModel {
     count: usize,
     initial: Option<i64>,
 }
 
-impl SequentialModel for Registers {
+impl SequentialModel for MultiRegisterModel {
     /// What each register holds; `None` before anything is known of it.
     type State = Box<[Option<i64>]>;
-    type Call = Asked;
+    type Call = TxnCall;
     type Answer = Vec<i64>;
 
     fn initial(&self) -> Self::State {
         vec![self.initial; self.count].into()
     }
 
-    fn step(&self, state: &Self::State, call: &Asked, answer: Option<&Vec<i64>>) -> Option<Self::State> {
+    fn step(&self, state: &Self::State, call: &TxnCall, answer: Option<&Vec<i64>>) -> Option<Self::State> {
         let mut next = state.clone();
         let mut seen = answer.into_iter().flatten();
         for (key, written) in &call.accesses {
@@ -148,7 +148,7 @@ impl SequentialModel for Registers {
         Some(next)
     }
 
-    fn is_read(&self, call: &Asked, _answer: Option<&Vec<i64>>) -> bool {
+    fn is_read(&self, call: &TxnCall, _answer: Option<&Vec<i64>>) -> bool {
         (!call.first || self.initial.is_some()) && call.accesses.iter().all(|(_, written)| written.is_none())
     }
 }

@@ -7,12 +7,12 @@ use check_search::minimal;
 
 /// The total number of operations searched for one witness; beyond it, the witness may not be
 /// minimal.
-const WORK: usize = 1_000_000;
+const MAX_SHRINK_WORK: usize = 1_000_000;
 
 /// Returns the ascending indices of a smaller violation. `needs[i]` lists the operations that must
 /// stay with operation `i`.
 pub(super) fn shrink_with_needs(needs: &[Vec<u32>], contradicts: impl Fn(&[u32]) -> bool) -> Vec<u32> {
-    let mut work = WORK;
+    let mut work = MAX_SHRINK_WORK;
     let contradicts = |places: &[u32]| {
         work = work.checked_sub(places.len() + 1)?;
         Some(contradicts(places))

@@ -5,24 +5,24 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::thread;
 
 use check_types::Options;
-use check_types::prefetch::fetch;
+use check_types::prefetch::prefetch;
 use history::object::{Call, Objects};
 
 use super::Findings;
 
 /// The prefetch distance, in operations.
-const AHEAD: usize = 64;
+const PREFETCH_DISTANCE: usize = 64;
 
 /// Some operations on one key.
 #[derive(Clone, Copy)]
-pub(crate) struct Part<'a> {
+pub(crate) struct KeyHistory<'a> {
     pub(crate) history: &'a Objects,
     pub(crate) key: u32,
     /// Where they are in the history, in order of invocation.
     pub(crate) places: &'a [u32],
 }
 
-impl<'a> Part<'a> {
+impl<'a> KeyHistory<'a> {
     /// The operations that may have taken effect, with their indices.
     pub(crate) fn happened(self) -> impl Iterator<Item = (usize, &'a Call)> {
         let calls = self.places.iter().map(move |&i| (i as usize, &self.history.calls[i as usize]));
@@ -48,7 +48,7 @@ impl<'a> Part<'a> {
             };
             for (&i, call) in places.iter().zip(fetched) {
                 if in_order {
-                    fetch(calls, i as usize + AHEAD);
+                    prefetch(calls, i as usize + PREFETCH_DISTANCE);
                 }
                 if call.may_have_happened() {
                     see(i as usize, call)?;
@@ -68,11 +68,11 @@ impl<'a> Part<'a> {
 }
 
 /// The checker of one key. It is `dyn`, so that the threading code is compiled only once.
-type Judge<'a> = &'a (dyn Fn(Part<'_>) -> Findings + Sync);
+type KeyCheck<'a> = &'a (dyn Fn(KeyHistory<'_>) -> Findings + Sync);
 
 /// Checks each key separately, on `options.threads` threads, until the limit stops it.
-pub(crate) fn each_key(history: &Objects, options: &Options, judge: Judge<'_>) -> Findings {
-    let keys = Keys::of(history);
+pub(crate) fn each_key(history: &Objects, options: &Options, check_key: KeyCheck<'_>) -> Findings {
+    let keys = KeyIndex::from_history(history);
     let next = AtomicUsize::new(0);
     let work = || {
         let mut found: Vec<(usize, Findings)> = Vec::new();
@@ -85,7 +85,7 @@ pub(crate) fn each_key(history: &Objects, options: &Options, judge: Judge<'_>) -
                 found.push((at, rest));
                 return found;
             }
-            let of_key = judge(part);
+            let of_key = check_key(part);
             if !of_key.is_clean() {
                 found.push((at, of_key));
             }
@@ -106,25 +106,28 @@ pub(crate) fn each_key(history: &Objects, options: &Options, judge: Judge<'_>) -
 }
 
 /// The indices of the operations, grouped by key.
-struct Keys {
+struct KeyIndex {
     places: Vec<u32>,
     /// Where each key's places begin, and where the last end.
     starts: Vec<u32>,
 }
 
-impl Keys {
+impl KeyIndex {
     /// Linear for dense keys. Reads the calls only once, because they are large.
-    fn of(history: &Objects) -> Keys {
+    fn from_history(history: &Objects) -> KeyIndex {
         let (calls, count) = (&history.calls, history.calls.len() as u32);
         if calls.iter().all(|call| call.key == calls[0].key) {
-            return Keys { places: (0..count).collect(), starts: if count == 0 { vec![0] } else { vec![0, count] } };
+            return KeyIndex {
+                places: (0..count).collect(),
+                starts: if count == 0 { vec![0] } else { vec![0, count] },
+            };
         }
         let keys: Vec<u32> = calls.iter().map(|call| call.key).collect();
         let greatest = keys.iter().copied().max().unwrap_or(0) as usize;
-        if greatest > 4 * keys.len() + 1024 { Keys::sorted(&keys) } else { Keys::counted(&keys, greatest) }
+        if greatest > 4 * keys.len() + 1024 { KeyIndex::sorted(&keys) } else { KeyIndex::counted(&keys, greatest) }
     }
 
-    fn sorted(keys: &[u32]) -> Keys {
+    fn sorted(keys: &[u32]) -> KeyIndex {
         let mut places: Vec<u32> = (0..keys.len() as u32).collect();
         places.sort_unstable_by_key(|&i| (keys[i as usize], i));
         let mut starts = vec![0];
@@ -134,10 +137,10 @@ impl Keys {
             }
         }
         starts.push(keys.len() as u32);
-        Keys { places, starts }
+        KeyIndex { places, starts }
     }
 
-    fn counted(keys: &[u32], greatest: usize) -> Keys {
+    fn counted(keys: &[u32], greatest: usize) -> KeyIndex {
         let mut at = vec![0u32; greatest + 2];
         keys.iter().for_each(|key| at[*key as usize + 1] += 1);
         (0..=greatest).for_each(|key| at[key + 1] += at[key]);
@@ -149,16 +152,16 @@ impl Keys {
             places[*at as usize] = i;
             *at += 1;
         }
-        Keys { places, starts }
+        KeyIndex { places, starts }
     }
 
     fn count(&self) -> usize {
         self.starts.len() - 1
     }
 
-    fn part<'a>(&'a self, history: &'a Objects, at: usize) -> Option<Part<'a>> {
+    fn part<'a>(&'a self, history: &'a Objects, at: usize) -> Option<KeyHistory<'a>> {
         let (begin, end) = (*self.starts.get(at)?, *self.starts.get(at + 1)?);
         let places = &self.places[begin as usize..end as usize];
-        Some(Part { history, key: history.calls[*places.first()? as usize].key, places })
+        Some(KeyHistory { history, key: history.calls[*places.first()? as usize].key, places })
     }
 }

@@ -12,38 +12,38 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use check_search::{Budget, Interval, Searched};
+use check_search::{Budget, Interval, SearchResult};
 use history::object::{Action, NOTHING};
 
-use super::search::Asked;
+use super::search::ObjectCall;
 
-type Op = Interval<Asked, Vec<i64>>;
+type Op = Interval<ObjectCall, Vec<i64>>;
 
 /// The total number of operations placed, over all restarts, before giving up.
-const PATIENCE: usize = 20_000_000;
+const MAX_PLACEMENTS: usize = 20_000_000;
 /// The maximum number of dequeues that are tried for giving back a value.
-const ASKED: usize = 64;
+const MAX_TAKE_BACKS: usize = 64;
 
 /// Searches for an order of priority queue operations. `None`: other operations, or undecided.
-pub(super) fn search(operations: &[Op], budget: &Budget) -> Option<Searched> {
-    let problem = Problem::of(operations)?;
+pub(super) fn search(operations: &[Op], budget: &Budget) -> Option<SearchResult> {
+    let problem = PriorityProblem::from_operations(operations)?;
     let unique = problem.values.values().all(|value| value.puts.len() <= 1 && value.takes.len() <= 1);
     let mut needs: Vec<Need> = Vec::new();
-    for pass in 0..PATIENCE / operations.len().max(1) {
+    for pass in 0..MAX_PLACEMENTS / operations.len().max(1) {
         if budget.limit.exceeded().is_some() {
             return None;
         }
         let (known, mut sweep) = (needs.len(), Sweep::new(&problem, needs)?);
         let outcome = sweep.run(&problem);
         if outcome.is_ok() && sweep.needs.len() == known {
-            return Some(Searched::Order(sweep.order()));
+            return Some(SearchResult::Order(sweep.order()));
         }
         // The first pass fails only on dequeued values, and nothing can be repaired without unknown
         // dequeues.
-        if unique && (problem.takers.is_empty() || pass == 0 && outcome.is_err()) {
-            return Some(Searched::None);
+        if unique && (problem.unknown_takes.is_empty() || pass == 0 && outcome.is_err()) {
+            return Some(SearchResult::None);
         }
-        if outcome == Err(Stuck::Without) {
+        if outcome == Err(Blocked::Without) {
             return None;
         }
         needs = sweep.needs;
@@ -53,7 +53,7 @@ pub(super) fn search(operations: &[Op], budget: &Budget) -> Option<Searched> {
 
 /// An operation and its interval (`u64::MAX`: it never returned).
 #[derive(Clone, Copy)]
-struct Done {
+struct TimedOperation {
     invoked: u64,
     returned: u64,
     operation: u32,
@@ -62,41 +62,41 @@ struct Done {
 /// The enqueues and dequeues of a value.
 #[derive(Default)]
 struct Value {
-    puts: Vec<Done>,
-    takes: Vec<Done>,
+    puts: Vec<TimedOperation>,
+    takes: Vec<TimedOperation>,
 }
 
 #[derive(Default)]
-struct Problem {
+struct PriorityProblem {
     values: BTreeMap<i64, Value>,
     /// Dequeues that found nothing.
-    empties: Vec<Done>,
+    empties: Vec<TimedOperation>,
     /// Dequeues of unknown outcome, in order of invocation.
-    takers: Vec<Done>,
+    unknown_takes: Vec<TimedOperation>,
 }
 
-impl Problem {
-    fn of(operations: &[Op]) -> Option<Problem> {
-        let mut problem = Problem::default();
+impl PriorityProblem {
+    fn from_operations(operations: &[Op]) -> Option<PriorityProblem> {
+        let mut problem = PriorityProblem::default();
         for (operation, op) in (0..).zip(operations) {
-            let done = Done { invoked: op.invoked, returned: op.completed.unwrap_or(u64::MAX), operation };
+            let done = TimedOperation { invoked: op.invoked, returned: op.completed.unwrap_or(u64::MAX), operation };
             let seen = op.answer.as_ref().and_then(|answer| answer.first()).copied();
             match (op.call.1, op.completed, seen) {
                 (Action::Enqueue, ..) => problem.values.entry(op.call.2).or_default().puts.push(done),
-                (Action::Dequeue, None, _) => problem.takers.push(done),
+                (Action::Dequeue, None, _) => problem.unknown_takes.push(done),
                 (Action::Dequeue, Some(_), Some(NOTHING)) => problem.empties.push(done),
                 (Action::Dequeue, Some(_), Some(value)) => problem.values.entry(value).or_default().takes.push(done),
                 _ => return None,
             }
         }
-        problem.takers.sort_by_key(|taker| taker.invoked);
+        problem.unknown_takes.sort_by_key(|taker| taker.invoked);
         Some(problem)
     }
 }
 
 /// Why a dequeue cannot be explained.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Stuck {
+enum Blocked {
     /// A smaller value that is dequeued later is queued throughout.
     Between,
     /// No value is there to be dequeued.
@@ -123,7 +123,7 @@ struct Stay {
 #[derive(Default)]
 struct Sweep {
     /// Dequeues of unknown outcome, each with the place of its need, by the value that it takes.
-    takers: BTreeMap<i64, Vec<(Done, usize)>>,
+    unknown_takes: BTreeMap<i64, Vec<(TimedOperation, usize)>>,
     needs: Vec<Need>,
     /// When smaller values are there that are dequeued.
     busy: Spans,
@@ -144,27 +144,27 @@ enum Place {
 
 impl Sweep {
     /// Assigns the unknown dequeues to the needs in order of deadline. `None`: one comes too late.
-    fn new(problem: &Problem, needs: Vec<Need>) -> Option<Sweep> {
+    fn new(problem: &PriorityProblem, needs: Vec<Need>) -> Option<Sweep> {
         let mut sweep = Sweep { needs, ..Sweep::default() };
         let mut order: Vec<usize> = (0..sweep.needs.len()).collect();
         order.sort_by_key(|&need| sweep.needs[need].by);
         for (i, need) in order.into_iter().enumerate() {
             let Need { value, from, by } = sweep.needs[need];
-            let taker = problem.takers.get(i).filter(|taker| taker.invoked <= by)?;
+            let taker = problem.unknown_takes.get(i).filter(|taker| taker.invoked <= by)?;
             let (invoked, returned) = (taker.invoked.max(from), if from > 0 { by } else { u64::MAX });
-            sweep.takers.entry(value).or_default().push((Done { invoked, returned, ..*taker }, need));
+            sweep.unknown_takes.entry(value).or_default().push((TimedOperation { invoked, returned, ..*taker }, need));
         }
         Some(sweep)
     }
 
-    fn run(&mut self, problem: &Problem) -> Result<(), Stuck> {
+    fn run(&mut self, problem: &PriorityProblem) -> Result<(), Blocked> {
         for (&value, Value { puts, takes }) in &problem.values {
-            let first = puts.iter().map(|put| put.invoked).min().ok_or(Stuck::Without)?;
-            let takers = self.takers.remove(&value).unwrap_or_default();
-            let takers = takers.into_iter().map(|(taker, need)| (taker, Some(need)));
-            let all = takes.iter().map(|take| (*take, None)).chain(takers);
+            let first = puts.iter().map(|put| put.invoked).min().ok_or(Blocked::Without)?;
+            let unknown_takes = self.unknown_takes.remove(&value).unwrap_or_default();
+            let unknown_takes = unknown_takes.into_iter().map(|(taker, need)| (taker, Some(need)));
+            let all = takes.iter().map(|take| (*take, None)).chain(unknown_takes);
             let takes = all.map(|(take, need)| self.window(take, first, need)).collect::<Result<Vec<_>, _>>()?;
-            let pairs = Matching::default().run(puts, &takes, &self.busy).ok_or(Stuck::Without)?;
+            let pairs = Matching::default().run(puts, &takes, &self.busy).ok_or(Blocked::Without)?;
             self.place(value, puts, &pairs);
         }
         for empty in &problem.empties {
@@ -175,15 +175,15 @@ impl Sweep {
     }
 
     /// When a dequeue can take effect, not before `first`.
-    fn window(&mut self, take: Done, first: u64, need: Option<usize>) -> Result<Take, Stuck> {
+    fn window(&mut self, take: TimedOperation, first: u64, need: Option<usize>) -> Result<Take, Blocked> {
         let begin = take.invoked.max(first);
         let (from, until) = (self.busy.next(begin), self.busy.last(take.returned));
         if begin > take.returned {
-            return Err(Stuck::Without);
+            return Err(Blocked::Without);
         }
         if from > until {
             self.clear(begin, take.returned);
-            return Err(Stuck::Between);
+            return Err(Blocked::Between);
         }
         while let Some(entry) = self.left.first_entry().filter(|entry| entry.key().0 < from) {
             self.needs.push(Need { value: entry.remove(), from: 0, by: until });
@@ -207,7 +207,7 @@ impl Sweep {
         }
     }
 
-    fn place(&mut self, value: i64, puts: &[Done], pairs: &[Pair]) {
+    fn place(&mut self, value: i64, puts: &[TimedOperation], pairs: &[Pair]) {
         let mut taken = BTreeSet::new();
         for (Pair { put, take, at }, number) in pairs.iter().zip(0..) {
             taken.insert(put.operation);
@@ -243,7 +243,7 @@ struct Take {
 
 /// An enqueue and its dequeue, and when that takes effect.
 struct Pair {
-    put: Done,
+    put: TimedOperation,
     take: Take,
     at: u64,
 }
@@ -273,7 +273,7 @@ struct Matching {
 
 impl Matching {
     /// `None`: some dequeue finds nothing. `busy`: when no dequeue takes effect.
-    fn run(mut self, puts: &[Done], takes: &[Take], busy: &Spans) -> Option<Vec<Pair>> {
+    fn run(mut self, puts: &[TimedOperation], takes: &[Take], busy: &Spans) -> Option<Vec<Pair>> {
         let mut events = Vec::with_capacity(2 * (puts.len() + takes.len()));
         for (put, i) in puts.iter().zip(0..) {
             events.push((put.invoked, Event::Put(i)));
@@ -290,7 +290,7 @@ impl Matching {
         Some(self.pairs.into_iter().map(pair).collect())
     }
 
-    fn step(&mut self, at: u64, event: Event, puts: &[Done], takes: &[Take]) -> Option<()> {
+    fn step(&mut self, at: u64, event: Event, puts: &[TimedOperation], takes: &[Take]) -> Option<()> {
         match event {
             Event::Put(put) => drop(self.coming.insert((puts[put as usize].returned, put))),
             Event::There(put) if self.coming.remove(&(puts[put as usize].returned, put)) => {
@@ -305,7 +305,7 @@ impl Matching {
             },
             Event::Due(take) if self.waiting.remove(&(at, take)) && takes[take as usize].need.is_none() => {
                 let returns = self.coming.first().is_some_and(|(returned, _)| *returned != u64::MAX);
-                if returns || !self.ask_back(take, at, takes) {
+                if returns || !self.take_back(take, at, takes) {
                     let (_, put) = self.coming.pop_first()?;
                     self.pairs.push((put, take, at));
                 }
@@ -316,9 +316,9 @@ impl Matching {
     }
 
     /// Gives `take`, which is due, the value of a dequeue that can wait longer, if there is one.
-    fn ask_back(&mut self, take: u32, now: u64, takes: &[Take]) -> bool {
+    fn take_back(&mut self, take: u32, now: u64, takes: &[Take]) -> bool {
         let patient = |pair: &&mut (u32, u32, u64)| takes[pair.1 as usize].until > now;
-        let Some(pair) = self.pairs.iter_mut().rev().take(ASKED).find(patient) else { return false };
+        let Some(pair) = self.pairs.iter_mut().rev().take(MAX_TAKE_BACKS).find(patient) else { return false };
         let other = std::mem::replace(&mut pair.1, take);
         pair.2 = pair.2.max(takes[take as usize].from);
         self.waiting.insert((takes[other as usize].until, other));

@@ -16,14 +16,14 @@
 
 use check_report::words::client;
 use check_types::Options;
-use check_types::prefetch::fetch_room;
-use check_types::sort::nearly_sorted;
+use check_types::prefetch::prefetch_for_write;
+use check_types::sort::sort_nearly_sorted;
 use history::object::{Action, Call, NEVER, NOTHING, Objects};
 
-use super::model::{Fifo, Holding};
+use super::model::{ContainerModel, Fifo};
 use super::search::decide as search;
 use super::values::Values;
-use super::{Exactness, Findings, Object, Part, each_key};
+use super::{Exactness, Findings, KeyHistory, Object, each_key};
 
 /// A queue, first in, first out.
 pub static FIFO_QUEUE: Object = Object {
@@ -35,8 +35,8 @@ pub static FIFO_QUEUE: Object = Object {
 
 fn decide(history: &Objects, options: &Options) -> Findings {
     each_key(history, options, &|part| match Queue::gather(part) {
-        Some(queue) => queue.judge(),
-        None => search(part, options, &Holding(Fifo), false),
+        Some(queue) => queue.check_key(),
+        None => search(part, options, &ContainerModel(Fifo), false),
     })
 }
 
@@ -67,7 +67,7 @@ impl Item {
 }
 
 struct Queue<'a> {
-    part: Part<'a>,
+    part: KeyHistory<'a>,
     /// The values that are known to have been in the queue, in order of `ei`.
     items: Vec<Item>,
     /// Invocations of dequeues of unknown outcome, in order.
@@ -80,7 +80,7 @@ struct Queue<'a> {
 impl<'a> Queue<'a> {
     /// Pairs enqueues with dequeues. `None`: a value was enqueued twice, or something else was done
     /// to the queue.
-    fn gather(part: Part<'a>) -> Option<Self> {
+    fn gather(part: KeyHistory<'a>) -> Option<Self> {
         let mut queue =
             Queue { part, items: Vec::new(), pending: Vec::new(), empties: Vec::new(), findings: Findings::default() };
         let mut values = Values::new(part.places.len());
@@ -91,7 +91,7 @@ impl<'a> Queue<'a> {
         if queue.items.iter().any(Item::is_nothing) {
             queue.items.retain(|item| !item.is_nothing());
         }
-        nearly_sorted(&mut queue.items, |item| item.ei);
+        sort_nearly_sorted(&mut queue.items, |item| item.ei);
         Some(queue)
     }
 
@@ -124,7 +124,7 @@ impl<'a> Queue<'a> {
     #[inline]
     fn item(&mut self, number: usize) -> &mut Item {
         if number == self.items.len() {
-            fetch_room(&self.items, 16, 1);
+            prefetch_for_write(&self.items, 16, 1);
             self.items.push(Item::UNKNOWN);
         }
         &mut self.items[number]
@@ -162,7 +162,7 @@ impl<'a> Queue<'a> {
         self.call(item.enqueue).argument
     }
 
-    fn judge(mut self) -> Findings {
+    fn check_key(mut self) -> Findings {
         if !self.pending.is_empty() {
             self.take_left_over();
         }
@@ -179,7 +179,7 @@ impl<'a> Queue<'a> {
     fn by_end(&self, select: impl Fn(&Item) -> bool) -> Vec<(u64, u32)> {
         let ended = self.items.iter().zip(0..).filter(|(item, _)| item.er != NEVER && select(item));
         let mut by_end: Vec<(u64, u32)> = ended.map(|(item, i)| (item.er, i)).collect();
-        nearly_sorted(&mut by_end, |(er, _)| *er);
+        sort_nearly_sorted(&mut by_end, |(er, _)| *er);
         by_end
     }
 
@@ -257,7 +257,7 @@ impl<'a> Queue<'a> {
                 certain.push(item);
             }
         }
-        nearly_sorted(&mut certain, |item| item.er);
+        sort_nearly_sorted(&mut certain, |item| item.er);
         certain
     }
 

@@ -1,27 +1,27 @@
 //! Checks any object by exact search: converts each key's calls for a [`SequentialModel`].
 
 use base::Time;
-use check_search::{Interval, IntervalOf, Linearized, SequentialModel, contradiction, linearize};
+use check_search::{Interval, IntervalOf, Linearization, SequentialModel, contradiction, linearize};
 use check_types::{BUG, Options};
 use history::object::{Action, Call, NEVER, Objects};
 
-use super::{Findings, Part, each_key};
+use super::{Findings, KeyHistory, each_key};
 
 /// The input of a call: process, action and argument. The process is 0 if it does not matter.
-pub type Asked = (u32, Action, i64);
+pub type ObjectCall = (u32, Action, i64);
 
 /// Checks each key by search. `owned`: the process matters.
 pub(crate) fn by_search<M>(history: &Objects, options: &Options, model: &M, owned: bool) -> Findings
 where
-    M: SequentialModel<Call = Asked, Answer = Vec<i64>> + Sync,
+    M: SequentialModel<Call = ObjectCall, Answer = Vec<i64>> + Sync,
 {
     each_key(history, options, &|part| decide(part, options, model, owned))
 }
 
 /// Checks one key by search.
-pub(crate) fn decide<M>(part: Part<'_>, options: &Options, model: &M, owned: bool) -> Findings
+pub(crate) fn decide<M>(part: KeyHistory<'_>, options: &Options, model: &M, owned: bool) -> Findings
 where
-    M: SequentialModel<Call = Asked, Answer = Vec<i64>> + Sync,
+    M: SequentialModel<Call = ObjectCall, Answer = Vec<i64>> + Sync,
 {
     let (places, intervals): (Vec<usize>, Vec<IntervalOf<M>>) =
         part.happened().map(|(i, call)| (i, interval(part.history, call, owned))).unzip();
@@ -29,21 +29,21 @@ where
     let found = linearize(model, &intervals, options);
     let (mut findings, mut witness) = (Findings::default(), Vec::new());
     match &found {
-        Linearized::Order(order) => {
+        Linearization::Order(order) => {
             let doubt = options.recheck.then(|| verifier::object::refute_order(model, &intervals, order)).flatten();
             doubt.into_iter().for_each(|doubt| findings.undecided(format!("{doubt} {BUG}")));
             if options.certificate {
                 findings.certify(part.key, order.iter().map(|i| places[*i as usize] as u32));
             }
         }
-        Linearized::Contradiction { .. } => {
+        Linearization::Contradiction { .. } => {
             witness = contradiction(model, &intervals, options).unwrap_or_default();
             if options.recheck && verifier::object::contradicts(model, &intervals, &witness) == Some(false) {
-                findings.undecided(format!("the witness of key {} is no contradiction {BUG}", part.key));
+                findings.undecided(format!("the witness of key {} is not a contradiction {BUG}", part.key));
                 return findings;
             }
         }
-        Linearized::Undecided { .. } => {}
+        Linearization::Undecided { .. } => {}
     }
     findings.extend(conclude(part.history, found, &places, part.name(), || witness));
     findings
@@ -52,15 +52,15 @@ where
 /// Converts a search result into findings. `shrink` finds a small witness.
 pub(super) fn conclude(
     history: &Objects,
-    found: Linearized,
+    found: Linearization,
     places: &[usize],
     place: String,
     shrink: impl FnOnce() -> Vec<u32>,
 ) -> Findings {
     let mut findings = Findings::default();
     match found {
-        Linearized::Order(_) => {}
-        Linearized::Undecided { from, at, reason } => {
+        Linearization::Order(_) => {}
+        Linearization::Undecided { from, at, reason } => {
             let place = if place.is_empty() { place } else { format!(", {place}") };
             findings.undecided(match history.has_times() {
                 true => format!(
@@ -71,7 +71,7 @@ pub(super) fn conclude(
                 false => format!("{reason}{place}"),
             });
         }
-        Linearized::Contradiction { at, .. } => {
+        Linearization::Contradiction { at, .. } => {
             let since =
                 if history.has_times() { format!("; it is certain from {} on", Time(at)) } else { String::new() };
             let because = format!("no order of these explains what came back{since}");
@@ -83,7 +83,7 @@ pub(super) fn conclude(
 }
 
 /// Converts a call for the search. `owned`: the process matters.
-pub(super) fn interval(history: &Objects, call: &Call, owned: bool) -> Interval<Asked, Vec<i64>> {
+pub(super) fn interval(history: &Objects, call: &Call, owned: bool) -> Interval<ObjectCall, Vec<i64>> {
     let asked = (if owned { call.process } else { 0 }, call.action, call.argument);
     let list = history.list(call);
     let answer = call.is_ok().then(|| if list.is_empty() { vec![call.result] } else { list.to_vec() });
@@ -94,7 +94,7 @@ pub(super) fn interval(history: &Objects, call: &Call, owned: bool) -> Interval<
 /// Whether the calls are linearizable (Herlihy & Wing, 1990) as `model`; `None`: not decided.
 pub fn linearizable<M>(history: &Objects, model: &M, options: &Options) -> Option<bool>
 where
-    M: SequentialModel<Call = Asked, Answer = Vec<i64>> + Sync,
+    M: SequentialModel<Call = ObjectCall, Answer = Vec<i64>> + Sync,
 {
     let findings = by_search(history, options, model, true);
     if findings.is_empty() && !findings.undecided.is_empty() { None } else { Some(findings.is_empty()) }

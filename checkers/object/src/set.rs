@@ -14,7 +14,7 @@ use history::object::{Action, NOTHING, Objects};
 use super::element::each_element;
 use super::model::Set;
 use super::search::decide as search;
-use super::{Exactness, Findings, Object, Part, each_key};
+use super::{Exactness, Findings, KeyHistory, Object, each_key};
 
 /// A set: add, remove, contains, and reads of all.
 pub static LINEARIZABLE_SET: Object = Object {
@@ -55,8 +55,8 @@ fn linearizable(history: &Objects, options: &Options) -> Findings {
         if !calls.any(|(_, call)| call.action == Action::Read && call.is_ok()) {
             return each_element(part, options);
         }
-        let Some(chain) = Chain::of(part) else { return search(part, options, &Set, false) };
-        chain.judge(part, &mut findings);
+        let Some(chain) = Chain::from_key(part) else { return search(part, options, &Set, false) };
+        chain.check_key(part, &mut findings);
         findings
     })
 }
@@ -71,7 +71,7 @@ struct Chain {
 
 impl Chain {
     /// `None`: the set is not of this kind.
-    fn of(part: Part<'_>) -> Option<Chain> {
+    fn from_key(part: KeyHistory<'_>) -> Option<Chain> {
         let history = part.history;
         let mut chain = Chain { adds: BTreeMap::new(), reads: Vec::new() };
         for (i, call) in part.happened() {
@@ -90,7 +90,7 @@ impl Chain {
         Some(chain)
     }
 
-    fn judge(&self, part: Part<'_>, findings: &mut Findings) {
+    fn check_key(&self, part: KeyHistory<'_>, findings: &mut Findings) {
         let (history, place) = (part.history, part.name());
         let mut seen: BTreeSet<i64> = BTreeSet::new();
         let mut before: Option<usize> = None;
@@ -162,12 +162,12 @@ fn elements(history: &Objects, read: usize) -> &[i64] {
     if list == [NOTHING] { &[] } else { list }
 }
 
-fn reads_of(part: Part<'_>) -> Vec<usize> {
+fn reads_of(part: KeyHistory<'_>) -> Vec<usize> {
     let reads = part.happened().filter(|(_, call)| call.action == Action::Read && call.is_ok());
     reads.map(|(i, _)| i).collect()
 }
 
-fn final_read(part: Part<'_>) -> Findings {
+fn final_read(part: KeyHistory<'_>) -> Findings {
     let (history, mut findings) = (part.history, Findings::default());
     let Some(last) = reads_of(part).into_iter().max_by_key(|&i| history.calls[i].completed) else {
         findings.undecided(format!("the set was never read, {}", part.name()));
@@ -203,7 +203,7 @@ struct Element {
     seen: Vec<u32>,
 }
 
-fn every_read(part: Part<'_>, linearizable: bool) -> Findings {
+fn every_read(part: KeyHistory<'_>, linearizable: bool) -> Findings {
     let (history, place, mut findings) = (part.history, part.name(), Findings::default());
     // In order of invocation, as the history is.
     let reads = reads_of(part);
@@ -244,7 +244,7 @@ fn every_read(part: Part<'_>, linearizable: bool) -> Findings {
     findings
 }
 
-fn elements_of(part: Part<'_>, reads: &[usize], findings: &mut Findings) -> BTreeMap<i64, Element> {
+fn elements_of(part: KeyHistory<'_>, reads: &[usize], findings: &mut Findings) -> BTreeMap<i64, Element> {
     let (history, place) = (part.history, part.name());
     let mut all: BTreeMap<i64, Element> = BTreeMap::new();
     for i in part.places.iter().map(|&i| i as usize).filter(|&i| history.calls[i].action == Action::Add) {

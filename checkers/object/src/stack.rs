@@ -11,36 +11,38 @@ mod spans;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use check_search::{Budget, Interval, Searched};
+use check_search::{Budget, Interval, SearchResult};
 use history::object::{Action, NOTHING};
 
 use self::nest::{Value, nest};
-use super::search::Asked;
+use super::search::ObjectCall;
 
-type Op = Interval<Asked, Vec<i64>>;
+type Op = Interval<ObjectCall, Vec<i64>>;
 
 /// Searches for an order of stack operations. `None`: other operations, or undecided.
-pub(super) fn search(operations: &[Op], budget: &Budget) -> Option<Searched> {
-    let problem = Problem::of(operations)?;
+pub(super) fn search(operations: &[Op], budget: &Budget) -> Option<SearchResult> {
+    let problem = StackProblem::from_operations(operations)?;
     if let Some(popped) = problem.unique_pairs() {
         // Dropping all operations on a value preserves linearizability; unpopped values may be
         // gone.
-        let Some(known) = popped else { return Some(Searched::None) };
-        let Some(order) = problem.order(&known, problem.takers.is_empty()) else { return Some(Searched::None) };
-        if problem.takers.is_empty() {
-            return Some(Searched::Order(order));
+        let Some(known) = popped else { return Some(SearchResult::None) };
+        let Some(order) = problem.order(&known, problem.unknown_takes.is_empty()) else {
+            return Some(SearchResult::None);
+        };
+        if problem.unknown_takes.is_empty() {
+            return Some(SearchResult::Order(order));
         }
-        let Some(all) = problem.with_takers(known) else { return Some(Searched::None) };
+        let Some(all) = problem.with_unknown_pops(known) else { return Some(SearchResult::None) };
         if let Some(order) = problem.order(&all, true) {
-            return Some(Searched::Order(order));
+            return Some(SearchResult::Order(order));
         }
     }
-    pairs::search(&problem, budget).map(Searched::Order)
+    pairs::search(&problem, budget).map(SearchResult::Order)
 }
 
 /// An operation, its interval (`u64::MAX`: it never returned) and the dense id of its value.
 #[derive(Clone, Copy)]
-struct Done {
+struct TimedOperation {
     invoked: u64,
     returned: u64,
     value: u32,
@@ -49,18 +51,18 @@ struct Done {
 
 /// The operations by kind, each list in order of return.
 #[derive(Default)]
-struct Problem {
-    pushes: Vec<Done>,
-    pops: Vec<Done>,
-    empties: Vec<Done>,
+struct StackProblem {
+    pushes: Vec<TimedOperation>,
+    pops: Vec<TimedOperation>,
+    empties: Vec<TimedOperation>,
     /// Pops and pushes of unknown outcome, in order of invocation, the latter by value.
-    takers: Vec<Done>,
-    pending: Vec<Vec<Done>>,
+    unknown_takes: Vec<TimedOperation>,
+    pending: Vec<Vec<TimedOperation>>,
 }
 
-impl Problem {
-    fn of(operations: &[Op]) -> Option<Problem> {
-        let mut problem = Problem::default();
+impl StackProblem {
+    fn from_operations(operations: &[Op]) -> Option<StackProblem> {
+        let mut problem = StackProblem::default();
         let mut names: BTreeMap<i64, u32> = BTreeMap::new();
         for (operation, op) in (0..).zip(operations) {
             let seen = op.answer.as_ref().and_then(|answer| answer.first()).copied();
@@ -72,17 +74,17 @@ impl Problem {
             let list = match (op.call.1, op.completed, seen) {
                 (Action::Push, None, _) => &mut problem.pending[value as usize],
                 (Action::Push, Some(_), _) => &mut problem.pushes,
-                (Action::Pop, None, _) => &mut problem.takers,
+                (Action::Pop, None, _) => &mut problem.unknown_takes,
                 (Action::Pop, Some(_), Some(NOTHING)) => &mut problem.empties,
                 (Action::Pop, Some(_), Some(_)) => &mut problem.pops,
                 _ => return None,
             };
-            list.push(Done { invoked: op.invoked, returned, value, operation });
+            list.push(TimedOperation { invoked: op.invoked, returned, value, operation });
         }
         for list in [&mut problem.pushes, &mut problem.pops, &mut problem.empties] {
             list.sort_by_key(|done| done.returned);
         }
-        for list in problem.pending.iter_mut().chain([&mut problem.takers]) {
+        for list in problem.pending.iter_mut().chain([&mut problem.unknown_takes]) {
             list.sort_by_key(|done| done.invoked);
         }
         Some(problem)
@@ -90,8 +92,8 @@ impl Problem {
 
     /// The push of each pop, if every value was pushed once; the inner `None`: a value was popped
     /// that was not pushed, or popped twice.
-    fn unique_pairs(&self) -> Option<Option<Vec<(Done, Done)>>> {
-        let mut push_of: Vec<Option<Done>> = vec![None; self.pending.len()];
+    fn unique_pairs(&self) -> Option<Option<Vec<(TimedOperation, TimedOperation)>>> {
+        let mut push_of: Vec<Option<TimedOperation>> = vec![None; self.pending.len()];
         for push in self.pushes.iter().chain(self.pending.iter().flatten()) {
             if push_of[push.value as usize].replace(*push).is_some() {
                 return None;
@@ -102,14 +104,18 @@ impl Problem {
 
     /// Assigns pops with unknown outcome, in order of invocation, to the values that must have
     /// left, in order of deadline. `None`: there are too few pops.
-    fn with_takers(&self, mut pairs: Vec<(Done, Done)>) -> Option<Vec<(Done, Done)>> {
+    fn with_unknown_pops(
+        &self,
+        mut pairs: Vec<(TimedOperation, TimedOperation)>,
+    ) -> Option<Vec<(TimedOperation, TimedOperation)>> {
         let taken: BTreeSet<u32> = pairs.iter().map(|(push, _)| push.operation).collect();
         let left = self.pushes.iter().filter(|push| !taken.contains(&push.operation));
-        let mut must: Vec<(u64, Done)> = left.filter_map(|push| Some((self.deadline(*push, &pairs)?, *push))).collect();
+        let mut must: Vec<(u64, TimedOperation)> =
+            left.filter_map(|push| Some((self.deadline(*push, &pairs)?, *push))).collect();
         must.sort_by_key(|(deadline, push)| (*deadline, push.operation));
-        let mut takers = self.takers.iter();
+        let mut unknown_takes = self.unknown_takes.iter();
         for (deadline, push) in must {
-            let taker = takers.next().filter(|taker| taker.invoked <= deadline)?;
+            let taker = unknown_takes.next().filter(|taker| taker.invoked <= deadline)?;
             pairs.push((push, *taker));
         }
         Some(pairs)
@@ -117,14 +123,14 @@ impl Problem {
 
     /// The time by which a value must be popped: the first return of a pop of a value beneath it,
     /// or of an empty pop.
-    fn deadline(&self, push: Done, pairs: &[(Done, Done)]) -> Option<u64> {
+    fn deadline(&self, push: TimedOperation, pairs: &[(TimedOperation, TimedOperation)]) -> Option<u64> {
         let on = pairs.iter().filter(|(below, pop)| below.returned < push.invoked && push.returned < pop.invoked);
         let none = self.empties.iter().find(|pop| push.returned < pop.invoked);
         on.map(|(_, pop)| pop).chain(none).map(|pop| pop.returned).min()
     }
 
     /// An order in which these pops take these pushes; `with_left` includes the unpopped pushes.
-    fn order(&self, pairs: &[(Done, Done)], with_left: bool) -> Option<Vec<u32>> {
+    fn order(&self, pairs: &[(TimedOperation, TimedOperation)], with_left: bool) -> Option<Vec<u32>> {
         let mut taken = BTreeSet::new();
         let mut values = Vec::with_capacity(self.pushes.len());
         for (push, pop) in pairs {

@@ -9,13 +9,13 @@ use std::collections::{BTreeMap, HashMap};
 use std::hash::BuildHasherDefault;
 
 use base::Fingerprint;
-use check_search::{Interval, Linearized, SequentialModel, linearize};
+use check_search::{Interval, Linearization, SequentialModel, linearize};
 use check_types::Options;
 use history::object::{Action, Call, NOTHING, Objects};
 
 use super::needs::shrink_with_needs;
-use super::search::{Asked, conclude, interval};
-use super::{Exactness, Findings, Object, Part, each_key};
+use super::search::{ObjectCall, conclude, interval};
+use super::{Exactness, Findings, KeyHistory, Object, each_key};
 
 /// A store of strings.
 pub static KV: Object = Object {
@@ -25,25 +25,25 @@ pub static KV: Object = Object {
     decide: |history, options| each_key(history, options, &|part| of_key(part, options)),
 };
 
-fn of_key(part: Part<'_>, options: &Options) -> Findings {
+fn of_key(part: KeyHistory<'_>, options: &Options) -> Findings {
     let history = part.history;
     let places: Vec<usize> = part.happened().map(|(i, _)| i).collect();
     options.limit.expect(places.len() as u64);
     let search = |places: &[usize]| {
-        let intervals: Vec<Interval<Asked, Vec<i64>>> =
+        let intervals: Vec<Interval<ObjectCall, Vec<i64>>> =
             places.iter().map(|&i| interval(history, &history.calls[i], false)).collect();
-        linearize(&Strings::of(history, places), &intervals, options)
+        linearize(&Strings::from_key(history, places), &intervals, options)
     };
     let contradicts = |some: &[u32]| {
         let some: Vec<usize> = some.iter().map(|&i| places[i as usize]).collect();
-        matches!(search(&some), Linearized::Contradiction { .. })
+        matches!(search(&some), Linearization::Contradiction { .. })
     };
     let shrink = || shrink_with_needs(&sources(history, &places), contradicts);
     let found = match search(&places) {
         // The search uses future reads, so the violation is only certain after the last read.
-        Linearized::Contradiction { operation, .. } => {
+        Linearization::Contradiction { operation, .. } => {
             let ends = places.iter().map(|&i| &history.calls[i]).filter(|call| is_get(call)).map(|call| call.completed);
-            Linearized::Contradiction { at: ends.max().unwrap_or(0), operation }
+            Linearization::Contradiction { at: ends.max().unwrap_or(0), operation }
         }
         found => found,
     };
@@ -91,7 +91,7 @@ struct Strings {
 }
 
 impl Strings {
-    fn of(history: &Objects, places: &[usize]) -> Strings {
+    fn from_key(history: &Objects, places: &[usize]) -> Strings {
         let calls = || places.iter().map(|&i| &history.calls[i]);
         let values = calls().map(|call| if is_get(call) { call.result } else { call.argument });
         let texts: BTreeMap<i64, String> = values.map(|value| (value, text(history, value))).collect();
@@ -129,14 +129,14 @@ impl Strings {
 impl SequentialModel for Strings {
     /// A node of the tree.
     type State = u32;
-    type Call = Asked;
+    type Call = ObjectCall;
     type Answer = Vec<i64>;
 
     fn initial(&self) -> u32 {
         EMPTY
     }
 
-    fn step(&self, state: &u32, call: &Asked, answer: Option<&Vec<i64>>) -> Option<u32> {
+    fn step(&self, state: &u32, call: &ObjectCall, answer: Option<&Vec<i64>>) -> Option<u32> {
         match call.1 {
             Action::Put => self.wholes.get(&call.2).copied(),
             Action::Append => {
@@ -149,11 +149,11 @@ impl SequentialModel for Strings {
         }
     }
 
-    fn is_read(&self, call: &Asked, _answer: Option<&Vec<i64>>) -> bool {
+    fn is_read(&self, call: &ObjectCall, _answer: Option<&Vec<i64>>) -> bool {
         call.1 == Action::Get
     }
 
-    fn overwrites(&self, call: &Asked, _answer: Option<&Vec<i64>>) -> bool {
+    fn overwrites(&self, call: &ObjectCall, _answer: Option<&Vec<i64>>) -> bool {
         call.1 == Action::Put
     }
 }

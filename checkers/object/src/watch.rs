@@ -9,23 +9,23 @@ use std::collections::BTreeMap;
 use check_types::Options;
 use history::object::{Action, NOTHING, Objects};
 
-use super::{Exactness, Findings, Object, Part, each_key};
+use super::{Exactness, Findings, KeyHistory, Object, each_key};
 
 /// Watchers of a key.
 pub static WATCH: Object = Object {
     name: "watch",
-    summary: "every watcher is told the writes in one order, none left out, none twice, none that nobody wrote",
+    summary: "every watcher receives the writes in one order, none left out, none twice, none that nobody wrote",
     exactness: Exactness::Exact,
-    decide: |history: &Objects, options: &Options| each_key(history, options, &judge),
+    decide: |history: &Objects, options: &Options| each_key(history, options, &check_key),
 };
 
 /// A received value, and the operation that returned it.
-type Told = (i64, usize);
+type Notification = (i64, usize);
 
 /// By value: its neighbour, and the operation that shows it.
-type Neighbours = BTreeMap<i64, (Told, usize)>;
+type Neighbours = BTreeMap<i64, (Notification, usize)>;
 
-fn judge(part: Part<'_>) -> Findings {
+fn check_key(part: KeyHistory<'_>) -> Findings {
     let mut findings = Findings::default();
     let logs = logs(part);
     phantoms(part, &logs, &mut findings);
@@ -35,7 +35,12 @@ fn judge(part: Part<'_>) -> Findings {
         let mut seen: BTreeMap<i64, usize> = BTreeMap::new();
         for &(value, i) in log {
             if let Some(&first) = seen.get(&value) {
-                findings.add("told twice", part.name(), format!("a watcher was told {value} twice"), [first, i]);
+                findings.add(
+                    "duplicate notification",
+                    part.name(),
+                    format!("a watcher received {value} twice"),
+                    [first, i],
+                );
                 return findings;
             }
             seen.insert(value, i);
@@ -44,13 +49,13 @@ fn judge(part: Part<'_>) -> Findings {
             let ((a, i), (b, j)) = (pair[0], pair[1]);
             let (next, from) = *after.entry(a).or_insert(((b, j), i));
             if next.0 != b {
-                let because = format!("one watcher was told {} after {a}, another {b}", next.0);
+                let because = format!("one watcher received {} after {a}, another {b}", next.0);
                 findings.add("different order", part.name(), because, [from, next.1, i, j]);
                 return findings;
             }
             let (previous, to) = *before.entry(b).or_insert(((a, i), j));
             if previous.0 != a {
-                let because = format!("one watcher was told {b} after {}, another after {a}", previous.0);
+                let because = format!("one watcher received {b} after {}, another after {a}", previous.0);
                 findings.add("different order", part.name(), because, [previous.1, to, i, j]);
                 return findings;
             }
@@ -61,8 +66,8 @@ fn judge(part: Part<'_>) -> Findings {
 }
 
 /// The values that each process received, in order.
-fn logs(part: Part<'_>) -> BTreeMap<u32, Vec<Told>> {
-    let mut logs: BTreeMap<u32, Vec<Told>> = BTreeMap::new();
+fn logs(part: KeyHistory<'_>) -> BTreeMap<u32, Vec<Notification>> {
+    let mut logs: BTreeMap<u32, Vec<Notification>> = BTreeMap::new();
     for (i, call) in part.happened().filter(|(_, call)| call.action == Action::Watch && call.is_ok()) {
         let told = part.history.list(call).iter().map(|&value| (value, i));
         logs.entry(call.process).or_default().extend(told);
@@ -71,7 +76,7 @@ fn logs(part: Part<'_>) -> BTreeMap<u32, Vec<Told>> {
 }
 
 /// Reports values that nobody wrote (if the history has writes), or received before their write.
-fn phantoms(part: Part<'_>, logs: &BTreeMap<u32, Vec<Told>>, findings: &mut Findings) {
+fn phantoms(part: KeyHistory<'_>, logs: &BTreeMap<u32, Vec<Notification>>, findings: &mut Findings) {
     let writes = part.happened().filter(|(_, call)| call.action == Action::Transact && call.argument != NOTHING);
     let mut written: BTreeMap<i64, usize> = BTreeMap::new();
     for (i, call) in writes {
@@ -83,9 +88,11 @@ fn phantoms(part: Part<'_>, logs: &BTreeMap<u32, Vec<Told>>, findings: &mut Find
     for &(value, i) in logs.values().flatten() {
         let told = &part.history.calls[i];
         match written.get(&value) {
-            None => findings.add("phantom value", part.name(), format!("{value} was told, but nobody wrote it"), [i]),
+            None => {
+                findings.add("phantom value", part.name(), format!("{value} was received, but nobody wrote it"), [i])
+            }
             Some(&write) if told.completed < part.history.calls[write].invoked => {
-                let because = format!("{value} was told before anybody began to write it");
+                let because = format!("{value} was received before anybody began to write it");
                 findings.add("value from the future", part.name(), because, [i, write]);
             }
             Some(_) => {}
@@ -94,7 +101,7 @@ fn phantoms(part: Part<'_>, logs: &BTreeMap<u32, Vec<Told>>, findings: &mut Find
 }
 
 /// Reports a cycle of successors, in which several watchers together contradict each other.
-fn cycle(part: Part<'_>, after: &BTreeMap<i64, (Told, usize)>, findings: &mut Findings) {
+fn cycle(part: KeyHistory<'_>, after: &BTreeMap<i64, (Notification, usize)>, findings: &mut Findings) {
     let mut walked: BTreeMap<i64, i64> = BTreeMap::new();
     for &start in after.keys() {
         let mut at = start;
@@ -102,7 +109,7 @@ fn cycle(part: Part<'_>, after: &BTreeMap<i64, (Told, usize)>, findings: &mut Fi
             if let Some(&walk) = walked.get(&at) {
                 if walk == start {
                     let because =
-                        format!("going from each value to the next that a watcher was told, {at} comes again");
+                        format!("going from each value to the next that a watcher received, {at} comes again");
                     findings.add("different order", part.name(), because, ring(after, at));
                     return;
                 }
@@ -115,7 +122,7 @@ fn cycle(part: Part<'_>, after: &BTreeMap<i64, (Told, usize)>, findings: &mut Fi
 }
 
 /// The operations that make up a cycle.
-fn ring(after: &BTreeMap<i64, (Told, usize)>, start: i64) -> Vec<usize> {
+fn ring(after: &BTreeMap<i64, (Notification, usize)>, start: i64) -> Vec<usize> {
     let (mut places, mut at) = (Vec::new(), start);
     while let Some(&((next, j), i)) = after.get(&at) {
         places.extend([i, j]);

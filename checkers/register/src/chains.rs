@@ -5,13 +5,13 @@ use std::collections::BTreeMap;
 use check_report::AnomalyKind;
 
 use super::clusters::{Cluster, NONE};
-use super::decide::{Decider, Suspects};
+use super::decide::{ShardChecker, Suspects};
 
-impl Decider<'_> {
+impl ShardChecker<'_> {
     /// Links the clusters of effective compare-and-sets and returns the successor of each cluster.
     /// Members keep `from`, which distinguishes them from heads.
-    pub(super) fn glue(&mut self) -> Vec<u32> {
-        self.spread_sight();
+    pub(super) fn link_chains(&mut self) -> Vec<u32> {
+        self.propagate_seen();
         let count = self.clusters.all.len();
         let mut next = vec![NONE; count];
         let mut rivals: Vec<(u32, u32)> = Vec::new();
@@ -33,7 +33,7 @@ impl Decider<'_> {
                 let mut ids = vec![cluster.from];
                 ids.extend(downstream(one, &next));
                 ids.extend(downstream(other, &next));
-                self.break_key(cluster.key, AnomalyKind::LostUpdate, Suspects::Values(ids));
+                self.mark_invalid(cluster.key, AnomalyKind::LostUpdate, Suspects::Values(ids));
             }
         }
         self.check_chains(&next);
@@ -42,7 +42,7 @@ impl Decider<'_> {
 
     /// A compare-and-set with unknown outcome whose value was seen took effect, so it saw its
     /// input.
-    fn spread_sight(&mut self) {
+    fn propagate_seen(&mut self) {
         for id in 0..self.clusters.all.len() {
             let mut cluster = self.clusters.all[id];
             while cluster.live() && cluster.from != NONE {
@@ -75,7 +75,7 @@ impl Decider<'_> {
             }
         }
         for (key, ids) in lost {
-            self.break_key(key, AnomalyKind::CasCycle, Suspects::Values(ids));
+            self.mark_invalid(key, AnomalyKind::CasCycle, Suspects::Values(ids));
         }
     }
 
@@ -88,7 +88,7 @@ impl Decider<'_> {
             reached[id as usize] = true;
             let cluster = self.clusters.all[id as usize];
             if cluster.f < s && cluster.live() {
-                self.break_key(cluster.key, AnomalyKind::StaleRead, Suspects::Values(links(latest, id, next)));
+                self.mark_invalid(cluster.key, AnomalyKind::StaleRead, Suspects::Values(links(latest, id, next)));
                 downstream(id, next).into_iter().for_each(|id| reached[id as usize] = true);
                 return;
             }

@@ -6,7 +6,7 @@ use std::hash::BuildHasherDefault;
 use base::Fingerprint;
 use history::{Columns, ErrorKind, Function, NIL, Outcome};
 
-use super::keys::{Keys, Part};
+use super::keys::{DenseKeys, KeyPartition};
 
 pub(super) const NONE: u32 = u32::MAX;
 
@@ -51,7 +51,7 @@ impl Cluster {
 }
 
 /// Finds the cluster of a value.
-pub(super) enum Index {
+pub(super) enum ClusterIndex {
     /// By value, when values are dense and unique over all keys, as those of our own workloads are.
     Dense(Vec<u32>),
     /// By key and value.
@@ -63,7 +63,7 @@ pub(super) struct NotDense;
 
 pub(super) struct Clusters {
     pub(super) all: Vec<Cluster>,
-    pub(super) index: Index,
+    pub(super) index: ClusterIndex,
     pub(super) keys: Vec<KeyState>,
 }
 
@@ -82,7 +82,12 @@ pub(super) struct KeyState {
 
 impl Clusters {
     /// One pass over the history.
-    pub(super) fn gather(columns: &Columns, keys: &Keys, part: Part, index: Index) -> Result<Clusters, NotDense> {
+    pub(super) fn gather(
+        columns: &Columns,
+        keys: &DenseKeys,
+        part: KeyPartition,
+        index: ClusterIndex,
+    ) -> Result<Clusters, NotDense> {
         let count = part.count(keys.count);
         let mut all = Vec::with_capacity(count + (columns.len() >> (part.bits + 1)) + 16);
         all.extend((0..count as u32).map(|key| Cluster::new(key, Writer::Initial)));
@@ -169,7 +174,7 @@ impl Clusters {
         }
         let fresh = self.all.len() as u32;
         let id = match &mut self.index {
-            Index::Dense(ids) => match ids.get_mut(value as usize) {
+            ClusterIndex::Dense(ids) => match ids.get_mut(value as usize) {
                 Some(id) => {
                     if *id == NONE {
                         *id = fresh;
@@ -179,7 +184,7 @@ impl Clusters {
                 // Greater than everything written: nobody wrote it.
                 None => return Err(NotDense),
             },
-            Index::Hashed(ids) => *ids.entry((key, value)).or_insert(fresh),
+            ClusterIndex::Hashed(ids) => *ids.entry((key, value)).or_insert(fresh),
         };
         if id == fresh {
             self.all.push(Cluster::new(key, Writer::Nobody));

@@ -7,50 +7,50 @@ use std::collections::{BTreeMap, HashMap};
 use check_report::AnomalyKind;
 use check_types::Options;
 use history::{Columns, NIL};
-use verifier::register::Since;
+use verifier::register::InstalledValue;
 
-use super::clusters::{Clusters, Index, NONE};
-use super::keys::{Keys, Part};
+use super::clusters::{ClusterIndex, Clusters, NONE};
+use super::keys::{DenseKeys, KeyPartition};
 use super::suspects::ByKey;
-use crate::exact::{self, Op, Search};
+use crate::exact::{self, Op, SearchOutcome};
 use crate::witness;
 
 /// Checks the keys of one part and collects suspects for at most `max_explained` of them.
 /// `greatest` is the greatest written value, if values are dense.
-pub(super) fn decide_shard(
+pub(super) fn check_shard(
     columns: &Columns,
-    keys: &Keys,
-    part: Part,
+    keys: &DenseKeys,
+    part: KeyPartition,
     greatest: Option<usize>,
-    told: usize,
+    max_explained: usize,
     options: &Options,
 ) -> Shard {
-    let dense = greatest.map(|greatest| Index::Dense(vec![NONE; greatest + 1]));
-    let hashed = || Index::Hashed(HashMap::default());
+    let dense = greatest.map(|greatest| ClusterIndex::Dense(vec![NONE; greatest + 1]));
+    let hashed = || ClusterIndex::Hashed(HashMap::default());
     let gather = |index| Clusters::gather(columns, keys, part, index);
     let gathered = dense.and_then(|index| gather(index).ok()).or_else(|| gather(hashed()).ok());
     let shard = Shard::default();
     let Some(clusters) = gathered else { return shard };
-    Decider { columns, keys, part, options, clusters, shard, by_key: OnceCell::new() }.decide(told)
+    ShardChecker { columns, keys, part, options, clusters, shard, by_key: OnceCell::new() }.decide(max_explained)
 }
 
 /// The results for one thread's keys.
 #[derive(Default)]
 pub(super) struct Shard {
-    pub(super) troubles: Vec<Trouble>,
+    pub(super) failures: Vec<KeyFailure>,
     /// Linearization orders by key, for searched keys or on request.
     pub(super) orders: BTreeMap<u32, Vec<u32>>,
     /// The install times of the values, for valid keys with failed compare-and-sets.
-    pub(super) since: Vec<Since>,
+    pub(super) since: Vec<InstalledValue>,
 }
 
 /// A key that is not shown to be linearizable.
-pub(super) struct Trouble {
+pub(super) struct KeyFailure {
     pub(super) key: u32,
-    pub(super) what: What,
+    pub(super) what: FailureKind,
 }
 
-pub(super) enum What {
+pub(super) enum FailureKind {
     /// The suspects contain a violation.
     Broken(AnomalyKind, Suspects),
     Undecided(String),
@@ -68,10 +68,10 @@ pub(super) enum Suspects {
 }
 
 /// The state of checking one thread's keys. Each stage is implemented in its own file.
-pub(super) struct Decider<'a> {
+pub(super) struct ShardChecker<'a> {
     pub(super) columns: &'a Columns,
-    pub(super) keys: &'a Keys<'a>,
-    pub(super) part: Part,
+    pub(super) keys: &'a DenseKeys<'a>,
+    pub(super) part: KeyPartition,
     pub(super) options: &'a Options,
     pub(super) clusters: Clusters,
     pub(super) shard: Shard,
@@ -79,16 +79,16 @@ pub(super) struct Decider<'a> {
     pub(super) by_key: OnceCell<ByKey>,
 }
 
-impl Decider<'_> {
-    fn decide(mut self, told: usize) -> Shard {
+impl ShardChecker<'_> {
+    fn decide(mut self, max_explained: usize) -> Shard {
         let any_cas = self.clusters.keys.iter().any(|key| key.has_cas);
-        let next = if any_cas { self.glue() } else { Vec::new() };
+        let next = if any_cas { self.link_chains() } else { Vec::new() };
         let mut zones = self.zones(&next);
         zones.sort();
         self.sweep(&zones, &next);
-        self.date(&zones, &next);
+        self.find_install_times(&zones, &next);
         self.search_the_rest();
-        self.name_suspects(told);
+        self.collect_suspects(max_explained);
         self.shard
     }
 
@@ -96,10 +96,10 @@ impl Decider<'_> {
         self.keys.name(self.part.dense(local))
     }
 
-    pub(super) fn break_key(&mut self, key: u32, kind: AnomalyKind, suspects: Suspects) {
+    pub(super) fn mark_invalid(&mut self, key: u32, kind: AnomalyKind, suspects: Suspects) {
         if !std::mem::replace(&mut self.clusters.keys[key as usize].broken, true) {
             let key = self.key_name(key);
-            self.shard.troubles.push(Trouble { key, what: What::Broken(kind, suspects) });
+            self.shard.failures.push(KeyFailure { key, what: FailureKind::Broken(kind, suspects) });
         }
     }
 
@@ -115,22 +115,23 @@ impl Decider<'_> {
         }
         for key in keys {
             let indices = self.operations_of_key(key).to_vec();
-            let ops: Vec<Op> = indices.iter().filter_map(|&i| Op::of(self.columns, i)).collect();
+            let ops: Vec<Op> = indices.iter().filter_map(|&i| Op::from_columns(self.columns, i)).collect();
             match exact::search(&ops, NIL, self.options) {
-                Search::Order(order) => drop(self.shard.orders.insert(self.key_name(key), order)),
-                Search::None { at } => {
+                SearchOutcome::Order(order) => drop(self.shard.orders.insert(self.key_name(key), order)),
+                SearchOutcome::None { at } => {
                     let all = indices.partition_point(|&i| self.columns.sent[i as usize] <= at);
                     // The last few operations usually suffice, and are quick to shrink.
                     let few = [32, 256, 2048].into_iter().filter(|few| *few < all);
                     let mut latest = few.map(|few| &indices[all - few..all]);
                     let suspects = latest.find(|latest| witness::is_contradiction(self.columns, &indices, latest));
                     let suspects = suspects.unwrap_or(&indices[..all]).to_vec();
-                    self.break_key(key, AnomalyKind::NoOrder, Suspects::Named(suspects));
+                    self.mark_invalid(key, AnomalyKind::NoOrder, Suspects::Named(suspects));
                 }
-                Search::GaveUp { at, reason } => {
+                SearchOutcome::GaveUp { at, reason } => {
                     let key = self.key_name(key);
-                    let what = What::Undecided(format!("{reason} at {}; it is consistent up to there", base::Time(at)));
-                    self.shard.troubles.push(Trouble { key, what });
+                    let what =
+                        FailureKind::Undecided(format!("{reason} at {}; it is consistent up to there", base::Time(at)));
+                    self.shard.failures.push(KeyFailure { key, what });
                 }
             }
         }

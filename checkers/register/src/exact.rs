@@ -6,7 +6,7 @@
 
 use std::collections::BTreeSet;
 
-use check_search::{Budget, Interval, Linearized, SequentialModel, linearize};
+use check_search::{Budget, Interval, Linearization, SequentialModel, linearize};
 use history::{Columns, ErrorKind, Function, Outcome};
 
 /// One operation of a key, as the search needs it.
@@ -82,7 +82,7 @@ impl Step {
 
 impl Op {
     /// The operation at `index`, or `None` if it constrains nothing, such as a failed write.
-    pub fn of(columns: &Columns, index: u32) -> Option<Op> {
+    pub fn from_columns(columns: &Columns, index: u32) -> Option<Op> {
         let i = index as usize;
         let (argument, expected) = (columns.argument[i], columns.expected[i]);
         let step = match (columns.function[i], columns.outcome[i]) {
@@ -104,7 +104,7 @@ impl Op {
 
 /// What the search found.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Search {
+pub enum SearchOutcome {
     /// An order that explains everything, as indices into the history.
     Order(Vec<u32>),
     /// No order explains the operations up to the return at this time.
@@ -122,11 +122,11 @@ pub enum Search {
 }
 
 /// Searches an order of `ops` (of one key, whose first value is `initial`) within `budget`.
-pub fn search(ops: &[Op], initial: u64, budget: impl Into<Budget>) -> Search {
+pub fn search(ops: &[Op], initial: u64, budget: impl Into<Budget>) -> SearchOutcome {
     let mut named: BTreeSet<u64> = ops.iter().filter_map(|op| op.step.names()).collect();
     named.insert(initial);
     if let Some(phantom) = phantom(ops, initial) {
-        return Search::None { at: phantom.done };
+        return SearchOutcome::None { at: phantom.done };
     }
     let denied = ops.iter().any(|op| matches!(op.step, Step::Not(_)));
     // Without a failed compare-and-set, a pending mutation of an unobserved value is irrelevant.
@@ -142,9 +142,11 @@ pub fn search(ops: &[Op], initial: u64, budget: impl Into<Budget>) -> Search {
     };
     let intervals: Vec<_> = kept.iter().map(interval).collect();
     match linearize(&Register { initial }, &intervals, budget) {
-        Linearized::Order(order) => Search::Order(order.into_iter().map(|i| kept[i as usize].index).collect()),
-        Linearized::Contradiction { at, .. } => Search::None { at },
-        Linearized::Undecided { at, reason, .. } => Search::GaveUp { at, reason },
+        Linearization::Order(order) => {
+            SearchOutcome::Order(order.into_iter().map(|i| kept[i as usize].index).collect())
+        }
+        Linearization::Contradiction { at, .. } => SearchOutcome::None { at },
+        Linearization::Undecided { at, reason, .. } => SearchOutcome::GaveUp { at, reason },
     }
 }
 

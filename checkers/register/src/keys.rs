@@ -7,7 +7,7 @@ use history::Columns;
 
 /// Runs `decide` on each part, one thread per part. The first runs on the calling thread, which
 /// keeps the scheduler from putting another on its core.
-pub(super) fn in_parallel<T: Send>(parts: &[Part], decide: impl Fn(Part) -> T + Sync) -> Vec<T> {
+pub(super) fn in_parallel<T: Send>(parts: &[KeyPartition], decide: impl Fn(KeyPartition) -> T + Sync) -> Vec<T> {
     let Some((first, others)) = parts.split_first() else { return Vec::new() };
     thread::scope(|scope| {
         let others: Vec<_> = others.iter().map(|part| scope.spawn(|| decide(*part))).collect();
@@ -19,30 +19,30 @@ pub(super) fn in_parallel<T: Send>(parts: &[Part], decide: impl Fn(Part) -> T + 
 }
 
 /// Dense key numbers: the keys themselves if they are dense enough, otherwise their ranks.
-pub(super) struct Keys<'a> {
+pub(super) struct DenseKeys<'a> {
     pub(super) count: usize,
     /// The dense key of each operation.
     pub(super) dense: Cow<'a, [u32]>,
     ranked: Option<Vec<u32>>,
 }
 
-impl Keys<'_> {
-    pub(super) fn of(columns: &Columns) -> Keys<'_> {
+impl DenseKeys<'_> {
+    pub(super) fn from_columns(columns: &Columns) -> DenseKeys<'_> {
         let greatest = columns.key.iter().copied().reduce(u32::max).map_or(0, |key| key as usize + 1);
         if greatest <= columns.len() * 4 + 1024 {
-            return Keys { count: greatest, dense: Cow::Borrowed(&columns.key), ranked: None };
+            return DenseKeys { count: greatest, dense: Cow::Borrowed(&columns.key), ranked: None };
         }
         let mut ranked = columns.key.clone();
         ranked.sort_unstable();
         ranked.dedup();
         let dense = columns.key.iter().map(|key| ranked.binary_search(key).unwrap_or(0) as u32).collect();
-        Keys { count: ranked.len(), dense: Cow::Owned(dense), ranked: Some(ranked) }
+        DenseKeys { count: ranked.len(), dense: Cow::Owned(dense), ranked: Some(ranked) }
     }
 
     /// About one part per thread.
-    pub(super) fn parts(&self, threads: usize) -> Vec<Part> {
+    pub(super) fn parts(&self, threads: usize) -> Vec<KeyPartition> {
         let bits = threads.clamp(1, 64).min(self.count.max(1)).next_power_of_two().trailing_zeros();
-        (0..1 << bits).map(|shard| Part { shard, bits }).collect()
+        (0..1 << bits).map(|shard| KeyPartition { shard, bits }).collect()
     }
 
     /// The key with this dense number.
@@ -53,12 +53,12 @@ impl Keys<'_> {
 
 /// The keys of one thread: those whose dense number has `shard` in its lowest `bits`.
 #[derive(Clone, Copy)]
-pub(super) struct Part {
+pub(super) struct KeyPartition {
     pub(super) shard: usize,
     pub(super) bits: u32,
 }
 
-impl Part {
+impl KeyPartition {
     #[inline]
     pub(super) fn local(self, dense: u32) -> Option<u32> {
         (dense as usize & ((1 << self.bits) - 1) == self.shard).then_some(dense >> self.bits)
@@ -73,7 +73,11 @@ impl Part {
     /// Visits every operation on its keys, with the local key number. Branch-free, because which
     /// thread owns a key is unpredictable.
     #[inline]
-    pub(super) fn operations<E>(self, keys: &Keys, mut see: impl FnMut(usize, u32) -> Result<(), E>) -> Result<(), E> {
+    pub(super) fn operations<E>(
+        self,
+        keys: &DenseKeys,
+        mut see: impl FnMut(usize, u32) -> Result<(), E>,
+    ) -> Result<(), E> {
         if self.bits == 0 {
             return keys.dense.iter().enumerate().try_for_each(|(i, key)| see(i, *key));
         }

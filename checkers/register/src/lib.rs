@@ -29,9 +29,9 @@
 
 mod chains;
 mod clusters;
-mod dates;
 mod decide;
 mod exact;
+mod install_times;
 mod keys;
 mod orders;
 mod single_pass;
@@ -47,8 +47,8 @@ use history::{Columns, History};
 use verifier::evidence::Evidence;
 
 use clusters::greatest_dense;
-use decide::{Shard, Suspects, Trouble, What, decide_shard};
-use keys::{Keys, Part, in_parallel};
+use decide::{FailureKind, KeyFailure, Shard, Suspects, check_shard};
+use keys::{DenseKeys, KeyPartition, in_parallel};
 
 /// Checks linearizability key by key (it is a local property), on `options.threads` threads. Linear
 /// in the history, except for keys that need the exact search.
@@ -56,17 +56,17 @@ pub fn linearizable(history: &History, options: &Options) -> Report {
     let Some(mut decided) = decide(&history.operations, options.anomalies.max(1), options) else {
         return Report::new("linearizable", Verdict::Valid, history.len());
     };
-    let doubt = doubt(&history.operations, &decided, options);
+    let rejection = rejection(&history.operations, &decided, options);
     let order = options.certificate.then(|| {
         let mut orders = std::collections::BTreeMap::new();
         decided.iter_mut().for_each(|shard| orders.append(&mut shard.orders));
         orders.into_values().flatten().collect()
     });
-    let mut troubles: Vec<Trouble> = decided.into_iter().flat_map(|shard| shard.troubles).collect();
-    troubles.sort_by_key(|trouble| trouble.key);
-    let report = judge(history, troubles, order, options);
-    match doubt {
-        Some(doubt) => Report::new(report.model, Verdict::bug(doubt), report.operations),
+    let mut failures: Vec<KeyFailure> = decided.into_iter().flat_map(|shard| shard.failures).collect();
+    failures.sort_by_key(|failure| failure.key);
+    let report = build_report(history, failures, order, options);
+    match rejection {
+        Some(rejection) => Report::new(report.model, Verdict::bug(rejection), report.operations),
         None => report,
     }
 }
@@ -74,31 +74,33 @@ pub fn linearizable(history: &History, options: &Options) -> Report {
 /// Whether a history is certainly linearizable; nothing is explained.
 pub fn is_linearizable(history: &History, options: &Options) -> bool {
     let columns = &history.operations;
-    let right = |shards: &[Shard]| shards.iter().all(|shard| shard.troubles.is_empty());
-    decide(columns, 0, options).is_none_or(|shards| right(&shards) && doubt(columns, &shards, options).is_none())
+    let right = |shards: &[Shard]| shards.iter().all(|shard| shard.failures.is_empty());
+    decide(columns, 0, options).is_none_or(|shards| right(&shards) && rejection(columns, &shards, options).is_none())
 }
 
 /// The results per shard, with suspects for `max_explained` keys. `None`: the fast path proved all.
-fn decide(columns: &Columns, told: usize, options: &Options) -> Option<Vec<Shard>> {
-    let keys = Keys::of(columns);
+fn decide(columns: &Columns, max_explained: usize, options: &Options) -> Option<Vec<Shard>> {
+    let keys = DenseKeys::from_columns(columns);
     let shown = match options {
         Options { certificate: true, .. } => false,
         // The verifier's own pass proves as much as the fast path, so only one of them runs.
         Options { recheck: true, .. } => verifier::values::refute(columns, None, evidence).is_none(),
-        _ => single_pass::shows(columns, &keys, options.threads),
+        _ => single_pass::proves(columns, &keys, options.threads),
     };
     if shown {
         return None;
     }
     let greatest = greatest_dense(columns);
-    Some(in_parallel(&keys.parts(options.threads), |part| decide_shard(columns, &keys, part, greatest, told, options)))
+    Some(in_parallel(&keys.parts(options.threads), |part| {
+        check_shard(columns, &keys, part, greatest, max_explained, options)
+    }))
 }
 
 /// Decides a small history on one thread, without the single pass, and returns the proof.
 fn evidence(columns: &Columns, budget: usize) -> Evidence {
-    let (keys, options) = (Keys::of(columns), Options { budget, ..Options::default() });
-    let all = Part { shard: 0, bits: 0 };
-    collect_evidence(&[decide_shard(columns, &keys, all, greatest_dense(columns), 0, &options)])
+    let (keys, options) = (DenseKeys::from_columns(columns), Options { budget, ..Options::default() });
+    let all = KeyPartition { shard: 0, bits: 0 };
+    collect_evidence(&[check_shard(columns, &keys, all, greatest_dense(columns), 0, &options)])
 }
 
 /// The keys of a small history that are not shown to be linearizable within `budget`.
@@ -111,14 +113,14 @@ fn collect_evidence(shards: &[Shard]) -> Evidence {
     for shard in shards {
         evidence.orders.extend(shard.orders.iter().map(|(key, order)| (*key, order.clone())));
         evidence.since.extend(&shard.since);
-        evidence.unproven.extend(shard.troubles.iter().map(|trouble| trouble.key));
+        evidence.unproven.extend(shard.failures.iter().map(|failure| failure.key));
     }
     evidence
 }
 
 /// With [`Options::recheck`]: why the verifier rejects a `valid` verdict, if it does.
-fn doubt(columns: &Columns, decided: &[Shard], options: &Options) -> Option<String> {
-    let valid = decided.iter().all(|shard| shard.troubles.is_empty());
+fn rejection(columns: &Columns, decided: &[Shard], options: &Options) -> Option<String> {
+    let valid = decided.iter().all(|shard| shard.failures.is_empty());
     (options.recheck && valid).then(|| refute(columns, decided)).flatten()
 }
 
@@ -128,17 +130,19 @@ fn refute(columns: &Columns, decided: &[Shard]) -> Option<String> {
 
 /// Builds the report. A witness that is not a violation by itself is a bug in assize, and makes its
 /// key `unknown`.
-fn judge(history: &History, troubles: Vec<Trouble>, order: Option<Vec<u32>>, options: &Options) -> Report {
+fn build_report(history: &History, failures: Vec<KeyFailure>, order: Option<Vec<u32>>, options: &Options) -> Report {
     let mut verdict = Verdict::Valid;
     let mut anomalies = Vec::new();
     let mut broken = 0;
     let mut undecided = 0;
-    for trouble in troubles {
-        let found = match trouble.what {
-            What::Undecided(reason) => Err(reason),
-            What::Broken(..) if anomalies.len() >= options.anomalies.max(1) => Ok(None),
-            What::Broken(kind, Suspects::Named(suspects)) => witness::confirm(history, kind, &suspects).map(Some),
-            What::Broken(..) => Err("too many contradictions could not be confirmed".to_string()),
+    for failure in failures {
+        let found = match failure.what {
+            FailureKind::Undecided(reason) => Err(reason),
+            FailureKind::Broken(..) if anomalies.len() >= options.anomalies.max(1) => Ok(None),
+            FailureKind::Broken(kind, Suspects::Named(suspects)) => {
+                witness::confirm(history, kind, &suspects).map(Some)
+            }
+            FailureKind::Broken(..) => Err("too many contradictions could not be confirmed".to_string()),
         };
         match found {
             Ok(anomaly) => {
@@ -150,7 +154,7 @@ fn judge(history: &History, troubles: Vec<Trouble>, order: Option<Vec<u32>>, opt
                 undecided += 1;
                 if undecided == 1 {
                     verdict =
-                        verdict.merge(Verdict::unknown(format!("key {}: {reason}", history.key_name(trouble.key))));
+                        verdict.merge(Verdict::unknown(format!("key {}: {reason}", history.key_name(failure.key))));
                 }
             }
         }
@@ -168,13 +172,13 @@ mod tests {
     use history::History;
     use testkit::{Mix, random_history};
 
-    use super::{Keys, evidence, single_pass, undecided};
+    use super::{DenseKeys, evidence, single_pass, undecided};
     use verifier::values;
 
     /// The two passes that look only at windows around failed compare-and-sets never contradict the
     /// full check, and prove nearly as many histories.
     #[test]
-    fn a_part_says_what_the_whole_does() {
+    fn windows_agree_with_the_whole_history() {
         let mut rng = Rng::new(Seed(5).derive("around"));
         let mix = Mix { operations: 60, keys: 2, unique: true, cas: 0.6, pending: 0.03, lies: 0.01 };
         let (mut all, mut shown, mut refuted) = (0, 0, 0);
@@ -190,7 +194,7 @@ mod tests {
             }
             let columns = History::from_operations(operations.iter().copied()).operations;
             let whole = undecided(&columns, 10_000).is_empty();
-            let pass = single_pass::shows(&columns, &Keys::of(&columns), 1);
+            let pass = single_pass::proves(&columns, &DenseKeys::from_columns(&columns), 1);
             let order = values::refute(&columns, None, evidence).is_none();
             assert!(whole || !pass && !order, "{pass} {order} {operations:#?}");
             (all, shown, refuted) =

@@ -1,35 +1,35 @@
 //! Builds a linearization order from the install times of the values.
 
-use check_types::sort::nearly_sorted;
+use check_types::sort::sort_nearly_sorted;
 
 use super::clusters::NONE;
-use super::dates::Dated;
-use super::decide::Decider;
+use super::decide::ShardChecker;
+use super::install_times::InstallTime;
 use crate::exact::{Op, Step};
 
-impl Decider<'_> {
+impl ShardChecker<'_> {
     /// Orders the operations of each key that has install times. For each value, its mutation comes
     /// first, then the operations that changed nothing, by invocation.
-    pub(super) fn orders(&mut self, dated: &[Dated]) {
+    pub(super) fn orders(&mut self, installs: &[InstallTime]) {
         let mut rows = vec![NONE; self.clusters.all.len()];
-        dated.iter().zip(0..).for_each(|(dated, row)| rows[dated.id as usize] = row);
+        installs.iter().zip(0..).for_each(|(installs, row)| rows[installs.id as usize] = row);
         let mut places: Vec<Vec<(u32, bool, u64, u32)>> = vec![Vec::new(); self.clusters.keys.len()];
         for i in 0..self.columns.len() as u32 {
             let key = self.part.local(self.keys.dense[i as usize]);
             // The initial value of a key has a row if any has.
             let Some(key) = key.filter(|&key| rows[key as usize] != NONE) else { continue };
-            let Some(op) = Op::of(self.columns, i) else { continue };
+            let Some(op) = Op::from_columns(self.columns, i) else { continue };
             let row = |value| self.existing(key, value).map_or(NONE, |id| rows[id as usize]);
             let row = match op.step {
                 Step::Read(value) | Step::Write(value) | Step::Cas(_, value) => row(value),
-                Step::Not(value) => without(dated, rows[key as usize], row(value), op.sent),
+                Step::Not(value) => without(installs, rows[key as usize], row(value), op.sent),
             };
             if row != NONE {
                 places[key as usize].push((row, op.step.sets().is_none(), op.sent, i));
             }
         }
         for (key, mut places) in (0..).zip(places).filter(|(key, _)| rows[*key as usize] != NONE) {
-            nearly_sorted(&mut places, |place| *place);
+            sort_nearly_sorted(&mut places, |place| *place);
             self.shard.orders.insert(self.key_name(key), places.into_iter().map(|(.., i)| i).collect());
         }
     }
@@ -37,13 +37,14 @@ impl Decider<'_> {
 
 /// The row during which a failed compare-and-set takes effect. It was invoked at `sent` and
 /// expected the value of `row`, if that was ever installed. `begin` is the key's first row.
-fn without(dated: &[Dated], begin: u32, row: u32, sent: u64) -> u32 {
-    let key = dated[begin as usize].key;
-    let begun = dated[begin as usize..].partition_point(|dated| dated.key == key && dated.since <= sent) as u32;
+fn without(installs: &[InstallTime], begin: u32, row: u32, sent: u64) -> u32 {
+    let key = installs[begin as usize].key;
+    let begun =
+        installs[begin as usize..].partition_point(|installs| installs.key == key && installs.since <= sent) as u32;
     let now = begin + begun - 1;
     match row {
         NONE => now,
-        _ if row != begin && sent <= dated[row as usize].since => now.min(row - 1),
+        _ if row != begin && sent <= installs[row as usize].since => now.min(row - 1),
         _ => now.max(row + 1),
     }
 }

@@ -17,34 +17,34 @@
 use std::hint::select_unpredictable;
 use std::ops::Range;
 
-use check_types::prefetch::{NUMBERS, fetch, fetch_operations, fetch_room};
+use check_types::prefetch::{WORDS_PER_LINE, prefetch, prefetch_for_write, prefetch_operations};
 use history::{Columns, Function};
 
-use super::{Keys, Part, in_parallel};
+use super::{DenseKeys, KeyPartition, in_parallel};
 
 mod batch;
 mod halves;
 mod misses;
 mod swaps;
 
-use batch::{Batch, Ids, Row};
+use batch::{Batch, ClusterIds, Row};
 use halves::Halves;
 use misses::Misses;
 
 /// Whether the pass proves all keys linearizable.
-pub(super) fn shows(columns: &Columns, keys: &Keys, threads: usize) -> bool {
+pub(super) fn proves(columns: &Columns, keys: &DenseKeys, threads: usize) -> bool {
     if columns.len().max(keys.count) >= GONE as usize / 4 {
         return false;
     }
-    let all = |threads, shows: &(dyn Fn(Part) -> bool + Sync)| {
-        in_parallel(&keys.parts(threads), shows).into_iter().all(|shown| shown)
+    let all = |threads, proves: &(dyn Fn(KeyPartition) -> bool + Sync)| {
+        in_parallel(&keys.parts(threads), proves).into_iter().all(|shown| shown)
     };
-    let halves = Halves::of(columns, keys).filter(|_| threads > 1);
+    let halves = Halves::split(columns, keys).filter(|_| threads > 1);
     match (columns.function.iter().fold(false, |any, function| any | (*function == Function::Cas)), halves) {
-        (false, None) => all(threads, &|part| Pass::<false>::shows(columns, keys, part)),
-        (true, None) => all(threads, &|part| Pass::<true>::shows(columns, keys, part)),
-        (false, Some(halves)) => all(threads / 2, &|part| halves.show::<false>(columns, keys, part)),
-        (true, Some(halves)) => all(threads / 2, &|part| halves.show::<true>(columns, keys, part)),
+        (false, None) => all(threads, &|part| Pass::<false>::proves(columns, keys, part)),
+        (true, None) => all(threads, &|part| Pass::<true>::proves(columns, keys, part)),
+        (false, Some(halves)) => all(threads / 2, &|part| halves.prove::<false>(columns, keys, part)),
+        (true, Some(halves)) => all(threads / 2, &|part| halves.prove::<true>(columns, keys, part)),
     }
 }
 
@@ -94,7 +94,7 @@ impl Cluster {
 
 /// The state of one key.
 #[derive(Clone, Copy, Default)]
-struct Key {
+struct KeyProgress {
     /// When the latest operation was invoked, or just after.
     now: u64,
     /// Like `now`, for the latest earlier operation on another chain.
@@ -109,7 +109,7 @@ struct Key {
 
 /// The cached result of the last backward scan of a key.
 #[derive(Clone, Copy, Default)]
-struct Look {
+struct BackwardScan {
     /// The chain for which the scan was made.
     root: u32,
     /// The index plus 1 of the earliest operation after this chain's `f` that may be on another.
@@ -123,13 +123,13 @@ struct Look {
 /// One pass. `CHAINS` says whether the history has compare-and-sets.
 struct Pass<'a, const CHAINS: bool> {
     columns: &'a Columns,
-    all: &'a Keys<'a>,
-    part: Part,
+    all: &'a DenseKeys<'a>,
+    part: KeyPartition,
     clusters: Vec<Cluster>,
-    ids: Ids,
+    ids: ClusterIds,
     /// Indexed by key plus 1, like the cached scans.
-    keys: Vec<Key>,
-    looks: Vec<Look>,
+    keys: Vec<KeyProgress>,
+    looks: Vec<BackwardScan>,
     /// The index of the first operation of this pass.
     begin: u32,
     /// `previous[i - begin + 1]` is the index plus 1 of the operation before `i` on the same key.
@@ -150,7 +150,13 @@ struct Pass<'a, const CHAINS: bool> {
 impl<'a, const CHAINS: bool> Pass<'a, CHAINS> {
     /// A pass that starts at `begin`. Values below `least` count as written earlier, and are merged
     /// into one value per key.
-    fn new(columns: &'a Columns, keys: &'a Keys, part: Part, begin: usize, least: u64) -> Pass<'a, CHAINS> {
+    fn new(
+        columns: &'a Columns,
+        keys: &'a DenseKeys,
+        part: KeyPartition,
+        begin: usize,
+        least: u64,
+    ) -> Pass<'a, CHAINS> {
         let count = part.count(keys.count) as u32;
         let room = columns.len() - begin + count as usize + STEP;
         let mut pass = Pass::<CHAINS> {
@@ -158,9 +164,9 @@ impl<'a, const CHAINS: bool> Pass<'a, CHAINS> {
             all: keys,
             part,
             clusters: Vec::with_capacity(room),
-            ids: Ids { first: count + 1, least },
-            keys: (0..=count).map(|root| Key { root, holder: root, ..Key::default() }).collect(),
-            looks: vec![Look::default(); count as usize + 1],
+            ids: ClusterIds { first: count + 1, least },
+            keys: (0..=count).map(|root| KeyProgress { root, holder: root, ..KeyProgress::default() }).collect(),
+            looks: vec![BackwardScan::default(); count as usize + 1],
             begin: begin as u32,
             previous: Vec::with_capacity(columns.len() - begin + batch::LENGTH + 1),
             unwritten: 0,
@@ -178,7 +184,7 @@ impl<'a, const CHAINS: bool> Pass<'a, CHAINS> {
     }
 
     /// Runs one pass over the whole history.
-    fn shows(columns: &'a Columns, keys: &'a Keys, part: Part) -> bool {
+    fn proves(columns: &'a Columns, keys: &'a DenseKeys, part: KeyPartition) -> bool {
         let mut pass = Self::new(columns, keys, part, 0, 0);
         pass.run(0..columns.len()).is_some() && pass.unwritten == 0 && pass.misses_fit()
     }
@@ -201,28 +207,28 @@ impl<'a, const CHAINS: bool> Pass<'a, CHAINS> {
             self.unwritten = self.unwritten.wrapping_sub(batch.written);
             let mut count = 0;
             for (line, group) in batch.happened.groups::<{ batch::GROUP }>().enumerate() {
-                self.fetch(start + batch::LENGTH, line);
+                self.prefetch(start + batch::LENGTH, line);
                 group.try_each(|j| {
                     late[count % batch::LENGTH] = j as u8;
                     self.see(batch.row(j), |is_late| count += usize::from(is_late))
                 })?;
             }
             late[..count].iter().try_for_each(|j| self.see_late(batch.row(usize::from(*j))))?;
-            self.look_at_many();
+            self.examine_if_many();
         }
         Some(())
     }
 
     /// Prefetches the columns and clusters of the batch at `start`.
     #[inline(always)]
-    fn fetch(&self, start: usize, group: usize) {
+    fn prefetch(&self, start: usize, group: usize) {
         for line in [2 * group, 2 * group + 1] {
-            let place = start + line * NUMBERS;
-            fetch_operations(self.columns, place);
-            fetch_room(&self.clusters, line * NUMBERS, NUMBERS);
+            let place = start + line * WORDS_PER_LINE;
+            prefetch_operations(self.columns, place);
+            prefetch_for_write(&self.clusters, line * WORDS_PER_LINE, WORDS_PER_LINE);
             if CHAINS {
-                fetch(&self.columns.expected, place);
-                fetch(&self.columns.error, place);
+                prefetch(&self.columns.expected, place);
+                prefetch(&self.columns.error, place);
             }
         }
     }
@@ -232,7 +238,7 @@ impl<'a, const CHAINS: bool> Pass<'a, CHAINS> {
     fn see(&mut self, row: Row, comes: impl FnOnce(bool)) -> Option<()> {
         let Row { place, sent, done, key, writes, id } = row;
         let mut cluster = &mut self.clusters[id as usize];
-        if is_odd(cluster.owner, key, writes) {
+        if needs_slow_path(cluster.owner, key, writes) {
             if !self.claim(key, id, writes)? {
                 return Some(());
             }
@@ -247,7 +253,7 @@ impl<'a, const CHAINS: bool> Pass<'a, CHAINS> {
         }
         let first = &mut self.clusters[root as usize];
         let f = first.f;
-        (first.f, first.place) = (lesser::<CHAINS>(f, done), place);
+        (first.f, first.place) = (branchless_min::<CHAINS>(f, done), place);
         comes(f < sent);
         self.reach((root, f), key, place, sent)
     }
@@ -278,7 +284,7 @@ impl<'a, const CHAINS: bool> Pass<'a, CHAINS> {
         // Time 0 is reserved for the initial value.
         (state.now, state.before, state.root) = (sent | 1, before, chain.0);
         self.previous[(place - self.begin) as usize] = latest;
-        if chain.1 < before { self.look_back(chain, key, latest, sent) } else { Some(()) }
+        if chain.1 < before { self.scan_back(chain, key, latest, sent) } else { Some(()) }
     }
 
     /// Processes an operation that was invoked after its chain's `f`, which makes a forward zone.
@@ -299,17 +305,18 @@ impl<'a, const CHAINS: bool> Pass<'a, CHAINS> {
     /// Fails if another chain has an operation invoked after this chain's `f`, and completed first
     /// before `sent`. `latest` is the index plus 1 of the previous operation on the key.
     #[inline(never)]
-    fn look_back(&mut self, chain: (u32, u64), key: u32, latest: u32, sent: u64) -> Option<()> {
+    fn scan_back(&mut self, chain: (u32, u64), key: u32, latest: u32, sent: u64) -> Option<()> {
         let last = self.looks[key as usize];
-        let last = if last.root == chain.0 { last } else { Look { root: chain.0, since: 1, until: 0, open: NEVER } };
-        let mut look = self.look_from(last.until + 1, chain, key, latest)?;
+        let last =
+            if last.root == chain.0 { last } else { BackwardScan { root: chain.0, since: 1, until: 0, open: NEVER } };
+        let mut look = self.scan_from(last.until + 1, chain, key, latest)?;
         look.open = look.open.min(last.open);
         if last.since <= last.until {
             look.since = last.since;
         }
         // A chain that was separate at the last scan may have joined this one since.
         if look.open < sent {
-            look = self.look_from(look.since, chain, key, latest)?;
+            look = self.scan_from(look.since, chain, key, latest)?;
         }
         self.looks[key as usize] = look;
         if look.since > latest {
@@ -321,10 +328,10 @@ impl<'a, const CHAINS: bool> Pass<'a, CHAINS> {
 
     /// Scans the operations of a key from `since` to `latest` for other chains.
     #[inline]
-    fn look_from(&mut self, since: u32, (root, f): (u32, u64), key: u32, latest: u32) -> Option<Look> {
+    fn scan_from(&mut self, since: u32, (root, f): (u32, u64), key: u32, latest: u32) -> Option<BackwardScan> {
         // The initial value was there before everything.
         let initial = root < self.ids.first;
-        let mut look = Look { root, since: latest + 1, until: latest, open: NEVER };
+        let mut look = BackwardScan { root, since: latest + 1, until: latest, open: NEVER };
         let mut at = latest;
         while at >= since && at != 0 && (initial || self.columns.sent[at as usize - 1] > f) {
             self.step()?;
@@ -340,7 +347,7 @@ impl<'a, const CHAINS: bool> Pass<'a, CHAINS> {
     /// The chain that an operation of a key was on.
     #[inline]
     fn root_at(&self, place: u32, key: u32) -> u32 {
-        self.root_of(self.ids.of(key, self.value_at(place as usize - 1)) as u32)
+        self.root_of(self.ids.for_value(key, self.value_at(place as usize - 1)) as u32)
     }
 
     /// The value that an operation read or wrote; the other column holds `NIL`, which is all ones.
@@ -358,7 +365,7 @@ impl<'a, const CHAINS: bool> Pass<'a, CHAINS> {
     /// The cluster of a value; `None` if the value is too large.
     #[inline(always)]
     fn id_of(&mut self, key: u32, value: u64) -> Option<u32> {
-        let id = self.ids.of(key, value);
+        let id = self.ids.for_value(key, value);
         if id >= self.clusters.len() as u64 {
             self.expect(id)?;
         }
@@ -386,7 +393,7 @@ fn claimed(owner: u32, key: u32, writes: u32) -> u32 {
 
 /// Whether the value needs the slow path: another key's, written twice, failed or uncertain.
 #[inline(always)]
-fn is_odd(owner: u32, key: u32, writes: u32) -> bool {
+fn needs_slow_path(owner: u32, key: u32, writes: u32) -> bool {
     (claimed(owner, key, writes) ^ key) & !WRITTEN != 0
 }
 
@@ -399,7 +406,7 @@ fn is_new(owner: u32) -> u32 {
 /// `min` without a branch. Without chains, the compiler turns every comparison that it recognises
 /// into an unpredictable branch. With chains it does not, and the plain `min` is faster.
 #[inline(always)]
-fn lesser<const CHAINS: bool>(a: u64, b: u64) -> u64 {
+fn branchless_min<const CHAINS: bool>(a: u64, b: u64) -> u64 {
     if CHAINS {
         return a.min(b);
     }
@@ -432,8 +439,8 @@ mod tests {
             });
         }
         let columns = History::from_operations(operations.iter().copied()).operations;
-        let keys = Keys::of(&columns);
-        let shown = shows(&columns, &keys, 1);
+        let keys = DenseKeys::from_columns(&columns);
+        let shown = proves(&columns, &keys, 1);
         (operations, shown)
     }
 
@@ -452,10 +459,10 @@ mod tests {
             Mix { cas: 1.0, operations: 11, lies: 0.08, ..MIX },
         ];
         for round in 0..200_000 {
-            let (operations, shows) = random(&mut rng, mixes[round % 5]);
+            let (operations, proves) = random(&mut rng, mixes[round % 5]);
             if !operations.iter().any(|operation| operation.completion.error == ErrorKind::Precondition) {
-                assert_eq!(shows, brute::linearizable(&operations), "{operations:#?}");
-                shown += u32::from(shows);
+                assert_eq!(proves, brute::linearizable(&operations), "{operations:#?}");
+                shown += u32::from(proves);
             }
         }
         assert!((20_000..160_000).contains(&shown), "{shown}");
@@ -466,14 +473,14 @@ mod tests {
     fn shows_no_operation_with_two_values() {
         let mut rng = Rng::new(Seed(6).derive("single pass"));
         let mut operations = random_history(&mut rng, Mix { operations: 40, lies: 0.0, ..MIX });
-        let shows = |operations: &[history::Operation]| {
+        let proves = |operations: &[history::Operation]| {
             let columns = History::from_operations(operations.iter().copied()).operations;
-            shows(&columns, &Keys::of(&columns), 1)
+            proves(&columns, &DenseKeys::from_columns(&columns), 1)
         };
-        assert!(shows(&operations));
+        assert!(proves(&operations));
         let write = operations.iter().position(|operation| operation.request.argument != NIL).expect("some write");
         operations[write].completion.result = 3;
-        assert!(!shows(&operations));
+        assert!(!proves(&operations));
     }
 
     /// With failed compare-and-sets, the pass is sound and proves nearly all valid histories.
@@ -483,10 +490,10 @@ mod tests {
         let (mut shown, mut linearizable) = (0, 0);
         let mixes = [Mix { cas: 0.6, ..MIX }, Mix { cas: 0.7, keys: 2, operations: 11, lies: 0.05, ..MIX }];
         for round in 0..200_000 {
-            let (operations, shows) = random(&mut rng, mixes[round % 2]);
+            let (operations, proves) = random(&mut rng, mixes[round % 2]);
             let holds = brute::linearizable(&operations);
-            assert!(holds || !shows, "{operations:#?}");
-            (shown, linearizable) = (shown + u32::from(shows), linearizable + u32::from(holds));
+            assert!(holds || !proves, "{operations:#?}");
+            (shown, linearizable) = (shown + u32::from(proves), linearizable + u32::from(holds));
         }
         assert!(shown > linearizable * 9 / 10 && linearizable < 180_000, "{shown} of {linearizable}");
     }

@@ -2,20 +2,20 @@
 
 use history::{Function, NIL, Outcome};
 
-use super::clusters::{Index, NONE};
-use super::decide::{Decider, Suspects, What};
-use super::keys::{Keys, Part};
+use super::clusters::{ClusterIndex, NONE};
+use super::decide::{FailureKind, ShardChecker, Suspects};
+use super::keys::{DenseKeys, KeyPartition};
 
-impl Decider<'_> {
+impl ShardChecker<'_> {
     /// Collects the suspects of the first `max_explained` invalid keys.
-    pub(super) fn name_suspects(&mut self, told: usize) {
-        let mut troubles = std::mem::take(&mut self.shard.troubles);
-        troubles.sort_by_key(|trouble| trouble.key);
-        let broken = troubles.iter_mut().filter_map(|trouble| match &mut trouble.what {
-            What::Broken(_, suspects) => Some(suspects),
-            What::Undecided(_) => None,
+    pub(super) fn collect_suspects(&mut self, max_explained: usize) {
+        let mut failures = std::mem::take(&mut self.shard.failures);
+        failures.sort_by_key(|failure| failure.key);
+        let broken = failures.iter_mut().filter_map(|failure| match &mut failure.what {
+            FailureKind::Broken(_, suspects) => Some(suspects),
+            FailureKind::Undecided(_) => None,
         });
-        for suspects in broken.take(told) {
+        for suspects in broken.take(max_explained) {
             *suspects = Suspects::Named(match std::mem::replace(suspects, Suspects::Named(Vec::new())) {
                 Suspects::Values(ids) => self.operations_of(&ids),
                 Suspects::Chains(heads) => self.operations_of_chains(&heads),
@@ -23,7 +23,7 @@ impl Decider<'_> {
                 Suspects::Named(operations) => operations,
             });
         }
-        self.shard.troubles = troubles;
+        self.shard.failures = failures;
     }
 
     /// All operations that see one of these values.
@@ -76,16 +76,16 @@ impl Decider<'_> {
         }
         match &self.clusters.index {
             // An unseen value may belong to another key.
-            Index::Dense(ids) => {
+            ClusterIndex::Dense(ids) => {
                 let id = ids.get(value as usize).copied().filter(|id| *id != NONE)?;
                 (self.clusters.all[id as usize].key == key).then_some(id)
             }
-            Index::Hashed(ids) => ids.get(&(key, value)).copied(),
+            ClusterIndex::Hashed(ids) => ids.get(&(key, value)).copied(),
         }
     }
 
     pub(super) fn operations_of_key(&self, key: u32) -> &[u32] {
-        self.by_key.get_or_init(|| ByKey::of(self.keys, self.part)).of_key(key)
+        self.by_key.get_or_init(|| ByKey::from_keys(self.keys, self.part)).of_key(key)
     }
 }
 
@@ -97,7 +97,7 @@ pub(super) struct ByKey {
 }
 
 impl ByKey {
-    fn of(keys: &Keys, part: Part) -> ByKey {
+    fn from_keys(keys: &DenseKeys, part: KeyPartition) -> ByKey {
         let mut begin = vec![0; part.count(keys.count) + 2];
         let mine = || keys.dense.iter().enumerate().filter_map(|(i, key)| Some((i as u32, part.local(*key)? as usize)));
         mine().for_each(|(_, key)| begin[key + 2] += 1);

@@ -11,16 +11,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use check_report::{Anomaly, AnomalyKind, explain, picture};
 use check_search::minimal;
 use check_types::BUG;
-use check_types::sort::nearly_sorted;
+use check_types::sort::sort_nearly_sorted;
 use history::{Columns, Function, History, NIL, Outcome};
 
-use crate::exact::{self, Op, Search, Step};
+use crate::exact::{self, Op, SearchOutcome, Step};
 
 /// Configurations of one search.
 const BUDGET: usize = 1_000_000;
 /// The total number of operations that the searches for one witness may visit: enough to shrink
 /// thousands of suspects in a second. When it runs out, the witness may not be minimal.
-const WORK: usize = 1_000_000;
+const MAX_SHRINK_WORK: usize = 1_000_000;
 /// The search budget while shrinking. A piece stays if removing it makes the rest hard to decide.
 const SHRINK_BUDGET: usize = 2_000;
 
@@ -34,7 +34,7 @@ pub fn confirm(history: &History, kind: AnomalyKind, suspects: &[u32]) -> Result
     };
     let key = columns.key[first as usize];
     let of_key = (0..columns.len() as u32).filter(|&i| columns.key[i as usize] == key);
-    let (mut shrinker, start) = Shrinker::of(columns, of_key, suspects);
+    let (mut shrinker, start) = WitnessShrinker::with_suspects(columns, of_key, suspects);
     if !shrinker.is_contradiction(&start) {
         return Err(format!("a suspected {} could not be confirmed by search", kind.title()));
     }
@@ -43,7 +43,7 @@ pub fn confirm(history: &History, kind: AnomalyKind, suspects: &[u32]) -> Result
     let mut indices: BTreeSet<u32> = witness.iter().map(|op| op.index).collect();
     let places: Vec<u32> = indices.iter().copied().collect();
     if verifier::witness::register_contradicts(columns, &places) == Some(false) {
-        return Err(format!("the witness of a {} is no contradiction {BUG}", kind.title()));
+        return Err(format!("the witness of a {} is not a contradiction {BUG}", kind.title()));
     }
     indices.extend(failed_writes(columns, key, &witness));
     let indices: Vec<u32> = indices.into_iter().collect();
@@ -56,13 +56,14 @@ pub fn confirm(history: &History, kind: AnomalyKind, suspects: &[u32]) -> Result
         kind => kind,
     };
     let title = check_report::words::title(history, kind.title(), key);
-    let (story, drawing) = (explain::story_in(history, kind, &operations), picture::of(history, &title, &operations));
+    let (story, drawing) =
+        (explain::explain_anomaly_in(history, kind, &operations), picture::of(history, &title, &operations));
     Ok(Anomaly { kind, title, story, operations, indices, drawing })
 }
 
 /// Whether a short search shows `suspects` to be a violation. `of_key`: all operations of the key.
 pub fn is_contradiction(columns: &Columns, of_key: &[u32], suspects: &[u32]) -> bool {
-    let (shrinker, start) = Shrinker::of(columns, of_key.iter().copied(), suspects);
+    let (shrinker, start) = WitnessShrinker::with_suspects(columns, of_key.iter().copied(), suspects);
     shrinker.is_contradiction(&start)
 }
 
@@ -85,7 +86,7 @@ fn is_inside(op: &Op, seen: Option<&(u64, u64)>) -> bool {
     seen.is_some_and(|(f, s)| *f < op.sent && op.done < *s)
 }
 
-struct Shrinker {
+struct WitnessShrinker {
     /// The mutations of the key, in order of invocation.
     mutations: Vec<Op>,
     /// (value written, index of the mutation), sorted by value.
@@ -95,27 +96,32 @@ struct Shrinker {
     budget: usize,
 }
 
-impl Shrinker {
+impl WitnessShrinker {
     /// A shrinker for one key, and the suspects with the writes that they depend on.
-    fn of(columns: &Columns, of_key: impl Iterator<Item = u32>, suspects: &[u32]) -> (Shrinker, Vec<Op>) {
-        let mutations = of_key.filter_map(|i| Op::of(columns, i)).filter(|op| op.step.sets().is_some()).collect();
-        let shrinker = Shrinker::new(mutations);
-        let mut start: Vec<Op> = suspects.iter().filter_map(|&i| Op::of(columns, i)).collect();
+    fn with_suspects(
+        columns: &Columns,
+        of_key: impl Iterator<Item = u32>,
+        suspects: &[u32],
+    ) -> (WitnessShrinker, Vec<Op>) {
+        let mutations =
+            of_key.filter_map(|i| Op::from_columns(columns, i)).filter(|op| op.step.sets().is_some()).collect();
+        let shrinker = WitnessShrinker::new(mutations);
+        let mut start: Vec<Op> = suspects.iter().filter_map(|&i| Op::from_columns(columns, i)).collect();
         let found: BTreeSet<u64> = start.iter().filter_map(|op| op.step.needs()).collect();
-        start.extend(found.into_iter().flat_map(|value| shrinker.makers(value)));
+        start.extend(found.into_iter().flat_map(|value| shrinker.writers_of(value)));
         let start = shrinker.closed(start);
         (shrinker, start)
     }
 
-    fn new(mut mutations: Vec<Op>) -> Shrinker {
+    fn new(mut mutations: Vec<Op>) -> WitnessShrinker {
         mutations.sort_unstable_by_key(|op| op.sent);
         let mut made: Vec<(u64, u32)> = mutations.iter().filter_map(|op| op.step.sets()).zip(0..).collect();
-        nearly_sorted(&mut made, |made| *made);
-        Shrinker { mutations, made, work: Cell::new(WORK), budget: BUDGET }
+        sort_nearly_sorted(&mut made, |made| *made);
+        WitnessShrinker { mutations, made, work: Cell::new(MAX_SHRINK_WORK), budget: BUDGET }
     }
 
     /// The mutations that may have written a value.
-    fn makers(&self, value: u64) -> impl Iterator<Item = &Op> {
+    fn writers_of(&self, value: u64) -> impl Iterator<Item = &Op> {
         let from = self.made.partition_point(|(made, _)| *made < value);
         let those = self.made[from..].iter().take_while(move |(made, _)| *made == value);
         those.map(|(_, at)| &self.mutations[*at as usize])
@@ -151,7 +157,7 @@ impl Shrinker {
         }
         let read = |op: &Op| op.step.needs().filter(|_| op.step.sets().is_none());
         let read: BTreeSet<u64> = chosen.iter().filter_map(read).collect();
-        chosen.extend(read.into_iter().flat_map(|value| self.makers(value)));
+        chosen.extend(read.into_iter().flat_map(|value| self.writers_of(value)));
         chosen.sort_unstable_by_key(|op| op.index);
         chosen.dedup_by_key(|op| op.index);
         chosen
@@ -162,7 +168,7 @@ impl Shrinker {
     fn missed(&self, ops: &[Op]) -> Vec<(u64, u64)> {
         let written = |value| match value {
             NIL => Some(0),
-            _ => self.makers(value).map(|maker| maker.sent).min(),
+            _ => self.writers_of(value).map(|maker| maker.sent).min(),
         };
         let seen = self.seen(ops);
         let missed = ops.iter().filter_map(|op| match op.step {
@@ -189,7 +195,7 @@ impl Shrinker {
                 (*f, *s) = ((*f).min(op.done), (*s).max(op.sent));
             }
         }
-        seen.retain(|value, _| self.makers(*value).count() == usize::from(*value != NIL));
+        seen.retain(|value, _| self.writers_of(*value).count() == usize::from(*value != NIL));
         seen
     }
 
@@ -207,13 +213,13 @@ impl Shrinker {
         self.work.set(self.work.get().saturating_sub(ops.len()));
         let mut made: BTreeMap<u64, usize> = BTreeMap::new();
         ops.iter().filter_map(|op| op.step.sets()).for_each(|value| *made.entry(value).or_default() += 1);
-        let is_made_elsewhere = |value| made.get(&value).copied().unwrap_or(0) < self.makers(value).count();
+        let is_made_elsewhere = |value| made.get(&value).copied().unwrap_or(0) < self.writers_of(value).count();
         let step = |step| match step {
             Step::Cas(found, value) if is_made_elsewhere(found) => Step::Write(value),
             step => step,
         };
         let ops: Vec<Op> = ops.iter().map(|op| Op { step: step(op.step), ..*op }).collect();
-        matches!(exact::search(&ops, NIL, self.budget), Search::None { .. })
+        matches!(exact::search(&ops, NIL, self.budget), SearchOutcome::None { .. })
     }
 }
 
@@ -237,7 +243,7 @@ mod tests {
             let suspects: Vec<u32> = all.iter().copied().filter(|_| rng.chance(0.4)).collect();
             if !suspects.is_empty() && brute::linearizable(&operations) {
                 parts += 1;
-                let said: Vec<_> = (0..columns.len() as u32).filter_map(|i| Op::of(&columns, i)).collect();
+                let said: Vec<_> = (0..columns.len() as u32).filter_map(|i| Op::from_columns(&columns, i)).collect();
                 assert!(!is_contradiction(&columns, &all, &suspects), "{suspects:?} {said:#?}");
             }
         }

@@ -1,11 +1,11 @@
 //! Builds the zones (when a value or chain must be in the register) and checks them for overlaps.
 
 use check_report::AnomalyKind;
-use check_types::sort::nearly_sorted;
+use check_types::sort::sort_nearly_sorted;
 
 use super::chains::downstream;
 use super::clusters::{KeyState, NONE, Writer};
-use super::decide::{Decider, Suspects};
+use super::decide::{ShardChecker, Suspects};
 
 /// When a value, or a chain of values, must be there.
 #[derive(Clone, Copy, Default)]
@@ -54,18 +54,18 @@ impl Zones {
 
     pub(super) fn sort(&mut self) {
         for &(start, end) in &self.bounds {
-            nearly_sorted(&mut self.all[start as usize..end as usize], Zone::rank);
+            sort_nearly_sorted(&mut self.all[start as usize..end as usize], Zone::rank);
         }
     }
 
     #[inline]
-    pub(super) fn of(&self, key: u32) -> &[Zone] {
+    pub(super) fn for_key(&self, key: u32) -> &[Zone] {
         let (start, end) = self.bounds[key as usize];
         &self.all[start as usize..end as usize]
     }
 }
 
-impl Decider<'_> {
+impl ShardChecker<'_> {
     /// Builds the zones of all keys that are valid so far, and flags keys with unexplainable reads.
     pub(super) fn zones(&mut self, next: &[u32]) -> Zones {
         let mut zones = Zones::new(&self.clusters.keys);
@@ -75,16 +75,16 @@ impl Decider<'_> {
                 continue;
             }
             let (f, s) = if cluster.from == NONE { self.extent(id, next) } else { (cluster.f, cluster.s) };
-            let trouble = match cluster.writer {
+            let failure = match cluster.writer {
                 Writer::Nobody => Some(AnomalyKind::PhantomRead),
                 Writer::Failed => Some(AnomalyKind::AbortedRead),
                 _ if f < s && f < self.columns.sent[cluster.write as usize] => Some(AnomalyKind::ReadFromTheFuture),
                 _ => None,
             };
-            if let Some(kind) = trouble {
+            if let Some(kind) = failure {
                 let key = self.clusters.keys[cluster.key as usize];
                 if !key.broken && !key.ambiguous {
-                    self.break_key(cluster.key, kind, Suspects::Values(downstream(id, next)));
+                    self.mark_invalid(cluster.key, kind, Suspects::Values(downstream(id, next)));
                 }
             } else if cluster.from == NONE {
                 zones.push(cluster.key, Zone { low: f.min(s), high: f.max(s), cluster: id, forward: f < s });
@@ -102,12 +102,12 @@ impl Decider<'_> {
                 continue;
             }
             let (mut until, mut holder) = (self.extent(key, next).1, key);
-            for zone in zones.of(key) {
+            for zone in zones.for_key(key) {
                 let conflict = if zone.forward { zone.low < until } else { zone.high < until };
                 if conflict {
                     let kind =
                         if zone.forward && holder != key { AnomalyKind::SplitBrain } else { AnomalyKind::StaleRead };
-                    self.break_key(key, kind, Suspects::Chains([holder, zone.cluster]));
+                    self.mark_invalid(key, kind, Suspects::Chains([holder, zone.cluster]));
                 }
                 if zone.forward && zone.high > until {
                     (until, holder) = (zone.high, zone.cluster);

@@ -7,13 +7,16 @@ use history::{Function, History, NIL, Operation, Outcome};
 use crate::AnomalyKind;
 use crate::words::Words;
 
+#[doc(hidden)]
+pub use crate::compat::explain::*;
+
 /// Explains why the operations (of one key, in order of invocation) contradict each other.
-pub fn story(kind: AnomalyKind, operations: &[Operation]) -> Vec<String> {
-    story_in(&History::default(), kind, operations)
+pub fn explain_anomaly(kind: AnomalyKind, operations: &[Operation]) -> Vec<String> {
+    explain_anomaly_in(&History::default(), kind, operations)
 }
 
 /// Like [`explain_anomaly`], but with the names that `history` gives to values and processes.
-pub fn story_in(history: &History, kind: AnomalyKind, operations: &[Operation]) -> Vec<String> {
+pub fn explain_anomaly_in(history: &History, kind: AnomalyKind, operations: &[Operation]) -> Vec<String> {
     let words = Words::of(history);
     match kind {
         AnomalyKind::PhantomRead => phantom(words, operations),
@@ -33,11 +36,11 @@ pub fn show_value(value: u64) -> String {
 }
 
 /// What an operation did: `read 4`, `wrote 5`, `replaced 4 by 5`, `found something else than 4`.
-pub fn deed(operation: &Operation) -> String {
-    Words::of(&History::default()).deed(operation)
+pub fn describe(operation: &Operation) -> String {
+    Words::of(&History::default()).describe(operation)
 }
 
-fn sees(operation: &Operation) -> Option<u64> {
+fn value_read(operation: &Operation) -> Option<u64> {
     match (operation.request.function, operation.completion.outcome) {
         (Function::Read, Outcome::Ok) => Some(operation.completion.result),
         (Function::Cas, Outcome::Ok | Outcome::Info) => Some(operation.request.expected),
@@ -45,37 +48,37 @@ fn sees(operation: &Operation) -> Option<u64> {
     }
 }
 
-fn makes(operation: &Operation) -> Option<u64> {
+fn value_written(operation: &Operation) -> Option<u64> {
     let mutation = operation.request.function.is_mutation() && operation.completion.outcome != Outcome::Fail;
     mutation.then_some(operation.request.argument)
 }
 
 fn phantom(words: Words<'_>, operations: &[Operation]) -> Option<Vec<String>> {
-    let reader = operations.iter().find(|op| sees(op).is_some())?;
-    let value = words.value(sees(reader)?);
-    Some(vec![format!("{}, but nobody ever wrote {value}.", words.told(reader))])
+    let reader = operations.iter().find(|op| value_read(op).is_some())?;
+    let value = words.value(value_read(reader)?);
+    Some(vec![format!("{}, but nobody ever wrote {value}.", words.describe_with_times(reader))])
 }
 
 fn aborted(words: Words<'_>, operations: &[Operation]) -> Option<Vec<String>> {
-    let reader = operations.iter().find(|op| sees(op).is_some())?;
-    let value = sees(reader)?;
+    let reader = operations.iter().find(|op| value_read(op).is_some())?;
+    let value = value_read(reader)?;
     let failed = operations.iter().find(|op| {
         op.completion.outcome == Outcome::Fail && op.request.argument == value && op.request.function.is_mutation()
     })?;
     Some(vec![
-        format!("{}, so that value {} must never be seen.", words.told(failed), words.value(value)),
-        format!("But {}.", words.told(reader)),
+        format!("{}, so that value {} must never be seen.", words.describe_with_times(failed), words.value(value)),
+        format!("But {}.", words.describe_with_times(reader)),
     ])
 }
 
 fn future(words: Words<'_>, operations: &[Operation]) -> Option<Vec<String>> {
-    let reader = operations.iter().find(|op| sees(op).is_some())?;
-    let value = sees(reader)?;
-    let writer = operations.iter().find(|op| makes(op) == Some(value))?;
+    let reader = operations.iter().find(|op| value_read(op).is_some())?;
+    let value = value_read(reader)?;
+    let writer = operations.iter().find(|op| value_written(op) == Some(value))?;
     let (value, process) = (words.value(value), words.process(writer));
     let later = if words.has_times() { format!("later, at {}", words.instant(writer.sent)) } else { "later".into() };
     Some(vec![
-        format!("{}.", words.told(reader)),
+        format!("{}.", words.describe_with_times(reader)),
         format!("But the only write of {value} was invoked by {process} {later}."),
     ])
 }
@@ -83,32 +86,37 @@ fn future(words: Words<'_>, operations: &[Operation]) -> Option<Vec<String>> {
 fn false_refusal(words: Words<'_>, operations: &[Operation]) -> Option<Vec<String>> {
     let refused = operations.iter().find(|op| op.completion.outcome == Outcome::Fail)?;
     let value = refused.request.expected;
-    let on_value =
-        |op: &&Operation| op.completion.outcome == Outcome::Ok && (sees(op) == Some(value) || makes(op) == Some(value));
+    let on_value = |op: &&Operation| {
+        op.completion.outcome == Outcome::Ok && (value_read(op) == Some(value) || value_written(op) == Some(value))
+    };
     let before = operations.iter().filter(on_value).min_by_key(|op| op.done).filter(|op| op.done < refused.sent);
     let after = operations.iter().filter(on_value).max_by_key(|op| op.sent).filter(|op| op.sent > refused.done);
-    let found = before
-        .map_or(format!("At first the key held {}.", words.initial()), |before| format!("{}.", words.told(before)));
+    let found = before.map_or(format!("At first the key held {}.", words.initial()), |before| {
+        format!("{}.", words.describe_with_times(before))
+    });
     let value = words.value(value);
     let stayed = match after {
         Some(after) => {
-            format!("Later {}. Nothing is written twice, so {value} was there all the time.", words.told(after))
+            format!(
+                "Later {}. Nothing is written twice, so {value} was there all the time.",
+                words.describe_with_times(after)
+            )
         }
         None => format!("Nobody wrote anything that can have replaced {value} by then."),
     };
-    Some(vec![found, stayed, format!("But {}.", words.told(refused))])
+    Some(vec![found, stayed, format!("But {}.", words.describe_with_times(refused))])
 }
 
 fn lost_update(words: Words<'_>, operations: &[Operation]) -> Option<Vec<String>> {
     let mut by_expected: BTreeMap<u64, Vec<&Operation>> = BTreeMap::new();
-    for op in operations.iter().filter(|op| op.request.function == Function::Cas && makes(op).is_some()) {
+    for op in operations.iter().filter(|op| op.request.function == Function::Cas && value_written(op).is_some()) {
         by_expected.entry(op.request.expected).or_default().push(op);
     }
     let (value, pair) = by_expected.into_iter().find(|(_, ops)| ops.len() >= 2)?;
     let once = if value == NIL { words.only_at_first() } else { format!("{value} was written only once") };
     Some(vec![
-        format!("{}.", words.told(pair[0])),
-        format!("{}.", words.told(pair[1])),
+        format!("{}.", words.describe_with_times(pair[0])),
+        format!("{}.", words.describe_with_times(pair[1])),
         format!("Both replaced {}, but {once}: one of the two updates was lost.", words.value(value)),
     ])
 }
@@ -138,7 +146,7 @@ impl<'a> Clash<'a> {
 
     /// The clash between two chains; `first` maps a value to the head of its chain.
     fn between(operations: &'a [Operation], first: impl Fn(u64) -> u64) -> Option<Clash<'a>> {
-        let seen = operations.iter().flat_map(|op| [sees(op), makes(op)]).flatten();
+        let seen = operations.iter().flat_map(|op| [value_read(op), value_written(op)]).flatten();
         let mut values: Vec<u64> = seen.map(&first).collect();
         values.sort_unstable();
         values.dedup();
@@ -175,7 +183,7 @@ fn precedence(operations: &[Operation], first: impl Fn(u64) -> u64, a: u64, b: u
 /// Follows compare-and-sets backwards from `value` to the head of its chain.
 fn first_of_chain(operations: &[Operation], mut value: u64) -> u64 {
     for _ in operations {
-        let replaced = |op: &&Operation| op.request.function == Function::Cas && makes(op) == Some(value);
+        let replaced = |op: &&Operation| op.request.function == Function::Cas && value_written(op) == Some(value);
         value = operations.iter().find(replaced).map_or(value, |op| op.request.expected);
     }
     value
@@ -183,7 +191,7 @@ fn first_of_chain(operations: &[Operation], mut value: u64) -> u64 {
 
 /// The value whose cluster an operation belongs to: what it read, or what it wrote.
 fn sole_value(operation: &Operation) -> Option<u64> {
-    makes(operation).or_else(|| sees(operation))
+    value_written(operation).or_else(|| value_read(operation))
 }
 
 fn contradiction(words: Words<'_>, operations: &[Operation], Clash { forth, back, .. }: &Clash<'_>) -> Vec<String> {
@@ -195,12 +203,17 @@ fn contradiction(words: Words<'_>, operations: &[Operation], Clash { forth, back
         late => format!("so {late} came after {}", value(early)),
     };
     let first = match forth.0 {
-        None => format!("At first the key held {}; then {}.", words.initial(), words.told(forth.1)),
-        Some(early) => format!("{}. After that {}: {}.", words.told(early), words.told(forth.1), came(forth.1, early)),
+        None => format!("At first the key held {}; then {}.", words.initial(), words.describe_with_times(forth.1)),
+        Some(early) => format!(
+            "{}. After that {}: {}.",
+            words.describe_with_times(early),
+            words.describe_with_times(forth.1),
+            came(forth.1, early)
+        ),
     };
     let second = match back.0 {
-        None => format!("But {}, when the key had held {} before.", words.told(back.1), value(back.1)),
-        Some(early) => format!("But {}: {}.", afterwards(words, early, back.1), came(back.1, early)),
+        None => format!("But {}, when the key had held {} before.", words.describe_with_times(back.1), value(back.1)),
+        Some(early) => format!("But {}: {}.", describe_precedence(words, early, back.1), came(back.1, early)),
     };
     let mut story = vec![first, second];
     let (Some(one), Some(other)) = (forth.0, back.0) else {
@@ -219,44 +232,45 @@ fn contradiction(words: Words<'_>, operations: &[Operation], Clash { forth, back
     let replaced = operations.iter().filter(replaced);
     story.extend(replaced.map(|op| {
         let (before, after) = (words.value(op.request.expected), words.value(op.request.argument));
-        format!("But {}: nothing can have come between {before} and {after}.", words.told(op))
+        format!("But {}: nothing can have come between {before} and {after}.", words.describe_with_times(op))
     }));
     story
 }
 
 /// `at 0.017000 s p2 asked n1 and read 4, 10.0 ms after p0's write of 5 had returned`; parts that
 /// the history lacks are left out.
-fn afterwards(words: Words<'_>, early: &Operation, late: &Operation) -> String {
-    let (process, begins, past) = (words.process(late), begins(words, late), past(words, early));
+fn describe_precedence(words: Words<'_>, early: &Operation, late: &Operation) -> String {
+    let (process, describe_invocation, describe_completed) =
+        (words.process(late), describe_invocation(words, late), describe_completed(words, early));
     if !words.has_times() {
-        return format!("after {past}, {process} {begins}");
+        return format!("after {describe_completed}, {process} {describe_invocation}");
     }
     let gap = base::units::show_duration(late.sent.since(early.done));
-    format!("at {} {process} {begins}, {gap} after {past}", words.instant(late.sent))
+    format!("at {} {process} {describe_invocation}, {gap} after {describe_completed}", words.instant(late.sent))
 }
 
 /// `asked n1 and read 4`, `wrote 5 on n1`: an invocation and its result.
-fn begins(words: Words<'_>, operation: &Operation) -> String {
-    let deed = words.deed(operation);
+fn describe_invocation(words: Words<'_>, operation: &Operation) -> String {
+    let describe = words.describe(operation);
     match (operation.request.function, words.node(operation)) {
-        (Function::Read, Some(node)) => format!("asked {node} and {deed}"),
-        (Function::Read, None) => format!("asked and {deed}"),
-        (_, Some(node)) => format!("{deed} on {node}"),
-        (_, None) => deed,
+        (Function::Read, Some(node)) => format!("asked {node} and {describe}"),
+        (Function::Read, None) => format!("asked and {describe}"),
+        (_, Some(node)) => format!("{describe} on {node}"),
+        (_, None) => describe,
     }
 }
 
 /// `p0's write of 5 had returned`, `p1 had read 5`.
-fn past(words: Words<'_>, operation: &Operation) -> String {
+fn describe_completed(words: Words<'_>, operation: &Operation) -> String {
     let process = words.process(operation);
     match operation.request.function {
         Function::Write => format!("{process}'s write of {} had returned", words.value(operation.request.argument)),
-        _ => format!("{process} had {}", words.deed(operation)),
+        _ => format!("{process} had {}", words.describe(operation)),
     }
 }
 
 fn no_order(words: Words<'_>, operations: &[Operation]) -> Vec<String> {
-    let mut story: Vec<String> = operations.iter().map(|op| format!("{}.", words.told(op))).collect();
+    let mut story: Vec<String> = operations.iter().map(|op| format!("{}.", words.describe_with_times(op))).collect();
     story.push("No order of these operations that respects their times explains what they returned.".to_string());
     story
 }

@@ -9,27 +9,27 @@ use crate::{Anomaly, AnomalyKind, Report};
 
 /// Where the user sets the initial value of registers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Setting {
+pub enum InitialSetting {
     /// An option of `assize check`.
     Option,
     /// The plan of a run.
     Plan,
 }
 
-impl Setting {
+impl InitialSetting {
     /// The setting as the user must write it.
-    pub fn told(self, value: &str) -> String {
+    pub fn syntax(self, value: &str) -> String {
         let plain = |c: char| c.is_alphanumeric() || "-_.:/".contains(c);
         match self {
-            Setting::Plan => format!("workload.initial = {value}"),
-            Setting::Option if value.chars().all(plain) => format!("--set initial={value}"),
-            Setting::Option => format!("--set 'initial={}'", value.replace('\'', "'\\''")),
+            InitialSetting::Plan => format!("workload.initial = {value}"),
+            InitialSetting::Option if value.chars().all(plain) => format!("--set initial={value}"),
+            InitialSetting::Option => format!("--set 'initial={}'", value.replace('\'', "'\\''")),
         }
     }
 
     /// The hint for a value that nobody wrote.
-    pub fn advice(self, value: &str) -> String {
-        let setting = self.told(value);
+    pub fn hint(self, value: &str) -> String {
+        let setting = self.syntax(value);
         format!(
             "Nobody wrote {value}, which is read before the first write only: if registers begin with it, say `{setting}`."
         )
@@ -37,7 +37,7 @@ impl Setting {
 }
 
 /// Adds the hint to a phantom read whose value may have been the initial one.
-pub fn suggest_initial(report: &mut Report, history: &History, setting: Setting) {
+pub fn suggest_initial(report: &mut Report, history: &History, setting: InitialSetting) {
     let unwritten = |anomaly: &&mut Anomaly| anomaly.kind == AnomalyKind::PhantomRead;
     let Some(anomaly) = report.anomalies.iter_mut().find(unwritten) else { return };
     let seen = anomaly.operations.iter().find_map(|op| match op.request.function {
@@ -47,7 +47,7 @@ pub fn suggest_initial(report: &mut Report, history: &History, setting: Setting)
     });
     let Some((key, value)) = seen.filter(|(_, value)| *value != NIL) else { return };
     if is_read_before_writes_only(&history.operations, key, value) {
-        anomaly.story.push(setting.advice(&history.value_name(value)));
+        anomaly.story.push(setting.hint(&history.value_name(value)));
     }
 }
 
@@ -59,7 +59,7 @@ pub fn suggest_initial_of_transactions(report: &mut Report, history: &Transactio
     let reads = anomaly.indices.iter().flat_map(|t| history.ops(*t)).filter(|op| op.kind == Kind::Read);
     let unwritten = |op: &&Micro| op.value < INITIAL && is_read_first(history, op);
     if let Some(op) = reads.clone().find(unwritten) {
-        anomaly.story.push(Setting::Option.advice(&history.value(op.value)));
+        anomaly.story.push(InitialSetting::Option.hint(&history.value(op.value)));
     }
 }
 

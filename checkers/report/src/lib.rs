@@ -7,6 +7,7 @@
 
 #![forbid(unsafe_code)]
 
+mod compat;
 pub mod explain;
 pub mod initial;
 pub mod picture;

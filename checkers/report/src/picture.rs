@@ -61,8 +61,8 @@ impl Bar {
             end: op.done,
             label: label(words, op),
             tip: match words.node(op) {
-                Some(node) => format!("{} on {node}: {}", words.process(op), words.deed(op)),
-                None => format!("{}: {}", words.process(op), words.deed(op)),
+                Some(node) => format!("{} on {node}: {}", words.process(op), words.describe(op)),
+                None => format!("{}: {}", words.process(op), words.describe(op)),
             },
             value: (value != NIL).then_some(value),
         }

@@ -28,6 +28,7 @@ pub struct Words<'a> {
 }
 
 impl<'a> Words<'a> {
+    /// Uses the names of `history`.
     pub fn of(history: &'a History) -> Words<'a> {
         Words { history }
     }
@@ -53,6 +54,7 @@ impl<'a> Words<'a> {
         }
     }
 
+    /// The same as a sentence.
     pub fn why_only_at_first(self) -> String {
         match self.initial().as_str() {
             "nothing" => "Nothing deletes, so a key is empty only before its first write.".to_string(),
@@ -60,6 +62,7 @@ impl<'a> Words<'a> {
         }
     }
 
+    /// The name of the process that ran the operation.
     pub fn process(self, operation: &Operation) -> String {
         client(&self.history.labels, operation.process.0)
     }
@@ -75,7 +78,7 @@ impl<'a> Words<'a> {
     }
 
     /// What an operation did: `read 4`, `wrote 5`, `replaced 4 by 5`.
-    pub fn deed(self, operation: &Operation) -> String {
+    pub fn describe(self, operation: &Operation) -> String {
         let request = &operation.request;
         let (argument, expected) = (self.value(request.argument), self.value(request.expected));
         match (request.function, operation.completion.outcome) {
@@ -92,15 +95,15 @@ impl<'a> Words<'a> {
     }
 
     /// The operation and when it ran: `p3 read 4 (1.180 s to 1.200 s)`.
-    pub fn told(self, operation: &Operation) -> String {
-        let (process, deed) = (self.process(operation), self.deed(operation));
+    pub fn describe_with_times(self, operation: &Operation) -> String {
+        let (process, describe) = (self.process(operation), self.describe(operation));
         let ended = operation.done != Time::MAX;
         match (self.has_times(), ended) {
             (true, true) => {
-                format!("{process} {deed} ({} to {})", self.instant(operation.sent), self.instant(operation.done))
+                format!("{process} {describe} ({} to {})", self.instant(operation.sent), self.instant(operation.done))
             }
-            (true, false) => format!("{process} {deed} ({}, never answered)", self.instant(operation.sent)),
-            (false, _) => format!("{process} {deed}"),
+            (true, false) => format!("{process} {describe} ({}, never answered)", self.instant(operation.sent)),
+            (false, _) => format!("{process} {describe}"),
         }
     }
 

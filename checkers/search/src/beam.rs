@@ -9,27 +9,27 @@
 
 use std::cmp::Reverse;
 
-use super::best::Best;
+use super::cursor::Cursor;
+use super::priority_queue::BestFirstQueue;
 use super::search::Events;
 use super::seen::Seen;
 use super::space::{Config, Space};
-use super::walk::Walk;
 use super::{Budget, SequentialModel};
 
 /// The initial width of the beam. It doubles each time the beam dies at the same return.
-const NARROW: usize = 16;
+const INITIAL_WIDTH: usize = 16;
 /// How often the beam may die at the same return.
-const ENDS: usize = 4;
+const MAX_RESTARTS: usize = 4;
 /// The number of returns between checkpoints.
-const SAVED: usize = 32;
+const CHECKPOINT_INTERVAL: usize = 32;
 /// The maximum number of configurations visited for each one kept.
-const LOOKS: usize = 20;
+const MAX_VISITS_PER_KEPT: usize = 20;
 /// Visits allowed per configuration of the budget; most visits create no new state.
-const PATIENCE: usize = 2;
+const VISITS_PER_CONFIGURATION: usize = 2;
 /// The cost of a used pending operation, relative to an operation linearized early.
-const USED: usize = 4;
+const PENDING_COST: usize = 4;
 /// The step log is garbage-collected when it reaches this length.
-const SWEEP: usize = 1 << 22;
+const GC_THRESHOLD: usize = 1 << 22;
 
 /// Searches for an order from `starts`, which explain all returns before `level`. The space is at
 /// `level` before and after. `Err` holds the level that was reached.
@@ -41,14 +41,14 @@ pub(super) fn beam<M: SequentialModel>(
     budget: &Budget,
 ) -> Result<Vec<u32>, usize> {
     let mut beam = Beam {
-        width: NARROW,
+        width: INITIAL_WIDTH,
         configs: starts.to_vec(),
         saved: vec![(level, starts.to_vec())],
         seen: Seen::default(),
-        patience: budget.configurations.saturating_mul(PATIENCE),
-        sweep_at: SWEEP,
+        visits_left: budget.configurations.saturating_mul(VISITS_PER_CONFIGURATION),
+        sweep_at: GC_THRESHOLD,
     };
-    let mut walk = Walk::new(space, events, level);
+    let mut walk = Cursor::new(space, events, level);
     let outcome = beam.run(&mut walk, budget);
     walk.go(level);
     starts.copy_from_slice(&beam.saved[0].1);
@@ -62,41 +62,41 @@ struct Beam {
     saved: Vec<(usize, Vec<Config>)>,
     seen: Seen,
     /// How many configurations may still be visited.
-    patience: usize,
+    visits_left: usize,
     sweep_at: usize,
 }
 
 impl Beam {
-    fn run<M: SequentialModel>(&mut self, walk: &mut Walk<'_, '_, M>, budget: &Budget) -> Result<Vec<u32>, usize> {
+    fn run<M: SequentialModel>(&mut self, walk: &mut Cursor<'_, '_, M>, budget: &Budget) -> Result<Vec<u32>, usize> {
         let (mut ends, mut furthest) = (0, walk.level);
         while let Some((_, operation)) = walk.events.returned(walk.level) {
             if walk.level > furthest {
-                (ends, self.width) = (0, NARROW);
+                (ends, self.width) = (0, INITIAL_WIDTH);
             }
-            if walk.level >= self.saved[self.saved.len() - 1].0 + SAVED {
+            if walk.level >= self.saved[self.saved.len() - 1].0 + CHECKPOINT_INTERVAL {
                 self.saved.push((walk.level, self.configs.clone()));
             }
             self.complete(walk.space, operation, budget);
             if self.configs.is_empty() {
                 ends += 1;
                 furthest = furthest.max(walk.level);
-                if ends > ENDS || !self.may_go_on(budget) {
+                if ends > MAX_RESTARTS || !self.has_budget(budget) {
                     return Err(furthest);
                 }
-                self.come_back(walk, SAVED << ends);
+                self.restart_wider(walk, CHECKPOINT_INTERVAL << ends);
                 continue;
             }
             walk.go(walk.level + 1);
             if walk.overfull {
                 return Err(walk.level);
             }
-            self.sweep(walk.space);
+            self.collect_garbage(walk.space);
         }
         self.configs.first().map(|config| walk.space.order(config)).ok_or(walk.level)
     }
 
     /// Restarts at least `returns` returns earlier, twice as wide.
-    fn come_back<M: SequentialModel>(&mut self, walk: &mut Walk<'_, '_, M>, returns: usize) {
+    fn restart_wider<M: SequentialModel>(&mut self, walk: &mut Cursor<'_, '_, M>, returns: usize) {
         let before = self.saved.partition_point(|(level, _)| level + returns <= walk.level).max(1);
         self.saved.truncate(before);
         let (level, configs) = &self.saved[before - 1];
@@ -109,20 +109,20 @@ impl Beam {
     /// budget or memory runs out.
     fn complete<M: SequentialModel>(&mut self, space: &mut Space<'_, M>, operation: u32, budget: &Budget) {
         let bit = space.bit(operation);
-        let mut heap = Best::default();
+        let mut heap = BestFirstQueue::default();
         for config in self.configs.drain(..) {
             heap.push(rank(space, &config), config);
         }
         self.seen.clear();
-        for _ in 0..LOOKS * self.width {
+        for _ in 0..MAX_VISITS_PER_KEPT * self.width {
             let Some(config) = heap.pop() else { return };
             if self.configs.len() == self.width {
                 return;
             }
-            if !self.may_go_on(budget) {
+            if !self.has_budget(budget) {
                 return self.configs.clear();
             }
-            self.patience = self.patience.saturating_sub(1 + self.seen.cost());
+            self.visits_left = self.visits_left.saturating_sub(1 + self.seen.cost());
             let config = space.observe(config);
             if !self.seen.insert(&config, 0, space.slots, &space.used) {
                 continue;
@@ -138,11 +138,11 @@ impl Beam {
         }
     }
 
-    fn may_go_on(&self, budget: &Budget) -> bool {
-        self.patience > 0 && self.seen.room(&budget.limit).is_ok() && budget.limit.exceeded().is_none()
+    fn has_budget(&self, budget: &Budget) -> bool {
+        self.visits_left > 0 && self.seen.room(&budget.limit).is_ok() && budget.limit.exceeded().is_none()
     }
 
-    fn sweep<M: SequentialModel>(&mut self, space: &mut Space<'_, M>) {
+    fn collect_garbage<M: SequentialModel>(&mut self, space: &mut Space<'_, M>) {
         if space.trail.len() < self.sweep_at {
             return;
         }
@@ -152,7 +152,7 @@ impl Beam {
         space.forget_names(&mut all);
         let places = self.saved.iter_mut().flat_map(|(_, configs)| configs).chain(&mut self.configs);
         places.zip(all).for_each(|(place, config)| *place = config);
-        self.sweep_at = SWEEP.max(space.trail.len() * 2);
+        self.sweep_at = GC_THRESHOLD.max(space.trail.len() * 2);
     }
 }
 
@@ -160,5 +160,5 @@ impl Beam {
 fn rank<M: SequentialModel>(space: &Space<'_, M>, config: &Config) -> Reverse<isize> {
     let early = (config.mask & !space.slots.reads).count_ones() as isize;
     let explained = (config.mask & space.slots.reads).count_ones() as isize;
-    Reverse(early - explained + (space.total_used(config) * USED) as isize)
+    Reverse(early - explained + (space.total_used(config) * PENDING_COST) as isize)
 }

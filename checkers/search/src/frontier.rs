@@ -7,7 +7,7 @@ use super::space::{Config, Space};
 use super::{Budget, SequentialModel};
 
 /// The step log and the interned states are garbage-collected when they reach this size.
-const SWEEP: usize = 1 << 20;
+const GC_THRESHOLD: usize = 1 << 20;
 
 /// All undominated configurations that explain the returns so far.
 pub(super) struct Frontier<'a> {
@@ -20,9 +20,9 @@ pub(super) struct Frontier<'a> {
 }
 
 /// Why a return was not completed. The frontier is left unchanged.
-pub(super) enum Stopped {
+pub(super) enum FrontierStop {
     /// It needs more configurations than the caller allows for one return.
-    Impatient,
+    TooWide,
     Budget(&'static str),
 }
 
@@ -31,7 +31,7 @@ impl<'a> Frontier<'a> {
         Frontier {
             configs: vec![space.start()],
             seen: Seen::default(),
-            sweep_at: SWEEP,
+            sweep_at: GC_THRESHOLD,
             left: budget.configurations,
             limit: &budget.limit,
         }
@@ -54,8 +54,8 @@ impl<'a> Frontier<'a> {
         &mut self,
         space: &mut Space<'_, M>,
         operation: u32,
-        mut patience: usize,
-    ) -> Result<(), Stopped> {
+        mut visits_left: usize,
+    ) -> Result<(), FrontierStop> {
         let bit = space.bit(operation);
         self.seen.clear();
         let mut next = Vec::new();
@@ -69,7 +69,7 @@ impl<'a> Frontier<'a> {
                 continue;
             };
             let config = space.observe(config);
-            self.seen.room(self.limit).map_err(Stopped::Budget)?;
+            self.seen.room(self.limit).map_err(FrontierStop::Budget)?;
             if !self.seen.insert(&config, 0, space.slots, &space.used) {
                 continue;
             }
@@ -80,24 +80,24 @@ impl<'a> Frontier<'a> {
             if config.hidden & bit != 0 {
                 next.push(space.hide(config, operation, bit));
             }
-            self.spend(&mut patience)?;
+            self.spend(&mut visits_left)?;
             space.branch(config, |space, config| put(space, &mut waiting, config));
         }
         self.undominated(space, next, bit);
-        self.sweep(space);
+        self.collect_garbage(space);
         Ok(())
     }
 
-    fn spend(&mut self, patience: &mut usize) -> Result<(), Stopped> {
+    fn spend(&mut self, visits_left: &mut usize) -> Result<(), FrontierStop> {
         let cost = 1 + self.seen.cost();
         if self.left < cost {
-            return Err(Stopped::Budget("the budget of the exact search ran out"));
+            return Err(FrontierStop::Budget("the budget of the exact search ran out"));
         }
         if let Some(reason) = self.limit.exceeded() {
-            return Err(Stopped::Budget(reason));
+            return Err(FrontierStop::Budget(reason));
         }
         self.left -= cost;
-        *patience = patience.checked_sub(cost).ok_or(Stopped::Impatient)?;
+        *visits_left = visits_left.checked_sub(cost).ok_or(FrontierStop::TooWide)?;
         Ok(())
     }
 
@@ -113,12 +113,12 @@ impl<'a> Frontier<'a> {
     }
 
     /// Frees what no configuration needs, so that memory does not grow with the history.
-    fn sweep<M: SequentialModel>(&mut self, space: &mut Space<'_, M>) {
+    fn collect_garbage<M: SequentialModel>(&mut self, space: &mut Space<'_, M>) {
         if space.trail.len() >= self.sweep_at {
             space.forget_steps(&mut self.configs);
-            self.sweep_at = SWEEP.max(space.trail.len() * 2);
+            self.sweep_at = GC_THRESHOLD.max(space.trail.len() * 2);
         }
-        if space.names() >= SWEEP {
+        if space.names() >= GC_THRESHOLD {
             space.forget_names(&mut self.configs);
         }
     }

@@ -7,6 +7,7 @@ use base::Fingerprint;
 
 use super::{IntervalOf, SequentialModel};
 
+/// A hash map with a fast, deterministic hasher.
 pub type Map<K, V> = HashMap<K, V, BuildHasherDefault<Fingerprint>>;
 
 /// Marks a missing kind or slot.
@@ -18,7 +19,7 @@ pub(super) struct Kinds {
     pub(super) of: Vec<u32>,
     /// Per kind: an example operation, the id of its input, whether it is a read or a blind write.
     pub(super) example: Vec<u32>,
-    pub(super) asks: Vec<u32>,
+    pub(super) inputs: Vec<u32>,
     pub(super) reads: Vec<bool>,
     pub(super) overwrites: Vec<bool>,
     /// Per kind: its pending operations, in order of invocation.
@@ -26,13 +27,13 @@ pub(super) struct Kinds {
 }
 
 impl Kinds {
-    pub(super) fn of<M: SequentialModel>(model: &M, operations: &[IntervalOf<M>]) -> Kinds {
+    pub(super) fn from_operations<M: SequentialModel>(model: &M, operations: &[IntervalOf<M>]) -> Kinds {
         let mut calls: Map<&M::Call, u32> = Map::default();
         let mut known: Map<(u32, Option<&M::Answer>, bool), u32> = Map::default();
         let mut kinds = Kinds {
             of: vec![FREE; operations.len()],
             example: Vec::new(),
-            asks: Vec::new(),
+            inputs: Vec::new(),
             reads: Vec::new(),
             overwrites: Vec::new(),
             pending: Vec::new(),
@@ -44,10 +45,10 @@ impl Kinds {
                 continue;
             }
             let next = calls.len() as u32;
-            let asks = *calls.entry(&op.call).or_insert(next);
-            let kind = *known.entry((asks, op.answer.as_ref(), pending)).or_insert_with(|| {
+            let inputs = *calls.entry(&op.call).or_insert(next);
+            let kind = *known.entry((inputs, op.answer.as_ref(), pending)).or_insert_with(|| {
                 kinds.example.push(i as u32);
-                kinds.asks.push(asks);
+                kinds.inputs.push(inputs);
                 kinds.reads.push(reads);
                 kinds.overwrites.push(model.overwrites(&op.call, op.answer.as_ref()));
                 kinds.pending.push(Vec::new());
@@ -71,18 +72,20 @@ pub(super) fn by_invocation(places: &mut [u32], invoked: &dyn Fn(u32) -> u64) {
 }
 
 /// Interns values as dense ids.
-pub struct Table<T> {
+pub struct Interner<T> {
+    /// The values, by id.
     pub all: Vec<T>,
     place: Map<T, u32>,
 }
 
-impl<T> Default for Table<T> {
+impl<T> Default for Interner<T> {
     fn default() -> Self {
-        Table { all: Vec::new(), place: Map::default() }
+        Interner { all: Vec::new(), place: Map::default() }
     }
 }
 
-impl<T: Clone + Eq + Hash> Table<T> {
+impl<T: Clone + Eq + Hash> Interner<T> {
+    /// The id of a value, which is added if it is new.
     pub fn place(&mut self, value: T) -> u32 {
         if let Some(place) = self.place.get(&value) {
             return *place;
@@ -94,9 +97,9 @@ impl<T: Clone + Eq + Hash> Table<T> {
     }
 }
 
-impl Table<Vec<u16>> {
+impl Interner<Vec<u16>> {
     /// Whether vector `a` is componentwise at most vector `b`; missing components are 0.
-    pub fn no_more(&self, a: u32, b: u32) -> bool {
+    pub fn is_at_most(&self, a: u32, b: u32) -> bool {
         let (a_counts, b_counts) = (&self.all[a as usize], &self.all[b as usize]);
         a == b || a_counts.iter().enumerate().all(|(i, &n)| n <= b_counts.get(i).copied().unwrap_or(0))
     }

@@ -4,26 +4,26 @@
 #![forbid(unsafe_code)]
 
 mod beam;
-mod best;
-mod dive;
+mod best_first;
+mod cursor;
+mod delta_debug;
 mod frontier;
 mod kinds;
-mod minimal;
+mod priority_queue;
 mod search;
 mod seen;
 mod shrink;
 mod space;
-mod walk;
 
 use std::fmt::Debug;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-pub use best::Best;
-pub use check_types::{Budget, Interval, IntervalOf, Searched, SequentialModel};
-pub use kinds::{Map, Table};
-pub use minimal::minimal;
-pub use search::{Linearized, linearize};
+pub use check_types::{Budget, Interval, IntervalOf, SearchResult, SequentialModel};
+pub use delta_debug::minimal;
+pub use kinds::{Interner, Map};
+pub use priority_queue::BestFirstQueue;
+pub use search::{Linearization, linearize};
 pub use shrink::contradiction;
 
 /// Records a history in a test: from any thread, in memory.
@@ -78,19 +78,19 @@ impl<C, A> Recording<C, A> {
 pub fn assert_linearizable<M: SequentialModel>(model: &M, operations: &[IntervalOf<M>]) {
     const BUDGET: usize = 10_000_000;
     match linearize(model, operations, BUDGET) {
-        Linearized::Order(_) => {}
-        Linearized::Undecided { from, at, reason } => {
+        Linearization::Order(_) => {}
+        Linearization::Undecided { from, at, reason } => {
             panic!("not decided whether the history is linearizable: {reason}, between {from} and {at}")
         }
-        Linearized::Contradiction { .. } => {
+        Linearization::Contradiction { .. } => {
             let witness = contradiction(model, operations, BUDGET).unwrap_or_default();
-            let lines: Vec<String> = witness.iter().map(|&i| tell(&operations[i as usize])).collect();
+            let lines: Vec<String> = witness.iter().map(|&i| describe_interval(&operations[i as usize])).collect();
             panic!("not linearizable: no order explains these operations\n{}", lines.join("\n"))
         }
     }
 }
 
-fn tell<C: Debug, A: Debug>(op: &Interval<C, A>) -> String {
+fn describe_interval<C: Debug, A: Debug>(op: &Interval<C, A>) -> String {
     let Interval { process, call, answer, invoked, completed } = op;
     match (answer, completed) {
         (Some(answer), Some(completed)) => format!("  p{process} [{invoked}, {completed}] {call:?} -> {answer:?}"),

@@ -21,15 +21,15 @@
 //! frontier again until the budget ends. The cost grows with concurrency, not with length.
 
 use super::beam::beam;
-use super::dive::{Dive, dive};
-use super::frontier::{Frontier, Stopped};
+use super::best_first::{BestFirstResult, best_first};
+use super::frontier::{Frontier, FrontierStop};
 use super::kinds::{FREE, Kinds};
 use super::space::Space;
-use super::{Budget, Interval, IntervalOf, Searched, SequentialModel};
+use super::{Budget, Interval, IntervalOf, SearchResult, SequentialModel};
 
 /// What the search found. Times are in the unit of the operations.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Linearized {
+pub enum Linearization {
     /// A linearization order, as indices into the operations.
     Order(Vec<u32>),
     /// No order explains the operations up to this return. Before it, everything is explained.
@@ -51,22 +51,26 @@ pub enum Linearized {
 }
 
 /// Searches for a linearization order of `operations` within `budget`.
-pub fn linearize<M: SequentialModel>(model: &M, operations: &[IntervalOf<M>], budget: impl Into<Budget>) -> Linearized {
+pub fn linearize<M: SequentialModel>(
+    model: &M,
+    operations: &[IntervalOf<M>],
+    budget: impl Into<Budget>,
+) -> Linearization {
     let budget = budget.into();
     match model.search(operations, &budget) {
-        None => with_patience(model, operations, &budget, PATIENCE),
-        Some(Searched::Order(order)) => Linearized::Order(order),
-        Some(Searched::GaveUp { at, reason }) => Linearized::Undecided { from: 0, at, reason },
-        Some(Searched::None) => {
-            let (at, operation) = certain_from(model, operations, &budget);
-            Linearized::Contradiction { at, operation }
+        None => linearize_with_threshold(model, operations, &budget, MAX_CONFIGS_PER_RETURN),
+        Some(SearchResult::Order(order)) => Linearization::Order(order),
+        Some(SearchResult::GaveUp { at, reason }) => Linearization::Undecided { from: 0, at, reason },
+        Some(SearchResult::None) => {
+            let (at, operation) = first_failing_return(model, operations, &budget);
+            Linearization::Contradiction { at, operation }
         }
     }
 }
 
 /// The first return at which a non-linearizable history becomes so. Linearizability is
 /// prefix-closed, so bisection finds it.
-fn certain_from<M: SequentialModel>(model: &M, operations: &[IntervalOf<M>], budget: &Budget) -> (u64, u32) {
+fn first_failing_return<M: SequentialModel>(model: &M, operations: &[IntervalOf<M>], budget: &Budget) -> (u64, u32) {
     let returned = |(i, op): (usize, &IntervalOf<M>)| op.completed.map(|completed| (completed, i as u32));
     let mut returns: Vec<(u64, u32)> = operations.iter().enumerate().filter_map(returned).collect();
     returns.sort_unstable();
@@ -76,58 +80,60 @@ fn certain_from<M: SequentialModel>(model: &M, operations: &[IntervalOf<M>], bud
             Some(completed) if (completed, i) > *last => Interval { answer: None, completed: None, ..op.clone() },
             _ => op.clone(),
         });
-        model.search(&until.collect::<Vec<_>>(), budget) != Some(Searched::None)
+        model.search(&until.collect::<Vec<_>>(), budget) != Some(SearchResult::None)
     };
     let at = returns.partition_point(explained);
     returns.get(at).or(returns.last()).copied().unwrap_or_default()
 }
 
 /// `per_return`: the configurations that one return may take before best-first search is tried.
-pub(super) fn with_patience<M: SequentialModel>(
+pub(super) fn linearize_with_threshold<M: SequentialModel>(
     model: &M,
     operations: &[IntervalOf<M>],
     budget: &Budget,
-    patience: usize,
-) -> Linearized {
-    let kinds = Kinds::of(model, operations);
-    let events = Events::of(operations, &kinds);
+    per_return: usize,
+) -> Linearization {
+    let kinds = Kinds::from_operations(model, operations);
+    let events = Events::from_operations(operations, &kinds);
     let mut space = Space::new(model, operations, &kinds);
     let mut frontier = Frontier::new(&mut space, budget);
     // The last quiescent instant, the next return, and where best-first search is next worth
     // trying.
-    let (mut from, mut level, mut dive_from) = (0, 0, 0);
-    let too_many = |at| Linearized::Undecided { from: 0, at, reason: "more than 128 operations are open at once" };
+    let (mut from, mut level, mut best_first_from) = (0, 0, 0);
+    let too_many = |at| Linearization::Undecided { from: 0, at, reason: "more than 128 operations are open at once" };
     if let Err(at) = events.enter(&mut space, 0) {
         return too_many(at);
     }
     while let Some((at, operation)) = events.returned(level) {
-        let patience = if level >= dive_from { patience } else { usize::MAX };
-        match frontier.complete(&mut space, operation, patience) {
+        let per_return = if level >= best_first_from { per_return } else { usize::MAX };
+        match frontier.complete(&mut space, operation, per_return) {
             Ok(()) => {}
-            Err(Stopped::Budget(reason)) => return Linearized::Undecided { from, at, reason },
-            Err(Stopped::Impatient) => match dive(&mut space, &events, level, frontier.configs(), budget) {
-                Dive::Order(order) => return Linearized::Order(order),
-                Dive::Contradiction(level) => {
+            Err(FrontierStop::Budget(reason)) => return Linearization::Undecided { from, at, reason },
+            Err(FrontierStop::TooWide) => match best_first(&mut space, &events, level, frontier.configs(), budget) {
+                BestFirstResult::Order(order) => return Linearization::Order(order),
+                BestFirstResult::Contradiction(level) => {
                     let (at, operation) = events.returned(level).unwrap_or((at, operation));
-                    return Linearized::Contradiction { at, operation };
+                    return Linearization::Contradiction { at, operation };
                 }
-                Dive::GaveUp(reached) => match beam(&mut space, &events, level, frontier.configs_mut(), budget) {
-                    Ok(order) => return Linearized::Order(order),
-                    Err(best) => {
-                        dive_from = reached.max(best) + 1;
-                        continue;
+                BestFirstResult::GaveUp(reached) => {
+                    match beam(&mut space, &events, level, frontier.configs_mut(), budget) {
+                        Ok(order) => return Linearization::Order(order),
+                        Err(best) => {
+                            best_first_from = reached.max(best) + 1;
+                            continue;
+                        }
                     }
-                },
+                }
             },
         }
-        if level >= dive_from {
+        if level >= best_first_from {
             budget.limit.advance(1);
         }
         space.close(operation);
         if frontier.configs().is_empty() {
-            return Linearized::Contradiction { at, operation };
+            return Linearization::Contradiction { at, operation };
         }
-        if space.is_quiet() {
+        if space.is_quiescent() {
             from = at;
             frontier.replenish(budget);
         }
@@ -136,11 +142,11 @@ pub(super) fn with_patience<M: SequentialModel>(
             return too_many(at);
         }
     }
-    Linearized::Order(frontier.configs().first().map_or_else(Vec::new, |config| space.order(config)))
+    Linearization::Order(frontier.configs().first().map_or_else(Vec::new, |config| space.order(config)))
 }
 
 /// Enough for every return of an easy history, and few enough to recognise a hard one soon.
-const PATIENCE: usize = 100;
+const MAX_CONFIGS_PER_RETURN: usize = 100;
 
 /// Invocations and returns in time. At one instant invocations come first: operations that touch
 /// are concurrent.
@@ -151,7 +157,7 @@ pub(super) struct Events {
 }
 
 impl Events {
-    pub(super) fn of<C, A>(operations: &[Interval<C, A>], kinds: &Kinds) -> Events {
+    pub(super) fn from_operations<C, A>(operations: &[Interval<C, A>], kinds: &Kinds) -> Events {
         let mut all: Vec<(u64, bool, u32)> = Vec::with_capacity(operations.len() * 2);
         for (i, op) in operations.iter().enumerate().filter(|(i, _)| kinds.of[*i] != FREE) {
             all.push((op.invoked, false, i as u32));

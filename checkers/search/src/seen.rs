@@ -5,14 +5,14 @@
 
 use check_types::Limit;
 
-use super::kinds::{FREE, Map, Table};
+use super::kinds::{FREE, Interner, Map};
 use super::space::Config;
 
 /// Mutually undominated configurations, indexed by next return, state and the bits that must match.
 #[derive(Default)]
 pub(super) struct Seen {
     first: Map<(u128, u32, u32), u32>,
-    chain: Vec<Known>,
+    chain: Vec<SeenEntry>,
     /// Comparisons since the last call of `cost`.
     compared: usize,
 }
@@ -20,7 +20,7 @@ pub(super) struct Seen {
 /// This many comparisons take as long as one configuration.
 const COMPARISONS: usize = 64;
 
-struct Known {
+struct SeenEntry {
     mask: u128,
     hidden: u128,
     used: u32,
@@ -50,7 +50,7 @@ impl Seen {
 
     /// Reserves memory for the next configuration, if the chain, the map and the lists must grow.
     pub(super) fn room(&self, limit: &Limit) -> Result<(), &'static str> {
-        let each = size_of::<Known>() + 2 * size_of::<((u128, u32, u32), u32)>() + 3 * size_of::<Config>();
+        let each = size_of::<SeenEntry>() + 2 * size_of::<((u128, u32, u32), u32)>() + 3 * size_of::<Config>();
         let full = self.chain.len() == self.chain.capacity();
         if full && !limit.reserve((self.chain.len() * each) as u64) {
             return Err(limit.exceeded().unwrap_or("there is no room for more configurations"));
@@ -59,7 +59,7 @@ impl Seen {
     }
 
     /// Returns false if an equal or better configuration already waits for the same return.
-    pub(super) fn insert(&mut self, config: &Config, level: u32, slots: Slots, used: &Table<Vec<u16>>) -> bool {
+    pub(super) fn insert(&mut self, config: &Config, level: u32, slots: Slots, used: &Interner<Vec<u16>>) -> bool {
         let next = self.chain.len() as u32;
         // Reads and operations that overwrite need not agree.
         let fixed = config.mask & !slots.reads & !slots.overwrites;
@@ -68,18 +68,18 @@ impl Seen {
         while at != FREE {
             let known = &self.chain[at as usize];
             self.compared += 1;
-            if known.dominates(config, slots.reads) && used.no_more(known.used, config.used) {
+            if known.dominates(config, slots.reads) && used.is_at_most(known.used, config.used) {
                 return false;
             }
             at = known.next;
         }
-        self.chain.push(Known { mask: config.mask, hidden: config.hidden, used: config.used, next: *first });
+        self.chain.push(SeenEntry { mask: config.mask, hidden: config.hidden, used: config.used, next: *first });
         *first = next;
         true
     }
 }
 
-impl Known {
+impl SeenEntry {
     /// Whether every continuation of `config` is one of this too, ignoring pending operations. A
     /// write that can hide counts as both taken and not taken, and a taken read also counts as not
     /// taken. Other writes must match.

@@ -5,12 +5,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use check_types::Limit;
 
 use super::kinds::by_invocation;
-use super::search::{Linearized, linearize};
+use super::search::{Linearization, linearize};
 use super::{Budget, IntervalOf, SequentialModel};
 use crate::minimal;
 
 /// The total number of operations that the searches for one witness may visit.
-const WORK: usize = 5_000_000;
+const MAX_SHRINK_WORK: usize = 5_000_000;
 
 /// Returns the indices, in order of invocation, of operations that no order explains. Where
 /// possible, they become linearizable without the operation whose return made the violation
@@ -22,7 +22,9 @@ pub fn contradiction<M: SequentialModel>(
     budget: impl Into<Budget>,
 ) -> Option<Vec<u32>> {
     let budget = budget.into();
-    let Linearized::Contradiction { at, operation } = linearize(model, operations, budget.clone()) else { return None };
+    let Linearization::Contradiction { at, operation } = linearize(model, operations, budget.clone()) else {
+        return None;
+    };
     // An operation that returned later may have observed one that is not included.
     let known_by_then = |i: &u32| {
         let mut operation = operations[*i as usize].clone();
@@ -38,10 +40,11 @@ pub fn contradiction<M: SequentialModel>(
     let is_read = |i: u32| model.is_read(&operations[i as usize].call, operations[i as usize].answer.as_ref());
     let kept: Vec<u32> = (0..operations.len() as u32).filter(|&i| operations[i as usize].invoked <= at).collect();
     let before: Vec<u32> = kept.iter().copied().filter(|&i| i != operation).collect();
-    let last = matches!(search(&before), Linearized::Order(_)).then_some(operation);
+    let last = matches!(search(&before), Linearization::Order(_)).then_some(operation);
     let groups = groups(model, operations, &kept);
-    let needs = Needs::of(model, operations, &kept);
-    let mut shrinker = Shrinker { search: &search, is_read: &is_read, needs, limit: &budget.limit, work: WORK, last };
+    let needs = Dependencies::from_operations(model, operations, &kept);
+    let mut shrinker =
+        Shrinker { search: &search, is_read: &is_read, needs, limit: &budget.limit, work: MAX_SHRINK_WORK, last };
     let mut left = shrinker.shrink(groups).concat();
     by_invocation(&mut left, &|i| operations[i as usize].invoked);
     Some(left)
@@ -74,14 +77,14 @@ fn groups<M: SequentialModel>(model: &M, operations: &[IntervalOf<M>], kept: &[u
 }
 
 /// The dependencies of read-only operations: the operations that insert or remove what they saw.
-struct Needs {
+struct Dependencies {
     seen: BTreeMap<u32, Vec<u64>>,
     changes: BTreeMap<u64, Vec<u32>>,
 }
 
-impl Needs {
-    fn of<M: SequentialModel>(model: &M, operations: &[IntervalOf<M>], kept: &[u32]) -> Needs {
-        let mut needs = Needs { seen: BTreeMap::new(), changes: BTreeMap::new() };
+impl Dependencies {
+    fn from_operations<M: SequentialModel>(model: &M, operations: &[IntervalOf<M>], kept: &[u32]) -> Dependencies {
+        let mut needs = Dependencies { seen: BTreeMap::new(), changes: BTreeMap::new() };
         for &i in kept {
             let (call, answer) = (&operations[i as usize].call, operations[i as usize].answer.as_ref());
             let value = model.value(call, answer);
@@ -105,9 +108,9 @@ impl Needs {
 /// Removes unneeded operations. It knows the object only through `search`, so it is compiled once.
 struct Shrinker<'a> {
     /// Searches for an order of the operations with these indices.
-    search: &'a dyn Fn(&[u32]) -> Linearized,
+    search: &'a dyn Fn(&[u32]) -> Linearization,
     is_read: &'a dyn Fn(u32) -> bool,
-    needs: Needs,
+    needs: Dependencies,
     limit: &'a Limit,
     work: usize,
     /// The operation whose return made the violation certain, if the others are linearizable.
@@ -141,9 +144,9 @@ impl Shrinker<'_> {
         if !self.needs.are_met(&rest) {
             return Some(false);
         }
-        let contradicts = matches!((self.search)(&rest), Linearized::Contradiction { .. });
+        let contradicts = matches!((self.search)(&rest), Linearization::Contradiction { .. });
         let Some(last) = self.last else { return Some(contradicts) };
         rest.retain(|i| *i != last);
-        Some(contradicts && matches!((self.search)(&rest), Linearized::Order(_)))
+        Some(contradicts && matches!((self.search)(&rest), Linearization::Order(_)))
     }
 }

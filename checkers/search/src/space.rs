@@ -1,7 +1,7 @@
 //! The search space: configurations and their transitions at one moment of the history. The moment
 //! can be moved forwards and backwards.
 
-use super::kinds::{FREE, Kinds, Map, Table};
+use super::kinds::{FREE, Interner, Kinds, Map};
 use super::seen::Slots;
 use super::{Interval, IntervalOf, SequentialModel};
 
@@ -24,7 +24,7 @@ pub(super) struct Config {
 
 /// An operation that is open and will return. Sorted by kind, and in a kind by the time of return.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Open {
+pub(super) struct OpenOperation {
     kind: u32,
     completed: u64,
     operation: u32,
@@ -36,15 +36,15 @@ pub(super) struct Space<'a, M: SequentialModel> {
     model: &'a M,
     operations: &'a [IntervalOf<M>],
     kinds: &'a Kinds,
-    open: Vec<Open>,
+    open: Vec<OpenOperation>,
     free: u128,
     pub(super) slots: Slots,
     /// The kinds with invoked pending operations, and their counts. Indexed like a used vector.
     pending: Vec<(u32, u16)>,
     pending_at: Map<u32, u32>,
-    pub(super) states: Table<M::State>,
+    pub(super) states: Interner<M::State>,
     steps: Map<(u32, u32), Option<u32>>,
-    pub(super) used: Table<Vec<u16>>,
+    pub(super) used: Interner<Vec<u16>>,
     pub(super) trail: Vec<(u32, u32)>,
 }
 
@@ -59,9 +59,9 @@ impl<'a, M: SequentialModel> Space<'a, M> {
             slots: Slots::default(),
             pending: Vec::new(),
             pending_at: Map::default(),
-            states: Table::default(),
+            states: Interner::default(),
             steps: Map::default(),
-            used: Table::default(),
+            used: Interner::default(),
             trail: vec![(0, FREE)],
         }
     }
@@ -73,7 +73,7 @@ impl<'a, M: SequentialModel> Space<'a, M> {
     }
 
     /// Whether the moment is quiescent: no open operation will return.
-    pub(super) fn is_quiet(&self) -> bool {
+    pub(super) fn is_quiescent(&self) -> bool {
         self.open.is_empty()
     }
 
@@ -97,7 +97,7 @@ impl<'a, M: SequentialModel> Space<'a, M> {
         if slot >= SLOTS {
             return false;
         }
-        self.put(Open { kind, completed, operation, slot: slot as u8 });
+        self.put(OpenOperation { kind, completed, operation, slot: slot as u8 });
         true
     }
 
@@ -115,7 +115,7 @@ impl<'a, M: SequentialModel> Space<'a, M> {
     /// Moves past a return, and returns the slot that the operation had.
     pub(super) fn close(&mut self, operation: u32) -> u8 {
         let Some(at) = self.open.iter().position(|open| open.operation == operation) else { return 0 };
-        let Open { slot, .. } = self.open.remove(at);
+        let OpenOperation { slot, .. } = self.open.remove(at);
         let bit = 1 << slot;
         self.free |= bit;
         self.slots.reads &= !bit;
@@ -127,10 +127,10 @@ impl<'a, M: SequentialModel> Space<'a, M> {
     pub(super) fn reopen(&mut self, operation: u32, slot: u8) {
         let Interval { completed, .. } = self.operations[operation as usize];
         let kind = self.kinds.of[operation as usize];
-        self.put(Open { kind, completed: completed.unwrap_or(u64::MAX), operation, slot });
+        self.put(OpenOperation { kind, completed: completed.unwrap_or(u64::MAX), operation, slot });
     }
 
-    fn put(&mut self, open: Open) {
+    fn put(&mut self, open: OpenOperation) {
         let (kind, bit) = (open.kind as usize, 1 << open.slot);
         self.free &= !bit;
         self.slots.reads |= if self.kinds.reads[kind] { bit } else { 0 };
@@ -184,7 +184,7 @@ impl<'a, M: SequentialModel> Space<'a, M> {
             }
             tried = open.kind;
             if let Some(state) = self.step(config.state, open.kind) {
-                asked.push((self.kinds.asks[open.kind as usize], state));
+                asked.push((self.kinds.inputs[open.kind as usize], state));
                 let config = self.take(config, open, state);
                 each(self, config);
             }
@@ -195,9 +195,9 @@ impl<'a, M: SequentialModel> Space<'a, M> {
             if used >= invoked {
                 continue;
             }
-            let asks = self.kinds.asks[kind as usize];
+            let inputs = self.kinds.inputs[kind as usize];
             // A pending operation is useless if it changes nothing, or only what an open one would.
-            let needed = |state: &u32| *state != config.state && !asked.contains(&(asks, *state));
+            let needed = |state: &u32| *state != config.state && !asked.contains(&(inputs, *state));
             if let Some(state) = self.step(config.state, kind).filter(needed) {
                 let config = self.use_pending(config, place, kind, used, state);
                 each(self, config);
@@ -205,7 +205,7 @@ impl<'a, M: SequentialModel> Space<'a, M> {
         }
     }
 
-    fn take(&mut self, config: Config, open: Open, state: u32) -> Config {
+    fn take(&mut self, config: Config, open: OpenOperation, state: u32) -> Config {
         self.trail.push((config.trail, open.operation));
         let mask = config.mask | 1 << open.slot;
         let hidden = self.hidden(config, mask, open.kind);
@@ -242,7 +242,7 @@ impl<'a, M: SequentialModel> Space<'a, M> {
     /// Frees the interned values that these configurations do not need.
     pub(super) fn forget_names(&mut self, configs: &mut [Config]) {
         self.steps.clear();
-        let (mut states, mut used) = (Table::default(), Table::default());
+        let (mut states, mut used) = (Interner::default(), Interner::default());
         for config in configs {
             config.state = states.place(self.states.all[config.state as usize].clone());
             config.used = used.place(self.used.all[config.used as usize].clone());

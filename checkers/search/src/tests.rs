@@ -114,7 +114,7 @@ fn ten_thousand_operations_of_twenty_clients_on_five_values_are_decided() {
     for (seed, cas) in [(0, 0.0), (1, 0.0), (2, 0.5), (3, 0.9)] {
         let operations = ambiguous(seed, count, 20, 0.01, cas);
         let began = std::time::Instant::now();
-        let Linearized::Order(order) = linearize(&Register, &operations, 20_000_000) else {
+        let Linearization::Order(order) = linearize(&Register, &operations, 20_000_000) else {
             panic!("the history is linearizable by construction")
         };
         println!("seed {seed}: {count} operations in {:?}", began.elapsed());
@@ -123,7 +123,7 @@ fn ten_thousand_operations_of_twenty_clients_on_five_values_are_decided() {
 }
 
 #[test]
-fn a_lie_among_many_operations_is_found_and_made_small() {
+fn a_wrong_read_among_many_operations_is_found_and_shrunk() {
     let mut operations = ambiguous(7, 400, 5, 0.0, 0.0);
     operations.iter_mut().for_each(|op| {
         if op.call == Call::Write(4) {
@@ -157,13 +157,13 @@ fn the_assertion_fails_on_a_stale_read() {
 #[test]
 fn a_tight_budget_says_where_it_ran_out() {
     let operations = ambiguous(1, 300, 20, 0.0, 0.0);
-    let Linearized::Undecided { from, at, .. } = linearize(&Register, &operations, 10) else { panic!("decided") };
+    let Linearization::Undecided { from, at, .. } = linearize(&Register, &operations, 10) else { panic!("decided") };
     assert!(from <= at && at > 0);
 }
 
 /// Following one order first, or all at once, makes no difference to the answer.
 #[test]
-fn a_dive_finds_what_the_frontier_finds() {
+fn best_first_search_agrees_with_the_frontier() {
     let (mut valid, mut invalid) = (0, 0);
     for seed in 0..20_000 {
         let mut rng = Rng::new(Seed(seed).derive("lies"));
@@ -174,23 +174,23 @@ fn a_dive_finds_what_the_frontier_finds() {
             }
         }
         let budget = Budget::from(1_000_000);
-        let dived = search::with_patience(&Register, &operations, &budget, 0);
-        let followed = search::with_patience(&Register, &operations, &budget, usize::MAX);
+        let dived = search::linearize_with_threshold(&Register, &operations, &budget, 0);
+        let followed = search::linearize_with_threshold(&Register, &operations, &budget, usize::MAX);
         match (&dived, &followed) {
-            (Linearized::Order(one), Linearized::Order(other)) => {
+            (Linearization::Order(one), Linearization::Order(other)) => {
                 replay(&Register, &operations, one);
                 replay(&Register, &operations, other);
                 replay(
                     &Register,
                     &operations,
-                    &beamed(&Register, &operations).expect("so short a history is narrower"),
+                    &beam_search(&Register, &operations).expect("so short a history is narrower"),
                 );
                 valid += 1;
             }
             _ => {
-                assert!(beamed(&Register, &operations).is_err());
+                assert!(beam_search(&Register, &operations).is_err());
                 assert_eq!(dived, followed, "seed {seed}: {operations:#?}");
-                assert!(matches!(dived, Linearized::Contradiction { .. }));
+                assert!(matches!(dived, Linearization::Contradiction { .. }));
                 invalid += 1;
             }
         }
@@ -200,9 +200,9 @@ fn a_dive_finds_what_the_frontier_finds() {
 }
 
 /// Runs the beam search alone.
-fn beamed<M: SequentialModel>(model: &M, operations: &[IntervalOf<M>]) -> Result<Vec<u32>, usize> {
-    let kinds = Kinds::of(model, operations);
-    let events = Events::of(operations, &kinds);
+fn beam_search<M: SequentialModel>(model: &M, operations: &[IntervalOf<M>]) -> Result<Vec<u32>, usize> {
+    let kinds = Kinds::from_operations(model, operations);
+    let events = Events::from_operations(operations, &kinds);
     let mut space = Space::new(model, operations, &kinds);
     let mut starts = [space.start()];
     events.enter(&mut space, 0).expect("few are open");
@@ -256,7 +256,7 @@ fn a_beam_explains_sums_of_any_amounts() {
             operations[i] = Some(Interval { process, call, answer, invoked, completed });
         }
         let operations: Vec<IntervalOf<Sum>> = operations.into_iter().flatten().collect();
-        let order = beamed(&Sum, &operations).expect("it is an execution");
+        let order = beam_search(&Sum, &operations).expect("it is an execution");
         replay(&Sum, &operations, &order);
     }
 }

@@ -20,7 +20,7 @@ use check_types::Verdict;
 use history::Outcome;
 use history::txn::{Builder, Kind, Transactions};
 
-use super::open::Open;
+use super::open::OpenOperations;
 use super::{Alarm, Progress, Ticket};
 
 /// One micro-operation of a transaction, as invoked.
@@ -42,13 +42,13 @@ pub enum Step {
 
 /// The online checker of list-append transactions.
 #[derive(Debug)]
-pub struct Appends {
+pub struct AppendStream {
     every: usize,
-    open: Open<u64>,
+    open: OpenOperations<u64>,
     now: u64,
     /// The retained transactions, by the rank of their invocation.
-    kept: BTreeMap<u64, Kept>,
-    bases: HashMap<u32, Base, BuildHasherDefault<Fingerprint>>,
+    kept: BTreeMap<u64, RetainedTransaction>,
+    bases: HashMap<u32, ListBase, BuildHasherDefault<Fingerprint>>,
     /// Completions since the last check.
     fresh: Vec<u64>,
     /// How many transactions the last check left.
@@ -62,7 +62,7 @@ pub struct Appends {
 
 /// A retained transaction.
 #[derive(Debug)]
-struct Kept {
+struct RetainedTransaction {
     process: u32,
     steps: Vec<Step>,
     /// Rank, time and outcome of its end.
@@ -73,31 +73,31 @@ struct Kept {
 
 /// The prefix of a list that the dropped transactions wrote.
 #[derive(Debug, Default)]
-struct Base {
+struct ListBase {
     length: usize,
     hash: Fingerprint,
     loose: Vec<i64>,
 }
 
-const MOST: usize = 200_000;
+const MAX_RETAINED: usize = 200_000;
 const NEVER: u64 = u64::MAX;
 
 /// An append, as (key, value).
 type Element = (u32, i64);
 
-impl Default for Appends {
+impl Default for AppendStream {
     fn default() -> Self {
-        Appends::new(512)
+        AppendStream::new(512)
     }
 }
 
-impl Appends {
+impl AppendStream {
     /// Starts with empty lists. Checks after `every` completions, or after half as many as are
     /// retained, if that is more.
-    pub fn new(every: usize) -> Appends {
-        Appends {
+    pub fn new(every: usize) -> AppendStream {
+        AppendStream {
             every,
-            open: Open::new(),
+            open: OpenOperations::new(),
             now: 0,
             kept: BTreeMap::new(),
             bases: HashMap::default(),
@@ -113,7 +113,7 @@ impl Appends {
     pub fn invoke(&mut self, process: u32, steps: &[Step]) -> Ticket {
         self.now += 1;
         if !self.over {
-            let kept = Kept { process, steps: steps.to_vec(), ended: None, lists: Vec::new() };
+            let kept = RetainedTransaction { process, steps: steps.to_vec(), ended: None, lists: Vec::new() };
             self.kept.insert(self.now, kept);
         }
         self.open.begin(self.now, self.now)
@@ -146,7 +146,7 @@ impl Appends {
             return None;
         }
         let found = self.check();
-        if let (false, Verdict::Unknown { reason }) = (self.over, verdict(&self.judge(NEVER))) {
+        if let (false, Verdict::Unknown { reason }) = (self.over, verdict(&self.check_as_of(NEVER))) {
             self.give_up(reason);
         }
         found
@@ -163,17 +163,17 @@ impl Appends {
     }
 
     fn alarm(&mut self, at: u64, title: &'static str, because: String) -> Option<Alarm> {
-        self.leave();
+        self.stop_checking();
         self.progress.broken += 1;
         Some(Alarm { at, key: 0, title, because })
     }
 
     fn give_up(&mut self, reason: String) {
-        self.leave();
+        self.stop_checking();
         self.progress.give_up(|| reason);
     }
 
-    fn leave(&mut self) {
+    fn stop_checking(&mut self) {
         self.over = true;
         self.kept.clear();
         self.bases.clear();
@@ -198,7 +198,7 @@ impl Appends {
 
     /// Checks the retained transactions, and drops what it can.
     fn check(&mut self) -> Option<Alarm> {
-        let report = self.judge(NEVER);
+        let report = self.check_as_of(NEVER);
         match verdict(&report) {
             Verdict::Invalid => return self.first_wrong(),
             Verdict::Valid => {
@@ -211,26 +211,26 @@ impl Appends {
         self.watermark = self.open.watermark(self.now);
         self.fresh.clear();
         self.rest = self.kept.len();
-        if self.kept.len() > MOST {
-            self.give_up(format!("more than {MOST} transactions must be kept"));
+        if self.kept.len() > MAX_RETAINED {
+            self.give_up(format!("more than {MAX_RETAINED} transactions must be kept"));
         }
         None
     }
 
     /// Finds the first completion at which the history is invalid.
     fn first_wrong(&mut self) -> Option<Alarm> {
-        let wrong = |rank: &u64| verdict(&self.judge(*rank)) == Verdict::Invalid;
+        let wrong = |rank: &u64| verdict(&self.check_as_of(*rank)) == Verdict::Invalid;
         let first = self.fresh.partition_point(|rank| !wrong(rank)).min(self.fresh.len() - 1);
         let rank = self.fresh[first];
         let at = self.kept.values().find_map(|kept| kept.ended.filter(|(ended, ..)| *ended == rank)).map_or(0, |e| e.1);
-        let report = self.judge(rank);
-        let why = check_types::Level::find(LEVEL).and_then(|level| report.why(level));
+        let report = self.check_as_of(rank);
+        let why = check_types::Level::find(LEVEL).and_then(|level| report.first_violation(level));
         let because = why.map_or_else(String::new, |found| format!("{}: {}", found.name(), found.story.join("; ")));
         self.alarm(at, "not strictly serializable", because)
     }
 
     /// Checks the retained transactions as of the event with this rank.
-    fn judge(&self, rank: u64) -> TxnReport {
+    fn check_as_of(&self, rank: u64) -> TxnReport {
         check_transactions(&self.transactions(rank))
     }
 
@@ -252,7 +252,7 @@ impl Appends {
                         let key = builder.key(&list.to_string());
                         match lists.next().filter(|_| outcome == Outcome::Ok) {
                             Some((skipped, rest)) => {
-                                let more = self.bases.get(&list).map_or(0, Base::total).saturating_sub(*skipped);
+                                let more = self.bases.get(&list).map_or(0, ListBase::total).saturating_sub(*skipped);
                                 let rest = rest.get(more..).unwrap_or(&[]);
                                 let rest: Vec<u32> = rest.iter().map(|value| builder.version(key, *value)).collect();
                                 builder.read_list(key, &rest);
@@ -323,8 +323,9 @@ impl Appends {
         loop {
             let gone: std::collections::BTreeSet<u64> = order[..part].iter().copied().collect();
             let mut first: BTreeMap<u32, u64> = BTreeMap::new();
-            let stays =
-                |rank: &u64, kept: &Kept| !gone.contains(rank) && matches!(kept.ended, None | Some((.., Outcome::Ok)));
+            let stays = |rank: &u64, kept: &RetainedTransaction| {
+                !gone.contains(rank) && matches!(kept.ended, None | Some((.., Outcome::Ok)))
+            };
             for (rank, kept) in self.kept.iter().filter(|(rank, kept)| stays(rank, kept)) {
                 for (key, _) in kept.appends().filter(|element| !seen.contains_key(element)) {
                     first.entry(key).or_insert(*rank);
@@ -349,7 +350,7 @@ fn verdict(report: &TxnReport) -> Verdict {
     report.verdict(LEVEL)
 }
 
-impl Kept {
+impl RetainedTransaction {
     fn appends(&self) -> impl Iterator<Item = Element> + '_ {
         self.steps.iter().filter_map(|step| match step {
             Step::Append { key, value } => Some((*key, *value)),
@@ -358,7 +359,7 @@ impl Kept {
     }
 }
 
-impl Base {
+impl ListBase {
     fn total(&self) -> usize {
         self.length + self.loose.len()
     }

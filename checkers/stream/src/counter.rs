@@ -11,7 +11,7 @@
 use history::object::{Action, NOTHING};
 
 use super::Span;
-use super::object::{Answer, Asked, Follow, Left};
+use super::object::{KeyChecker, OpenCall, Reply, StopReason};
 
 pub(super) struct Counter {
     /// The sum of the acknowledged increments.
@@ -31,9 +31,9 @@ impl Counter {
         Counter { added: 0, asked: 0, floors: vec![(0, 0)], reads: Vec::new(), other: false }
     }
 
-    fn see(&mut self, value: i64, floor: i64, now: u64) -> Result<(), Left> {
+    fn see(&mut self, value: i64, floor: i64, now: u64) -> Result<(), StopReason> {
         if value < floor {
-            return Err(Left::Broken(
+            return Err(StopReason::Broken(
                 "counter too low",
                 format!("{value} was read, and {floor} had been there before"),
             ));
@@ -41,7 +41,7 @@ impl Counter {
         let slack = self.asked - value;
         if slack < 0 {
             let because = format!("{value} was read, and at most {} can have been added by then", self.asked);
-            return Err(Left::Broken("counter too high", because));
+            return Err(StopReason::Broken("counter too high", because));
         }
         if value > self.floor() {
             self.floors.push((now, value));
@@ -74,33 +74,36 @@ impl Counter {
     }
 
     /// An increment that was invoked at `invoked` did not happen.
-    fn fail(&mut self, amount: i64, invoked: u64) -> Result<(), Left> {
+    fn fail(&mut self, amount: i64, invoked: u64) -> Result<(), StopReason> {
         self.asked -= amount;
         let from = self.reads.partition_point(|(ended, _)| *ended < invoked);
         self.reads[from..].iter_mut().for_each(|(_, slack)| *slack -= amount);
         if self.reads[from..].iter().any(|(_, slack)| *slack < 0) {
-            return Err(Left::Broken("counter too high", "what was read needs an increment that failed".to_string()));
+            return Err(StopReason::Broken(
+                "counter too high",
+                "what was read needs an increment that failed".to_string(),
+            ));
         }
         Ok(())
     }
 }
 
-impl Follow for Counter {
-    fn begin(&mut self, asked: &Asked, _now: u64) -> Result<i64, Left> {
+impl KeyChecker for Counter {
+    fn begin(&mut self, asked: &OpenCall, _now: u64) -> Result<i64, StopReason> {
         match asked.action {
             Action::Read => Ok(self.floor()),
             Action::Add if asked.argument >= 0 => {
                 self.other |= asked.argument != 1;
                 let sum = self.asked.checked_add(asked.argument);
-                self.asked = sum.ok_or_else(|| Left::Undecided("it leaves the numbers".to_string()))?;
+                self.asked = sum.ok_or_else(|| StopReason::Undecided("it leaves the numbers".to_string()))?;
                 Ok(0)
             }
-            Action::Add => Err(Left::Undecided("it is decremented".to_string())),
-            action => Err(Left::Undecided(format!("`{action}` of a counter"))),
+            Action::Add => Err(StopReason::Undecided("it is decremented".to_string())),
+            action => Err(StopReason::Undecided(format!("`{action}` of a counter"))),
         }
     }
 
-    fn end(&mut self, asked: &Asked, answer: &Answer<'_>, span: Span) -> Result<(), Left> {
+    fn end(&mut self, asked: &OpenCall, answer: &Reply<'_>, span: Span) -> Result<(), StopReason> {
         match (asked.action, answer.outcome) {
             (Action::Add, history::Outcome::Fail) => self.fail(asked.argument, span.invoked),
             (Action::Add, history::Outcome::Ok) => {
@@ -115,7 +118,7 @@ impl Follow for Counter {
         }
     }
 
-    fn settle(&mut self, watermark: u64) -> Result<(), Left> {
+    fn settle(&mut self, watermark: u64) -> Result<(), StopReason> {
         let settled = self.reads.partition_point(|(ended, _)| *ended < watermark);
         self.reads.drain(..settled);
         // All future increments follow these reads, so the highest lower bound stays the highest.
@@ -124,7 +127,7 @@ impl Follow for Counter {
         Ok(())
     }
 
-    fn doubt(&self) -> Option<&'static str> {
+    fn undecided_reason(&self) -> Option<&'static str> {
         self.other.then_some("not all increments are of one, and answer nothing")
     }
 

@@ -5,10 +5,10 @@
 //! with unknown outcome stay open forever. A history that needs more than [`MAX_CONFIGURATIONS`] is
 //! undecided.
 
-use super::object::Left;
+use super::object::StopReason;
 
 /// An object with a small state.
-pub(super) trait Small {
+pub(super) trait SmallModel {
     type State: Clone + PartialEq;
     type Call: Clone;
 
@@ -22,7 +22,7 @@ pub(super) trait Small {
 
 /// All configurations that the object may be in.
 #[derive(Debug)]
-pub(super) struct Frontier<M: Small> {
+pub(super) struct Frontier<M: SmallModel> {
     model: M,
     configurations: Vec<Configuration<M::State>>,
     /// The operations under way, by slot.
@@ -38,21 +38,21 @@ struct Configuration<S> {
     done: u64,
 }
 
-const MOST: usize = 2048;
+const MAX_CONFIGURATIONS: usize = 2048;
 /// The maximum number of open operations: the bits of a word.
 const SLOTS: usize = 64;
 
-impl<M: Small> Frontier<M> {
+impl<M: SmallModel> Frontier<M> {
     pub(super) fn new(model: M, state: M::State) -> Frontier<M> {
         let configurations = vec![Configuration { state, done: 0 }];
         Frontier { model, configurations, calls: Vec::new(), unknown: 0 }
     }
 
     /// An operation is invoked. Returns its slot.
-    pub(super) fn begin(&mut self, call: M::Call) -> Result<usize, Left> {
+    pub(super) fn begin(&mut self, call: M::Call) -> Result<usize, StopReason> {
         let slot = self.calls.iter().position(Option::is_none).unwrap_or(self.calls.len());
         if slot == SLOTS {
-            return Err(Left::Undecided(format!("more than {SLOTS} operations are under way or unknown")));
+            return Err(StopReason::Undecided(format!("more than {SLOTS} operations are under way or unknown")));
         }
         if slot == self.calls.len() {
             self.calls.push(None);
@@ -68,7 +68,7 @@ impl<M: Small> Frontier<M> {
         slot: usize,
         now: u64,
         answered: impl Fn(&M::State) -> Option<M::State>,
-    ) -> Result<bool, Left> {
+    ) -> Result<bool, StopReason> {
         let bit = 1 << slot;
         self.reach(now, |configuration| configuration.done & bit != 0)?;
         self.configurations.retain_mut(|configuration| {
@@ -83,7 +83,7 @@ impl<M: Small> Frontier<M> {
     }
 
     /// Applies a read that requires a state that `fits`. False: a violation.
-    pub(super) fn observe(&mut self, now: u64, fits: impl Fn(&M::State) -> bool) -> Result<bool, Left> {
+    pub(super) fn observe(&mut self, now: u64, fits: impl Fn(&M::State) -> bool) -> Result<bool, StopReason> {
         self.reach(now, |configuration| fits(&configuration.state))?;
         self.thin_out()?;
         Ok(!self.configurations.is_empty())
@@ -117,7 +117,7 @@ impl<M: Small> Frontier<M> {
     }
 
     /// Applies open operations in every order until a configuration is `wanted`; drops the others.
-    fn reach(&mut self, now: u64, wanted: impl Fn(&Configuration<M::State>) -> bool) -> Result<(), Left> {
+    fn reach(&mut self, now: u64, wanted: impl Fn(&Configuration<M::State>) -> bool) -> Result<(), StopReason> {
         let mut left = std::mem::take(&mut self.configurations);
         let mut tried: Vec<Configuration<M::State>> = Vec::new();
         while let Some(configuration) = left.pop() {
@@ -125,7 +125,7 @@ impl<M: Small> Frontier<M> {
                 self.keep(configuration);
                 continue;
             }
-            if tried.iter().any(|known| self.beats(known, &configuration)) {
+            if tried.iter().any(|known| self.dominates(known, &configuration)) {
                 continue;
             }
             for (slot, call) in self.calls.iter().enumerate() {
@@ -133,39 +133,41 @@ impl<M: Small> Frontier<M> {
                 let Some(call) = call.as_ref().filter(|_| configuration.done & bit == 0) else { continue };
                 let Some(state) = self.model.step(&configuration.state, call, now) else { continue };
                 let next = Configuration { state, done: configuration.done | bit };
-                if !left.iter().any(|known| self.beats(known, &next)) {
+                if !left.iter().any(|known| self.dominates(known, &next)) {
                     left.push(next);
                 }
             }
             tried.push(configuration);
-            if left.len() + tried.len() + self.configurations.len() > MOST {
-                return Err(Left::Undecided("too many operations under way or unknown can have happened".to_string()));
+            if left.len() + tried.len() + self.configurations.len() > MAX_CONFIGURATIONS {
+                return Err(StopReason::Undecided(
+                    "too many operations under way or unknown can have happened".to_string(),
+                ));
             }
         }
         Ok(())
     }
 
     fn keep(&mut self, configuration: Configuration<M::State>) {
-        if !self.configurations.iter().any(|known| self.beats(known, &configuration)) {
+        if !self.configurations.iter().any(|known| self.dominates(known, &configuration)) {
             self.configurations.push(configuration);
         }
     }
 
     /// Whether `one` dominates `other`: its state covers the other's, and the operations that only
     /// the other has used will never complete.
-    fn beats(&self, one: &Configuration<M::State>, other: &Configuration<M::State>) -> bool {
+    fn dominates(&self, one: &Configuration<M::State>, other: &Configuration<M::State>) -> bool {
         let spared = other.done & !one.done;
         one.done & !other.done == 0 && spared & !self.unknown == 0 && self.model.covers(&one.state, &other.state)
     }
 
     /// Drops dominated configurations, and unknown operations that took effect in all of them.
-    fn thin_out(&mut self) -> Result<(), Left> {
+    fn thin_out(&mut self) -> Result<(), StopReason> {
         for configuration in std::mem::take(&mut self.configurations) {
-            if self.configurations.iter().any(|known| self.beats(known, &configuration)) {
+            if self.configurations.iter().any(|known| self.dominates(known, &configuration)) {
                 continue;
             }
             let mut kept = std::mem::take(&mut self.configurations);
-            kept.retain(|known| !self.beats(&configuration, known));
+            kept.retain(|known| !self.dominates(&configuration, known));
             kept.push(configuration);
             self.configurations = kept;
         }

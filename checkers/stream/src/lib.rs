@@ -23,13 +23,14 @@
 #![forbid(unsafe_code)]
 
 mod append;
+mod compat;
 mod counter;
+mod dispatch;
 mod frontier;
 mod lock;
 mod object;
 mod open;
 mod queue;
-mod recorded;
 mod register;
 mod set;
 mod zones;
@@ -38,10 +39,12 @@ use std::fmt;
 
 use check_types::Verdict;
 
-pub use append::{Appends, Step};
-pub use object::Calls;
-pub use recorded::Recorded;
-pub use register::Registers;
+pub use append::{AppendStream, Step};
+#[doc(hidden)]
+pub use compat::*;
+pub use dispatch::OnlineChecker;
+pub use object::ObjectStream;
+pub use register::RegisterStream;
 
 /// An operation under way, from its invocation to its completion.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

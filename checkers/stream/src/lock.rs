@@ -4,8 +4,8 @@ use history::Outcome;
 use history::object::{Action, NOTHING};
 
 use super::Span;
-use super::frontier::{Frontier, Small};
-use super::object::{Answer, Asked, Follow, Left};
+use super::frontier::{Frontier, SmallModel};
+use super::object::{KeyChecker, OpenCall, Reply, StopReason};
 
 /// Which lock.
 #[derive(Clone, Copy, Debug)]
@@ -22,7 +22,7 @@ pub(super) enum Kind {
 
 /// The holders, sorted and with repetitions, and the last fencing token.
 #[derive(Clone, Debug, PartialEq)]
-pub(super) struct Held {
+pub(super) struct LockState {
     by: Vec<(u32, u32)>,
     token: i64,
 }
@@ -30,11 +30,11 @@ pub(super) struct Held {
 /// The holder of a lock without an owner.
 const ANYONE: u32 = 0;
 
-impl Small for Kind {
-    type State = Held;
+impl SmallModel for Kind {
+    type State = LockState;
     type Call = (u32, Action);
 
-    fn step(&self, held: &Held, &(process, action): &(u32, Action), _now: u64) -> Option<Held> {
+    fn step(&self, held: &LockState, &(process, action): &(u32, Action), _now: u64) -> Option<LockState> {
         let process = if matches!(self, Kind::Mutex) { ANYONE } else { process };
         let mut next = held.clone();
         let place = next.by.binary_search_by_key(&process, |(holder, _)| *holder);
@@ -59,7 +59,7 @@ impl Small for Kind {
         free.then_some(next)
     }
 
-    fn covers(&self, one: &Held, other: &Held) -> bool {
+    fn covers(&self, one: &LockState, other: &LockState) -> bool {
         one.by == other.by && one.token <= other.token
     }
 }
@@ -70,31 +70,32 @@ pub(super) struct Lock {
 }
 
 pub(super) fn lock(kind: Kind) -> Lock {
-    let nobody = Held { by: Vec::new(), token: NOTHING };
+    let nobody = LockState { by: Vec::new(), token: NOTHING };
     Lock { frontier: Frontier::new(kind, nobody), kind }
 }
 
-impl Follow for Lock {
-    fn begin(&mut self, asked: &Asked, _now: u64) -> Result<i64, Left> {
-        if !matches!(asked.action, Action::Acquire | Action::Release) {
-            return Err(Left::Undecided(format!("`{}` of a lock", asked.action)));
+impl KeyChecker for Lock {
+    fn begin(&mut self, open_call: &OpenCall, _now: u64) -> Result<i64, StopReason> {
+        if !matches!(open_call.action, Action::Acquire | Action::Release) {
+            return Err(StopReason::Undecided(format!("`{}` of a lock", open_call.action)));
         }
-        if matches!(self.kind, Kind::Fenced) && self.frontier.calls().any(|(process, _)| *process == asked.process) {
+        if matches!(self.kind, Kind::Fenced) && self.frontier.calls().any(|(process, _)| *process == open_call.process)
+        {
             // The token of its open acquire would have to be known in advance.
-            return Err(Left::Undecided(format!("p{} does two things at once", asked.process)));
+            return Err(StopReason::Undecided(format!("p{} does two things at once", open_call.process)));
         }
-        self.frontier.begin((asked.process, asked.action)).map(|slot| slot as i64)
+        self.frontier.begin((open_call.process, open_call.action)).map(|slot| slot as i64)
     }
 
-    fn end(&mut self, asked: &Asked, answer: &Answer<'_>, span: Span) -> Result<(), Left> {
-        let slot = asked.note as usize;
-        let token = match (self.kind, asked.action) {
+    fn end(&mut self, open_call: &OpenCall, answer: &Reply<'_>, span: Span) -> Result<(), StopReason> {
+        let slot = open_call.note as usize;
+        let token = match (self.kind, open_call.action) {
             (Kind::Fenced, Action::Acquire) => answer.result,
             _ => NOTHING,
         };
-        let answered = |held: &Held| match token {
+        let answered = |held: &LockState| match token {
             NOTHING => Some(held.clone()),
-            token => (token > held.token).then(|| Held { token, ..held.clone() }),
+            token => (token > held.token).then(|| LockState { token, ..held.clone() }),
         };
         let possible = match answer.outcome {
             Outcome::Ok => self.frontier.complete(slot, span.now, answered)?,
@@ -109,15 +110,16 @@ impl Follow for Lock {
         }
         let what = if answer.is_ok() { "ended" } else { "failed" };
         let token = if token == NOTHING { String::new() } else { format!(" with token {token}") };
-        let because = format!("p{} {what} `{}`{token}, and no order explains that", asked.process, asked.action);
-        Err(Left::Broken("no order explains what was seen", because))
+        let because =
+            format!("p{} {what} `{}`{token}, and no order explains that", open_call.process, open_call.action);
+        Err(StopReason::Broken("no order explains what was seen", because))
     }
 
-    fn settle(&mut self, _watermark: u64) -> Result<(), Left> {
+    fn settle(&mut self, _watermark: u64) -> Result<(), StopReason> {
         Ok(())
     }
 
-    fn doubt(&self) -> Option<&'static str> {
+    fn undecided_reason(&self) -> Option<&'static str> {
         None
     }
 

@@ -7,42 +7,42 @@ use base::Fingerprint;
 use history::Outcome;
 use history::object::Action;
 
-use super::open::Open;
+use super::open::OpenOperations;
 use super::{Alarm, Progress, Span, Ticket, counter, lock, queue, set};
 
 /// The online checker of an object other than a register; see [`ObjectStream::for_object`].
-pub struct Calls {
-    make: Make,
-    keys: Vec<Kept>,
+pub struct ObjectStream {
+    make: Constructor,
+    keys: Vec<KeyState>,
     index: HashMap<u32, u32, BuildHasherDefault<Fingerprint>>,
-    open: Open<Asked>,
+    open: OpenOperations<OpenCall>,
     now: u64,
     progress: Progress,
 }
 
 /// The state of one key.
-struct Kept {
+struct KeyState {
     key: u32,
     /// `None`: broken or undecided.
-    object: Option<Box<dyn Follow>>,
+    object: Option<Box<dyn KeyChecker>>,
     /// Whether the key is already counted as undecided.
-    doubted: bool,
+    counted_undecided: bool,
 }
 
 /// The online checker of one key.
-pub(super) trait Follow: Send {
+pub(super) trait KeyChecker: Send {
     /// An operation is invoked at rank `now`. Returns a note that is passed back at its completion.
-    fn begin(&mut self, asked: &Asked, now: u64) -> Result<i64, Left>;
+    fn begin(&mut self, open_call: &OpenCall, now: u64) -> Result<i64, StopReason>;
 
     /// An operation completes.
-    fn end(&mut self, asked: &Asked, answer: &Answer<'_>, span: Span) -> Result<(), Left>;
+    fn end(&mut self, open_call: &OpenCall, answer: &Reply<'_>, span: Span) -> Result<(), StopReason>;
 
     /// Everything that will end from now on was invoked after `watermark`, except for what has an
     /// unknown outcome.
-    fn settle(&mut self, watermark: u64) -> Result<(), Left>;
+    fn settle(&mut self, watermark: u64) -> Result<(), StopReason>;
 
     /// Why this object will not be decided, even if no contradiction comes.
-    fn doubt(&self) -> Option<&'static str>;
+    fn undecided_reason(&self) -> Option<&'static str>;
 
     /// How many entries are kept.
     fn entries(&self) -> usize;
@@ -50,7 +50,7 @@ pub(super) trait Follow: Send {
 
 /// An open operation.
 #[derive(Debug)]
-pub(super) struct Asked {
+pub(super) struct OpenCall {
     pub(super) process: u32,
     key: u32,
     pub(super) action: Action,
@@ -60,13 +60,13 @@ pub(super) struct Asked {
 }
 
 /// The result of an operation.
-pub(super) struct Answer<'a> {
+pub(super) struct Reply<'a> {
     pub(super) outcome: Outcome,
     pub(super) result: i64,
     pub(super) list: &'a [i64],
 }
 
-impl Answer<'_> {
+impl Reply<'_> {
     pub(super) fn is_ok(&self) -> bool {
         self.outcome == Outcome::Ok
     }
@@ -74,17 +74,17 @@ impl Answer<'_> {
 
 /// Why the check of a key stops.
 #[derive(Debug)]
-pub(super) enum Left {
+pub(super) enum StopReason {
     /// A violation: title and reason.
     Broken(&'static str, String),
     /// The checker cannot follow this history.
     Undecided(String),
 }
 
-type Make = fn() -> Box<dyn Follow>;
+type Constructor = fn() -> Box<dyn KeyChecker>;
 
 /// The objects that have an online checker, under their names in `check::OBJECTS`.
-const OBJECTS: &[(&str, Make)] = &[
+const OBJECTS: &[(&str, Constructor)] = &[
     ("fifo-queue", || Box::new(queue::Queue::new())),
     ("linearizable-set", || Box::new(set::Set::new())),
     ("linearizable-counter", || Box::new(counter::Counter::new())),
@@ -95,13 +95,13 @@ const OBJECTS: &[(&str, Make)] = &[
     ("semaphore", || Box::new(lock::lock(lock::Kind::Semaphore { permits: 2 }))),
 ];
 
-impl Calls {
+impl ObjectStream {
     /// The checker of the object with this name in `check::OBJECTS`; `None` if it has no online
     /// one.
-    pub fn of(name: &str) -> Option<Calls> {
+    pub fn for_object(name: &str) -> Option<ObjectStream> {
         let (_, make) = OBJECTS.iter().find(|(known, _)| *known == name)?;
-        let (index, open, progress) = (HashMap::default(), Open::new(), Progress::default());
-        Some(Calls { make: *make, keys: Vec::new(), index, open, now: 0, progress })
+        let (index, open, progress) = (HashMap::default(), OpenOperations::new(), Progress::default());
+        Some(ObjectStream { make: *make, keys: Vec::new(), index, open, now: 0, progress })
     }
 
     /// The names of all objects that have an online checker.
@@ -114,51 +114,51 @@ impl Calls {
         self.now += 1;
         let place = *self.index.entry(key).or_insert(self.keys.len() as u32);
         if place as usize == self.keys.len() {
-            self.keys.push(Kept { key, object: Some((self.make)()), doubted: false });
+            self.keys.push(KeyState { key, object: Some((self.make)()), counted_undecided: false });
         }
-        let mut asked = Asked { process, key: place, action, argument, note: 0 };
+        let mut open_call = OpenCall { process, key: place, action, argument, note: 0 };
         if let Some(object) = &mut self.keys[place as usize].object {
-            match object.begin(&asked, self.now) {
-                Ok(note) => asked.note = note,
-                Err(left) => drop(self.leave(place, left, 0)),
+            match object.begin(&open_call, self.now) {
+                Ok(note) => open_call.note = note,
+                Err(left) => drop(self.stop_checking(place, left, 0)),
             }
         }
-        self.open.begin(asked, self.now)
+        self.open.begin(open_call, self.now)
     }
 
     /// Completes an operation at time `at`, with the returned list, if any. Returns the first
     /// violation of its key. Complete an unknown outcome when its client gives up. A used ticket is
     /// ignored.
     pub fn complete(&mut self, ticket: Ticket, outcome: Outcome, result: i64, list: &[i64], at: u64) -> Option<Alarm> {
-        let (asked, invoked) = self.open.end(ticket)?;
+        let (open_call, invoked) = self.open.end(ticket)?;
         self.now += 1;
         self.progress.checked += 1;
         let span = Span { invoked, now: self.now };
         let watermark = self.open.watermark(self.now);
-        let object = self.keys[asked.key as usize].object.as_mut()?;
-        let ended = object.end(&asked, &Answer { outcome, result, list }, span);
+        let object = self.keys[open_call.key as usize].object.as_mut()?;
+        let ended = object.end(&open_call, &Reply { outcome, result, list }, span);
         let ended = ended.and_then(|()| object.settle(watermark));
-        self.tell_doubt(asked.key);
-        self.leave(asked.key, ended.err()?, at)
+        self.count_undecided(open_call.key);
+        self.stop_checking(open_call.key, ended.err()?, at)
     }
 
-    fn tell_doubt(&mut self, place: u32) {
-        let Kept { key, object: Some(object), doubted } = &mut self.keys[place as usize] else { return };
-        if let Some(reason) = object.doubt().filter(|_| !*doubted) {
-            *doubted = true;
+    fn count_undecided(&mut self, place: u32) {
+        let KeyState { key, object: Some(object), counted_undecided } = &mut self.keys[place as usize] else { return };
+        if let Some(reason) = object.undecided_reason().filter(|_| !*counted_undecided) {
+            *counted_undecided = true;
             self.progress.give_up(|| format!("key {key}: {reason}"));
         }
     }
 
-    fn leave(&mut self, place: u32, left: Left, at: u64) -> Option<Alarm> {
-        let Kept { key, object, .. } = &mut self.keys[place as usize];
+    fn stop_checking(&mut self, place: u32, left: StopReason, at: u64) -> Option<Alarm> {
+        let KeyState { key, object, .. } = &mut self.keys[place as usize];
         *object = None;
         match left {
-            Left::Broken(title, because) => {
+            StopReason::Broken(title, because) => {
                 self.progress.broken += 1;
                 Some(Alarm { at, key: *key, title, because })
             }
-            Left::Undecided(reason) => {
+            StopReason::Undecided(reason) => {
                 self.progress.give_up(|| format!("key {key}: {reason}"));
                 None
             }
@@ -171,9 +171,9 @@ impl Calls {
         for place in 0..self.keys.len() as u32 {
             let Some(object) = &mut self.keys[place as usize].object else { continue };
             let settled = object.settle(u64::MAX);
-            self.tell_doubt(place);
+            self.count_undecided(place);
             if let Err(left) = settled {
-                alarms.extend(self.leave(place, left, at));
+                alarms.extend(self.stop_checking(place, left, at));
             }
         }
         alarms
@@ -186,7 +186,7 @@ impl Calls {
 
     /// How many entries are kept: operations under way, and what each object remembers.
     pub fn entries(&self) -> usize {
-        let of_key = |kept: &Kept| 1 + kept.object.as_ref().map_or(0, |object| object.entries());
+        let of_key = |kept: &KeyState| 1 + kept.object.as_ref().map_or(0, |object| object.entries());
         self.open.len() + self.keys.iter().map(of_key).sum::<usize>()
     }
 }

@@ -6,7 +6,7 @@ const END: u32 = u32::MAX;
 
 /// A slab with a linked list through it, oldest first. All methods take constant time.
 #[derive(Debug)]
-pub(super) struct Open<T> {
+pub(super) struct OpenOperations<T> {
     slots: Vec<Slot<T>>,
     free: u32,
     oldest: u32,
@@ -23,9 +23,9 @@ struct Slot<T> {
     after: u32,
 }
 
-impl<T> Open<T> {
-    pub(super) fn new() -> Open<T> {
-        Open { slots: Vec::new(), free: END, oldest: END, newest: END, count: 0 }
+impl<T> OpenOperations<T> {
+    pub(super) fn new() -> OpenOperations<T> {
+        OpenOperations { slots: Vec::new(), free: END, oldest: END, newest: END, count: 0 }
     }
 
     /// An operation is invoked; `rank` is greater than all before.

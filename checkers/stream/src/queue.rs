@@ -18,7 +18,7 @@ use history::Outcome;
 use history::object::{Action, NOTHING};
 
 use super::Span;
-use super::object::{Answer, Asked, Follow, Left};
+use super::object::{KeyChecker, OpenCall, Reply, StopReason};
 
 pub(super) struct Queue {
     values: HashMap<i64, Value, BuildHasherDefault<Fingerprint>>,
@@ -28,9 +28,9 @@ pub(super) struct Queue {
     overdue: BTreeMap<u64, u64>,
     /// Invocations of the dequeues under way, those of unknown outcome among them.
     dequeues: BTreeSet<u64>,
-    fullness: Fullness,
+    fullness: Occupancy,
     /// A dequeue found nothing, and a dequeue of unknown outcome may be why.
-    doubtful: bool,
+    uncertain: bool,
 }
 
 struct Value {
@@ -43,7 +43,7 @@ struct Value {
 
 /// Tracks when the queue was certainly not empty, up to the watermark.
 #[derive(Default)]
-struct Fullness {
+struct Occupancy {
     /// Events beyond the watermark, by rank: changes in size, and empty dequeues.
     ahead: BinaryHeap<Reverse<(u64, Change)>>,
     count: u64,
@@ -65,16 +65,16 @@ impl Queue {
             waiting: BTreeMap::new(),
             overdue: BTreeMap::new(),
             dequeues: BTreeSet::new(),
-            fullness: Fullness::default(),
-            doubtful: false,
+            fullness: Occupancy::default(),
+            uncertain: false,
         }
     }
 
-    fn enqueue_ended(&mut self, value: i64, outcome: Outcome, now: u64) -> Result<(), Left> {
+    fn enqueue_ended(&mut self, value: i64, outcome: Outcome, now: u64) -> Result<(), StopReason> {
         let Some(known) = self.values.get_mut(&value) else { return Ok(()) };
         match outcome {
             Outcome::Fail if known.gone => {
-                Err(Left::Broken("phantom value", format!("{value} was dequeued, and its enqueue failed")))
+                Err(StopReason::Broken("phantom value", format!("{value} was dequeued, and its enqueue failed")))
             }
             Outcome::Fail => {
                 self.values.remove(&value);
@@ -94,10 +94,10 @@ impl Queue {
         }
     }
 
-    fn dequeued(&mut self, value: i64, span: Span) -> Result<(), Left> {
+    fn dequeued(&mut self, value: i64, span: Span) -> Result<(), StopReason> {
         let Some(known) = self.values.get_mut(&value).filter(|known| !known.gone) else {
             let because = format!("{value} was dequeued, and it was not in the queue: never, or no more");
-            return Err(Left::Broken("phantom value", because));
+            return Err(StopReason::Broken("phantom value", because));
         };
         let enqueued = known.enqueued;
         match known.there {
@@ -106,7 +106,7 @@ impl Queue {
                 self.waiting.remove(&there);
                 if self.overdue.remove(&there).is_some_and(|deadline| deadline < span.invoked) {
                     let because = format!("{value} should have been dequeued before, and still was there");
-                    return Err(Left::Broken("out of order", because));
+                    return Err(StopReason::Broken("out of order", because));
                 }
                 self.fullness.ahead.push(Reverse((span.invoked.max(there), Change::Less)));
             }
@@ -130,7 +130,7 @@ impl Queue {
     }
 }
 
-impl Fullness {
+impl Occupancy {
     /// Advances to the watermark. Returns the first empty dequeue during which the queue was never
     /// empty.
     fn advance(&mut self, watermark: u64) -> Option<u64> {
@@ -156,13 +156,13 @@ impl Fullness {
     }
 }
 
-impl Follow for Queue {
-    fn begin(&mut self, asked: &Asked, now: u64) -> Result<i64, Left> {
-        match asked.action {
+impl KeyChecker for Queue {
+    fn begin(&mut self, open_call: &OpenCall, now: u64) -> Result<i64, StopReason> {
+        match open_call.action {
             Action::Enqueue => {
                 let value = Value { enqueued: now, there: None, gone: false };
-                match self.values.insert(asked.argument, value) {
-                    Some(_) => Err(Left::Undecided(format!("{} is enqueued twice", asked.argument))),
+                match self.values.insert(open_call.argument, value) {
+                    Some(_) => Err(StopReason::Undecided(format!("{} is enqueued twice", open_call.argument))),
                     None => Ok(0),
                 }
             }
@@ -170,13 +170,13 @@ impl Follow for Queue {
                 self.dequeues.insert(now);
                 Ok(0)
             }
-            action => Err(Left::Undecided(format!("`{action}` of a queue"))),
+            action => Err(StopReason::Undecided(format!("`{action}` of a queue"))),
         }
     }
 
-    fn end(&mut self, asked: &Asked, answer: &Answer<'_>, span: Span) -> Result<(), Left> {
-        if asked.action == Action::Enqueue {
-            return self.enqueue_ended(asked.argument, answer.outcome, span.now);
+    fn end(&mut self, open_call: &OpenCall, answer: &Reply<'_>, span: Span) -> Result<(), StopReason> {
+        if open_call.action == Action::Enqueue {
+            return self.enqueue_ended(open_call.argument, answer.outcome, span.now);
         }
         if answer.outcome == Outcome::Info {
             return Ok(());
@@ -191,21 +191,21 @@ impl Follow for Queue {
             return Ok(());
         }
         let because = "a value was passed over, and no dequeue under way can have taken it".to_string();
-        Err(Left::Broken("lost value", because))
+        Err(StopReason::Broken("lost value", because))
     }
 
-    fn settle(&mut self, watermark: u64) -> Result<(), Left> {
+    fn settle(&mut self, watermark: u64) -> Result<(), StopReason> {
         let Some(found) = self.fullness.advance(watermark) else { return Ok(()) };
         if self.dequeues.first().is_some_and(|unknown| *unknown < found) {
-            self.doubtful = true;
+            self.uncertain = true;
             return Ok(());
         }
         let because = "a dequeue found nothing, but all the time some value was in the queue".to_string();
-        Err(Left::Broken("not empty", because))
+        Err(StopReason::Broken("not empty", because))
     }
 
-    fn doubt(&self) -> Option<&'static str> {
-        self.doubtful.then_some("whether the queue was empty depends on what dequeues of unknown outcome took")
+    fn undecided_reason(&self) -> Option<&'static str> {
+        self.uncertain.then_some("whether the queue was empty depends on what dequeues of unknown outcome took")
     }
 
     fn entries(&self) -> usize {

@@ -24,7 +24,7 @@ use base::Fingerprint;
 use check_report::AnomalyKind;
 use history::{Completion, ErrorKind, Function, NIL, Outcome, Request};
 
-use super::open::Open;
+use super::open::OpenOperations;
 use super::zones::Zones;
 use super::{Alarm, Progress, Span, Ticket};
 
@@ -32,10 +32,10 @@ use super::{Alarm, Progress, Span, Ticket};
 /// its key were written since the oldest open invocation. Memory holds those values, two words per
 /// key, and unseen writes with unknown outcome.
 #[derive(Debug)]
-pub struct Registers {
-    keys: Vec<Key>,
+pub struct RegisterStream {
+    keys: Vec<RegisterState>,
     index: HashMap<u32, u32, BuildHasherDefault<Fingerprint>>,
-    open: Open<Asked>,
+    open: OpenOperations<OpenRequest>,
     /// Counts events: their order is all that matters.
     now: u64,
     progress: Progress,
@@ -43,7 +43,7 @@ pub struct Registers {
 
 /// An open operation.
 #[derive(Debug)]
-struct Asked {
+struct OpenRequest {
     process: u32,
     /// Its index in `keys`.
     key: u32,
@@ -54,12 +54,12 @@ struct Asked {
 
 /// One register.
 #[derive(Debug)]
-struct Key {
+struct RegisterState {
     name: u32,
-    state: State,
+    state: KeyStatus,
     zones: Zones,
     /// Values that can still be seen.
-    values: Vec<Value>,
+    values: Vec<RegisterValue>,
     /// The index of each in `values`, once they are many.
     places: HashMap<u64, u32, BuildHasherDefault<Fingerprint>>,
     /// The number of values at which old ones are forgotten.
@@ -69,10 +69,10 @@ struct Key {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum State {
+enum KeyStatus {
     Followed,
     /// Broken or undecided: nothing is kept.
-    Left,
+    StopReason,
 }
 
 /// No rank: not yet.
@@ -80,7 +80,7 @@ const NEVER: u64 = u64::MAX;
 
 /// One value of a register.
 #[derive(Clone, Copy, Debug)]
-struct Value {
+struct RegisterValue {
     value: u64,
     /// Rank of the write's invocation.
     written: u64,
@@ -97,27 +97,27 @@ struct Value {
 }
 
 /// A violation on one key.
-struct Trouble {
+struct Violation {
     kind: AnomalyKind,
     because: String,
 }
 
-type Sight = Result<(), Trouble>;
+type StepResult = Result<(), Violation>;
 
 /// Up to this many values of a key are searched linearly.
-const FEW: usize = 16;
+const LINEAR_SEARCH_LIMIT: usize = 16;
 
-impl Default for Registers {
+impl Default for RegisterStream {
     fn default() -> Self {
-        Registers::new()
+        RegisterStream::new()
     }
 }
 
-impl Registers {
+impl RegisterStream {
     /// Registers that were never written.
-    pub fn new() -> Registers {
+    pub fn new() -> RegisterStream {
         let index = HashMap::default();
-        Registers { keys: Vec::new(), index, open: Open::new(), now: 0, progress: Progress::default() }
+        RegisterStream { keys: Vec::new(), index, open: OpenOperations::new(), now: 0, progress: Progress::default() }
     }
 
     /// An operation is invoked.
@@ -125,41 +125,41 @@ impl Registers {
         self.now += 1;
         let place = *self.index.entry(request.key).or_insert(self.keys.len() as u32);
         if place as usize == self.keys.len() {
-            self.keys.push(Key::new(request.key));
+            self.keys.push(RegisterState::new(request.key));
         }
         let key = &mut self.keys[place as usize];
         let Request { function, argument, expected, .. } = *request;
-        if function.is_mutation() && key.state == State::Followed {
+        if function.is_mutation() && key.state == KeyStatus::Followed {
             let from = (function == Function::Cas).then_some(expected);
             if !key.write(argument, from, self.now) {
                 self.progress.give_up(|| format!("key {}: {argument} is written twice", request.key));
-                key.leave();
+                key.stop_checking();
             }
         }
-        self.open.begin(Asked { process, key: place, function, argument, expected }, self.now)
+        self.open.begin(OpenRequest { process, key: place, function, argument, expected }, self.now)
     }
 
     /// Completes an operation at time `at`, and returns the first violation of its key. Complete an
     /// unknown outcome when its client gives up. A used ticket is ignored.
     pub fn complete(&mut self, ticket: Ticket, completion: &Completion, at: u64) -> Option<Alarm> {
-        let (asked, invoked) = self.open.end(ticket)?;
+        let (open_request, invoked) = self.open.end(ticket)?;
         self.now += 1;
         self.progress.checked += 1;
-        let key = &mut self.keys[asked.key as usize];
-        if key.state == State::Left {
+        let key = &mut self.keys[open_request.key as usize];
+        if key.state == KeyStatus::StopReason {
             return None;
         }
         let unsettled = key.unsettled;
-        let sight = key.complete(&asked, completion, Span { invoked, now: self.now });
+        let sight = key.complete(&open_request, completion, Span { invoked, now: self.now });
         key.forget(self.open.watermark(self.now));
         if key.unsettled && !unsettled {
             let reason = || format!("key {}: a failed cas fits only if an unknown write came before it", key.name);
             self.progress.give_up(reason);
         }
-        let Trouble { kind, because } = sight.err()?;
-        key.leave();
+        let Violation { kind, because } = sight.err()?;
+        key.stop_checking();
         self.progress.broken += 1;
-        Some(Alarm { at, key: key.name, title: kind.title(), because: format!("p{} {because}", asked.process) })
+        Some(Alarm { at, key: key.name, title: kind.title(), because: format!("p{} {because}", open_request.process) })
     }
 
     /// The state of the check, with all open operations counted as unknown.
@@ -173,12 +173,13 @@ impl Registers {
     }
 }
 
-impl Key {
-    fn new(name: u32) -> Key {
-        let nothing = Value { value: NIL, written: 0, from: None, zone: 0, seen: 0, closed: NEVER, gone: NEVER };
-        Key {
+impl RegisterState {
+    fn new(name: u32) -> RegisterState {
+        let nothing =
+            RegisterValue { value: NIL, written: 0, from: None, zone: 0, seen: 0, closed: NEVER, gone: NEVER };
+        RegisterState {
             name,
-            state: State::Followed,
+            state: KeyStatus::Followed,
             zones: Zones::default(),
             values: vec![nothing],
             places: HashMap::default(),
@@ -188,9 +189,14 @@ impl Key {
     }
 
     /// Stops checking this key and frees its memory.
-    fn leave(&mut self) {
+    fn stop_checking(&mut self) {
         let unsettled = self.unsettled;
-        *self = Key { state: State::Left, values: Vec::new(), unsettled, ..Key::new(self.name) };
+        *self = RegisterState {
+            state: KeyStatus::StopReason,
+            values: Vec::new(),
+            unsettled,
+            ..RegisterState::new(self.name)
+        };
     }
 
     /// Records the invocation of a write; false if an earlier write of the value can still be seen.
@@ -198,8 +204,16 @@ impl Key {
         if self.find(value).is_some() {
             return false;
         }
-        self.values.push(Value { value, written: now, from, zone: NEVER, seen: NEVER, closed: NEVER, gone: NEVER });
-        if self.values.len() > FEW {
+        self.values.push(RegisterValue {
+            value,
+            written: now,
+            from,
+            zone: NEVER,
+            seen: NEVER,
+            closed: NEVER,
+            gone: NEVER,
+        });
+        if self.values.len() > LINEAR_SEARCH_LIMIT {
             self.places.insert(value, self.values.len() as u32 - 1);
         }
         true
@@ -207,25 +221,25 @@ impl Key {
 
     #[inline]
     fn find(&self, value: u64) -> Option<usize> {
-        let few = &self.values[..self.values.len().min(FEW)];
+        let few = &self.values[..self.values.len().min(LINEAR_SEARCH_LIMIT)];
         few.iter()
             .position(|known| known.value == value)
             .or_else(|| self.places.get(&value).map(|place| *place as usize))
     }
 
-    fn complete(&mut self, asked: &Asked, completion: &Completion, span: Span) -> Sight {
-        let argument = asked.argument;
-        match (asked.function, completion.outcome) {
+    fn complete(&mut self, open_request: &OpenRequest, completion: &Completion, span: Span) -> StepResult {
+        let argument = open_request.argument;
+        match (open_request.function, completion.outcome) {
             (_, Outcome::Info) => Ok(()),
-            (Function::Read, Outcome::Ok) => {
-                self.see(completion.result, span).map_err(|t| t.of(&format!("read {}", shown(completion.result))))
-            }
+            (Function::Read, Outcome::Ok) => self
+                .see(completion.result, span)
+                .map_err(|t| t.of(&format!("read {}", format_value(completion.result)))),
             (Function::Read, Outcome::Fail) => Ok(()),
-            (_, Outcome::Ok) => self.see(argument, span).map_err(|t| t.of(&deed(asked))),
+            (_, Outcome::Ok) => self.see(argument, span).map_err(|t| t.of(&describe(open_request))),
             (_, Outcome::Fail) => {
                 self.unwrite(argument)?;
-                match asked.function == Function::Cas && completion.error == ErrorKind::Precondition {
-                    true => self.miss(asked.expected, span),
+                match open_request.function == Function::Cas && completion.error == ErrorKind::Precondition {
+                    true => self.miss(open_request.expected, span),
                     false => Ok(()),
                 }
             }
@@ -233,7 +247,7 @@ impl Key {
     }
 
     /// A completed operation saw the value.
-    fn see(&mut self, value: u64, span: Span) -> Sight {
+    fn see(&mut self, value: u64, span: Span) -> StepResult {
         let Some(place) = self.find(value) else {
             let (kind, because) = match value {
                 NIL => (AnomalyKind::StaleRead, "although the key had been written before this began"),
@@ -242,52 +256,56 @@ impl Key {
                     (AnomalyKind::PhantomRead, because)
                 }
             };
-            return Err(Trouble { kind, because: because.to_string() });
+            return Err(Violation { kind, because: because.to_string() });
         };
         let fresh = self.values[place].zone == NEVER;
         let latest = if fresh { self.reveal(place, span.now)?.max(span.invoked) } else { span.invoked };
-        let Value { zone, closed, gone, .. } = self.values[place];
+        let RegisterValue { zone, closed, gone, .. } = self.values[place];
         if closed < span.invoked {
             let because = "although a compare-and-set had replaced it before this began".to_string();
-            return Err(Trouble { kind: AnomalyKind::StaleRead, because });
+            return Err(Violation { kind: AnomalyKind::StaleRead, because });
         }
         if gone < span.invoked {
             let because = "although a compare-and-set had failed to find it before this began".to_string();
-            return Err(Trouble { kind: AnomalyKind::NoOrder, because });
+            return Err(Violation { kind: AnomalyKind::NoOrder, because });
         }
         if self.zones.raise(zone, latest) && self.zones.is_over(zone, latest) {
             let because = "although a newer value had been seen before this began".to_string();
-            return Err(Trouble { kind: AnomalyKind::StaleRead, because });
+            return Err(Violation { kind: AnomalyKind::StaleRead, because });
         }
         Ok(())
     }
 
     /// Marks a value as seen for the first time, and transitively what its compare-and-set found.
     /// Returns the latest invocation of these writes.
-    fn reveal(&mut self, place: usize, now: u64) -> Result<u64, Trouble> {
-        let Value { from: None, written, .. } = self.values[place] else { return self.reveal_chain(place, now) };
+    fn reveal(&mut self, place: usize, now: u64) -> Result<u64, Violation> {
+        let RegisterValue { from: None, written, .. } = self.values[place] else {
+            return self.reveal_chain(place, now);
+        };
         let value = &mut self.values[place];
         (value.zone, value.seen) = (now, now);
         self.zones.push(now, written);
         Ok(written)
     }
 
-    fn reveal_chain(&mut self, place: usize, now: u64) -> Result<u64, Trouble> {
+    fn reveal_chain(&mut self, place: usize, now: u64) -> Result<u64, Violation> {
         let mut path = vec![place];
         let mut zone = NEVER;
         while let Some(from) = self.values[path[path.len() - 1]].from {
             let Some(before) = self.find(from) else {
-                let because =
-                    format!("which needs {}, and nobody had written that, or it had been overwritten", shown(from));
-                return Err(Trouble { kind: AnomalyKind::PhantomRead, because });
+                let because = format!(
+                    "which needs {}, and nobody had written that, or it had been overwritten",
+                    format_value(from)
+                );
+                return Err(Violation { kind: AnomalyKind::PhantomRead, because });
             };
             if path.contains(&before) {
                 let because = "which needs itself to have been written before".to_string();
-                return Err(Trouble { kind: AnomalyKind::CasCycle, because });
+                return Err(Violation { kind: AnomalyKind::CasCycle, because });
             }
             if self.values[before].closed != NEVER {
-                let because = format!("but {} had been replaced by another compare-and-set", shown(from));
-                return Err(Trouble { kind: AnomalyKind::LostUpdate, because });
+                let because = format!("but {} had been replaced by another compare-and-set", format_value(from));
+                return Err(Violation { kind: AnomalyKind::LostUpdate, because });
             }
             path.push(before);
             zone = self.values[before].zone;
@@ -300,12 +318,12 @@ impl Key {
             zone = now;
             self.zones.push(zone, latest);
         }
-        self.glue(&path, zone, now)?;
+        self.link(&path, zone, now)?;
         Ok(latest)
     }
 
     /// Puts the values of a path, last first, into a zone.
-    fn glue(&mut self, path: &[usize], zone: u64, now: u64) -> Sight {
+    fn link(&mut self, path: &[usize], zone: u64, now: u64) -> StepResult {
         for (i, &place) in path.iter().enumerate().rev() {
             let value = &mut self.values[place];
             value.zone = zone;
@@ -317,18 +335,18 @@ impl Key {
             let gone = value.gone;
             if gone < self.values[path[i - 1]].written {
                 let because = "although one that failed before had not found what this one found".to_string();
-                return Err(Trouble { kind: AnomalyKind::NoOrder, because });
+                return Err(Violation { kind: AnomalyKind::NoOrder, because });
             }
         }
         Ok(())
     }
 
     /// A write certainly did not happen.
-    fn unwrite(&mut self, value: u64) -> Sight {
+    fn unwrite(&mut self, value: u64) -> StepResult {
         let Some(place) = self.find(value) else { return Ok(()) };
         if self.values[place].zone != NEVER {
-            let because = format!("failed to write {}, which had been seen", shown(value));
-            return Err(Trouble { kind: AnomalyKind::AbortedRead, because });
+            let because = format!("failed to write {}, which had been seen", format_value(value));
+            return Err(Violation { kind: AnomalyKind::AbortedRead, because });
         }
         self.values.swap_remove(place);
         self.find_places();
@@ -336,17 +354,17 @@ impl Key {
     }
 
     /// A compare-and-set failed: the value was absent at some instant of its span.
-    fn miss(&mut self, value: u64, span: Span) -> Sight {
+    fn miss(&mut self, value: u64, span: Span) -> StepResult {
         let Some(place) = self.find(value) else { return Ok(()) };
-        let Value { zone, seen, closed, .. } = self.values[place];
+        let RegisterValue { zone, seen, closed, .. } = self.values[place];
         // It may not have been there yet, or it was certainly replaced by now.
         if seen >= span.invoked || closed != NEVER || self.zones.is_over(zone, span.now) {
             return Ok(());
         }
         if self.zones.is_last(zone) && self.values.iter().all(|value| value.zone != NEVER) {
             let because =
-                format!("did not find {}, which had been seen, and nothing can have replaced it", shown(value));
-            return Err(Trouble { kind: AnomalyKind::NoOrder, because });
+                format!("did not find {}, which had been seen, and nothing can have replaced it", format_value(value));
+            return Err(Violation { kind: AnomalyKind::NoOrder, because });
         }
         let gone = &mut self.values[place].gone;
         *gone = span.now.min(*gone);
@@ -356,7 +374,7 @@ impl Key {
 
     /// Forgets what no later event can see without a contradiction.
     fn forget(&mut self, watermark: u64) {
-        if self.state == State::Left {
+        if self.state == KeyStatus::StopReason {
             return;
         }
         self.zones.settle(watermark);
@@ -374,25 +392,27 @@ impl Key {
 
     fn find_places(&mut self) {
         self.places.clear();
-        for (place, value) in self.values.iter().enumerate().skip(FEW) {
+        for (place, value) in self.values.iter().enumerate().skip(LINEAR_SEARCH_LIMIT) {
             self.places.insert(value.value, place as u32);
         }
     }
 }
 
-impl Trouble {
-    fn of(self, deed: &str) -> Trouble {
-        Trouble { because: format!("{deed}, {}", self.because), ..self }
+impl Violation {
+    fn of(self, describe: &str) -> Violation {
+        Violation { because: format!("{describe}, {}", self.because), ..self }
     }
 }
 
-fn deed(asked: &Asked) -> String {
-    match asked.function {
-        Function::Cas => format!("replaced {} by {}", shown(asked.expected), shown(asked.argument)),
-        _ => format!("wrote {}", shown(asked.argument)),
+fn describe(open_request: &OpenRequest) -> String {
+    match open_request.function {
+        Function::Cas => {
+            format!("replaced {} by {}", format_value(open_request.expected), format_value(open_request.argument))
+        }
+        _ => format!("wrote {}", format_value(open_request.argument)),
     }
 }
 
-fn shown(value: u64) -> String {
+fn format_value(value: u64) -> String {
     if value == NIL { "nothing".to_string() } else { value.to_string() }
 }

@@ -12,21 +12,21 @@ use history::Outcome;
 use history::object::{Action, NOTHING};
 
 use super::Span;
-use super::frontier::{Frontier, Small};
-use super::object::{Answer, Asked, Follow, Left};
+use super::frontier::{Frontier, SmallModel};
+use super::object::{KeyChecker, OpenCall, Reply, StopReason};
 
 pub(super) struct Set {
     /// How the set is used, once that is known.
-    way: Way,
+    way: Usage,
     elements: BTreeMap<i64, Element>,
-    whole: Whole,
+    whole: WholeReads,
 }
 
 #[derive(Clone, Copy, PartialEq)]
-enum Way {
+enum Usage {
     Unknown,
     Elements,
-    Whole,
+    WholeReads,
 }
 
 /// One element. Whole reads use only the ranks, and single-element operations only the frontier.
@@ -48,7 +48,7 @@ const NEVER: u64 = u64::MAX;
 #[derive(Debug)]
 struct Presence;
 
-impl Small for Presence {
+impl SmallModel for Presence {
     type State = (bool, u64);
     type Call = Action;
 
@@ -64,24 +64,24 @@ impl Small for Presence {
 
 impl Set {
     pub(super) fn new() -> Set {
-        Set { way: Way::Unknown, elements: BTreeMap::new(), whole: Whole::default() }
+        Set { way: Usage::Unknown, elements: BTreeMap::new(), whole: WholeReads::default() }
     }
 
-    fn ask(&mut self, way: Way) -> Result<(), Left> {
-        if self.way != Way::Unknown && self.way != way {
-            return Err(Left::Undecided("it is asked for elements and read as a whole".to_string()));
+    fn ask(&mut self, way: Usage) -> Result<(), StopReason> {
+        if self.way != Usage::Unknown && self.way != way {
+            return Err(StopReason::Undecided("it is used both element by element and with whole reads".to_string()));
         }
         self.way = way;
         Ok(())
     }
 
     /// Completes an add, remove or contains.
-    fn of_element(&mut self, asked: &Asked, answer: &Answer<'_>, span: Span) -> Result<(), Left> {
-        let Some(element) = self.elements.get_mut(&asked.argument) else { return Ok(()) };
+    fn of_element(&mut self, open_call: &OpenCall, answer: &Reply<'_>, span: Span) -> Result<(), StopReason> {
+        let Some(element) = self.elements.get_mut(&open_call.argument) else { return Ok(()) };
         element.open -= 1;
         let frontier = &mut element.frontier;
-        let slot = asked.note as usize;
-        let possible = match (asked.action, answer.outcome) {
+        let slot = open_call.note as usize;
+        let possible = match (open_call.action, answer.outcome) {
             (Action::Contains, Outcome::Ok) => {
                 let there = answer.result == 1;
                 frontier.observe(span.now, |state| state.0 == there || state.1 >= span.invoked)?
@@ -96,20 +96,23 @@ impl Set {
         };
         let absent = frontier.rests(&(false, NEVER));
         if !possible {
-            let because = format!("p{} was told of {}, and no order explains that", asked.process, asked.argument);
-            return Err(Left::Broken("no order explains what was seen", because));
+            let because = format!(
+                "p{} got an answer about {}, and no order explains that",
+                open_call.process, open_call.argument
+            );
+            return Err(StopReason::Broken("no order explains what was seen", because));
         }
         if absent && element.open == 0 {
-            self.elements.remove(&asked.argument);
+            self.elements.remove(&open_call.argument);
         }
         Ok(())
     }
 
-    fn add(&mut self, value: i64, now: u64) -> Result<i64, Left> {
+    fn add(&mut self, value: i64, now: u64) -> Result<i64, StopReason> {
         let way = self.way;
         let element = self.elements.entry(value).or_insert_with(Element::new);
-        if element.added != NEVER && way != Way::Elements {
-            return Err(Left::Undecided(format!("{value} is added twice")));
+        if element.added != NEVER && way != Usage::Elements {
+            return Err(StopReason::Undecided(format!("{value} is added twice")));
         }
         element.added = now;
         element.begin(Action::Add)
@@ -121,74 +124,74 @@ impl Element {
         Element { frontier: Frontier::new(Presence, (false, 0)), added: NEVER, known: NEVER, group: None, open: 0 }
     }
 
-    fn begin(&mut self, action: Action) -> Result<i64, Left> {
+    fn begin(&mut self, action: Action) -> Result<i64, StopReason> {
         self.open += 1;
         let slot = if action == Action::Contains { 0 } else { self.frontier.begin(action)? };
         Ok(slot as i64)
     }
 }
 
-impl Follow for Set {
-    fn begin(&mut self, asked: &Asked, now: u64) -> Result<i64, Left> {
-        match asked.action {
-            Action::Add => self.add(asked.argument, now),
-            Action::Read => self.ask(Way::Whole).map(|()| 0),
+impl KeyChecker for Set {
+    fn begin(&mut self, open_call: &OpenCall, now: u64) -> Result<i64, StopReason> {
+        match open_call.action {
+            Action::Add => self.add(open_call.argument, now),
+            Action::Read => self.ask(Usage::WholeReads).map(|()| 0),
             Action::Contains | Action::Remove => {
-                self.ask(Way::Elements)?;
-                self.elements.entry(asked.argument).or_insert_with(Element::new).begin(asked.action)
+                self.ask(Usage::Elements)?;
+                self.elements.entry(open_call.argument).or_insert_with(Element::new).begin(open_call.action)
             }
-            action => Err(Left::Undecided(format!("`{action}` of a set"))),
+            action => Err(StopReason::Undecided(format!("`{action}` of a set"))),
         }
     }
 
-    fn end(&mut self, asked: &Asked, answer: &Answer<'_>, span: Span) -> Result<(), Left> {
-        if asked.action == Action::Read {
+    fn end(&mut self, open_call: &OpenCall, answer: &Reply<'_>, span: Span) -> Result<(), StopReason> {
+        if open_call.action == Action::Read {
             return if answer.is_ok() { self.whole.read(&mut self.elements, answer.list, span) } else { Ok(()) };
         }
-        if asked.action == Action::Add && self.way != Way::Elements {
-            self.whole.added(&mut self.elements, asked.argument, answer.outcome, span.now)?;
+        if open_call.action == Action::Add && self.way != Usage::Elements {
+            self.whole.added(&mut self.elements, open_call.argument, answer.outcome, span.now)?;
         }
-        if self.way == Way::Whole { Ok(()) } else { self.of_element(asked, answer, span) }
+        if self.way == Usage::WholeReads { Ok(()) } else { self.of_element(open_call, answer, span) }
     }
 
-    fn settle(&mut self, _watermark: u64) -> Result<(), Left> {
+    fn settle(&mut self, _watermark: u64) -> Result<(), StopReason> {
         Ok(())
     }
 
-    fn doubt(&self) -> Option<&'static str> {
+    fn undecided_reason(&self) -> Option<&'static str> {
         None
     }
 
     fn entries(&self) -> usize {
-        let of_element = |element: &Element| if self.way == Way::Whole { 1 } else { element.frontier.entries() };
+        let of_element = |element: &Element| if self.way == Usage::WholeReads { 1 } else { element.frontier.entries() };
         self.elements.values().map(of_element).sum::<usize>() + self.whole.groups.len()
     }
 }
 
 /// The state of a set with whole reads.
 #[derive(Default)]
-struct Whole {
+struct WholeReads {
     /// When elements became known, in order.
     known: Vec<u64>,
     /// The size of each group. A read contains a prefix of the groups.
     groups: Vec<usize>,
 }
 
-impl Whole {
+impl WholeReads {
     fn added(
         &mut self,
         elements: &mut BTreeMap<i64, Element>,
         value: i64,
         outcome: Outcome,
         now: u64,
-    ) -> Result<(), Left> {
+    ) -> Result<(), StopReason> {
         let Some(element) = elements.get_mut(&value) else { return Ok(()) };
         match outcome {
             Outcome::Ok => self.learn(element, now),
             Outcome::Info => {}
             Outcome::Fail if element.group.is_some() => {
                 let because = format!("the addition of {value} failed, and a read had seen it");
-                return Err(Left::Broken("phantom element", because));
+                return Err(StopReason::Broken("phantom element", because));
             }
             Outcome::Fail => drop(elements.remove(&value)),
         }
@@ -203,18 +206,18 @@ impl Whole {
     }
 
     /// A read of the whole set ended.
-    fn read(&mut self, elements: &mut BTreeMap<i64, Element>, list: &[i64], span: Span) -> Result<(), Left> {
+    fn read(&mut self, elements: &mut BTreeMap<i64, Element>, list: &[i64], span: Span) -> Result<(), StopReason> {
         let list = if list == [NOTHING] { &[] } else { list };
         let mut seen = list.to_vec();
         seen.sort_unstable();
         if let Some(twice) = seen.windows(2).find(|pair| pair[0] == pair[1]) {
-            return Err(Left::Broken("duplicate", format!("{} is in one read twice", twice[0])));
+            return Err(StopReason::Broken("duplicate", format!("{} is in one read twice", twice[0])));
         }
         let mut effect = span.invoked;
         for value in &seen {
             let Some(element) = elements.get(value).filter(|element| element.added != NEVER) else {
                 let because = format!("{value} was seen, but nobody had tried to add it");
-                return Err(Left::Broken("phantom element", because));
+                return Err(StopReason::Broken("phantom element", because));
             };
             effect = effect.max(element.added);
         }
@@ -222,7 +225,7 @@ impl Whole {
         let held = seen.iter().filter(|value| elements[*value].known < effect).count();
         if held < wanted {
             let because = format!("a read does not see {} elements that were there before", wanted - held);
-            return Err(Left::Broken("stale read", because));
+            return Err(StopReason::Broken("stale read", because));
         }
         self.fit(elements, &seen)?;
         for value in &seen {
@@ -235,7 +238,7 @@ impl Whole {
 
     /// Inserts a read into the chain. It must be a prefix of the groups, plus a part of the next
     /// one.
-    fn fit(&mut self, elements: &mut BTreeMap<i64, Element>, seen: &[i64]) -> Result<(), Left> {
+    fn fit(&mut self, elements: &mut BTreeMap<i64, Element>, seen: &[i64]) -> Result<(), StopReason> {
         let mut counts = vec![0; self.groups.len()];
         let mut fresh = 0;
         for value in seen {
@@ -248,7 +251,7 @@ impl Whole {
         let part = counts.get(whole).copied().unwrap_or(0);
         if counts[whole..].iter().skip(1).any(|count| *count > 0) || (fresh > 0 && whole < self.groups.len()) {
             let because = "neither of two reads sees all that the other sees".to_string();
-            return Err(Left::Broken("reads that disagree", because));
+            return Err(StopReason::Broken("reads that disagree", because));
         }
         if part > 0 {
             self.split(elements, seen, whole, part);

@@ -3,20 +3,20 @@
 
 /// The greatest `s` of some zones, its zone, and the runner-up, so that one zone can be excluded.
 #[derive(Clone, Copy, Debug, Default)]
-struct Top {
+struct TopTwo {
     most: u64,
     whose: u64,
     other: u64,
 }
 
-impl Top {
+impl TopTwo {
     /// Adds the zone `f`, or raises its `s`.
     #[inline]
     fn raise(&mut self, f: u64, s: u64) {
         if self.whose == f {
             self.most = self.most.max(s);
         } else if s > self.most {
-            *self = Top { most: s, whose: f, other: self.most };
+            *self = TopTwo { most: s, whose: f, other: self.most };
         } else {
             self.other = self.other.max(s);
         }
@@ -24,7 +24,7 @@ impl Top {
 
     /// Merges in another set of zones.
     #[inline]
-    fn with(&mut self, those: Top) {
+    fn with(&mut self, those: TopTwo) {
         self.raise(those.whose, those.most);
         self.other = self.other.max(those.other);
     }
@@ -42,14 +42,14 @@ struct Zone {
     f: u64,
     s: u64,
     /// A Fenwick tree node, covering as many zones as the lowest bit of its position.
-    top: Top,
+    top: TopTwo,
 }
 
 /// The zones of a key.
 #[derive(Debug, Default)]
 pub(super) struct Zones {
     /// The summary of the zones first seen below the watermark.
-    settled: Top,
+    settled: TopTwo,
     /// The greatest `f` of these.
     last_settled: u64,
     /// The others, in order of `f`.
@@ -59,13 +59,13 @@ pub(super) struct Zones {
 impl Zones {
     /// A new zone, whose `f` is greater than all before.
     pub(super) fn push(&mut self, f: u64, s: u64) {
-        self.list.push(Zone { f, s, top: Top::default() });
+        self.list.push(Zone { f, s, top: TopTwo::default() });
         self.grow_node(self.list.len());
     }
 
     fn grow_node(&mut self, place: usize) {
         let zone = self.list[place - 1];
-        let mut top = Top { most: zone.s, whose: zone.f, other: 0 };
+        let mut top = TopTwo { most: zone.s, whose: zone.f, other: 0 };
         let mut step = 1;
         while step < lowest_bit(place) {
             top.with(self.list[place - step - 1].top);

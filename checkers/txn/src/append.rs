@@ -35,7 +35,7 @@ impl Version {
 
 /// Reads the dependencies of list-append transactions off their data.
 pub fn facts(transactions: &Transactions) -> Facts {
-    let mut reading = Reading::new(transactions);
+    let mut reading = ListAnalysis::new(transactions);
     reading.find_writers();
     reading.walk_lists();
     reading.find_unread();
@@ -56,7 +56,7 @@ struct View {
     own: u32,
 }
 
-struct Reading<'a> {
+struct ListAnalysis<'a> {
     transactions: &'a Transactions,
     versions: Vec<Version>,
     /// The longest read of each key: where it begins in the elements, how long it is, and who read
@@ -73,15 +73,15 @@ struct Reading<'a> {
     facts: Facts,
 }
 
-impl<'a> Reading<'a> {
-    fn new(transactions: &'a Transactions) -> Reading<'a> {
+impl<'a> ListAnalysis<'a> {
+    fn new(transactions: &'a Transactions) -> ListAnalysis<'a> {
         let (keys, versions) = transactions.sizes();
         let facts = Facts {
             live: transactions.outcome.iter().map(|outcome| *outcome == Outcome::Ok).collect(),
             edges: Vec::with_capacity(transactions.ops.len() * 2),
             ..Facts::default()
         };
-        Reading {
+        ListAnalysis {
             transactions,
             versions: vec![Version { writer: NONE, position: NONE }; versions],
             longest: vec![(0, 0, NONE); keys],
@@ -145,7 +145,8 @@ impl<'a> Reading<'a> {
             }
             if self.outcome(other) != Outcome::Fail {
                 let (key, value) = (&self.transactions.keys[op.key as usize], self.transactions.value(op.value));
-                let reason = format!("{value} was appended to {key} more than once, so reads do not tell who wrote it");
+                let reason =
+                    format!("{value} was appended to {key} more than once, so a read does not identify its writer");
                 self.facts.ambiguous.get_or_insert(reason);
                 return;
             }
@@ -189,7 +190,7 @@ impl<'a> Reading<'a> {
             }
             self.last[key] = previous;
             if !good {
-                self.judge_elements(self.longest[key].2, key as u32, list);
+                self.check_elements(self.longest[key].2, key as u32, list);
             }
         }
     }
@@ -379,7 +380,7 @@ impl<'a> Reading<'a> {
     }
 
     /// Finds garbage and aborted elements. Only longest reads and non-prefixes need this check.
-    fn judge_elements(&mut self, transaction: u32, key: u32, list: &[u32]) {
+    fn check_elements(&mut self, transaction: u32, key: u32, list: &[u32]) {
         let transactions = self.transactions;
         let key = &transactions.keys[key as usize];
         for version in list {
@@ -451,7 +452,7 @@ impl<'a> Reading<'a> {
         if let Some(pair) = sorted.windows(2).find(|pair| pair[0] == pair[1]) {
             self.duplicate(transaction, op.key, pair[0], list);
         }
-        self.judge_elements(transaction, op.key, list);
+        self.check_elements(transaction, op.key, list);
         let (transactions, longest) = (self.transactions, self.longest_list(op.key));
         let reader = self.longest[op.key as usize].2;
         self.facts.note(Class::IncompatibleOrder, &[transaction, reader], || {

@@ -37,7 +37,7 @@ pub struct Core {
 }
 
 /// A cycle that was found.
-pub struct Found {
+pub struct FoundCycle {
     /// Its class.
     pub class: Class,
     /// The graph in which it was found.
@@ -50,7 +50,7 @@ pub struct Found {
 #[derive(Default)]
 pub struct Cycles {
     /// One witness per class, in the weakest variant that has one.
-    pub found: Vec<Found>,
+    pub found: Vec<FoundCycle>,
     /// Classes that were not decided within the budget.
     pub undecided: Vec<(Class, Variant)>,
     /// The transactions that have no order, ascending, and the strongly connected component of
@@ -69,7 +69,7 @@ pub fn cycles(transactions: &Transactions, live: &[bool], placed: &[bool], edges
         }
         core.search(transactions, variant, &mut cycles, limit);
     }
-    let all = Part::of(core.nodes, core.transactions.len(), core.edges);
+    let all = CycleGraph::from_edges(core.nodes, core.transactions.len(), core.edges);
     cycles.components = core.transactions.into_iter().zip(components(&all.adjacency)).collect();
     cycles
 }
@@ -77,14 +77,14 @@ pub fn cycles(transactions: &Transactions, live: &[bool], placed: &[bool], edges
 /// A shortest cycle of any kind that a bounded search finds, among edges inside strongly connected
 /// components.
 pub fn shortest_cycle(count: usize, edges: Vec<Edge>) -> Option<Vec<Edge>> {
-    let part = Part::of(count, count, edges);
+    let part = CycleGraph::from_edges(count, count, edges);
     [EdgeKind::Ww, EdgeKind::Wr].into_iter().find_map(|needs| part.shortest_with(needs))
 }
 
 /// A shortest path between two nodes; empty if there is none.
-pub fn shortest_way(count: usize, edges: Vec<Edge>, from: u32, to: u32) -> Vec<Edge> {
-    let part = Part::of(count, count, edges);
-    let way = Search::new(count).path(&part, 1, from, to, u32::MAX, |_, _| Some(0));
+pub fn shortest_path(count: usize, edges: Vec<Edge>, from: u32, to: u32) -> Vec<Edge> {
+    let part = CycleGraph::from_edges(count, count, edges);
+    let way = PathSearch::new(count).path(&part, 1, from, to, u32::MAX, |_, _| Some(0));
     way.unwrap_or_default().into_iter().map(|edge| part.edges[edge as usize]).collect()
 }
 
@@ -152,18 +152,18 @@ impl Core {
             cycles.undecided.extend(CLASSES.iter().map(|class| (*class, variant)));
             return;
         }
-        let graph = Part::new(self, variant);
+        let graph = CycleGraph::new(self, variant);
         for class in [Class::G0, Class::G1c] {
-            self.look(&graph, class, variant, &automaton(class), cycles);
+            self.search_class(&graph, class, variant, &automaton(class), cycles);
         }
         if variant == Variant::Process {
-            self.look(&graph, Class::PrefixCycle, variant, &automaton(Class::PrefixCycle), cycles);
+            self.search_class(&graph, Class::PrefixCycle, variant, &automaton(Class::PrefixCycle), cycles);
         }
         let known = |cycles: &Cycles, class| cycles.found.iter().any(|found| found.class == class);
         if !known(cycles, Class::GSingle) {
             match graph.read_skew() {
                 Ok(Some(cycle)) => {
-                    cycles.found.push(Found { class: Class::GSingle, variant, cycle: self.tell(&cycle) })
+                    cycles.found.push(FoundCycle { class: Class::GSingle, variant, cycle: self.collapse(&cycle) })
                 }
                 Ok(None) => {}
                 Err(OutOfBudget) => cycles.undecided.push((Class::GSingle, variant)),
@@ -172,16 +172,16 @@ impl Core {
         // Where read skew exists, a long fork beside it changes no level; it is looked for where
         // there is none.
         if !known(cycles, Class::GSingle) {
-            self.look(&graph, Class::GNonadjacent, variant, &automaton(Class::GNonadjacent), cycles);
+            self.search_class(&graph, Class::GNonadjacent, variant, &automaton(Class::GNonadjacent), cycles);
         }
-        self.look(&graph, Class::G2Item, variant, &automaton(Class::G2Item), cycles);
+        self.search_class(&graph, Class::G2Item, variant, &automaton(Class::G2Item), cycles);
         if variant == Variant::Plain {
-            self.look_inside(transactions, &graph, cycles);
+            self.search_inside_transactions(transactions, &graph, cycles);
         }
     }
 
     /// Searches the classes that depend on statements, or on which transactions write.
-    fn look_inside(&self, transactions: &Transactions, graph: &Part, cycles: &mut Cycles) {
+    fn search_inside_transactions(&self, transactions: &Transactions, graph: &CycleGraph, cycles: &mut Cycles) {
         // Transactions on cycles, and the edges between those of one component.
         let component = components(&graph.adjacency);
         let inside = |edge: &&Edge| component[edge.from as usize] == component[edge.to as usize];
@@ -210,24 +210,33 @@ impl Core {
         }
     }
 
-    fn look(&self, graph: &Part, class: Class, variant: Variant, automaton: &Automaton, cycles: &mut Cycles) {
+    fn search_class(
+        &self,
+        graph: &CycleGraph,
+        class: Class,
+        variant: Variant,
+        automaton: &Automaton,
+        cycles: &mut Cycles,
+    ) {
         if cycles.found.iter().any(|found| found.class == class) {
             return;
         }
         if let Some(cycle) = graph.shortest(automaton) {
-            let cycle = self.tell(&cycle);
+            let cycle = self.collapse(&cycle);
             let anti = cycle.iter().filter(|edge| edge.kind() == EdgeKind::Rw).count();
             match class {
                 // The shortest cycle of any edges is of a class that was reported already.
                 Class::G2Item if !adjacent_rw(&cycle) => {}
-                Class::GNonadjacent if anti == 1 => cycles.found.push(Found { class: Class::GSingle, variant, cycle }),
-                _ => cycles.found.push(Found { class, variant, cycle }),
+                Class::GNonadjacent if anti == 1 => {
+                    cycles.found.push(FoundCycle { class: Class::GSingle, variant, cycle })
+                }
+                _ => cycles.found.push(FoundCycle { class, variant, cycle }),
             }
         }
     }
 
     /// Collapses each walk along instants into one real-time edge.
-    fn tell(&self, cycle: &[Edge]) -> Vec<Edge> {
+    fn collapse(&self, cycle: &[Edge]) -> Vec<Edge> {
         let count = self.transactions.len() as u32;
         let begin = cycle.iter().position(|edge| edge.from < count).unwrap_or(0);
         let mut told: Vec<Edge> = Vec::new();
@@ -288,7 +297,7 @@ fn automaton(class: Class) -> Automaton {
 }
 
 /// A graph in which cycles are searched.
-pub struct Part {
+pub struct CycleGraph {
     nodes: usize,
     /// Nodes from here on are instants or statements; leaving one by time or session order costs 0.
     instants: u32,
@@ -300,16 +309,16 @@ pub struct Part {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct OutOfBudget;
 
-impl Part {
-    fn new(core: &Core, variant: Variant) -> Part {
+impl CycleGraph {
+    fn new(core: &Core, variant: Variant) -> CycleGraph {
         let edges: Vec<Edge> = core.edges.iter().copied().filter(|edge| variant.has(edge.kind())).collect();
-        Part::of(core.nodes, core.transactions.len(), edges)
+        CycleGraph::from_edges(core.nodes, core.transactions.len(), edges)
     }
 
     /// Nodes, how many of them are transactions, and edges.
-    pub fn of(nodes: usize, transactions: usize, edges: Vec<Edge>) -> Part {
+    pub fn from_edges(nodes: usize, transactions: usize, edges: Vec<Edge>) -> CycleGraph {
         let adjacency = Adjacency::new(nodes, edges.iter().map(|edge| (edge.from, edge.to)));
-        Part { nodes, instants: transactions as u32, edges, adjacency }
+        CycleGraph { nodes, instants: transactions as u32, edges, adjacency }
     }
 
     fn is_free(&self, edge: &Edge) -> bool {
@@ -355,7 +364,7 @@ impl Part {
             .flat_map(|edge| (0..states).map(move |state| (edge, state)))
             .filter_map(|(edge, state)| inside(&self.edges[edge as usize], state).map(|(from, to)| (from, to, edge)))
             .collect();
-        let mut search = Search::new(self.nodes * states as usize);
+        let mut search = PathSearch::new(self.nodes * states as usize);
         let mut best: Option<Vec<Edge>> = None;
         for (from, to, root) in roots {
             // Plus 1, because an equally short cycle may involve fewer keys.
@@ -395,7 +404,7 @@ impl Part {
                 && all[edge.from as usize] == all[edge.to as usize]
                 && rank[edge.to as usize] >= rank[edge.from as usize]
         };
-        let mut search = Search::new(self.nodes);
+        let mut search = PathSearch::new(self.nodes);
         let mut best: Option<Vec<Edge>> = None;
         for (at, root) in self.edges.iter().enumerate().filter(|(_, edge)| candidate(edge)) {
             let limit = best.as_ref().map_or(u32::MAX, |best| self.cost(best).0 + 1);
@@ -421,7 +430,7 @@ impl Part {
 }
 
 /// Breadth-first searches (steps cost 0 or 1) that share their memory.
-struct Search {
+struct PathSearch {
     reached: Vec<Reached>,
     run: u32,
     spent: usize,
@@ -437,16 +446,16 @@ struct Reached {
     edge: u32,
 }
 
-impl Search {
-    fn new(nodes: usize) -> Search {
-        Search { reached: vec![Reached::default(); nodes], run: 0, spent: 0, queue: VecDeque::new() }
+impl PathSearch {
+    fn new(nodes: usize) -> PathSearch {
+        PathSearch { reached: vec![Reached::default(); nodes], run: 0, spent: 0, queue: VecDeque::new() }
     }
 
     /// The edges of a shortest path in the product graph; with the edge that closes it, shorter
     /// than `limit`.
     fn path(
         &mut self,
-        part: &Part,
+        part: &CycleGraph,
         states: u32,
         from: u32,
         to: u32,

@@ -4,11 +4,11 @@ use check_report::words;
 use check_types::{Edge, EdgeKind, TxnAnomaly};
 use history::txn::{INITIAL, Kind, Micro, Transactions, UNREAD};
 
-use super::cycles::Found;
+use super::cycles::FoundCycle;
 use super::overwrites;
 
 /// The witness of a cycle: its transactions, and a sentence per edge.
-pub fn explain(transactions: &Transactions, found: Found) -> TxnAnomaly {
+pub fn explain(transactions: &Transactions, found: FoundCycle) -> TxnAnomaly {
     let members: Vec<u32> = found.cycle.iter().map(|edge| edge.from).collect();
     let mut story: Vec<String> = members.iter().map(|t| show_transaction(transactions, *t)).collect();
     story.extend(found.cycle.iter().map(|edge| precedence(transactions, edge)));

@@ -23,14 +23,14 @@ pub struct Facts {
 }
 
 /// How many anomalies of one kind are explained; the rest are only counted.
-pub const TOLD: usize = 4;
+pub const MAX_EXPLAINED: usize = 4;
 
 impl Facts {
     /// Counts an anomaly, and keeps it if it is one of the first of its kind.
     pub fn note(&mut self, class: Class, transactions: &[u32], story: impl FnOnce() -> Vec<String>) {
         let count = self.counts.entry((class, Variant::Plain)).or_default();
         *count += 1;
-        if *count <= TOLD {
+        if *count <= MAX_EXPLAINED {
             let transactions = transactions.to_vec();
             let anomaly =
                 TxnAnomaly { class, variant: Variant::Plain, story: story(), transactions, cycle: Vec::new() };

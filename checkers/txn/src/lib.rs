@@ -17,8 +17,8 @@
 #![forbid(unsafe_code)]
 
 pub(crate) mod append;
+mod compat;
 pub(crate) mod cycles;
-mod doubt;
 pub mod explain;
 pub(crate) mod facts;
 pub(crate) mod graph;
@@ -31,6 +31,7 @@ pub(crate) mod schedule;
 pub mod solve;
 pub(crate) mod statements;
 mod support;
+mod undecided;
 pub(crate) mod updates;
 pub mod weak;
 mod witness;
@@ -49,7 +50,7 @@ use check_types::Options;
 use check_types::{BUG, Verdict};
 use check_types::{Commits, Rule, class_bit};
 use facts::Facts;
-use prove::Material;
+use prove::ProofInputs;
 use witness::Witnesses;
 
 /// The verdict of every isolation level on one history.
@@ -95,7 +96,7 @@ impl TxnReport {
     }
 
     /// The report for one level, with the anomalies that it forbids.
-    pub fn answer(&self, transactions: &Transactions, level: &str) -> Report {
+    pub fn report_for(&self, transactions: &Transactions, level: &str) -> Report {
         let (name, verdict) = match Level::find(level) {
             Some(level) => (level.name, self.verdict(level.name)),
             None => ("", self.verdict(level)),
@@ -105,9 +106,9 @@ impl TxnReport {
         };
         let evidence: Vec<TxnAnomaly> = self.anomalies.iter().filter(forbidden).cloned().collect();
         let witnesses: Vec<Anomaly> = self.witnesses(transactions);
-        let told = self.anomalies.iter().zip(&witnesses);
-        let told = told.filter(|(found, _)| forbidden(found) && !self.told_otherwise(found));
-        let anomalies: Vec<Anomaly> = told.map(|(_, witness)| witness.clone()).collect();
+        let reported = self.anomalies.iter().zip(&witnesses);
+        let reported = reported.filter(|(found, _)| forbidden(found) && !self.is_subsumed(found));
+        let anomalies: Vec<Anomaly> = reported.map(|(_, witness)| witness.clone()).collect();
         let order = self.order.clone();
         let isolation = Some(Box::new(Isolation { evidence, ..self.isolation(&witnesses) }));
         let broken = anomalies.len();
@@ -120,7 +121,7 @@ impl TxnReport {
             return Vec::new();
         }
         let witnesses = Witnesses::new(transactions);
-        self.anomalies.iter().map(|found| witnesses.of(found).tell()).collect()
+        self.anomalies.iter().map(|found| witnesses.of(found).to_anomaly()).collect()
     }
 
     /// All levels and anomalies, in words.
@@ -142,7 +143,7 @@ impl TxnReport {
     }
 
     /// Whether an anomaly is a special case of another one on the same transactions.
-    fn told_otherwise(&self, anomaly: &TxnAnomaly) -> bool {
+    fn is_subsumed(&self, anomaly: &TxnAnomaly) -> bool {
         let members = |anomaly: &TxnAnomaly| anomaly.transactions.iter().copied().collect::<BTreeSet<u32>>();
         let other = |other: &TxnAnomaly| !other.class.is_aspect() && members(other) == members(anomaly);
         anomaly.class.is_aspect() && self.anomalies.iter().any(other)
@@ -150,30 +151,30 @@ impl TxnReport {
 
     /// Replays the order; if it fails, the verdicts that rest on it become `unknown`.
     fn replay(&mut self, transactions: &Transactions) {
-        let doubt = self.order.as_ref().and_then(|order| verifier::transaction::refute_order(transactions, order));
-        if let Some(doubt) = doubt {
+        let flaw = self.order.as_ref().and_then(|order| verifier::transaction::refute_order(transactions, order));
+        if let Some(flaw) = flaw {
             self.order = None;
             // An order that leaves some versions open proves nothing, and nothing was concluded
             // from it.
             let timed = self.verdict("strict-serializable") == Verdict::Valid;
             let concluded = timed || self.verdict("strong-session-serializable") == Verdict::Valid;
             let valid = self.levels.iter_mut().filter(|(_, verdict)| concluded && *verdict == Verdict::Valid);
-            valid.for_each(|(_, verdict)| *verdict = Verdict::bug(&doubt));
+            valid.for_each(|(_, verdict)| *verdict = Verdict::bug(&flaw));
         }
     }
 
     /// Proves the valid levels by commit orders; a level whose order is rejected becomes `unknown`.
-    fn prove(&mut self, transactions: &Transactions, material: &Material) {
+    fn prove(&mut self, transactions: &Transactions, inputs: &ProofInputs) {
         let valid = |levels: &[(&'static Level, Verdict)]| {
             let valid = levels.iter().filter(|(_, verdict)| *verdict == Verdict::Valid);
             valid.fold(0, |all, (level, _)| all | level.forbidden())
         };
         let broken = self.anomalies.iter().fold(0, |all, found| all | class_bit(found.class, found.variant));
-        let proven = prove::prove(transactions, (valid(&self.levels), broken), material);
+        let proven = prove::prove(transactions, (valid(&self.levels), broken), inputs);
         for (level, verdict) in self.levels.iter_mut().filter(|(_, verdict)| *verdict == Verdict::Valid) {
             let open = level.forbidden() & !proven.absent;
-            if let Some((_, doubt)) = proven.refused.iter().find(|(classes, _)| classes & open != 0) {
-                *verdict = Verdict::bug(doubt);
+            if let Some((_, flaw)) = proven.refused.iter().find(|(classes, _)| classes & open != 0) {
+                *verdict = Verdict::bug(flaw);
             }
         }
         self.commits = proven.commits;
@@ -185,7 +186,7 @@ impl TxnReport {
     }
 
     /// The first anomaly that a level forbids.
-    pub fn why(&self, level: &Level) -> Option<&TxnAnomaly> {
+    pub fn first_violation(&self, level: &Level) -> Option<&TxnAnomaly> {
         self.anomalies.iter().find(|anomaly| level.forbids(anomaly.class, anomaly.variant))
     }
 }
@@ -205,18 +206,18 @@ pub fn check_transactions_with(transactions: &Transactions, options: &Options) -
         }
         return found;
     }
-    let (mut found, material) = search(transactions, options);
+    let (mut found, inputs) = search(transactions, options);
     if options.recheck {
         found.replay(transactions);
     }
     if (options.recheck || options.certificate) && found.order.is_none() {
-        found.prove(transactions, &material);
+        found.prove(transactions, &inputs);
     }
     found
 }
 
 /// The slow path, for histories without a serial schedule.
-fn search(transactions: &Transactions, options: &Options) -> (TxnReport, Material) {
+fn search(transactions: &Transactions, options: &Options) -> (TxnReport, ProofInputs) {
     let lists = is_list_append(transactions);
     let (mut facts, mut reads) = if lists {
         (append::facts(transactions), None)
@@ -256,14 +257,14 @@ fn search(transactions: &Transactions, options: &Options) -> (TxnReport, Materia
     let mut order = placed.ok();
     if open && facts.ambiguous.is_none() {
         let data = match &reads {
-            Some(reads) if !lists => solve::Data::of_registers(&facts, reads),
-            _ => solve::Data::of_lists(transactions, &facts),
+            Some(reads) if !lists => solve::Data::from_registers(&facts, reads),
+            _ => solve::Data::from_lists(transactions, &facts),
         };
         order = unordered(transactions, &mut facts, &data, &mut undecided, &mut stock, options);
     }
     let edges = std::mem::take(&mut facts.edges);
-    let material = Material { live: facts.live.clone(), edges, known: !open, stock };
-    (report(transactions, facts, Undecided { classes: undecided, open }, order), material)
+    let inputs = ProofInputs { live: facts.live.clone(), edges, known: !open, stock };
+    (report(transactions, facts, Undecided { classes: undecided, open }, order), inputs)
 }
 
 /// Orders each key's unread versions along the components: `placed` first, then descending numbers.
@@ -306,9 +307,9 @@ fn refute_anomalies(transactions: &Transactions, facts: &mut Facts) {
     for anomaly in found {
         match verifier::cycle::refute(transactions, &anomaly) {
             None => facts.direct.push(anomaly),
-            Some(doubt) => {
+            Some(flaw) => {
                 facts.counts.remove(&(anomaly.class, anomaly.variant));
-                facts.ambiguous = Some(format!("{}: {doubt} {BUG}", anomaly.name()));
+                facts.ambiguous = Some(format!("{}: {flaw} {BUG}", anomaly.name()));
             }
         }
     }
@@ -325,7 +326,7 @@ fn unordered(
 ) -> Option<Vec<u32>> {
     let broken = |level: &Level| facts.counts.keys().any(|(class, variant)| level.forbids(*class, *variant));
     let levels: Vec<&'static Level> = LEVELS.iter().filter(|level| !broken(level)).collect();
-    let effort = solve::Effort { steps: options.budget as u64 * STEPS, limit: options.limit.clone() };
+    let effort = solve::Effort { steps: options.budget as u64 * STEPS_PER_BUDGET_UNIT, limit: options.limit.clone() };
     let decided = solve::decide(transactions, data, &levels, &effort);
     for (form, variant, anomaly) in decided.broken {
         facts.counts.insert((form.class(), variant), 1);
@@ -337,7 +338,7 @@ fn unordered(
 }
 
 /// Solver steps per unit of [`Options::budget`]; the default takes seconds rather than minutes.
-const STEPS: u64 = 1000;
+const STEPS_PER_BUDGET_UNIT: u64 = 1000;
 
 /// What was not decided.
 #[derive(Default)]
@@ -347,7 +348,7 @@ struct Undecided {
     open: bool,
 }
 
-fn note_cycle(transactions: &Transactions, facts: &mut Facts, found: cycles::Found) {
+fn note_cycle(transactions: &Transactions, facts: &mut Facts, found: cycles::FoundCycle) {
     if facts.counts.insert((found.class, found.variant), 1).is_none() {
         facts.direct.push(explain::explain(transactions, found));
     }
@@ -385,7 +386,7 @@ fn weak_levels(
             _ => reads,
         };
         match weak::arrangement(reads, level, &known) {
-            Err(cycle) => broken.push(cycles::Found { class, variant, cycle }),
+            Err(cycle) => broken.push(cycles::FoundCycle { class, variant, cycle }),
             Ok(mut order) => {
                 order.retain(|t| facts.live[*t as usize]);
                 shown.push(Commits { rule, keep: variant, order });
@@ -432,9 +433,9 @@ fn report(transactions: &Transactions, facts: Facts, undecided: Undecided, order
     };
     let mut levels: Vec<(&'static Level, Verdict)> = LEVELS.iter().map(|level| (level, decide(level))).collect();
     if undecided.open {
-        doubt::searched(&mut levels);
+        undecided::searched(&mut levels);
     }
-    doubt::unrecorded(transactions, &mut levels);
+    undecided::unrecorded(transactions, &mut levels);
     let name =
         |(class, variant)| TxnAnomaly { class, variant, story: vec![], transactions: vec![], cycle: vec![] }.name();
     let counts = facts.counts.iter().map(|(what, count)| (name(*what), *count)).collect();

@@ -8,7 +8,7 @@ use history::txn::{INITIAL, Kind, Micro, Transactions, UNREAD};
 
 /// Why one version of a key precedes the other. Linear in the history, so pass a small one.
 pub fn reason(transactions: &Transactions, edge: &Edge) -> String {
-    let order = Order::new(transactions, edge);
+    let order = VersionOrder::new(transactions, edge);
     let told = order.by_replacement().or_else(|| order.by_list()).or_else(|| order.by_reader());
     told.unwrap_or_else(|| {
         let (from, to) = (transactions.name(edge.from), transactions.name(edge.to));
@@ -16,7 +16,7 @@ pub fn reason(transactions: &Transactions, edge: &Edge) -> String {
     })
 }
 
-struct Order<'a> {
+struct VersionOrder<'a> {
     transactions: &'a Transactions,
     edge: &'a Edge,
     /// The name of the key.
@@ -26,14 +26,14 @@ struct Order<'a> {
     second: Vec<u32>,
 }
 
-impl<'a> Order<'a> {
-    fn new(transactions: &'a Transactions, edge: &'a Edge) -> Order<'a> {
+impl<'a> VersionOrder<'a> {
+    fn new(transactions: &'a Transactions, edge: &'a Edge) -> VersionOrder<'a> {
         let writes = |t: u32| -> Vec<u32> {
             let ops = transactions.ops(t).iter().filter(|op| op.key == edge.key());
             ops.filter(|op| matches!(op.kind, Kind::Append | Kind::Write)).map(|op| op.value).collect()
         };
         let key = &transactions.keys[edge.key() as usize];
-        Order { transactions, edge, key, first: writes(edge.from), second: writes(edge.to) }
+        VersionOrder { transactions, edge, key, first: writes(edge.from), second: writes(edge.to) }
     }
 
     fn names(&self) -> (String, String) {
@@ -94,7 +94,7 @@ impl<'a> Order<'a> {
             _ => self.transactions.list(op).last().is_some_and(|last| self.second.contains(last)),
         };
         let readers: BTreeMap<u32, &Micro> = self.reads().filter(|(t, op)| *t != self.edge.from && saw(op)).collect();
-        let (way, reader) = self.way(&readers)?;
+        let (dependency, reader) = self.dependency(&readers)?;
         let op = readers[&reader];
         let read = match op.kind {
             Kind::Read => self.transactions.value(op.value),
@@ -103,25 +103,27 @@ impl<'a> Order<'a> {
         let (from, to) = self.names();
         let key = self.key;
         let reader = self.transactions.name(reader);
-        Some(format!("{way}, yet {reader} read {key} = {read} of {to}: so {key} had the version of {from} before that"))
+        Some(format!(
+            "{dependency}, yet {reader} read {key} = {read} of {to}: so {key} had the version of {from} before that"
+        ))
     }
 
     /// The nearest of `readers` that depends on the first writer, and how it does.
-    fn way(&self, readers: &BTreeMap<u32, &Micro>) -> Option<(String, u32)> {
+    fn dependency(&self, readers: &BTreeMap<u32, &Micro>) -> Option<(String, u32)> {
         let mut steps: BTreeMap<u32, String> = BTreeMap::new();
         let mut queue = VecDeque::from([(self.edge.from, String::new())]);
-        while let Some((t, way)) = queue.pop_front() {
+        while let Some((t, dependency)) = queue.pop_front() {
             if t != self.edge.from && readers.contains_key(&t) {
-                return Some((way, t));
+                return Some((dependency, t));
             }
             for next in (0..self.transactions.len() as u32).filter(|next| *next != self.edge.from) {
                 if steps.contains_key(&next) {
                     continue;
                 }
                 if let Some(step) = self.step(t, next) {
-                    let way = if way.is_empty() { step.clone() } else { format!("{way}, {step}") };
+                    let dependency = if dependency.is_empty() { step.clone() } else { format!("{dependency}, {step}") };
                     steps.insert(next, step);
-                    queue.push_back((next, way));
+                    queue.push_back((next, dependency));
                 }
             }
         }

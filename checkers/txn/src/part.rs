@@ -6,7 +6,7 @@ use check_types::{Edge, TxnAnomaly};
 use history::txn::{INITIAL, Kind, Micro, NEVER, Transactions, UNREAD};
 
 /// A sub-history, and the mapping back to the whole.
-pub struct Part {
+pub struct SubHistory {
     /// The part. Its transactions, keys and versions are numbered anew.
     pub alone: Transactions,
     /// Its transactions, ascending.
@@ -14,11 +14,11 @@ pub struct Part {
     keys: Vec<u32>,
 }
 
-impl Part {
+impl SubHistory {
     /// Extracts `members` (ascending). A value that `keep` rejects becomes unknown in a register
     /// read, and is removed from a list.
-    pub fn of(whole: &Transactions, members: &[u32], keep: impl Fn(u32) -> bool) -> Part {
-        let mut part = Numbering { whole, keys: Numbers::default(), versions: Numbers::default() };
+    pub fn extract(whole: &Transactions, members: &[u32], keep: impl Fn(u32) -> bool) -> SubHistory {
+        let mut part = Numbering { whole, keys: Renumbering::default(), versions: Renumbering::default() };
         let mut alone = Transactions {
             timed: whole.timed,
             anonymous: whole.anonymous,
@@ -40,7 +40,7 @@ impl Part {
         alone.first.push(alone.ops.len() as u32);
         rank(whole, members, &mut alone);
         part.name(&mut alone);
-        Part { alone, members: members.to_vec(), keys: part.keys.all }
+        SubHistory { alone, members: members.to_vec(), keys: part.keys.all }
     }
 
     /// Renumbers an anomaly of the whole history for the part.
@@ -63,12 +63,12 @@ impl Part {
 
 /// New numbers, in order of appearance.
 #[derive(Default)]
-struct Numbers {
+struct Renumbering {
     known: BTreeMap<u32, u32>,
     all: Vec<u32>,
 }
 
-impl Numbers {
+impl Renumbering {
     fn of(&mut self, outside: u32) -> u32 {
         *self.known.entry(outside).or_insert_with(|| {
             self.all.push(outside);
@@ -79,8 +79,8 @@ impl Numbers {
 
 struct Numbering<'a> {
     whole: &'a Transactions,
-    keys: Numbers,
-    versions: Numbers,
+    keys: Renumbering,
+    versions: Renumbering,
 }
 
 impl Numbering<'_> {

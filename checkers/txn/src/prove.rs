@@ -14,7 +14,7 @@ use super::statements;
 use super::weak::windows::{Edges, Order};
 
 /// What the checker found out about a history.
-pub struct Material {
+pub struct ProofInputs {
     /// Which transactions happened.
     pub live: Vec<bool>,
     /// Their dependencies; all of them, if `known`.
@@ -27,7 +27,7 @@ pub struct Material {
 
 /// What was proven.
 #[derive(Default)]
-pub struct Proven {
+pub struct Proofs {
     /// The orders, each replayed.
     pub commits: Vec<Commits>,
     /// The anomalies that are absent then.
@@ -37,7 +37,7 @@ pub struct Proven {
 }
 
 /// The anomalies to exclude, strongest first, and the rule that excludes each.
-const QUESTIONS: [(Class, Rule); 13] = [
+const GOALS: [(Class, Rule); 13] = [
     (Class::G2Item, Rule::Serial),
     (Class::GNonadjacent, Rule::Snapshot),
     (Class::PrefixCycle, Rule::Prefix),
@@ -54,14 +54,14 @@ const QUESTIONS: [(Class, Rule); 13] = [
 ];
 
 /// Proves the `wanted` anomalies absent, as far as orders can. The `broken` ones are present.
-pub fn prove(transactions: &Transactions, (wanted, broken): (Classes, Classes), material: &Material) -> Proven {
-    let mut proven = Proven::default();
-    for (class, rule) in QUESTIONS {
+pub fn prove(transactions: &Transactions, (wanted, broken): (Classes, Classes), inputs: &ProofInputs) -> Proofs {
+    let mut proven = Proofs::default();
+    for (class, rule) in GOALS {
         for variant in Variant::ALL.into_iter().rev() {
             let question = class_bit(class, variant);
             if wanted & question & !proven.absent != 0 {
-                let asked = Asked { question, rule: fitting(rule, broken), keep: variant, broken };
-                answer(transactions, &asked, material, &mut proven);
+                let goal = Goal { question, rule: fitting(rule, broken), keep: variant, broken };
+                pursue(transactions, &goal, inputs, &mut proven);
             }
         }
     }
@@ -69,23 +69,23 @@ pub fn prove(transactions: &Transactions, (wanted, broken): (Classes, Classes), 
 }
 
 /// An anomaly to exclude, the rule to try, and the anomalies that an order must not exclude.
-struct Asked {
+struct Goal {
     question: Classes,
     rule: Rule,
     keep: Variant,
     broken: Classes,
 }
 
-fn answer(transactions: &Transactions, asked: &Asked, material: &Material, proven: &mut Proven) {
-    let (rule, keep) = (asked.rule, asked.keep);
+fn pursue(transactions: &Transactions, goal: &Goal, inputs: &ProofInputs, proven: &mut Proofs) {
+    let (rule, keep) = (goal.rule, goal.keep);
     let fits = |rule, keep| {
         let shown = excluded(rule, keep);
-        shown & asked.question != 0 && shown & asked.broken == 0
+        shown & goal.question != 0 && shown & goal.broken == 0
     };
-    let found = material.stock.iter().find(|commits| fits(commits.rule, commits.keep)).cloned();
+    let found = inputs.stock.iter().find(|commits| fits(commits.rule, commits.keep)).cloned();
     let own = || {
         fits(rule, keep)
-            .then(|| order(transactions, material, rule, keep).map(|order| Commits { rule, keep, order }))
+            .then(|| order(transactions, inputs, rule, keep).map(|order| Commits { rule, keep, order }))
             .flatten()
     };
     let Some(commits) = found.or_else(own) else { return };
@@ -95,7 +95,7 @@ fn answer(transactions: &Transactions, asked: &Asked, material: &Material, prove
             proven.absent |= shown;
             proven.commits.push(commits);
         }
-        Replay::Doubt(doubt) => proven.refused.push((shown, doubt.why)),
+        Replay::Flaw(flaw) => proven.refused.push((shown, flaw.why)),
         Replay::TooLong => {}
     }
 }
@@ -110,32 +110,32 @@ fn fitting(rule: Rule, broken: Classes) -> Rule {
 
 /// An order of transactions, or of their starts and commits, that keeps what a rule asks for.
 /// O(edges + transactions).
-fn order(transactions: &Transactions, material: &Material, rule: Rule, keep: Variant) -> Option<Vec<u32>> {
+fn order(transactions: &Transactions, inputs: &ProofInputs, rule: Rule, keep: Variant) -> Option<Vec<u32>> {
     // Versions that nobody read may come in any order where only the order of commits counts.
     let any = rule == Rule::Written || rule == Rule::Committed;
-    if !material.known && !any {
+    if !inputs.known && !any {
         return None;
     }
     if rule == Rule::Statements {
-        return statements::commits(transactions, &material.live, &material.edges);
+        return statements::commits(transactions, &inputs.live, &inputs.edges);
     }
     let nodes = Nodes { transactions, rule, width: if rule.is_split() { 2 } else { 1 } };
-    let time = Time::new(&nodes, material, keep);
+    let time = TimeOrder::new(&nodes, inputs, keep);
     let mut order = Order::given(time.at);
-    order.keep(&Known { nodes: &nodes, edges: &material.edges, time: &time.edges }).ok()?;
+    order.keep(&KnownEdges { nodes: &nodes, edges: &inputs.edges, time: &time.edges }).ok()?;
     // A shift instead of a division by the width, which is 1 or 2.
-    let inside = |node: &u32| material.live.get((node >> (nodes.width - 1)) as usize).copied().unwrap_or(false);
+    let inside = |node: &u32| inputs.live.get((node >> (nodes.width - 1)) as usize).copied().unwrap_or(false);
     Some(order.at.into_iter().filter(inside).collect())
 }
 
 /// What is known from the data and from time.
-struct Known<'a> {
+struct KnownEdges<'a> {
     nodes: &'a Nodes<'a>,
     edges: &'a [Edge],
     time: &'a [Edge],
 }
 
-impl Edges for Known<'_> {
+impl Edges for KnownEdges<'_> {
     #[inline(always)]
     fn each(&self, mut visit: impl FnMut(Edge, bool)) {
         self.nodes.edges(self.edges, &mut visit);
@@ -183,18 +183,18 @@ impl Nodes<'_> {
 }
 
 /// The constraints of time and sessions.
-struct Time {
+struct TimeOrder {
     /// The nodes in order of time; where real time counts, instants behind completions too.
     at: Vec<u32>,
     edges: Vec<Edge>,
 }
 
-impl Time {
-    fn new(nodes: &Nodes, material: &Material, keep: Variant) -> Time {
+impl TimeOrder {
+    fn new(nodes: &Nodes, inputs: &ProofInputs, keep: Variant) -> TimeOrder {
         let count = nodes.transactions.len() * 3;
-        let mut time = Time { at: Vec::with_capacity(count), edges: Vec::with_capacity(count) };
+        let mut time = TimeOrder { at: Vec::with_capacity(count), edges: Vec::with_capacity(count) };
         if keep == Variant::Realtime && nodes.transactions.timed {
-            time.instants(nodes, &material.live);
+            time.instants(nodes, &inputs.live);
             return time;
         }
         for (t, completion) in events(nodes.transactions) {
@@ -207,7 +207,7 @@ impl Time {
             }
         }
         if keep >= Variant::Process {
-            time.sessions(nodes, &material.live);
+            time.sessions(nodes, &inputs.live);
         }
         time
     }

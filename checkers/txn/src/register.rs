@@ -17,22 +17,22 @@ const NONE: u32 = u32::MAX;
 
 /// The dependencies, and the reads for the weak levels.
 pub fn facts(transactions: &Transactions) -> (Facts, Reads) {
-    let mut reading = Reading::new(transactions);
+    let mut reading = RegisterAnalysis::new(transactions);
     reading.find_writers();
-    reading.look_at_reads();
+    reading.check_reads();
     reading.order_versions();
     reading.finish()
 }
 
 /// Like [`facts`], but without the version order, which the weak levels do not need.
 pub fn reads(transactions: &Transactions) -> (Facts, Reads) {
-    let mut reading = Reading::new(transactions);
+    let mut reading = RegisterAnalysis::new(transactions);
     reading.find_writers();
-    reading.look_at_reads();
+    reading.check_reads();
     reading.finish()
 }
 
-struct Reading<'a> {
+struct RegisterAnalysis<'a> {
     transactions: &'a Transactions,
     writer: Vec<u32>,
     /// Whether a version is its transaction's last of its key.
@@ -43,8 +43,8 @@ struct Reading<'a> {
     facts: Facts,
 }
 
-impl<'a> Reading<'a> {
-    fn new(transactions: &'a Transactions) -> Reading<'a> {
+impl<'a> RegisterAnalysis<'a> {
+    fn new(transactions: &'a Transactions) -> RegisterAnalysis<'a> {
         let (_, versions) = transactions.sizes();
         let facts = Facts {
             live: transactions.outcome.iter().map(|outcome| *outcome == Outcome::Ok).collect(),
@@ -53,7 +53,7 @@ impl<'a> Reading<'a> {
         let reads = Reads::with_capacity(transactions);
         let room = reads.reads.capacity();
         let (writer, last) = (vec![NONE; versions], vec![true; versions]);
-        Reading { transactions, writer, last, reads, versions: Vec::with_capacity(room), facts }
+        RegisterAnalysis { transactions, writer, last, reads, versions: Vec::with_capacity(room), facts }
     }
 
     fn outcome(&self, t: u32) -> Outcome {
@@ -76,7 +76,7 @@ impl<'a> Reading<'a> {
                 } else if self.outcome(t) != Outcome::Fail {
                     let (key, value) = (&self.transactions.keys[op.key as usize], self.transactions.value(op.value));
                     let reason =
-                        format!("{value} was written to {key} more than once, so reads do not tell who wrote it");
+                        format!("{value} was written to {key} more than once, so a read does not identify its writer");
                     self.facts.ambiguous.get_or_insert(reason);
                 }
             }
@@ -84,7 +84,7 @@ impl<'a> Reading<'a> {
     }
 
     /// Every read against its own transaction and against the writer of its value.
-    fn look_at_reads(&mut self) {
+    fn check_reads(&mut self) {
         // Per key what the transaction expects to read, and whether it wrote that itself.
         let mut views = vec![(NONE, UNREAD, false); self.transactions.keys.len()];
         for t in 0..self.transactions.len() as u32 {
@@ -108,7 +108,7 @@ impl<'a> Reading<'a> {
                             *view = (t, op.value, false);
                         }
                         if !own || expected != op.value {
-                            self.look_at(t, op, own);
+                            self.check_read(t, op, own);
                         }
                     }
                     _ => {}
@@ -118,7 +118,7 @@ impl<'a> Reading<'a> {
         self.reads.first_read.push(self.reads.reads.len() as u32);
     }
 
-    fn look_at(&mut self, reader: u32, op: &Micro, own: bool) {
+    fn check_read(&mut self, reader: u32, op: &Micro, own: bool) {
         let (key, version) = (op.key, op.value);
         if version == INITIAL {
             self.see(key, version, NOBODY);

@@ -35,7 +35,7 @@ pub fn schedule(transactions: &Transactions) -> Option<Vec<u32>> {
     if keys + versions >= READER as usize {
         return None;
     }
-    let mut store = Store::new(transactions);
+    let mut store = ScheduleStore::new(transactions);
     store.read()?;
     store.run()
 }
@@ -70,7 +70,7 @@ struct Slot {
     current: u32,
 }
 
-struct Store<'a> {
+struct ScheduleStore<'a> {
     transactions: &'a Transactions,
     versions: u32,
     /// Versions, then the initial versions of the keys.
@@ -81,8 +81,8 @@ struct Store<'a> {
     needs: Vec<u32>,
 }
 
-impl<'a> Store<'a> {
-    fn new(transactions: &'a Transactions) -> Store<'a> {
+impl<'a> ScheduleStore<'a> {
+    fn new(transactions: &'a Transactions) -> ScheduleStore<'a> {
         let (keys, versions) = transactions.sizes();
         let slot = |key: usize| Slot {
             start: 0,
@@ -94,7 +94,7 @@ impl<'a> Store<'a> {
             base: NONE,
             current: (versions + key) as u32,
         };
-        Store {
+        ScheduleStore {
             transactions,
             versions: versions as u32,
             nodes: vec![Node { before: NONE, readers: 0, waiting: NONE }; versions + keys],

@@ -17,6 +17,7 @@
 pub mod acyclic;
 pub mod clauses;
 pub mod clocks;
+pub mod explain;
 pub mod form;
 pub mod greedy;
 pub mod problem;
@@ -24,7 +25,6 @@ pub mod replay;
 pub mod rules;
 pub mod saturate;
 pub mod search;
-pub mod story;
 pub mod windows;
 
 use std::collections::BTreeSet;
@@ -36,8 +36,11 @@ use form::Form;
 
 pub use problem::Data;
 use problem::Problem;
-use saturate::{Graph, Saturated};
-use search::Searched;
+use saturate::{Graph, Saturation};
+use search::SearchOutcome;
+
+#[doc(hidden)]
+pub use crate::compat::solve::*;
 
 /// Whether the transactions have an order of one form and variant.
 #[derive(Clone, Debug)]
@@ -62,7 +65,7 @@ pub struct Effort {
 
 /// The results for all requested forms and variants.
 #[derive(Default)]
-pub struct Decided {
+pub struct SolveResults {
     /// Those without an order, and a smallest part of the transactions that has none by itself.
     pub broken: Vec<(Form, Variant, TxnAnomaly)>,
     /// Those that were not decided, and why.
@@ -75,10 +78,10 @@ pub struct Decided {
 
 /// Decides the forms that `levels` need, strongest first, so that one order settles weaker ones
 /// too.
-pub fn decide(transactions: &Transactions, data: &Data, levels: &[&'static Level], effort: &Effort) -> Decided {
-    let mut decided = Decided::default();
+pub fn decide(transactions: &Transactions, data: &Data, levels: &[&'static Level], effort: &Effort) -> SolveResults {
+    let mut decided = SolveResults::default();
     let mut valid: Vec<(Form, Variant)> = Vec::new();
-    for (form, variant) in questions(transactions, levels) {
+    for (form, variant) in goals(transactions, levels) {
         let answered = |(f, v): &(Form, Variant)| f.contains(form) && *v >= variant;
         let refuted = |(f, v, _): &(Form, Variant, TxnAnomaly)| form.contains(*f) && variant >= *v;
         if valid.iter().any(answered) || decided.broken.iter().any(refuted) {
@@ -95,7 +98,11 @@ pub fn decide(transactions: &Transactions, data: &Data, levels: &[&'static Level
             Solution::None(core) => match shrink(transactions, data, form, variant, &core, effort) {
                 Some(core) => {
                     let alone = data.without(&|t| core.binary_search(&t).is_err());
-                    decided.broken.push((form, variant, story::story(transactions, &alone, form, variant, effort)));
+                    decided.broken.push((
+                        form,
+                        variant,
+                        explain::explain_no_order(transactions, &alone, form, variant, effort),
+                    ));
                 }
                 None => {
                     let reason = "a contradiction was found, but its transactions alone do not show it";
@@ -110,8 +117,8 @@ pub fn decide(transactions: &Transactions, data: &Data, levels: &[&'static Level
 
 /// The goals, strongest first: for each form, the strongest variant that a level needs. Without
 /// times, session order stands for real time.
-fn questions(transactions: &Transactions, levels: &[&'static Level]) -> Vec<(Form, Variant)> {
-    let mut questions = Vec::new();
+fn goals(transactions: &Transactions, levels: &[&'static Level]) -> Vec<(Form, Variant)> {
+    let mut goals = Vec::new();
     for form in [Form::Serial, Form::Snapshot, Form::Prefix, Form::Parallel] {
         for variant in Variant::ALL.into_iter().rev() {
             let largest = |level: &&&'static Level| {
@@ -119,12 +126,12 @@ fn questions(transactions: &Transactions, levels: &[&'static Level]) -> Vec<(For
                     && Variant::ALL.into_iter().all(|v| v <= variant || !level.forbids(form.class(), v))
             };
             let known = if transactions.timed { variant } else { variant.min(Variant::Process) };
-            if levels.iter().any(|level| largest(&level)) && !questions.contains(&(form, known)) {
-                questions.push((form, known));
+            if levels.iter().any(|level| largest(&level)) && !goals.contains(&(form, known)) {
+                goals.push((form, known));
             }
         }
     }
-    questions
+    goals
 }
 
 /// Decides one form and variant.
@@ -134,7 +141,7 @@ pub fn solve(transactions: &Transactions, data: &Data, form: Form, variant: Vari
     if let Some(order) = guessed.map(|events| if form.split() { events } else { commits(events) }).filter(fits) {
         return Solution::Order(order);
     }
-    match windows::mend(transactions, data, form, variant, effort) {
+    match windows::repair(transactions, data, form, variant, effort) {
         Some(Solution::Order(order)) if fits(&order) => return Solution::Order(order),
         Some(Solution::Order(_)) | None => {}
         Some(other) => return other,
@@ -181,25 +188,27 @@ fn search(transactions: &Transactions, data: &Data, form: Form, variant: Variant
         };
         let mut graph = Graph::new(&problem, form);
         match order(&mut graph, effort) {
-            Searched::GaveUp(reason) => return Solution::Unknown(reason),
-            Searched::Order(nodes) => return Solution::Order(graph.members(&nodes)),
-            Searched::None { edges, pairs, .. } if !guess || !graph.blames_sessions(edges.clone()) => {
+            SearchOutcome::GaveUp(reason) => return Solution::Unknown(reason),
+            SearchOutcome::Order(nodes) => return Solution::Order(graph.members(&nodes)),
+            SearchOutcome::None { edges, pairs, .. } if !guess || !graph.blames_sessions(edges.clone()) => {
                 return Solution::None(graph.transactions(edges, pairs));
             }
-            Searched::None { edges, others, .. } => but.extend(graph.sessions_near(edges.into_iter().chain(others))),
+            SearchOutcome::None { edges, others, .. } => {
+                but.extend(graph.sessions_near(edges.into_iter().chain(others)))
+            }
         }
     }
     Solution::Unknown("every order that was supposed contradicts the data".to_string())
 }
 
 /// An order of the nodes: by saturation, and by search for what that leaves open.
-fn order(graph: &mut Graph, effort: &Effort) -> Searched {
+fn order(graph: &mut Graph, effort: &Effort) -> SearchOutcome {
     match graph.saturate(&effort.limit) {
-        Saturated::Contradiction(found) => {
-            Searched::None { pairs: found.pairs(), edges: found.walk, others: found.others }
+        Saturation::Contradiction(found) => {
+            SearchOutcome::None { pairs: found.pairs(), edges: found.walk, others: found.others }
         }
-        Saturated::GaveUp(reason) => Searched::GaveUp(reason),
-        Saturated::Open(open) => search::search(graph, &open, effort.steps, &effort.limit),
+        Saturation::GaveUp(reason) => SearchOutcome::GaveUp(reason),
+        Saturation::Open(open) => search::search(graph, &open, effort.steps, &effort.limit),
     }
 }
 
@@ -218,7 +227,7 @@ fn shrink(
         let problem = Problem::new(transactions, &data, variant);
         let mut graph = Graph::new(&problem, form);
         match order(&mut graph, effort) {
-            Searched::None { edges, pairs, .. } => Some(graph.transactions(edges, pairs)),
+            SearchOutcome::None { edges, pairs, .. } => Some(graph.transactions(edges, pairs)),
             _ => None,
         }
     };

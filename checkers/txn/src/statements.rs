@@ -10,15 +10,19 @@
 use check_types::{Class, Edge, EdgeKind, Variant};
 use history::txn::{Kind, Micro, Transactions};
 
-use super::cycles::{Found, OutOfBudget, Part};
+use super::cycles::{CycleGraph, FoundCycle, OutOfBudget};
 use crate::graph::{components_of, topological};
 
 /// A shortest cycle with one anti-dependency, among `edges` without sessions and real time.
 /// `members`: the transactions that these number. `Err`: the search ran out of its budget.
-pub fn monotonic_view(transactions: &Transactions, members: &[u32], edges: &[Edge]) -> Result<Option<Found>, Class> {
+pub fn monotonic_view(
+    transactions: &Transactions,
+    members: &[u32],
+    edges: &[Edge],
+) -> Result<Option<FoundCycle>, Class> {
     let unfolded = Unfolded::new(transactions, members);
     match unfolded.part(edges, true).read_skew() {
-        Ok(cycle) => Ok(cycle.map(|cycle| unfolded.tell(Class::GMonotonic, &cycle))),
+        Ok(cycle) => Ok(cycle.map(|cycle| unfolded.collapse(Class::GMonotonic, &cycle))),
         Err(OutOfBudget) => Err(Class::GMonotonic),
     }
 }
@@ -28,10 +32,10 @@ pub fn monotonic_snapshot(
     transactions: &Transactions,
     members: &[u32],
     edges: &[Edge],
-) -> Result<Option<Found>, Class> {
+) -> Result<Option<FoundCycle>, Class> {
     let unfolded = Unfolded::new(transactions, members);
     let cycle = unfolded.part(edges, false).shortest_with(EdgeKind::Rw);
-    Ok(cycle.map(|cycle| unfolded.tell(Class::GMsr, &cycle)))
+    Ok(cycle.map(|cycle| unfolded.collapse(Class::GMsr, &cycle)))
 }
 
 /// An order of the commits of `live` transactions by which every statement reads a state of the
@@ -82,8 +86,8 @@ impl<'a> Unfolded<'a> {
         Unfolded { transactions, members, first, owner }
     }
 
-    fn part(&self, edges: &[Edge], writes: bool) -> Part {
-        Part::of(self.members.len() + self.owner.len(), self.members.len(), self.edges(edges, writes))
+    fn part(&self, edges: &[Edge], writes: bool) -> CycleGraph {
+        CycleGraph::from_edges(self.members.len() + self.owner.len(), self.members.len(), self.edges(edges, writes))
     }
 
     /// `writes`: an overwrite precedes what its transaction does after it, not only its commit.
@@ -147,12 +151,12 @@ impl<'a> Unfolded<'a> {
             }
     }
 
-    fn tell(&self, class: Class, cycle: &[Edge]) -> Found {
+    fn collapse(&self, class: Class, cycle: &[Edge]) -> FoundCycle {
         let count = self.members.len() as u32;
         let member = |node: u32| if node < count { node } else { self.owner[(node - count) as usize] };
         let outside = |node: u32| self.members[member(node) as usize];
         let between = cycle.iter().filter(|edge| edge.kind() != EdgeKind::So);
         let cycle = between.map(|edge| edge.between(outside(edge.from), outside(edge.to))).collect();
-        Found { class, variant: Variant::Plain, cycle }
+        FoundCycle { class, variant: Variant::Plain, cycle }
     }
 }

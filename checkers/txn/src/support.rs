@@ -62,7 +62,7 @@ impl<'a> Support<'a> {
         for order in orders {
             let reads = readers.get(&order.key).map_or(&[][..], |reads| reads);
             all.extend(self.list_with_both(order, reads));
-            all.extend(self.way_to_reader(order, reads));
+            all.extend(self.path_to_reader(order, reads));
         }
         for &t in &found.transactions {
             if self.transactions.outcome[t as usize] == Outcome::Info {
@@ -169,7 +169,7 @@ impl<'a> Support<'a> {
 
     /// A reader of the later version that depends on the earlier writer, with the path between
     /// them.
-    fn way_to_reader(&self, order: Precedes, reads: &[(u32, &Micro)]) -> Vec<u32> {
+    fn path_to_reader(&self, order: Precedes, reads: &[(u32, &Micro)]) -> Vec<u32> {
         let versions = self.written(order.after, order.key);
         let saw = |op: &Micro| match op.kind {
             Kind::Read => versions.contains(&op.value),
@@ -184,11 +184,11 @@ impl<'a> Support<'a> {
             begun.is_some_and(|begun| ops[begun + 1..].iter().any(|op| op.key == order.key && saw(op)))
         };
         found.extend(readers.iter().find(in_turn));
-        found.extend(self.shortest_way(order.before, &readers));
+        found.extend(self.shortest_path(order.before, &readers));
         found
     }
 
-    fn shortest_way(&self, from: u32, to: &BTreeSet<u32>) -> Vec<u32> {
+    fn shortest_path(&self, from: u32, to: &BTreeSet<u32>) -> Vec<u32> {
         let followers = self.followers.get_or_init(|| self.follow());
         let (mut before, mut queue) = (BTreeMap::from([(from, NONE)]), VecDeque::from([from]));
         while let Some(t) = queue.pop_front() {

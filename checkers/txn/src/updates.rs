@@ -4,7 +4,7 @@
 use check_types::{Class, Edge, EdgeKind, Variant};
 use history::txn::{Kind, Transactions};
 
-use super::cycles::{Found, OutOfBudget, Part};
+use super::cycles::{CycleGraph, FoundCycle, OutOfBudget};
 
 /// A shortest cycle with an anti-dependency and at most one transaction that only reads, among
 /// `edges` without sessions and real time. `members`: the transactions that these number. `Err`:
@@ -16,12 +16,12 @@ pub fn update_serializable(
     transactions: &Transactions,
     members: &[u32],
     edges: &[Edge],
-) -> Result<Option<Found>, Class> {
+) -> Result<Option<FoundCycle>, Class> {
     let is_write = |kind: Kind| matches!(kind, Kind::Append | Kind::Write);
     let writes = |t: &u32| transactions.ops(*t).iter().any(|op| is_write(op.kind));
     let updates: Vec<bool> = members.iter().map(writes).collect();
     let update = |member: u32| updates[member as usize];
-    let part = |edges: Vec<Edge>| Part::of(members.len(), members.len(), edges);
+    let part = |edges: Vec<Edge>| CycleGraph::from_edges(members.len(), members.len(), edges);
     let among = edges.iter().copied().filter(|edge| update(edge.from) && update(edge.to)).collect();
     let cycle = match part(among).shortest_with(EdgeKind::Rw) {
         Some(cycle) => Some(cycle),
@@ -33,5 +33,5 @@ pub fn update_serializable(
     };
     let outside = |node: u32| members[node as usize];
     let told = |cycle: Vec<Edge>| cycle.iter().map(|edge| edge.between(outside(edge.from), outside(edge.to))).collect();
-    Ok(cycle.map(|cycle| Found { class: Class::GUpdate, variant: Variant::Plain, cycle: told(cycle) }))
+    Ok(cycle.map(|cycle| FoundCycle { class: Class::GUpdate, variant: Variant::Plain, cycle: told(cycle) }))
 }

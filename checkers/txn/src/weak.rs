@@ -42,27 +42,27 @@ pub fn arrangement(reads: &Reads, level: Weak, known: &[Edge]) -> Result<Vec<u32
         Weak::ReadAtomic => reads.read_atomic(&mut edges),
         Weak::Causal => {
             // Clocks need an order of sessions and reads.
-            order.keep(&Forced { reads, edges: &[], known: &[] })?;
+            order.keep(&ForcedEdges { reads, edges: &[], known: &[] })?;
             causal::forced(reads, &order, &mut edges)
         }
     };
     if let Some((other, reader, key)) = missed {
-        let mut cycle = reads.way(other, reader);
+        let mut cycle = reads.path_between(other, reader);
         cycle.push(Edge::new(EdgeKind::Rw, reader, other, key));
         return Err(cycle);
     }
-    order.keep(&Forced { reads, edges: &edges, known })?;
+    order.keep(&ForcedEdges { reads, edges: &edges, known })?;
     Ok(order.at)
 }
 
 /// Session order and reads, what follows from them, and what else is known.
-struct Forced<'a> {
+struct ForcedEdges<'a> {
     reads: &'a Reads,
     edges: &'a [Edge],
     known: &'a [Edge],
 }
 
-impl Edges for Forced<'_> {
+impl Edges for ForcedEdges<'_> {
     fn each(&self, mut visit: impl FnMut(Edge, bool)) {
         self.reads.dependencies(|edge| visit(edge, true));
         self.edges.iter().chain(self.known).for_each(|edge| visit(*edge, true));
@@ -80,7 +80,7 @@ impl Reads {
                 visit(Edge::new(EdgeKind::So, self.previous[t as usize], t, 0));
             }
             let mut last = (NONE, NONE);
-            for (key, writer) in self.of(t).iter().filter(|(_, writer)| *writer != NOBODY) {
+            for (key, writer) in self.read_by(t).iter().filter(|(_, writer)| *writer != NOBODY) {
                 if last != (*key, *writer) {
                     visit(Edge::new(EdgeKind::Wr, *writer, t, *key));
                 }
@@ -90,10 +90,10 @@ impl Reads {
     }
 
     /// A shortest way by sessions and reads.
-    fn way(&self, from: u32, to: u32) -> Vec<Edge> {
+    fn path_between(&self, from: u32, to: u32) -> Vec<Edge> {
         let mut edges = Vec::new();
         self.dependencies(|edge| edges.push(edge));
-        super::cycles::shortest_way(self.len(), edges, from, to)
+        super::cycles::shortest_path(self.len(), edges, from, to)
     }
 
     /// What was read from earlier in the transaction was committed before what it reads afterwards.
@@ -103,7 +103,7 @@ impl Reads {
         let mut pending: Vec<u32> = Vec::new();
         for t in 0..self.len() as u32 {
             pending.clear();
-            let reads = self.of(t);
+            let reads = self.read_by(t);
             if reads.len() < 2 {
                 continue;
             }
@@ -212,7 +212,7 @@ impl Reads {
 
     fn see_atomically(&self, t: u32, mine: &[u32], atomic: &mut Atomic, edges: &mut Vec<Edge>) -> Missed {
         atomic.keys.clear();
-        for (key, writer) in self.of(t) {
+        for (key, writer) in self.read_by(t) {
             let before = mine[*key as usize];
             if before != NONE && before != *writer {
                 if *writer == NOBODY {
@@ -234,7 +234,7 @@ impl Reads {
             *slot = (t, *writer);
         }
         let mut previous = NOBODY;
-        for (_, writer) in self.of(t).iter().filter(|(_, writer)| *writer != NOBODY) {
+        for (_, writer) in self.read_by(t).iter().filter(|(_, writer)| *writer != NOBODY) {
             if std::mem::replace(&mut previous, *writer) == *writer {
                 continue;
             }

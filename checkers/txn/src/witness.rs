@@ -13,30 +13,30 @@ use check_types::{Options, TxnAnomaly};
 use history::txn::Transactions;
 
 use super::explain::show_transaction;
-use super::part::Part;
+use super::part::SubHistory;
 use super::support::Support;
 use super::{check_transactions_with, picture};
 
 /// The micro-operations checked for all witnesses of a report: a second's work at most.
-const WORK: usize = 1_000_000;
+const MAX_SHRINK_WORK: usize = 1_000_000;
 /// The sizes of the neighbourhoods tried, in micro-operations, if no proposal shows the anomaly.
-const NEAR: [usize; 3] = [300, 3_000, 30_000];
+const NEIGHBOURHOODS: [usize; 3] = [300, 3_000, 30_000];
 /// The maximum number of transactions added as writers of what others read.
-const SOURCES: usize = 200;
+const MAX_SOURCES: usize = 200;
 /// The solver's budget on such small histories.
 const BUDGET: usize = 100;
 
 /// An anomaly in a history of its own.
 pub struct Witness {
     /// The transactions that show it.
-    pub part: Part,
+    pub part: SubHistory,
     /// The anomaly, in the numbers of the part.
     pub anomaly: TxnAnomaly,
 }
 
 impl Witness {
     /// Explains and draws the witness, with indices into the whole history.
-    pub fn tell(&self) -> Anomaly {
+    pub fn to_anomaly(&self) -> Anomaly {
         Anomaly {
             kind: AnomalyKind::Isolation,
             title: self.anomaly.name(),
@@ -58,15 +58,15 @@ pub struct Witnesses<'a> {
 impl<'a> Witnesses<'a> {
     /// For the anomalies of this history.
     pub fn new(transactions: &'a Transactions) -> Witnesses<'a> {
-        Witnesses { transactions, support: Support::new(transactions), work: Cell::new(WORK) }
+        Witnesses { transactions, support: Support::new(transactions), work: Cell::new(MAX_SHRINK_WORK) }
     }
 
     /// The witness of an anomaly.
     pub fn of(&self, found: &TxnAnomaly) -> Witness {
         let members = self.complete(found).unwrap_or_else(|| sorted(found.transactions.clone()));
-        let part = Part::of(self.transactions, &members, |_| true);
+        let part = SubHistory::extract(self.transactions, &members, |_| true);
         // An anomaly without a cycle is explained from the whole, where all writes are known.
-        let again = if found.cycle.is_empty() { None } else { self.judge(&part, found) };
+        let again = if found.cycle.is_empty() { None } else { self.find_again(&part, found) };
         let mut anomaly = again.unwrap_or_else(|| part.inside(found));
         let others: Vec<u32> = (0..members.len() as u32).filter(|t| !anomaly.transactions.contains(t)).collect();
         // The explanation of a cycle begins with its transactions.
@@ -80,8 +80,8 @@ impl<'a> Witnesses<'a> {
     /// The transactions that show an anomaly alone, ascending; `None`: they were not found.
     fn complete(&self, found: &TxnAnomaly) -> Option<Vec<u32>> {
         let support = self.support.of(found);
-        let sources = self.support.with_sources(&support, SOURCES);
-        let near = NEAR.iter().map(|operations| self.support.near(found, *operations));
+        let sources = self.support.with_sources(&support, MAX_SOURCES);
+        let near = NEIGHBOURHOODS.iter().map(|operations| self.support.near(found, *operations));
         let proposed = [found.transactions.clone(), support.clone(), sources].into_iter().chain(near).map(sorted);
         // Prefer a witness that includes all its writers; if that is too large, do without them.
         self.fewest(found, proposed, |some| self.shows(some, found))
@@ -105,20 +105,20 @@ impl<'a> Witnesses<'a> {
     /// reads. `None`: the budget is spent.
     fn shows(&self, some: &[u32], found: &TxnAnomaly) -> Option<bool> {
         let strictly = self.shows_strictly(some, found)?;
-        Some(strictly && self.judge(&Part::of(self.transactions, some, |_| true), found).is_some())
+        Some(strictly && self.find_again(&SubHistory::extract(self.transactions, some, |_| true), found).is_some())
     }
 
     /// Like `shows`, only without outside writes.
     fn shows_strictly(&self, some: &[u32], found: &TxnAnomaly) -> Option<bool> {
         // What nobody wrote stays: that is wrong by itself.
         let is_known = |version| self.support.writer(version).is_none_or(|writer| some.binary_search(&writer).is_ok());
-        let part = Part::of(self.transactions, some, is_known);
+        let part = SubHistory::extract(self.transactions, some, is_known);
         self.work.set(self.work.get().checked_sub(part.alone.ops.len() + part.alone.elements.len())?);
-        Some(self.judge(&part, found).is_some())
+        Some(self.find_again(&part, found).is_some())
     }
 
     /// Finds the same anomaly in a part, with the part's numbering.
-    fn judge(&self, part: &Part, found: &TxnAnomaly) -> Option<TxnAnomaly> {
+    fn find_again(&self, part: &SubHistory, found: &TxnAnomaly) -> Option<TxnAnomaly> {
         let options = Options { budget: BUDGET, ..Options::default() };
         let judged = check_transactions_with(&part.alone, &options);
         let same = |again: &TxnAnomaly| again.class == found.class && again.variant == found.variant;

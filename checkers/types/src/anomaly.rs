@@ -155,6 +155,7 @@ impl Variant {
     pub const ALL: [Variant; 3] = [Variant::Plain, Variant::Process, Variant::Realtime];
 
     /// Whether this variant's graph has such edges.
+    #[inline]
     pub fn has(self, kind: EdgeKind) -> bool {
         match kind {
             EdgeKind::So => self >= Variant::Process,

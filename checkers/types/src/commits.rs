@@ -86,6 +86,7 @@ impl Rule {
     }
 
     /// Whether the rule requires internal consistency: own writes are seen last, and reads repeat.
+    #[inline]
     pub fn is_strict(self) -> bool {
         self <= Rule::Parallel || matches!(self, Rule::Causal | Rule::Atomic)
     }

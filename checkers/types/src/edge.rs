@@ -42,11 +42,13 @@ pub struct Edge {
 
 impl Edge {
     /// An edge from `from` to `to`, caused by `key`.
+    #[inline]
     pub fn new(kind: EdgeKind, from: u32, to: u32, key: u32) -> Edge {
         Edge { from, to, tag: (kind as u32) << 29 | key & 0x1fff_ffff }
     }
 
     /// The kind of dependency.
+    #[inline]
     pub fn kind(self) -> EdgeKind {
         // A table lookup, because a branch on the kind would often be mispredicted.
         static KINDS: [EdgeKind; 5] = [EdgeKind::Ww, EdgeKind::Wr, EdgeKind::Rw, EdgeKind::So, EdgeKind::Rt];
@@ -54,11 +56,13 @@ impl Edge {
     }
 
     /// The key; meaningless for `so` and `rt`.
+    #[inline]
     pub fn key(self) -> u32 {
         self.tag & 0x1fff_ffff
     }
 
     /// An edge of the same kind and key between other nodes.
+    #[inline]
     pub fn between(self, from: u32, to: u32) -> Edge {
         Edge { from, to, tag: self.tag }
     }

@@ -30,6 +30,9 @@ use Class::{
 };
 use Variant::{Plain, Process, Realtime};
 
+#[doc(hidden)]
+pub use crate::compat::level::*;
+
 macro_rules! levels {
     ($($name:literal $([$($alias:literal),*])?: $summary:literal, [$($class:ident $variant:ident),*], above [$($above:literal),*];)+) => {
         /// Every level, weaker ones before those that contain them.
@@ -102,7 +105,7 @@ levels! {
 
 /// Some tools include session order in all their levels; this maps their names to ours. Their read
 /// committed also forbids the reads of a transaction to go back in time.
-const OF_TOOLS: [(&str, &str); 7] = [
+const SESSION_LEVEL_NAMES: [(&str, &str); 7] = [
     ("read-uncommitted", "strong-session-read-uncommitted"),
     ("read-committed", "strong-session-monotonic-atomic-view"),
     ("monotonic-atomic-view", "strong-session-monotonic-atomic-view"),
@@ -115,12 +118,12 @@ const OF_TOOLS: [(&str, &str); 7] = [
 /// Our name for the level `name` of a tool whose levels all include session order.
 pub fn with_sessions(name: &'static str) -> &'static str {
     let level = Level::find(name).map_or(name, |level| level.name);
-    OF_TOOLS.iter().find(|(theirs, _)| *theirs == level).map_or(name, |(_, ours)| *ours)
+    SESSION_LEVEL_NAMES.iter().find(|(theirs, _)| *theirs == level).map_or(name, |(_, ours)| *ours)
 }
 
 /// The inverse of [`with_sessions`]: the tool's name for one of our levels, if it differs.
-pub fn of_tools(name: &str) -> Option<&'static str> {
-    OF_TOOLS.iter().find(|(_, ours)| *ours == name).map(|(theirs, _)| *theirs)
+pub fn tool_name(name: &str) -> Option<&'static str> {
+    SESSION_LEVEL_NAMES.iter().find(|(_, ours)| *ours == name).map(|(theirs, _)| *theirs)
 }
 
 impl std::fmt::Debug for Level {

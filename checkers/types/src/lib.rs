@@ -14,6 +14,7 @@
 
 mod anomaly;
 mod commits;
+mod compat;
 mod edge;
 pub mod level;
 mod limit;
@@ -31,5 +32,5 @@ pub use edge::{Edge, EdgeKind};
 pub use level::{LEVELS, Level};
 pub use limit::Limit;
 pub use options::{Bound, Options};
-pub use sequential::{Budget, Interval, IntervalOf, Searched, SequentialModel};
+pub use sequential::{Budget, Interval, IntervalOf, SearchResult, SequentialModel};
 pub use verdict::{BUG, Verdict};

@@ -12,11 +12,11 @@ use std::sync::{Arc, OnceLock};
 /// A cancellation handle that is cheap to clone and to poll. The default never stops a check.
 #[derive(Clone, Debug, Default)]
 pub struct Limit {
-    shared: Option<Arc<Shared>>,
+    shared: Option<Arc<LimitState>>,
 }
 
 #[derive(Debug, Default)]
-struct Shared {
+struct LimitState {
     /// Why the check must stop. Set once.
     reason: OnceLock<&'static str>,
     done: AtomicU64,
@@ -36,7 +36,7 @@ impl Limit {
     /// Like [`Limit::new`], but a [`reserve`](Limit::reserve) that would take the process beyond
     /// `most` bytes also stops the check, with `reason`.
     pub fn with_memory(most: u64, reason: &'static str) -> Limit {
-        Limit { shared: Some(Arc::new(Shared { memory: Some((most, reason)), ..Shared::default() })) }
+        Limit { shared: Some(Arc::new(LimitState { memory: Some((most, reason)), ..LimitState::default() })) }
     }
 
     /// Stops every holder of a clone. Only the first `reason` is kept.

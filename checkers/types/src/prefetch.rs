@@ -4,47 +4,49 @@
 use history::Columns;
 
 /// The size of a cache line in bytes.
-const LINE: usize = 64;
+const CACHE_LINE_BYTES: usize = 64;
 
 /// The number of 64-bit words in a cache line.
-pub const NUMBERS: usize = LINE / 8;
+pub const WORDS_PER_LINE: usize = CACHE_LINE_BYTES / 8;
 
 /// Prefetches the hot columns of the `WORDS_PER_LINE` operations from `place` on.
 #[inline(always)]
-pub fn fetch_operations(columns: &Columns, place: usize) {
-    fetch(&columns.sent, place);
-    fetch(&columns.done, place);
-    fetch(&columns.result, place);
-    fetch(&columns.argument, place);
-    fetch(&columns.key, place);
-    fetch(&columns.function, place);
-    fetch(&columns.outcome, place);
+pub fn prefetch_operations(columns: &Columns, place: usize) {
+    prefetch(&columns.sent, place);
+    prefetch(&columns.done, place);
+    prefetch(&columns.result, place);
+    prefetch(&columns.argument, place);
+    prefetch(&columns.key, place);
+    prefetch(&columns.function, place);
+    prefetch(&columns.outcome, place);
 }
 
 /// Prefetches the cache line of `elements[place]`. The index may be out of bounds.
 #[inline(always)]
-pub fn fetch<T>(elements: &[T], place: usize) {
-    ask::<false>(elements.as_ptr().wrapping_add(place).cast());
+pub fn prefetch<T>(elements: &[T], place: usize) {
+    prefetch_line::<false>(elements.as_ptr().wrapping_add(place).cast());
 }
 
 /// Prefetches one whole element, which may span two cache lines.
 #[inline(always)]
-pub fn fetch_whole<T>(elements: &[T], place: usize) {
+pub fn prefetch_element<T>(elements: &[T], place: usize) {
     let element: *const u8 = elements.as_ptr().wrapping_add(place).cast();
-    ask::<false>(element);
-    ask::<false>(element.wrapping_add(size_of::<T>() - 1));
+    prefetch_line::<false>(element);
+    prefetch_line::<false>(element.wrapping_add(size_of::<T>() - 1));
 }
 
 /// Prefetches for writing `number` elements, beginning `after` elements past the end.
 #[inline(always)]
-pub fn fetch_room<T>(elements: &[T], after: usize, number: usize) {
+pub fn prefetch_for_write<T>(elements: &[T], after: usize, number: usize) {
     let room: *const u8 = elements.as_ptr().wrapping_add(elements.len() + after).cast();
-    (0..number * size_of::<T>()).step_by(LINE).for_each(|byte| ask::<true>(room.wrapping_add(byte)));
+    (0..number * size_of::<T>())
+        .step_by(CACHE_LINE_BYTES)
+        .for_each(|byte| prefetch_line::<true>(room.wrapping_add(byte)));
 }
 
 #[cfg(target_arch = "x86_64")]
 #[inline(always)]
-fn ask<const TO_WRITE: bool>(address: *const u8) {
+fn prefetch_line<const TO_WRITE: bool>(address: *const u8) {
     use std::arch::x86_64::{_MM_HINT_ET0, _MM_HINT_T0, _mm_prefetch};
     // SAFETY: this is a hint, which reads nothing and does not fail, whatever the address.
     unsafe {
@@ -56,4 +58,4 @@ fn ask<const TO_WRITE: bool>(address: *const u8) {
 }
 
 #[cfg(not(target_arch = "x86_64"))]
-fn ask<const TO_WRITE: bool>(_address: *const u8) {}
+fn prefetch_line<const TO_WRITE: bool>(_address: *const u8) {}

@@ -38,7 +38,7 @@ pub trait SequentialModel {
     }
 
     /// A specialised search, for objects on which the general one is slow; `None` uses the latter.
-    fn search(&self, _operations: &[IntervalOf<Self>], _budget: &Budget) -> Option<Searched>
+    fn search(&self, _operations: &[IntervalOf<Self>], _budget: &Budget) -> Option<SearchResult>
     where
         Self: Sized,
     {
@@ -79,7 +79,7 @@ pub type IntervalOf<M> = Interval<<M as SequentialModel>::Call, <M as Sequential
 
 /// The result of a specialised search ([`SequentialModel::search`]).
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Searched {
+pub enum SearchResult {
     /// A linearization order, as indices into the operations.
     Order(Vec<u32>),
     /// No order exists.

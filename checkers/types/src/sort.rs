@@ -3,7 +3,7 @@
 
 /// Sorts by `key`, in linear time if every item is close to its final position. Otherwise it falls
 /// back to the standard sort.
-pub fn nearly_sorted<T: Copy, K: Ord>(items: &mut [T], key: impl Fn(&T) -> K) {
+pub fn sort_nearly_sorted<T: Copy, K: Ord>(items: &mut [T], key: impl Fn(&T) -> K) {
     let mut moves = 16 * items.len();
     for i in 1..items.len() {
         let item = items[i];

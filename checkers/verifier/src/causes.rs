@@ -12,7 +12,7 @@ use std::hash::BuildHasherDefault;
 use base::Fingerprint;
 use history::{Columns, ErrorKind, Function, NIL, Outcome};
 
-use super::file::Doubt;
+use super::file::Flaw;
 use super::register::must_happen;
 
 /// No operation.
@@ -23,7 +23,7 @@ pub(super) const INITIAL: u32 = u32::MAX - 1;
 type Map<K, V> = HashMap<K, V, BuildHasherDefault<Fingerprint>>;
 
 /// How far an order has advanced in each session.
-pub(super) struct Progress<'a> {
+pub(super) struct SessionProgress<'a> {
     columns: &'a Columns,
     /// The session of each operation. A session ends at an operation with unknown outcome, because
     /// later operations of the process need not follow it.
@@ -33,8 +33,8 @@ pub(super) struct Progress<'a> {
     taken: Vec<bool>,
 }
 
-impl<'a> Progress<'a> {
-    pub fn new(columns: &'a Columns) -> Progress<'a> {
+impl<'a> SessionProgress<'a> {
+    pub fn new(columns: &'a Columns) -> SessionProgress<'a> {
         let (mut open, mut count) = (Map::<u32, u32>::default(), 0);
         let session = columns.process.iter().zip(&columns.outcome).map(|(process, outcome)| {
             let session = *open.entry(*process).or_insert_with(|| {
@@ -47,7 +47,7 @@ impl<'a> Progress<'a> {
             session
         });
         let session = session.collect();
-        Progress { columns, session, next: vec![0; count as usize], taken: vec![false; columns.len()] }
+        SessionProgress { columns, session, next: vec![0; count as usize], taken: vec![false; columns.len()] }
     }
 
     /// Takes operation `i` and returns its session. `None`: it does not exist, or breaks session
@@ -71,7 +71,7 @@ impl<'a> Progress<'a> {
 
 /// The predecessors of each operation. All columns are indexed by position in the order.
 #[derive(Default)]
-pub(super) struct Causes {
+pub(super) struct CausalOrder {
     pub session: Vec<u32>,
     /// The operation before it in its session, or [`NONE`].
     pub previous: Vec<u32>,
@@ -80,7 +80,7 @@ pub(super) struct Causes {
     /// Keys are numbered in order of appearance.
     pub key: Vec<u32>,
     pub writes: Vec<bool>,
-    sight: Vec<Sight>,
+    sight: Vec<Observation>,
     /// The value that it wrote.
     value: Vec<u64>,
     /// The operations of each session.
@@ -88,26 +88,26 @@ pub(super) struct Causes {
     pub keys: usize,
 }
 
-impl Causes {
+impl CausalOrder {
     /// Takes linear time. Fails if the order breaks session order, omits an operation that took
     /// effect, or has a read of a value that was not written before.
-    pub fn of(columns: &Columns, order: &[u32]) -> Result<Causes, Doubt> {
-        let (mut progress, mut writes) = (Progress::new(columns), Writes::default());
+    pub fn from_order(columns: &Columns, order: &[u32]) -> Result<CausalOrder, Flaw> {
+        let (mut progress, mut writes) = (SessionProgress::new(columns), Writes::default());
         // By session and key: the write that the process last saw or made.
         let mut known: Map<(u32, u32), u32> = Map::default();
-        let mut causes = Causes { sessions: vec![Vec::new(); progress.next.len()], ..Causes::default() };
+        let mut causes = CausalOrder { sessions: vec![Vec::new(); progress.next.len()], ..CausalOrder::default() };
         for (place, &i) in order.iter().enumerate() {
-            let doubt = |why| Doubt::at(place, i, why);
+            let flaw = |why| Flaw::at(place, i, why);
             let session =
-                progress.take(i).ok_or_else(|| doubt("is in the order twice, or before one that it follows"))?;
-            let (sight, sets) = effect(columns, i as usize).ok_or_else(|| doubt("did not happen"))?;
+                progress.take(i).ok_or_else(|| flaw("is in the order twice, or before one that it follows"))?;
+            let (sight, sets) = effect(columns, i as usize).ok_or_else(|| flaw("did not happen"))?;
             let key = writes.key(columns.key[i as usize]);
             let again = || known.get(&(session, key)).copied().unwrap_or(INITIAL);
             let source = match sight {
-                Sight::Not(_) if sight.fits(causes.value_of(again())) => Some(again()),
+                Observation::Not(_) if sight.fits(causes.value_of(again())) => Some(again()),
                 _ => writes.source(key, sight),
             };
-            let source = source.ok_or_else(|| doubt("saw what nobody wrote before it"))?;
+            let source = source.ok_or_else(|| flaw("saw what nobody wrote before it"))?;
             if let Some(value) = sets {
                 writes.add(key, value, place as u32);
             }
@@ -125,7 +125,7 @@ impl Causes {
             causes.value.push(sets.unwrap_or(NIL));
         }
         causes.keys = writes.last.len();
-        progress.missing().map_or(Ok(causes), |i| Err(Doubt::at(order.len(), i, "is not in the order")))
+        progress.missing().map_or(Ok(causes), |i| Err(Flaw::at(order.len(), i, "is not in the order")))
     }
 
     /// The value of a write, or the initial one.
@@ -139,7 +139,7 @@ impl Causes {
     }
 
     /// Groups sessions that do not overlap, giving as many groups as there are concurrent sessions.
-    pub fn one_after_another(&self) -> Vec<Vec<u32>> {
+    pub fn group_sessions(&self) -> Vec<Vec<u32>> {
         let ends = |own: &Vec<u32>| Some((*own.first()?, *own.last()?));
         let sessions = self.sessions.iter().zip(0..);
         let mut sessions: Vec<_> = sessions.filter_map(|(own, session)| Some((ends(own)?, session))).collect();
@@ -175,32 +175,32 @@ impl Causes {
 
 /// What an operation observed of its key.
 #[derive(Clone, Copy)]
-enum Sight {
+enum Observation {
     Nothing,
     Value(u64),
     /// Any value but this.
     Not(u64),
 }
 
-impl Sight {
+impl Observation {
     fn fits(self, value: u64) -> bool {
         match self {
-            Sight::Nothing => true,
-            Sight::Value(seen) => seen == value,
-            Sight::Not(other) => other != value,
+            Observation::Nothing => true,
+            Observation::Value(seen) => seen == value,
+            Observation::Not(other) => other != value,
         }
     }
 }
 
 /// What an operation observed and what it wrote. `None`: it had no effect and observed nothing.
-fn effect(columns: &Columns, i: usize) -> Option<(Sight, Option<u64>)> {
+fn effect(columns: &Columns, i: usize) -> Option<(Observation, Option<u64>)> {
     let (argument, expected) = (columns.argument[i], columns.expected[i]);
     match (columns.function[i], columns.outcome[i]) {
-        (Function::Read, Outcome::Ok) => Some((Sight::Value(columns.result[i]), None)),
-        (Function::Write, Outcome::Ok | Outcome::Info) => Some((Sight::Nothing, Some(argument))),
-        (Function::Cas, Outcome::Ok | Outcome::Info) => Some((Sight::Value(expected), Some(argument))),
+        (Function::Read, Outcome::Ok) => Some((Observation::Value(columns.result[i]), None)),
+        (Function::Write, Outcome::Ok | Outcome::Info) => Some((Observation::Nothing, Some(argument))),
+        (Function::Cas, Outcome::Ok | Outcome::Info) => Some((Observation::Value(expected), Some(argument))),
         (Function::Cas, Outcome::Fail) if columns.error[i] == ErrorKind::Precondition => {
-            Some((Sight::Not(expected), None))
+            Some((Observation::Not(expected), None))
         }
         _ => None,
     }
@@ -236,14 +236,14 @@ impl Writes {
     }
 
     /// The last write that is consistent with an observation.
-    fn source(&self, key: u32, sight: Sight) -> Option<u32> {
+    fn source(&self, key: u32, sight: Observation) -> Option<u32> {
         match sight {
-            Sight::Nothing => Some(NONE),
-            Sight::Value(value) => {
+            Observation::Nothing => Some(NONE),
+            Observation::Value(value) => {
                 let write = self.of_value.get(&(key, value)).copied();
                 write.or_else(|| (value == NIL).then_some(INITIAL))
             }
-            Sight::Not(_) => {
+            Observation::Not(_) => {
                 let shows = self.last[key as usize].iter().find(|(value, _)| sight.fits(*value));
                 shows.map(|(_, place)| *place)
             }

@@ -4,19 +4,20 @@
 use check_types::{Class, Edge, EdgeKind, Variant};
 use history::txn::Transactions;
 
-use super::cycle::{Order, weakest_order};
+use super::cycle::{VersionEvidence, weakest_order};
 
 /// Every (class, variant) of a cycle whose edges are already verified.
-pub(super) fn of_cycle(transactions: &Transactions, cycle: &[Edge]) -> Vec<(Class, Variant)> {
+pub(super) fn classify_cycle(transactions: &Transactions, cycle: &[Edge]) -> Vec<(Class, Variant)> {
     let kind = |at: usize| cycle[at % cycle.len()].kind();
     let count = |kind| cycle.iter().filter(|edge| edge.kind() == kind).count();
     let places = 0..cycle.len();
     let missing = count(EdgeKind::Rw);
     let adjacent = missing > 1 && places.clone().any(|at| kind(at) == EdgeKind::Rw && kind(at + 1) == EdgeKind::Rw);
     let follows = |at: usize| matches!(kind(at + cycle.len() - 1), EdgeKind::Wr | EdgeKind::So);
-    let order = if count(EdgeKind::Ww) == 0 { Some(Order::Versions) } else { weakest_order(transactions, cycle) };
+    let order =
+        if count(EdgeKind::Ww) == 0 { Some(VersionEvidence::Versions) } else { weakest_order(transactions, cycle) };
     let Some(order) = order else { return Vec::new() };
-    let sessions = count(EdgeKind::So) > 0 || order >= Order::Session;
+    let sessions = count(EdgeKind::So) > 0 || order >= VersionEvidence::Session;
     let variant = match () {
         () if count(EdgeKind::Rt) > 0 => Variant::Realtime,
         () if sessions => Variant::Process,
@@ -26,10 +27,10 @@ pub(super) fn of_cycle(transactions: &Transactions, cycle: &[Edge]) -> Vec<(Clas
     let mut is = |holds: bool, class: Class| classes.extend(holds.then_some((class, variant)));
     // A version order inferred from successive statements does not bind read committed, but binds
     // every level that contains monotonic atomic view.
-    let by_data = order <= Order::Statements;
+    let by_data = order <= VersionEvidence::Statements;
     is(missing == 0 && by_data, Class::VanishedTransaction);
-    is(missing + count(EdgeKind::Wr) == 0 && order == Order::Versions, Class::G0);
-    is(missing == 0 && order == Order::Versions, Class::G1c);
+    is(missing + count(EdgeKind::Wr) == 0 && order == VersionEvidence::Versions, Class::G0);
+    is(missing == 0 && order == VersionEvidence::Versions, Class::G1c);
     is(missing == 1 && by_data, Class::GSingle);
     is(missing >= 1 && by_data && !adjacent, Class::GNonadjacent);
     is(missing >= 1 && by_data, Class::G2Item);
@@ -37,7 +38,7 @@ pub(super) fn of_cycle(transactions: &Transactions, cycle: &[Edge]) -> Vec<(Clas
     is(missing >= 1 && by_data && prefix, Class::PrefixCycle);
     let two =
         cycle.len() == 2 && missing == 1 && follows(places.clone().find(|at| kind(*at) == EdgeKind::Rw).unwrap_or(0));
-    is(order <= Order::Session && (missing == 0 || two), Class::FracturedRead);
+    is(order <= VersionEvidence::Session && (missing == 0 || two), Class::FracturedRead);
     let seen = missing == 1 && count(EdgeKind::Wr) + count(EdgeKind::So) + 1 == cycle.len();
     is(missing == 0 || seen, Class::StaleCausal);
     classes

@@ -17,12 +17,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use history::object::{Action, Call, Objects};
 use history::{Columns, ErrorKind, Function, NIL, Outcome};
 
-use super::definition::{State, elements, words};
+use super::definition::{ObjectState, elements, words};
 use super::witness::{self, register_contradicts};
 
 /// The result of checking a witness.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Trial {
+pub enum WitnessStatus {
     /// It is closed and no order explains it, so the whole history is invalid.
     Contradiction,
     /// An order explains it.
@@ -34,40 +34,40 @@ pub enum Trial {
 }
 
 /// The maximum size of a witness.
-pub const MOST: usize = 128;
+pub const MAX_WITNESS_OPERATIONS: usize = 128;
 
 /// Adds missing operations to a witness until it is closed, and returns it if it is a violation.
-pub fn completed(start: &[u32], trial: &dyn Fn(&[u32]) -> Trial) -> Result<Vec<u32>, Trial> {
+pub fn completed(start: &[u32], trial: &dyn Fn(&[u32]) -> WitnessStatus) -> Result<Vec<u32>, WitnessStatus> {
     let mut witness: BTreeSet<u32> = start.iter().copied().collect();
     loop {
         let all: Vec<u32> = witness.iter().copied().collect();
         match trial(&all) {
-            Trial::Contradiction => return Ok(all),
-            Trial::Lacks(more) if witness.len() + more.len() <= MOST => witness.extend(more),
+            WitnessStatus::Contradiction => return Ok(all),
+            WitnessStatus::Lacks(more) if witness.len() + more.len() <= MAX_WITNESS_OPERATIONS => witness.extend(more),
             other => return Err(other),
         }
     }
 }
 
 /// Whether an order explains the closure of these operations on an object.
-pub fn explains(history: &Objects, first: &State, witness: &[u32]) -> bool {
-    completed(witness, &|witness| objects(history, first, witness)) == Err(Trial::Explained)
+pub fn explains(history: &Objects, first: &ObjectState, witness: &[u32]) -> bool {
+    completed(witness, &|witness| objects(history, first, witness)) == Err(WitnessStatus::Explained)
 }
 
-fn judged(contradicts: Option<bool>) -> Trial {
+fn to_status(contradicts: Option<bool>) -> WitnessStatus {
     match contradicts {
-        None => Trial::TooMany,
-        Some(true) => Trial::Contradiction,
-        Some(false) => Trial::Explained,
+        None => WitnessStatus::TooMany,
+        Some(true) => WitnessStatus::Contradiction,
+        Some(false) => WitnessStatus::Explained,
     }
 }
 
 /// Checks a witness on one register.
-pub fn registers(columns: &Columns, witness: &[u32]) -> Trial {
+pub fn registers(columns: &Columns, witness: &[u32]) -> WitnessStatus {
     let inside: BTreeSet<u32> = witness.iter().copied().collect();
     let key = witness.first().map(|&i| columns.key[i as usize]);
     if witness.iter().any(|&i| Some(columns.key[i as usize]) != key) {
-        return Trial::Explained;
+        return WitnessStatus::Explained;
     }
     let end = witness.iter().filter(|&&i| columns.outcome[i as usize] != Outcome::Info);
     let end = end.map(|&i| columns.done[i as usize]).max().unwrap_or(0);
@@ -93,8 +93,8 @@ pub fn registers(columns: &Columns, witness: &[u32]) -> Trial {
         }
     }
     match wanted.difference(&inside).copied().collect::<Vec<u32>>() {
-        lacks if lacks.is_empty() => judged(register_contradicts(columns, witness)),
-        lacks => Trial::Lacks(lacks),
+        lacks if lacks.is_empty() => to_status(register_contradicts(columns, witness)),
+        lacks => WitnessStatus::Lacks(lacks),
     }
 }
 
@@ -119,30 +119,30 @@ fn are_sequential<'a>(mut calls: impl Iterator<Item = &'a Call>) -> bool {
 }
 
 /// Checks a witness on an object.
-pub fn objects(history: &Objects, first: &State, witness: &[u32]) -> Trial {
+pub fn objects(history: &Objects, first: &ObjectState, witness: &[u32]) -> WitnessStatus {
     let calls: Vec<(u32, &Call)> = witness.iter().map(|&i| (i, &history.calls[i as usize])).collect();
     let key = calls.first().map(|(_, call)| call.key);
     if calls.is_empty() || !first.spans_keys() && calls.iter().any(|(_, call)| Some(call.key) != key) {
-        return Trial::Explained;
+        return WitnessStatus::Explained;
     }
-    let part = Part { history, first, key: key.filter(|_| !first.spans_keys()), calls };
+    let part = ObjectWitness { history, first, key: key.filter(|_| !first.spans_keys()), calls };
     if let Some(found) = part.counted() {
         return found;
     }
     match part.lacks() {
         lacks if lacks.is_empty() => part.explained(),
-        lacks => Trial::Lacks(lacks),
+        lacks => WitnessStatus::Lacks(lacks),
     }
 }
 
-struct Part<'a> {
+struct ObjectWitness<'a> {
     history: &'a Objects,
-    first: &'a State,
+    first: &'a ObjectState,
     key: Option<u32>,
     calls: Vec<(u32, &'a Call)>,
 }
 
-impl<'a> Part<'a> {
+impl<'a> ObjectWitness<'a> {
     /// The operations outside the witness that may have taken effect before it ended.
     fn others(&self) -> impl Iterator<Item = (u32, &'a Call)> {
         let inside: BTreeSet<u32> = self.calls.iter().map(|(i, _)| *i).collect();
@@ -163,7 +163,7 @@ impl<'a> Part<'a> {
         };
         let values = || self.calls.iter().flat_map(|(_, call)| [call.argument, call.result]).collect::<BTreeSet<i64>>();
         match self.first {
-            State::Queue(_) | State::Stack(_) | State::Least(_) => {
+            ObjectState::Queue(_) | ObjectState::Stack(_) | ObjectState::Least(_) => {
                 let (values, nothing) = (values(), history::object::NOTHING);
                 let of = |value: i64| value != nothing && values.contains(&value);
                 pick(&|call| match call.action {
@@ -171,11 +171,11 @@ impl<'a> Part<'a> {
                     _ => of(call.argument),
                 })
             }
-            State::Set(_) => {
+            ObjectState::Set(_) => {
                 let elements = self.elements();
                 pick(&|call| matches!(call.action, Action::Add | Action::Remove) && elements.contains(&call.argument))
             }
-            State::Registers(..) => {
+            ObjectState::Registers(..) => {
                 let read: BTreeSet<(i64, i64)> = self
                     .calls
                     .iter()
@@ -184,14 +184,14 @@ impl<'a> Part<'a> {
                     .collect();
                 pick(&|call| self.accesses(call, 1).any(|access| read.contains(&access)))
             }
-            State::Text(_) => {
+            ObjectState::Text(_) => {
                 let gets = self.calls.iter().filter(|(_, call)| call.action == Action::Get && call.is_ok());
                 let seen: Vec<String> = gets.map(|(_, call)| words(self.history, call.result)).collect();
                 let inside = |text: &str| seen.iter().any(|seen| seen.contains(text));
                 pick(&|call| call.action != Action::Get && inside(&words(self.history, call.argument)))
             }
-            State::Owned { .. } | State::Fenced(..) | State::Permits { .. } => self.unpaired(),
-            State::Counter(_) | State::Lock(_) | State::Element(_) => pick(&|_| true),
+            ObjectState::Owned { .. } | ObjectState::Fenced(..) | ObjectState::Permits { .. } => self.unpaired(),
+            ObjectState::Counter(_) | ObjectState::Lock(_) | ObjectState::Element(_) => pick(&|_| true),
         }
     }
 
@@ -263,8 +263,8 @@ impl<'a> Part<'a> {
 
     /// For counters: whether a read is out of bounds or went backwards. All additions count,
     /// although none is in the witness.
-    fn counted(&self) -> Option<Trial> {
-        if !matches!(self.first, State::Counter(_)) {
+    fn counted(&self) -> Option<WitnessStatus> {
+        if !matches!(self.first, ObjectState::Counter(_)) {
             return None;
         }
         let reads =
@@ -272,7 +272,7 @@ impl<'a> Part<'a> {
         let only_grows = || self.additions().all(|call| call.argument >= 0);
         let back = reads().any(|a| reads().any(|b| a.completed < b.invoked && b.result < a.result));
         let wrong = reads().any(|read| !self.bounds(read).contains(&i128::from(read.result)));
-        (wrong || back && only_grows()).then_some(Trial::Contradiction)
+        (wrong || back && only_grows()).then_some(WitnessStatus::Contradiction)
     }
 
     fn additions(&self) -> impl Iterator<Item = &'a Call> {
@@ -297,8 +297,8 @@ impl<'a> Part<'a> {
     }
 
     /// Tries all orders.
-    fn explained(&self) -> Trial {
-        let set = matches!(self.first, State::Set(_)).then(|| self.elements());
+    fn explained(&self) -> WitnessStatus {
+        let set = matches!(self.first, ObjectState::Set(_)).then(|| self.elements());
         // Other elements do not matter, but no read may show one twice.
         let twice = |call: &Call| {
             let list = elements(self.history, call);
@@ -306,15 +306,15 @@ impl<'a> Part<'a> {
         };
         let reads = || self.calls.iter().filter(|(_, call)| call.action == Action::Read && call.is_ok());
         if set.is_some() && reads().any(|(_, call)| twice(call)) {
-            return Trial::Contradiction;
+            return WitnessStatus::Contradiction;
         }
         let intervals: Vec<(u64, Option<u64>)> =
             self.calls.iter().map(|(_, call)| (call.invoked, call.is_ok().then_some(call.completed))).collect();
-        judged(witness::contradicts(&intervals, self.first.clone(), |at, state| {
+        to_status(witness::contradicts(&intervals, self.first.clone(), |at, state| {
             let call = self.calls[at].1;
             let mut next = state.clone();
             match (&mut next, &set) {
-                (State::Set(held), Some(about)) if call.action == Action::Read => {
+                (ObjectState::Set(held), Some(about)) if call.action == Action::Read => {
                     let shown = elements(self.history, call).iter().filter(|element| about.contains(element));
                     return (!call.is_ok() || shown.copied().collect::<BTreeSet<i64>>() == *held).then_some(next);
                 }

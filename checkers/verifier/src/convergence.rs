@@ -18,7 +18,7 @@ pub fn refute(columns: &Columns, broken: impl Fn(u32) -> bool) -> Option<String>
 
 /// The facts about one key that the definition needs.
 #[derive(Default)]
-struct Key {
+struct KeyFacts {
     /// When all acknowledged writes had completed, and the last of them was invoked.
     ended: u64,
     latest: Option<u64>,
@@ -33,16 +33,16 @@ struct Key {
     made: Option<u64>,
 }
 
-impl Key {
+impl KeyFacts {
     fn converges(&self) -> Option<bool> {
         let Some(seen) = self.seen.filter(|_| !self.early) else { return (!self.early).then_some(true) };
         Some(!self.disagrees && (seen == NIL || self.made.is_some()) && self.latest <= self.made)
     }
 }
 
-fn gather(columns: &Columns) -> HashMap<u32, Key, BuildHasherDefault<Fingerprint>> {
+fn gather(columns: &Columns) -> HashMap<u32, KeyFacts, BuildHasherDefault<Fingerprint>> {
     let all = || 0..columns.len();
-    let mut keys: HashMap<u32, Key, BuildHasherDefault<Fingerprint>> = HashMap::default();
+    let mut keys: HashMap<u32, KeyFacts, BuildHasherDefault<Fingerprint>> = HashMap::default();
     for i in all().filter(|&i| columns.function[i].is_mutation()) {
         let key = keys.entry(columns.key[i]).or_default();
         match columns.outcome[i] {

@@ -21,7 +21,7 @@ const UNREAD: (u64, u64) = (0, NEVER);
 impl Counts {
     /// Takes the calls in order of invocation. `None`: an addition is not of one or returns a
     /// value, or a read returns an impossible count.
-    pub fn of<'a>(calls: impl Iterator<Item = &'a Call>, count: usize) -> Option<Counts> {
+    pub fn from_calls<'a>(calls: impl Iterator<Item = &'a Call>, count: usize) -> Option<Counts> {
         let mut counts = Counts { adds: Vec::with_capacity(count / 2), reads: vec![UNREAD], happened: 0 };
         for call in calls {
             match call.action {
@@ -59,7 +59,7 @@ impl Counts {
             let (last_read, first_read) = self.reads.get(value).copied().unwrap_or(UNREAD);
             let after = latest.max(last_read);
             if first_read < latest || completed < after {
-                return Some(format!("increment {at} does not fit behind {value} others"));
+                return Some(format!("increment {at} does not fit after {value} others"));
             }
             latest = after.max(invoked);
             happened += usize::from(completed != NEVER);
@@ -92,7 +92,7 @@ mod tests {
 
     fn counts(history: &Objects) -> Option<Counts> {
         let happened = history.calls.iter().filter(|call| call.may_have_happened());
-        Counts::of(happened, history.len())
+        Counts::from_calls(happened, history.len())
     }
 
     #[test]

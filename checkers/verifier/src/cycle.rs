@@ -27,7 +27,7 @@ pub fn refute(transactions: &Transactions, anomaly: &TxnAnomaly) -> Option<Strin
     let cycle = &anomaly.cycle;
     let next = |at: usize| &cycle[(at + 1) % cycle.len()];
     if (0..cycle.len()).any(|at| cycle[at].to != next(at).from || cycle[at].from == cycle[at].to) {
-        return Some("the edges are no cycle".to_string());
+        return Some("the edges do not form a cycle".to_string());
     }
     // Session order is part of causality in every variant.
     let belongs = |kind| anomaly.variant.has(kind) || anomaly.class == Class::StaleCausal && kind == EdgeKind::So;
@@ -35,11 +35,11 @@ pub fn refute(transactions: &Transactions, anomaly: &TxnAnomaly) -> Option<Strin
         return Some(format!("an edge {} does not belong to this anomaly", edge.kind().name()));
     }
     if !has_shape(anomaly.class, cycle) {
-        return Some("the cycle is of another class".to_string());
+        return Some("the cycle has a different class".to_string());
     }
-    let history = Readers::of(transactions, cycle);
-    let doubt = cycle.iter().find(|edge| !history.shows(edge))?;
-    Some(format!("nothing shows that {} precedes {} ({})", doubt.from, doubt.to, doubt.kind().name()))
+    let history = CycleReads::for_cycle(transactions, cycle);
+    let flaw = cycle.iter().find(|edge| !history.shows(edge))?;
+    Some(format!("nothing shows that {} precedes {} ({})", flaw.from, flaw.to, flaw.kind().name()))
 }
 
 fn has_shape(class: Class, cycle: &[Edge]) -> bool {
@@ -58,7 +58,7 @@ fn has_shape(class: Class, cycle: &[Edge]) -> bool {
 
 /// The kind of evidence that one version of a key precedes another, strongest first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Order {
+pub(super) enum VersionEvidence {
     /// A list that was read, or a read-modify-write.
     Versions,
     /// A transaction read from the first writer, and later read the second version (read
@@ -74,25 +74,25 @@ pub(super) enum Order {
 
 /// The weakest evidence for a *ww* edge of the cycle. `None`: there is no such edge, or no
 /// evidence.
-pub(super) fn weakest_order(transactions: &Transactions, cycle: &[Edge]) -> Option<Order> {
-    let history = Readers::of(transactions, cycle);
+pub(super) fn weakest_order(transactions: &Transactions, cycle: &[Edge]) -> Option<VersionEvidence> {
+    let history = CycleReads::for_cycle(transactions, cycle);
     cycle.iter().filter(|edge| edge.kind() == EdgeKind::Ww).map(|edge| history.versions_of(edge)).max().flatten()
 }
 
 /// The reads of the keys of a cycle.
-struct Readers<'a> {
+struct CycleReads<'a> {
     transactions: &'a Transactions,
     /// Per key: each reader and its read.
     reads: BTreeMap<u32, Vec<(u32, &'a Micro)>>,
 }
 
-impl<'a> Readers<'a> {
-    fn of(transactions: &'a Transactions, cycle: &[Edge]) -> Readers<'a> {
+impl<'a> CycleReads<'a> {
+    fn for_cycle(transactions: &'a Transactions, cycle: &[Edge]) -> CycleReads<'a> {
         let wants = |edge: &&Edge| matches!(edge.kind(), EdgeKind::Ww);
         let mut reads: BTreeMap<u32, Vec<(u32, &Micro)>> =
             cycle.iter().filter(wants).map(|edge| (edge.key(), Vec::new())).collect();
         if reads.is_empty() {
-            return Readers { transactions, reads };
+            return CycleReads { transactions, reads };
         }
         for t in (0..transactions.len() as u32).filter(|t| transactions.outcome[*t as usize] == Outcome::Ok) {
             for op in transactions.ops(t).iter().filter(|op| is_read(op)) {
@@ -101,7 +101,7 @@ impl<'a> Readers<'a> {
                 }
             }
         }
-        Readers { transactions, reads }
+        CycleReads { transactions, reads }
     }
 
     fn shows(&self, edge: &Edge) -> bool {
@@ -123,10 +123,10 @@ impl<'a> Readers<'a> {
     }
 
     /// The evidence for a *ww* edge, if there is any.
-    fn versions_of(&self, edge: &Edge) -> Option<Order> {
+    fn versions_of(&self, edge: &Edge) -> Option<VersionEvidence> {
         let (before, after, key) = (edge.from, edge.to, edge.key());
         if self.overwrote(after, before, key) {
-            return Some(Order::Versions);
+            return Some(VersionEvidence::Versions);
         }
         self.writes(before, key).next()?;
         self.read_after(after, before, key)
@@ -206,21 +206,21 @@ impl<'a> Readers<'a> {
     }
 
     /// How a transaction that read the key from `seen` depends on `missed`.
-    fn read_after(&self, seen: u32, missed: u32, key: u32) -> Option<Order> {
+    fn read_after(&self, seen: u32, missed: u32, key: u32) -> Option<VersionEvidence> {
         let reads = self.reads.get(&key).into_iter().flatten();
         let others = reads.filter(|(reader, op)| ![seen, missed].contains(reader) && self.stops_at(op, seen, missed));
         let mut readers: Vec<u32> = others.map(|(reader, _)| *reader).collect();
         readers.dedup();
         let session = |reader: u32| self.shows(&Edge::new(EdgeKind::So, missed, reader, 0));
         if readers.iter().any(|&reader| self.saw_before(reader, missed, seen, key)) {
-            Some(Order::Statements)
+            Some(VersionEvidence::Statements)
         } else if readers.iter().any(|&reader| self.saw_any(reader, missed)) {
-            Some(Order::Direct)
+            Some(VersionEvidence::Direct)
         } else if readers.iter().any(|&reader| session(reader)) {
-            Some(Order::Session)
+            Some(VersionEvidence::Session)
         } else {
             let behind = if readers.is_empty() { BTreeSet::new() } else { self.behind(missed) };
-            readers.iter().any(|reader| behind.contains(reader)).then_some(Order::Causal)
+            readers.iter().any(|reader| behind.contains(reader)).then_some(VersionEvidence::Causal)
         }
     }
 

@@ -7,7 +7,7 @@ use history::object::{Action, Call, NOTHING, Objects};
 
 /// The state of an object.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub enum State {
+pub enum ObjectState {
     /// First in, first out.
     Queue(VecDeque<i64>),
     /// Last in, first out.
@@ -22,11 +22,13 @@ pub enum State {
     Counter(i128),
     /// Whether a lock without an owner is held.
     Lock(bool),
-    /// A lock that only its holder may release.
+    /// An owned lock: its holder, how often it is held, and how often it may be.
+    #[allow(missing_docs, reason = "the line above explains the fields")]
     Owned { owner: u32, times: u32, most: u32 },
     /// The holder and the last token.
     Fenced(Option<u32>, i64),
-    /// A semaphore.
+    /// A semaphore: the permits of each process, their sum, and the limit.
+    #[allow(missing_docs, reason = "the line above explains the fields")]
     Permits { held: BTreeMap<u32, u32>, all: u32, most: u32 },
     /// A string.
     Text(String),
@@ -37,76 +39,84 @@ pub enum State {
 /// The settings of a workload, by name.
 pub type Settings = BTreeMap<String, String>;
 
-impl State {
+impl ObjectState {
     /// The initial state for a workload and model. `None`: no order can prove that model.
-    pub fn first(workload: &str, model: &str, settings: &Settings) -> Option<State> {
+    pub fn first(workload: &str, model: &str, settings: &Settings) -> Option<ObjectState> {
         let number = |name: &str| settings.get(name).and_then(|text| text.parse::<i64>().ok());
-        let owned = |most: u32| State::Owned { owner: 0, times: 0, most };
+        let owned = |most: u32| ObjectState::Owned { owner: 0, times: 0, most };
         if model != "linearizable" {
             return None;
         }
         Some(match workload {
-            "fifo-queue" => State::Queue(VecDeque::new()),
-            "stack" => State::Stack(Vec::new()),
-            "priority-queue" => State::Least(BTreeMap::new()),
-            "set" | "comments" => State::Set(BTreeSet::new()),
-            "counter" | "pn-counter" => State::Counter(0),
-            "mutex" => State::Lock(false),
+            "fifo-queue" => ObjectState::Queue(VecDeque::new()),
+            "stack" => ObjectState::Stack(Vec::new()),
+            "priority-queue" => ObjectState::Least(BTreeMap::new()),
+            "set" | "comments" => ObjectState::Set(BTreeSet::new()),
+            "counter" | "pn-counter" => ObjectState::Counter(0),
+            "mutex" => ObjectState::Lock(false),
             "owned-mutex" => owned(1),
             "reentrant-mutex" => owned(number("holds").map_or(u32::MAX, |most| most.clamp(0, u32::MAX.into()) as u32)),
-            "fenced-mutex" => State::Fenced(None, NOTHING),
+            "fenced-mutex" => ObjectState::Fenced(None, NOTHING),
             "semaphore" => {
                 let most = number("permits").map_or(2, |most| most.clamp(0, u32::MAX.into()) as u32);
-                State::Permits { held: BTreeMap::new(), all: 0, most }
+                ObjectState::Permits { held: BTreeMap::new(), all: 0, most }
             }
-            "kv" => State::Text(String::new()),
-            "multi-register" => State::Registers(BTreeMap::new(), number("initial")),
+            "kv" => ObjectState::Text(String::new()),
+            "multi-register" => ObjectState::Registers(BTreeMap::new(), number("initial")),
             _ => return None,
         })
     }
 
     /// Whether one object holds all keys of a history.
     pub fn spans_keys(&self) -> bool {
-        matches!(self, State::Registers(..))
+        matches!(self, ObjectState::Registers(..))
     }
 
     /// Applies an operation. Returns false if its result is impossible or the object lacks it.
     pub fn run(&mut self, history: &Objects, call: &Call) -> bool {
         let ok = call.is_ok();
         match (self, call.action) {
-            (State::Queue(queue), Action::Enqueue) => queue.push_back(call.argument),
-            (State::Queue(queue), Action::Dequeue) => {
+            (ObjectState::Queue(queue), Action::Enqueue) => queue.push_back(call.argument),
+            (ObjectState::Queue(queue), Action::Dequeue) => {
                 let first = queue.pop_front().unwrap_or(NOTHING);
                 return !ok || first == call.result;
             }
-            (State::Stack(stack), Action::Push) => stack.push(call.argument),
-            (State::Stack(stack), Action::Pop) => {
+            (ObjectState::Stack(stack), Action::Push) => stack.push(call.argument),
+            (ObjectState::Stack(stack), Action::Pop) => {
                 let top = stack.pop().unwrap_or(NOTHING);
                 return !ok || top == call.result;
             }
-            (State::Least(queue), Action::Enqueue) => *queue.entry(call.argument).or_insert(0) += 1,
-            (State::Least(queue), Action::Dequeue) => return take_least(queue, call),
-            (State::Set(set), Action::Add) => _ = set.insert(call.argument),
-            (State::Set(set), Action::Remove) => _ = set.remove(&call.argument),
-            (State::Set(set), Action::Contains) => return !ok || (call.result != 0) == set.contains(&call.argument),
-            (State::Set(set), Action::Read) => return !ok || sees(history, call, set),
-            (State::Element(there), Action::Add) => *there = true,
-            (State::Element(there), Action::Remove) => *there = false,
-            (State::Element(there), Action::Contains) => return !ok || (call.result != 0) == *there,
-            (State::Counter(sum), Action::Add) => {
+            (ObjectState::Least(queue), Action::Enqueue) => *queue.entry(call.argument).or_insert(0) += 1,
+            (ObjectState::Least(queue), Action::Dequeue) => return take_least(queue, call),
+            (ObjectState::Set(set), Action::Add) => _ = set.insert(call.argument),
+            (ObjectState::Set(set), Action::Remove) => _ = set.remove(&call.argument),
+            (ObjectState::Set(set), Action::Contains) => {
+                return !ok || (call.result != 0) == set.contains(&call.argument);
+            }
+            (ObjectState::Set(set), Action::Read) => return !ok || sees(history, call, set),
+            (ObjectState::Element(there), Action::Add) => *there = true,
+            (ObjectState::Element(there), Action::Remove) => *there = false,
+            (ObjectState::Element(there), Action::Contains) => return !ok || (call.result != 0) == *there,
+            (ObjectState::Counter(sum), Action::Add) => {
                 *sum += i128::from(call.argument);
                 return !ok || call.result == NOTHING || *sum == i128::from(call.result);
             }
-            (State::Counter(sum), Action::Read) => return !ok || *sum == i128::from(call.result),
-            (State::Lock(held), Action::Acquire) => return !std::mem::replace(held, true),
-            (State::Lock(held), Action::Release) => return std::mem::replace(held, false),
-            (State::Registers(known, others), Action::Transact) => return transact(known, *others, history, call),
-            (State::Text(text), Action::Put) => *text = words(history, call.argument),
-            (State::Text(text), Action::Append) => text.push_str(&words(history, call.argument)),
-            (State::Text(text), Action::Get) => return !ok || *text == words(history, call.result),
-            (State::Owned { owner, times, most }, action) => return hold(owner, times, *most, action, call.process),
-            (State::Fenced(holder, last), action) => return fence(holder, last, action, call),
-            (State::Permits { held, all, most }, action) => return permit(held, all, *most, action, call.process),
+            (ObjectState::Counter(sum), Action::Read) => return !ok || *sum == i128::from(call.result),
+            (ObjectState::Lock(held), Action::Acquire) => return !std::mem::replace(held, true),
+            (ObjectState::Lock(held), Action::Release) => return std::mem::replace(held, false),
+            (ObjectState::Registers(known, others), Action::Transact) => {
+                return transact(known, *others, history, call);
+            }
+            (ObjectState::Text(text), Action::Put) => *text = words(history, call.argument),
+            (ObjectState::Text(text), Action::Append) => text.push_str(&words(history, call.argument)),
+            (ObjectState::Text(text), Action::Get) => return !ok || *text == words(history, call.result),
+            (ObjectState::Owned { owner, times, most }, action) => {
+                return hold(owner, times, *most, action, call.process);
+            }
+            (ObjectState::Fenced(holder, last), action) => return fence(holder, last, action, call),
+            (ObjectState::Permits { held, all, most }, action) => {
+                return permit(held, all, *most, action, call.process);
+            }
             _ => return false,
         }
         true
@@ -124,6 +134,7 @@ fn take_least(queue: &mut BTreeMap<i64, u32>, call: &Call) -> bool {
 }
 
 /// The elements that a whole read saw.
+#[inline]
 pub fn elements<'a>(history: &'a Objects, call: &Call) -> &'a [i64] {
     let list = history.list(call);
     if list == [NOTHING] { &[] } else { list }

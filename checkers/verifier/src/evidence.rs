@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use history::Columns;
 
-use crate::register::{self, Since};
+use crate::register::{self, InstalledValue};
 use crate::values;
 
 /// What a checker offers as proof. None of it is trusted. A key that appears nowhere is claimed to
@@ -15,7 +15,7 @@ pub struct Evidence {
     /// For keys that needed a search: a linearization order.
     pub orders: BTreeMap<u32, Vec<u32>>,
     /// For keys with failed compare-and-sets: the time at which each value was installed.
-    pub since: Vec<Since>,
+    pub since: Vec<InstalledValue>,
     /// The keys that are not claimed to be linearizable.
     pub unproven: BTreeSet<u32>,
 }

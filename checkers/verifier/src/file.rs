@@ -8,8 +8,8 @@ use check_types::{Class, Variant, Verdict};
 use super::isolation::Rule;
 
 /// The first line.
-const HEAD: &str = "assize-certificate 1";
-const WIDTH: usize = 32;
+const HEADER: &str = "assize-certificate 1";
+const NUMBERS_PER_LINE: usize = 32;
 const VARIANTS: [&str; 3] = ["plain", "process", "realtime"];
 
 /// A verdict and what proves it.
@@ -37,39 +37,39 @@ pub struct Certificate {
 #[derive(Clone, Debug, PartialEq)]
 pub enum Proof {
     /// An order of all operations that happened.
-    Order(Numbers),
+    Order(IndexList),
     /// Commit orders that together prove an isolation level, each with its rule.
-    Commits(Vec<(Rule, Variant, Numbers)>),
+    Commits(Vec<(Rule, Variant, IndexList)>),
     /// Operations that contradict each other.
-    Witness(Numbers),
+    Witness(IndexList),
     /// Transactions that no order explains.
-    Anomalies(Vec<Shown>),
+    Anomalies(Vec<CertifiedAnomaly>),
     /// There is no proof, for this reason.
     None(String),
 }
 
 /// A list of operation indices that remembers its line numbers in the file.
 #[derive(Clone, Debug, Default)]
-pub struct Numbers {
+pub struct IndexList {
     /// The indices into the history.
     pub all: Vec<u32>,
     /// Per line: its number, and the length of `all` up to its end.
     lines: Vec<(usize, usize)>,
 }
 
-impl PartialEq for Numbers {
-    fn eq(&self, other: &Numbers) -> bool {
+impl PartialEq for IndexList {
+    fn eq(&self, other: &IndexList) -> bool {
         self.all == other.all
     }
 }
 
-impl From<Vec<u32>> for Numbers {
-    fn from(all: Vec<u32>) -> Numbers {
-        Numbers { all, lines: Vec::new() }
+impl From<Vec<u32>> for IndexList {
+    fn from(all: Vec<u32>) -> IndexList {
+        IndexList { all, lines: Vec::new() }
     }
 }
 
-impl Numbers {
+impl IndexList {
     /// The line of the entry at `place`, or the last line.
     pub(crate) fn line(&self, place: usize) -> usize {
         let at = self.lines.partition_point(|(_, behind)| *behind <= place).min(self.lines.len().saturating_sub(1));
@@ -79,7 +79,7 @@ impl Numbers {
 
 /// An anomaly of transactions, as a certificate states it.
 #[derive(Clone, Debug)]
-pub struct Shown {
+pub struct CertifiedAnomaly {
     /// Its kind.
     pub class: Class,
     /// The graph in which it was found.
@@ -92,21 +92,21 @@ pub struct Shown {
     pub(crate) line: usize,
 }
 
-impl Shown {
+impl CertifiedAnomaly {
     /// An anomaly that was not read from a file.
     pub fn new(
         class: Class,
         variant: Variant,
         transactions: Vec<u32>,
         edges: Vec<(String, u32, u32, String)>,
-    ) -> Shown {
-        Shown { class, variant, transactions, edges, line: 0 }
+    ) -> CertifiedAnomaly {
+        CertifiedAnomaly { class, variant, transactions, edges, line: 0 }
     }
 }
 
-impl PartialEq for Shown {
+impl PartialEq for CertifiedAnomaly {
     /// Ignores the line number.
-    fn eq(&self, other: &Shown) -> bool {
+    fn eq(&self, other: &CertifiedAnomaly) -> bool {
         (self.class, self.variant, &self.transactions, &self.edges)
             == (other.class, other.variant, &other.transactions, &other.edges)
     }
@@ -114,42 +114,45 @@ impl PartialEq for Shown {
 
 /// A flaw in a proposed order or witness.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Doubt {
+pub struct Flaw {
+    /// The position in the order or witness.
     pub place: usize,
+    /// The operation at fault; `u32::MAX` if there is none.
     pub operation: u32,
+    /// The reason.
     pub why: String,
 }
 
-impl Doubt {
-    pub(crate) fn at(place: usize, operation: u32, why: &str) -> Doubt {
-        Doubt { place, operation, why: format!("operation {operation} {why}") }
+impl Flaw {
+    pub(crate) fn at(place: usize, operation: u32, why: &str) -> Flaw {
+        Flaw { place, operation, why: format!("operation {operation} {why}") }
     }
 
-    pub(crate) fn of_transaction(place: usize, t: u32, why: &str) -> Doubt {
-        Doubt { place, operation: t, why: format!("transaction {t} {why}") }
+    pub(crate) fn at_transaction(place: usize, t: u32, why: &str) -> Flaw {
+        Flaw { place, operation: t, why: format!("transaction {t} {why}") }
     }
 
-    pub(crate) fn of_all(why: impl Into<String>) -> Doubt {
-        Doubt { place: 0, operation: u32::MAX, why: why.into() }
+    pub(crate) fn global(why: impl Into<String>) -> Flaw {
+        Flaw { place: 0, operation: u32::MAX, why: why.into() }
     }
 }
 
 /// Why the verifier rejects a certificate.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Refused {
+pub struct Rejection {
     /// The line in the file; 0 if there is none.
     pub line: usize,
     /// The reason.
     pub why: String,
 }
 
-impl Refused {
-    pub(crate) fn at(line: usize, why: impl Into<String>) -> Refused {
-        Refused { line, why: why.into() }
+impl Rejection {
+    pub(crate) fn at(line: usize, why: impl Into<String>) -> Rejection {
+        Rejection { line, why: why.into() }
     }
 }
 
-impl fmt::Display for Refused {
+impl fmt::Display for Rejection {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}: {}", self.line, self.why)
     }
@@ -157,7 +160,7 @@ impl fmt::Display for Refused {
 
 impl fmt::Display for Certificate {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        writeln!(f, "{HEAD}\nworkload {}\nmodel {}", self.workload, self.model)?;
+        writeln!(f, "{HEADER}\nworkload {}\nmodel {}", self.workload, self.model)?;
         self.settings.iter().try_for_each(|(name, value)| writeln!(f, "setting {name}={value}"))?;
         writeln!(f, "operations {}\nfingerprint {:016x}", self.operations, self.fingerprint)?;
         writeln!(f, "verdict {}", self.verdict.name())?;
@@ -187,7 +190,7 @@ fn one_line(text: &str) -> String {
 fn numbers(f: &mut fmt::Formatter<'_>, name: &str, all: &[u32]) -> fmt::Result {
     writeln!(f, "{name} {}", all.len())?;
     let mut line = String::new();
-    for row in all.chunks(WIDTH) {
+    for row in all.chunks(NUMBERS_PER_LINE) {
         line.clear();
         write!(line, "{}", row[0])?;
         for pair in row.windows(2) {
@@ -198,7 +201,7 @@ fn numbers(f: &mut fmt::Formatter<'_>, name: &str, all: &[u32]) -> fmt::Result {
     Ok(())
 }
 
-fn anomaly(f: &mut fmt::Formatter<'_>, shown: &Shown) -> fmt::Result {
+fn anomaly(f: &mut fmt::Formatter<'_>, shown: &CertifiedAnomaly) -> fmt::Result {
     let variant = VARIANTS[shown.variant as usize];
     writeln!(f, "anomaly {} {variant}", shown.class.name())?;
     let all: Vec<String> = shown.transactions.iter().map(u32::to_string).collect();
@@ -211,7 +214,7 @@ fn anomaly(f: &mut fmt::Formatter<'_>, shown: &Shown) -> fmt::Result {
 
 impl Certificate {
     /// Reads what [`Display`](fmt::Display) wrote.
-    pub fn parse(text: &str) -> Result<Certificate, Refused> {
+    pub fn parse(text: &str) -> Result<Certificate, Rejection> {
         let lines = text.lines().enumerate().map(|(at, line)| (at + 1, line.trim_end()));
         let mut parser = Parser { lines: lines.filter(|(_, line)| !line.starts_with('#')).peekable(), at: 0 };
         parser.certificate()
@@ -224,9 +227,9 @@ struct Parser<'a, I: Iterator<Item = (usize, &'a str)>> {
 }
 
 impl<'a, I: Iterator<Item = (usize, &'a str)>> Parser<'a, I> {
-    fn certificate(&mut self) -> Result<Certificate, Refused> {
-        if self.line() != Some(HEAD) {
-            return Err(self.wrong(format!("expected `{HEAD}`")));
+    fn certificate(&mut self) -> Result<Certificate, Rejection> {
+        if self.line() != Some(HEADER) {
+            return Err(self.wrong(format!("expected `{HEADER}`")));
         }
         let (workload, model) = (self.field("workload")?, self.field("model")?);
         let mut settings = BTreeMap::new();
@@ -246,13 +249,13 @@ impl<'a, I: Iterator<Item = (usize, &'a str)>> Parser<'a, I> {
         };
         let proof = self.proof()?;
         if self.line() != Some("end") || self.line().is_some() {
-            return Err(self.wrong("expected `end`, and nothing behind it"));
+            return Err(self.wrong("expected `end` as the last line"));
         }
         let (workload, model) = (workload.to_string(), model.to_string());
         Ok(Certificate { workload, model, settings, operations, fingerprint, verdict, proof, remarks: Vec::new() })
     }
 
-    fn proof(&mut self) -> Result<Proof, Refused> {
+    fn proof(&mut self) -> Result<Proof, Rejection> {
         if let Some(why) = self.optional("unproven") {
             return Ok(Proof::None(why.to_string()));
         }
@@ -282,14 +285,14 @@ impl<'a, I: Iterator<Item = (usize, &'a str)>> Parser<'a, I> {
         Ok(Proof::Anomalies(all))
     }
 
-    fn anomaly(&mut self, text: &str) -> Result<Shown, Refused> {
+    fn anomaly(&mut self, text: &str) -> Result<CertifiedAnomaly, Rejection> {
         let line = self.at;
         let (class, variant) = text.split_once(' ').unwrap_or((text, ""));
         let class = Class::find(class).ok_or_else(|| self.wrong(format!("there is no anomaly `{class}`")))?;
         let variant = self.variant(variant)?;
         let transactions =
             self.field("transactions")?.split(' ').map(|word| self.parsed(word)).collect::<Result<_, _>>();
-        let mut shown = Shown { class, variant, transactions: transactions?, edges: Vec::new(), line };
+        let mut shown = CertifiedAnomaly { class, variant, transactions: transactions?, edges: Vec::new(), line };
         while let Some(text) = self.optional("edge") {
             let mut words = text.splitn(4, ' ');
             let (kind, from, to) = (words.next(), words.next(), words.next());
@@ -299,21 +302,21 @@ impl<'a, I: Iterator<Item = (usize, &'a str)>> Parser<'a, I> {
         Ok(shown)
     }
 
-    fn variant(&self, name: &str) -> Result<Variant, Refused> {
+    fn variant(&self, name: &str) -> Result<Variant, Rejection> {
         let place = VARIANTS.iter().position(|known| *known == name);
         place.map(|place| Variant::ALL[place]).ok_or_else(|| self.wrong("expected `plain`, `process` or `realtime`"))
     }
 
-    fn numbers(&mut self, name: &str) -> Result<Numbers, Refused> {
+    fn numbers(&mut self, name: &str) -> Result<IndexList, Rejection> {
         let count: usize = self.number(name)?;
-        let mut found = Numbers { all: Vec::with_capacity(count.min(1 << 24)), lines: vec![(self.at, 0)] };
+        let mut found = IndexList { all: Vec::with_capacity(count.min(1 << 24)), lines: vec![(self.at, 0)] };
         while found.all.len() < count {
             let Some(line) = self.line() else { return Err(self.wrong(format!("expected {count} numbers"))) };
             let mut last = 0;
             for word in line.split(' ') {
                 let step: i64 = self.parsed(word)?;
                 last += step.clamp(-1 << 33, 1 << 33);
-                let place = u32::try_from(last).map_err(|_| self.wrong(format!("{last} is no operation")))?;
+                let place = u32::try_from(last).map_err(|_| self.wrong(format!("{last} is not an operation index")))?;
                 found.all.push(place);
             }
             found.lines.push((self.at, found.all.len()));
@@ -338,7 +341,7 @@ impl<'a, I: Iterator<Item = (usize, &'a str)>> Parser<'a, I> {
         self.line().map(|line| line[name.len()..].trim_start())
     }
 
-    fn field(&mut self, name: &str) -> Result<&'a str, Refused> {
+    fn field(&mut self, name: &str) -> Result<&'a str, Rejection> {
         if let Some(text) = self.optional(name) {
             return Ok(text);
         }
@@ -346,16 +349,16 @@ impl<'a, I: Iterator<Item = (usize, &'a str)>> Parser<'a, I> {
         Err(self.wrong(format!("expected `{name}`")))
     }
 
-    fn number(&mut self, name: &str) -> Result<usize, Refused> {
+    fn number(&mut self, name: &str) -> Result<usize, Rejection> {
         let text = self.field(name)?;
         self.parsed(text)
     }
 
-    fn parsed<T: std::str::FromStr>(&self, word: &str) -> Result<T, Refused> {
+    fn parsed<T: std::str::FromStr>(&self, word: &str) -> Result<T, Rejection> {
         word.parse().map_err(|_| self.wrong(format!("expected a number, not `{word}`")))
     }
 
-    fn wrong(&self, why: impl Into<String>) -> Refused {
-        Refused::at(self.at, why)
+    fn wrong(&self, why: impl Into<String>) -> Rejection {
+        Rejection::at(self.at, why)
     }
 }

@@ -18,12 +18,12 @@
 //! that was already known when another was read cannot be read later. This rules out cycles: along
 //! one, each read would have to be later than the one before.
 
-use super::causes::{Causes, INITIAL, NONE};
-use super::models::Reader;
-use super::walk::{Viewer, Walk};
+use super::causes::{CausalOrder, INITIAL, NONE};
+use super::models::SessionChecker;
+use super::traversal::{Traversal, Visitor};
 
 /// The maximum total number of superseded writes that are recorded.
-const MOST: usize = 1 << 28;
+const MAX_SUPERSEDED: usize = 1 << 28;
 
 /// Which writes a process must know of.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -36,27 +36,27 @@ pub(super) enum Rule {
 }
 
 /// Replays the knowledge of one process after another.
-pub(super) struct Known<'a> {
-    causes: &'a Causes,
+pub(super) struct Knowledge<'a> {
+    causes: &'a CausalOrder,
     rule: Rule,
     replay: u32,
     /// Whether reads are checked. If not, the replay only computes what each write supersedes.
-    judges: bool,
+    checks_reads: bool,
     /// Per write: the previous write of its process to the key, or [`NONE`].
     older: Vec<u32>,
     /// Per write: the range of `replaced` that it supersedes beyond what the older write did.
     replaces: Vec<(u32, u32)>,
     replaced: Vec<u32>,
     /// Per write: the last replays in which it was known, was expanded, and was superseded.
-    since: Vec<Since>,
-    keys: Vec<Key>,
+    since: Vec<WriteState>,
+    keys: Vec<KeyKnowledge>,
     /// How many writes have become known.
     count: u32,
 }
 
 /// The state of one write in a replay.
 #[derive(Clone, Copy, Default)]
-struct Since {
+struct WriteState {
     known: u32,
     /// Its rank among the known writes.
     count: u32,
@@ -66,7 +66,7 @@ struct Since {
 
 /// The state of one key in a replay.
 #[derive(Clone, Default)]
-struct Key {
+struct KeyKnowledge {
     replay: u32,
     /// Writes that became known since the process wrote to the key itself.
     fresh: Vec<u32>,
@@ -76,7 +76,7 @@ struct Key {
     count: u32,
 }
 
-impl Viewer for Known<'_> {
+impl Visitor for Knowledge<'_> {
     fn before(&self, op: u32, needed: &mut Vec<u32>) {
         let (previous, source) = (self.causes.previous[op as usize], self.causes.source[op as usize]);
         let all = match self.rule {
@@ -100,34 +100,34 @@ impl Viewer for Known<'_> {
     }
 }
 
-impl Reader for Known<'_> {
-    fn explain(&mut self, sessions: &[u32], walk: &mut Walk) -> Result<(), u32> {
-        if !self.judges && matches!(self.rule, Rule::Causal | Rule::WritesFollowReads) {
+impl SessionChecker for Knowledge<'_> {
+    fn explain(&mut self, sessions: &[u32], walk: &mut Traversal) -> Result<(), u32> {
+        if !self.checks_reads && matches!(self.rule, Rule::Causal | Rule::WritesFollowReads) {
             (0..self.causes.sessions.len() as u32).try_for_each(|session| self.replay(&[session], walk))?;
         }
-        self.judges = true;
+        self.checks_reads = true;
         self.replay(sessions, walk)
     }
 }
 
-impl<'a> Known<'a> {
-    pub fn new(causes: &'a Causes, rule: Rule) -> Known<'a> {
+impl<'a> Knowledge<'a> {
+    pub fn new(causes: &'a CausalOrder, rule: Rule) -> Knowledge<'a> {
         let count = causes.key.len();
-        Known {
+        Knowledge {
             causes,
             rule,
             replay: 0,
-            judges: false,
+            checks_reads: false,
             older: causes.older(),
             replaces: vec![(0, 0); count],
             replaced: Vec::new(),
-            since: vec![Since::default(); count],
-            keys: vec![Key::default(); causes.keys],
+            since: vec![WriteState::default(); count],
+            keys: vec![KeyKnowledge::default(); causes.keys],
             count: 0,
         }
     }
 
-    fn replay(&mut self, sessions: &[u32], walk: &mut Walk) -> Result<(), u32> {
+    fn replay(&mut self, sessions: &[u32], walk: &mut Traversal) -> Result<(), u32> {
         walk.begin();
         (self.replay, self.count) = (walk.replay, 0);
         let mut own = sessions.iter().flat_map(|session| &self.causes.sessions[*session as usize]);
@@ -135,7 +135,7 @@ impl<'a> Known<'a> {
     }
 
     /// The next operation of the process itself.
-    fn take(&mut self, op: u32, walk: &mut Walk) -> bool {
+    fn take(&mut self, op: u32, walk: &mut Traversal) -> bool {
         let source = self.causes.source[op as usize];
         let needed = match self.rule {
             Rule::WritesFollowReads => op,
@@ -145,15 +145,15 @@ impl<'a> Known<'a> {
         if needed < INITIAL && !walk.to(needed, self) {
             return false;
         }
-        if self.judges && source != NONE && !self.may_see(self.causes.key[op as usize], source) {
+        if self.checks_reads && source != NONE && !self.may_see(self.causes.key[op as usize], source) {
             return false;
         }
-        if !self.judges && self.causes.writes[op as usize] {
+        if !self.checks_reads && self.causes.writes[op as usize] {
             let fresh = std::mem::take(&mut self.key(self.causes.key[op as usize]).fresh);
             let start = self.replaced.len() as u32;
             self.replaced.extend(fresh);
             self.replaces[op as usize] = (start, self.replaced.len() as u32);
-            if self.replaced.len() > MOST {
+            if self.replaced.len() > MAX_SUPERSEDED {
                 walk.give_up();
                 return false;
             }
@@ -161,17 +161,17 @@ impl<'a> Known<'a> {
         !matches!(self.rule, Rule::Causal | Rule::ReadYourWrites) || walk.to(op, self)
     }
 
-    fn key(&mut self, key: u32) -> &mut Key {
+    fn key(&mut self, key: u32) -> &mut KeyKnowledge {
         let known = &mut self.keys[key as usize];
         if known.replay != self.replay {
-            *known = Key { replay: self.replay, seen: NONE, ..Key::default() };
+            *known = KeyKnowledge { replay: self.replay, seen: NONE, ..KeyKnowledge::default() };
         }
         known
     }
 
     /// Marks a write as known, and what it supersedes as superseded.
     fn learn(&mut self, write: u32) {
-        let (replay, judges) = (self.replay, self.judges);
+        let (replay, checks_reads) = (self.replay, self.checks_reads);
         let since = &mut self.since[write as usize];
         if std::mem::replace(&mut since.known, replay) == replay {
             return;
@@ -180,7 +180,7 @@ impl<'a> Known<'a> {
         since.count = self.count;
         let key = self.key(self.causes.key[write as usize]);
         key.is_written = true;
-        if !judges {
+        if !checks_reads {
             return key.fresh.push(write);
         }
         let mut at = write;

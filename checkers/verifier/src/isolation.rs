@@ -21,10 +21,10 @@ mod written;
 
 use history::txn::Transactions;
 
-pub(super) use sessions::Keep;
+pub(super) use sessions::OrderConstraints;
 pub use sessions::{NONE, previous};
 
-use super::file::Doubt;
+use super::file::Flaw;
 use check_types::{Class, Level, Variant};
 use check_types::{Classes, class_bit};
 pub use check_types::{Commits, Rule};
@@ -35,14 +35,14 @@ pub enum Replay {
     /// The order explains the history.
     Fits,
     /// It does not.
-    Doubt(Doubt),
+    Flaw(Flaw),
     /// The visibility search took too long.
     TooLong,
 }
 
-impl From<Option<Doubt>> for Replay {
-    fn from(doubt: Option<Doubt>) -> Replay {
-        doubt.map_or(Replay::Fits, Replay::Doubt)
+impl From<Option<Flaw>> for Replay {
+    fn from(flaw: Option<Flaw>) -> Replay {
+        flaw.map_or(Replay::Fits, Replay::Flaw)
     }
 }
 
@@ -50,7 +50,7 @@ impl From<Option<Doubt>> for Replay {
 pub fn refute(transactions: &Transactions, commits: &Commits) -> Option<String> {
     match replay(transactions, commits) {
         Replay::Fits => None,
-        Replay::Doubt(doubt) => Some(doubt.why),
+        Replay::Flaw(flaw) => Some(flaw.why),
         Replay::TooLong => Some("it takes too long to find out who knew of what".to_string()),
     }
 }
@@ -59,9 +59,9 @@ pub fn refute(transactions: &Transactions, commits: &Commits) -> Option<String> 
 pub fn replay(transactions: &Transactions, commits: &Commits) -> Replay {
     let Commits { rule, keep, order } = commits;
     match rule {
-        Rule::Serial => super::transaction::doubt(transactions, order, *keep).into(),
-        Rule::Snapshot | Rule::Prefix => snapshot::doubt(transactions, order, *rule == Rule::Snapshot, *keep).into(),
-        Rule::Written => written::doubt(transactions, order, *keep).into(),
+        Rule::Serial => super::transaction::flaw(transactions, order, *keep).into(),
+        Rule::Snapshot | Rule::Prefix => snapshot::flaw(transactions, order, *rule == Rule::Snapshot, *keep).into(),
+        Rule::Written => written::flaw(transactions, order, *keep).into(),
         rule => visible::replay(transactions, *rule, *keep, order),
     }
 }

@@ -20,10 +20,10 @@
 
 #![forbid(unsafe_code)]
 
-pub mod around;
 mod causes;
 mod classes;
 pub mod closed;
+mod compat;
 pub mod convergence;
 pub mod counter;
 pub mod cycle;
@@ -42,14 +42,15 @@ pub mod single;
 pub mod staleness;
 mod subject;
 pub mod transaction;
+mod traversal;
 pub mod two_atomicity;
 pub mod values;
 mod verify;
 mod views;
-mod walk;
 pub mod weaker;
+pub mod windows;
 pub mod witness;
 
-pub use file::{Certificate, Doubt, Numbers, Proof, Refused, Shown};
+pub use file::{Certificate, CertifiedAnomaly, Flaw, IndexList, Proof, Rejection};
 pub use subject::HistoryRef;
-pub use verify::{Standing, verify};
+pub use verify::{ProofStatus, verify};

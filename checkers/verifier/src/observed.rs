@@ -25,7 +25,7 @@ pub fn transactions(history: &Transactions) -> Option<String> {
 fn why<'a>(outcomes: impl IntoIterator<Item = &'a Outcome>) -> Option<String> {
     let mut outcomes = outcomes.into_iter().peekable();
     let reason = match outcomes.peek() {
-        None => "there are no operations to judge",
+        None => "there are no operations to check",
         Some(_) => "no operation succeeded, so nothing was observed",
     };
     (!outcomes.any(|outcome| *outcome == Outcome::Ok)).then(|| reason.to_string())

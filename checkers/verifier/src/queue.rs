@@ -21,7 +21,7 @@ pub const NONE: u32 = u32::MAX;
 
 /// The enqueue (index 0) and the dequeue (index 1) of one value.
 #[derive(Clone, Copy)]
-pub struct Item {
+pub struct QueueItem {
     /// Invocation and completion.
     pub spans: [(u64, u64); 2],
     /// The operations, or [`NONE`].
@@ -34,14 +34,14 @@ pub struct Item {
 pub struct Queues<'a> {
     history: &'a Objects,
     /// In order of appearance, but allocated in runs per key, for locality.
-    pub items: Vec<Item>,
+    pub items: Vec<QueueItem>,
     /// The item of each small value, or [`NONE`].
     places: Vec<u32>,
     /// The bound on values in `places`; a sixteenth of it bounds keys that are their own index.
     room: u64,
     names: Option<Names>,
     /// By key, or in order of appearance.
-    pub keys: Vec<Key>,
+    pub keys: Vec<QueueOperations>,
     /// The keys that are not queues of unique values, and are skipped.
     pub others: BTreeSet<u32>,
     /// How many operations happened.
@@ -50,19 +50,21 @@ pub struct Queues<'a> {
 
 /// The operations on a queue, in order of invocation.
 #[derive(Default)]
-pub struct Key {
+pub struct QueueOperations {
     /// The enqueued items, and their count.
     entering: Vec<u32>,
     count: usize,
     /// The dequeues with unknown outcome.
     pub pending: Vec<u32>,
+    /// The dequeues that found the queue empty.
     pub empties: Vec<u32>,
     /// The rest of its latest run of items.
     run: Range<u32>,
 }
 
-impl Key {
+impl QueueOperations {
     /// The enqueued items.
+    #[inline]
     pub fn entering(&self) -> &[u32] {
         &self.entering[..self.count]
     }
@@ -85,11 +87,11 @@ const RUN: usize = 64;
 type Names = HashMap<(u32, i64), u32, BuildHasherDefault<Fingerprint>>;
 
 /// Values or keys are not small, or two keys share a value.
-struct Unusual;
+struct NotDense;
 
 impl<'a> Queues<'a> {
     /// Gathers all queues of a history, or only the operations in `places`. Linear.
-    pub fn of(history: &'a Objects, places: Option<&[u32]>) -> Queues<'a> {
+    pub fn from_history(history: &'a Objects, places: Option<&[u32]>) -> Queues<'a> {
         let mut queues = Queues::new(history, None, BTreeSet::new());
         loop {
             let known = queues.others.len();
@@ -109,7 +111,7 @@ impl<'a> Queues<'a> {
         Queues { history, items, places, room, names, keys: Vec::new(), others, happened: 0 }
     }
 
-    fn gather(&mut self, places: Option<&[u32]>) -> Result<(), Unusual> {
+    fn gather(&mut self, places: Option<&[u32]>) -> Result<(), NotDense> {
         let calls = &self.history.calls;
         let skipped = self.others.clone();
         let counts = |call: &Call| call.may_have_happened() && (skipped.is_empty() || !skipped.contains(&call.key));
@@ -124,7 +126,7 @@ impl<'a> Queues<'a> {
     }
 
     #[inline(always)]
-    fn see(&mut self, i: u32, call: &Call) -> Result<(), Unusual> {
+    fn see(&mut self, i: u32, call: &Call) -> Result<(), NotDense> {
         let key = self.key(call.key)?;
         self.happened += usize::from(call.is_ok());
         let enters = call.action == Action::Enqueue;
@@ -139,7 +141,7 @@ impl<'a> Queues<'a> {
         let side = usize::from(!enters);
         let item = &mut self.items[at as usize];
         if item.key != key as u32 {
-            return Err(Unusual);
+            return Err(NotDense);
         }
         if item.operations[side] != NONE {
             // A second dequeue of a value counts as having happened, but is not in any order.
@@ -165,7 +167,7 @@ impl<'a> Queues<'a> {
 
     /// The item of a value; a new value gets the next item of its key's run.
     #[inline(always)]
-    fn place(&mut self, key: usize, name: u32, value: i64) -> Result<u32, Unusual> {
+    fn place(&mut self, key: usize, name: u32, value: i64) -> Result<u32, NotDense> {
         if self.keys[key].run.is_empty() {
             self.begin_run(key);
         }
@@ -188,30 +190,31 @@ impl<'a> Queues<'a> {
     #[cold]
     fn begin_run(&mut self, key: usize) {
         let (start, more) = (self.items.len(), self.keys[key].count.clamp(1, RUN));
-        let unknown = Item { spans: [(NEVER, NEVER); 2], operations: [NONE; 2], key: key as u32 };
+        let unknown = QueueItem { spans: [(NEVER, NEVER); 2], operations: [NONE; 2], key: key as u32 };
         self.items.resize(start + more, unknown);
         self.keys[key].run = start as u32..(start + more) as u32;
     }
 
     /// The index of a key.
     #[inline(always)]
-    fn key(&mut self, key: u32) -> Result<usize, Unusual> {
+    fn key(&mut self, key: u32) -> Result<usize, NotDense> {
         if self.names.is_none() && (key as usize) < self.keys.len() { Ok(key as usize) } else { self.new_key(key) }
     }
 
     #[cold]
-    fn new_key(&mut self, key: u32) -> Result<usize, Unusual> {
+    fn new_key(&mut self, key: u32) -> Result<usize, NotDense> {
         let next = self.keys.len();
         let at = match &mut self.names {
             Some(names) => *names.entry((key, NOTHING)).or_insert(next as u32) as usize,
             None if u64::from(key) < self.room / 16 => key as usize,
-            None => return Err(Unusual),
+            None => return Err(NotDense),
         };
-        self.keys.resize_with(next.max(at + 1), Key::default);
+        self.keys.resize_with(next.max(at + 1), QueueOperations::default);
         Ok(at)
     }
 
     /// When an operation was invoked and completed.
+    #[inline]
     pub fn span(&self, operation: u32) -> (u64, u64) {
         let call = &self.history.calls[operation as usize];
         (call.invoked, call.completed)
@@ -220,7 +223,7 @@ impl<'a> Queues<'a> {
 
 /// The order in which values pass through the queues, grouped by key.
 #[derive(Default)]
-pub struct Order {
+pub struct QueueOrder {
     /// Items, and empty dequeues as their history index plus [`EMPTY_DEQUEUE`].
     pub through: Vec<u64>,
     /// Per key: the end of its part of `through`.
@@ -230,12 +233,12 @@ pub struct Order {
 }
 
 /// An offset that is greater than any item index.
-pub const NOTHING_HERE: u64 = 1 << 32;
+pub const EMPTY_DEQUEUE: u64 = 1 << 32;
 
 #[cold]
-fn grow(places: &mut Vec<u32>, value: u64, room: u64) -> Result<(), Unusual> {
+fn grow(places: &mut Vec<u32>, value: u64, room: u64) -> Result<(), NotDense> {
     if value >= room {
-        return Err(Unusual);
+        return Err(NotDense);
     }
     places.resize((value as usize + 1).next_multiple_of(RUN), NONE);
     Ok(())
@@ -245,21 +248,21 @@ fn grow(places: &mut Vec<u32>, value: u64, room: u64) -> Result<(), Unusual> {
 impl Queues<'_> {
     /// Why `order` does not prove the queues linearizable; `None` if it does. Linear, except for
     /// dequeues without a value.
-    pub fn refute(mut self, order: &Order) -> Option<String> {
+    pub fn refute(mut self, order: &QueueOrder) -> Option<String> {
         let Some(mut used) = self.take_out(&order.taken) else {
             return Some("an operation takes something out twice, or from another queue".to_string());
         };
         let mut start = 0;
         for key in 0..self.keys.len() {
             let end = order.ends.get(key).copied().unwrap_or(start);
-            let mut queue = Queue::default();
+            let mut queue = QueueReplay::default();
             for &place in order.through.get(start..end).unwrap_or(&[]) {
-                let fits = match place.checked_sub(NOTHING_HERE) {
+                let fits = match place.checked_sub(EMPTY_DEQUEUE) {
                     None => self.passes(key, place as usize, &mut queue),
                     Some(dequeue) => self.finds_nothing(key, dequeue as u32, &mut used, &mut queue),
                 };
                 if !fits {
-                    return Some(format!("{place} does not fit behind what is ahead of it"));
+                    return Some(format!("{place} does not fit after the values ahead of it"));
                 }
             }
             (start, self.happened) = (end, self.happened - queue.answered.min(self.happened));
@@ -287,14 +290,14 @@ impl Queues<'_> {
 
     /// Whether an item of this key can pass next, and has not passed before.
     #[inline(always)]
-    fn passes(&mut self, key: usize, at: usize, queue: &mut Queue) -> bool {
+    fn passes(&mut self, key: usize, at: usize, queue: &mut QueueReplay) -> bool {
         let Some(item) = self.items.get_mut(at) else { return false };
         let passes = item.operations[0] != NONE && item.key as usize == key && queue.pass(item);
         item.operations[0] = NONE;
         passes
     }
 
-    fn finds_nothing(&self, key: usize, dequeue: u32, used: &mut BTreeSet<u32>, queue: &mut Queue) -> bool {
+    fn finds_nothing(&self, key: usize, dequeue: u32, used: &mut BTreeSet<u32>, queue: &mut QueueReplay) -> bool {
         let Some(call) = self.history.calls.get(dequeue as usize) else { return false };
         let nothing = call.action == Action::Dequeue && call.is_ok() && call.result == NOTHING;
         nothing && used.insert(dequeue) && self.is_of(key, dequeue) && queue.is_empty(self.span(dequeue))
@@ -310,7 +313,7 @@ impl Queues<'_> {
 }
 
 #[derive(Clone, Copy, Default)]
-struct Queue {
+struct QueueReplay {
     /// When the last value went in, and out.
     entered: u64,
     left: u64,
@@ -320,9 +323,9 @@ struct Queue {
     answered: usize,
 }
 
-impl Queue {
+impl QueueReplay {
     #[inline(always)]
-    fn pass(&mut self, item: &Item) -> bool {
+    fn pass(&mut self, item: &QueueItem) -> bool {
         let [(enters, entered_by), (leaves, left_by)] = item.spans;
         self.answered += usize::from(entered_by != NEVER) + usize::from(left_by != NEVER);
         self.entered = self.entered.max(enters);
@@ -369,12 +372,12 @@ mod tests {
         for _ in 0..3_000 {
             let history = random_objects(&mut rng, mix);
             let mut holds = false;
-            let queues = Queues::of(&history, None);
+            let queues = Queues::from_history(&history, None);
             let items = queues.items.iter().zip(0..).filter(|(item, _)| item.operations != [NONE; 2]).map(|(_, at)| at);
-            let empties = queues.keys.iter().flat_map(|key| &key.empties).map(|&i| u64::from(i) + NOTHING_HERE);
+            let empties = queues.keys.iter().flat_map(|key| &key.empties).map(|&i| u64::from(i) + EMPTY_DEQUEUE);
             permutations(&mut items.chain(empties).collect::<Vec<u64>>(), 0, &mut |through| {
-                let order = Order { through: through.to_vec(), ends: vec![through.len()], taken: Vec::new() };
-                holds |= Queues::of(&history, None).refute(&order).is_none();
+                let order = QueueOrder { through: through.to_vec(), ends: vec![through.len()], taken: Vec::new() };
+                holds |= Queues::from_history(&history, None).refute(&order).is_none();
             });
             let expected = brute::linearizable(&history, brute::fifo);
             assert_eq!(holds, expected, "{history:#?}");

@@ -10,16 +10,19 @@ use std::collections::{BTreeMap, HashMap};
 use std::hash::BuildHasherDefault;
 
 use base::Fingerprint;
-use check_types::prefetch::{NUMBERS, fetch_operations};
+use check_types::prefetch::{WORDS_PER_LINE, prefetch_operations};
 use history::{Columns, ErrorKind, Function, History, NIL, Outcome};
 
-use super::causes::Progress;
-use super::file::Doubt;
+use super::causes::SessionProgress;
+use super::file::Flaw;
+
+#[doc(hidden)]
+pub use crate::compat::register::*;
 
 /// A value and the time at which it was installed. Rows are grouped by key and sorted by time; each
 /// key's first row is `NIL` since 0.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Since {
+pub struct InstalledValue {
     /// The key.
     pub key: u32,
     /// The value.
@@ -29,21 +32,21 @@ pub struct Since {
 }
 
 /// Why the rows do not prove the `certified` keys linearizable; `None` if they do. One pass.
-pub fn refute(columns: &Columns, rows: &[Since], certified: impl Fn(u32) -> bool) -> Option<String> {
-    let wrong_row = |pair: &[Since]| {
+pub fn refute(columns: &Columns, rows: &[InstalledValue], certified: impl Fn(u32) -> bool) -> Option<String> {
+    let wrong_row = |pair: &[InstalledValue]| {
         let starts = pair[1].value == NIL && pair[1].since == 0;
         if pair[0].key == pair[1].key { starts || pair[1].since < pair[0].since } else { !starts }
     };
     if rows.windows(2).any(wrong_row) || rows.first().is_some_and(|row| row.value != NIL || row.since != 0) {
         return Some("the times of the values are not in order".to_string());
     }
-    let Some(index) = Index::of(columns, rows) else {
+    let Some(index) = RowIndex::from_rows(columns, rows) else {
         return Some("a value is there twice".to_string());
     };
-    let mut replay = Replay { columns, rows, index, written: vec![false; rows.len()] };
+    let mut replay = RowReplay { columns, rows, index, written: vec![false; rows.len()] };
     let wrong = (0..columns.len()).find(|&i| {
-        if i % NUMBERS == 0 {
-            fetch_operations(columns, i + 16 * NUMBERS);
+        if i % WORDS_PER_LINE == 0 {
+            prefetch_operations(columns, i + 16 * WORDS_PER_LINE);
         }
         !replay.fits(i) && certified(columns.key[i])
     });
@@ -55,7 +58,7 @@ pub fn refute(columns: &Columns, rows: &[Since], certified: impl Fn(u32) -> bool
 }
 
 /// Finds the row of a value.
-struct Index {
+struct RowIndex {
     /// By value, if values are small and belong to one key each.
     dense: Vec<u32>,
     sparse: HashMap<(u32, u64), u32, BuildHasherDefault<Fingerprint>>,
@@ -66,13 +69,13 @@ struct Index {
 
 const NONE: u32 = u32::MAX;
 
-impl Index {
+impl RowIndex {
     /// `None`: a value has two rows.
-    fn of(columns: &Columns, rows: &[Since]) -> Option<Index> {
+    fn from_rows(columns: &Columns, rows: &[InstalledValue]) -> Option<RowIndex> {
         let room = columns.len() as u64 * 4 + 1024;
         let greatest = rows.iter().filter(|row| row.value != NIL).map(|row| row.value).max().unwrap_or(0);
         let mut index =
-            Index { dense: Vec::new(), sparse: HashMap::default(), first: HashMap::default(), few: Vec::new() };
+            RowIndex { dense: Vec::new(), sparse: HashMap::default(), first: HashMap::default(), few: Vec::new() };
         if greatest < room {
             index.dense = vec![NONE; greatest as usize + 1];
         }
@@ -105,7 +108,7 @@ impl Index {
     }
 
     #[inline]
-    fn find(&self, rows: &[Since], key: u32, value: u64) -> Option<usize> {
+    fn find(&self, rows: &[InstalledValue], key: u32, value: u64) -> Option<usize> {
         if value == NIL {
             let first = if self.few.is_empty() { self.first.get(&key) } else { self.few.get(key as usize) };
             return first.copied().filter(|at| *at != NONE).map(|at| at as usize);
@@ -118,15 +121,15 @@ impl Index {
     }
 }
 
-struct Replay<'a> {
+struct RowReplay<'a> {
     columns: &'a Columns,
-    rows: &'a [Since],
-    index: Index,
+    rows: &'a [InstalledValue],
+    index: RowIndex,
     /// Per row: whether a mutation has claimed it.
     written: Vec<bool>,
 }
 
-impl Replay<'_> {
+impl RowReplay<'_> {
     /// Whether an operation agrees with the rows.
     #[inline]
     fn fits(&mut self, i: usize) -> bool {
@@ -183,46 +186,46 @@ pub fn refute_order(history: &History, order: &[u32]) -> Option<String> {
 
 /// Like [`refute_order`], but only the `certified` keys must be complete.
 pub(crate) fn refute_orders(columns: &Columns, order: &[u32], certified: impl Fn(u32) -> bool) -> Option<String> {
-    doubt(columns, order, certified).map(|doubt| doubt.why)
+    flaw(columns, order, certified).map(|flaw| flaw.why)
 }
 
 /// Like `refute_orders`, with the position of the flaw.
-pub(super) fn doubt(columns: &Columns, order: &[u32], certified: impl Fn(u32) -> bool) -> Option<Doubt> {
+pub(super) fn flaw(columns: &Columns, order: &[u32], certified: impl Fn(u32) -> bool) -> Option<Flaw> {
     // Per key: its value, and the latest invocation so far, which no later completion may precede.
-    let mut registers = Registers::of(columns);
+    let mut registers = Registers::from_columns(columns);
     let mut seen = vec![false; columns.len()];
     for (place, &at) in order.iter().enumerate() {
         let i = at as usize;
         if i >= columns.len() || std::mem::replace(&mut seen[i], true) {
-            return Some(Doubt::at(place, at, "is in the order twice, or does not exist"));
+            return Some(Flaw::at(place, at, "is in the order twice, or does not exist"));
         }
         let (value, latest) = registers.of_key(columns.key[i]);
         let pending = columns.outcome[i] == Outcome::Info;
         let late = !pending && columns.done[i] < *latest;
         let Some(next) = after(columns, i, *value).filter(|_| !late) else {
-            return Some(Doubt::at(place, at, "does not fit after what came before it"));
+            return Some(Flaw::at(place, at, "does not fit after what came before it"));
         };
         (*value, *latest) = (next, columns.sent[i].max(*latest));
     }
     let missing = |i: &usize| !seen[*i] && must_happen(columns, *i) && certified(columns.key[*i]);
-    (0..columns.len()).find(missing).map(|i| Doubt::at(order.len(), i as u32, "is not in the order"))
+    (0..columns.len()).find(missing).map(|i| Flaw::at(order.len(), i as u32, "is not in the order"))
 }
 
 /// Why an order does not prove sequential consistency (Lamport, 1979). The order must respect each
 /// process, but not real time.
-pub fn sequential(columns: &Columns, order: &[u32]) -> Option<Doubt> {
-    let (mut progress, mut registers) = (Progress::new(columns), Registers::of(columns));
+pub fn sequential(columns: &Columns, order: &[u32]) -> Option<Flaw> {
+    let (mut progress, mut registers) = (SessionProgress::new(columns), Registers::from_columns(columns));
     for (place, &i) in order.iter().enumerate() {
         if progress.take(i).is_none() {
-            return Some(Doubt::at(place, i, "is in the order twice, or behind one that its process did later"));
+            return Some(Flaw::at(place, i, "is in the order twice, or after a later one of its process"));
         }
         let (value, _) = registers.of_key(columns.key[i as usize]);
         let Some(next) = after(columns, i as usize, *value) else {
-            return Some(Doubt::at(place, i, "does not fit after what came before it"));
+            return Some(Flaw::at(place, i, "does not fit after what came before it"));
         };
         *value = next;
     }
-    progress.missing().map(|i| Doubt::at(order.len(), i, "is not in the order"))
+    progress.missing().map(|i| Flaw::at(order.len(), i, "is not in the order"))
 }
 
 /// What each key holds, and the latest invocation of those that saw it.
@@ -232,7 +235,7 @@ struct Registers {
 }
 
 impl Registers {
-    fn of(columns: &Columns) -> Registers {
+    fn from_columns(columns: &Columns) -> Registers {
         let greatest = columns.key.iter().max().map_or(0, |key| *key as usize);
         let few = if greatest < columns.len() * 4 + 1024 { vec![(NIL, 0); greatest + 1] } else { Vec::new() };
         Registers { few, many: BTreeMap::new() }

@@ -7,26 +7,31 @@ use std::hash::BuildHasherDefault;
 use base::Fingerprint;
 use history::object::{Action, Call, Objects};
 
-use super::definition::State;
-use super::file::Doubt;
+use super::definition::ObjectState;
+use super::file::Flaw;
 
 /// Why the order does not prove linearizability; `None` if it does. Independent parts (keys, or the
 /// elements of a set without whole reads) are checked separately.
-pub fn refute(history: &Objects, first: &State, order: &[u32]) -> Option<Doubt> {
+pub fn refute(history: &Objects, first: &ObjectState, order: &[u32]) -> Option<Flaw> {
     refute_some(history, first, order, |_| true)
 }
 
 /// Like [`refute`], but only the `certified` keys must be complete.
-pub fn refute_some(history: &Objects, first: &State, order: &[u32], certified: impl Fn(u32) -> bool) -> Option<Doubt> {
-    let (mut parts, mut answered) = Parts::of(history, first);
+pub fn refute_some(
+    history: &Objects,
+    first: &ObjectState,
+    order: &[u32],
+    certified: impl Fn(u32) -> bool,
+) -> Option<Flaw> {
+    let (mut parts, mut answered) = Parts::from_history(history, first);
     let mut seen = vec![false; history.len()];
     for (place, &i) in order.iter().enumerate() {
         let known = (i as usize) < history.len() && !std::mem::replace(&mut seen[i as usize], true);
         let Some(call) = history.calls.get(i as usize).filter(|call| known && call.may_have_happened()) else {
-            return Some(Doubt::at(place, i, "is in the order twice, or does not exist"));
+            return Some(Flaw::at(place, i, "is in the order twice, or does not exist"));
         };
         if !parts.run(history, i, call) {
-            return Some(Doubt::at(place, i, "does not fit after what came before it"));
+            return Some(Flaw::at(place, i, "does not fit after what came before it"));
         }
         answered -= usize::from(call.is_ok());
     }
@@ -34,21 +39,21 @@ pub fn refute_some(history: &Objects, first: &State, order: &[u32], certified: i
         return None;
     }
     let missing = |i: &usize| !seen[*i] && history.calls[*i].is_ok() && certified(history.calls[*i].key);
-    (0..seen.len()).find(missing).map(|i| Doubt::at(order.len(), i as u32, "is not in the order"))
+    (0..seen.len()).find(missing).map(|i| Flaw::at(order.len(), i as u32, "is not in the order"))
 }
 
 /// An object, and the latest invocation so far, which no later completion may precede.
-type Replayed = (State, u64);
+type PartState = (ObjectState, u64);
 
 /// The independent parts of a history.
 struct Parts {
-    first: State,
-    all: Vec<Replayed>,
-    name: Name,
+    first: ObjectState,
+    all: Vec<PartState>,
+    name: PartIndex,
 }
 
 /// How an operation is mapped to its part.
-enum Name {
+enum PartIndex {
     One,
     Key,
     /// By its element, in a set of small numbers.
@@ -59,31 +64,32 @@ enum Name {
 
 impl Parts {
     /// Also returns the number of successful operations.
-    fn of(history: &Objects, first: &State) -> (Parts, usize) {
+    fn from_history(history: &Objects, first: &ObjectState) -> (Parts, usize) {
         let all = || history.calls.iter();
         let look = |(greatest, ok): (u32, usize), call: &Call| (greatest.max(call.key), ok + usize::from(call.is_ok()));
         let (greatest, answered) = all().fold((0, 0), look);
         let greatest = greatest as usize;
         let room = 4 * history.len() + 1024;
-        let elements = matches!(first, State::Set(_)) && !all().any(|call| call.action == Action::Read && call.is_ok());
+        let elements =
+            matches!(first, ObjectState::Set(_)) && !all().any(|call| call.action == Action::Read && call.is_ok());
         let small = || all().all(|call| (0..room as i64).contains(&call.argument));
         let name = match elements {
-            true if greatest == 0 && small() => Name::Element,
-            true => Name::Numbers(numbers(history, |call| (call.key, call.argument))),
-            false if first.spans_keys() || greatest == 0 => Name::One,
-            false if greatest <= room => Name::Key,
-            false => Name::Numbers(numbers(history, |call| (call.key, 0))),
+            true if greatest == 0 && small() => PartIndex::Element,
+            true => PartIndex::Numbers(numbers(history, |call| (call.key, call.argument))),
+            false if first.spans_keys() || greatest == 0 => PartIndex::One,
+            false if greatest <= room => PartIndex::Key,
+            false => PartIndex::Numbers(numbers(history, |call| (call.key, 0))),
         };
-        let first = if elements { State::Element(false) } else { first.clone() };
+        let first = if elements { ObjectState::Element(false) } else { first.clone() };
         (Parts { first, all: Vec::new(), name }, answered)
     }
 
     fn run(&mut self, history: &Objects, i: u32, call: &Call) -> bool {
         let part = match &self.name {
-            Name::One => 0,
-            Name::Key => call.key as usize,
-            Name::Element => call.argument as usize,
-            Name::Numbers(numbers) => numbers[i as usize] as usize,
+            PartIndex::One => 0,
+            PartIndex::Key => call.key as usize,
+            PartIndex::Element => call.argument as usize,
+            PartIndex::Numbers(numbers) => numbers[i as usize] as usize,
         };
         if part >= self.all.len() {
             self.all.resize(part + 1, (self.first.clone(), 0));

@@ -11,7 +11,7 @@ use super::cycle::is_read;
 
 /// Why the history does not show the anomaly. `None`: it does, or its class is taken on trust.
 pub fn refute(transactions: &Transactions, anomaly: &TxnAnomaly) -> Option<String> {
-    let scene = Scene { transactions };
+    let scene = AnomalyContext { transactions };
     let holds = match (anomaly.class, &anomaly.transactions[..]) {
         (Class::DuplicateElements, []) => scene.all().any(|t| scene.reads_twice(t)),
         (Class::DuplicateElements, those) => those.iter().any(|&t| scene.reads_twice(t)),
@@ -19,7 +19,7 @@ pub fn refute(transactions: &Transactions, anomaly: &TxnAnomaly) -> Option<Strin
         (Class::FutureRead, &[t]) => scene.reads_its_future(t),
         (Class::Internal | Class::OwnWriteMissed, &[t]) => scene.contradicts_itself(t),
         (Class::G1a, &[writer, reader]) => scene.failed(writer) && scene.saw(reader, writer),
-        (Class::G1b, &[writer, reader]) => scene.saw_the_middle(reader, writer),
+        (Class::G1b, &[writer, reader]) => scene.saw_intermediate_version(reader, writer),
         (Class::DirtyUpdate, &[failed, writer]) => {
             scene.failed(failed) && scene.all().any(|t| scene.saw_both(t, failed, writer))
         }
@@ -31,7 +31,7 @@ pub fn refute(transactions: &Transactions, anomaly: &TxnAnomaly) -> Option<Strin
 
 /// Whether [`refute`] checks the whole definition of this anomaly, taking nothing on trust.
 pub(super) fn is_whole(transactions: &Transactions, anomaly: &TxnAnomaly) -> bool {
-    let scene = Scene { transactions };
+    let scene = AnomalyContext { transactions };
     match (anomaly.class, &anomaly.transactions[..]) {
         (Class::DuplicateElements, _) => true,
         (Class::GarbageRead | Class::FutureRead | Class::Internal | Class::OwnWriteMissed, &[_]) => true,
@@ -42,11 +42,11 @@ pub(super) fn is_whole(transactions: &Transactions, anomaly: &TxnAnomaly) -> boo
     }
 }
 
-struct Scene<'a> {
+struct AnomalyContext<'a> {
     transactions: &'a Transactions,
 }
 
-impl<'a> Scene<'a> {
+impl<'a> AnomalyContext<'a> {
     fn all(&self) -> std::ops::Range<u32> {
         0..self.transactions.len() as u32
     }
@@ -122,7 +122,7 @@ impl<'a> Scene<'a> {
     }
 
     /// Whether a read shows a version of the writer, but not its last of that key.
-    fn saw_the_middle(&self, reader: u32, writer: u32) -> bool {
+    fn saw_intermediate_version(&self, reader: u32, writer: u32) -> bool {
         self.reads(reader).any(|op| {
             let written: Vec<u32> =
                 self.writes(writer).filter(|write| write.key == op.key).map(|op| op.value).collect();

@@ -7,36 +7,36 @@ use check_types::Variant;
 use history::Outcome;
 use history::txn::{INITIAL, Kind, Micro, Transactions, UNREAD};
 
-use super::file::Doubt;
-use super::isolation::Keep;
+use super::file::Flaw;
+use super::isolation::OrderConstraints;
 
 /// Why the order does not prove that the transactions are strict serializable; `None`: it does.
 /// Linear in micro-operations and list elements.
 pub fn refute_order(transactions: &Transactions, order: &[u32]) -> Option<String> {
-    doubt(transactions, order, Variant::Realtime).map(|doubt| doubt.why)
+    flaw(transactions, order, Variant::Realtime).map(|flaw| flaw.why)
 }
 
 /// Like [`refute_order`], with the position of the flaw.
-pub(super) fn doubt(transactions: &Transactions, order: &[u32], keep: Variant) -> Option<Doubt> {
-    let mut store = Store::new(transactions);
-    let mut keep = Keep::new(transactions, keep);
+pub(super) fn flaw(transactions: &Transactions, order: &[u32], keep: Variant) -> Option<Flaw> {
+    let mut store = SerialStore::new(transactions);
+    let mut keep = OrderConstraints::new(transactions, keep);
     for (place, &t) in order.iter().enumerate() {
         let at = t as usize;
         if at >= transactions.len() || keep.is_over(t) || transactions.outcome[at] == Outcome::Fail {
-            return Some(Doubt::of_transaction(place, t, "is in the order twice, failed, or does not exist"));
+            return Some(Flaw::at_transaction(place, t, "is in the order twice, failed, or does not exist"));
         }
         if !keep.start(t) || !keep.commit(t) {
-            return Some(Doubt::of_transaction(place, t, "was over before one that precedes it had begun"));
+            return Some(Flaw::at_transaction(place, t, "was over before one that precedes it had begun"));
         }
         if !transactions.ops(t).iter().all(|op| store.run(op)) {
-            return Some(Doubt::of_transaction(place, t, "does not read what the ones before it have written"));
+            return Some(Flaw::at_transaction(place, t, "does not read what the ones before it have written"));
         }
     }
-    keep.missing().map(|t| Doubt::of_transaction(order.len(), t, "is not in the order"))
+    keep.missing().map(|t| Flaw::at_transaction(order.len(), t, "is not in the order"))
 }
 
 /// The current value of every key.
-struct Store<'a> {
+struct SerialStore<'a> {
     transactions: &'a Transactions,
     /// The elements of all lists, grouped by key.
     elements: Vec<u32>,
@@ -45,9 +45,9 @@ struct Store<'a> {
     registers: Vec<u32>,
 }
 
-impl<'a> Store<'a> {
+impl<'a> SerialStore<'a> {
     /// Allocates room for all appends, so that no list ever moves.
-    fn new(transactions: &'a Transactions) -> Store<'a> {
+    fn new(transactions: &'a Transactions) -> SerialStore<'a> {
         let keys = transactions.keys.len();
         let mut lists = vec![(0, 0); keys];
         let appends = transactions.ops.iter().filter(|op| op.kind == Kind::Append);
@@ -58,7 +58,7 @@ impl<'a> Store<'a> {
             end += list.1;
             *list = (begin, begin);
         }
-        Store { transactions, elements: vec![0; end as usize], lists, registers: vec![INITIAL; keys] }
+        SerialStore { transactions, elements: vec![0; end as usize], lists, registers: vec![INITIAL; keys] }
     }
 
     /// Applies a micro-operation. Returns false if a read returned something else.

@@ -12,18 +12,18 @@ use super::staleness::{read, write};
 
 /// The summary of one value: its write's invocation, the earliest completion, the latest read.
 #[derive(Clone, Copy)]
-struct Value {
+struct ValueSummary {
     written: u64,
     first: u64,
     read: u64,
     happened: bool,
 }
 
-const UNKNOWN: Value = Value { written: u64::MAX, first: u64::MAX, read: 0, happened: false };
+const UNKNOWN: ValueSummary = ValueSummary { written: u64::MAX, first: u64::MAX, read: 0, happened: false };
 
 /// The state of one key during a replay.
 #[derive(Clone, Copy, Default)]
-struct Now {
+struct WriteProgress {
     /// When the latest write took effect.
     instant: u64,
     /// The latest invocation of a read of the latest value, and of all before it.
@@ -31,11 +31,15 @@ struct Now {
     before: u64,
 }
 
-impl Now {
+impl WriteProgress {
     /// The state after the next write. `None`: it completed, or was seen, too early.
-    fn after(self, value: &Value) -> Option<Now> {
+    fn after(self, value: &ValueSummary) -> Option<WriteProgress> {
         let instant = self.instant.max(value.written).max(self.before);
-        (instant <= value.first).then_some(Now { instant, latest: value.read, before: self.before.max(self.latest) })
+        (instant <= value.first).then_some(WriteProgress {
+            instant,
+            latest: value.read,
+            before: self.before.max(self.latest),
+        })
     }
 }
 
@@ -44,7 +48,7 @@ impl Now {
 pub fn refute(columns: &Columns, orders: &BTreeMap<u32, Vec<u64>>) -> Option<String> {
     for (key, values) in gather(columns) {
         let order = orders.get(&key).map_or(&[][..], |order| order);
-        let (mut now, mut placed) = (Now::default(), values.clone());
+        let (mut now, mut placed) = (WriteProgress::default(), values.clone());
         for (place, name) in order.iter().enumerate() {
             let value = placed.remove(name).filter(|_| *name != NIL || place == 0);
             let Some(next) = value.and_then(|value| now.after(&value)) else {
@@ -61,30 +65,30 @@ pub fn refute(columns: &Columns, orders: &BTreeMap<u32, Vec<u64>>) -> Option<Str
 
 /// Whether no order of their writes explains these operations of one key. `None`: too many to try.
 pub fn contradicts(columns: &Columns, places: &[u32]) -> Option<bool> {
-    const MOST: usize = 9;
+    const MAX_VALUES: usize = 9;
     let operations: Vec<_> = places.iter().map(|&i| columns.get(i as usize)).collect();
     let keys = gather(&operations.as_slice().into());
     // A read whose write is not included proves nothing.
-    let counts = |value: &Value| value.happened && value.written < u64::MAX;
-    let values = |values: BTreeMap<u64, Value>| values.into_iter().filter(|(_, value)| counts(value)).collect();
-    let keys: Vec<Vec<(u64, Value)>> = keys.into_values().map(values).collect();
+    let counts = |value: &ValueSummary| value.happened && value.written < u64::MAX;
+    let values = |values: BTreeMap<u64, ValueSummary>| values.into_iter().filter(|(_, value)| counts(value)).collect();
+    let keys: Vec<Vec<(u64, ValueSummary)>> = keys.into_values().map(values).collect();
     keys.iter()
-        .all(|values| values.len() <= MOST)
-        .then(|| !keys.iter().all(|values| some_order(Now::default(), values)))
+        .all(|values| values.len() <= MAX_VALUES)
+        .then(|| !keys.iter().all(|values| some_order(WriteProgress::default(), values)))
 }
 
 /// Whether some order of these values explains all reads. The initial one, if it is left, is next.
-fn some_order(now: Now, left: &[(u64, Value)]) -> bool {
+fn some_order(now: WriteProgress, left: &[(u64, ValueSummary)]) -> bool {
     let initial = left.iter().any(|(name, _)| *name == NIL);
     left.is_empty()
         || left.iter().enumerate().filter(|(_, (name, _))| !initial || *name == NIL).any(|(at, (_, value))| {
-            let rest: Vec<(u64, Value)> = [&left[..at], &left[at + 1..]].concat();
+            let rest: Vec<(u64, ValueSummary)> = [&left[..at], &left[at + 1..]].concat();
             now.after(value).is_some_and(|now| some_order(now, &rest))
         })
 }
 
-fn gather(columns: &Columns) -> BTreeMap<u32, BTreeMap<u64, Value>> {
-    let mut keys: BTreeMap<u32, BTreeMap<u64, Value>> = BTreeMap::new();
+fn gather(columns: &Columns) -> BTreeMap<u32, BTreeMap<u64, ValueSummary>> {
+    let mut keys: BTreeMap<u32, BTreeMap<u64, ValueSummary>> = BTreeMap::new();
     for op in columns.iter() {
         let values = keys.entry(op.request.key).or_default();
         if let Some(read) = read(op, 0) {

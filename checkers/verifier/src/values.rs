@@ -19,46 +19,46 @@ use std::hash::BuildHasherDefault;
 use std::hint::select_unpredictable;
 
 use base::Fingerprint;
-use check_types::prefetch::{NUMBERS, fetch, fetch_operations, fetch_room};
-use check_types::sort::nearly_sorted;
+use check_types::prefetch::{WORDS_PER_LINE, prefetch, prefetch_for_write, prefetch_operations};
+use check_types::sort::sort_nearly_sorted;
 use history::{Columns, ErrorKind, Function, NIL, Outcome};
 
-use crate::around::{self, Zone};
 use crate::evidence::{self, Prover};
+use crate::windows::{self, Zone};
 
 /// Why the values do not prove the keys linearizable; `None` if they do. Skips the keys for which
 /// `elsewhere` is true. One pass over the operations and two over the values.
 pub fn refute(columns: &Columns, elsewhere: Option<&dyn Fn(u32) -> bool>, prover: Prover) -> Option<String> {
-    let values = Values::gather(columns, Names::Own, elsewhere);
-    let values = values.or_else(|_| Values::gather(columns, Names::Given(HashMap::default()), elsewhere));
+    let values = ValueTable::gather(columns, Indexing::Direct, elsewhere);
+    let values = values.or_else(|_| ValueTable::gather(columns, Indexing::Hashed(HashMap::default()), elsewhere));
     match values {
         Ok(mut values) => {
             let order = values.order();
             values.refute(order.iter().copied()).or_else(|| values.refute_misses(columns, &order, prover))
         }
-        Err(Stop::Unusual) => Some("there are too many values to be looked at".to_string()),
-        Err(Stop::Wrong(i)) => Some(format!("operation {i} is not the first of its value, or out of order")),
+        Err(GatherError::NotDense) => Some("there are too many values to be looked at".to_string()),
+        Err(GatherError::Wrong(i)) => Some(format!("operation {i} is not the first of its value, or out of order")),
     }
 }
 
 /// The prefetch distance in operations, and the number of values allocated at a time.
-const AHEAD: usize = 128;
+const PREFETCH_DISTANCE: usize = 128;
 
 /// The prefetch distance in failed compare-and-sets.
-const SOON: usize = 16;
+const MISS_PREFETCH_DISTANCE: usize = 16;
 
 /// How values and keys are mapped to indices.
-enum Names {
+enum Indexing {
     /// They are their own indices: values are small and belong to one key each.
-    Own,
+    Direct,
     /// By a hash map, in order of appearance.
-    Given(HashMap<(u32, u64), u32, BuildHasherDefault<Fingerprint>>),
+    Hashed(HashMap<(u32, u64), u32, BuildHasherDefault<Fingerprint>>),
 }
 
 /// Why operations could not be gathered.
-enum Stop {
+enum GatherError {
     /// Values or keys are not small numbers, or two keys share a value.
-    Unusual,
+    NotDense,
     /// An operation that no order explains.
     Wrong(usize),
 }
@@ -74,7 +74,7 @@ const FOUND: u32 = 16;
 const PLACED: u32 = 32;
 
 /// The flags that an operation sets on its value, by function and outcome.
-const SAYS: [[u32; 3]; 3] = [[LIVE, 0, 0], [WRITTEN | LIVE, 0, WRITTEN], [WRITTEN | LIVE | CAS, 0, WRITTEN | CAS]];
+const FLAGS: [[u32; 3]; 3] = [[LIVE, 0, 0], [WRITTEN | LIVE, 0, WRITTEN], [WRITTEN | LIVE | CAS, 0, WRITTEN | CAS]];
 
 /// The initial value of every key.
 const INITIAL: u32 = u32::MAX;
@@ -82,20 +82,20 @@ const NONE: u32 = u32::MAX - 1;
 
 /// The summary of the operations on one value.
 #[derive(Clone, Copy)]
-struct Value {
+struct ValueSummary {
     /// The earliest completion.
     f: u64,
     /// The latest invocation.
     s: u64,
     key: u32,
-    says: u32,
+    flags: u32,
 }
 
-const UNKNOWN: Value = Value { f: u64::MAX, s: 0, key: 0, says: 0 };
+const UNKNOWN: ValueSummary = ValueSummary { f: u64::MAX, s: 0, key: 0, flags: 0 };
 
 /// The state of one key during the replay.
 #[derive(Clone, Copy)]
-struct Key {
+struct KeyProgress {
     /// The latest invocation so far.
     latest: u64,
     value: u32,
@@ -103,15 +103,15 @@ struct Key {
     gone: u64,
 }
 
-const UNTOUCHED: Key = Key { latest: 0, value: INITIAL, gone: u64::MAX };
+const UNTOUCHED: KeyProgress = KeyProgress { latest: 0, value: INITIAL, gone: u64::MAX };
 
 /// All values of some keys.
-struct Values {
-    all: Vec<Value>,
+struct ValueTable {
+    all: Vec<ValueSummary>,
     /// The bound on values that are their own index.
     room: usize,
-    names: Names,
-    keys: Vec<Key>,
+    names: Indexing,
+    keys: Vec<KeyProgress>,
     /// Per value: the one that its compare-and-set found. Empty without compare-and-sets.
     found: Vec<u32>,
     /// The number of `LIVE` values.
@@ -123,41 +123,45 @@ struct Values {
     zones: Vec<Zone>,
 }
 
-impl Values {
-    fn gather(columns: &Columns, names: Names, elsewhere: Option<&dyn Fn(u32) -> bool>) -> Result<Values, Stop> {
+impl ValueTable {
+    fn gather(
+        columns: &Columns,
+        names: Indexing,
+        elsewhere: Option<&dyn Fn(u32) -> bool>,
+    ) -> Result<ValueTable, GatherError> {
         let (count, room) = (columns.len(), 4 * columns.len() + 1024);
         let keys = match &names {
-            Names::Own => columns.key.iter().fold(0, |most, &key| most.max(key as usize + 1)),
-            Names::Given(_) => 0,
+            Indexing::Direct => columns.key.iter().fold(0, |most, &key| most.max(key as usize + 1)),
+            Indexing::Hashed(_) => 0,
         };
         if keys > room {
-            return Err(Stop::Unusual);
+            return Err(GatherError::NotDense);
         }
         let keys = vec![UNTOUCHED; keys];
-        let all = Vec::with_capacity(count + AHEAD);
+        let all = Vec::with_capacity(count + PREFETCH_DISTANCE);
         let mut values =
-            Values { all, room, names, keys, found: Vec::new(), live: 0, misses: Vec::new(), zones: Vec::new() };
+            ValueTable { all, room, names, keys, found: Vec::new(), live: 0, misses: Vec::new(), zones: Vec::new() };
         // Slices of equal length need no separate bounds checks.
         let (sent, done, key) = (&columns.sent[..count], &columns.done[..count], &columns.key[..count]);
         let (result, argument) = (&columns.result[..count], &columns.argument[..count]);
         let (function, outcome) = (&columns.function[..count], &columns.outcome[..count]);
         // Compare-and-sets are buffered and handled together, to avoid an unpredictable branch.
-        let (mut swaps, mut swapped) = ([(0, 0); AHEAD], 0);
+        let (mut swaps, mut swapped) = ([(0, 0); PREFETCH_DISTANCE], 0);
         let mut now = 0;
         for i in 0..count {
-            if i % AHEAD == 0 {
+            if i % PREFETCH_DISTANCE == 0 {
                 values.find(columns, &swaps[..std::mem::take(&mut swapped)])?;
             }
-            if i % NUMBERS == 0 {
-                fetch_operations(columns, i + AHEAD);
-                fetch_room(&values.all, i % AHEAD, NUMBERS);
+            if i % WORDS_PER_LINE == 0 {
+                prefetch_operations(columns, i + PREFETCH_DISTANCE);
+                prefetch_for_write(&values.all, i % PREFETCH_DISTANCE, WORDS_PER_LINE);
             }
             let (function, outcome) = (function[i], outcome[i]);
-            let says = SAYS[function as usize][outcome as usize];
+            let flags = FLAGS[function as usize][outcome as usize];
             if elsewhere.is_some_and(|elsewhere| elsewhere(key[i])) {
                 continue;
             }
-            if says == 0 {
+            if flags == 0 {
                 if function == Function::Cas && columns.error[i] == ErrorKind::Precondition {
                     values.misses.push(i as u32);
                 }
@@ -166,20 +170,20 @@ impl Values {
             let reads = function == Function::Read;
             let done = select_unpredictable(outcome == Outcome::Info, u64::MAX, done[i]);
             if sent[i] < now || done < sent[i] {
-                return Err(Stop::Wrong(i));
+                return Err(GatherError::Wrong(i));
             }
             now = sent[i];
             let value = select_unpredictable(reads, result[i], argument[i]);
             if value == NIL {
                 values.see_initial(key[i], now);
-                if reads { continue } else { return Err(Stop::Wrong(i)) }
+                if reads { continue } else { return Err(GatherError::Wrong(i)) }
             }
             let at = values.place(key[i], value)?;
-            if !values.see(at, says, now, done) {
-                return Err(Stop::Wrong(i));
+            if !values.see(at, flags, now, done) {
+                return Err(GatherError::Wrong(i));
             }
-            swaps[swapped % AHEAD] = (i as u32, at);
-            swapped += ((says / CAS) & 1) as usize;
+            swaps[swapped % PREFETCH_DISTANCE] = (i as u32, at);
+            swapped += ((flags / CAS) & 1) as usize;
         }
         values.find(columns, &swaps[..swapped])?;
         Ok(values)
@@ -193,22 +197,22 @@ impl Values {
     /// Records an operation on a value. Returns false for a second mutation, or for one invoked
     /// after a read of its value completed.
     #[inline(always)]
-    fn see(&mut self, at: u32, says: u32, sent: u64, done: u64) -> bool {
+    fn see(&mut self, at: u32, flags: u32, sent: u64, done: u64) -> bool {
         let seen = &mut self.all[at as usize];
-        let again = says & WRITTEN & (seen.says | (WRITTEN * u32::from(seen.f < sent)));
-        self.live += (says & !seen.says & LIVE) as usize;
-        (seen.f, seen.s, seen.says) = (seen.f.min(done), sent, seen.says | says);
+        let again = flags & WRITTEN & (seen.flags | (WRITTEN * u32::from(seen.f < sent)));
+        self.live += (flags & !seen.flags & LIVE) as usize;
+        (seen.f, seen.s, seen.flags) = (seen.f.min(done), sent, seen.flags | flags);
         again == 0
     }
 
     /// Records the expected values of these compare-and-sets, given as (operation, value written).
     #[inline]
-    fn find(&mut self, columns: &Columns, swaps: &[(u32, u32)]) -> Result<(), Stop> {
+    fn find(&mut self, columns: &Columns, swaps: &[(u32, u32)]) -> Result<(), GatherError> {
         for (i, at) in swaps {
             let (key, expected) = (columns.key[*i as usize], columns.expected[*i as usize]);
             let found = if expected == NIL { INITIAL } else { self.place(key, expected)? };
             if found != INITIAL {
-                self.all[found as usize].says |= NAMED;
+                self.all[found as usize].flags |= NAMED;
             }
             self.found.resize(self.all.len().max(self.found.len()), NONE);
             self.found[*at as usize] = found;
@@ -218,41 +222,41 @@ impl Values {
 
     /// The index of a value.
     #[inline(always)]
-    fn place(&mut self, key: u32, value: u64) -> Result<u32, Stop> {
-        if let Names::Own = self.names {
+    fn place(&mut self, key: u32, value: u64) -> Result<u32, GatherError> {
+        if let Indexing::Direct = self.names {
             if value >= self.all.len() as u64 {
                 self.grow(value)?;
             }
             let seen = &mut self.all[value as usize];
-            seen.key = select_unpredictable(seen.says == 0, key, seen.key);
-            return if seen.key == key { Ok(value as u32) } else { Err(Stop::Unusual) };
+            seen.key = select_unpredictable(seen.flags == 0, key, seen.key);
+            return if seen.key == key { Ok(value as u32) } else { Err(GatherError::NotDense) };
         }
         Ok(self.given(key, value))
     }
 
     #[cold]
-    fn grow(&mut self, value: u64) -> Result<(), Stop> {
+    fn grow(&mut self, value: u64) -> Result<(), GatherError> {
         if value >= self.room as u64 {
-            return Err(Stop::Unusual);
+            return Err(GatherError::NotDense);
         }
-        self.all.resize((value as usize + 1).next_multiple_of(AHEAD), UNKNOWN);
+        self.all.resize((value as usize + 1).next_multiple_of(PREFETCH_DISTANCE), UNKNOWN);
         Ok(())
     }
 
     fn given(&mut self, key: u32, value: u64) -> u32 {
         let number = self.key(key);
-        let Names::Given(names) = &mut self.names else { return NONE };
+        let Indexing::Hashed(names) = &mut self.names else { return NONE };
         let next = self.all.len() as u32;
         let at = *names.entry((key, value)).or_insert(next);
         if at == next {
-            self.all.push(Value { key: number, ..UNKNOWN });
+            self.all.push(ValueSummary { key: number, ..UNKNOWN });
         }
         at
     }
 
     /// The index of a key.
     fn key(&mut self, key: u32) -> u32 {
-        let Names::Given(names) = &mut self.names else { return key };
+        let Indexing::Hashed(names) = &mut self.names else { return key };
         let next = self.keys.len() as u32;
         let number = *names.entry((key, NIL)).or_insert(next);
         if number == next {
@@ -263,11 +267,11 @@ impl Values {
 }
 
 /// Finding an order.
-impl Values {
+impl ValueTable {
     /// All installed values, in an order that works if any does.
     fn order(&mut self) -> Vec<u32> {
         if self.found.is_empty() {
-            return self.alone();
+            return self.order_without_cas();
         }
         let next = self.followers();
         let heads = self.heads(&next);
@@ -283,17 +287,17 @@ impl Values {
     }
 
     /// The order of a history without compare-and-sets.
-    fn alone(&self) -> Vec<u32> {
+    fn order_without_cas(&self) -> Vec<u32> {
         let mut order = vec![0; self.live + 1];
         let mut count = 0;
         for (value, at) in self.all.iter().zip(0..) {
             // Branch-free, because which values are live is unpredictable.
             order[count] = at;
-            count += (value.says & LIVE) as usize;
+            count += (value.flags & LIVE) as usize;
         }
         order.truncate(count);
-        nearly_sorted(&mut order, |&at| {
-            let Value { f, s, .. } = self.all[at as usize];
+        sort_nearly_sorted(&mut order, |&at| {
+            let ValueSummary { f, s, .. } = self.all[at as usize];
             (rank(f, s), at)
         });
         order
@@ -304,11 +308,11 @@ impl Values {
         let mut heads = Vec::with_capacity(self.live);
         for (value, at) in self.all.iter().zip(0..) {
             // A value that was never installed is skipped like one inside a chain.
-            let found = select_unpredictable(value.says & (LIVE | FOUND) != 0, self.found[at as usize], 0);
+            let found = select_unpredictable(value.flags & (LIVE | FOUND) != 0, self.found[at as usize], 0);
             if found < NONE {
                 continue;
             }
-            let Value { mut f, mut s, .. } = *value;
+            let ValueSummary { mut f, mut s, .. } = *value;
             let mut last = next[at as usize];
             while last != NONE {
                 let value = &self.all[last as usize];
@@ -318,7 +322,7 @@ impl Values {
             // A chain from the initial value comes first, even before one that starts at time 0.
             heads.push((if found == INITIAL { 0 } else { rank(f, s) + 1 }, at));
         }
-        nearly_sorted(&mut heads, |head| *head);
+        sort_nearly_sorted(&mut heads, |head| *head);
         heads
     }
 
@@ -330,11 +334,11 @@ impl Values {
         let mut next = vec![NONE; count + 1];
         for at in 0..count {
             let found = self.found[at] as usize;
-            let follows = (self.all[at].says & (LIVE | FOUND) != 0) & (found < count);
+            let follows = (self.all[at].flags & (LIVE | FOUND) != 0) & (found < count);
             next[select_unpredictable(follows, found, count)] = at as u32;
-            let before = self.all[select_unpredictable(follows, found, at)].says;
+            let before = self.all[select_unpredictable(follows, found, at)].flags;
             if select_unpredictable(follows, before, LIVE) & (LIVE | FOUND) == 0 {
-                self.was_there(found, &mut next);
+                self.mark_installed(found, &mut next);
             }
         }
         next
@@ -342,9 +346,9 @@ impl Values {
 
     /// Marks an unread value as installed because a compare-and-set found it, and so on backwards.
     #[cold]
-    fn was_there(&mut self, mut at: usize, next: &mut [u32]) {
-        while self.all[at].says & (LIVE | FOUND) == 0 {
-            self.all[at].says |= FOUND;
+    fn mark_installed(&mut self, mut at: usize, next: &mut [u32]) {
+        while self.all[at].flags & (LIVE | FOUND) == 0 {
+            self.all[at].flags |= FOUND;
             let found = self.found[at] as usize;
             if found >= self.all.len() {
                 return;
@@ -362,29 +366,29 @@ fn rank(f: u64, s: u64) -> u64 {
 }
 
 /// Replay.
-impl Values {
+impl ValueTable {
     /// Why this order of values does not prove the keys linearizable; `None` if it does.
     fn refute(&mut self, order: impl Iterator<Item = u32>) -> Option<String> {
         let mut placed = 0;
         self.zones.reserve(if self.misses.is_empty() { 0 } else { self.live });
         for at in order {
-            let Some(value) = self.all.get_mut(at as usize).filter(|value| value.says & (WRITTEN | PLACED) == WRITTEN)
+            let Some(value) = self.all.get_mut(at as usize).filter(|value| value.flags & (WRITTEN | PLACED) == WRITTEN)
             else {
                 return Some(format!("value {at} is there twice, or nobody wrote it"));
             };
-            value.says |= PLACED;
+            value.flags |= PLACED;
             let key = &mut self.keys[value.key as usize];
             if value.f < key.latest {
                 return Some(format!("value {at} was there before the one before it was gone"));
             }
             // One combined test, because a branch on `CAS` alone is unpredictable.
             let found = self.found.get(at as usize).map_or(NONE, |found| *found);
-            if (value.says / CAS) & u32::from(found != key.value) != 0 {
+            if (value.flags / CAS) & u32::from(found != key.value) != 0 {
                 return Some(format!("the compare-and-set of value {at} found another value"));
             }
             let (since, before) = (key.latest.max(value.f.min(value.s)), key.value);
             (key.latest, key.value) = (key.latest.max(value.s), at);
-            placed += usize::from(value.says & LIVE != 0);
+            placed += usize::from(value.flags & LIVE != 0);
             if !self.misses.is_empty() {
                 self.zones.push(Zone { by: value.f, f: value.f, s: value.s, lasts: value.f < value.s });
                 (value.f, value.s) = (since, u64::MAX);
@@ -398,8 +402,8 @@ impl Values {
     fn refute_misses(&mut self, columns: &Columns, order: &[u32], prover: Prover) -> Option<String> {
         let mut misses = Vec::new();
         for (place, &i) in self.misses.iter().enumerate() {
-            if let Some(&later) = self.misses.get(place + SOON) {
-                fetch(&self.all, columns.expected[later as usize] as usize);
+            if let Some(&later) = self.misses.get(place + MISS_PREFETCH_DISTANCE) {
+                prefetch(&self.all, columns.expected[later as usize] as usize);
             }
             if !self.fits(columns, i as usize) {
                 misses.push(i);
@@ -422,7 +426,7 @@ impl Values {
                 Some(_) => window.key.iter().copied().collect(),
             }
         };
-        let fit = around::fit(columns, &misses, &zone, &unproven);
+        let fit = windows::fit(columns, &misses, &zone, &unproven);
         (!fit).then(|| format!("operation {} does not fit the instants of the values", misses[0]))
     }
 
@@ -432,15 +436,15 @@ impl Values {
         let (sent, done) = (columns.sent[i], columns.done[i]);
         if expected == NIL {
             let key = match &self.names {
-                Names::Own => Some(key),
-                Names::Given(names) => names.get(&(key, NIL)).copied(),
+                Indexing::Direct => Some(key),
+                Indexing::Hashed(names) => names.get(&(key, NIL)).copied(),
             };
             return key.and_then(|key| self.keys.get(key as usize)).is_some_and(|key| done >= key.gone);
         }
         // A value without a position was never installed.
         self.at(key, expected).is_none_or(|at| {
-            let Value { f: since, s: until, says, .. } = self.all[at];
-            says & PLACED == 0 || sent <= since || until <= done
+            let ValueSummary { f: since, s: until, flags, .. } = self.all[at];
+            flags & PLACED == 0 || sent <= since || until <= done
         })
     }
 
@@ -448,18 +452,18 @@ impl Values {
     #[inline]
     fn at(&self, key: u32, value: u64) -> Option<usize> {
         match &self.names {
-            Names::Own => self.all.get(value as usize).filter(|value| value.key == key).map(|_| value as usize),
-            Names::Given(names) => names.get(&(key, value)).map(|at| *at as usize),
+            Indexing::Direct => self.all.get(value as usize).filter(|value| value.key == key).map(|_| value as usize),
+            Indexing::Hashed(names) => names.get(&(key, value)).map(|at| *at as usize),
         }
     }
 
     /// Widens each value's zone to its chain's. In a verified order, chains are contiguous.
     fn join_chains(&mut self, order: &[u32]) {
-        let follows = |next: u32| self.all[next as usize].says & CAS != 0 && self.found[next as usize] != INITIAL;
+        let follows = |next: u32| self.all[next as usize].flags & CAS != 0 && self.found[next as usize] != INITIAL;
         let mut zones = &mut self.zones[..];
         for chain in order.chunk_by(|_, next| follows(*next)) {
             let (joined, others) = zones.split_at_mut(chain.len());
-            let initial = self.all[chain[0] as usize].says & CAS != 0;
+            let initial = self.all[chain[0] as usize].flags & CAS != 0;
             let f = joined.iter().fold(if initial { 0 } else { u64::MAX }, |f, zone| f.min(zone.f));
             let s = joined.iter().fold(0, |s, zone| s.max(zone.s));
             let lasts = joined[0].lasts && !initial;
@@ -505,7 +509,7 @@ mod tests {
         for (history, valid) in mixes().into_iter().flat_map(|mix| histories("values", mix, 7_000)) {
             let columns = &history.operations;
             assert_eq!(refute(columns, None, no_proof).is_none(), valid, "{history:#?}");
-            let given = Values::gather(columns, Names::Given(HashMap::default()), None);
+            let given = ValueTable::gather(columns, Indexing::Hashed(HashMap::default()), None);
             let holds = given.is_ok_and(|mut values| {
                 let order = values.order();
                 values.refute(order.into_iter()).is_none()
@@ -525,13 +529,14 @@ mod tests {
             let operations = random_history(&mut rng, Mix { cas: 0.6, keys: 1 + round % 2, ..MIX });
             let holds = brute::linearizable(&operations);
             let columns = History::from_operations(operations.iter().copied()).operations;
-            let given = Values::gather(&columns, Names::Given(HashMap::default()), None).is_ok_and(|mut values| {
-                let order = values.order();
-                values
-                    .refute(order.iter().copied())
-                    .or_else(|| values.refute_misses(&columns, &order, no_proof))
-                    .is_none()
-            });
+            let given =
+                ValueTable::gather(&columns, Indexing::Hashed(HashMap::default()), None).is_ok_and(|mut values| {
+                    let order = values.order();
+                    values
+                        .refute(order.iter().copied())
+                        .or_else(|| values.refute_misses(&columns, &order, no_proof))
+                        .is_none()
+                });
             let own = refute(&columns, None, no_proof).is_none();
             assert!(holds || !own && !given, "{operations:#?}");
             (shown, linearizable) = (shown + u32::from(own), linearizable + u32::from(holds));
@@ -545,9 +550,9 @@ mod tests {
         let (mut rng, mut accepted, mut refused) = (Rng::new(Seed(2)), 0, 0);
         for (history, valid) in mixes().into_iter().flat_map(|mix| histories("orders", mix, 1_500)) {
             for _ in 0..10 {
-                let Ok(mut values) = Values::gather(&history.operations, Names::Own, None) else { continue };
+                let Ok(mut values) = ValueTable::gather(&history.operations, Indexing::Direct, None) else { continue };
                 let mut order: Vec<u32> =
-                    (0..values.all.len() as u32).filter(|at| values.all[*at as usize].says != 0).collect();
+                    (0..values.all.len() as u32).filter(|at| values.all[*at as usize].flags != 0).collect();
                 (1..order.len()).for_each(|i| order.swap(i, rng.below(i as u64 + 1) as usize));
                 match rng.below(6) {
                     0 => drop(order.pop()),
@@ -566,7 +571,7 @@ mod tests {
     fn an_order_is_refused_when_a_value_is_missing_or_there_twice() {
         let mut changed = 0;
         for (history, _) in histories("changed", MIX, 2_000).filter(|(_, valid)| *valid) {
-            let gather = || Values::gather(&history.operations, Names::Own, None).ok();
+            let gather = || ValueTable::gather(&history.operations, Indexing::Direct, None).ok();
             let Some(order) = gather().map(|mut values| values.order()) else { continue };
             for at in 0..order.len() {
                 let without = order.iter().enumerate().filter(|(place, _)| *place != at).map(|(_, at)| *at);

@@ -4,16 +4,16 @@ use check_types::models::is_model;
 use check_types::{Edge, EdgeKind, Level, TxnAnomaly, Variant, Verdict};
 use history::txn::Transactions;
 
-use super::closed::{self, Trial};
-use super::definition::State;
-use super::file::{Certificate, Doubt, Numbers, Proof, Refused, Shown};
+use super::closed::{self, WitnessStatus};
+use super::definition::ObjectState;
+use super::file::{Certificate, CertifiedAnomaly, Flaw, IndexList, Proof, Rejection};
 use super::isolation::{self, Commits, Replay, Rule};
 use super::subject::HistoryRef;
 use super::{classes, cycle, models, replay, single, transaction, weaker};
 
 /// The result for a certificate that is not rejected.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Standing {
+pub enum ProofStatus {
     /// It proves its verdict.
     Proven,
     /// It contains no proof of its verdict, for this reason.
@@ -22,31 +22,31 @@ pub enum Standing {
 
 /// Verifies a certificate using only the history and the definition of the model. Takes linear
 /// time, except for the few operations of a witness, whose orders are all tried.
-pub fn verify(subject: HistoryRef<'_>, certificate: &Certificate) -> Result<Standing, Refused> {
+pub fn verify(subject: HistoryRef<'_>, certificate: &Certificate) -> Result<ProofStatus, Rejection> {
     if certificate.operations != subject.len() {
         let (said, are) = (certificate.operations, subject.len());
-        return Err(Refused::at(0, format!("it is of another history: {said} operations, not {are}")));
+        return Err(Rejection::at(0, format!("it belongs to another history: {said} operations, not {are}")));
     }
     if certificate.fingerprint != subject.fingerprint() {
-        return Err(Refused::at(0, "it is of another history: the fingerprints differ"));
+        return Err(Rejection::at(0, "it belongs to another history: the fingerprints differ"));
     }
     if let (Verdict::Valid, Some(why)) = (&certificate.verdict, subject.unobserved()) {
-        return Ok(Standing::Unproven(why));
+        return Ok(ProofStatus::Unproven(why));
     }
     subject.with_initial(&certificate.settings, |subject| verify_proof(subject, certificate))
 }
 
-fn verify_proof(subject: HistoryRef<'_>, certificate: &Certificate) -> Result<Standing, Refused> {
-    let mismatch = || Refused::at(0, format!("this is no proof of `{}`", certificate.verdict.name()));
+fn verify_proof(subject: HistoryRef<'_>, certificate: &Certificate) -> Result<ProofStatus, Rejection> {
+    let mismatch = || Rejection::at(0, format!("this is not a proof of `{}`", certificate.verdict.name()));
     let (proof, verdict) = (&certificate.proof, &certificate.verdict);
     match (proof, verdict) {
-        (Proof::None(why), _) => Ok(Standing::Unproven(why.clone())),
-        (Proof::Order(order), Verdict::Valid) => refuse(order, order_of(subject, certificate, order)?),
+        (Proof::None(why), _) => Ok(ProofStatus::Unproven(why.clone())),
+        (Proof::Order(order), Verdict::Valid) => refuse(order, verify_order(subject, certificate, order)?),
         (Proof::Commits(all), Verdict::Valid) => match subject {
             HistoryRef::Transactions(history) => commits(history, &certificate.model, all),
             _ => Err(mismatch()),
         },
-        (Proof::Witness(witness), Verdict::Invalid) => refuse(witness, witness_of(subject, certificate, witness)?),
+        (Proof::Witness(witness), Verdict::Invalid) => refuse(witness, verify_witness(subject, certificate, witness)?),
         (Proof::Anomalies(all), Verdict::Invalid) => match subject {
             HistoryRef::Transactions(history) => anomalies(history, &certificate.model, all),
             _ => Err(mismatch()),
@@ -55,39 +55,47 @@ fn verify_proof(subject: HistoryRef<'_>, certificate: &Certificate) -> Result<St
     }
 }
 
-fn refuse(numbers: &Numbers, doubt: Option<Doubt>) -> Result<Standing, Refused> {
-    match doubt {
-        None => Ok(Standing::Proven),
-        Some(doubt) => Err(Refused::at(numbers.line(doubt.place), doubt.why)),
+fn refuse(numbers: &IndexList, flaw: Option<Flaw>) -> Result<ProofStatus, Rejection> {
+    match flaw {
+        None => Ok(ProofStatus::Proven),
+        Some(flaw) => Err(Rejection::at(numbers.line(flaw.place), flaw.why)),
     }
 }
 
-fn no_proof(certificate: &Certificate, what: &str) -> Refused {
-    Refused::at(0, format!("{what} proves nothing of `{}` of `{}`", certificate.model, certificate.workload))
+fn no_proof(certificate: &Certificate, what: &str) -> Rejection {
+    Rejection::at(0, format!("{what} proves nothing of `{}` of `{}`", certificate.model, certificate.workload))
 }
 
-fn order_of(subject: HistoryRef<'_>, certificate: &Certificate, order: &Numbers) -> Result<Option<Doubt>, Refused> {
+fn verify_order(
+    subject: HistoryRef<'_>,
+    certificate: &Certificate,
+    order: &IndexList,
+) -> Result<Option<Flaw>, Rejection> {
     let Certificate { workload, model, settings, .. } = certificate;
     match subject {
-        HistoryRef::Registers(history) if is_model(model) => Ok(models::doubt(&history.operations, &order.all, model)),
-        HistoryRef::Objects(history) => match State::first(workload, model, settings) {
+        HistoryRef::Registers(history) if is_model(model) => Ok(models::flaw(&history.operations, &order.all, model)),
+        HistoryRef::Objects(history) => match ObjectState::first(workload, model, settings) {
             Some(first) => Ok(replay::refute(history, &first, &order.all)),
             None => Err(no_proof(certificate, "an order")),
         },
         HistoryRef::Transactions(history) if Level::find(model).is_some() => {
-            Ok(transaction::doubt(history, &order.all, Variant::Realtime))
+            Ok(transaction::flaw(history, &order.all, Variant::Realtime))
         }
         _ => Err(no_proof(certificate, "an order")),
     }
 }
 
-fn witness_of(subject: HistoryRef<'_>, certificate: &Certificate, witness: &Numbers) -> Result<Option<Doubt>, Refused> {
+fn verify_witness(
+    subject: HistoryRef<'_>,
+    certificate: &Certificate,
+    witness: &IndexList,
+) -> Result<Option<Flaw>, Rejection> {
     let Certificate { workload, model, settings, .. } = certificate;
     let mut sorted = witness.all.clone();
     sorted.sort_unstable();
     sorted.dedup();
     if sorted.len() != witness.all.len() || sorted.last().is_some_and(|last| *last as usize >= subject.len()) {
-        return Ok(Some(Doubt::of_all("an operation is there twice, or does not exist")));
+        return Ok(Some(Flaw::global("an operation is there twice, or does not exist")));
     }
     let trial = match subject {
         HistoryRef::Registers(history) if model != "linearizable" => {
@@ -95,65 +103,67 @@ fn witness_of(subject: HistoryRef<'_>, certificate: &Certificate, witness: &Numb
             let why = |explained: bool| match explained {
                 true => "an order explains these operations",
                 false => {
-                    "these operations alone do not tell who wrote what was seen, or are too many to try all orders"
+                    "these operations alone do not determine who wrote what was seen, or are too many to try all orders"
                 }
             };
-            return Ok((shown != Some(true)).then(|| Doubt::of_all(why(shown.is_some()))));
+            return Ok((shown != Some(true)).then(|| Flaw::global(why(shown.is_some()))));
         }
         HistoryRef::Registers(history) => closed::registers(&history.operations, &sorted),
-        HistoryRef::Objects(history) => match State::first(workload, model, settings) {
+        HistoryRef::Objects(history) => match ObjectState::first(workload, model, settings) {
             Some(first) => closed::objects(history, &first, &sorted),
             None => return Err(no_proof(certificate, "a witness")),
         },
         _ => return Err(no_proof(certificate, "a witness")),
     };
     Ok(match trial {
-        Trial::Contradiction => None,
-        Trial::Explained => Some(Doubt::of_all("an order explains these operations")),
-        Trial::TooMany => Some(Doubt::of_all("these are too many operations to try all orders")),
-        Trial::Lacks(those) => {
+        WitnessStatus::Contradiction => None,
+        WitnessStatus::Explained => Some(Flaw::global("an order explains these operations")),
+        WitnessStatus::TooMany => Some(Flaw::global("these are too many operations to try all orders")),
+        WitnessStatus::Lacks(those) => {
             let one = those.first().copied().unwrap_or(0);
-            Some(Doubt::of_all(format!("operation {one} may explain these, and is not among them")))
+            Some(Flaw::global(format!("operation {one} may explain these, and is not among them")))
         }
     })
 }
 
 /// Every order must satisfy its rule, and together they must exclude all that the level forbids.
-fn commits(history: &Transactions, level: &str, all: &[(Rule, Variant, Numbers)]) -> Result<Standing, Refused> {
-    let level = Level::find(level).ok_or_else(|| Refused::at(0, format!("there is no level `{level}`")))?;
+fn commits(history: &Transactions, level: &str, all: &[(Rule, Variant, IndexList)]) -> Result<ProofStatus, Rejection> {
+    let level = Level::find(level).ok_or_else(|| Rejection::at(0, format!("there is no level `{level}`")))?;
     let mut shown = Vec::new();
     for (rule, keep, order) in all {
         let commits = Commits { rule: *rule, keep: *keep, order: order.all.clone() };
         match isolation::replay(history, &commits) {
             Replay::Fits => shown.push(commits),
-            Replay::Doubt(doubt) => return Err(Refused::at(order.line(doubt.place), doubt.why)),
-            Replay::TooLong => return Ok(Standing::Unproven("it takes too long to replay the order".to_string())),
+            Replay::Flaw(flaw) => return Err(Rejection::at(order.line(flaw.place), flaw.why)),
+            Replay::TooLong => return Ok(ProofStatus::Unproven("it takes too long to replay the order".to_string())),
         }
     }
     let other = || format!("these orders do not prove `{}`", level.name);
-    Ok(if isolation::proves(history, &shown, level) { Standing::Proven } else { Standing::Unproven(other()) })
+    Ok(if isolation::proves(history, &shown, level) { ProofStatus::Proven } else { ProofStatus::Unproven(other()) })
 }
 
 /// Every anomaly must be real, and the level must forbid one that is verified completely.
-fn anomalies(history: &Transactions, level: &str, all: &[Shown]) -> Result<Standing, Refused> {
-    let level = Level::find(level).ok_or_else(|| Refused::at(0, format!("there is no level `{level}`")))?;
+fn anomalies(history: &Transactions, level: &str, all: &[CertifiedAnomaly]) -> Result<ProofStatus, Rejection> {
+    let level = Level::find(level).ok_or_else(|| Rejection::at(0, format!("there is no level `{level}`")))?;
     let mut proven = false;
     for shown in all {
         let anomaly = anomaly(history, shown)?;
-        if let Some(doubt) = cycle::refute(history, &anomaly) {
-            return Err(Refused::at(shown.line, doubt));
+        if let Some(flaw) = cycle::refute(history, &anomaly) {
+            return Err(Rejection::at(shown.line, flaw));
         }
         proven |= match &anomaly.cycle[..] {
             [] => single::is_whole(history, &anomaly) && level.forbids(shown.class, shown.variant),
-            cycle => classes::of_cycle(history, cycle).iter().any(|(class, variant)| level.forbids(*class, *variant)),
+            cycle => {
+                classes::classify_cycle(history, cycle).iter().any(|(class, variant)| level.forbids(*class, *variant))
+            }
         };
     }
-    let told = || "what is told of it is not shown by the operations alone".to_string();
-    Ok(if proven { Standing::Proven } else { Standing::Unproven(told()) })
+    let told = || "the operations alone do not prove the anomaly".to_string();
+    Ok(if proven { ProofStatus::Proven } else { ProofStatus::Unproven(told()) })
 }
 
-fn anomaly(history: &Transactions, shown: &Shown) -> Result<TxnAnomaly, Refused> {
-    let wrong = |why: String| Refused::at(shown.line, why);
+fn anomaly(history: &Transactions, shown: &CertifiedAnomaly) -> Result<TxnAnomaly, Rejection> {
+    let wrong = |why: String| Rejection::at(shown.line, why);
     let named = shown.edges.iter().flat_map(|(_, from, to, _)| [*from, *to]);
     if let Some(t) = shown.transactions.iter().copied().chain(named).find(|t| *t as usize >= history.len()) {
         return Err(wrong(format!("there is no transaction {t}")));
@@ -168,7 +178,7 @@ fn anomaly(history: &Transactions, shown: &Shown) -> Result<TxnAnomaly, Refused>
         }
         Ok(Edge::new(kind, *from, *to, found.unwrap_or(0) as u32))
     };
-    let cycle = shown.edges.iter().map(edge).collect::<Result<Vec<Edge>, Refused>>()?;
+    let cycle = shown.edges.iter().map(edge).collect::<Result<Vec<Edge>, Rejection>>()?;
     let (class, variant) = (shown.class, shown.variant);
     Ok(TxnAnomaly { class, variant, story: Vec::new(), transactions: shown.transactions.clone(), cycle })
 }

@@ -8,9 +8,9 @@
 //!   when the process must know of it. It ends with an order, which is the proof, or with a write
 //!   that must precede itself.
 
-use super::causes::{Causes, INITIAL, NONE};
-use super::models::Reader;
-use super::walk::{Viewer, Walk};
+use super::causes::{CausalOrder, INITIAL, NONE};
+use super::models::SessionChecker;
+use super::traversal::{Traversal, Visitor};
 
 /// Which writes a process sees, and in which order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -25,7 +25,7 @@ pub(super) enum Rule {
 
 /// Replays the view of one process after another.
 pub(super) struct View<'a> {
-    causes: &'a Causes,
+    causes: &'a CausalOrder,
     rule: Rule,
     replay: u32,
     /// Per key: the last write applied, and in which replay.
@@ -34,18 +34,18 @@ pub(super) struct View<'a> {
     below: Vec<u32>,
     /// Per session: the last replay that must explain its reads.
     reader: Vec<u32>,
-    forced: Forced,
+    forced: ForcedOrder,
 }
 
 /// Forced orderings between writes, in the view of one process.
-struct Forced {
+struct ForcedOrder {
     /// Per later write: its last entry in `pairs`.
     last: Vec<u32>,
     /// Linked lists: the earlier write, and the previous entry.
     pairs: Vec<(u32, u32)>,
 }
 
-impl Forced {
+impl ForcedOrder {
     fn before(&self, op: u32) -> impl Iterator<Item = u32> + '_ {
         let pair = |at: u32| self.pairs.get(at as usize).copied();
         std::iter::successors(pair(self.last[op as usize]), move |(_, next)| pair(*next)).map(|(before, _)| before)
@@ -62,7 +62,7 @@ impl Forced {
     }
 }
 
-impl Viewer for View<'_> {
+impl Visitor for View<'_> {
     fn before(&self, op: u32, needed: &mut Vec<u32>) {
         let sees = self.rule != Rule::Pram || self.is_own(op);
         let source = if sees { self.causes.source[op as usize] } else { NONE };
@@ -91,8 +91,8 @@ impl Viewer for View<'_> {
     }
 }
 
-impl Reader for View<'_> {
-    fn explain(&mut self, sessions: &[u32], walk: &mut Walk) -> Result<(), u32> {
+impl SessionChecker for View<'_> {
+    fn explain(&mut self, sessions: &[u32], walk: &mut Traversal) -> Result<(), u32> {
         // Other processes usually need the same order of writes, but not always.
         let known = !self.forced.pairs.is_empty();
         self.settle(sessions, walk).or_else(|place| {
@@ -103,7 +103,7 @@ impl Reader for View<'_> {
 }
 
 impl<'a> View<'a> {
-    pub fn new(causes: &'a Causes, rule: Rule) -> View<'a> {
+    pub fn new(causes: &'a CausalOrder, rule: Rule) -> View<'a> {
         let none = vec![NONE; causes.key.len()];
         View {
             causes,
@@ -112,12 +112,12 @@ impl<'a> View<'a> {
             last: vec![(INITIAL, 0); causes.keys],
             below: none.clone(),
             reader: vec![0; causes.sessions.len()],
-            forced: Forced { last: none, pairs: Vec::new() },
+            forced: ForcedOrder { last: none, pairs: Vec::new() },
         }
     }
 
     /// Replays until no further ordering is forced.
-    fn settle(&mut self, sessions: &[u32], walk: &mut Walk) -> Result<(), u32> {
+    fn settle(&mut self, sessions: &[u32], walk: &mut Traversal) -> Result<(), u32> {
         loop {
             let known = self.forced.pairs.len();
             walk.begin();

@@ -10,26 +10,26 @@ use std::collections::{BTreeMap, HashSet};
 
 use history::{Columns, Function, NIL, Outcome};
 
-const MOST: usize = 24;
+const MAX_OPERATIONS: usize = 24;
 /// The total number of steps of all searches.
-const STEPS: usize = 200_000;
+const MAX_STEPS: usize = 200_000;
 
 /// Whether these operations (ascending) contradict the model by themselves. `None`: it cannot be
 /// told from them, or takes too long. Linear in the history, and a bounded search.
 pub fn contradicts(columns: &Columns, model: &str, witness: &[u32]) -> Option<bool> {
     let ops = operations(columns, witness);
-    if ops.len() > MOST {
+    if ops.len() > MAX_OPERATIONS {
         return None;
     }
-    let mut scene = Scene { sources: Vec::new(), steps: STEPS, ops };
+    let mut scene = WitnessHistory { sources: Vec::new(), steps: MAX_STEPS, ops };
     for at in 0..scene.ops.len() {
         match scene.source(columns, at) {
             Source::Nobody => return Some(true),
             Source::Unclear => return None,
-            Source::Known(source) => scene.sources.push(source),
+            Source::Knowledge(source) => scene.sources.push(source),
         }
     }
-    let kept = scene.keeps(model)?;
+    let kept = scene.satisfies(model)?;
     (scene.steps > 0).then_some(!kept)
 }
 
@@ -77,12 +77,12 @@ fn operations(columns: &Columns, witness: &[u32]) -> Vec<Op> {
 /// Who wrote what an operation saw.
 enum Source {
     /// An operation of the witness; `None` if it read nothing, or the initial value.
-    Known(Option<usize>),
+    Knowledge(Option<usize>),
     Nobody,
     Unclear,
 }
 
-struct Scene {
+struct WitnessHistory {
     ops: Vec<Op>,
     sources: Vec<Option<usize>>,
     steps: usize,
@@ -90,10 +90,10 @@ struct Scene {
 
 type Matrix = Vec<Vec<bool>>;
 
-impl Scene {
+impl WitnessHistory {
     fn source(&self, columns: &Columns, at: usize) -> Source {
         let op = &self.ops[at];
-        let Some(value) = op.needs else { return if op.unclear { Source::Unclear } else { Source::Known(None) } };
+        let Some(value) = op.needs else { return if op.unclear { Source::Unclear } else { Source::Knowledge(None) } };
         let writes = |i: &u32| {
             let at = *i as usize;
             columns.key[at] == op.key
@@ -104,18 +104,18 @@ impl Scene {
         };
         let mut writers = (0..columns.len() as u32).filter(writes);
         match (writers.next(), writers.next()) {
-            (None, _) if value == NIL => Source::Known(None),
+            (None, _) if value == NIL => Source::Knowledge(None),
             (None, _) => Source::Nobody,
             (Some(one), None) if value != NIL => {
                 let place = self.ops.iter().position(|other| other.index == one);
-                place.map_or(Source::Unclear, |place| Source::Known(Some(place)))
+                place.map_or(Source::Unclear, |place| Source::Knowledge(Some(place)))
             }
             _ => Source::Unclear,
         }
     }
 
     /// Whether the model holds; `None` for an unknown model.
-    fn keeps(&mut self, model: &str) -> Option<bool> {
+    fn satisfies(&mut self, model: &str) -> Option<bool> {
         let all: Vec<usize> = (0..self.ops.len()).collect();
         let order = self.matrix(|scene, a, b| scene.precedes(a, b));
         let causes = closure(self.matrix(|scene, a, b| scene.precedes(a, b) || scene.sources[b] == Some(a)));
@@ -145,7 +145,7 @@ impl Scene {
         })
     }
 
-    fn matrix(&self, related: impl Fn(&Scene, usize, usize) -> bool) -> Matrix {
+    fn matrix(&self, related: impl Fn(&WitnessHistory, usize, usize) -> bool) -> Matrix {
         let count = self.ops.len();
         (0..count).map(|a| (0..count).map(|b| related(self, a, b)).collect()).collect()
     }
@@ -210,7 +210,7 @@ impl Scene {
     /// Whether each process can order each key's writes so that it always read the latest visible
     /// one.
     fn has_views(&mut self, model: &str) -> bool {
-        let writes = |scene: &Scene, i: usize| scene.ops[i].sets.is_some();
+        let writes = |scene: &WitnessHistory, i: usize| scene.ops[i].sets.is_some();
         let needed = closure(self.matrix(|scene, a, b| match model {
             "monotonic-writes" => scene.precedes(a, b) && writes(scene, a) && writes(scene, b),
             "writes-follow-reads" => {

@@ -6,8 +6,8 @@ use std::hash::Hash;
 
 use history::{Columns, ErrorKind, Function, NIL, Outcome};
 
-const MOST: usize = 128;
-const STATES: usize = 100_000;
+const MAX_OPERATIONS: usize = 128;
+const MAX_STATES: usize = 100_000;
 
 /// Whether no order explains these operations, given as (invocation, completion or never).
 /// `step(i, state)` applies operation `i`, if it is possible. `None`: too many to try.
@@ -16,7 +16,7 @@ pub fn contradicts<S: Clone + Eq + Hash>(
     initial: S,
     step: impl Fn(usize, &S) -> Option<S>,
 ) -> Option<bool> {
-    if operations.len() > MOST {
+    if operations.len() > MAX_OPERATIONS {
         return None;
     }
     let mut tried: HashSet<(u128, S)> = HashSet::new();
@@ -25,7 +25,7 @@ pub fn contradicts<S: Clone + Eq + Hash>(
         let left = || (0..operations.len()).filter(move |i| taken & (1 << i) == 0);
         // The first operation to return must precede everything invoked after that.
         let Some(first) = left().filter_map(|i| operations[i].1).min() else { return Some(false) };
-        if tried.len() > STATES {
+        if tried.len() > MAX_STATES {
             return None;
         }
         for i in left().filter(|i| operations[*i].0 <= first) {

@@ -1,6 +1,6 @@
-//! Whether a history keeps what a model promises, and if not, why.
+//! Checks a history against a consistency model, and explains violations.
 //!
-//! Judge a history in JSON Lines (`History::open(path)` reads a file, a run folder and other tools'
+//! Check a history in JSON Lines (`History::open(path)` reads a file, a run folder and other tools'
 //! formats):
 //!
 //! ```
@@ -17,7 +17,7 @@
 //! # Ok::<(), history::TextError>(())
 //! ```
 //!
-//! Judge operations that a test has made in memory:
+//! Check operations that a test has built in memory:
 //!
 //! ```
 //! use base::{NodeId, ProcessId, Time};
@@ -35,37 +35,28 @@
 //! assert_eq!(check(&history, &LINEARIZABLE, &Options::default()).verdict, Verdict::Valid);
 //! ```
 //!
-//! An object of one's own is a [`SequentialModel`] of ten lines: see [`sequential`], whose example
-//! is a whole test.
+//! To check an object of your own, implement [`SequentialModel`]; [`sequential`] has an example.
 //!
 //! # The map
 //!
-//! What others call:
+//! This crate is the facade of the crates in `checkers/`.
 //!
-//! - [`check()`]: registers against a [`Model`] of [`MODELS`] give a [`Report`]: the [`Verdict`],
-//!   its [`Anomaly`]s, what it took. [`Options`] say how, a [`Limit`] stops it from outside and
-//!   shows how far it is.
-//! - [`check_object`]: queues, stacks, sets, counters, locks, logs, banks against an [`Object`] of
-//!   [`OBJECTS`].
-//! - [`txn::check_transactions`]: every isolation level of transactions at once.
-//! - [`Workload`]: imported histories of any of these; [`WORKLOADS`] is the registry,
-//!   [`workload::recognise()`] finds the one.
-//! - [`sequential`]: the exact search over any object of one's own; [`assert_linearizable`] for
-//!   `cargo test`.
-//! - [`stream`]: checkers that run while the load runs.
-//! - [`certificate`]: proofs as files, and verdicts checked again by the definitions, apart from
-//!   the checkers.
+//! - [`check()`]: checks registers against one of [`MODELS`] and returns a [`Report`]. [`Options`]
+//!   configure it, and a [`Limit`] cancels it. [`consistency`] has the weaker models.
+//! - [`check_object`]: checks queues, stacks, sets, counters, locks, logs and banks ([`OBJECTS`]).
+//! - [`txn::check_transactions`]: checks transactions against every isolation level at once.
+//! - [`Workload`]: checks an imported history of any of these kinds. [`WORKLOADS`] is the registry,
+//!   and [`workload::recognise()`] guesses the workload.
+//! - [`sequential`]: the exact search for any object; [`assert_linearizable`] is for `cargo test`.
+//! - [`stream`]: online checkers, which run during the load.
+//! - [`certificate`]: proofs of verdicts as files, and their independent verification.
 //! - [`lost_writes`], [`losses`]: acknowledged writes that the final reads contradict.
-//! - [`explain`]: a witness in words; [`picture`]: as an SVG. Finding and explaining are apart.
-//!
-//! Inside: `register` decides registers by zones, `exact` searches what zones cannot decide,
-//! `witness` makes the smallest contradiction of suspects, `minimal` that of anything; `words`
-//! calls things as a history does; [`consistency`] has the models weaker than linearizability;
-//! `fetch` asks for memory before it is needed, `initial` finds values that registers began with.
+//! - [`explain`]: a counterexample in sentences; [`picture`]: as an SVG.
 
 #![forbid(unsafe_code)]
 
 pub mod certificate;
+mod compat;
 mod lost;
 pub mod sequential;
 pub mod workload;
@@ -94,7 +85,9 @@ pub use check_stream as stream;
 #[doc(inline)]
 pub use check_txn as txn;
 pub use check_types::{Limit, Options, Verdict};
+#[doc(hidden)]
+pub use compat::*;
 pub use lost::{Loss, LostWrite, losses, lost_writes};
 pub use object::{OBJECTS, Object, check_object};
 pub use sequential::{SequentialModel, assert_linearizable};
-pub use workload::{Question, Refusal, WORKLOADS, Workload};
+pub use workload::{CheckError, CheckRequest, WORKLOADS, Workload};

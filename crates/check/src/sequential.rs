@@ -1,5 +1,4 @@
-//! Objects of one's own: ten lines that say what the object does one operation at a time are enough
-//! to judge whether a concurrent history of it is linearizable.
+//! Checks linearizability of an object of your own, given its sequential specification.
 //!
 //! ```
 //! use check::sequential::{Recording, SequentialModel};
@@ -38,12 +37,15 @@
 //! check::assert_linearizable(&Counter, &history.finish());
 //! ```
 //!
-//! - [`SequentialModel`]: the object; [`Interval`]: one operation on it; [`Recording`]: makes the
+//! - [`SequentialModel`]: the specification; [`Interval`]: one operation; [`Recording`]: records a
 //!   history in a test.
-//! - [`linearize`]: the search, within a [`Budget`]; [`contradiction`]: the few operations that
-//!   cannot be explained; [`assert_linearizable`]: for `cargo test`.
+//! - [`linearize`]: searches for an order within a [`Budget`]; [`contradiction`]: finds a small
+//!   counterexample; [`assert_linearizable`]: does both, for `cargo test`.
 
 pub use check_search::{
-    Budget, Interval, IntervalOf, Linearized, Recording, Searched, SequentialModel, assert_linearizable, contradiction,
-    linearize,
+    Budget, Interval, IntervalOf, Linearization, Recording, SearchResult, SequentialModel, assert_linearizable,
+    contradiction, linearize,
 };
+
+#[doc(hidden)]
+pub use crate::compat::sequential::*;

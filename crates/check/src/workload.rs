@@ -25,14 +25,17 @@ use history::event::{Events, Wrong};
 
 use shape::Shape;
 
-pub(crate) use register::registers_of;
+pub(crate) use register::register_history;
 
-pub use recognise::{Reading, readings, recognise};
+pub use recognise::{Interpretation, interpretations, recognise};
 pub use verifier::observed;
+
+#[doc(hidden)]
+pub use crate::compat::workload::*;
 
 /// What to check a history for, and how.
 #[derive(Clone, Debug, Default)]
-pub struct Question {
+pub struct CheckRequest {
     /// The model; the workload's default if `None`.
     pub model: Option<String>,
     /// The workload's settings, such as `permits=3`.
@@ -41,7 +44,7 @@ pub struct Question {
     pub options: Options,
 }
 
-impl Question {
+impl CheckRequest {
     /// The initial value of every register.
     fn initial(&self) -> Option<&String> {
         self.settings.get(INITIAL)
@@ -53,9 +56,9 @@ impl Question {
     }
 
     /// The setting of this name as a number.
-    fn number<T: std::str::FromStr>(&self, name: &str) -> Result<Option<T>, Refusal> {
+    fn number<T: std::str::FromStr>(&self, name: &str) -> Result<Option<T>, CheckError> {
         let parse = |text: &String| {
-            text.parse().map_err(|_| Refusal::Unsupported(format!("`{name}` expects a number, not `{text}`")))
+            text.parse().map_err(|_| CheckError::Unsupported(format!("`{name}` expects a number, not `{text}`")))
         };
         self.settings.get(name).map(parse).transpose()
     }
@@ -63,16 +66,16 @@ impl Question {
 
 /// Why a history could not be checked.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Refusal {
+pub enum CheckError {
     /// An event that means nothing to this workload.
     Malformed(Wrong),
     /// The workload has no such model or setting, or there is no such workload.
     Unsupported(String),
 }
 
-impl From<Wrong> for Refusal {
-    fn from(wrong: Wrong) -> Refusal {
-        Refusal::Malformed(wrong)
+impl From<Wrong> for CheckError {
+    fn from(wrong: Wrong) -> CheckError {
+        CheckError::Malformed(wrong)
     }
 }
 
@@ -88,13 +91,13 @@ pub struct Workload {
     pub models: &'static [&'static str],
     /// Its settings: name and meaning.
     pub settings: &'static [(&'static str, &'static str)],
-    pub(crate) decide: fn(&Events, &str, &Question) -> Result<Report, Refusal>,
+    pub(crate) decide: fn(&Events, &str, &CheckRequest) -> Result<Report, CheckError>,
 }
 
 /// The setting of registers that do not begin empty.
 pub const INITIAL: &str = "initial";
-const BEGINS: (&str, &str) =
-    (INITIAL, "what every register holds at first, as the history writes it: `0`, `abc`; nothing if not told");
+const INITIAL_SETTING: (&str, &str) =
+    (INITIAL, "what every register holds at first, as the history writes it: `0`, `abc`; nothing by default");
 
 /// The model that applies the rules of Jepsen's checker of the same name as the workload.
 pub const JEPSEN: &str = "jepsen";
@@ -140,39 +143,38 @@ impl Workload {
     }
 
     /// A note on how an ambiguous history was interpreted, and how to override that.
-    pub fn remark(&self, events: &Events, question: &Question) -> Option<String> {
+    pub fn remark(&self, events: &Events, request: &CheckRequest) -> Option<String> {
         if self.name == "counter" && !events.functions().any(|function| function == "read") {
             return Some("the history has no read, so it cannot show a lost addition".to_string());
         }
         let is_register = self.settings.iter().any(|(name, _)| *name == register::TUPLES);
-        (is_register && !question.settings.contains_key(register::TUPLES)).then(|| register::remark(events)).flatten()
+        (is_register && !request.settings.contains_key(register::TUPLES)).then(|| register::remark(events)).flatten()
     }
 
     /// Checks a history. A checker that panics gives `unknown`. If the history comes from a tool
     /// whose levels include session order, that stronger level is checked and named in the report.
-    pub fn judge(&self, events: &Events, question: &Question) -> Result<Report, Refusal> {
-        let model = question.model.as_deref().unwrap_or(self.models[0]);
+    pub fn check(&self, events: &Events, request: &CheckRequest) -> Result<Report, CheckError> {
+        let model = request.model.as_deref().unwrap_or(self.models[0]);
         let Some(model) = self.models.iter().copied().find(|known| *known == model) else {
             let known = self.models.join("`, `");
-            return Err(Refusal::Unsupported(format!(
-                "`{}` cannot be held against `{model}`, only against `{known}`",
+            return Err(CheckError::Unsupported(format!(
+                "`{}` cannot be checked against `{model}`, only against `{known}`",
                 self.name
             )));
         };
         let model = if events.levels_with_sessions.is_some() { level::with_sessions(model) } else { model };
-        if let Some(name) = question.settings.keys().find(|name| !self.settings.iter().any(|(known, _)| known == name))
-        {
-            return Err(Refusal::Unsupported(format!("`{}` has no setting `{name}`", self.name)));
+        if let Some(name) = request.settings.keys().find(|name| !self.settings.iter().any(|(known, _)| known == name)) {
+            return Err(CheckError::Unsupported(format!("`{}` has no setting `{name}`", self.name)));
         }
-        if let Some(shape) = Shape::of(self.name, model) {
+        if let Some(shape) = Shape::for_workload(self.name, model) {
             shape.check(events, self.name)?;
         }
-        let decide = std::panic::AssertUnwindSafe(|| (self.decide)(events, model, question));
+        let decide = std::panic::AssertUnwindSafe(|| (self.decide)(events, model, request));
         let judged = std::panic::catch_unwind(decide)
             .unwrap_or_else(|_| Ok(Report::new(model, Verdict::bug("the checker failed"), events.len())));
         let judged = judged.map(|report| Report { model, ..report });
         let timeless = || {
-            let reason = "the history tells no times, so it does not show whether this order was kept";
+            let reason = "the history records no times, so it does not show whether this order was kept";
             (!events.real_time && (model == "linearizable" || self.name.ends_with("counter")))
                 .then(|| reason.to_string())
         };

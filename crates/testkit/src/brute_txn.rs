@@ -22,6 +22,9 @@ pub use parallel::parallel;
 pub use random::{Shape, random_transactions};
 pub use statements::statement_snapshots;
 
+#[doc(hidden)]
+pub use crate::compat::brute_txn::*;
+
 /// The order that a level must respect besides data dependencies.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Keep {
@@ -101,7 +104,7 @@ pub enum Axiom {
 /// Whether some commit order satisfies an axiom.
 pub fn axiomatic(history: &Transactions, axiom: Axiom, keep: Keep) -> bool {
     some_subset(history, |members| {
-        let Some(sees) = Sees::of(history, members, keep) else { return false };
+        let Some(sees) = Sees::new(history, members, keep) else { return false };
         let before = |a: u32, b: u32| must_precede(history, keep, a, b) || sees.direct(a, b);
         orders(members, &before, &mut |order| sees.keeps(history, order, axiom))
     })
@@ -119,7 +122,7 @@ struct Sees {
 
 impl Sees {
     /// `None` if a read has no good writer or contradicts its own transaction.
-    fn of(history: &Transactions, members: &[u32], keep: Keep) -> Option<Sees> {
+    fn new(history: &Transactions, members: &[u32], keep: Keep) -> Option<Sees> {
         let mut reads = Vec::new();
         for t in members.iter().filter(|t| history.outcome[**t as usize] == Outcome::Ok) {
             for (place, op) in history.ops(*t).iter().enumerate().filter(|(_, op)| is_known_read(op)) {

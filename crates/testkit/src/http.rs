@@ -8,9 +8,12 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::thread::JoinHandle;
 
+#[doc(hidden)]
+pub use crate::compat::http::*;
+
 /// One request.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Asked {
+pub struct HttpRequest {
     /// `GET`, `PUT`, ...
     pub method: String,
     /// The path with its query.
@@ -45,7 +48,7 @@ impl Server {
     ///
     /// # Panics
     /// If no port is free.
-    pub fn start(answer: impl Fn(&Asked) -> (Vec<u8>, Then) + Send + Sync + 'static) -> Server {
+    pub fn start(answer: impl Fn(&HttpRequest) -> (Vec<u8>, Then) + Send + Sync + 'static) -> Server {
         let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
         let address = listener.local_addr().expect("its address");
         let over = Arc::new(AtomicBool::new(false));
@@ -74,12 +77,12 @@ impl Drop for Server {
     }
 }
 
-fn serve(mut stream: &TcpStream, answer: &dyn Fn(&Asked) -> (Vec<u8>, Then)) {
+fn serve(mut stream: &TcpStream, answer: &dyn Fn(&HttpRequest) -> (Vec<u8>, Then)) {
     let _ = stream.set_nodelay(true);
     let mut reader = BufReader::new(stream);
     for before in 0.. {
-        let Some(asked) = read(&mut reader, before) else { return };
-        let (bytes, then) = answer(&asked);
+        let Some(request) = read(&mut reader, before) else { return };
+        let (bytes, then) = answer(&request);
         if stream.write_all(&bytes).is_err() || then == Then::Close {
             let _ = stream.shutdown(Shutdown::Both);
             return;
@@ -87,7 +90,7 @@ fn serve(mut stream: &TcpStream, answer: &dyn Fn(&Asked) -> (Vec<u8>, Then)) {
     }
 }
 
-fn read(reader: &mut impl BufRead, before: usize) -> Option<Asked> {
+fn read(reader: &mut impl BufRead, before: usize) -> Option<HttpRequest> {
     let mut line = || {
         let mut line = String::new();
         let length = reader.read_line(&mut line).ok()?;
@@ -95,15 +98,15 @@ fn read(reader: &mut impl BufRead, before: usize) -> Option<Asked> {
     };
     let first = line()?;
     let (method, path) = first.strip_suffix(" HTTP/1.1")?.split_once(' ')?;
-    let mut asked = Asked { method: method.into(), path: path.into(), before, ..Asked::default() };
+    let mut request = HttpRequest { method: method.into(), path: path.into(), before, ..HttpRequest::default() };
     while let Some((name, value)) = line()?.split_once(':') {
-        asked.headers.insert(name.to_lowercase(), value.trim().to_string());
+        request.headers.insert(name.to_lowercase(), value.trim().to_string());
     }
-    let length = asked.headers.get("content-length").map_or(0, |length| length.parse().expect("a length"));
+    let length = request.headers.get("content-length").map_or(0, |length| length.parse().expect("a length"));
     let mut body = vec![0; length];
     reader.read_exact(&mut body).ok()?;
-    asked.body = String::from_utf8(body).ok()?;
-    Some(asked)
+    request.body = String::from_utf8(body).ok()?;
+    Some(request)
 }
 
 /// What a correct store of one node holds, by path.
@@ -112,12 +115,12 @@ pub struct Store(Mutex<BTreeMap<String, String>>);
 
 impl Store {
     /// Writes the body of a `PUT`, reads for every other method; status and body of the answer.
-    pub fn carry_out(&self, asked: &Asked) -> (u16, String) {
+    pub fn carry_out(&self, request: &HttpRequest) -> (u16, String) {
         let mut held = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        if asked.method == "PUT" {
-            held.insert(asked.path.clone(), asked.body.clone());
+        if request.method == "PUT" {
+            held.insert(request.path.clone(), request.body.clone());
             return (200, String::new());
         }
-        held.get(&asked.path).map_or((404, String::new()), |value| (200, value.clone()))
+        held.get(&request.path).map_or((404, String::new()), |value| (200, value.clone()))
     }
 }

@@ -11,21 +11,26 @@
 //! - [`http`]: a scriptable HTTP server; [`codec`]: the common test of message codecs.
 //! - [`script`]: runs folders of transcript tests.
 
+#![forbid(unsafe_code)]
+
 pub mod brute;
 pub mod brute_consistency;
 pub mod brute_guarded;
+pub mod brute_invariants;
 pub mod brute_objects;
-pub mod brute_promises;
-pub mod brute_seen;
+pub mod brute_observers;
 pub mod brute_txn;
 pub mod codec;
+mod compat;
 pub mod http;
-mod need;
+mod requirements;
 pub mod script;
 mod small;
 pub mod store_txn;
 mod timeline;
 
-pub use need::available;
+#[doc(hidden)]
+pub use compat::*;
+pub use requirements::available;
 pub use small::{Mix, Small, every_history, random_history};
 pub use timeline::timeline;

@@ -7,25 +7,25 @@
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 
-use check_types::sort::nearly_sorted;
+use check_types::sort::sort_nearly_sorted;
 use history::object::{Action, NEVER};
 use verifier::counter::Counts;
 
-use super::Part;
+use super::KeyHistory;
 
 /// Why an order of increments does not prove the counter. `Err`: not all increments are by one.
-pub(super) fn refute(part: Part<'_>) -> Result<Option<String>, ()> {
-    let counts = Counts::of(part.calls().map(|(_, call)| call), part.places.len()).ok_or(())?;
+pub(super) fn refute(part: KeyHistory<'_>) -> Result<Option<String>, ()> {
+    let counts = Counts::from_calls(part.calls().map(|(_, call)| call), part.places.len()).ok_or(())?;
     Ok(counts.refute(&increments(&counts)))
 }
 
 /// An order of the operations.
-pub(super) fn order(part: Part<'_>) -> Option<Vec<u32>> {
-    let counts = Counts::of(part.calls().map(|(_, call)| call), part.places.len())?;
+pub(super) fn order(part: KeyHistory<'_>) -> Option<Vec<u32>> {
+    let counts = Counts::from_calls(part.calls().map(|(_, call)| call), part.places.len())?;
     let places: Vec<u32> = part.calls().filter(|(_, call)| call.action == Action::Add).map(|(i, _)| i).collect();
     let reads = part.calls().filter(|(_, call)| call.action == Action::Read && call.is_ok());
     let mut reads: Vec<(i64, u64, u32)> = reads.map(|(i, call)| (call.result, call.invoked, i)).collect();
-    nearly_sorted(&mut reads, |read| *read);
+    sort_nearly_sorted(&mut reads, |read| *read);
     let adds: Vec<u32> = increments(&counts).into_iter().map(|at| places[at as usize]).collect();
     Some(merged(&reads, &adds))
 }

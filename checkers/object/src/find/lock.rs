@@ -1,15 +1,15 @@
 //! Builds the order of an owned lock or a semaphore: acquires as late, releases as early as
 //! possible.
 
-use check_types::sort::nearly_sorted;
+use check_types::sort::sort_nearly_sorted;
 use history::object::{Action, NEVER, NOTHING};
 
-use super::Part;
+use super::KeyHistory;
 use crate::Values;
 
 /// Acquires of unknown outcome are left out, releases of what is held happen at once.
 /// `None`: a process has two operations at a time.
-pub(super) fn order(part: Part<'_>) -> Option<Vec<u32>> {
+pub(super) fn order(part: KeyHistory<'_>) -> Option<Vec<u32>> {
     let mut processes = Values::new(part.places.len());
     // Of each process, how often it holds and until when it is busy.
     let mut held: Vec<(u32, u64)> = Vec::new();
@@ -31,12 +31,12 @@ pub(super) fn order(part: Part<'_>) -> Option<Vec<u32>> {
             instants.push((call.invoked, false, i));
         }
     }
-    nearly_sorted(&mut instants, |instant| *instant);
+    sort_nearly_sorted(&mut instants, |instant| *instant);
     Some(instants.into_iter().map(|(.., i)| i).collect())
 }
 
 /// Orders the holders by their fencing tokens. `None`: one has no token.
-pub(super) fn order_by_token(part: Part<'_>) -> Option<Vec<u32>> {
+pub(super) fn order_by_token(part: KeyHistory<'_>) -> Option<Vec<u32>> {
     let mut processes = Values::new(part.places.len());
     let mut holding: Vec<Option<usize>> = Vec::new();
     // The token, the acquire and the release of each hold.
@@ -58,6 +58,6 @@ pub(super) fn order_by_token(part: Part<'_>) -> Option<Vec<u32>> {
             },
         }
     }
-    nearly_sorted(&mut holds, |(token, ..)| *token);
+    sort_nearly_sorted(&mut holds, |(token, ..)| *token);
     Some(holds.into_iter().flat_map(|(_, acquire, release)| std::iter::once(acquire).chain(release)).collect())
 }

@@ -9,39 +9,39 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BinaryHeap, VecDeque};
 
-use check_types::sort::nearly_sorted;
+use check_types::sort::sort_nearly_sorted;
 use history::object::{NEVER, Objects};
-use verifier::queue::{Key, NONE, NOTHING_HERE, Order, Queues};
+use verifier::queue::{EMPTY_DEQUEUE, NONE, QueueOperations, QueueOrder, Queues};
 
-use super::Part;
+use super::KeyHistory;
 
 /// Why the order of values does not prove the queues; `None` if it proves all with unique values.
 pub(crate) fn refute(history: &Objects) -> Option<String> {
-    let queues = Queues::of(history, None);
+    let queues = Queues::from_history(history, None);
     let order = passages(&queues);
     queues.refute(&order)
 }
 
 /// Whether the order of values proves all queues.
-pub(super) fn shows(history: &Objects) -> bool {
-    let queues = Queues::of(history, None);
+pub(super) fn proves(history: &Objects) -> bool {
+    let queues = Queues::from_history(history, None);
     let order = passages(&queues);
     queues.others.is_empty() && queues.refute(&order).is_none()
 }
 
 /// The values of every key in the order in which they go through.
-fn passages(queues: &Queues) -> Order {
-    let mut order = Order::default();
+fn passages(queues: &Queues) -> QueueOrder {
+    let mut order = QueueOrder::default();
     for key in &queues.keys {
-        Finder::of(queues, key, &mut order.taken).order(&mut order.through);
+        Finder::new(queues, key, &mut order.taken).order(&mut order.through);
         order.ends.push(order.through.len());
     }
     order
 }
 
 /// An order of the operations on one key. `None`: a value is duplicated or was never enqueued.
-pub(super) fn order(part: Part<'_>) -> Option<Vec<u32>> {
-    let queues = Queues::of(part.history, Some(part.places));
+pub(super) fn order(part: KeyHistory<'_>) -> Option<Vec<u32>> {
+    let queues = Queues::from_history(part.history, Some(part.places));
     if !queues.others.is_empty()
         || queues.items.iter().any(|item| item.operations[0] == NONE && item.operations[1] != NONE)
     {
@@ -53,25 +53,25 @@ pub(super) fn order(part: Part<'_>) -> Option<Vec<u32>> {
 
 /// A value or an empty dequeue.
 #[derive(Clone, Copy)]
-struct Through {
+struct Passage {
     ei: u64,
     di: u64,
     dr: u64,
-    /// As in an [`Order`].
+    /// As in an [`QueueOrder`].
     place: u64,
 }
 
 struct Finder<'a> {
     queues: &'a Queues<'a>,
-    key: &'a Key,
+    key: &'a QueueOperations,
     /// The earliest dequeue time of each item assigned to a dequeue with unknown outcome.
     taken: BTreeMap<u32, u64>,
     /// Dequeues that found nothing, each at an instant.
-    empties: Vec<Through>,
+    empties: Vec<Passage>,
 }
 
 impl<'a> Finder<'a> {
-    fn of(queues: &'a Queues<'a>, key: &'a Key, taken: &mut Vec<(u32, u32)>) -> Finder<'a> {
+    fn new(queues: &'a Queues<'a>, key: &'a QueueOperations, taken: &mut Vec<(u32, u32)>) -> Finder<'a> {
         let mut finder = Finder { queues, key, taken: BTreeMap::new(), empties: Vec::new() };
         if !key.pending.is_empty() {
             finder.take_left_over(taken);
@@ -98,7 +98,7 @@ impl<'a> Finder<'a> {
         let left = self.key.entering().iter().filter(|at| self.queues.items[**at as usize].operations[1] == NONE);
         let left = left.map(|&at| (self.queues.items[at as usize].spans[0].1, at));
         let mut by_end: Vec<(u64, u32)> = left.filter(|(end, _)| *end != NEVER).collect();
-        nearly_sorted(&mut by_end, |end| *end);
+        sort_nearly_sorted(&mut by_end, |end| *end);
         for ((_, at), &dequeue) in by_end.iter().zip(&self.key.pending) {
             taken.push((*at, dequeue));
             self.taken.insert(*at, self.queues.span(dequeue).0);
@@ -120,7 +120,7 @@ impl<'a> Finder<'a> {
             let (invoked, _) = self.queues.span(dequeue);
             let before = filled.partition_point(|(begin, _)| *begin < invoked);
             let free = filled[..before].last().map_or(invoked, |(_, until)| invoked.max(*until));
-            self.empties.push(Through { ei: free, di: free, dr: free, place: u64::from(dequeue) + NOTHING_HERE });
+            self.empties.push(Passage { ei: free, di: free, dr: free, place: u64::from(dequeue) + EMPTY_DEQUEUE });
         }
         self.empties.sort_unstable_by_key(|empty| empty.ei);
     }
@@ -139,13 +139,13 @@ impl<'a> Finder<'a> {
                 certain.push((er, until));
             }
         }
-        nearly_sorted(&mut certain, |(begin, _)| *begin);
+        sort_nearly_sorted(&mut certain, |(begin, _)| *begin);
         certain
     }
 
     /// Visits everything that is dequeued, in order of `ei`.
     #[inline]
-    fn each(&self, mut see: impl FnMut(Through) -> Option<()>) -> Option<()> {
+    fn each(&self, mut see: impl FnMut(Passage) -> Option<()>) -> Option<()> {
         let mut empties = self.empties.iter().peekable();
         for &at in self.key.entering() {
             let Some((di, dr)) = self.leaves(at) else { continue };
@@ -153,7 +153,7 @@ impl<'a> Finder<'a> {
             while let Some(empty) = empties.next_if(|empty| empty.ei < ei) {
                 see(*empty)?;
             }
-            see(Through { ei, di, dr, place: at.into() })?;
+            see(Passage { ei, di, dr, place: at.into() })?;
         }
         empties.try_for_each(|empty| see(*empty))
     }
@@ -220,7 +220,7 @@ impl<'a> Finder<'a> {
     /// The general `O(n log n)` version: among the values whose dequeue begins before any remaining
     /// one ends, the one whose enqueue begins first goes next.
     fn first_come(&self, order: &mut Vec<u64>) {
-        let mut all: Vec<Through> = Vec::new();
+        let mut all: Vec<Passage> = Vec::new();
         let _all = self.each(|through| {
             all.push(through);
             Some(())
@@ -257,14 +257,14 @@ struct Waiting {
 }
 
 /// The operations of one key, each as early as the order allows.
-fn operations(queues: &Queues, order: Order) -> Vec<u32> {
+fn operations(queues: &Queues, order: QueueOrder) -> Vec<u32> {
     let taken: BTreeMap<u32, u32> = order.taken.into_iter().collect();
     let mut all = Vec::new();
     // The queued values' dequeues with their earliest instants; the last enqueue and dequeue
     // instants.
     let (mut inside, mut entered, mut left): (VecDeque<(u64, u32)>, u64, u64) = (VecDeque::new(), 0, 0);
     for place in order.through {
-        let nothing = place.checked_sub(NOTHING_HERE).map(|dequeue| dequeue as u32);
+        let nothing = place.checked_sub(EMPTY_DEQUEUE).map(|dequeue| dequeue as u32);
         let enters = if nothing.is_some() { NEVER } else { queues.items[place as usize].spans[0].0.max(entered) };
         while let Some(&(since, dequeue)) = inside.front().filter(|(since, _)| left.max(*since) <= enters) {
             left = left.max(since);
@@ -312,11 +312,11 @@ mod tests {
     }
 
     /// The order that needs a heap.
-    fn by_heap(queues: &Queues) -> Order {
+    fn by_heap(queues: &Queues) -> QueueOrder {
         let mut order = passages(queues);
         (order.through, order.ends) = (Vec::new(), Vec::new());
         for key in &queues.keys {
-            let finder = Finder::of(queues, key, &mut Vec::new());
+            let finder = Finder::new(queues, key, &mut Vec::new());
             let start = order.through.len();
             finder.first_come(&mut order.through);
             finder.add_what_stays(start, &mut order.through);
@@ -332,7 +332,7 @@ mod tests {
         for history in histories("passages", 7_000) {
             let valid = brute::linearizable(&history, brute::fifo);
             assert_eq!(refute(&history).is_none(), valid, "{history:#?}");
-            let queues = Queues::of(&history, None);
+            let queues = Queues::from_history(&history, None);
             let order = by_heap(&queues);
             assert_eq!(queues.refute(&order).is_none(), valid, "{history:#?}");
             shown += u32::from(valid);
@@ -345,7 +345,7 @@ mod tests {
     fn an_order_is_refused_when_anything_in_it_is_changed() {
         let mut changed = 0;
         for history in histories("changed", 700).filter(|history| refute(history).is_none()) {
-            let order = || passages(&Queues::of(&history, None));
+            let order = || passages(&Queues::from_history(&history, None));
             for at in 0..order().through.len() {
                 let (mut without, mut twice) = (order(), order());
                 let place = without.through.remove(at);
@@ -353,22 +353,25 @@ mod tests {
                 twice.through.push(place);
                 twice.ends[0] += 1;
                 let unknown = |place: u64| {
-                    let queues = Queues::of(&history, None);
+                    let queues = Queues::from_history(&history, None);
                     let item = queues.items.get(place as usize).map(|item| item.operations);
                     let happened = |i: u32| i != NONE && history.calls[i as usize].is_ok();
                     item.is_some_and(|operations| !operations.into_iter().any(happened))
                 };
                 assert!(
-                    unknown(place) || Queues::of(&history, None).refute(&without).is_some(),
+                    unknown(place) || Queues::from_history(&history, None).refute(&without).is_some(),
                     "{history:#?} without {place}"
                 );
-                assert!(Queues::of(&history, None).refute(&twice).is_some(), "{history:#?} twice {place}");
+                assert!(Queues::from_history(&history, None).refute(&twice).is_some(), "{history:#?} twice {place}");
                 changed += 1;
             }
             let mut taken = order();
             if let Some(&(item, dequeue)) = taken.taken.first() {
                 taken.taken.push((item, dequeue));
-                assert!(Queues::of(&history, None).refute(&taken).is_some(), "{history:#?} {dequeue} takes two");
+                assert!(
+                    Queues::from_history(&history, None).refute(&taken).is_some(),
+                    "{history:#?} {dequeue} takes two"
+                );
             }
         }
         assert!(changed > 2_000, "{changed}");

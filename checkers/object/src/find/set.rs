@@ -4,15 +4,15 @@
 use history::object::{Action, Call, NEVER};
 use verifier::definition::elements;
 
-use super::Part;
+use super::KeyHistory;
 use crate::Values;
 
-pub(super) fn order(part: Part<'_>) -> Option<Vec<u32>> {
+pub(super) fn order(part: KeyHistory<'_>) -> Option<Vec<u32>> {
     let whole = part.calls().any(|(_, call)| call.action == Action::Read && call.is_ok());
     if whole { growing(part) } else { each_element(part) }
 }
 
-fn each_element(part: Part<'_>) -> Option<Vec<u32>> {
+fn each_element(part: KeyHistory<'_>) -> Option<Vec<u32>> {
     let mut values = Values::new(part.places.len());
     let mut numbers: Vec<u32> = Vec::with_capacity(part.places.len());
     // Of each element, whether it was added and removed.
@@ -47,7 +47,7 @@ fn each_element(part: Part<'_>) -> Option<Vec<u32>> {
 }
 
 /// One element, added and removed at most once, whose operations stand in order of invocation.
-fn element(part: Part<'_>, places: &[u32], order: &mut Vec<u32>) {
+fn element(part: KeyHistory<'_>, places: &[u32], order: &mut Vec<u32>) {
     let calls = || places.iter().map(|&i| (i, &part.history.calls[i as usize]));
     let only = |action: Action| calls().map(|(_, call)| call).find(|call| call.action == action);
     let (add, remove) = (only(Action::Add), only(Action::Remove));
@@ -80,7 +80,7 @@ fn element(part: Part<'_>, places: &[u32], order: &mut Vec<u32>) {
 }
 
 /// Additions in the order in which whole reads see them.
-fn growing(part: Part<'_>) -> Option<Vec<u32>> {
+fn growing(part: KeyHistory<'_>) -> Option<Vec<u32>> {
     let history = part.history;
     let mut values = Values::new(part.places.len());
     let mut adds: Vec<u32> = Vec::new();

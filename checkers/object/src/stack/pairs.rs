@@ -14,45 +14,45 @@
 //!
 //! This is a heuristic: `nest` verifies what it finds, and failure proves nothing.
 
-use check_search::{Budget, Map, Table};
+use check_search::{Budget, Interner, Map};
 
 use super::spans::{Cell, EMPTY, Stacks};
-use super::{Done, Problem};
+use super::{StackProblem, TimedOperation};
 use crate::cut::Cut;
 
 /// The width of the beam, and the configurations expanded for each one kept.
 const WIDTH: usize = 16;
 const CHOICES: usize = 8;
 /// The maximum number of expansions per return, and in total.
-const PATIENCE: usize = 100;
-const MOST: usize = 2_000_000;
+const MAX_STEPS_PER_RETURN: usize = 100;
+const MAX_STEPS: usize = 2_000_000;
 /// How many values from the top distinguish configurations.
 const TOP: usize = 4;
 /// The returns between checkpoints, and the shortest distance to back up.
-const KEPT: usize = 32;
+const CHECKPOINT_INTERVAL: usize = 32;
 const BACK: usize = 128;
 /// The rank penalty of an unknown operation, and the maximum random penalty after backing up.
 const UNKNOWN: u32 = 16;
 const CHANCE: u32 = 24;
 /// The maximum number of open operations, and of values in the way of one.
-const OPEN: usize = 128;
-const DEEP: usize = 16;
+const MAX_OPEN: usize = 128;
+const MAX_DEPTH: usize = 16;
 
 const NONE: u32 = u32::MAX;
 
 /// An order, if one was found.
-pub(super) fn search(problem: &Problem, budget: &Budget) -> Option<Vec<u32>> {
-    let Problem { pushes, pops, empties, .. } = problem;
-    let list = |all: &[Done], kind: Kind| -> Vec<(u64, Kind, u32)> {
+pub(super) fn search(problem: &StackProblem, budget: &Budget) -> Option<Vec<u32>> {
+    let StackProblem { pushes, pops, empties, .. } = problem;
+    let list = |all: &[TimedOperation], kind: Kind| -> Vec<(u64, Kind, u32)> {
         (0..).zip(all).map(|(at, done)| (done.returned, kind, at)).collect()
     };
     let mut returns = [list(pushes, Kind::Push), list(pops, Kind::Pop), list(empties, Kind::Empty)].concat();
     returns.sort_unstable();
-    let search = Search {
+    let search = PairSearch {
         problem,
         returns,
         stacks: Stacks::default(),
-        used: Table::default(),
+        used: Interner::default(),
         trail: Vec::new(),
         steps: 0,
         chance: 0,
@@ -68,7 +68,7 @@ enum Kind {
 }
 
 #[derive(Clone, Copy)]
-struct Config {
+struct StackConfig {
     /// The stack.
     top: u32,
     /// Pushes and pops that were dealt with.
@@ -83,10 +83,10 @@ struct Config {
     trail: u32,
 }
 
-impl Config {
+impl StackConfig {
     /// Pops that were invoked and are not dealt with, in order of return.
-    fn open_pops(self, problem: &Problem, now: u64) -> impl Iterator<Item = usize> {
-        let pops = (self.pops.low as usize..problem.pops.len()).take(OPEN);
+    fn open_pops(self, problem: &StackProblem, now: u64) -> impl Iterator<Item = usize> {
+        let pops = (self.pops.low as usize..problem.pops.len()).take(MAX_OPEN);
         pops.filter(move |&pop| !self.pops.has(pop) && problem.pops[pop].invoked <= now)
     }
 }
@@ -98,37 +98,37 @@ type Used = Vec<(u32, u32)>;
 struct Step {
     now: u64,
     /// Those that have processed the return, and those that have not.
-    next: Vec<Config>,
-    todo: Vec<Config>,
+    next: Vec<StackConfig>,
+    todo: Vec<StackConfig>,
     seen: Map<(u32, Cut, Cut, u64, u32, u32), ()>,
 }
 
-struct Search<'a> {
-    problem: &'a Problem,
+struct PairSearch<'a> {
+    problem: &'a StackProblem,
     returns: Vec<(u64, Kind, u32)>,
     stacks: Stacks,
-    used: Table<Used>,
+    used: Interner<Used>,
     /// The step before, and the operations of a push and its pop.
     trail: Vec<[u32; 3]>,
     steps: usize,
     chance: u32,
 }
 
-impl Search<'_> {
+impl PairSearch<'_> {
     fn run(mut self, budget: &Budget) -> Option<Vec<u32>> {
         let (cut, used) = (Cut::default(), self.used.place(Used::new()));
-        let start = Config { top: EMPTY, pushes: cut, pops: cut, popped: 0, floor: 0, used, took: 0, trail: NONE };
+        let start = StackConfig { top: EMPTY, pushes: cut, pops: cut, popped: 0, floor: 0, used, took: 0, trail: NONE };
         let (mut all, mut kept) = (vec![start], Vec::new());
         let (mut level, mut furthest, mut tries) = (0, 0, 0);
-        let patience = MOST.min(PATIENCE * self.returns.len()).min(budget.configurations);
+        let steps_left = MAX_STEPS.min(MAX_STEPS_PER_RETURN * self.returns.len()).min(budget.configurations);
         while level < self.returns.len() {
-            if self.steps > patience || budget.limit.exceeded().is_some() {
+            if self.steps > steps_left || budget.limit.exceeded().is_some() {
                 return None;
             }
-            if level % KEPT == 0 {
+            if level % CHECKPOINT_INTERVAL == 0 {
                 kept.push((level, all.clone()));
             }
-            let is_past = level > furthest + KEPT;
+            let is_past = level > furthest + CHECKPOINT_INTERVAL;
             let width = if is_past { WIDTH } else { WIDTH << (tries / 8).min(4) };
             all = self.follow(level, all, width);
             level += 1;
@@ -145,10 +145,10 @@ impl Search<'_> {
         all.iter().find_map(|config| self.problem.order(&self.pairs(config), true))
     }
 
-    fn pairs(&self, config: &Config) -> Vec<(Done, Done)> {
-        let Problem { pushes, pops, takers, pending, .. } = self.problem;
-        let all = [pushes, pops, takers].into_iter().chain(pending).flatten();
-        let done: Map<u32, Done> = all.map(|done| (done.operation, *done)).collect();
+    fn pairs(&self, config: &StackConfig) -> Vec<(TimedOperation, TimedOperation)> {
+        let StackProblem { pushes, pops, unknown_takes, pending, .. } = self.problem;
+        let all = [pushes, pops, unknown_takes].into_iter().chain(pending).flatten();
+        let done: Map<u32, TimedOperation> = all.map(|done| (done.operation, *done)).collect();
         let (mut pairs, mut at) = (Vec::new(), config.trail);
         while at != NONE {
             let [before, push, pop] = self.trail[at as usize];
@@ -159,7 +159,7 @@ impl Search<'_> {
     }
 
     /// The most promising configurations after a return.
-    fn follow(&mut self, level: usize, todo: Vec<Config>, width: usize) -> Vec<Config> {
+    fn follow(&mut self, level: usize, todo: Vec<StackConfig>, width: usize) -> Vec<StackConfig> {
         let (now, kind, at) = self.returns[level];
         let mut step = Step { now, next: Vec::new(), todo, seen: Map::default() };
         let mut done = 0;
@@ -181,7 +181,7 @@ impl Search<'_> {
     }
 
     /// Lower is better.
-    fn rank(&self, config: &Config) -> u32 {
+    fn rank(&self, config: &StackConfig) -> u32 {
         let early = config.pops.mask.count_ones() + config.pushes.mask.count_ones();
         let chance = (config.top ^ config.trail).wrapping_mul(0x9E37_79B1).wrapping_add(self.chance) >> 16;
         let chance = if self.chance > 0 { chance % CHANCE } else { 0 };
@@ -189,7 +189,7 @@ impl Search<'_> {
         early + UNKNOWN * (config.took + pushes) + chance
     }
 
-    fn step(&mut self, mut config: Config, kind: Kind, at: usize, step: &mut Step) -> Option<()> {
+    fn step(&mut self, mut config: StackConfig, kind: Kind, at: usize, step: &mut Step) -> Option<()> {
         match kind {
             Kind::Push if !config.pushes.has(at) => {
                 let push = self.problem.pushes[at];
@@ -209,27 +209,27 @@ impl Search<'_> {
     }
 
     /// A pop that returns goes first, or others do.
-    fn choose(&mut self, config: Config, kind: Kind, at: usize, step: &mut Step) -> Option<()> {
-        let Config { top, pushes, pops, popped, used, took, .. } = config;
+    fn choose(&mut self, config: StackConfig, kind: Kind, at: usize, step: &mut Step) -> Option<()> {
+        let StackConfig { top, pushes, pops, popped, used, took, .. } = config;
         if step.seen.insert((top, pushes, pops, popped, used, took), ()).is_some() {
             return None;
         }
-        self.hurry(config, kind, at, step);
+        self.pop_early(config, kind, at, step);
         self.answer(config, kind, at, &mut step.next);
         if kind == Kind::Pop {
             self.take_open(config, at, step);
         }
-        self.dig(config, kind, at, step)
+        self.clear_the_way(config, kind, at, step)
     }
 
     /// Lets open pops go first if their value would be buried, or if they must find the stack
     /// empty.
-    fn hurry(&mut self, config: Config, kind: Kind, at: usize, step: &mut Step) {
+    fn pop_early(&mut self, config: StackConfig, kind: Kind, at: usize, step: &mut Step) {
         let problem = self.problem;
         let asked = if kind == Kind::Pop { problem.pops[at] } else { problem.empties[at] };
         let after = config.popped.max(asked.invoked);
         for other in config.open_pops(problem, step.now) {
-            let Done { invoked, value, .. } = problem.pops[other];
+            let TimedOperation { invoked, value, .. } = problem.pops[other];
             let since = config.popped.max(invoked);
             let free = |since| self.stacks.tops(config.top, since).filter(|cell: &&Cell| cell.value == value);
             if since < after && free(since).count() > free(after).count() {
@@ -237,7 +237,7 @@ impl Search<'_> {
             }
         }
         let first = problem.empties.partition_point(|empty| empty.returned < step.now);
-        for empty in problem.empties[first..].iter().take(OPEN) {
+        for empty in problem.empties[first..].iter().take(MAX_OPEN) {
             let is_open = empty.invoked > config.floor && empty.invoked < after;
             if is_open && !self.stacks.is_after(config.top, after) {
                 self.find_nothing(config, *empty, &mut step.todo);
@@ -246,10 +246,10 @@ impl Search<'_> {
     }
 
     /// Removes the values that are in the way of a pop, by open pops or else by unknown ones.
-    fn dig(&mut self, mut config: Config, kind: Kind, at: usize, step: &mut Step) -> Option<()> {
+    fn clear_the_way(&mut self, mut config: StackConfig, kind: Kind, at: usize, step: &mut Step) -> Option<()> {
         let problem = self.problem;
         let before = step.next.len();
-        for _ in 0..DEEP {
+        for _ in 0..MAX_DEPTH {
             let mut after = Vec::new();
             let mut others = config.open_pops(problem, step.now).filter(|other| kind != Kind::Pop || *other != at);
             while let (true, Some(other)) = (after.is_empty(), others.next()) {
@@ -267,7 +267,7 @@ impl Search<'_> {
         Some(())
     }
 
-    fn answer(&mut self, config: Config, kind: Kind, at: usize, to: &mut Vec<Config>) {
+    fn answer(&mut self, config: StackConfig, kind: Kind, at: usize, to: &mut Vec<StackConfig>) {
         if kind == Kind::Pop {
             self.pop(config, at, to);
         } else {
@@ -276,47 +276,47 @@ impl Search<'_> {
     }
 
     /// A pop finds nothing, if everything on the stack can have been pushed later.
-    fn find_nothing(&mut self, config: Config, empty: Done, to: &mut Vec<Config>) {
+    fn find_nothing(&mut self, config: StackConfig, empty: TimedOperation, to: &mut Vec<StackConfig>) {
         let since = config.popped.max(empty.invoked);
         if self.stacks.is_after(config.top, since) {
             let top = self.stacks.after(config.top, since);
-            to.push(Config { top, popped: since, floor: since, ..config });
+            to.push(StackConfig { top, popped: since, floor: since, ..config });
         }
     }
 
     /// Each way in which a pop takes its value from the stack.
-    fn pop(&mut self, config: Config, pop: usize, to: &mut Vec<Config>) -> Option<()> {
+    fn pop(&mut self, config: StackConfig, pop: usize, to: &mut Vec<StackConfig>) -> Option<()> {
         let (done, pops) = (self.problem.pops[pop], config.pops.with(pop)?);
         let popped = config.popped.max(done.invoked);
         for (top, push) in self.stacks.pop(config.top, done, popped) {
             let push = self.problem.pushes[push as usize];
-            to.push(self.with_pair(Config { top, pops, popped, ..config }, push, done));
+            to.push(self.with_pair(StackConfig { top, pops, popped, ..config }, push, done));
         }
         Some(())
     }
 
     /// The next pop of unknown outcome takes a value.
-    fn take_unknown(&mut self, config: Config, now: u64, to: &mut Vec<Config>) -> Option<()> {
-        let taker = *self.problem.takers.get(config.took as usize).filter(|taker| taker.invoked <= now)?;
+    fn take_unknown(&mut self, config: StackConfig, now: u64, to: &mut Vec<StackConfig>) -> Option<()> {
+        let taker = *self.problem.unknown_takes.get(config.took as usize).filter(|taker| taker.invoked <= now)?;
         let popped = config.popped.max(taker.invoked);
         for (top, push) in self.stacks.pop(config.top, taker, popped) {
             let push = self.problem.pushes[push as usize];
-            to.push(self.with_pair(Config { top, popped, took: config.took + 1, ..config }, push, taker));
+            to.push(self.with_pair(StackConfig { top, popped, took: config.took + 1, ..config }, push, taker));
         }
         Some(())
     }
 
     /// A pop takes the value of a push that has not returned.
-    fn take_open(&mut self, config: Config, pop: usize, step: &mut Step) -> Option<()> {
+    fn take_open(&mut self, config: StackConfig, pop: usize, step: &mut Step) -> Option<()> {
         let (problem, now) = (self.problem, step.now);
         let (done, pops) = (problem.pops[pop], config.pops.with(pop)?);
-        let mut open = (config.pushes.low as usize..problem.pushes.len()).take(OPEN).filter(|&push| {
+        let mut open = (config.pushes.low as usize..problem.pushes.len()).take(MAX_OPEN).filter(|&push| {
             let push_done = problem.pushes[push];
             push_done.value == done.value && push_done.invoked <= now && !config.pushes.has(push)
         });
         if let Some(push) = open.next() {
             let pushes = config.pushes.with(push)?;
-            step.next.push(self.with_pair(Config { pushes, pops, ..config }, problem.pushes[push], done));
+            step.next.push(self.with_pair(StackConfig { pushes, pops, ..config }, problem.pushes[push], done));
         }
         let mut used = self.used.all[config.used as usize].clone();
         let place = used.binary_search_by_key(&done.value, |(value, _)| *value).unwrap_or_else(|place| {
@@ -327,12 +327,12 @@ impl Search<'_> {
             *problem.pending[done.value as usize].get(used[place].1 as usize).filter(|push| push.invoked <= now)?;
         used[place].1 += 1;
         let used = self.used.place(used);
-        step.next.push(self.with_pair(Config { used, pops, ..config }, push, done));
+        step.next.push(self.with_pair(StackConfig { used, pops, ..config }, push, done));
         Some(())
     }
 
-    fn with_pair(&mut self, config: Config, push: Done, pop: Done) -> Config {
+    fn with_pair(&mut self, config: StackConfig, push: TimedOperation, pop: TimedOperation) -> StackConfig {
         self.trail.push([config.trail, push.operation, pop.operation]);
-        Config { trail: self.trail.len() as u32 - 1, ..config }
+        StackConfig { trail: self.trail.len() as u32 - 1, ..config }
     }
 }

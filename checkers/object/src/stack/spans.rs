@@ -4,9 +4,9 @@
 //! have been pushed before it or after the pop, which narrows its interval; one that can be neither
 //! is in the way.
 
-use check_search::Table;
+use check_search::Interner;
 
-use super::Done;
+use super::TimedOperation;
 
 /// The id of the empty stack.
 pub(super) const EMPTY: u32 = u32::MAX;
@@ -23,7 +23,7 @@ pub(super) struct Cell {
 
 /// All stacks built so far, sharing their common tails.
 #[derive(Default)]
-pub(super) struct Stacks(Table<Cell>);
+pub(super) struct Stacks(Interner<Cell>);
 
 impl Stacks {
     /// The values from the top down.
@@ -69,7 +69,7 @@ impl Stacks {
     /// Each stack that is left when a pop took its value from this one at `since` or later, and the
     /// push of that value. Of equal values that lie on one another the one that was pushed latest
     /// is taken; another only if it must have been pushed later.
-    pub(super) fn pop(&mut self, top: u32, pop: Done, since: u64) -> Vec<(u32, u32)> {
+    pub(super) fn pop(&mut self, top: u32, pop: TimedOperation, since: u64) -> Vec<(u32, u32)> {
         let any = pop.returned == u64::MAX;
         if !any && !self.tops(top, since).any(|cell| cell.value == pop.value) {
             return Vec::new();

@@ -5,7 +5,7 @@ use std::hint::select_unpredictable;
 
 use history::{Columns, Function, NIL, Outcome};
 
-use super::{Keys, NEVER, Part, WRITTEN};
+use super::{DenseKeys, KeyPartition, NEVER, WRITTEN};
 
 /// The number of operations in a batch. Small in tests, whose histories are short.
 pub(super) const LENGTH: usize = if cfg!(test) { 8 } else { 256 };
@@ -34,7 +34,7 @@ pub(super) struct Row {
 
 /// A compare-and-set.
 #[derive(Clone, Copy)]
-pub(super) struct Swap {
+pub(super) struct CasRow {
     pub(super) place: u32,
     pub(super) key: u32,
     /// The clusters of the value that it wrote and of that which it found.
@@ -44,9 +44,9 @@ pub(super) struct Swap {
 
 /// A bit set of operations in a batch.
 #[derive(Clone, Copy, Default)]
-pub(super) struct Places([u64; LENGTH.div_ceil(64)]);
+pub(super) struct OperationSet([u64; LENGTH.div_ceil(64)]);
 
-impl Places {
+impl OperationSet {
     /// The members in order, `SIZE` bits at a time.
     #[inline(always)]
     pub(super) fn groups<const SIZE: usize>(self) -> impl Iterator<Item = Group> {
@@ -94,17 +94,17 @@ pub(super) struct Batch {
     writes: Column<u32>,
     id: Column<u32>,
     /// The operations of this part that took effect, or may have.
-    pub(super) happened: Places,
+    pub(super) happened: OperationSet,
     /// The compare-and-sets among them: successful ones, and those with unknown outcome.
-    pub(super) swapped: Places,
-    pub(super) unsure: Places,
+    pub(super) swapped: OperationSet,
+    pub(super) unsure: OperationSet,
     /// Mutations that failed.
-    pub(super) failed: Places,
+    pub(super) failed: OperationSet,
 }
 
 impl Batch {
     pub(super) fn new() -> Batch {
-        let (times, numbers, none) = ([0; LENGTH], [0; LENGTH], Places::default());
+        let (times, numbers, none) = ([0; LENGTH], [0; LENGTH], OperationSet::default());
         Batch {
             start: 0,
             length: 0,
@@ -127,9 +127,9 @@ impl Batch {
     pub(super) fn read<const CHAINS: bool>(
         &mut self,
         columns: &Columns,
-        keys: &Keys,
-        part: Part,
-        ids: Ids,
+        keys: &DenseKeys,
+        part: KeyPartition,
+        ids: ClusterIds,
         start: usize,
         end: usize,
     ) -> Option<()> {
@@ -163,7 +163,7 @@ impl Batch {
 
     /// Maps values to clusters, and returns whether all have one.
     #[inline(always)]
-    fn find(&mut self, ids: Ids, argument: &[u64], result: &[u64]) -> bool {
+    fn find(&mut self, ids: ClusterIds, argument: &[u64], result: &[u64]) -> bool {
         let (mut all, mut either) = (0, NIL);
         for ((id, argument), result) in self.id.iter_mut().zip(argument).zip(result) {
             // One of them is `NIL`, all ones.
@@ -175,10 +175,10 @@ impl Batch {
     }
 
     /// The scalar version of `find`, for large values and those from before the pass.
-    fn find_each(&mut self, ids: Ids, argument: &[u64], result: &[u64]) -> bool {
+    fn find_each(&mut self, ids: ClusterIds, argument: &[u64], result: &[u64]) -> bool {
         let mut all = 0;
         for (((id, key), argument), result) in self.id.iter_mut().zip(self.key).zip(argument).zip(result) {
-            let cluster = ids.of(key, argument & result);
+            let cluster = ids.for_value(key, argument & result);
             (*id, all) = (cluster as u32, all | cluster);
         }
         all < 2 * GREATEST
@@ -193,7 +193,13 @@ impl Batch {
 
     /// Computes the bit sets of this part's operations, by outcome.
     #[inline(always)]
-    fn pick<const CHAINS: bool>(&mut self, part: Part, keys: &[u32], function: &[Function], outcome: &[Outcome]) {
+    fn pick<const CHAINS: bool>(
+        &mut self,
+        part: KeyPartition,
+        keys: &[u32],
+        function: &[Function],
+        outcome: &[Outcome],
+    ) {
         let mut kinds = [0; LENGTH];
         for ((kind, function), outcome) in kinds.iter_mut().zip(function).zip(outcome) {
             let (reads, swaps) = (*function == Function::Read, *function == Function::Cas);
@@ -229,17 +235,17 @@ impl Batch {
 
     /// A compare-and-set of a part.
     #[inline(always)]
-    pub(super) fn swap(&self, columns: &Columns, ids: Ids, j: usize) -> Swap {
+    pub(super) fn swap(&self, columns: &Columns, ids: ClusterIds, j: usize) -> CasRow {
         let Row { place, key, id, .. } = self.row(j);
-        Swap { place, key, id, from: ids.of(key, columns.expected[self.start + j]) }
+        CasRow { place, key, id, from: ids.for_value(key, columns.expected[self.start + j]) }
     }
 }
 
 /// The operations whose kind has `BIT` set.
 #[inline(always)]
-fn bits<const BIT: u32>(kinds: &Column<u8>) -> Places {
+fn bits<const BIT: u32>(kinds: &Column<u8>) -> OperationSet {
     const EACH: u64 = 0x0101_0101_0101_0101;
-    let mut places = Places::default();
+    let mut places = OperationSet::default();
     for (at, kinds) in kinds.as_chunks::<8>().0.iter().enumerate() {
         // Moves the lowest bit of each byte to the highest one.
         let eight = (u64::from_le_bytes(*kinds) >> BIT & EACH).wrapping_mul(0x0102_0408_1020_4080) >> 56;
@@ -250,16 +256,16 @@ fn bits<const BIT: u32>(kinds: &Column<u8>) -> Places {
 
 /// Maps values to clusters: each key's earlier value comes first, then all others by value.
 #[derive(Clone, Copy)]
-pub(super) struct Ids {
+pub(super) struct ClusterIds {
     /// The cluster of the least value.
     pub(super) first: u32,
     /// Smaller values were written before the pass.
     pub(super) least: u64,
 }
 
-impl Ids {
+impl ClusterIds {
     #[inline(always)]
-    pub(super) fn of(self, key: u32, value: u64) -> u64 {
+    pub(super) fn for_value(self, key: u32, value: u64) -> u64 {
         // A value below `least` wraps around to a huge one.
         let place = value.wrapping_sub(self.least);
         select_unpredictable(place >= NIL - self.least, key.into(), place.saturating_add(self.first.into()))

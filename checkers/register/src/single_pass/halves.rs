@@ -21,10 +21,10 @@ use std::iter::successors;
 use std::thread;
 
 use history::{Columns, Function};
-use verifier::around::{self, Zone};
+use verifier::windows::{self, Zone};
 
 use super::batch::{self, Batch};
-use super::{Cluster, GONE, Keys, Part, Pass, WRITTEN};
+use super::{Cluster, DenseKeys, GONE, KeyPartition, Pass, WRITTEN};
 
 /// Two halves of a history.
 #[derive(Debug)]
@@ -41,7 +41,7 @@ pub(super) struct Halves {
 
 impl Halves {
     /// `None` if the history is too short, many keys are rarely written, or chains rarely end.
-    pub(super) fn of(columns: &Columns, keys: &Keys) -> Option<Halves> {
+    pub(super) fn split(columns: &Columns, keys: &DenseKeys) -> Option<Halves> {
         let step = 1024 + 4 * keys.count;
         let ahead = (4 * step).min(columns.len() / 8);
         let middle = (columns.len() - ahead) / 2;
@@ -57,7 +57,7 @@ impl Halves {
     }
 
     /// Whether two threads prove the keys of this part linearizable.
-    pub(super) fn show<const CHAINS: bool>(&self, columns: &Columns, keys: &Keys, part: Part) -> bool {
+    pub(super) fn prove<const CHAINS: bool>(&self, columns: &Columns, keys: &DenseKeys, part: KeyPartition) -> bool {
         let (first, second) = thread::scope(|scope| {
             let second = scope.spawn(|| self.second::<CHAINS>(columns, keys, part));
             (self.first::<CHAINS>(columns, keys, part), second.join())
@@ -69,12 +69,12 @@ impl Halves {
     fn first<'a, const CHAINS: bool>(
         &self,
         columns: &'a Columns,
-        keys: &'a Keys,
-        part: Part,
-    ) -> Option<(Pass<'a, CHAINS>, Middle)> {
+        keys: &'a DenseKeys,
+        part: KeyPartition,
+    ) -> Option<(Pass<'a, CHAINS>, MiddleState)> {
         let mut pass = Pass::new(columns, keys, part, 0, 0);
         pass.run(0..self.middle)?;
-        let middle = Middle::of(&pass, self);
+        let middle = MiddleState::from_pass(&pass, self);
         pass.run(self.middle..columns.len().min(self.middle + self.ahead))?;
         Some((pass, middle))
     }
@@ -82,8 +82,8 @@ impl Halves {
     fn second<'a, const CHAINS: bool>(
         &self,
         columns: &'a Columns,
-        keys: &'a Keys,
-        part: Part,
+        keys: &'a DenseKeys,
+        part: KeyPartition,
     ) -> Option<Pass<'a, CHAINS>> {
         let mut pass = Pass::new(columns, keys, part, self.middle, self.least);
         pass.run(self.middle..columns.len()).map(|()| pass)
@@ -93,7 +93,7 @@ impl Halves {
     /// many operations the first pass has seen.
     fn agree<const CHAINS: bool>(
         &self,
-        first: Option<(Pass<CHAINS>, Middle)>,
+        first: Option<(Pass<CHAINS>, MiddleState)>,
         second: Option<Pass<CHAINS>>,
     ) -> (bool, usize) {
         let Some((mut first, middle)) = first else { return (false, self.middle) };
@@ -117,7 +117,7 @@ impl Halves {
 }
 
 /// The state of the first pass at the middle.
-struct Middle {
+struct MiddleState {
     /// The clusters of the values that may be written in the second half, too.
     clusters: Vec<Cluster>,
     /// The values that were observed but not yet written.
@@ -127,12 +127,12 @@ struct Middle {
 }
 
 /// For each key with shared chains: the index plus 1 of the latest operation on them.
-type Shared = BTreeMap<u32, usize>;
+type SharedChains = BTreeMap<u32, usize>;
 
-impl Middle {
-    fn of<const CHAINS: bool>(first: &Pass<CHAINS>, halves: &Halves) -> Middle {
+impl MiddleState {
+    fn from_pass<const CHAINS: bool>(first: &Pass<CHAINS>, halves: &Halves) -> MiddleState {
         let shared = (first.ids.first as usize).saturating_add(halves.least as usize);
-        Middle {
+        MiddleState {
             clusters: first.clusters.get(shared..).unwrap_or(&[]).to_vec(),
             unwritten: first.unwritten_before(halves.middle),
             is_open: first.unsure.iter().any(|id| first.may_come_of_unwritten(*id)),
@@ -140,7 +140,7 @@ impl Middle {
     }
 
     /// `None`: a value may have been written in both halves, or a chain may go on unseen.
-    fn shared_with<const CHAINS: bool>(&self, second: &Pass<CHAINS>) -> Option<Shared> {
+    fn shared_with<const CHAINS: bool>(&self, second: &Pass<CHAINS>) -> Option<SharedChains> {
         let is_changed = |cluster: &Cluster| cluster.owner & (GONE | WRITTEN) != 0;
         let mut both = self.clusters.iter().zip(&second.clusters[second.ids.first as usize..]);
         if self.is_open || both.any(|(before, after)| is_changed(before) && is_changed(after)) {
@@ -148,10 +148,10 @@ impl Middle {
         }
         let (begin, end) = (second.begin as usize, second.columns.len());
         let early = second.unwritten_in((begin..end).step_by(batch::LENGTH), end);
-        let late = self.unwritten.iter().filter_map(|id| second.like(*id));
+        let late = self.unwritten.iter().filter_map(|id| second.translate_id(*id));
         // A failed compare-and-set may have expected what was there in the middle.
         let missed = (0..).zip(&second.misses.keys).filter(|(_, has_some)| **has_some);
-        let mut shared: Shared = missed.map(|(key, _)| (key, begin + 1)).collect();
+        let mut shared: SharedChains = missed.map(|(key, _)| (key, begin + 1)).collect();
         for id in (1..second.ids.first).chain(early).chain(late).chain(second.entered.iter().copied()) {
             let chain = &second.clusters[second.root_of(id) as usize];
             if chain.owner > GONE {
@@ -173,11 +173,11 @@ impl<const CHAINS: bool> Pass<'_, CHAINS> {
         let cluster = self.clusters[id as usize];
         let expected = || self.columns.expected[cluster.place as usize - 1];
         let is_written = |from: u64| self.clusters.get(from as usize).is_some_and(|found| found.owner & WRITTEN != 0);
-        cluster.owner > GONE && !is_written(self.ids.of(cluster.key(), expected()))
+        cluster.owner > GONE && !is_written(self.ids.for_value(cluster.key(), expected()))
     }
 
     /// Whether the pass has seen, for each key, a forward zone that began after its shared chains.
-    fn is_past(&self, shared: &Shared, seen: usize) -> bool {
+    fn is_past(&self, shared: &SharedChains, seen: usize) -> bool {
         shared.iter().all(|(key, until)| *until <= seen && self.lasts_after(*key, self.columns.sent[*until - 1]))
     }
 
@@ -191,13 +191,14 @@ impl<const CHAINS: bool> Pass<'_, CHAINS> {
     }
 
     /// Whether this pass, having `seen` past all shared chains, is consistent with the second.
-    fn agrees_with(&mut self, second: &mut Self, shared: &Shared, seen: usize) -> bool {
-        let is_written = |id| second.like(id).is_some_and(|id| second.clusters[id as usize].owner & WRITTEN != 0);
+    fn agrees_with(&mut self, second: &mut Self, shared: &SharedChains, seen: usize) -> bool {
+        let is_written =
+            |id| second.translate_id(id).is_some_and(|id| second.clusters[id as usize].owner & WRITTEN != 0);
         self.unwritten_before(seen).into_iter().all(is_written) && self.misses_fit_with(second, shared, seen)
     }
 
     /// Translates a cluster id of a pass over the whole history; `None` if this pass lacks it.
-    fn like(&self, id: u32) -> Option<u32> {
+    fn translate_id(&self, id: u32) -> Option<u32> {
         let own = u64::from(id).checked_sub(self.ids.least)?;
         (own >= self.ids.first.into() && own < self.clusters.len() as u64).then_some(own as u32)
     }
@@ -230,7 +231,7 @@ impl<const CHAINS: bool> Pass<'_, CHAINS> {
     }
 
     /// Whether every failed compare-and-set has a linearization point.
-    fn misses_fit_with(&mut self, second: &mut Self, shared: &Shared, seen: usize) -> bool {
+    fn misses_fit_with(&mut self, second: &mut Self, shared: &SharedChains, seen: usize) -> bool {
         let mut left = self.misses_since(0);
         left.extend(second.misses_since(seen));
         left.retain(|&i| {
@@ -238,14 +239,14 @@ impl<const CHAINS: bool> Pass<'_, CHAINS> {
             second.zone_after(shared, i as usize, expected).is_none() || !second.finds_instant(i)
         });
         let zone = |i, value| second.zone_after(shared, i, value).or_else(|| self.zone(i, value));
-        left.is_empty() || around::fit(self.columns, &left, &zone, &crate::undecided)
+        left.is_empty() || windows::fit(self.columns, &left, &zone, &crate::undecided)
     }
 
     /// The zone of `value` on the key of operation `i`, if it follows all shared chains.
-    fn zone_after(&self, shared: &Shared, i: usize, value: u64) -> Option<Zone> {
+    fn zone_after(&self, shared: &SharedChains, i: usize, value: u64) -> Option<Zone> {
         let key = self.key_of(i);
         let is_after = |zone: &Zone| shared.get(&key).is_none_or(|until| zone.low() > self.columns.sent[*until - 1]);
-        self.zone(i, value).filter(|zone| self.ids.of(key, value) >= self.ids.first.into() && is_after(zone))
+        self.zone(i, value).filter(|zone| self.ids.for_value(key, value) >= self.ids.first.into() && is_after(zone))
     }
 }
 
@@ -276,10 +277,10 @@ mod tests {
 
     /// Whether one pass proves the history; and for each split, whether two halves do and whether
     /// the first pass had to see everything.
-    fn shows<const CHAINS: bool>(history: &[Operation], halves: &[Halves]) -> (bool, Vec<(bool, bool)>) {
+    fn proves<const CHAINS: bool>(history: &[Operation], halves: &[Halves]) -> (bool, Vec<(bool, bool)>) {
         let columns = History::from_operations(history.iter().copied()).operations;
-        let (keys, part) = (Keys::of(&columns), Part { shard: 0, bits: 0 });
-        let whole = Pass::<CHAINS>::shows(&columns, &keys, part);
+        let (keys, part) = (DenseKeys::from_columns(&columns), KeyPartition { shard: 0, bits: 0 });
+        let whole = Pass::<CHAINS>::proves(&columns, &keys, part);
         let agree = |halves: &Halves| {
             let (first, second) = (halves.first(&columns, &keys, part), halves.second(&columns, &keys, part));
             let (shown, seen) = halves.agree::<CHAINS>(first, second);
@@ -307,8 +308,8 @@ mod tests {
             let mut history = random(&mut rng, Mix { operations, lies, cas, ..MIX });
             history.retain(|operation| operation.completion.error != ErrorKind::Precondition);
             let halves = [random_halves(&mut rng, history.len() as u64)];
-            let shows = if cas > 0.0 { shows::<true> } else { shows::<false> };
-            let (whole, both) = shows(&history, &halves);
+            let proves = if cas > 0.0 { proves::<true> } else { proves::<false> };
+            let (whole, both) = proves(&history, &halves);
             assert_eq!(both[0].0, whole, "{halves:?} {history:#?}");
             (shown, early) = (shown + u32::from(whole), early + u32::from(both[0] == (true, false)));
         }
@@ -324,7 +325,7 @@ mod tests {
             let (operations, lies) = [(8, 0.15), (12, 0.05), (60, 0.01)][round % 3];
             let history = random(&mut rng, Mix { operations, lies, cas: [0.4, 0.6, 0.8][round / 3 % 3], ..MIX });
             let halves = random_halves(&mut rng, history.len() as u64);
-            let (whole, both) = shows::<true>(&history, &[halves]);
+            let (whole, both) = proves::<true>(&history, &[halves]);
             let (by_both, saw_all) = both[0];
             assert!(whole || !by_both || operations < 60 && brute::linearizable(&history), "{history:#?}");
             (all, shown) = (all + u32::from(whole), shown + u32::from(whole && by_both));
@@ -342,7 +343,7 @@ mod tests {
             .collect();
         let (mut all, mut shown) = (0, 0);
         testkit::every_history(Small { operations: 4, cas: false, failures: false, pending: false }, &mut |history| {
-            let (whole, both) = shows::<false>(history, &halves);
+            let (whole, both) = proves::<false>(history, &halves);
             assert!(both.iter().all(|both| both.0 == whole), "{both:?} {history:#?}");
             (all, shown) = (all + 1, shown + u32::from(whole));
         });

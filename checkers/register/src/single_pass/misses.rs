@@ -13,15 +13,15 @@
 
 use std::hint::select_unpredictable;
 
-use check_types::prefetch::fetch_whole;
+use check_types::prefetch::prefetch_element;
 use history::{ErrorKind, Function};
-use verifier::around::{self, Zone};
+use verifier::windows::{self, Zone};
 
 use super::batch::Row;
 use super::{Cluster, GONE, NEVER, NOBODY, Pass, WRITTEN};
 
 /// How many misses are queued before they are examined. Small in tests.
-const FEW: usize = if cfg!(test) { 1 } else { 128 };
+const QUEUE_LENGTH: usize = if cfg!(test) { 1 } else { 128 };
 
 /// How many operations on each side of a miss are scanned for a later chain.
 const NEAR: isize = 32;
@@ -81,8 +81,8 @@ impl<const CHAINS: bool> Pass<'_, CHAINS> {
         *owner = GONE;
         if CHAINS && self.columns.error[i] == ErrorKind::Precondition && self.columns.function[i] == Function::Cas {
             // The value may be written later in this batch; one too large for a cluster never is.
-            if let Ok(id) = u32::try_from(self.ids.of(key, self.columns.expected[i])) {
-                fetch_whole(&self.clusters, id as usize);
+            if let Ok(id) = u32::try_from(self.ids.for_value(key, self.columns.expected[i])) {
+                prefetch_element(&self.clusters, id as usize);
                 let holder = self.keys[key as usize].holder;
                 self.misses.first.push(Miss { i: i as u32, key, id, holder });
                 self.misses.keys[key as usize] = true;
@@ -93,14 +93,14 @@ impl<const CHAINS: bool> Pass<'_, CHAINS> {
 
     /// Examines the queued misses, if there are enough of them.
     #[inline]
-    pub(super) fn look_at_many(&mut self) {
-        if self.misses.first.len() >= FEW {
-            self.look();
+    pub(super) fn examine_if_many(&mut self) {
+        if self.misses.first.len() >= QUEUE_LENGTH {
+            self.examine();
         }
     }
 
     /// Advances the queued misses by one stage.
-    fn look(&mut self) {
+    fn examine(&mut self) {
         let mut second = std::mem::take(&mut self.misses.second);
         keep(&mut second, |miss| !self.is_gone(miss));
         // Each test is costlier than the one before, and runs on fewer misses.
@@ -120,8 +120,8 @@ impl<const CHAINS: bool> Pass<'_, CHAINS> {
         for miss in self.misses.first.drain(..) {
             let Cluster { owner, root, next, .. } =
                 self.clusters.get(miss.id as usize).copied().unwrap_or(Cluster::NEW);
-            fetch_whole(&self.clusters, root as usize);
-            fetch_whole(&self.clusters, next as usize);
+            prefetch_element(&self.clusters, root as usize);
+            prefetch_element(&self.clusters, next as usize);
             second[count] = miss;
             // The others expected values that were not written to this key, at least so far.
             count += usize::from(owner & !WRITTEN == miss.key);
@@ -150,13 +150,13 @@ impl<const CHAINS: bool> Pass<'_, CHAINS> {
     pub(super) fn misses_fit(&mut self) -> bool {
         let mut left = self.misses_since(0);
         left.retain(|i| !self.finds_instant(*i));
-        left.is_empty() || around::fit(self.columns, &left, &|i, value| self.zone(i, value), &crate::undecided)
+        left.is_empty() || windows::fit(self.columns, &left, &|i, value| self.zone(i, value), &crate::undecided)
     }
 
     /// The unresolved misses from operation `since` on.
     pub(super) fn misses_since(&mut self, since: usize) -> Vec<u32> {
-        self.look();
-        self.look();
+        self.examine();
+        self.examine();
         let open = self.misses.open.drain(..).map(|miss| miss.i);
         self.misses.left.drain(..).chain(open).filter(|i| *i as usize >= since).collect()
     }
@@ -164,7 +164,7 @@ impl<const CHAINS: bool> Pass<'_, CHAINS> {
     /// Whether a miss fits the default install times, once all about its expected value is known.
     pub(super) fn finds_instant(&self, i: u32) -> bool {
         let key = self.key_of(i as usize);
-        let id = self.ids.of(key, self.columns.expected[i as usize]) as u32;
+        let id = self.ids.for_value(key, self.columns.expected[i as usize]) as u32;
         let miss = Miss { i, key, id, holder: NOBODY };
         self.fits(&miss, NEVER) || self.comes_late(&miss)
     }
@@ -198,7 +198,7 @@ impl<const CHAINS: bool> Pass<'_, CHAINS> {
     #[inline(always)]
     fn near(&self, miss: &Miss, by: isize) -> (u64, u64) {
         let i = (miss.i as usize).wrapping_add_signed(by).min(self.columns.len() - 1);
-        let id = self.ids.of(miss.key, self.value_at(i)).min(self.clusters.len() as u64 - 1) as u32;
+        let id = self.ids.for_value(miss.key, self.value_at(i)).min(self.clusters.len() as u64 - 1) as u32;
         let (f, s) = self.extent(id);
         let counts = (self.clusters[id as usize].owner & !WRITTEN == miss.key) & (f != NEVER);
         (f, select_unpredictable(counts, f.min(s), 0))
@@ -227,7 +227,7 @@ impl<const CHAINS: bool> Pass<'_, CHAINS> {
     /// The zone of `value` on the key of operation `i`.
     pub(super) fn zone(&self, i: usize, value: u64) -> Option<Zone> {
         let key = self.key_of(i);
-        let id = self.ids.of(key, value);
+        let id = self.ids.for_value(key, value);
         let cluster = self.clusters.get(usize::try_from(id).ok()?)?;
         if cluster.owner & !WRITTEN == key { self.zone_of(id as u32) } else { None }
     }

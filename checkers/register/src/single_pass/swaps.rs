@@ -8,13 +8,13 @@
 
 use std::hint::select_unpredictable;
 
-use super::batch::{Row, Swap};
-use super::{Cluster, GONE, NEVER, NOBODY, Pass, WRITTEN, claimed, is_new, is_odd};
+use super::batch::{CasRow, Row};
+use super::{Cluster, GONE, NEVER, NOBODY, Pass, WRITTEN, claimed, is_new, needs_slow_path};
 
 impl<const CHAINS: bool> Pass<'_, CHAINS> {
     /// Links a successful compare-and-set.
     #[inline(always)]
-    pub(super) fn link(&mut self, swap: Swap) -> Option<()> {
+    pub(super) fn link(&mut self, swap: CasRow) -> Option<()> {
         if swap.from >= self.clusters.len() as u64 {
             self.expect(swap.from)?;
         }
@@ -22,7 +22,7 @@ impl<const CHAINS: bool> Pass<'_, CHAINS> {
     }
 
     /// Links one with unknown outcome, after the successful ones, if its value has been seen.
-    pub(super) fn link_unsure(&mut self, swap: Swap) -> Option<()> {
+    pub(super) fn link_unsure(&mut self, swap: CasRow) -> Option<()> {
         let cluster = &mut self.clusters[swap.id as usize];
         if cluster.owner != 0 {
             return self.link(swap);
@@ -59,7 +59,7 @@ impl<const CHAINS: bool> Pass<'_, CHAINS> {
             return Some(());
         }
         let mut found = &mut self.clusters[from as usize];
-        if is_odd(found.owner, key, 0) {
+        if needs_slow_path(found.owner, key, 0) {
             self.claim(key, from, 0)?;
             found = &mut self.clusters[from as usize];
         }

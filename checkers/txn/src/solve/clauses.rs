@@ -9,7 +9,7 @@ use std::collections::BinaryHeap;
 
 const NONE: u32 = u32::MAX;
 /// Learned clauses that are kept at least.
-const KEPT: usize = 20_000;
+const MIN_LEARNED_CLAUSES: usize = 20_000;
 
 /// Variables, what is assumed of them, and what was learned.
 pub struct Clauses {
@@ -59,7 +59,7 @@ impl Clauses {
             literals: Vec::new(),
             clauses: Vec::new(),
             watches: vec![Vec::new(); count * 2],
-            most: KEPT,
+            most: MIN_LEARNED_CLAUSES,
             activity: vec![0; count],
             bump: 1 << 10,
             rank,
@@ -113,12 +113,12 @@ impl Clauses {
             return None;
         }
         self.go_back(deepest);
-        let lesson = self.analyse(&conflict, deepest);
-        let back = lesson[1..].iter().map(|literal| self.level_of(*literal)).max().unwrap_or(0);
+        let learned = self.analyse(&conflict, deepest);
+        let back = learned[1..].iter().map(|literal| self.level_of(*literal)).max().unwrap_or(0);
         self.go_back(back);
         let left = self.trail.len();
-        let reason = if lesson.len() > 1 { self.add(lesson.clone()) } else { NONE };
-        self.set(lesson[0], reason);
+        let reason = if learned.len() > 1 { self.add(learned.clone()) } else { NONE };
+        self.set(learned[0], reason);
         self.bump += self.bump / 16;
         if self.bump > 1 << 50 {
             self.activity.iter_mut().for_each(|activity| *activity >>= 40);
@@ -200,7 +200,7 @@ impl Clauses {
     /// The learned clause of a conflict: the asserting literal first, then one of the next deepest
     /// level.
     fn analyse(&mut self, conflict: &[u32], deepest: u32) -> Vec<u32> {
-        let mut lesson = vec![NONE];
+        let mut learned = vec![NONE];
         let (mut open, mut at) = (0, self.trail.len());
         let mut clause: Vec<u32> = conflict.to_vec();
         loop {
@@ -211,7 +211,7 @@ impl Clauses {
                     continue;
                 }
                 self.activity[variable as usize] += self.bump;
-                if level == deepest { open += 1 } else { lesson.push(*literal) }
+                if level == deepest { open += 1 } else { learned.push(*literal) }
             }
             let implied = loop {
                 at -= 1;
@@ -222,7 +222,7 @@ impl Clauses {
             open -= 1;
             self.seen[implied as usize / 2] = false;
             if open == 0 {
-                lesson[0] = implied ^ 1;
+                learned[0] = implied ^ 1;
                 break;
             }
             clause.clear();
@@ -231,26 +231,26 @@ impl Clauses {
             clause.extend(self.literals[begin as usize..end as usize].iter().filter(|literal| **literal != implied));
             self.steps += clause.len() as u64;
         }
-        lesson[1..].iter().for_each(|literal| self.seen[*literal as usize / 2] = false);
-        let second = (1..lesson.len()).max_by_key(|at| self.level_of(lesson[*at]));
+        learned[1..].iter().for_each(|literal| self.seen[*literal as usize / 2] = false);
+        let second = (1..learned.len()).max_by_key(|at| self.level_of(learned[*at]));
         if let Some(second) = second {
-            lesson.swap(1, second);
+            learned.swap(1, second);
         }
-        lesson
+        learned
     }
 
-    fn add(&mut self, lesson: Vec<u32>) -> u32 {
-        let mut spans: Vec<u32> = lesson.iter().map(|literal| self.level_of(*literal)).collect();
+    fn add(&mut self, learned: Vec<u32>) -> u32 {
+        let mut spans: Vec<u32> = learned.iter().map(|literal| self.level_of(*literal)).collect();
         spans.sort_unstable();
         spans.dedup();
-        self.store(&lesson, spans.len() as u32)
+        self.store(&learned, spans.len() as u32)
     }
 
-    fn store(&mut self, lesson: &[u32], span: u32) -> u32 {
+    fn store(&mut self, learned: &[u32], span: u32) -> u32 {
         let (number, begin) = (self.clauses.len() as u32, self.literals.len() as u32);
-        self.literals.extend_from_slice(lesson);
+        self.literals.extend_from_slice(learned);
         self.clauses.push((begin, self.literals.len() as u32, span));
-        lesson[..2].iter().for_each(|literal| self.watches[*literal as usize].push(number));
+        learned[..2].iter().for_each(|literal| self.watches[*literal as usize].push(number));
         number
     }
 

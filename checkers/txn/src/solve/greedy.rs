@@ -22,9 +22,9 @@ use crate::weak::NOBODY;
 
 const NONE: u32 = u32::MAX;
 /// The maximum recursion depth of dependencies.
-const DEPTH: usize = 1000;
+const MAX_DEPTH: usize = 1000;
 /// Steps for each transaction before it is given up.
-const STEPS: usize = 16;
+const MAX_STEPS_PER_TRANSACTION: usize = 16;
 
 /// Starts (`2 t`) and commits (`2 t + 1`) in an order of this form, if it was found; of registers
 /// only.
@@ -67,7 +67,7 @@ pub fn sketch(transactions: &Transactions, data: &Data, variant: Variant, limit:
 }
 
 /// Why a step is blocked: in one of these pairs the first must commit first. Empty if unknown.
-type Stuck = Vec<(u32, u32)>;
+type Blockers = Vec<(u32, u32)>;
 
 /// The step that must come first, and which writer is too early if that is impossible.
 struct Obstacle {
@@ -78,7 +78,7 @@ struct Obstacle {
 }
 
 impl Obstacle {
-    fn of(step: u32) -> Option<Obstacle> {
+    fn needing(step: u32) -> Option<Obstacle> {
         Some(Obstacle { step, early: NOBODY, guess: false })
     }
 }
@@ -112,7 +112,7 @@ struct Greedy<'a> {
     /// Who must commit before a transaction does, as was found out.
     before: BTreeMap<u32, Vec<u32>>,
     /// Choice points: the chosen pair, and the alternatives left.
-    choices: Vec<(Option<(u32, u32)>, Stuck)>,
+    choices: Vec<(Option<(u32, u32)>, Blockers)>,
     /// Steps and the event at which each was made; the slots that commits replaced.
     log: Vec<(u32, usize)>,
     replaced: Vec<u32>,
@@ -157,7 +157,7 @@ impl<'a> Greedy<'a> {
             replaced: Vec::with_capacity(data.writes.len()),
             cursor: 0,
             now: 0,
-            steps: STEPS * (data.members.len() + 64),
+            steps: MAX_STEPS_PER_TRANSACTION * (data.members.len() + 64),
         }
     }
 
@@ -176,7 +176,7 @@ impl<'a> Greedy<'a> {
                 continue;
             }
             match self.demand(t * 2 + 1, 0) {
-                Err(stuck) if self.hard || self.cursor >= last => self.mend(stuck)?,
+                Err(stuck) if self.hard || self.cursor >= last => self.repair(stuck)?,
                 _ => self.cursor += 1, // Who could not run is tried again at the end.
             }
         }
@@ -228,14 +228,14 @@ impl<'a> Greedy<'a> {
     }
 
     /// Makes a step, and before it whatever it needs.
-    fn demand(&mut self, step: u32, depth: usize) -> Result<(), Stuck> {
+    fn demand(&mut self, step: u32, depth: usize) -> Result<(), Blockers> {
         let step = if self.form.split() { step } else { step | 1 };
         if self.done[step as usize] {
             return Ok(());
         }
         let early = self.hard && self.transactions.invoked[step as usize / 2] > self.now;
-        if early || self.busy[step as usize] || depth > DEPTH || self.steps == 0 {
-            return Err(Stuck::new());
+        if early || self.busy[step as usize] || depth > MAX_DEPTH || self.steps == 0 {
+            return Err(Blockers::new());
         }
         self.steps -= 1;
         self.busy[step as usize] = true;
@@ -246,11 +246,11 @@ impl<'a> Greedy<'a> {
         Ok(())
     }
 
-    fn clear(&mut self, step: u32, depth: usize) -> Result<(), Stuck> {
+    fn clear(&mut self, step: u32, depth: usize) -> Result<(), Blockers> {
         let mut guessing = true;
         while let Some(obstacle) = self.obstacle(step, guessing) {
             if obstacle.step == NONE {
-                return Err(Stuck::new());
+                return Err(Blockers::new());
             }
             match self.demand(obstacle.step, depth + 1) {
                 Ok(()) => {}
@@ -268,7 +268,7 @@ impl<'a> Greedy<'a> {
     fn obstacle(&mut self, step: u32, guessing: bool) -> Option<Obstacle> {
         let (t, commits, split) = (step / 2, step % 2 == 1, self.form.split());
         if split && commits && !self.done[step as usize - 1] {
-            return Obstacle::of(step - 1);
+            return Obstacle::needing(step - 1);
         }
         if !(split && commits) {
             let start = self.before_start(t);
@@ -280,7 +280,7 @@ impl<'a> Greedy<'a> {
         if commits || self.form == Form::Snapshot {
             let known = self.before.get(&t).and_then(|known| known.iter().find(|p| !self.done[**p as usize * 2 + 1]));
             if let Some(p) = known {
-                return Obstacle::of(p * 2 + 1);
+                return Obstacle::needing(p * 2 + 1);
             }
         }
         if commits { self.before_commit(t, guessing) } else { None }
@@ -289,15 +289,15 @@ impl<'a> Greedy<'a> {
     fn before_start(&self, t: u32) -> Option<Obstacle> {
         let committed = |t: u32| self.done[t as usize * 2 + 1];
         if let Some(previous) = self.previous.get(t as usize).filter(|p| **p != NONE && !committed(**p)) {
-            return Obstacle::of(previous * 2 + 1);
+            return Obstacle::needing(previous * 2 + 1);
         }
         if let Some(slot) = self.read.targets(t).find(|slot| self.current[self.key(*slot)] != *slot) {
             let writer = self.writer(slot);
-            return Obstacle::of(if writer == NOBODY || committed(writer) { NONE } else { writer * 2 + 1 });
+            return Obstacle::needing(if writer == NOBODY || committed(writer) { NONE } else { writer * 2 + 1 });
         }
         let mut holders = self.written.targets(t).map(|slot| self.holder[self.key(slot)]);
         let holder = holders.find(|holder| *holder != NONE && *holder != t);
-        holder.and_then(|holder| Obstacle::of(holder * 2 + 1))
+        holder.and_then(|holder| Obstacle::needing(holder * 2 + 1))
     }
 
     fn before_commit(&mut self, t: u32, guessing: bool) -> Option<Obstacle> {
@@ -367,7 +367,7 @@ impl<'a> Greedy<'a> {
     }
 
     /// Orders the first untried pair; if there is none, backtracks to the last choice point.
-    fn mend(&mut self, mut stuck: Stuck) -> Option<()> {
+    fn repair(&mut self, mut stuck: Blockers) -> Option<()> {
         stuck.retain(|(earlier, later)| earlier != later && !self.knows(*earlier, *later));
         stuck.reverse();
         self.choices.push((None, stuck));

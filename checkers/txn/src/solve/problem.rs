@@ -27,7 +27,7 @@ pub struct Data {
 
 impl Data {
     /// For registers, where only the reads-from relation is known.
-    pub fn of_registers(facts: &Facts, reads: &Reads) -> Data {
+    pub fn from_registers(facts: &Facts, reads: &Reads) -> Data {
         let mut data = Data::living(facts);
         for t in &data.members {
             let of = |first: &[u32]| first[*t as usize] as usize..first[*t as usize + 1] as usize;
@@ -38,7 +38,7 @@ impl Data {
     }
 
     /// For lists, where everything is known but the order of unread appends.
-    pub fn of_lists(transactions: &Transactions, facts: &Facts) -> Data {
+    pub fn from_lists(transactions: &Transactions, facts: &Facts) -> Data {
         let mut data = Data::living(facts);
         data.edges = facts.edges.clone();
         let mut writer = vec![u32::MAX; transactions.sizes().1];

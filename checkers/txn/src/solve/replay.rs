@@ -8,7 +8,7 @@ use history::Outcome;
 use history::txn::{INITIAL, Kind, Micro, NEVER, Transactions, UNREAD};
 
 /// The maximum number of words in the clocks of [`parallel`] (1 GB).
-const MOST: usize = 1 << 28;
+const MAX_CLOCK_WORDS: usize = 1 << 28;
 
 /// Replays starts (`2 t`) and commits (`2 t + 1`) of all `members`: a transaction reads what was
 /// committed before it started, and its own writes. With `conflicts`, nobody else commits to its
@@ -46,7 +46,7 @@ fn keeps_order(transactions: &Transactions, events: &[u32], place: &[u32], keep:
 }
 
 fn reads_fit(transactions: &Transactions, events: &[u32], place: &[u32], conflicts: bool) -> bool {
-    let mut store = Store::new(transactions);
+    let mut store = ReplayStore::new(transactions);
     let mut committed = vec![0u32; transactions.keys.len()];
     events.iter().enumerate().all(|(at, event)| {
         let t = event / 2;
@@ -68,15 +68,15 @@ fn is_write(op: &Micro) -> bool {
 }
 
 /// What is committed.
-struct Store {
+struct ReplayStore {
     registers: Vec<u32>,
     lists: Vec<Vec<u32>>,
 }
 
-impl Store {
-    fn new(transactions: &Transactions) -> Store {
+impl ReplayStore {
+    fn new(transactions: &Transactions) -> ReplayStore {
         let keys = transactions.keys.len();
-        Store { registers: vec![INITIAL; keys], lists: vec![Vec::new(); keys] }
+        ReplayStore { registers: vec![INITIAL; keys], lists: vec![Vec::new(); keys] }
     }
 
     fn write(&mut self, op: &Micro) {
@@ -130,7 +130,7 @@ pub fn parallel(
     let mut pasts = Pasts::new(transactions, order, keep);
     for at in 0..order.len() {
         // Room for the next ones.
-        if pasts.numbers > MOST || at % 4096 == 0 && !limit.reserve(4096 * 8 * pasts.tails.len() as u64) {
+        if pasts.numbers > MAX_CLOCK_WORDS || at % 4096 == 0 && !limit.reserve(4096 * 8 * pasts.tails.len() as u64) {
             return None;
         }
         if !pasts.place(at) {

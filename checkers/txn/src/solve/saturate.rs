@@ -20,9 +20,12 @@ use super::problem::Problem;
 use super::rules::{NOBODY, Rules};
 use crate::graph::{Adjacency, components};
 
+#[doc(hidden)]
+pub use crate::compat::saturate::*;
+
 /// The maximum number of words in the clocks (1 GB).
-const CLOCKS: usize = 1 << 28;
-const ROUNDS: usize = 1000;
+const MAX_CLOCK_WORDS: usize = 1 << 28;
+const MAX_ROUNDS: usize = 1000;
 /// Edges from which a shortest cycle is searched in each part of the graph that has one, and parts
 /// that are looked at.
 const ROOTS: usize = 32;
@@ -73,7 +76,7 @@ impl Contradiction {
 }
 
 /// What saturation left.
-pub enum Saturated {
+pub enum Saturation {
     /// There is no solution.
     Contradiction(Contradiction),
     /// These pairs of versions of a key are open (places in [`Problem::versions`]).
@@ -97,33 +100,33 @@ impl<'a> Graph<'a> {
     }
 
     /// Adds what follows, round by round.
-    pub fn saturate(&mut self, limit: &Limit) -> Saturated {
+    pub fn saturate(&mut self, limit: &Limit) -> Saturation {
         let graph = self.adjacency(self.edges.len());
         let order = self.topological(&graph);
         if order.len() < self.layout.nodes() {
-            return Saturated::Contradiction(self.cycle(&graph));
+            return Saturation::Contradiction(self.cycle(&graph));
         }
         let starts =
             order.iter().filter(|node| self.layout.transaction(**node).is_some_and(|t| self.layout.start(t) == **node));
         let chains = Chains::new(self.problem, &self.layout, starts.map(|node| node / self.layout.width()));
         let numbers = self.layout.nodes() * chains.width(&self.layout);
-        if numbers > CLOCKS || !limit.reserve(numbers as u64 * 4) {
+        if numbers > MAX_CLOCK_WORDS || !limit.reserve(numbers as u64 * 4) {
             let count = self.problem.members.len();
-            return Saturated::GaveUp(format!("too little is known about the order of {count} transactions"));
+            return Saturation::GaveUp(format!("too little is known about the order of {count} transactions"));
         }
         let rules = Rules::new(self.problem, self.layout, &chains);
         let (mut graph, mut order, mut before) = (graph, order, None);
-        for _ in 0..ROUNDS {
+        for _ in 0..MAX_ROUNDS {
             if let Some(reason) = limit.exceeded() {
-                return Saturated::GaveUp(reason.to_string());
+                return Saturation::GaveUp(reason.to_string());
             }
             let clocks = Clocks::new(&chains, self.layout, &graph, &order);
             let derived = match rules.derive(&clocks, before.as_ref(), &self.barred) {
                 Ok(derived) => derived,
-                Err(missed) => return Saturated::Contradiction(self.skew(&graph, missed)),
+                Err(missed) => return Saturation::Contradiction(self.skew(&graph, missed)),
             };
             if derived.is_empty() {
-                return Saturated::Open(rules.open(&clocks));
+                return Saturation::Open(rules.open(&clocks));
             }
             let horizon = self.edges.len() as u32;
             for (edge, via) in derived {
@@ -133,11 +136,11 @@ impl<'a> Graph<'a> {
             graph = self.adjacency(self.edges.len());
             order = self.topological(&graph);
             if order.len() < self.layout.nodes() {
-                return Saturated::Contradiction(self.cycle(&graph));
+                return Saturation::Contradiction(self.cycle(&graph));
             }
             before = Some(clocks);
         }
-        Saturated::GaveUp(format!("orders still followed from each other after {ROUNDS} rounds"))
+        Saturation::GaveUp(format!("orders still followed from each other after {MAX_ROUNDS} rounds"))
     }
 
     /// Successors by the first edges, and from every start to its commit: these have places beyond
@@ -209,7 +212,7 @@ impl<'a> Graph<'a> {
             // That the root precedes everything needs no proof.
             if let Some(reason) = self.reason(edge).filter(|reason| reason.via != self.problem.root()) {
                 let graph = graphs.entry(reason.horizon).or_insert_with(|| self.adjacency(reason.horizon as usize));
-                let (begin, end) = self.ground(&self.edges[edge as usize], reason.via);
+                let (begin, end) = self.justifying_ends(&self.edges[edge as usize], reason.via);
                 way = paths.find(graph, begin, end, |_| true).unwrap_or_default();
                 way.retain(|edge| (*edge as usize) < self.edges.len());
             }
@@ -269,7 +272,7 @@ impl<'a> Graph<'a> {
     }
 
     /// The endpoints of the path that justifies an edge.
-    fn ground(&self, edge: &Edge, via: u32) -> (u32, u32) {
+    fn justifying_ends(&self, edge: &Edge, via: u32) -> (u32, u32) {
         let layout = &self.layout;
         match edge.kind() {
             EdgeKind::Rw => (layout.head(via), layout.commit(edge.to)),

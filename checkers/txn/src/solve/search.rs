@@ -12,13 +12,16 @@ use super::clauses::Clauses;
 use super::form::Form;
 use super::saturate::Graph;
 
+#[doc(hidden)]
+pub use crate::compat::search::*;
+
 /// Conflicts before the first restart.
 const RESTART: u64 = 256;
 /// The maximum number of pairs (about 2 GB).
-const PAIRS: usize = 1 << 24;
+const MAX_PAIRS: usize = 1 << 24;
 
 /// How a search ended.
-pub enum Searched {
+pub enum SearchOutcome {
     /// An order of the nodes that keeps everything.
     Order(Vec<u32>),
     /// There is none. The edges of the graph, and pairs of transactions, that prove it.
@@ -35,15 +38,15 @@ pub enum Searched {
 }
 
 /// Orders the open pairs of versions within so many steps.
-pub fn search(graph: &Graph, open: &[(u32, u32)], budget: u64, limit: &Limit) -> Searched {
-    if open.len() > PAIRS || !limit.reserve(open.len() as u64 * 128) {
-        return Searched::GaveUp(format!("{} pairs of versions have no known order", open.len()));
+pub fn search(graph: &Graph, open: &[(u32, u32)], budget: u64, limit: &Limit) -> SearchOutcome {
+    if open.len() > MAX_PAIRS || !limit.reserve(open.len() as u64 * 128) {
+        return SearchOutcome::GaveUp(format!("{} pairs of versions have no known order", open.len()));
     }
-    let mut search = Search::new(graph, open);
+    let mut search = PairSearch::new(graph, open);
     search.run(budget, limit)
 }
 
-struct Search<'a> {
+struct PairSearch<'a> {
     graph: &'a Graph<'a>,
     /// The transactions of every variable: it is true if the first one comes first.
     pairs: Vec<(u32, u32)>,
@@ -55,14 +58,14 @@ struct Search<'a> {
     /// Labels from here on are literals.
     labels: u32,
     /// For the literals of the trail that the theory knows: how many edges it had before.
-    told: Vec<usize>,
+    theory_marks: Vec<usize>,
     scratch: Vec<(u32, u32)>,
     used_edges: Vec<bool>,
     used_pairs: Vec<bool>,
 }
 
-impl<'a> Search<'a> {
-    fn new(graph: &'a Graph<'a>, open: &[(u32, u32)]) -> Search<'a> {
+impl<'a> PairSearch<'a> {
+    fn new(graph: &'a Graph<'a>, open: &[(u32, u32)]) -> PairSearch<'a> {
         let writer = |version: u32| graph.problem.versions[version as usize].writer;
         let forward = |(a, b): &(u32, u32)| if writer(*a) < writer(*b) { (*a, *b) } else { (*b, *a) };
         let mut versions: Vec<(u32, u32)> = open.iter().map(forward).collect();
@@ -83,14 +86,14 @@ impl<'a> Search<'a> {
         let phase = pairs.iter().zip(0..).map(|((a, b), pair)| pair * 2 + u32::from(commit(*a) > commit(*b))).collect();
         let clauses = Clauses::new(rank, phase);
         let labels = graph.edges.len() as u32 + graph.layout.count;
-        Search {
+        PairSearch {
             graph,
             first,
             versions,
             clauses,
             theory: Acyclic::new(fixed, place),
             labels,
-            told: Vec::new(),
+            theory_marks: Vec::new(),
             scratch: Vec::new(),
             used_edges: vec![false; graph.edges.len()],
             used_pairs: vec![false; pairs.len()],
@@ -98,7 +101,7 @@ impl<'a> Search<'a> {
         }
     }
 
-    fn run(&mut self, budget: u64, limit: &Limit) -> Searched {
+    fn run(&mut self, budget: u64, limit: &Limit) -> SearchOutcome {
         let (mut conflicts, mut restart, mut polled) = (0u64, RESTART, 0u64);
         loop {
             if let Some(conflict) = self.propagate() {
@@ -117,7 +120,11 @@ impl<'a> Search<'a> {
             let stopped = (polled % 1024 == 0).then(|| limit.exceeded()).flatten();
             if steps >= budget || stopped.is_some() {
                 let reason = stopped.unwrap_or("the search ran out of its budget");
-                return Searched::GaveUp(format!("{reason}, with {} of {} pairs open", self.open(), self.pairs.len()));
+                return SearchOutcome::GaveUp(format!(
+                    "{reason}, with {} of {} pairs open",
+                    self.open(),
+                    self.pairs.len()
+                ));
             }
             match self.clauses.choose() {
                 Some(literal) => self.clauses.decide(literal),
@@ -141,8 +148,8 @@ impl<'a> Search<'a> {
         if let Some(conflict) = self.clauses.propagate() {
             return Some(conflict);
         }
-        while let Some(literal) = self.clauses.trail.get(self.told.len()).copied() {
-            self.told.push(self.theory.added());
+        while let Some(literal) = self.clauses.trail.get(self.theory_marks.len()).copied() {
+            self.theory_marks.push(self.theory.added());
             self.edges_of(literal);
             for at in 0..self.scratch.len() {
                 let (from, to) = self.scratch[at];
@@ -158,9 +165,9 @@ impl<'a> Search<'a> {
     }
 
     fn undo(&mut self, left: usize) {
-        if let Some(edges) = self.told.get(left) {
+        if let Some(edges) = self.theory_marks.get(left) {
             self.theory.undo(*edges);
-            self.told.truncate(left);
+            self.theory_marks.truncate(left);
         }
     }
 
@@ -237,15 +244,15 @@ impl<'a> Search<'a> {
         None
     }
 
-    fn order(&self) -> Searched {
+    fn order(&self) -> SearchOutcome {
         let mut nodes: Vec<u32> = (0..self.graph.layout.nodes() as u32).collect();
         nodes.sort_unstable_by_key(|node| self.theory.place(*node));
-        Searched::Order(nodes)
+        SearchOutcome::Order(nodes)
     }
 
-    fn none(&self) -> Searched {
+    fn none(&self) -> SearchOutcome {
         let used = |flags: &[bool]| (0..flags.len()).filter(|at| flags[*at]).collect::<Vec<usize>>();
-        Searched::None {
+        SearchOutcome::None {
             edges: used(&self.used_edges).into_iter().map(|edge| edge as u32).collect(),
             pairs: used(&self.used_pairs).into_iter().map(|pair| self.pairs[pair]).collect(),
             others: Vec::new(),

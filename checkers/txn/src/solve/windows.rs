@@ -13,10 +13,13 @@ use history::txn::Transactions;
 use super::form::Form;
 use super::problem::{Data, Problem};
 use super::saturate::Graph;
-use super::search::Searched;
+use super::search::SearchOutcome;
 use super::{Effort, Solution, commits, greedy, order};
 use crate::graph::Adjacency;
 use crate::weak::NOBODY;
+
+#[doc(hidden)]
+pub use crate::compat::windows::*;
 
 /// Transactions in a window, at most.
 pub const WIDEST: usize = 4000;
@@ -24,7 +27,7 @@ pub const WIDEST: usize = 4000;
 const STEPS: u64 = 1 << 19;
 
 /// An order of all transactions, or a subset without one; `None` if undecided. Registers only.
-pub fn mend(
+pub fn repair(
     transactions: &Transactions,
     data: &Data,
     form: Form,
@@ -162,15 +165,15 @@ impl<'a> Windows<'a> {
             // Snapshots are more than enough, and found faster: their graph has all
             // anti-dependencies from the beginning.
             let mut graph = Graph::new(&problem, Form::Snapshot);
-            if let Searched::Order(nodes) = order(&mut graph, &self.effort) {
+            if let SearchOutcome::Order(nodes) = order(&mut graph, &self.effort) {
                 return Solution::Order(commits(graph.members(&nodes)));
             }
         }
         let mut graph = Graph::new(&problem, form);
         match order(&mut graph, &self.effort) {
-            Searched::Order(nodes) => Solution::Order(graph.members(&nodes)),
-            Searched::None { edges, pairs, .. } => Solution::None(core(&graph, edges, pairs)),
-            Searched::GaveUp(reason) => Solution::Unknown(reason),
+            SearchOutcome::Order(nodes) => Solution::Order(graph.members(&nodes)),
+            SearchOutcome::None { edges, pairs, .. } => Solution::None(core(&graph, edges, pairs)),
+            SearchOutcome::GaveUp(reason) => Solution::Unknown(reason),
         }
     }
 

@@ -91,7 +91,7 @@ impl<'a> Block<'a> {
                 continue;
             }
             self.set_clock(*t);
-            for (key, writer) in self.reads.of(*t) {
+            for (key, writer) in self.reads.read_by(*t) {
                 if self.unknown_to(*key, *writer) {
                     let missed = self.force(*t, *key, *writer, edges);
                     if missed.is_some() {
@@ -119,7 +119,7 @@ impl<'a> Block<'a> {
         if reads.previous[t as usize] != NONE {
             self.join(t, reads.previous[t as usize]);
         }
-        for (_, writer) in reads.of(t).iter().filter(|(_, writer)| *writer != NOBODY) {
+        for (_, writer) in reads.read_by(t).iter().filter(|(_, writer)| *writer != NOBODY) {
             self.join(t, *writer);
         }
         if let Some(column) = self.column(t) {

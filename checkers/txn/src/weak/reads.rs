@@ -53,7 +53,7 @@ impl Reads {
     }
 
     /// The reads of a transaction.
-    pub fn of(&self, t: u32) -> &[(u32, u32)] {
+    pub fn read_by(&self, t: u32) -> &[(u32, u32)] {
         &self.reads[self.first_read[t as usize] as usize..self.first_read[t as usize + 1] as usize]
     }
 

@@ -10,7 +10,7 @@ use history::txn::{NEVER, Transactions};
 pub const NONE: u32 = u32::MAX;
 
 /// Tracks the ordering constraints while an order is replayed.
-pub(crate) struct Keep<'a> {
+pub(crate) struct OrderConstraints<'a> {
     transactions: &'a Transactions,
     variant: Variant,
     /// Per transaction: the previous `ok` one of its process, if session order counts. A
@@ -22,18 +22,18 @@ pub(crate) struct Keep<'a> {
     latest: u32,
 }
 
-impl<'a> Keep<'a> {
+impl<'a> OrderConstraints<'a> {
     /// In a history without times, session order takes the place of real time.
-    pub(crate) fn new(transactions: &'a Transactions, variant: Variant) -> Keep<'a> {
+    pub(crate) fn new(transactions: &'a Transactions, variant: Variant) -> OrderConstraints<'a> {
         let variant = if transactions.timed { variant } else { variant.min(Variant::Process) };
         let previous = if variant == Variant::Process { previous(transactions) } else { Vec::new() };
-        Keep { transactions, variant, previous, over: vec![false; transactions.len()], latest: 0 }
+        OrderConstraints { transactions, variant, previous, over: vec![false; transactions.len()], latest: 0 }
     }
 
     /// Like `new`, but also records session order when real time already implies it.
-    pub(crate) fn with_sessions(transactions: &'a Transactions, variant: Variant) -> Keep<'a> {
-        let keep = Keep::new(transactions, variant);
-        if keep.is_real_time() { Keep { previous: previous(transactions), ..keep } } else { keep }
+    pub(crate) fn with_sessions(transactions: &'a Transactions, variant: Variant) -> OrderConstraints<'a> {
+        let keep = OrderConstraints::new(transactions, variant);
+        if keep.is_real_time() { OrderConstraints { previous: previous(transactions), ..keep } } else { keep }
     }
 
     /// Whether a transaction may start here.

@@ -5,19 +5,19 @@ use check_types::Variant;
 use history::Outcome;
 use history::txn::{Transactions, UNREAD};
 
-use super::super::file::Doubt;
-use super::sessions::Keep;
-use super::store::{ELSEWHERE, State, Store, is_write};
+use super::super::file::Flaw;
+use super::sessions::OrderConstraints;
+use super::store::{MISPLACED_APPEND, ReadState, VersionStore, is_write};
 
 const NONE: u32 = u32::MAX;
 
 /// The first flaw in an order of starts (`2 t`) and commits (`2 t + 1`). With `conflicts`, the
 /// first committer wins. O(micro-operations + list elements).
-pub(super) fn doubt(transactions: &Transactions, events: &[u32], conflicts: bool, variant: Variant) -> Option<Doubt> {
+pub(super) fn flaw(transactions: &Transactions, events: &[u32], conflicts: bool, variant: Variant) -> Option<Flaw> {
     let mut replay = Snapshots {
         transactions,
-        store: Store::new(transactions),
-        keep: Keep::new(transactions, variant),
+        store: VersionStore::new(transactions),
+        keep: OrderConstraints::new(transactions, variant),
         started: vec![NONE; transactions.len()],
         // Per key: the position of its last commit, plus 1.
         committed: vec![0; transactions.keys.len()],
@@ -26,22 +26,22 @@ pub(super) fn doubt(transactions: &Transactions, events: &[u32], conflicts: bool
     for (place, event) in events.iter().enumerate() {
         let (t, commits) = (event / 2, event % 2 == 1);
         if t as usize >= transactions.len() || transactions.outcome[t as usize] == Outcome::Fail {
-            return Some(Doubt::of_transaction(place, t, "failed, or does not exist"));
+            return Some(Flaw::at_transaction(place, t, "failed, or does not exist"));
         }
         let wrong = if commits { replay.commit(place, t) } else { replay.start(place, t) };
         if let Err(why) = wrong {
-            return Some(Doubt::of_transaction(place, t, why));
+            return Some(Flaw::at_transaction(place, t, why));
         }
     }
     let open = replay.started.iter().zip(0..).find(|(at, t)| **at != NONE && !replay.keep.is_over(*t));
     let left = replay.keep.missing().or(open.map(|(_, t)| t));
-    left.map(|t| Doubt::of_transaction(events.len(), t, "does not commit"))
+    left.map(|t| Flaw::at_transaction(events.len(), t, "does not commit"))
 }
 
 struct Snapshots<'a> {
     transactions: &'a Transactions,
-    store: Store<'a>,
-    keep: Keep<'a>,
+    store: VersionStore<'a>,
+    keep: OrderConstraints<'a>,
     /// Per transaction: the position of its start.
     started: Vec<u32>,
     committed: Vec<u32>,
@@ -64,10 +64,10 @@ impl Snapshots<'_> {
                 self.store.write(t, op);
             } else if op.value != UNREAD {
                 match self.store.read(t, op, true) {
-                    State::Committed(state) if state != self.store.len(op.key) => {
+                    ReadState::Committed(state) if state != self.store.len(op.key) => {
                         return Err("does not read the last version before its start");
                     }
-                    State::Never => return Err("does not read what was committed before its start"),
+                    ReadState::Never => return Err("does not read what was committed before its start"),
                     _ => {}
                 }
             }
@@ -94,7 +94,7 @@ impl Snapshots<'_> {
         match (is_new, hindered && self.conflicts) {
             (_, true) => Err("writes to a key that another has written to since its start"),
             (false, _) => Err("writes what was written before"),
-            _ if hindered && ok && !self.store.keeps_lists(t) => Err(ELSEWHERE),
+            _ if hindered && ok && !self.store.keeps_lists(t) => Err(MISPLACED_APPEND),
             _ => Ok(()),
         }
     }

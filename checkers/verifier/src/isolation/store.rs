@@ -5,10 +5,10 @@ use history::txn::{INITIAL, Kind, Micro, Transactions};
 const NONE: u32 = u32::MAX;
 
 /// The flaw of a transaction that fails [`VersionStore::keeps_lists`].
-pub(super) const ELSEWHERE: &str = "read its own append in another place than it has";
+pub(super) const MISPLACED_APPEND: &str = "read its own append in another place than it has";
 
 /// The versions of all keys. The current transaction's writes follow the committed ones.
-pub(super) struct Store<'a> {
+pub(super) struct VersionStore<'a> {
     transactions: &'a Transactions,
     /// The versions, grouped by key, and in parallel their writers.
     versions: Vec<u32>,
@@ -31,7 +31,7 @@ struct Slot {
 }
 
 /// The state of a key that a read observed.
-pub(super) enum State {
+pub(super) enum ReadState {
     /// This many committed versions of other transactions.
     Committed(u32),
     /// The transaction's own write.
@@ -40,9 +40,9 @@ pub(super) enum State {
     Never,
 }
 
-impl<'a> Store<'a> {
+impl<'a> VersionStore<'a> {
     /// Allocates room for all writes, so that nothing ever moves.
-    pub(super) fn new(transactions: &'a Transactions) -> Store<'a> {
+    pub(super) fn new(transactions: &'a Transactions) -> VersionStore<'a> {
         let (keys, versions) = transactions.sizes();
         let mut slots = vec![Slot::default(); keys];
         transactions.ops.iter().for_each(|op| slots[op.key as usize].end += u32::from(is_write(op)));
@@ -54,7 +54,7 @@ impl<'a> Store<'a> {
         }
         let room = || vec![0; end as usize];
         let committed = vec![(NONE, NONE); versions];
-        Store { transactions, versions: room(), writers: room(), slots, committed }
+        VersionStore { transactions, versions: room(), writers: room(), slots, committed }
     }
 
     /// How many versions of a key are committed.
@@ -116,7 +116,7 @@ impl<'a> Store<'a> {
     /// Applies a read of the current transaction, which must see its own writes. With `strict`,
     /// they must follow what it read of others before.
     #[inline]
-    pub(super) fn read(&mut self, t: u32, op: &Micro, strict: bool) -> State {
+    pub(super) fn read(&mut self, t: u32, op: &Micro, strict: bool) -> ReadState {
         self.slot(t, op.key);
         // Not copied: loading fields that were just stored would stall store forwarding.
         let slot = &self.slots[op.key as usize];
@@ -125,10 +125,10 @@ impl<'a> Store<'a> {
             _ => self.register(t, op, slot),
         };
         match state {
-            State::Committed(state) if strict => {
+            ReadState::Committed(state) if strict => {
                 let read = &mut self.slots[op.key as usize].read;
                 let before = std::mem::replace(read, state);
-                if before == NONE || before == state { State::Committed(state) } else { State::Never }
+                if before == NONE || before == state { ReadState::Committed(state) } else { ReadState::Never }
             }
             // After its own write, a transaction reads that write.
             state => state,
@@ -143,12 +143,12 @@ impl<'a> Store<'a> {
         slot
     }
 
-    fn list(&self, op: &Micro, slot: &Slot, strict: bool) -> State {
+    fn list(&self, op: &Micro, slot: &Slot, strict: bool) -> ReadState {
         let mut base = self.transactions.list(op);
         let own = &self.versions[slot.end as usize..(slot.end + slot.own) as usize];
         match base.strip_suffix(own) {
             Some(rest) => base = rest,
-            None if strict || own.iter().any(|version| !base.contains(version)) => return State::Never,
+            None if strict || own.iter().any(|version| !base.contains(version)) => return ReadState::Never,
             None => {}
         }
         while let Some((_, rest)) = base.split_last().filter(|(last, _)| !strict && own.contains(last)) {
@@ -156,20 +156,20 @@ impl<'a> Store<'a> {
         }
         let (state, committed) = (base.len() as u32, &self.versions[slot.begin as usize..slot.end as usize]);
         let whole = committed.starts_with(base) && self.is_whole(slot, state);
-        if whole { State::Committed(state) } else { State::Never }
+        if whole { ReadState::Committed(state) } else { ReadState::Never }
     }
 
-    fn register(&self, t: u32, op: &Micro, slot: &Slot) -> State {
+    fn register(&self, t: u32, op: &Micro, slot: &Slot) -> ReadState {
         if slot.own > 0 {
             let last = self.versions[(slot.end + slot.own - 1) as usize];
-            return if last == op.value { State::Own } else { State::Never };
+            return if last == op.value { ReadState::Own } else { ReadState::Never };
         }
         if op.value == INITIAL {
-            return State::Committed(0);
+            return ReadState::Committed(0);
         }
         let (writer, place) = self.committed[op.value as usize];
         let known = place != NONE && writer != t;
-        if known && self.is_whole(slot, place + 1) { State::Committed(place + 1) } else { State::Never }
+        if known && self.is_whole(slot, place + 1) { ReadState::Committed(place + 1) } else { ReadState::Never }
     }
 
     /// Whether a state includes all or none of each transaction's writes to the key.

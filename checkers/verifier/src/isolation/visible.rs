@@ -9,37 +9,37 @@ use check_types::Variant;
 use history::Outcome;
 use history::txn::{Micro, Transactions, UNREAD};
 
-use super::super::file::Doubt;
-use super::sessions::Keep;
-use super::store::{ELSEWHERE, State, Store, is_write};
+use super::super::file::Flaw;
+use super::sessions::OrderConstraints;
+use super::store::{MISPLACED_APPEND, ReadState, VersionStore, is_write};
 use super::{Replay, Rule};
 
 const NONE: u32 = u32::MAX;
 /// The visibility searches may visit this many transactions per transaction of the history.
-const PATIENCE: usize = 400;
+const MAX_VISITS_PER_TRANSACTION: usize = 400;
 
 /// Replays an order of commits (without starts).
 pub(super) fn replay(transactions: &Transactions, rule: Rule, keep: Variant, order: &[u32]) -> Replay {
-    let mut visible = Visible::new(transactions, rule, keep, order);
+    let mut visible = VisibilityReplay::new(transactions, rule, keep, order);
     for (place, &t) in order.iter().enumerate() {
         match visible.take(place, t) {
             Ok(()) => {}
-            Err(why) => return Replay::Doubt(Doubt::of_transaction(place, t, why)),
+            Err(why) => return Replay::Flaw(Flaw::at_transaction(place, t, why)),
         }
-        if visible.spent > PATIENCE * (order.len() + 1000) {
+        if visible.spent > MAX_VISITS_PER_TRANSACTION * (order.len() + 1000) {
             return Replay::TooLong;
         }
     }
     let missing = visible.keep.missing();
-    missing.map(|t| Doubt::of_transaction(order.len(), t, "is not in the order")).into()
+    missing.map(|t| Flaw::at_transaction(order.len(), t, "is not in the order")).into()
 }
 
-struct Visible<'a> {
+struct VisibilityReplay<'a> {
     transactions: &'a Transactions,
     order: &'a [u32],
     rule: Rule,
-    store: Store<'a>,
-    keep: Keep<'a>,
+    store: VersionStore<'a>,
+    keep: OrderConstraints<'a>,
     /// Per transaction: its position in the order.
     place: Vec<u32>,
     /// Per transaction: the last one to which it was found visible, plus 1.
@@ -51,16 +51,16 @@ struct Visible<'a> {
     spent: usize,
 }
 
-impl<'a> Visible<'a> {
-    fn new(transactions: &'a Transactions, rule: Rule, keep: Variant, order: &'a [u32]) -> Visible<'a> {
+impl<'a> VisibilityReplay<'a> {
+    fn new(transactions: &'a Transactions, rule: Rule, keep: Variant, order: &'a [u32]) -> VisibilityReplay<'a> {
         let all = vec![NONE; transactions.len()];
         // Under this rule, only what a transaction has read so far counts.
-        let of = if rule == Rule::MonotonicAtomic { Keep::new } else { Keep::with_sessions };
-        Visible {
+        let of = if rule == Rule::MonotonicAtomic { OrderConstraints::new } else { OrderConstraints::with_sessions };
+        VisibilityReplay {
             transactions,
             order,
             rule,
-            store: Store::new(transactions),
+            store: VersionStore::new(transactions),
             keep: of(transactions, keep),
             place: all,
             seen: vec![0; transactions.len()],
@@ -76,18 +76,18 @@ impl<'a> Visible<'a> {
             return Err("failed, or does not exist");
         }
         if !self.keep.start(t) || !self.keep.commit(t) {
-            return Err("is in the order twice, or behind one that it precedes");
+            return Err("is in the order twice, or after one that it precedes");
         }
         self.place[at] = place as u32;
         if self.transactions.outcome[at] == Outcome::Ok {
             self.look(t)?;
-            self.judge(t)?;
+            self.check_visibility(t)?;
         }
         if !self.store.commit(t, |_| ()) {
             return Err("writes what was written before");
         }
         let ok = self.transactions.outcome[at] == Outcome::Ok;
-        if ok && !self.store.keeps_lists(t) { Err(ELSEWHERE) } else { Ok(()) }
+        if ok && !self.store.keeps_lists(t) { Err(MISPLACED_APPEND) } else { Ok(()) }
     }
 
     /// Maps the transaction's reads to states of the store.
@@ -98,16 +98,16 @@ impl<'a> Visible<'a> {
                 self.store.write(t, op);
             } else if op.value != UNREAD {
                 match self.store.read(t, op, self.rule.is_strict()) {
-                    State::Committed(state) => self.reads.push((statement, op.key, state)),
-                    State::Own => {}
-                    State::Never => return Err("reads what was not committed before it"),
+                    ReadState::Committed(state) => self.reads.push((statement, op.key, state)),
+                    ReadState::Own => {}
+                    ReadState::Never => return Err("reads what was not committed before it"),
                 }
             }
         }
         Ok(())
     }
 
-    fn judge(&mut self, t: u32) -> Result<(), &'static str> {
+    fn check_visibility(&mut self, t: u32) -> Result<(), &'static str> {
         if self.rule == Rule::Cursor && self.loses_update(t) {
             return Err("does not replace the version that it read");
         }

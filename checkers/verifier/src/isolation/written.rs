@@ -8,34 +8,34 @@ use check_types::Variant;
 use history::Outcome;
 use history::txn::{INITIAL, Kind, Transactions, UNREAD};
 
-use super::super::file::Doubt;
-use super::sessions::Keep;
+use super::super::file::Flaw;
+use super::sessions::OrderConstraints;
 use super::store::is_write;
 
 const NONE: u32 = u32::MAX;
 
 /// The first flaw in the order. O(micro-operations + list elements).
-pub(super) fn doubt(transactions: &Transactions, order: &[u32], variant: Variant) -> Option<Doubt> {
-    let mut keep = Keep::new(transactions, variant);
+pub(super) fn flaw(transactions: &Transactions, order: &[u32], variant: Variant) -> Option<Flaw> {
+    let mut keep = OrderConstraints::new(transactions, variant);
     for (place, &t) in order.iter().enumerate() {
         let exists = (t as usize) < transactions.len() && transactions.outcome[t as usize] != Outcome::Fail;
         if !exists || !keep.start(t) || !keep.commit(t) {
-            return Some(Doubt::of_transaction(place, t, "does not stand where it may"));
+            return Some(Flaw::at_transaction(place, t, "is at an impossible position in the order"));
         }
     }
-    let mut written = Written::new(transactions);
+    let mut written = WriteOrderReplay::new(transactions);
     let reads = (0..transactions.len() as u32).filter(|t| transactions.outcome[*t as usize] == Outcome::Ok);
     let odd = reads.clone().find(|t| !written.note(*t)).or_else(|| reads.clone().find(|t| !written.agrees(*t)));
     let odd = odd.or_else(|| (!written.has_places()).then_some(0));
     if let Some(t) = odd {
-        return Some(Doubt::of_transaction(order.len(), t, "reads what nobody wrote, or in another order than others"));
+        return Some(Flaw::at_transaction(order.len(), t, "reads what nobody wrote, or in another order than others"));
     }
     let late = order.iter().enumerate().find(|(_, t)| !written.follows(**t));
-    let late = late.map(|(place, t)| Doubt::of_transaction(place, *t, "writes before one that it follows"));
-    late.or_else(|| keep.missing().map(|t| Doubt::of_transaction(order.len(), t, "is not in the order")))
+    let late = late.map(|(place, t)| Flaw::at_transaction(place, *t, "writes before one that it follows"));
+    late.or_else(|| keep.missing().map(|t| Flaw::at_transaction(order.len(), t, "is not in the order")))
 }
 
-struct Written<'a> {
+struct WriteOrderReplay<'a> {
     transactions: &'a Transactions,
     /// The writer of each version; a failed transaction counts only if there is no other.
     writer: Vec<u32>,
@@ -48,8 +48,8 @@ struct Written<'a> {
     passed: Vec<bool>,
 }
 
-impl<'a> Written<'a> {
-    fn new(transactions: &'a Transactions) -> Written<'a> {
+impl<'a> WriteOrderReplay<'a> {
+    fn new(transactions: &'a Transactions) -> WriteOrderReplay<'a> {
         let (keys, versions) = transactions.sizes();
         let mut writer = vec![NONE; versions];
         for t in 0..transactions.len() as u32 {
@@ -60,7 +60,7 @@ impl<'a> Written<'a> {
             }
         }
         let (longest, passed) = (vec![&[][..]; keys], vec![false; transactions.len()]);
-        Written { transactions, writer, place: vec![NONE; versions], longest, last: vec![0; keys], passed }
+        WriteOrderReplay { transactions, writer, place: vec![NONE; versions], longest, last: vec![0; keys], passed }
     }
 
     /// Records the lists that `t` read, and returns whether all that it read was written.

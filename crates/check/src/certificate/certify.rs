@@ -8,9 +8,9 @@ use check_types::{EdgeKind, Level, Options, Rule, TxnAnomaly, Variant, Verdict};
 use history::History;
 use history::object::Objects;
 use history::txn::Transactions;
-use verifier::closed::{self, Trial};
-use verifier::definition::{Settings, State};
-use verifier::{Certificate, HistoryRef, Numbers, Proof, Shown, Standing, isolation, weaker};
+use verifier::closed::{self, WitnessStatus};
+use verifier::definition::{ObjectState, Settings};
+use verifier::{Certificate, CertifiedAnomaly, HistoryRef, IndexList, Proof, ProofStatus, isolation, weaker};
 
 use super::{Subject, verify};
 
@@ -39,8 +39,8 @@ pub fn certify(
         remarks: remarks(report),
     };
     match verify(subject, &certificate) {
-        Ok(Standing::Proven) => {}
-        Ok(Standing::Unproven(why)) => certificate.proof = Proof::None(why),
+        Ok(ProofStatus::Proven) => {}
+        Ok(ProofStatus::Unproven(why)) => certificate.proof = Proof::None(why),
         Err(refused) => certificate.proof = Proof::None(refused.why),
     }
     certificate
@@ -48,9 +48,10 @@ pub fn certify(
 
 /// The report's explanations and level verdicts, as comments.
 fn remarks(report: &Report) -> Vec<String> {
-    let told = report.anomalies.iter().flat_map(|anomaly| std::iter::once(&anomaly.title).chain(&anomaly.story));
+    let explanations =
+        report.anomalies.iter().flat_map(|anomaly| std::iter::once(&anomaly.title).chain(&anomaly.story));
     let levels = report.isolation.iter().flat_map(|isolation| &isolation.levels);
-    told.cloned().chain(levels.map(|(name, verdict)| format!("level {name} {}", verdict.name()))).collect()
+    explanations.cloned().chain(levels.map(|(name, verdict)| format!("level {name} {}", verdict.name()))).collect()
 }
 
 fn order(subject: HistoryRef<'_>, workload: &str, settings: &Settings, report: &Report, options: &Options) -> Proof {
@@ -58,9 +59,9 @@ fn order(subject: HistoryRef<'_>, workload: &str, settings: &Settings, report: &
         return Proof::Commits(commits);
     }
     let found = match subject {
-        HistoryRef::Registers(history) => of_register(history, report, options),
+        HistoryRef::Registers(history) => register_order(history, report, options),
         HistoryRef::Objects(history) => {
-            State::first(workload, report.model, settings).and_then(|first| find::order(history, &first, options))
+            ObjectState::first(workload, report.model, settings).and_then(|first| find::order(history, &first, options))
         }
         _ => report.order.clone(),
     };
@@ -69,7 +70,7 @@ fn order(subject: HistoryRef<'_>, workload: &str, settings: &Settings, report: &
 }
 
 /// A minimal set of commit orders that proves the level.
-fn commits(subject: HistoryRef<'_>, report: &Report) -> Option<Vec<(Rule, Variant, Numbers)>> {
+fn commits(subject: HistoryRef<'_>, report: &Report) -> Option<Vec<(Rule, Variant, IndexList)>> {
     let (HistoryRef::Transactions(history), Some(isolation)) = (subject, &report.isolation) else { return None };
     let level = Level::find(report.model)?;
     let mut needed = isolation.commits.clone();
@@ -86,7 +87,7 @@ fn commits(subject: HistoryRef<'_>, report: &Report) -> Option<Vec<(Rule, Varian
 }
 
 /// A linearization order also proves every model that linearizability implies.
-fn of_register(history: &History, report: &Report, options: &Options) -> Option<Vec<u32>> {
+fn register_order(history: &History, report: &Report, options: &Options) -> Option<Vec<u32>> {
     if report.order.is_some() || !check_types::models::implies("linearizable", report.model) {
         return report.order.clone();
     }
@@ -101,55 +102,61 @@ fn contradiction(subject: HistoryRef<'_>, workload: &str, settings: &Settings, r
             if report.model != "linearizable" {
                 let shown =
                     |anomaly: &&Anomaly| weaker::contradicts(columns, report.model, &anomaly.indices) == Some(true);
-                let why = || Proof::None("the operations of the witness are no proof alone".to_string());
+                let why = || Proof::None("the operations of the witness are not a proof by themselves".to_string());
                 let found = report.anomalies.iter().find(shown);
                 return found.map_or_else(why, |anomaly| Proof::Witness(anomaly.indices.clone().into()));
             }
-            let trial = |witness: &[u32]| closed::registers(columns, witness);
+            let status = |witness: &[u32]| closed::registers(columns, witness);
             let beside = |i: u32| (0..keys.len() as u32).filter(|at| keys[*at as usize] == keys[i as usize]).collect();
-            widened(report, &trial, beside)
+            widened(report, &status, beside)
         }
-        HistoryRef::Objects(history) => of_object(history, workload, settings, report),
+        HistoryRef::Objects(history) => object_witness(history, workload, settings, report),
         HistoryRef::Transactions(history) => return anomalies(history, report),
         _ => None,
     };
-    let why = || "the operations of the witness are no proof alone".to_string();
+    let why = || "the operations of the witness are not a proof by themselves".to_string();
     found.map_or_else(|| Proof::None(why()), |witness| Proof::Witness(witness.into()))
 }
 
-fn of_object(history: &Objects, workload: &str, settings: &Settings, report: &Report) -> Option<Vec<u32>> {
-    let first = State::first(workload, report.model, settings)?;
+fn object_witness(history: &Objects, workload: &str, settings: &Settings, report: &Report) -> Option<Vec<u32>> {
+    let first = ObjectState::first(workload, report.model, settings)?;
     let key = |i: u32| history.calls[i as usize].key;
     let beside = |i: u32| (0..history.len() as u32).filter(|at| key(*at) == key(i)).collect();
     widened(report, &|witness| closed::objects(history, &first, witness), beside)
 }
 
 /// The first witness that is a proof once it is closed.
-fn witness(report: &Report, trial: &dyn Fn(&[u32]) -> Trial) -> Option<Vec<u32>> {
-    report.anomalies.iter().find_map(|anomaly| closed::completed(&anomaly.indices, trial).ok())
+fn witness(report: &Report, status: &dyn Fn(&[u32]) -> WitnessStatus) -> Option<Vec<u32>> {
+    report.anomalies.iter().find_map(|anomaly| closed::completed(&anomaly.indices, status).ok())
 }
 
 /// The witness or, if that proves nothing, all operations on its key.
-fn widened(report: &Report, trial: &dyn Fn(&[u32]) -> Trial, beside: impl Fn(u32) -> Vec<u32>) -> Option<Vec<u32>> {
+fn widened(
+    report: &Report,
+    status: &dyn Fn(&[u32]) -> WitnessStatus,
+    beside: impl Fn(u32) -> Vec<u32>,
+) -> Option<Vec<u32>> {
     let wide = || {
         let first = report.anomalies.first()?.indices.first()?;
-        Some(beside(*first)).filter(|all| all.len() <= closed::MOST).and_then(|all| closed::completed(&all, trial).ok())
+        Some(beside(*first))
+            .filter(|all| all.len() <= closed::MAX_WITNESS_OPERATIONS)
+            .and_then(|all| closed::completed(&all, status).ok())
     };
-    witness(report, trial).or_else(wide)
+    witness(report, status).or_else(wide)
 }
 
 /// The anomalies that the verifier confirms.
 fn anomalies(history: &Transactions, report: &Report) -> Proof {
     let evidence = report.isolation.iter().flat_map(|isolation| &isolation.evidence);
     let shown = evidence.filter(|anomaly| verifier::cycle::refute(history, anomaly).is_none());
-    let shown: Vec<Shown> = shown.map(|anomaly| show(history, anomaly)).collect();
+    let shown: Vec<CertifiedAnomaly> = shown.map(|anomaly| show(history, anomaly)).collect();
     if shown.is_empty() {
         return Proof::None("the anomaly rests on a search for the order of versions".to_string());
     }
     Proof::Anomalies(shown)
 }
 
-fn show(history: &Transactions, anomaly: &TxnAnomaly) -> Shown {
+fn show(history: &Transactions, anomaly: &TxnAnomaly) -> CertifiedAnomaly {
     let key = |kind: EdgeKind, key: u32| match kind {
         EdgeKind::So | EdgeKind::Rt => String::new(),
         _ => history.keys[key as usize].escape_default().to_string(),
@@ -160,5 +167,5 @@ fn show(history: &Transactions, anomaly: &TxnAnomaly) -> Shown {
         (kind.name().to_string(), edge.from, edge.to, key(kind, edge.key()))
     });
     let (class, variant, transactions) = (anomaly.class, anomaly.variant, anomaly.transactions.clone());
-    Shown::new(class, variant, transactions, edges.collect())
+    CertifiedAnomaly::new(class, variant, transactions, edges.collect())
 }

@@ -8,7 +8,7 @@ use history::object::{Action, Objects};
 use history::txn::Transactions;
 use verifier::HistoryRef;
 
-use crate::workload::{Refusal, Workload, registers_of};
+use crate::workload::{CheckError, Workload, register_history};
 
 /// The history that a certificate is about. Operations are numbered in order of invocation, from 0.
 #[derive(Debug)]
@@ -24,22 +24,26 @@ pub enum Subject {
 
 impl Subject {
     /// Converts the events of a workload.
-    pub fn of(events: &Events, workload: &Workload) -> Result<Subject, Refusal> {
-        Subject::with(events, workload, &BTreeMap::new())
+    pub fn from_events(events: &Events, workload: &Workload) -> Result<Subject, CheckError> {
+        Subject::from_events_with(events, workload, &BTreeMap::new())
     }
 
     /// Like [`Subject::from_events`], with the workload's
     /// [settings](crate::CheckRequest::settings).
-    pub fn with(events: &Events, workload: &Workload, settings: &BTreeMap<String, String>) -> Result<Subject, Refusal> {
+    pub fn from_events_with(
+        events: &Events,
+        workload: &Workload,
+        settings: &BTreeMap<String, String>,
+    ) -> Result<Subject, CheckError> {
         Ok(match workload.name {
-            "register" | "cas-register" => Subject::Registers(Box::new(registers_of(events, settings)?)),
+            "register" | "cas-register" => Subject::Registers(Box::new(register_history(events, settings)?)),
             "list-append" | "rw-register" => {
                 let lists = workload.name == "list-append";
                 Subject::Transactions(Box::new(history::txn::from_events(events, lists)?))
             }
             "scenario" => {
-                let text = "there are no certificates of scenarios, whose parts are judged by several models";
-                return Err(Refusal::Unsupported(text.into()));
+                let text = "there are no certificates of scenarios, whose parts are checked against several models";
+                return Err(CheckError::Unsupported(text.into()));
             }
             name => {
                 let mut objects = history::object::from_events(events)?;

@@ -275,10 +275,10 @@ fn polled_logs(poll: Value<'_>) -> impl Iterator<Item = (i64, Value<'_>)> {
 }
 
 fn lost_values(place: &str, values: &BTreeSet<i64>, proof: &str) -> Loss {
-    const SHOWN: usize = 5;
-    let mut listed = values.iter().take(SHOWN).map(i64::to_string).collect::<Vec<_>>().join(", ");
-    if values.len() > SHOWN {
-        listed.push_str(&format!(" and {} more", values.len() - SHOWN));
+    const MAX_VALUES_SHOWN: usize = 5;
+    let mut listed = values.iter().take(MAX_VALUES_SHOWN).map(i64::to_string).collect::<Vec<_>>().join(", ");
+    if values.len() > MAX_VALUES_SHOWN {
+        listed.push_str(&format!(" and {} more", values.len() - MAX_VALUES_SHOWN));
     }
     Loss { writes: values.len() as u64, description: format!("{place}: {listed} acknowledged, but {proof}") }
 }

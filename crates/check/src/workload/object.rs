@@ -5,7 +5,7 @@ use check_report::Report;
 use history::event::Events;
 use history::object::{Action, Objects, from_events};
 
-use super::{JEPSEN, Question, Refusal, Workload, observed, unread};
+use super::{CheckError, CheckRequest, JEPSEN, Workload, observed, unread};
 
 /// Defines workloads, mapping each of their models to an object.
 macro_rules! workloads {
@@ -16,7 +16,7 @@ macro_rules! workloads {
             summary: $summary,
             models: &[$($model),+],
             settings: workloads!(@settings $($settings)?),
-            decide: |events, model, question| decide(events, model, question, &[$(($model, &$object)),+]),
+            decide: |events, model, request| decide(events, model, request, &[$(($model, &$object)),+]),
         };
     )+};
     (@settings) => { &[] };
@@ -53,24 +53,24 @@ workloads! {
     BANK, "bank", &[], "`transfer` between accounts and `read` of them all", { JEPSEN => object::bank::BANK };
     UNIQUE_IDS, "unique-ids", &[], "`generate` of an id", { JEPSEN => object::unique_ids::UNIQUE_IDS };
     KAFKA, "kafka", &[], "`send` to and `poll` of append-only logs", { JEPSEN => object::log::KAFKA };
-    BROADCAST, "broadcast", &["g-set"], "`broadcast` (or `add`) of elements to nodes that tell each other, and `read`s of all",
+    BROADCAST, "broadcast", &["g-set"], "`broadcast` (or `add`) of elements to nodes that replicate them, and `read`s of all",
         { "convergence" => object::broadcast::BROADCAST };
     LEADER, "leader", &["leader-election"], "`inspect` of `[leader term]`", { "one-leader" => object::leader::LEADER };
     WATCH, "watch", &[], "`write` of values and `watch` of what was written", { "watch-order" => object::watch::WATCH };
     LONG_FORK, "long-fork", &[], "transactions that write one key, once, or read a group of keys",
-        { JEPSEN => object::long_fork::LONG_FORK }, settings &[("group-size", "how many keys are read together; told by the reads themselves")];
+        { JEPSEN => object::long_fork::LONG_FORK }, settings &[("group-size", "how many keys are read together; inferred from the reads by default")];
 }
 
 fn decide(
     events: &Events,
     model: &str,
-    question: &Question,
+    request: &CheckRequest,
     objects: &[(&str, &'static Object)],
-) -> Result<Report, Refusal> {
-    let missing = || Refusal::Unsupported(format!("no object keeps `{model}`"));
+) -> Result<Report, CheckError> {
+    let missing = || CheckError::Unsupported(format!("no object has the model `{model}`"));
     let (_, object) = objects.iter().find(|(name, _)| *name == model).ok_or_else(missing)?;
     let history = from_events(events)?;
-    Ok(with_evidence(check_object(&history, object, &question.options), &history, object.name, question))
+    Ok(with_evidence(check_object(&history, object, &request.options), &history, object.name, request))
 }
 
 pub(super) static COMMENTS: Workload = Workload {
@@ -79,13 +79,13 @@ pub(super) static COMMENTS: Workload = Workload {
     summary: "`write` of rows and `read`s of them all",
     models: &[JEPSEN, "linearizable"],
     settings: &[],
-    decide: |events, model, question| {
+    decide: |events, model, request| {
         let mut history = from_events(events)?;
         // The rows are a set that only grows.
         let writes = history.calls.iter_mut().filter(|call| call.action == Action::Transact);
         writes.for_each(|call| call.action = Action::Add);
         let object = if model == JEPSEN { &object::comments::COMMENTS } else { &object::set::LINEARIZABLE_SET };
-        Ok(with_evidence(check_object(&history, object, &question.options), &history, object.name, question))
+        Ok(with_evidence(check_object(&history, object, &request.options), &history, object.name, request))
     },
 };
 
@@ -94,11 +94,11 @@ pub(super) static MULTI_REGISTER: Workload = Workload {
     aliases: &[],
     summary: "transactions that `read` and `write` several registers at once",
     models: &["linearizable"],
-    settings: &[("initial", "what every register holds at first; what the first read of it finds, if not told")],
-    decide: |events, _, question| {
-        let initial = question.number("initial")?;
-        searched(events, question, MULTI_REGISTER.name, |history| {
-            object::multi_register::decide(history, &question.options, initial)
+    settings: &[("initial", "what every register holds at first; what the first read of it finds, by default")],
+    decide: |events, _, request| {
+        let initial = request.number("initial")?;
+        searched(events, request, MULTI_REGISTER.name, |history| {
+            object::multi_register::decide(history, &request.options, initial)
         })
     },
 };
@@ -108,10 +108,10 @@ pub(super) static REENTRANT: Workload = Workload {
     aliases: &["reentrant"],
     summary: "`acquire` and `release` of a lock that its holder may take again",
     models: &["linearizable"],
-    settings: &[("holds", "how often its holder may take it; unlimited if not told")],
-    decide: |events, _, question| {
-        let most = question.number("holds")?.unwrap_or(u32::MAX);
-        searched(events, question, REENTRANT.name, |history| object::lock::reentrant(history, &question.options, most))
+    settings: &[("holds", "how often its holder may take it; unlimited by default")],
+    decide: |events, _, request| {
+        let most = request.number("holds")?.unwrap_or(u32::MAX);
+        searched(events, request, REENTRANT.name, |history| object::lock::reentrant(history, &request.options, most))
     },
 };
 
@@ -120,29 +120,27 @@ pub(super) static SEMAPHORE: Workload = Workload {
     aliases: &[],
     summary: "`acquire` and `release` of permits",
     models: &["linearizable"],
-    settings: &[("permits", "how many there are; 2 if not told")],
-    decide: |events, _, question| {
-        let permits = question.number("permits")?.unwrap_or(2);
-        searched(events, question, SEMAPHORE.name, |history| {
-            object::lock::semaphore(history, &question.options, permits)
-        })
+    settings: &[("permits", "how many there are; 2 by default")],
+    decide: |events, _, request| {
+        let permits = request.number("permits")?.unwrap_or(2);
+        searched(events, request, SEMAPHORE.name, |history| object::lock::semaphore(history, &request.options, permits))
     },
 };
 
 fn searched(
     events: &Events,
-    question: &Question,
+    request: &CheckRequest,
     workload: &str,
     decide: impl FnOnce(&Objects) -> Findings,
-) -> Result<Report, Refusal> {
+) -> Result<Report, CheckError> {
     let history = from_events(events)?;
-    let findings = object::show(&history, workload, &question.settings, &question.options, || decide(&history));
-    let report = conclude(&history, "linearizable", findings, &question.options);
-    Ok(with_evidence(report, &history, workload, question))
+    let findings = object::show(&history, workload, &request.settings, &request.options, || decide(&history));
+    let report = conclude(&history, "linearizable", findings, &request.options);
+    Ok(with_evidence(report, &history, workload, request))
 }
 
 /// Turns a vacuous `valid` into `unknown`.
-fn with_evidence(report: Report, history: &Objects, object: &str, question: &Question) -> Report {
+fn with_evidence(report: Report, history: &Objects, object: &str, request: &CheckRequest) -> Report {
     let report = report.unless_unobserved(|| observed::objects(history));
-    question.unless_unread(report, || unread::objects(history, object))
+    request.unless_unread(report, || unread::objects(history, object))
 }

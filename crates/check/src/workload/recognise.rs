@@ -11,27 +11,27 @@ use history::register;
 
 /// A workload that a history may belong to.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Reading {
+pub struct Interpretation {
     /// Its name.
     pub workload: &'static str,
     /// The evidence for it.
     pub because: String,
 }
 
-impl Reading {
-    fn new(workload: &'static str, because: impl Into<String>) -> Reading {
-        Reading { workload, because: because.into() }
+impl Interpretation {
+    fn new(workload: &'static str, because: impl Into<String>) -> Interpretation {
+        Interpretation { workload, because: because.into() }
     }
 }
 
 /// The likeliest workload of the events, or `None`. If there are several [`interpretations`], this
 /// is a guess.
 pub fn recognise(events: &Events) -> Option<&'static str> {
-    readings(events).first().map(|reading| reading.workload)
+    interpretations(events).first().map(|reading| reading.workload)
 }
 
 /// Functions that belong to only one workload; the first that occurs decides.
-const PROOFS: &[(&str, &str)] = &[
+const DISTINCTIVE_FUNCTIONS: &[(&str, &str)] = &[
     ("drain", "total-queue"),
     ("enqueue", "fifo-queue"),
     ("dequeue", "fifo-queue"),
@@ -59,19 +59,19 @@ const PROOFS: &[(&str, &str)] = &[
 
 /// Every workload that the events may belong to, the likeliest first. Linear, but stops at the
 /// first event that decides.
-pub fn readings(events: &Events) -> Vec<Reading> {
+pub fn interpretations(events: &Events) -> Vec<Interpretation> {
     let functions: BTreeSet<&str> = events.functions().collect();
     let has = |name: &str| functions.contains(name);
     if has("txn") {
-        return vec![Reading::new(micro_operations(events), "`txn`")];
+        return vec![Interpretation::new(micro_operations(events), "`txn`")];
     }
-    if let Some((function, workload)) = PROOFS.iter().find(|(function, _)| has(function)) {
+    if let Some((function, workload)) = DISTINCTIVE_FUNCTIONS.iter().find(|(function, _)| has(function)) {
         let workload = match *workload {
             "mutex" if has("write") => "guarded-file",
             "mutex" if acquires_give_tokens(events) => "fenced-mutex",
             workload => workload,
         };
-        return vec![Reading::new(workload, format!("`{function}`"))];
+        return vec![Interpretation::new(workload, format!("`{function}`"))];
     }
     if ["add", "increment", "inc", "decrement", "dec"].into_iter().any(has) {
         additions(events)
@@ -105,13 +105,13 @@ fn micro_operations(events: &Events) -> &'static str {
 }
 
 /// Reads and writes: registers, unless the values say otherwise.
-fn writes(events: &Events) -> Vec<Reading> {
-    let register = Reading::new("register", "it has `write` and `read` of values");
+fn writes(events: &Events) -> Vec<Interpretation> {
+    let register = Interpretation::new("register", "it has `write` and `read` of values");
     let some = values(events, "write").next().is_some();
     if some && values(events, "write").all(is_micro_operations) && values(events, "read").all(is_micro_operations) {
-        return vec![Reading::new("long-fork", "its values are lists of reads and writes")];
+        return vec![Interpretation::new("long-fork", "its values are lists of reads and writes")];
     }
-    let rows = Reading::new("comments", "what is written one by one is read as lists");
+    let rows = Interpretation::new("comments", "what is written one by one is read as lists");
     match rows_are_read(events) {
         Rows::Certainly => vec![rows],
         Rows::Perhaps => vec![rows, register],
@@ -141,14 +141,14 @@ fn rows_are_read(events: &Events) -> Rows {
 }
 
 /// Without mutations, only the values decide.
-fn only_reads(events: &Events) -> Vec<Reading> {
-    let register = Reading::new("register", "it has `read` of values");
+fn only_reads(events: &Events) -> Vec<Interpretation> {
+    let register = Interpretation::new("register", "it has `read` of values");
     let some = values(events, "read").next().is_some();
     if some && values(events, "read").all(is_micro_operations) {
-        return vec![Reading::new("long-fork", "its values are lists of reads")];
+        return vec![Interpretation::new("long-fork", "its values are lists of reads")];
     }
     if some && values(events, "read").all(Value::is_map) {
-        return vec![Reading::new("bank", "its reads give maps, as of accounts and balances"), register];
+        return vec![Interpretation::new("bank", "its reads give maps, as of accounts and balances"), register];
     }
     vec![register]
 }
@@ -176,15 +176,15 @@ fn acquires_give_tokens(events: &Events) -> bool {
 
 /// A set if reads give lists, a counter if they give numbers; a set that is read while it grows is
 /// a `set-full`.
-fn additions(events: &Events) -> Vec<Reading> {
+fn additions(events: &Events) -> Vec<Interpretation> {
     let keyed = register::is_keyed(events);
     let held = |value: Value<'_>| match value.tuple() {
         Some([_, inner]) if keyed => (inner.is_nil(), inner.is_sequence(), inner.integer().is_some()),
         _ => (value.is_nil(), value.is_sequence(), value.integer().is_some()),
     };
     let seen = || answers(events, "read").map(held).filter(|(nothing, ..)| !nothing);
-    let set = || Reading::new(if grows_while_read(events) { "set-full" } else { "set" }, "`add` of elements");
-    let counter = || Reading::new("counter", "`add` of numbers");
+    let set = || Interpretation::new(if grows_while_read(events) { "set-full" } else { "set" }, "`add` of elements");
+    let counter = || Interpretation::new("counter", "`add` of numbers");
     let only_numbers = events.iter().filter(|event| event.function() == "add").all(|event| held(event.value()).2);
     if events.functions().any(|function| function.starts_with("inc") || function.starts_with("dec")) {
         vec![counter()]
@@ -194,7 +194,8 @@ fn additions(events: &Events) -> Vec<Reading> {
         vec![counter()]
     } else {
         let unclear = if seen().next().is_some() { "but its reads give something else" } else { "and nothing is read" };
-        let may_be = |reading: Reading| Reading { because: format!("{}, {unclear}", reading.because), ..reading };
+        let may_be =
+            |reading: Interpretation| Interpretation { because: format!("{}, {unclear}", reading.because), ..reading };
         vec![may_be(set()), may_be(counter())]
     }
 }

@@ -10,7 +10,7 @@ use history::History;
 use history::event::{Event, Events};
 use history::register::{from_events_with, is_keyed};
 
-use super::{BEGINS, Question, Refusal, Workload, observed, unread};
+use super::{CheckError, CheckRequest, INITIAL_SETTING, Workload, observed, unread};
 
 pub(super) static REGISTER: Workload = Workload {
     name: "register",
@@ -34,30 +34,33 @@ pub(super) static CAS_REGISTER: Workload = Workload {
 pub(super) const TUPLES: &str = "tuples";
 
 const SETTINGS: &[(&str, &str)] = &[
-    BEGINS,
-    (TUPLES, "`keys` if a list of two is a key and its value, `values` if it is a value; the whole history tells it"),
+    INITIAL_SETTING,
+    (
+        TUPLES,
+        "`keys` if a list of two is a key and its value, `values` if it is a value; inferred from the history by default",
+    ),
     ("max-staleness", "for `bounded-staleness`: how old a read may be, as `250ms`"),
     ("max-versions", "for `bounded-staleness`: how many writes a read may have missed"),
 ];
 
-fn decide(events: &Events, model: &str, question: &Question) -> Result<Report, Refusal> {
-    let history = registers_of(events, &question.settings)?;
+fn decide(events: &Events, model: &str, request: &CheckRequest) -> Result<Report, CheckError> {
+    let history = register_history(events, &request.settings)?;
     let model = Model::find(model).unwrap_or(&LINEARIZABLE);
-    let staleness = bound(&question.settings).map_err(Refusal::Unsupported)?;
-    let initial = question.initial().cloned();
-    let report = check(&history, model, &Options { staleness, initial, ..question.options.clone() });
+    let staleness = bound(&request.settings).map_err(CheckError::Unsupported)?;
+    let initial = request.initial().cloned();
+    let report = check(&history, model, &Options { staleness, initial, ..request.options.clone() });
     let report = report.unless_unobserved(|| observed::registers(&history.operations));
-    Ok(question.unless_unread(report, || unread::registers(&history.operations)))
+    Ok(request.unless_unread(report, || unread::registers(&history.operations)))
 }
 
 /// Converts events to a register history, honouring the setting `tuples`.
-pub(crate) fn registers_of(events: &Events, settings: &BTreeMap<String, String>) -> Result<History, Refusal> {
+pub(crate) fn register_history(events: &Events, settings: &BTreeMap<String, String>) -> Result<History, CheckError> {
     let keyed = match settings.get(TUPLES).map(String::as_str) {
         None => is_keyed(events),
         Some("keys") => true,
         Some("values") => false,
         Some(other) => {
-            return Err(Refusal::Unsupported(format!("`tuples` expects `keys` or `values`, not `{other}`")));
+            return Err(CheckError::Unsupported(format!("`tuples` expects `keys` or `values`, not `{other}`")));
         }
     };
     Ok(from_events_with(events, keyed)?)

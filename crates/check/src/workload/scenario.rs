@@ -9,13 +9,13 @@ use check_types::Verdict;
 use history::Outcome;
 use history::event::Events;
 
-use super::{Question, Refusal, Workload};
+use super::{CheckError, CheckRequest, Workload};
 
-mod act;
 mod ledger;
 mod others;
+mod step;
 
-use act::{Act, Step};
+use step::{Step, StepOperation};
 
 /// The model that checks the responses and the operations.
 const CONSISTENT: &str = "consistent";
@@ -31,7 +31,7 @@ pub(super) static SCENARIO: Workload = Workload {
     decide,
 };
 
-fn decide(events: &Events, model: &str, question: &Question) -> Result<Report, Refusal> {
+fn decide(events: &Events, model: &str, request: &CheckRequest) -> Result<Report, CheckError> {
     let steps: Vec<Step> =
         (0..).zip(events.operations()?.iter()).map(|(place, pair)| Step::new(events, place, pair)).collect();
     let mut found = unexpected(&steps);
@@ -40,15 +40,16 @@ fn decide(events: &Events, model: &str, question: &Question) -> Result<Report, R
         verdicts.push(Verdict::unknown("no step was answered as expected, so nothing was observed"));
     }
     if model == CONSISTENT {
-        let acts: Vec<Act> = steps.iter().flat_map(Step::acts).collect();
+        let acts: Vec<StepOperation> = steps.iter().flat_map(Step::acts).collect();
         if acts.is_empty() {
-            verdicts.push(Verdict::unknown("no step means anything to a judge; say so with `means`"));
+            verdicts.push(Verdict::unknown("no step declares an operation to check; declare one with `means`"));
         }
-        let (of_ledgers, others): (Vec<Act>, Vec<Act>) = acts.into_iter().partition(|act| ledger::judges(act.object));
+        let (of_ledgers, others): (Vec<StepOperation>, Vec<StepOperation>) =
+            acts.into_iter().partition(|act| ledger::handles(act.object));
         let ledgers = ledger::decide(&of_ledgers);
         found.extend(ledgers.found);
         verdicts.extend(ledgers.undecided.into_iter().map(Verdict::unknown));
-        for report in others::decide(&others, question)? {
+        for report in others::decide(&others, request)? {
             found.extend(report.anomalies);
             verdicts.push(report.verdict);
         }
@@ -57,7 +58,7 @@ fn decide(events: &Events, model: &str, question: &Question) -> Result<Report, R
     if broken > 0 {
         verdicts.push(Verdict::Invalid);
     }
-    found.truncate(question.options.anomalies);
+    found.truncate(request.options.anomalies);
     let verdict = verdicts.into_iter().fold(Verdict::Valid, Verdict::merge);
     Ok(Report { anomalies: found, broken, ..Report::new(CONSISTENT, verdict, steps.len()) })
 }
@@ -73,7 +74,7 @@ fn unexpected(steps: &[Step]) -> Vec<Anomaly> {
         }
     }
     let tell = |(step, wrong, times): (&Step, &str, usize)| {
-        let mut story = vec![step.told(), wrong.to_string()];
+        let mut story = vec![step.describe(), wrong.to_string()];
         if times > 1 {
             story.push(format!("so it was {times} times"));
         }

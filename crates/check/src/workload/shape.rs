@@ -10,10 +10,10 @@ pub(super) struct Shape {
     /// All functions that it knows; `txn` stands for lists of operations.
     functions: &'static [&'static str],
     /// What an `ok` read must return: a description and a test. Nil is always allowed.
-    reads: Option<(&'static str, IsSo)>,
+    reads: Option<(&'static str, ValueTest)>,
 }
 
-type IsSo = fn(Value<'_>) -> bool;
+type ValueTest = fn(Value<'_>) -> bool;
 
 const QUEUE: Shape = Shape { functions: &["enqueue", "dequeue", "drain"], reads: None };
 /// A drain takes many values, one by one: no single instant.
@@ -41,7 +41,7 @@ const COUNTER: Shape = Shape {
 impl Shape {
     /// The shape for a workload and model. Registers and transactions are validated by their
     /// parsers.
-    pub(super) fn of(workload: &str, model: &str) -> Option<&'static Shape> {
+    pub(super) fn for_workload(workload: &str, model: &str) -> Option<&'static Shape> {
         Some(match workload {
             "register" | "cas-register" | "list-append" | "rw-register" | "scenario" => return None,
             "priority-queue" => &ORDERED_QUEUE,
@@ -67,7 +67,7 @@ impl Shape {
         let foreign = events.functions().find(|function| !self.functions.contains(function));
         if let Some(event) = foreign.and_then(|name| events.iter().find(|event| event.function() == name)) {
             let known = self.functions.join("`, `");
-            let message = format!("`{}` is no operation of a `{workload}`, which has `{known}`", event.function());
+            let message = format!("`{}` is not an operation of a `{workload}`, which has `{known}`", event.function());
             return Err(Wrong::new(event.at(), message));
         }
         self.check_arguments(events)?;
@@ -85,7 +85,7 @@ impl Shape {
 
     /// Refuses an amount that is no number, and nil in a queue or stack, where it means "empty".
     fn check_arguments(&self, events: &Events) -> Result<(), Wrong> {
-        let (function, expected, is_so): (&str, &str, IsSo) = match self.functions[0] {
+        let (function, expected, is_so): (&str, &str, ValueTest) = match self.functions[0] {
             function @ ("enqueue" | "push") => (function, "a value", |value| !value.is_nil()),
             "add" if self.functions.contains(&"increment") => ("add", "a number", |value| value.integer().is_some()),
             _ => return Ok(()),

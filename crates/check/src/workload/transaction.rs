@@ -9,7 +9,7 @@ use check_types::{Verdict, level};
 use history::event::Events;
 use history::txn::{Kind, Transactions, from_events};
 
-use super::{BEGINS, Question, Refusal, Workload, observed, unread};
+use super::{CheckError, CheckRequest, INITIAL_SETTING, Workload, observed, unread};
 
 pub(super) static LIST_APPEND: Workload = Workload {
     name: "list-append",
@@ -17,7 +17,7 @@ pub(super) static LIST_APPEND: Workload = Workload {
     summary: "transactions that append to lists and read whole lists",
     models: level::NAMES,
     settings: &[],
-    decide: |events, model, question| decide(events, model, question, true),
+    decide: |events, model, request| decide(events, model, request, true),
 };
 
 pub(super) static RW_REGISTER: Workload = Workload {
@@ -26,18 +26,18 @@ pub(super) static RW_REGISTER: Workload = Workload {
     aliases: &["ycsb-e"],
     summary: "transactions that write and read registers, every value once",
     models: level::NAMES,
-    settings: &[BEGINS],
-    decide: |events, model, question| decide(events, model, question, false),
+    settings: &[INITIAL_SETTING],
+    decide: |events, model, request| decide(events, model, request, false),
 };
 
-fn decide(events: &Events, level: &str, question: &Question, lists: bool) -> Result<Report, Refusal> {
+fn decide(events: &Events, level: &str, request: &CheckRequest, lists: bool) -> Result<Report, CheckError> {
     let mut transactions = from_events(events, lists)?;
     let mut left_out = 0;
-    if let Some(initial) = question.initial() {
+    if let Some(initial) = request.initial() {
         (transactions, left_out) = transactions.beginning_with(initial);
     }
-    let mut report = check_transactions_with(&transactions, &question.options).answer(&transactions, level);
-    if question.initial().is_none() {
+    let mut report = check_transactions_with(&transactions, &request.options).report_for(&transactions, level);
+    if request.initial().is_none() {
         suggest_initial_of_transactions(&mut report, &transactions);
     }
     if let Some(twice) = report.verdict.is_bug().then(|| written_twice(&transactions)).flatten() {
@@ -48,14 +48,14 @@ fn decide(events: &Events, level: &str, question: &Question, lists: bool) -> Res
         }
     }
     let ambiguous = || {
-        let initial = question.initial().filter(|_| left_out > 0)?;
+        let initial = request.initial().filter(|_| left_out > 0)?;
         Some(format!(
             "{initial} was there at first and was written again: nobody can tell which of them {left_out} reads saw"
         ))
     };
     let report = report.unless_unobserved(ambiguous);
     let report = report.unless_unobserved(|| observed::transactions(&transactions));
-    Ok(question.unless_unread(report, || unread::transactions(&transactions)))
+    Ok(request.unless_unread(report, || unread::transactions(&transactions)))
 }
 
 /// A value that was written to a key twice, in words.

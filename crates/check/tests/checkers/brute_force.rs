@@ -33,7 +33,7 @@ fn compare(operations: &[Operation], options: &Options) -> bool {
         Verdict::Invalid => {
             assert!(!expected, "false alarm {:?}:\n{}", report.anomalies[0].story, show(operations));
             for anomaly in &report.anomalies {
-                assert!(!brute::linearizable(&anomaly.operations), "the witness is no contradiction: {anomaly:#?}");
+                assert!(!brute::linearizable(&anomaly.operations), "the witness is not a contradiction: {anomaly:#?}");
                 assert!(!anomaly.story.is_empty());
             }
         }
@@ -165,13 +165,13 @@ fn threads_and_scattered_keys_change_nothing() {
 fn two_threads_find_what_one_does() {
     let mix = Mix { operations: 60_000, keys: 3, unique: true, cas: 0.0, pending: 0.01, lies: 0.00003 };
     let mut rng = Rng::new(Seed(10));
-    let judge =
+    let verdict_of =
         |history: &History, threads| check(history, &LINEARIZABLE, &Options { threads, ..Options::default() }).verdict;
     let mut valid = 0;
     for round in 0..100 {
         let history = History::from_operations(random_history(&mut rng, mix));
-        let one = judge(&history, 1);
-        assert_eq!(judge(&history, 2), one, "round {round}");
+        let one = verdict_of(&history, 1);
+        assert_eq!(verdict_of(&history, 2), one, "round {round}");
         valid += u32::from(one == Verdict::Valid);
     }
     assert!((20..80).contains(&valid), "{valid}");
@@ -204,15 +204,15 @@ fn long_histories_with_failed_compare_and_sets_are_decided() {
     for round in 0..50 {
         let mut operations = random_history(&mut rng, mix);
         let options = Options { recheck: round % 2 == 0, certificate: round % 3 == 0, ..Options::default() };
-        let judge = |operations: &[Operation]| {
+        let verdict_of = |operations: &[Operation]| {
             check(&History::from_operations(operations.iter().copied()), &LINEARIZABLE, &options)
         };
-        assert_eq!(judge(&operations).verdict, Verdict::Valid, "round {round}");
+        assert_eq!(verdict_of(&operations).verdict, Verdict::Valid, "round {round}");
         if !refuse_falsely(&mut operations) {
             continue;
         }
         planted += 1;
-        let report = judge(&operations);
+        let report = verdict_of(&operations);
         assert_eq!(report.verdict, Verdict::Invalid, "round {round}");
         assert_eq!(report.anomalies[0].kind, AnomalyKind::FalseRefusal);
         assert!(report.anomalies[0].operations.len() <= 4, "{:#?}", report.anomalies[0]);

@@ -3,7 +3,7 @@
 
 use base::{Rng, Seed};
 use check::certificate::isolation::{self, Commits, Rule};
-use check::certificate::register::{Since, refute, refute_order};
+use check::certificate::register::{InstalledValue, refute, refute_order};
 use check::certificate::{cycle, single, transaction, witness};
 use check::txn::{Class, Edge, EdgeKind, Level, TxnAnomaly, Variant, check_transactions, check_transactions_with};
 use check::{LINEARIZABLE, Options, Verdict, check};
@@ -64,8 +64,8 @@ fn no_times_of_values_prove_an_invalid_history() {
                 values.iter().map(|_| instants[rng.below(instants.len() as u64) as usize]).collect();
             times.sort_unstable();
             let key = columns.key[0];
-            let mut rows = vec![Since { key, value: NIL, since: 0 }];
-            rows.extend(values.iter().zip(&times).map(|(&value, &since)| Since { key, value, since }));
+            let mut rows = vec![InstalledValue { key, value: NIL, since: 0 }];
+            rows.extend(values.iter().zip(&times).map(|(&value, &since)| InstalledValue { key, value, since }));
             let proves = refute(columns, &rows, |_| true).is_none();
             assert!(valid || !proves, "{rows:?} prove {history:?}");
             accepted += usize::from(proves);
@@ -132,7 +132,7 @@ fn no_order_of_transactions_proves_an_invalid_history() {
 
 #[test]
 fn an_edge_that_the_history_does_not_show_is_refused() {
-    let (mut told, mut searched, mut refused) = (0, 0, 0);
+    let (mut explained, mut searched, mut refused) = (0, 0, 0);
     for round in 0..ROUNDS as u64 {
         let history = random_transactions(&mut Rng::new(Seed(9).nth(round)), Shape::LISTS);
         let report = check_transactions(&history);
@@ -142,15 +142,15 @@ fn an_edge_that_the_history_does_not_show_is_refused() {
                 searched += 1;
                 continue;
             }
-            told += 1;
+            explained += 1;
             let turned: Vec<Edge> = anomaly.cycle.iter().rev().map(|edge| edge.between(edge.to, edge.from)).collect();
             let turned = TxnAnomaly { cycle: turned, ..anomaly.clone() };
             refused += usize::from(cycle::refute(&history, &turned).is_some());
         }
     }
     // Some cycles hold in both directions: write skew does.
-    assert!(told > 500 && refused * 3 > told, "{told} told, {refused} refused when turned round");
-    assert!(searched * 10 < told, "{searched} of {told} not shown");
+    assert!(explained > 500 && refused * 3 > explained, "{explained} told, {refused} refused when turned round");
+    assert!(searched * 10 < explained, "{searched} of {explained} not shown");
 }
 
 #[test]
@@ -164,9 +164,9 @@ fn a_cycle_must_close_and_be_of_its_class() {
         transactions: vec![0, 1],
         cycle: vec![edge(0, 1), edge(1, 2)],
     };
-    assert_eq!(cycle::refute(&history, &open).as_deref(), Some("the edges are no cycle"));
+    assert_eq!(cycle::refute(&history, &open).as_deref(), Some("the edges do not form a cycle"));
     let plain = TxnAnomaly { variant: Variant::Plain, cycle: vec![edge(0, 1), edge(1, 0)], ..open };
-    assert!(cycle::refute(&history, &plain).is_some_and(|doubt| doubt.contains("does not belong")));
+    assert!(cycle::refute(&history, &plain).is_some_and(|flaw| flaw.contains("does not belong")));
 }
 
 #[test]
@@ -187,7 +187,7 @@ fn times_of_values_are_refused_when_anything_is_wrong_with_them() {
          p1:         [r x=1]         [r x=2]",
     );
     let columns = &history.operations;
-    let row = |value, since| Since { key: columns.key[0], value, since };
+    let row = |value, since| InstalledValue { key: columns.key[0], value, since };
     let right = [row(NIL, 0), row(1, columns.done[0]), row(2, columns.done[2])];
     assert_eq!(refute(columns, &right, |_| true), None);
     let wrong = [

@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use base::{Rng, Seed};
-use check::certificate::{Certificate, Proof, Standing, Subject, certify, verify};
+use check::certificate::{Certificate, Proof, ProofStatus, Subject, certify, verify};
 use check::txn::{LEVELS, check_transactions_with};
-use check::workload::{Question, Refusal, Workload};
+use check::workload::{CheckError, CheckRequest, Workload};
 use check::{LINEARIZABLE, Object, Options, Report, Verdict, check, check_object};
 use history::object::Action;
 use history::{History, import};
@@ -32,7 +32,7 @@ fn again(certificate: &Certificate) -> Certificate {
 }
 
 fn proves(subject: &Subject, certificate: &Certificate) -> bool {
-    verify(subject, certificate) == Ok(Standing::Proven)
+    verify(subject, certificate) == Ok(ProofStatus::Proven)
 }
 
 /// Makes the certificate, sends it through text, and tries to have something false proven. Whether
@@ -176,14 +176,14 @@ fn prove_levels(rounds: u64) {
                 continue;
             }
             let workload = if lists { "list-append" } else { "rw-register" };
-            let strict = again(&of(&subject, workload, &found.answer(&history, "strict-serializable")));
+            let strict = again(&of(&subject, workload, &found.report_for(&history, "strict-serializable")));
             share.note(&strict.verdict, proves(&subject, &strict));
             for (level, verdict) in &found.levels {
                 // The proof of one level is shown for another.
                 let forged = Certificate { model: level.name.to_string(), ..strict.clone() };
                 let right = *verdict == forged.verdict || matches!(verdict, Verdict::Unknown { .. });
                 assert!(right || !proves(&subject, &forged), "{} is {verdict}, but\n{forged}", level.name);
-                let own = again(&of(&subject, workload, &found.answer(&history, level.name)));
+                let own = again(&of(&subject, workload, &found.report_for(&history, level.name)));
                 if *verdict == Verdict::Invalid {
                     levels = (levels.0 + u32::from(proves(&subject, &own)), levels.1 + 1);
                 }
@@ -205,10 +205,10 @@ fn recorded(file: &str, workload: &str, model: &str) -> Option<(Subject, Certifi
     let import = import::open(&path, &import::ImportOptions::default()).unwrap_or_else(|error| panic!("{error}"));
     let workload = Workload::find(workload).expect("the workload is in the registry");
     let model = (!model.is_empty()).then(|| model.to_string());
-    let question = Question { model, options: options(), ..Question::default() };
-    let report = workload.judge(&import.events, &question).expect("the history can be judged");
-    let subject = match Subject::of(&import.events, workload) {
-        Err(Refusal::Unsupported(_)) if workload.name == "scenario" => return None,
+    let question = CheckRequest { model, options: options(), ..CheckRequest::default() };
+    let report = workload.check(&import.events, &question).expect("the history can be judged");
+    let subject = match Subject::from_events(&import.events, workload) {
+        Err(CheckError::Unsupported(_)) if workload.name == "scenario" => return None,
         subject => subject.expect("the history can be read"),
     };
     let certificate = again(&of(&subject, workload.name, &report));
@@ -225,8 +225,8 @@ fn recorded_histories_are_certified() {
         let [file, workload, model, "", _] = fields[..] else { continue };
         let Some((subject, certificate)) = recorded(file, workload, model) else { continue };
         match verify(&subject, &certificate) {
-            Ok(Standing::Proven) => proven += 1,
-            Ok(Standing::Unproven(why)) => unproven.push(format!("{file} [{workload} {model}]: {why}")),
+            Ok(ProofStatus::Proven) => proven += 1,
+            Ok(ProofStatus::Unproven(why)) => unproven.push(format!("{file} [{workload} {model}]: {why}")),
             Err(refused) => panic!("{file} [{workload} {model}]: {refused}"),
         }
     }
@@ -264,14 +264,14 @@ fn a_changed_line_is_refused_where_it_stands() {
         format!("{numbers}: operation 3 is not in the order")
     );
     assert_eq!(changed("order 4", "order 5"), format!("{}: expected a number, not `end`", numbers + 1));
-    assert_eq!(changed("verdict valid", "verdict invalid"), "0: this is no proof of `invalid`");
-    assert_eq!(changed("operations 4", "operations 5"), "0: it is of another history: 5 operations, not 4");
+    assert_eq!(changed("verdict valid", "verdict invalid"), "0: this is not a proof of `invalid`");
+    assert_eq!(changed("operations 4", "operations 5"), "0: it belongs to another history: 5 operations, not 4");
     assert_eq!(changed("fingerprint ", "fingerprint 0"), "5: expected sixteen hexadecimal digits");
     let other =
         text.lines().map(|line| if line.starts_with("fingerprint") { "fingerprint 0123456789abcdef" } else { line });
     let other: String = other.map(|line| format!("{line}\n")).collect();
-    assert_eq!(refused(&other), "0: it is of another history: the fingerprints differ");
+    assert_eq!(refused(&other), "0: it belongs to another history: the fingerprints differ");
     assert_eq!(changed("model linearizable", "model kind"), "0: an order proves nothing of `kind` of `register`");
     assert_eq!(changed("assize-certificate 1", "certificate"), "1: expected `assize-certificate 1`");
-    assert_eq!(changed("end\n", ""), format!("{numbers}: expected `end`, and nothing behind it"));
+    assert_eq!(changed("end\n", ""), format!("{numbers}: expected `end` as the last line"));
 }

@@ -69,7 +69,7 @@ fn opens(text: &str, expected: &Expect) {
 }
 
 #[test]
-fn a_bad_file_is_told_where_it_is_bad_and_what_was_expected() {
+fn an_error_in_a_file_names_the_place_and_what_was_expected() {
     opens("", &expect!["`FILE` is not a history: it is empty"]);
     opens(
         "hello\n",

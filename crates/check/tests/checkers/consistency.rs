@@ -2,7 +2,7 @@
 //! implications.
 
 use base::{Rng, Seed};
-use check::certificate::{Certificate, Proof, Standing, Subject, certify, verify};
+use check::certificate::{Certificate, Proof, ProofStatus, Subject, certify, verify};
 use check::{AnomalyKind, Model, Options, Verdict, check, explain};
 use history::{Completion, Function, History, NIL, Operation, Outcome, Request};
 use testkit::brute_consistency::{self as brute, Sessions, random_sessions};
@@ -55,13 +55,13 @@ fn compare((name, brute): Pair, operations: &[Operation]) -> bool {
 fn is_minimal((name, brute): Pair, anomaly: &check::Anomaly) {
     let witness = &anomaly.operations;
     assert!(!anomaly.story.is_empty() && anomaly.svg().matches("<rect").count() == witness.len());
-    assert!(!brute(witness), "{name}: the witness is no contradiction\n{}", show(witness));
+    assert!(!brute(witness), "{name}: the witness is not a contradiction\n{}", show(witness));
     // Where it is not certain whose value was seen, every write that may explain it stays.
     let mut made: Vec<(u32, u64)> = witness.iter().map(|op| (op.request.key, op.request.argument)).collect();
     made.retain(|(_, value)| *value != NIL);
     made.sort_unstable();
-    let doubts = witness.iter().any(|op| op.completion.error == history::ErrorKind::Precondition);
-    if doubts || !closed(witness) || made.windows(2).any(|pair| pair[0] == pair[1]) {
+    let flaws = witness.iter().any(|op| op.completion.error == history::ErrorKind::Precondition);
+    if flaws || !closed(witness) || made.windows(2).any(|pair| pair[0] == pair[1]) {
         return;
     }
     for left_out in 0..witness.len() {
@@ -157,7 +157,7 @@ fn no_witness_is_proven_against_what_holds() {
                         proof: Proof::Witness(witness.into()),
                         remarks: Vec::new(),
                     };
-                    let shown = verify(&subject, &certificate) == Ok(Standing::Proven);
+                    let shown = verify(&subject, &certificate) == Ok(ProofStatus::Proven);
                     assert!(
                         !shown || !holds,
                         "{name} holds, but {certificate} is taken for a proof\n{}",
@@ -222,7 +222,7 @@ fn no_order_is_proven_of_what_does_not_hold() {
             for (at, (name, _)) in PAIRS.iter().enumerate().filter(|(at, _)| holds[*at]) {
                 let report = check(history, Model::find(name).expect("the model exists"), &options);
                 let certificate = certify(&subject, "register", &Default::default(), &report, &options);
-                let shown = verify(&subject, &certificate) == Ok(Standing::Proven);
+                let shown = verify(&subject, &certificate) == Ok(ProofStatus::Proven);
                 if i < 6 {
                     (proven[at], valid[at]) = (proven[at] + u32::from(shown), valid[at] + 1);
                 }
@@ -232,7 +232,7 @@ fn no_order_is_proven_of_what_does_not_hold() {
                     let order = changed(&mut rng, &order);
                     for (holds, (name, _)) in holds.iter().zip(PAIRS) {
                         let forged = ordered(&subject, name, order.clone());
-                        let shown = verify(&subject, &forged) == Ok(Standing::Proven);
+                        let shown = verify(&subject, &forged) == Ok(ProofStatus::Proven);
                         accepted += u32::from(shown);
                         assert!(
                             *holds || !shown,
@@ -264,16 +264,16 @@ fn proofs_and_checkers_agree_on_longer_histories() {
         for _ in 0..600 {
             let history = History::from_operations(random_sessions(&mut rng, mix));
             let subject = Subject::Registers(Box::new(history.clone()));
-            let judge = |name| check(&history, Model::find(name).expect("the model exists"), &options);
+            let verdict_of = |name| check(&history, Model::find(name).expect("the model exists"), &options);
             let certificate =
                 |report: &check::Report| certify(&subject, "register", &Default::default(), report, &options);
-            let reports: Vec<check::Report> = PAIRS.iter().map(|(name, _)| judge(*name)).collect();
+            let reports: Vec<check::Report> = PAIRS.iter().map(|(name, _)| verdict_of(*name)).collect();
             let own: Vec<Certificate> = reports.iter().map(certificate).collect();
             for Certificate { proof, .. } in &own {
                 let Proof::Order(order) = proof else { continue };
                 for (report, own) in reports.iter().zip(&own) {
                     let shown = verify(&subject, &ordered(&subject, report.model, order.all.clone()));
-                    let shown = shown == Ok(Standing::Proven);
+                    let shown = shown == Ok(ProofStatus::Proven);
                     assert!(
                         !shown || report.verdict == Verdict::Valid,
                         "{} does not hold, but is proven",

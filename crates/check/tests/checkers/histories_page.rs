@@ -1,7 +1,7 @@
 //! Tests that the examples in `docs/reference/histories.md` get the verdicts that the page states.
 
 use check::Verdict;
-use check::workload::{Question, WORKLOADS, Workload, recognise};
+use check::workload::{CheckRequest, WORKLOADS, Workload, recognise};
 use history::event::Events;
 use history::import::{self, Format};
 
@@ -14,7 +14,7 @@ fn read(text: &str) -> Events {
 
 fn verdict(workload: &str, events: &Events) -> Verdict {
     let workload = Workload::find(workload).unwrap_or_else(|| panic!("there is no workload {workload}"));
-    let report = workload.judge(events, &Question::default());
+    let report = workload.check(events, &CheckRequest::default());
     report.unwrap_or_else(|refusal| panic!("{}: {refusal:?}", workload.name)).verdict
 }
 

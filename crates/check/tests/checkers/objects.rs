@@ -7,7 +7,7 @@ use history::Outcome;
 use history::object::{Action, Call, NOTHING, Objects};
 use testkit::brute_guarded::{guarded, random_guarded};
 use testkit::brute_objects::{self as brute, ObjectMix, Rule, random_objects};
-use testkit::{brute_promises as promises, brute_seen as seen};
+use testkit::{brute_invariants as promises, brute_observers as seen};
 
 fn show(history: &Objects) -> String {
     let line = |call| object::sentence(history, call);
@@ -320,7 +320,7 @@ fn every_small_history_agrees() {
 
 /// What is found in a history in Jepsen's notation, `[process type f value]` per event, a
 /// millisecond apart.
-fn told(object: &str, events: &str) -> String {
+fn explained(object: &str, events: &str) -> String {
     let mut text = String::new();
     for (i, event) in events.lines().map(str::trim).filter(|line| !line.is_empty()).enumerate() {
         let mut words = event.splitn(4, ' ');
@@ -349,7 +349,7 @@ fn a_queue_must_not_pass_a_value_over() {
           process 1 dequeued 8, from 0.005 s to 0.006 s
           7 was in the queue before 8, but 8 was dequeued and 7 never was
     "#]]
-    .assert_eq(&told(
+    .assert_eq(&explained(
         "fifo-queue",
         "0 invoke enqueue 7
          0 ok enqueue 7
@@ -370,7 +370,7 @@ fn a_queue_with_a_value_in_it_is_not_empty() {
           process 1 dequeued 7, from 0.005 s to 0.006 s
           process 1 found the queue empty, but all the time some value was in it
     "#]]
-    .assert_eq(&told(
+    .assert_eq(&explained(
         "fifo-queue",
         "0 invoke enqueue 7
          0 ok enqueue 7
@@ -386,7 +386,7 @@ fn an_unknown_dequeue_may_have_taken_the_value() {
     expect![[r#"
         valid
     "#]]
-    .assert_eq(&told(
+    .assert_eq(&explained(
         "fifo-queue",
         "0 invoke enqueue 7
          0 ok enqueue 7
@@ -408,7 +408,7 @@ fn deliveries_keep_a_producers_order() {
           process 1 dequeued 7, from 0.007 s to 0.008 s
           process 0 sent these in one order, and they were first delivered in the other
     "#]]
-    .assert_eq(&told(
+    .assert_eq(&explained(
         "at-least-once-queue",
         "0 invoke enqueue 7
          0 ok enqueue 7
@@ -436,8 +436,8 @@ fn what_is_missing_after_a_drain_is_lost_and_without_one_nobody_knows() {
           process 1 drained [], from 0.003 s to 0.004 s
           7 was acknowledged, but never came out
     "#]]
-    .assert_eq(&told("total-queue", &format!("{events}ok drain []")));
-    let undecided = told("total-queue", &format!("{events}fail drain nil"));
+    .assert_eq(&explained("total-queue", &format!("{events}ok drain []")));
+    let undecided = explained("total-queue", &format!("{events}fail drain nil"));
     assert!(undecided.starts_with("unknown") && undecided.contains("no drain succeeded"), "{undecided}");
 }
 
@@ -449,7 +449,7 @@ fn a_former_holder_writes_no_more() {
          1 ok acquire 6
          0 invoke write [5 10]
          0 ";
-    assert_eq!(told("guarded-file", &format!("{lost}fail write [5 10]")), "valid\n");
+    assert_eq!(explained("guarded-file", &format!("{lost}fail write [5 10]")), "valid\n");
     expect![[r#"
         invalid
         late write
@@ -457,7 +457,7 @@ fn a_former_holder_writes_no_more() {
           process 0 wrote 10 with token 5, from 0.005 s to 0.006 s
           process 0 wrote 10 with token 5 after process 1 had been given token 6, and it was taken
     "#]]
-    .assert_eq(&told("guarded-file", &format!("{lost}ok write [5 10]")));
+    .assert_eq(&explained("guarded-file", &format!("{lost}ok write [5 10]")));
 }
 
 #[test]
@@ -472,7 +472,7 @@ fn a_lock_has_one_holder_and_growing_tokens() {
          1 ok release nil
          2 invoke acquire nil
          2 ok acquire 4";
-    assert_eq!(told("mutex", events), "valid\n");
+    assert_eq!(explained("mutex", events), "valid\n");
     expect![[r#"
         invalid
         token did not grow
@@ -481,7 +481,7 @@ fn a_lock_has_one_holder_and_growing_tokens() {
           process 2 acquired with token 4, from 0.009 s to 0.010 s
           process 2 was given token 4 after process 0 had been given token 5
     "#]]
-    .assert_eq(&told("fenced-mutex", events));
+    .assert_eq(&explained("fenced-mutex", events));
     expect![[r#"
         invalid
         lock held twice
@@ -489,7 +489,7 @@ fn a_lock_has_one_holder_and_growing_tokens() {
           process 1 acquired, from 0.003 s to 0.004 s
           process 1 was given the lock while process 0 held it
     "#]]
-    .assert_eq(&told(
+    .assert_eq(&explained(
         "owned-mutex",
         "0 invoke acquire nil
          0 ok acquire nil
@@ -516,7 +516,7 @@ fn a_log_loses_nothing_and_says_one_thing() {
           process 1 polled 9 from log x at offset 0, polled 2 from log x at offset 1, from 0.005 s to 0.006 s
           1 was acknowledged at offset 0 of log x; offset 1 was polled, it never was
     "#]]
-    .assert_eq(&told(
+    .assert_eq(&explained(
         "kafka",
         "0 invoke send [[:send x 1]]
          0 ok send [[:send x [0 1]]]
@@ -531,7 +531,7 @@ fn a_log_loses_nothing_and_says_one_thing() {
 fn a_consumer_that_begins_anew_is_not_sent_ahead_of_what_was_committed() {
     let after = |found: &str| {
         let committed = "0 invoke commit {x 7}\n 0 ok commit {x 7}\n 1 invoke commit {x 5}";
-        told("kafka", &format!("{committed}\n 0 invoke assign [x]\n 0 ok assign {found}"))
+        explained("kafka", &format!("{committed}\n 0 invoke assign [x]\n 0 ok assign {found}"))
     };
     // What is behind is read again, and some systems keep the last offset, some the next.
     for found in ["{x 7}", "{x 6}", "{x 0}", "{}"] {
@@ -555,7 +555,7 @@ fn ids_are_given_out_once() {
           process 1 was given the id a, from 0.003 s to 0.004 s
           the id a was given out twice
     "#]]
-    .assert_eq(&told(
+    .assert_eq(&explained(
         "unique-ids",
         "0 invoke generate nil
          0 ok generate \"a\"
@@ -574,7 +574,7 @@ fn a_growing_set_is_read_in_one_order() {
           process 2 read [2], from 0.005 s to 0.006 s
           neither read sees all that the other sees, or one sees an element twice
     "#]]
-    .assert_eq(&told(
+    .assert_eq(&explained(
         "linearizable-set",
         "0 invoke add 1
          1 invoke add 2
@@ -591,11 +591,11 @@ fn a_growing_set_is_read_in_one_order() {
 fn a_counter_may_lag_until_the_reads_that_are_called_final() {
     let asked = "0 invoke add 2\n0 ok add 2\n1 invoke read nil\n1 ok read 0\n";
     assert_eq!(
-        told("pn-counter", &format!("{asked}1 invoke read nil :final? true\n1 ok read 2 :final? true")),
+        explained("pn-counter", &format!("{asked}1 invoke read nil :final? true\n1 ok read 2 :final? true")),
         "valid\n"
     );
-    let late = told("pn-counter", &format!("{asked}1 invoke read nil :final? true\n1 ok read 0 :final? true"));
+    let late = explained("pn-counter", &format!("{asked}1 invoke read nil :final? true\n1 ok read 0 :final? true"));
     assert_eq!(late.matches("wrong sum").count(), 1, "{late}");
     // Nobody says which reads are final: all after the last addition are.
-    assert!(told("pn-counter", asked).starts_with("invalid"));
+    assert!(explained("pn-counter", asked).starts_with("invalid"));
 }

@@ -17,7 +17,7 @@ fn large(rule: Rule, actions: &'static [Action], sequential: bool, operations: u
     histories.take(64).find(|history| history.len() as u64 > operations / 8).expect("most are long enough")
 }
 
-fn judge(name: &str, history: &Objects) -> (Verdict, Vec<String>) {
+fn verdict_of(name: &str, history: &Objects) -> (Verdict, Vec<String>) {
     let object = Object::find(name).expect("the object is in the registry");
     let report = check_object(history, object, &Options::default());
     (report.verdict, report.anomalies.into_iter().map(|anomaly| anomaly.title).collect())
@@ -28,7 +28,7 @@ fn planted(name: &str, history: &Objects, titles: &[&str], plant: impl Fn(&mut V
     let mut planted = history.clone();
     plant(&mut planted.calls);
     planted.sort();
-    let (verdict, found) = judge(name, &planted);
+    let (verdict, found) = verdict_of(name, &planted);
     assert_eq!(verdict, Verdict::Invalid, "{name}: {titles:?}");
     let expected = |found: &String| titles.iter().any(|title| found.starts_with(title));
     assert!(found.iter().any(expected), "{name}: {found:?} instead of {titles:?}");
@@ -43,7 +43,7 @@ fn nth(calls: &[Call], n: usize, fits: impl Fn(&Call) -> bool) -> usize {
 #[test]
 fn what_is_wrong_with_a_queue_is_found() {
     let history = large(brute::fifo, QUEUE, false, 4_000);
-    assert_eq!(judge("fifo-queue", &history).0, Verdict::Valid);
+    assert_eq!(verdict_of("fifo-queue", &history).0, Verdict::Valid);
     let taken = |call: &Call| call.action == Action::Dequeue && call.result != NOTHING;
     planted("fifo-queue", &history, &["phantom value"], |calls| {
         let i = nth(calls, 0, taken);
@@ -76,14 +76,14 @@ fn what_is_wrong_with_a_queue_is_found() {
 #[test]
 fn what_is_wrong_with_a_set_a_counter_or_a_lock_is_found() {
     let history = large(brute::set, SET, false, 4_000);
-    assert_eq!(judge("linearizable-set", &history).0, Verdict::Valid);
+    assert_eq!(verdict_of("linearizable-set", &history).0, Verdict::Valid);
     planted("linearizable-set", &history, &["no order"], |calls| {
         let i = nth(calls, 0, |call| call.action == Action::Contains);
         // Of an element that nobody ever touched.
         (calls[i].argument, calls[i].result) = (-1, 1);
     });
     let history = large(brute::counter, &[Action::Add, Action::Read], false, 4_000);
-    assert_eq!(judge("linearizable-counter", &history).0, Verdict::Valid);
+    assert_eq!(verdict_of("linearizable-counter", &history).0, Verdict::Valid);
     let read = |call: &Call| call.action == Action::Read;
     for (more, title) in [(100, "counter too high"), (-100, "counter too low")] {
         planted("linearizable-counter", &history, &[title], |calls| {
@@ -95,7 +95,7 @@ fn what_is_wrong_with_a_set_a_counter_or_a_lock_is_found() {
         [("owned-mutex", brute::owned as Rule), ("reentrant-mutex", brute::reentrant), ("mutex", brute::mutex)]
     {
         let history = large(rule, LOCK, true, 2_000);
-        assert_eq!(judge(name, &history).0, Verdict::Valid, "{name}");
+        assert_eq!(verdict_of(name, &history).0, Verdict::Valid, "{name}");
         planted(name, &history, &["no order"], |calls| {
             let i = nth(calls, 0, |call| call.action == Action::Release);
             // One more release, by somebody who holds nothing, and before that another.
@@ -106,7 +106,7 @@ fn what_is_wrong_with_a_set_a_counter_or_a_lock_is_found() {
         });
     }
     let history = large(brute::fenced, LOCK, true, 2_000);
-    assert_eq!(judge("fenced-mutex", &history).0, Verdict::Valid);
+    assert_eq!(verdict_of("fenced-mutex", &history).0, Verdict::Valid);
     planted("fenced-mutex", &history, &["token did not grow"], |calls| {
         let acquired = |call: &Call| call.action == Action::Acquire;
         let (i, j) = (nth(calls, 0, acquired), nth(calls, 20, acquired));
@@ -146,14 +146,14 @@ fn a_valid_history_stays_valid_when_less_is_known() {
                 sequential: *sequential,
             };
             let history = random_objects(&mut rng, mix);
-            assert_eq!(judge(name, &history).0, Verdict::Valid, "{name}, seed {seed}");
+            assert_eq!(verdict_of(name, &history).0, Verdict::Valid, "{name}, seed {seed}");
             let lost = forget(&history, |_| rng.chance(0.1));
-            assert_eq!(judge(name, &lost).0, Verdict::Valid, "{name}, seed {seed}: some answers are lost");
+            assert_eq!(verdict_of(name, &lost).0, Verdict::Valid, "{name}, seed {seed}: some answers are lost");
             let last = history.calls.last().map_or(0, |call| call.invoked);
             let end = rng.below(last + 1);
             let mut cut = forget(&history, |call| call.completed > end);
             cut.calls.retain(|call| call.invoked <= end);
-            assert_eq!(judge(name, &cut).0, Verdict::Valid, "{name}, seed {seed}: it ends at {end}");
+            assert_eq!(verdict_of(name, &cut).0, Verdict::Valid, "{name}, seed {seed}: it ends at {end}");
         }
     }
 }

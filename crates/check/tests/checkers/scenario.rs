@@ -1,6 +1,6 @@
 //! Tests the scenario checker on money, stock and other objects, with its explanations.
 
-use check::workload::{Question, Workload};
+use check::workload::{CheckRequest, Workload};
 use expect_test::{Expect, expect};
 use history::import::{self, Format};
 
@@ -20,9 +20,9 @@ fn check(operations: &[(u64, u64, &str, &str)], expected: Expect) {
     let text: String = operations.iter().enumerate().map(line).collect();
     let events = import::read(text.as_bytes(), Format::JsonLines).unwrap_or_else(|wrong| panic!("{wrong:?}: {text}"));
     let scenario = Workload::find("scenario").expect("it is known");
-    let report = scenario.judge(&events, &Question::default()).unwrap_or_else(|refusal| panic!("{refusal:?}"));
-    let told = report.anomalies.iter().map(|found| format!("\n{}\n  {}", found.title, found.story.join("\n  ")));
-    expected.assert_eq(&format!("{}{}", report.verdict, told.collect::<String>()));
+    let report = scenario.check(&events, &CheckRequest::default()).unwrap_or_else(|refusal| panic!("{refusal:?}"));
+    let explained = report.anomalies.iter().map(|found| format!("\n{}\n  {}", found.title, found.story.join("\n  ")));
+    expected.assert_eq(&format!("{}{}", report.verdict, explained.collect::<String>()));
 }
 
 const READ: &str = r#"{"object":"bank","function":"read","account":1,"answer":"v"}"#;
@@ -71,7 +71,7 @@ fn what_was_sent_must_be_gone() {
 }
 
 #[test]
-fn changes_that_nobody_read_are_not_judged() {
+fn changes_that_nobody_read_are_not_checked() {
     check(
         &[(2, 3, "ok", SEND), (8, 9, "ok", &format!("{READ} = 7"))],
         expect![
@@ -81,7 +81,7 @@ fn changes_that_nobody_read_are_not_judged() {
 }
 
 #[test]
-fn ids_and_registers_have_judges_of_their_own() {
+fn ids_and_registers_go_to_their_own_checkers() {
     let id = |value: u32| format!(r#"{{"object":"unique-ids","function":"generate","answer":"v"}} = {value}"#);
     let write = |value: u32| format!(r#"{{"object":"register","function":"write","key":"a","value":{value}}}"#);
     let read = |value: u32| format!(r#"{{"object":"register","function":"read","key":"a","answer":"v"}} = {value}"#);

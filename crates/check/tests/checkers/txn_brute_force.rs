@@ -161,8 +161,8 @@ fn offer(name: &str, shape: Shape, definitions: &[(&str, Definition)]) {
         for (level, definition) in definitions {
             let known = Level::find(level).expect("a level");
             let alone = shown.iter().find(|one| isolation::proves(&history, std::slice::from_ref(one), known));
-            let told = || format!("{name}, round {round}, {level}: {alone:?}\n{}", show(&history));
-            assert!(alone.is_none() || definition(&history), "{}", told());
+            let explained = || format!("{name}, round {round}, {level}: {alone:?}\n{}", show(&history));
+            assert!(alone.is_none() || definition(&history), "{}", explained());
         }
         let exact = ["causal", "serializable", "update-serializable", "monotonic-snapshot-read"];
         for (level, definition) in definitions.iter().filter(|(level, _)| exact.contains(level)) {

@@ -71,7 +71,7 @@ fn without_both_only_the_data_speaks() {
 const TWO_CASES: &str = "p0: (x:=1 y:=1)\np1: (x:=2 z:=1)\np2:  (x=1 z=nil z:=2)\np3:  (x=2 y=nil y:=3)";
 
 #[test]
-fn weak_levels_are_told_when_the_search_for_the_strong_ones_ends() {
+fn weak_levels_are_reported_when_the_search_for_strong_ones_gives_up() {
     let transactions = notation(TWO_CASES);
     let found = check_transactions(&transactions);
     assert_eq!(found.verdict("parallel-snapshot-isolation"), Verdict::Invalid);

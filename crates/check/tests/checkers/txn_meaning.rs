@@ -3,7 +3,7 @@
 
 use base::{Rng, Seed};
 use check::txn::{LEVELS, Level, check_transactions, check_transactions_with};
-use check::workload::{Question, Workload};
+use check::workload::{CheckRequest, Workload};
 use check::{Options, Verdict};
 use history::import::{Format, read};
 use history::txn::notation;
@@ -106,15 +106,15 @@ fn formats_of_tools_keep_the_meaning_of_their_levels() {
     let plume = b"w(1,1,0,0)\nw(1,2,1,1)\nr(1,2,0,2)\nr(1,1,1,3)\n";
     let events = read(plume, Format::Plume).expect("Plume's text");
     let workload = Workload::find("rw-register").expect("a workload");
-    for (asked, judged, verdict) in [
+    for (asked, checked, verdict) in [
         ("serializable", "strong-session-serializable", Verdict::Invalid),
         ("SI", "strong-session-snapshot-isolation", Verdict::Invalid),
         ("read-atomic", "strong-session-read-atomic", Verdict::Invalid),
         ("read-committed", "strong-session-monotonic-atomic-view", Verdict::Valid),
         ("causal", "causal", Verdict::Invalid),
     ] {
-        let question = Question { model: Some(asked.to_string()), ..Question::default() };
-        let report = workload.judge(&events, &question).expect("a level");
-        assert_eq!((report.model, report.verdict), (judged, verdict), "{asked}");
+        let question = CheckRequest { model: Some(asked.to_string()), ..CheckRequest::default() };
+        let report = workload.check(&events, &question).expect("a level");
+        assert_eq!((report.model, report.verdict), (checked, verdict), "{asked}");
     }
 }

@@ -112,7 +112,7 @@ fn planted(plants: &[Plant], lists: bool) {
         assert_eq!(members.len(), *transactions, "{name}: {:?}", found.story);
         let strangers = members.iter().filter(|t| history.process[**t as usize] < PLANTED).count();
         assert_eq!(strangers, 0, "{name}: {:?}", found.story);
-        let broken = report.why(check::txn::Level::find(level).expect("a level"));
+        let broken = report.first_violation(check::txn::Level::find(level).expect("a level"));
         assert!(broken.is_some(), "{level} has no reason");
     }
 }

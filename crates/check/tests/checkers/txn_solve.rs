@@ -26,13 +26,13 @@ const BLIND: Shape = Shape {
 fn tells(drawing: &str, level: &str, expected: &Expect) {
     let history = notation(drawing);
     let report = check_transactions(&history);
-    let mut told = format!("{level}: {}\n", report.verdict(level));
+    let mut explained = format!("{level}: {}\n", report.verdict(level));
     let level = Level::find(level).expect("a level");
     for anomaly in report.anomalies.iter().filter(|found| level.forbids(found.class, found.variant)) {
-        told += &format!("{}\n", anomaly.name());
-        anomaly.story.iter().for_each(|line| told += &format!("  {line}\n"));
+        explained += &format!("{}\n", anomaly.name());
+        anomaly.story.iter().for_each(|line| explained += &format!("  {line}\n"));
     }
-    expected.assert_eq(&told);
+    expected.assert_eq(&explained);
 }
 
 #[test]

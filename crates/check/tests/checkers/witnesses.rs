@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use check::AnomalyKind::{NoOrder, SplitBrain, StaleRead};
-use check::workload::{Question, Workload};
+use check::workload::{CheckRequest, Workload};
 use check::{Anomaly, Options, Report, Verdict};
 use history::event::{Events, Kind, Notation, export};
 use history::import::{self, Format, ImportOptions};
@@ -71,9 +71,9 @@ fn part(events: &Events, operations: &[u32]) -> Events {
 }
 
 /// Why the witness of an anomaly does not stand alone, if it does not.
-fn doubt(events: &Events, workload: &Workload, question: &Question, anomaly: &Anomaly) -> Option<String> {
+fn flaw(events: &Events, workload: &Workload, question: &CheckRequest, anomaly: &Anomaly) -> Option<String> {
     let alone = part(events, &anomaly.indices);
-    let report = match workload.judge(&alone, question) {
+    let report = match workload.check(&alone, question) {
         Ok(report) => report,
         Err(refusal) => return Some(format!("{refusal:?}")),
     };
@@ -108,19 +108,19 @@ fn witnesses_contradict_themselves_alone() {
         // The searches of all models in a long history take minutes.
         let asked = if import.events.len() > 2_000 { &all[..1] } else { all };
         for &model in asked {
-            let question = Question {
+            let question = CheckRequest {
                 model: Some(model.to_string()),
                 settings: settings.iter().cloned().collect(),
                 options: Options { budget: 20_000, ..Options::default() },
             };
-            let Ok(report) = workload.judge(&import.events, &question) else { continue };
+            let Ok(report) = workload.check(&import.events, &question) else { continue };
             for anomaly in anomalies(&report) {
                 if !known.insert((anomaly.title.clone(), anomaly.indices.clone())) {
                     continue;
                 }
                 tried += 1;
-                if let Some(doubt) = doubt(&import.events, workload, &question, anomaly) {
-                    wrong.push(format!("{} [{} {model}] {}: {doubt}", path.display(), workload.name, anomaly.title));
+                if let Some(flaw) = flaw(&import.events, workload, &question, anomaly) {
+                    wrong.push(format!("{} [{} {model}] {}: {flaw}", path.display(), workload.name, anomaly.title));
                 }
             }
         }

@@ -308,7 +308,7 @@ fn a_history_that_says_nothing_is_not_called_valid() {
     bench.write("odd.jsonl", "{\"process\":0,\"f\":\"frob\",\"key\":1,\"sent\":30,\"done\":40,\"outcome\":\"ok\"}\n");
     bench.assize(&["check", "--lenient", "odd.jsonl"]).expect(64).says(&["`frob` is of no known workload"]);
     bench.write("orphan.edn", "{:type :ok :process 0 :f :write :value 1}\n");
-    bench.assize(&["check", "--lenient", "orphan.edn"]).expect(2).says(&["unknown: the history tells no times"]);
+    bench.assize(&["check", "--lenient", "orphan.edn"]).expect(2).says(&["unknown: the history records no times"]);
     bench.write("back.jsonl", &VALID.replace("\"done\":20", "\"done\":5"));
     bench
         .assize(&["check", "back.jsonl"])

@@ -51,10 +51,10 @@ fn a_guess_never_becomes_valid() {
     check(&["add 1", "read nil -> {\"n1\" [1], \"n2\" []}"], &[], 64, "`--workload set`");
     check(&["add 1", "read nil -> {\"n1\" [1]}"], &["--workload", "set"], 65, "it.edn:4:");
     check(&["add 1", "read nil -> \"1\""], &["--workload", "counter"], 65, "expected a number");
-    check(&["enqueue 1", "dequeue nil -> 1"], &["--workload", "bank"], 65, "`enqueue` is no operation of a `bank`");
+    check(&["enqueue 1", "dequeue nil -> 1"], &["--workload", "bank"], 65, "`enqueue` is not an operation of a `bank`");
     // A drain is many dequeues, whose instants nobody knows.
     let drained = ["enqueue 1", "enqueue 2", "drain nil -> [1 2]"];
-    check(&drained, &["--workload", "fifo-queue"], 65, "`drain` is no operation of a `fifo-queue`");
+    check(&drained, &["--workload", "fifo-queue"], 65, "`drain` is not an operation of a `fifo-queue`");
     check(&drained, &["--workload", "fifo-queue", "--model", "jepsen"], 0, "valid");
     // Both readings say the same, so nothing hangs on the guess.
     check(&["write 1", "write 2", "read nil -> [2 7]"], &[], 1, "invalid");

@@ -10,17 +10,17 @@ use std::collections::BTreeMap;
 use check_report::Anomaly;
 use history::event::Value;
 
-use super::act::{Act, Step};
 use super::anomaly;
+use super::step::{Step, StepOperation};
 
 /// Whether this module checks the operations on `object`.
-pub(super) fn judges(object: &str) -> bool {
+pub(super) fn handles(object: &str) -> bool {
     ["bank", "stock"].contains(&object)
 }
 
 /// The result of the check.
 #[derive(Default)]
-pub(super) struct Books {
+pub(super) struct LedgerReport {
     pub found: Vec<Anomaly>,
     pub undecided: Vec<String>,
 }
@@ -49,32 +49,32 @@ struct Account<'a> {
     reads: Vec<Read<'a>>,
 }
 
-pub(super) fn decide(acts: &[Act<'_>]) -> Books {
-    let mut books = Books::default();
+pub(super) fn decide(acts: &[StepOperation<'_>]) -> LedgerReport {
+    let mut ledger = LedgerReport::default();
     let mut accounts: BTreeMap<(&str, String), Account> = BTreeMap::new();
     for act in acts.iter().filter(|act| act.may_have_happened()) {
         if let Err(wrong) = enter(act, &mut accounts) {
-            books.undecided.push(format!("{wrong}: {}", act.step.told()));
+            ledger.undecided.push(format!("{wrong}: {}", act.step.describe()));
         }
     }
     for ((object, name), account) in &accounts {
         let name = if *object == "stock" { format!("item {name}") } else { format!("account {name}") };
         match account.contradiction(*object == "stock", &name) {
-            Some(found) => books.found.push(found),
-            None => books.undecided.extend(account.doubt(&name)),
+            Some(found) => ledger.found.push(found),
+            None => ledger.undecided.extend(account.undecided_reason(&name)),
         }
     }
     // One reason stands for all.
-    let more = books.undecided.len().saturating_sub(1);
-    books.undecided.truncate(1);
-    if let Some(doubt) = books.undecided.first_mut().filter(|_| more > 0) {
-        doubt.push_str(&format!(" (and {more} more like this)"));
+    let more = ledger.undecided.len().saturating_sub(1);
+    ledger.undecided.truncate(1);
+    if let Some(undecided_reason) = ledger.undecided.first_mut().filter(|_| more > 0) {
+        undecided_reason.push_str(&format!(" (and {more} more like this)"));
     }
-    books
+    ledger
 }
 
 /// Enters an operation into the accounts that it changes or reads.
-fn enter<'a>(act: &Act<'a>, accounts: &mut BTreeMap<(&'a str, String), Account<'a>>) -> Result<(), String> {
+fn enter<'a>(act: &StepOperation<'a>, accounts: &mut BTreeMap<(&'a str, String), Account<'a>>) -> Result<(), String> {
     let (step, ok) = (act.step, act.is_ok());
     let name = |field: &str| act.field(field).map(|name| name.to_string()).ok_or(format!("`{field}` has no value"));
     let changes = match act.function {
@@ -85,13 +85,13 @@ fn enter<'a>(act: &Act<'a>, accounts: &mut BTreeMap<(&'a str, String), Account<'
         "restock" => vec![("item", 1)],
         _ if !ok => return Ok(()),
         _ => {
-            let value = act.answer().and_then(amount).ok_or("what was read is no number")?;
+            let value = act.answer().and_then(amount).ok_or("the value read is not a number")?;
             let name = name(if act.object == "stock" { "item" } else { "account" })?;
             accounts.entry((act.object, name)).or_default().reads.push(Read { step, value });
             return Ok(());
         }
     };
-    let amount = act.field("amount").and_then(amount).ok_or("`amount` is no number")?;
+    let amount = act.field("amount").and_then(amount).ok_or("`amount` is not a number")?;
     let names = changes.iter().map(|(field, _)| name(field)).collect::<Result<Vec<String>, String>>()?;
     // A transfer to the same account changes nothing.
     if names.len() == 2 && names[0] == names[1] {
@@ -122,18 +122,18 @@ fn show(amount: Amount) -> String {
 }
 
 /// Prefix sums of changes, in time order.
-struct Sums {
+struct PrefixSums {
     times: Vec<u64>,
     /// `sums[i]` is the sum of the first `i` changes.
     sums: Vec<Amount>,
 }
 
-impl Sums {
-    fn of(mut added: Vec<(u64, Amount)>) -> Sums {
+impl PrefixSums {
+    fn from_additions(mut added: Vec<(u64, Amount)>) -> PrefixSums {
         added.sort_unstable();
         let mut sums = vec![0];
         added.iter().for_each(|(_, amount)| sums.push(sums[sums.len() - 1] + amount));
-        Sums { times: added.into_iter().map(|(time, _)| time).collect(), sums }
+        PrefixSums { times: added.into_iter().map(|(time, _)| time).collect(), sums }
     }
 
     /// The sum of the changes before `time`.
@@ -179,8 +179,8 @@ impl<'a> Account<'a> {
         };
         let limit = if more { "at most" } else { "at least" };
         let mut story = vec![
-            format!("{} was read: {}", show(first.value), first.step.told()),
-            format!("{} was read: {}", show(last.value), last.step.told()),
+            format!("{} was read: {}", show(first.value), first.step.describe()),
+            format!("{} was read: {}", show(last.value), last.step.describe()),
             format!(
                 "between them it changed by {}; what was done explains {limit} {}, which is {} {}",
                 show(changed),
@@ -190,13 +190,15 @@ impl<'a> Account<'a> {
             ),
         ];
         let mut steps = vec![first.step, last.step];
-        self.tell_at_once(if more { -off } else { off }, &mut story, &mut steps);
+        self.explain_overlap(if more { -off } else { off }, &mut story, &mut steps);
         Some(anomaly(title, name.to_string(), story, &steps))
     }
 
-    fn happened(&self, more: bool, ended: bool) -> Sums {
+    fn happened(&self, more: bool, ended: bool) -> PrefixSums {
         let some = self.changes.iter().filter(|change| (change.amount > 0) == more && (change.ok || !ended));
-        Sums::of(some.map(|change| (if ended { change.step.done } else { change.step.sent }, change.amount)).collect())
+        PrefixSums::from_additions(
+            some.map(|change| (if ended { change.step.done } else { change.step.sent }, change.amount)).collect(),
+        )
     }
 
     fn bounds(&self) -> Vec<Bound<'a>> {
@@ -222,20 +224,20 @@ impl<'a> Account<'a> {
         let sale = sales[over];
         let last = sales[sales.len() - 1];
         let mut story = vec![
-            format!("{} was read: {}", show(most.read.value), most.read.step.told()),
+            format!("{} was read: {}", show(most.read.value), most.read.step.describe()),
             format!("there were never more than {} to sell, and {} were sold", show(there(last)), show(sold(last))),
-            format!("the first that was sold although none was left: {}", sale.step.told()),
+            format!("the first that was sold although none was left: {}", sale.step.describe()),
         ];
         let mut steps = vec![most.read.step, sale.step];
-        self.tell_at_once(sale.amount, &mut story, &mut steps);
+        self.explain_overlap(sale.amount, &mut story, &mut steps);
         Some(anomaly("oversold", name.to_string(), story, &steps))
     }
 
     /// Mentions two concurrent changes, of which one may have overwritten the other.
-    fn tell_at_once(&self, amount: Amount, story: &mut Vec<String>, steps: &mut Vec<&'a Step<'a>>) {
-        let Some(both) = self.at_once(amount) else { return };
+    fn explain_overlap(&self, amount: Amount, story: &mut Vec<String>, steps: &mut Vec<&'a Step<'a>>) {
+        let Some(both) = self.overlapping_changes(amount) else { return };
         story.push("these two were done at the same time, and one may have undone the other:".to_string());
-        story.extend(both.map(|change| format!("{}: {}", show(change.amount), change.step.told())));
+        story.extend(both.map(|change| format!("{}: {}", show(change.amount), change.step.describe())));
         let new = both
             .map(|change| change.step)
             .into_iter()
@@ -244,7 +246,7 @@ impl<'a> Account<'a> {
     }
 
     /// Two changes that overlap; one of `amount`, if there is one: it may be what is missing.
-    fn at_once(&self, amount: Amount) -> Option<[Change<'a>; 2]> {
+    fn overlapping_changes(&self, amount: Amount) -> Option<[Change<'a>; 2]> {
         let mut changes: Vec<Change> = self.changes.iter().copied().filter(|change| change.ok).collect();
         changes.sort_by_key(|change| change.step.sent);
         let pairs = || {
@@ -257,7 +259,7 @@ impl<'a> Account<'a> {
     }
 
     /// Why the account is undecided: some changes are not enclosed by two reads.
-    fn doubt(&self, name: &str) -> Option<String> {
+    fn undecided_reason(&self, name: &str) -> Option<String> {
         let done = || self.changes.iter().filter(|change| change.ok);
         let first = done().map(|change| change.step.sent).min()?;
         let last = done().map(|change| change.step.done).max()?;

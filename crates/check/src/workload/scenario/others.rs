@@ -10,35 +10,35 @@ use history::event::Value;
 use history::import::{self, Format};
 use history::{Datum, Outcome};
 
-use super::act::Act;
-use crate::workload::{Question, Refusal, Workload};
+use super::step::StepOperation;
+use crate::workload::{CheckError, CheckRequest, Workload};
 
 /// Checks each object separately.
-pub(super) fn decide(acts: &[Act<'_>], question: &Question) -> Result<Vec<Report>, Refusal> {
-    let mut by_object: BTreeMap<&str, Vec<&Act>> = BTreeMap::new();
+pub(super) fn decide(acts: &[StepOperation<'_>], request: &CheckRequest) -> Result<Vec<Report>, CheckError> {
+    let mut by_object: BTreeMap<&str, Vec<&StepOperation>> = BTreeMap::new();
     acts.iter().for_each(|act| by_object.entry(act.object).or_default().push(act));
     let judged = by_object.into_iter().map(|(object, acts)| {
         let Some(workload) = Workload::find(object) else {
-            return Err(Refusal::Unsupported(format!("nobody can judge a `{object}`")));
+            return Err(CheckError::Unsupported(format!("there is no checker for `{object}`")));
         };
         let lines: String = acts.iter().map(|act| line(act)).collect();
-        let question = Question { options: question.options.clone(), ..Question::default() };
-        let events = import::read(lines.as_bytes(), Format::JsonLines).map_err(Refusal::Malformed);
-        let report = match events.and_then(|events| workload.judge(&events, &question)) {
-            Err(Refusal::Malformed(wrong)) => {
+        let request = CheckRequest { options: request.options.clone(), ..CheckRequest::default() };
+        let events = import::read(lines.as_bytes(), Format::JsonLines).map_err(CheckError::Malformed);
+        let report = match events.and_then(|events| workload.check(&events, &request)) {
+            Err(CheckError::Malformed(wrong)) => {
                 let line = lines.bytes().take(wrong.at).filter(|byte| *byte == b'\n').count();
                 malformed(acts[line.min(acts.len() - 1)], &wrong.message)
             }
             report => report?,
         };
-        let in_words = |found: Anomaly| in_words(found, &acts);
-        Ok(Report { anomalies: report.anomalies.into_iter().map(in_words).collect(), ..report })
+        let with_steps = |found: Anomaly| with_steps(found, &acts);
+        Ok(Report { anomalies: report.anomalies.into_iter().map(with_steps).collect(), ..report })
     });
     judged.collect()
 }
 
 /// A step took a value from its answer that the object cannot have.
-fn malformed(act: &Act<'_>, expected: &str) -> Report {
+fn malformed(act: &StepOperation<'_>, expected: &str) -> Report {
     let node = act.step.pair.invoke.extra().get("node").and_then(Value::word);
     let from = node.map(|node| format!(" from {node}")).unwrap_or_default();
     let reason = format!("an answer{from} to `{}` was not understood: {expected}", act.step.name());
@@ -46,7 +46,7 @@ fn malformed(act: &Act<'_>, expected: &str) -> Report {
 }
 
 /// The operation as a line of JSON Lines.
-fn line(act: &Act<'_>) -> String {
+fn line(act: &StepOperation<'_>) -> String {
     let step = act.step;
     let mut line = format!("{{\"process\":{},\"f\":\"{}\"", step.pair.process, act.function);
     let value = if act.asks() { act.answer() } else { act.field("value") };
@@ -74,9 +74,9 @@ fn datum(value: Value<'_>) -> Datum {
 }
 
 /// Adds the scenario steps that caused the operations of a witness.
-fn in_words(mut found: Anomaly, acts: &[&Act<'_>]) -> Anomaly {
+fn with_steps(mut found: Anomaly, acts: &[&StepOperation<'_>]) -> Anomaly {
     let steps: Vec<_> = found.indices.iter().filter_map(|place| Some(acts.get(*place as usize)?.step)).collect();
-    found.story.extend(steps.iter().map(|step| step.told()));
+    found.story.extend(steps.iter().map(|step| step.describe()));
     found.indices = steps.iter().map(|step| step.place).collect();
     found
 }

@@ -2,7 +2,7 @@
 
 use base::{Rng, Seed, Time};
 use check::Verdict;
-use check::stream::{Appends, Step};
+use check::stream::{AppendStream, Step};
 use check::txn::check_transactions;
 use history::Outcome;
 use history::txn::{Builder, Kind, NEVER, Transactions};
@@ -41,7 +41,7 @@ fn lists(history: &Transactions, t: u32) -> Vec<Vec<i64>> {
 /// Plays the events, with their places as times; returns the first alarm, after so many events, and
 /// what is known at the end.
 fn play(history: &Transactions, events: &[Event], every: usize) -> Played {
-    let mut appends = Appends::new(every);
+    let mut appends = AppendStream::new(every);
     let mut tickets = vec![None; history.len()];
     let mut first = None;
     for (place, &(_, ends, t)) in events.iter().enumerate() {
@@ -109,10 +109,15 @@ fn show(history: &Transactions) -> String {
     (0..history.len() as u32).map(line).collect()
 }
 
-fn compare(history: &Transactions, every: usize, judge: &dyn Fn(&Transactions) -> Option<bool>, tally: &mut Tally) {
+fn compare(
+    history: &Transactions,
+    every: usize,
+    verdict_of: &dyn Fn(&Transactions) -> Option<bool>,
+    tally: &mut Tally,
+) {
     let events = events(history);
-    let judge = |n: usize| judge(&prefix(history, &events[..n]));
-    tally.note(events.len(), play(history, &events, every), &judge, true, &|| show(history));
+    let verdict_of = |n: usize| verdict_of(&prefix(history, &events[..n]));
+    tally.note(events.len(), play(history, &events, every), &verdict_of, true, &|| show(history));
 }
 
 #[test]
@@ -153,7 +158,7 @@ fn agrees_with_the_check_afterwards() {
 /// always new ones.
 #[test]
 fn keeps_only_what_can_still_be_contradicted() {
-    let mut appends = Appends::new(64);
+    let mut appends = AppendStream::new(64);
     let mut rng = Rng::new(Seed(1).derive("long appends"));
     let mut lists: Vec<(u32, Vec<i64>)> = (0..8).map(|key| (key, Vec::new())).collect();
     let mut open = Vec::new();

@@ -29,21 +29,21 @@ struct Tally {
 }
 
 impl Tally {
-    /// Notes what a stream said of a history of so many events. `judge` tells whether its first
+    /// Notes what a stream said of a history of so many events. `verdict_of` tells whether its first
     /// events are valid, `None` if that is not known; an alarm must come with the first event after
     /// which they are not, if it is to be `exact`.
     fn note(
         &mut self,
         events: usize,
         (first, progress): Played,
-        judge: &dyn Fn(usize) -> Option<bool>,
+        verdict_of: &dyn Fn(usize) -> Option<bool>,
         exact: bool,
         show: &dyn Fn() -> String,
     ) {
         let Some((after, alarm)) = first else {
             return match progress.verdict() {
                 Verdict::Valid => {
-                    assert_ne!(judge(events), Some(false), "missed:\n{}", show());
+                    assert_ne!(verdict_of(events), Some(false), "missed:\n{}", show());
                     self.valid += 1;
                 }
                 Verdict::Unknown { .. } => self.undecided += 1,
@@ -52,8 +52,8 @@ impl Tally {
         };
         self.invalid += 1;
         assert_eq!(progress.verdict(), Verdict::Invalid);
-        assert_ne!(judge(after), Some(true), "false alarm, {alarm}:\n{}", show());
-        let early = judge(after - 1) != Some(false);
+        assert_ne!(verdict_of(after), Some(true), "false alarm, {alarm}:\n{}", show());
+        let early = verdict_of(after - 1) != Some(false);
         assert!(early || !exact, "late, {alarm}:\n{}", show());
         self.earliest += u64::from(early);
     }

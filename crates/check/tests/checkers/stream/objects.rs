@@ -2,7 +2,7 @@
 //! prefix.
 
 use base::{Rng, Seed};
-use check::stream::Calls;
+use check::stream::ObjectStream;
 use check::{Object, Options, Verdict, check_object, object};
 use history::Outcome;
 use history::object::{Action, Call, NEVER, NOTHING, Objects};
@@ -13,12 +13,12 @@ use super::{Played, Tally, rounds};
 /// An event: when, whether a call ends, and which.
 type Event = (u64, bool, usize);
 
-/// All events in the order in which a stream must be told. Calls of unknown outcome end `patience`
+/// All events in the order in which a stream must be told. Calls of unknown outcome end `timeout`
 /// after their invocation.
-fn events(history: &Objects, patience: u64) -> Vec<Event> {
+fn events(history: &Objects, timeout: u64) -> Vec<Event> {
     let mut events: Vec<Event> = Vec::new();
     for (i, call) in history.calls.iter().enumerate() {
-        let end = if call.completed == NEVER { call.invoked + patience } else { call.completed };
+        let end = if call.completed == NEVER { call.invoked + timeout } else { call.completed };
         events.extend([(call.invoked, false, i), (end, true, i)]);
     }
     events.sort_unstable();
@@ -28,7 +28,7 @@ fn events(history: &Objects, patience: u64) -> Vec<Event> {
 /// Plays the events; returns the first alarm and after how many events it came (the last ones at
 /// the end), and what is known then.
 fn play(object: &str, history: &Objects, events: &[Event]) -> Played {
-    let mut calls = Calls::of(object).expect("the object can be streamed");
+    let mut calls = ObjectStream::for_object(object).expect("the object can be streamed");
     let mut tickets = vec![None; history.len()];
     let mut first = None;
     for (i, &(at, ends, which)) in events.iter().enumerate() {
@@ -90,11 +90,11 @@ impl Pair<'_> {
         }
     }
 
-    fn compare(&self, history: &Objects, patience: u64, tally: &mut Tally) {
-        let events = events(history, patience);
-        let judge = |n: usize| self.is_valid(&prefix(history, &events[..n]));
+    fn compare(&self, history: &Objects, timeout: u64, tally: &mut Tally) {
+        let events = events(history, timeout);
+        let verdict_of = |n: usize| self.is_valid(&prefix(history, &events[..n]));
         let exact = (self.earliest)(history);
-        tally.note(events.len(), play(self.name, history, &events), &judge, exact, &|| show(history));
+        tally.note(events.len(), play(self.name, history, &events), &verdict_of, exact, &|| show(history));
     }
 }
 
@@ -216,9 +216,9 @@ fn sessions(rng: &mut Rng, tokens: bool) -> Objects {
 }
 
 #[test]
-fn every_streamed_object_is_one_that_is_judged_afterwards() {
-    assert!(Calls::names().all(|name| Object::find(name).is_some()) && Calls::names().count() >= 8);
-    assert!(Calls::of("stack").is_none());
+fn every_online_checker_has_an_offline_one() {
+    assert!(ObjectStream::names().all(|name| Object::find(name).is_some()) && ObjectStream::names().count() >= 8);
+    assert!(ObjectStream::for_object("stack").is_none());
 }
 
 /// A hundred thousand operations leave no more behind than ten thousand.
@@ -230,7 +230,7 @@ fn keeps_only_what_can_still_be_contradicted() {
         ("mutex", Action::Acquire, Action::Release),
         ("linearizable-counter", Action::Add, Action::Read),
     ] {
-        let mut calls = Calls::of(name).expect("it can be streamed");
+        let mut calls = ObjectStream::for_object(name).expect("it can be streamed");
         let mut most = [0, 0];
         for i in 0..50_000i64 {
             let amount = if name == "linearizable-counter" { 1 } else { i };

@@ -1,7 +1,7 @@
 //! Compares the online register checker with the offline one, and tests that its memory is bounded.
 
 use base::{Rng, Seed, Time};
-use check::stream::Registers;
+use check::stream::RegisterStream;
 use check::{LINEARIZABLE, Options, Verdict, check};
 use history::{Completion, ErrorKind, Function, History, Operation, Outcome, Phase, Request};
 use testkit::{Mix, Small, brute, every_history, random_history};
@@ -17,11 +17,11 @@ struct Event {
 }
 
 /// All events in the order in which a stream must be told. Operations of unknown outcome end when
-/// their client gives up: `patience` after their invocation.
-fn events(operations: &[Operation], patience: u64) -> Vec<Event> {
+/// their client gives up: `timeout` after their invocation.
+fn events(operations: &[Operation], timeout: u64) -> Vec<Event> {
     let mut events = Vec::new();
     for (operation, op) in operations.iter().enumerate() {
-        let end = if op.done == Time::MAX { op.sent.0 + patience } else { op.done.0 };
+        let end = if op.done == Time::MAX { op.sent.0 + timeout } else { op.done.0 };
         events.push(Event { at: op.sent.0, ends: false, operation });
         events.push(Event { at: end, ends: true, operation });
     }
@@ -32,7 +32,7 @@ fn events(operations: &[Operation], patience: u64) -> Vec<Event> {
 /// Plays the events; returns the first alarm and after how many events it came, and what is known
 /// at the end.
 fn play(operations: &[Operation], events: &[Event]) -> Played {
-    let mut registers = Registers::new();
+    let mut registers = RegisterStream::new();
     let mut tickets = vec![None; operations.len()];
     let mut first = None;
     for (i, event) in events.iter().enumerate() {
@@ -76,12 +76,12 @@ fn show(operations: &[Operation]) -> String {
 }
 
 /// Compares one history with the check of its prefixes.
-fn compare(operations: &[Operation], patience: u64, judge: &dyn Fn(&[Operation]) -> bool, tally: &mut Tally) {
-    let events = events(operations, patience);
+fn compare(operations: &[Operation], timeout: u64, verdict_of: &dyn Fn(&[Operation]) -> bool, tally: &mut Tally) {
+    let events = events(operations, timeout);
     let failed = |op: &Operation| op.request.function == Function::Cas && op.completion.outcome == Outcome::Fail;
-    let judge = |n: usize| Some(judge(&prefix(operations, &events[..n])));
+    let verdict_of = |n: usize| Some(verdict_of(&prefix(operations, &events[..n])));
     let exact = !operations.iter().any(failed);
-    tally.note(events.len(), play(operations, &events), &judge, exact, &|| show(operations));
+    tally.note(events.len(), play(operations, &events), &verdict_of, exact, &|| show(operations));
 }
 
 fn exhaust(small: Small) -> Tally {
@@ -140,7 +140,7 @@ fn agrees_with_the_check_afterwards_on_random_histories() {
 }
 
 /// A closed loop of some processes, as a stream of events; nothing of it is kept.
-fn stream(registers: &mut Registers, operations: u64, keys: u64, each: &mut dyn FnMut(&Registers)) {
+fn stream(registers: &mut RegisterStream, operations: u64, keys: u64, each: &mut dyn FnMut(&RegisterStream)) {
     let mut rng = Rng::new(Seed(1).derive("a long stream"));
     let mut state = vec![history::NIL; keys as usize];
     let mut open: Vec<(check::stream::Ticket, Completion)> = Vec::new();
@@ -167,12 +167,12 @@ fn stream(registers: &mut Registers, operations: u64, keys: u64, each: &mut dyn 
 #[test]
 fn keeps_only_what_can_still_be_contradicted() {
     for keys in [1, 100] {
-        let mut registers = Registers::new();
-        let (mut most_early, mut most_late, mut told) = (0, 0, 0);
+        let mut registers = RegisterStream::new();
+        let (mut most_early, mut most_late, mut explained) = (0, 0, 0);
         stream(&mut registers, 200_000, keys, &mut |registers| {
-            told += 1;
-            if told % 1_000 == 0 {
-                let most = if told < 100_000 { &mut most_early } else { &mut most_late };
+            explained += 1;
+            if explained % 1_000 == 0 {
+                let most = if explained < 100_000 { &mut most_early } else { &mut most_late };
                 *most = registers.entries().max(*most);
             }
         });

@@ -4,14 +4,14 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
-use check::workload::{Question, WORKLOADS, Workload, recognise};
+use check::workload::{CheckRequest, WORKLOADS, Workload, recognise};
 use history::import;
 
 /// One line of the table.
 struct Row {
     file: String,
     workload: &'static Workload,
-    question: Question,
+    question: CheckRequest,
     expected: String,
 }
 
@@ -26,10 +26,10 @@ fn rows(table: &Path) -> Vec<Row> {
         let fields: Vec<&str> = line.split('\t').collect();
         let [file, workload, model, options, expected] = fields[..] else { panic!("five columns: {line}") };
         let settings = options.split_whitespace().filter_map(|option| option.split_once('='));
-        let question = Question {
+        let question = CheckRequest {
             model: (!model.is_empty()).then(|| model.to_string()),
             settings: settings.map(|(key, value)| (key.to_string(), value.to_string())).collect(),
-            ..Question::default()
+            ..CheckRequest::default()
         };
         let workload = Workload::find(workload).unwrap_or_else(|| panic!("a workload `{workload}`"));
         Row { file: file.to_string(), workload, question, expected: expected.to_string() }
@@ -46,7 +46,7 @@ fn recorded_histories_get_their_known_verdicts() {
         let path = table.with_file_name(file);
         let import = import::open(&path, &import::ImportOptions::default()).unwrap_or_else(|error| panic!("{error}"));
         let model = question.model.as_deref().unwrap_or("");
-        match workload.judge(&import.events, question) {
+        match workload.check(&import.events, question) {
             Ok(report) if report.verdict.name() == expected => {}
             Ok(report) => {
                 wrong.push(format!("{file} [{} {model}]: {}, expected {expected}", workload.name, report.verdict))
@@ -74,7 +74,7 @@ const REGISTERS: [&str; 5] = [
 ];
 
 #[test]
-fn every_promise_is_asked_of_a_history_that_keeps_it_and_of_one_that_does_not() {
+fn every_model_has_a_valid_and_an_invalid_history() {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../corpus/histories");
     let rows = rows(&folder.join("QUESTIONS.tsv"));
     let mut asked: BTreeSet<(&str, &str, &str)> = rows
@@ -89,8 +89,8 @@ fn every_promise_is_asked_of_a_history_that_keeps_it_and_of_one_that_does_not() 
             // Without a bound, staleness is told and not judged.
             let bound = (model == "bounded-staleness").then(|| ("max-versions".to_string(), "0".to_string()));
             let settings = bound.into_iter().collect();
-            let question = Question { model: Some(model.to_string()), settings, ..Question::default() };
-            workload.judge(&import.events, &question).expect("a report").verdict
+            let question = CheckRequest { model: Some(model.to_string()), settings, ..CheckRequest::default() };
+            workload.check(&import.events, &question).expect("a report").verdict
         };
         for model in workload.models {
             assert_eq!(verdict(keeps, model).name(), "valid", "{keeps} {} {model}", workload.name);

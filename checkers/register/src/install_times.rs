@@ -10,12 +10,12 @@
 //! for a given order of values; if they fail, another order may still work.
 
 use check_report::AnomalyKind;
-use check_types::sort::nearly_sorted;
+use check_types::sort::sort_nearly_sorted;
 use history::{ErrorKind, Function, NIL, Outcome};
-use verifier::register::Since;
+use verifier::register::InstalledValue;
 
 use super::clusters::{Cluster, KeyState, NONE, Writer};
-use super::decide::{Decider, Suspects};
+use super::decide::{ShardChecker, Suspects};
 use super::zones::{Zone, Zones};
 use crate::witness;
 
@@ -41,10 +41,10 @@ const AROUND: usize = 4;
 /// How many of the last installed chains may be reordered.
 const RECENT: usize = 8;
 
-impl Decider<'_> {
+impl ShardChecker<'_> {
     /// Finds install times for the keys that have failed compare-and-sets or need an order. Keys
     /// for which that fails go to the exact search.
-    pub(super) fn date(&mut self, zones: &Zones, next: &[u32]) {
+    pub(super) fn find_install_times(&mut self, zones: &Zones, next: &[u32]) {
         let wants = |key: &KeyState| {
             key.touched && !key.broken && !key.ambiguous && (key.has_failed_cas || self.options.certificate)
         };
@@ -56,28 +56,40 @@ impl Decider<'_> {
         let (misses, mut spare) = (self.misses(), self.spare());
         let mut since = Vec::with_capacity(self.clusters.all.len());
         for key in wanted {
-            let chains = chains(zones.of(key), &std::mem::take(&mut spare[key as usize]));
+            let chains = chains(zones.for_key(key), &std::mem::take(&mut spare[key as usize]));
             let begin = since.len();
-            let now = State { rows: begin, latest: 0, deadline: NEVER };
+            let now = InstallState { rows: begin, latest: 0, deadline: NEVER };
             let (decider, misses, chains, rows) = (&*self, &misses, &chains[..], &mut since);
-            let mut dates =
-                Dates { decider, next, misses, chains, rows, begin, now, came: Vec::new(), around: Vec::new() };
+            let mut dates = InstallPlan {
+                decider,
+                next,
+                misses,
+                chains,
+                rows,
+                begin,
+                now,
+                installed: Vec::new(),
+                around: Vec::new(),
+            };
             if !dates.fill(key) {
                 let around = dates.around;
                 since.truncate(begin);
-                self.doubt(key, &around, misses);
+                self.report_misfit(key, &around, misses);
             }
         }
         if self.options.certificate {
             self.orders(&since);
         }
-        let row =
-            |dated: &Dated| Since { key: self.key_name(dated.key), value: self.value(dated.id), since: dated.since };
+        let row = |installs: &InstallTime| InstalledValue {
+            key: self.key_name(installs.key),
+            value: self.value(installs.id),
+            since: installs.since,
+        };
         self.shard.since = since.iter().map(row).collect();
     }
 
     /// No install times exist for these values: reports a violation, or defers to the search.
-    fn doubt(&mut self, key: u32, around: &[u32], misses: &Misses) {
+    fn report_misfit(&mut self, key: u32, around: &[u32], misses: &Misses) {
         // The value was seen before and after, so this is certain without a scan of the history.
         let refused = |&id: &u32| {
             let Cluster { f, s, .. } = self.clusters.all[id as usize];
@@ -85,14 +97,14 @@ impl Decider<'_> {
             misses.of(id).find(inside).map(|i| Suspects::Refused(id, i as u32))
         };
         if let Some(refused) = around.iter().find_map(refused) {
-            return self.break_key(key, AnomalyKind::NoOrder, refused);
+            return self.mark_invalid(key, AnomalyKind::NoOrder, refused);
         }
         let mut suspects = self.operations_of(around);
         let until = around.iter().map(|&id| self.clusters.all[id as usize].s).max().unwrap_or(0);
         let missed = around.iter().flat_map(|&id| misses.of(id)).filter(|&i| self.columns.sent[i] <= until);
         suspects.extend(missed.map(|i| i as u32));
         match witness::is_contradiction(self.columns, self.operations_of_key(key), &suspects) {
-            true => self.break_key(key, AnomalyKind::NoOrder, Suspects::Named(suspects)),
+            true => self.mark_invalid(key, AnomalyKind::NoOrder, Suspects::Named(suspects)),
             false => self.clusters.keys[key as usize].ambiguous = true,
         }
     }
@@ -151,7 +163,7 @@ fn chains(zones: &[Zone], spare: &[u32]) -> Vec<Chain> {
         Chain { by, forward: false, s: zone.low, head: zone.cluster }
     };
     let mut chains: Vec<Chain> = zones.iter().map(&mut chain).collect();
-    nearly_sorted(&mut chains, |chain| (chain.by, chain.forward, chain.s, chain.head));
+    sort_nearly_sorted(&mut chains, |chain| (chain.by, chain.forward, chain.s, chain.head));
     chains.extend(spare.iter().map(|&head| Chain { by: NEVER, forward: false, s: 0, head }));
     chains
 }
@@ -177,30 +189,30 @@ impl Misses {
 }
 
 /// The install time of a cluster's value.
-pub(super) struct Dated {
+pub(super) struct InstallTime {
     pub(super) key: u32,
     pub(super) id: u32,
     pub(super) since: u64,
 }
 
 /// The install times of one key, under construction.
-struct Dates<'a, 'b> {
-    decider: &'a Decider<'b>,
+struct InstallPlan<'a, 'b> {
+    decider: &'a ShardChecker<'b>,
     next: &'a [u32],
     misses: &'a Misses,
     chains: &'a [Chain],
-    rows: &'a mut Vec<Dated>,
+    rows: &'a mut Vec<InstallTime>,
     /// Its first row.
     begin: usize,
-    now: State,
+    now: InstallState,
     /// The chains installed last, each with the state before it.
-    came: Vec<(usize, State)>,
+    installed: Vec<(usize, InstallState)>,
     /// The values around the latest one that did not fit.
     around: Vec<u32>,
 }
 
 #[derive(Clone, Copy)]
-struct State {
+struct InstallState {
     /// The number of installed values.
     rows: usize,
     /// The latest invocation on one of them.
@@ -209,10 +221,10 @@ struct State {
     deadline: u64,
 }
 
-impl Dates<'_, '_> {
+impl InstallPlan<'_, '_> {
     /// Returns false if no install times were found.
     fn fill(&mut self, key: u32) -> bool {
-        let mut waiting = Waiting::new(self.chains);
+        let mut waiting = WaitingChains::new(self.chains);
         let mut moved = vec![false; self.chains.len()];
         if !self.put(key, self.by(waiting.first(0))) {
             return false;
@@ -223,17 +235,17 @@ impl Dates<'_, '_> {
             let after = self.by(due.and_then(|due| waiting.first(due + 1)));
             let by = self.by(due).min(after).min(self.now.deadline);
             let comes = due.filter(|&due| self.earliest(self.chains[due].head) <= by).map(|due| (due, after));
-            let came = match comes.or_else(|| waiting.choose(self, due).map(|other| (other, self.by(due)))) {
+            let installed = match comes.or_else(|| waiting.choose(self, due).map(|other| (other, self.by(due)))) {
                 Some((chain, before)) => {
                     waiting.over[chain] = true;
-                    self.come(chain, before)
+                    self.install_chain(chain, before)
                 }
                 None => {
                     self.does_not_fit(self.rows.len(), waiting.some());
-                    self.hasten(self.by(due), &mut moved)
+                    self.move_earlier(self.by(due), &mut moved)
                 }
             };
-            if !came {
+            if !installed {
                 return false;
             }
             first = waiting.first(first.unwrap_or(0));
@@ -254,33 +266,33 @@ impl Dates<'_, '_> {
         chain.map_or(NEVER, |chain| self.chains[chain].by)
     }
 
-    fn come(&mut self, chain: usize, before: u64) -> bool {
-        if self.came.len() > 8 * RECENT {
-            self.came.drain(..7 * RECENT);
+    fn install_chain(&mut self, chain: usize, before: u64) -> bool {
+        if self.installed.len() > 8 * RECENT {
+            self.installed.drain(..7 * RECENT);
         }
-        self.came.push((chain, self.now));
+        self.installed.push((chain, self.now));
         self.put(self.chains[chain].head, before)
     }
 
     /// Moves the last chain, which must be replaced too soon, before some of its predecessors. Each
     /// chain is moved at most once.
-    fn hasten(&mut self, before: u64, moved: &mut [bool]) -> bool {
-        let kept = self.came.len().saturating_sub(RECENT);
-        let tail = self.came.split_off(kept);
+    fn move_earlier(&mut self, before: u64, moved: &mut [bool]) -> bool {
+        let kept = self.installed.len().saturating_sub(RECENT);
+        let tail = self.installed.split_off(kept);
         let Some(((last, _), others)) = tail.split_last() else { return false };
         if std::mem::replace(&mut moved[*last], true) {
             return false;
         }
         (0..others.len()).rev().any(|at| {
-            self.came.truncate(kept);
-            self.came.extend_from_slice(&others[..at]);
+            self.installed.truncate(kept);
+            self.installed.extend_from_slice(&others[..at]);
             self.now = others[at].1;
             self.rows.truncate(self.now.rows);
             let by =
                 |from: usize| others[from..].iter().map(|(chain, _)| self.chains[*chain].by).fold(before, u64::min);
             let befores: Vec<u64> = (at..=others.len()).map(by).collect();
             let order = std::iter::once(*last).chain(others[at..].iter().map(|(chain, _)| *chain));
-            order.zip(befores).all(|(chain, before)| self.come(chain, before))
+            order.zip(befores).all(|(chain, before)| self.install_chain(chain, before))
         }) && {
             self.around.clear();
             true
@@ -312,7 +324,7 @@ impl Dates<'_, '_> {
         let (begin, mut id) = (self.rows.len(), head);
         while id != NONE {
             let Cluster { key, f, .. } = *self.cluster(id);
-            self.rows.push(Dated { key, id, since: f });
+            self.rows.push(InstallTime { key, id, since: f });
             id = self.next.get(id as usize).copied().unwrap_or(NONE);
         }
         let mut by = before;
@@ -321,7 +333,7 @@ impl Dates<'_, '_> {
             row.since = by;
         }
         for row in begin..self.rows.len() {
-            let Dated { id, since, .. } = self.rows[row];
+            let InstallTime { id, since, .. } = self.rows[row];
             let since = since.min(self.now.deadline);
             if since < self.earliest(id) {
                 self.does_not_fit(row + 1, None.into_iter());
@@ -337,7 +349,7 @@ impl Dates<'_, '_> {
 }
 
 /// The chains that are not installed yet.
-struct Waiting<'a> {
+struct WaitingChains<'a> {
     chains: &'a [Chain],
     over: Vec<bool>,
     /// All chains by invocation, once that is needed.
@@ -347,9 +359,9 @@ struct Waiting<'a> {
     open: Vec<u32>,
 }
 
-impl<'a> Waiting<'a> {
-    fn new(chains: &'a [Chain]) -> Waiting<'a> {
-        Waiting { chains, over: vec![false; chains.len()], by_sent: Vec::new(), begun: 0, open: Vec::new() }
+impl<'a> WaitingChains<'a> {
+    fn new(chains: &'a [Chain]) -> WaitingChains<'a> {
+        WaitingChains { chains, over: vec![false; chains.len()], by_sent: Vec::new(), begun: 0, open: Vec::new() }
     }
 
     /// The first waiting chain at or after `from`.
@@ -365,12 +377,12 @@ impl<'a> Waiting<'a> {
 
     /// Picks the chain that leaves the most time, among those that can be installed by the deadline
     /// and replaced before the one that is `due`.
-    fn choose(&mut self, dates: &Dates, due: Option<usize>) -> Option<usize> {
+    fn choose(&mut self, dates: &InstallPlan, due: Option<usize>) -> Option<usize> {
         let before = dates.by(due);
         let head = |at: u32| dates.cluster(self.chains[at as usize].head);
         if self.by_sent.is_empty() {
             self.by_sent = (0..self.chains.len() as u32).collect();
-            nearly_sorted(&mut self.by_sent, |&at| head(at).write);
+            sort_nearly_sorted(&mut self.by_sent, |&at| head(at).write);
         }
         let sent = |at: u32| dates.decider.columns.sent[head(at).write as usize];
         let waiting = &self.by_sent[self.begun..];
@@ -402,13 +414,13 @@ mod tests {
     use testkit::{Mix, brute, random_history};
 
     use super::super::clusters::greatest_dense;
-    use super::super::decide::{What, decide_shard};
-    use super::super::{Keys, Part, refute};
+    use super::super::decide::{FailureKind, check_shard};
+    use super::super::{DenseKeys, KeyPartition, refute};
     use check_types::Options;
 
     /// Install times are found for nearly all linearizable histories; the search handles the rest.
     #[test]
-    fn finds_dates_where_there_are_some() {
+    fn install_times_are_found_where_they_exist() {
         let mut rng = Rng::new(Seed(3).derive("dates"));
         let mix = Mix { operations: 9, keys: 1, unique: true, cas: 0.7, pending: 0.15, lies: 0.1 };
         let (mut all, mut searched) = (0, 0);
@@ -416,18 +428,18 @@ mod tests {
             let mix = [mix, Mix { pending: 0.4, ..mix }, Mix { operations: 12, cas: 0.5, ..mix }][round % 3];
             let operations = random_history(&mut rng, mix);
             let columns = History::from_operations(operations.iter().copied()).operations;
-            let (keys, part) = (Keys::of(&columns), Part { shard: 0, bits: 0 });
+            let (keys, part) = (DenseKeys::from_columns(&columns), KeyPartition { shard: 0, bits: 0 });
             let certificate = rng.chance(0.5);
             let options = Options { budget: 0, certificate, ..Options::default() };
-            let shard = decide_shard(&columns, &keys, part, greatest_dense(&columns), 1, &options);
+            let shard = check_shard(&columns, &keys, part, greatest_dense(&columns), 1, &options);
             let holds = brute::linearizable(&operations);
-            let undecided = shard.troubles.iter().any(|trouble| matches!(trouble.what, What::Undecided(_)));
+            let undecided = shard.failures.iter().any(|failure| matches!(failure.what, FailureKind::Undecided(_)));
             all += u32::from(holds);
             searched += u32::from(holds && undecided);
             if undecided {
                 continue;
             }
-            assert_eq!(shard.troubles.is_empty(), holds, "{operations:#?}");
+            assert_eq!(shard.failures.is_empty(), holds, "{operations:#?}");
             assert!(!holds || refute(&columns, &[shard]).is_none(), "{operations:#?}");
         }
         assert!(searched < all / 1000, "{searched} of {all}");

@@ -8,16 +8,16 @@ use history::object::{Action, Call, NOTHING, Objects};
 /// What a process did and when, in a sentence.
 pub fn sentence(history: &Objects, call: &Call) -> String {
     let when = match call.outcome {
-        Outcome::Info if !history.has_times() => ", and never heard what came of it".to_string(),
-        Outcome::Info => format!(", asked at {}, and never heard what came of it", Time(call.invoked)),
+        Outcome::Info if !history.has_times() => ", outcome unknown".to_string(),
+        Outcome::Info => format!(", invoked at {}, outcome unknown", Time(call.invoked)),
         _ if !history.has_times() => String::new(),
         _ => format!(", from {} to {}", Time(call.invoked), Time(call.completed)),
     };
     let failed = if call.outcome == Outcome::Fail { " in vain" } else { "" };
-    format!("{} {}{failed}{when}", client(&history.labels, call.process), deed(history, call))
+    format!("{} {}{failed}{when}", client(&history.labels, call.process), describe_action(history, call))
 }
 
-fn deed(history: &Objects, call: &Call) -> String {
+fn describe_action(history: &Objects, call: &Call) -> String {
     let known = call.is_ok();
     let argument = history.show(call.argument);
     let result = history.show(call.result);
@@ -70,18 +70,19 @@ fn balances(history: &Objects, accounts: &[i64]) -> String {
     let of_one = |account: &[i64]| format!("{}: {}", history.show(account[0]), history.show(account[1]));
     let known = accounts.chunks_exact(2).map(|account| account[1]).filter(|balance| *balance != NOTHING);
     let total: i128 = known.map(i128::from).sum();
-    let mut told: Vec<String> = accounts.chunks_exact(2).take(SHOWN).map(of_one).collect();
-    if accounts.len() > 2 * SHOWN {
+    let mut told: Vec<String> = accounts.chunks_exact(2).take(MAX_ELEMENTS_SHOWN).map(of_one).collect();
+    if accounts.len() > 2 * MAX_ELEMENTS_SHOWN {
         told.push("...".into());
     }
     format!("{total} in all ({})", told.join(", "))
 }
 
-const SHOWN: usize = 12;
+const MAX_ELEMENTS_SHOWN: usize = 12;
 
 fn list(history: &Objects, elements: &[i64]) -> String {
-    let mut words: Vec<String> = elements.iter().take(SHOWN).map(|&element| history.show(element)).collect();
-    if elements.len() > SHOWN {
+    let mut words: Vec<String> =
+        elements.iter().take(MAX_ELEMENTS_SHOWN).map(|&element| history.show(element)).collect();
+    if elements.len() > MAX_ELEMENTS_SHOWN {
         words.push(format!("... ({} in all)", elements.len()));
     }
     format!("[{}]", words.join(" "))

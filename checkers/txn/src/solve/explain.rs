@@ -8,32 +8,42 @@ use super::Effort;
 use super::form::Form;
 use super::problem::{Data, Problem};
 use super::rules::NOBODY;
-use super::saturate::{Contradiction, Graph, Saturated};
+use super::saturate::{Contradiction, Graph, Saturation};
 use crate::explain::{precedence, show_transaction};
 
+#[doc(hidden)]
+pub use crate::compat::explain::*;
+
 /// The maximum number of sentences; a longer explanation is cut short.
-const LINES: usize = 60;
+const MAX_SENTENCES: usize = 60;
 /// Pairs that are tried for the shortest distinction of cases.
-const TRIED: usize = 40;
+const MAX_PAIRS_TRIED: usize = 40;
 
 /// The witness of transactions that have no order by themselves. Its cycle is that of the last
 /// case.
-pub fn story(transactions: &Transactions, data: &Data, form: Form, variant: Variant, effort: &Effort) -> TxnAnomaly {
+pub fn explain_no_order(
+    transactions: &Transactions,
+    data: &Data,
+    form: Form,
+    variant: Variant,
+    effort: &Effort,
+) -> TxnAnomaly {
     let problem = Problem::new(transactions, data, variant);
-    let mut teller = Teller { transactions, problem: &problem, form, effort, story: Vec::new(), cycle: Vec::new() };
-    teller.story = data.members.iter().map(|t| show_transaction(transactions, *t)).collect();
-    teller.tell(&[]);
-    if teller.story.len() > LINES {
-        teller.story.truncate(LINES);
-        teller.story.push("... and so on: every order of versions ends in a cycle".to_string());
+    let mut explainer =
+        Explainer { transactions, problem: &problem, form, effort, story: Vec::new(), cycle: Vec::new() };
+    explainer.story = data.members.iter().map(|t| show_transaction(transactions, *t)).collect();
+    explainer.explain_case(&[]);
+    if explainer.story.len() > MAX_SENTENCES {
+        explainer.story.truncate(MAX_SENTENCES);
+        explainer.story.push("... and so on: every order of versions ends in a cycle".to_string());
     }
-    let mut members: Vec<u32> = teller.cycle.iter().map(|edge| edge.from).collect();
+    let mut members: Vec<u32> = explainer.cycle.iter().map(|edge| edge.from).collect();
     let others: Vec<u32> = data.members.iter().copied().filter(|t| !members.contains(t)).collect();
     members.extend(others);
-    TxnAnomaly { class: form.class(), variant, story: teller.story, transactions: members, cycle: teller.cycle }
+    TxnAnomaly { class: form.class(), variant, story: explainer.story, transactions: members, cycle: explainer.cycle }
 }
 
-struct Teller<'a> {
+struct Explainer<'a> {
     transactions: &'a Transactions,
     problem: &'a Problem,
     form: Form,
@@ -42,18 +52,18 @@ struct Teller<'a> {
     cycle: Vec<Edge>,
 }
 
-impl<'a> Teller<'a> {
+impl<'a> Explainer<'a> {
     /// Why there is no order if these orders of versions are supposed.
-    fn tell(&mut self, supposed: &[Edge]) {
+    fn explain_case(&mut self, supposed: &[Edge]) {
         let (graph, saturated) = self.saturated(supposed);
         match saturated {
-            Saturated::Contradiction(found) => self.contradiction(&graph, &found, supposed.len()),
-            Saturated::Open(open) if self.story.len() <= LINES => self.cases(supposed, &open),
+            Saturation::Contradiction(found) => self.contradiction(&graph, &found, supposed.len()),
+            Saturation::Open(open) if self.story.len() <= MAX_SENTENCES => self.cases(supposed, &open),
             _ => {}
         }
     }
 
-    fn saturated(&self, supposed: &[Edge]) -> (Graph<'a>, Saturated) {
+    fn saturated(&self, supposed: &[Edge]) -> (Graph<'a>, Saturation) {
         let mut graph = Graph::new(self.problem, self.form);
         supposed.iter().for_each(|edge| graph.suppose(*edge));
         let saturated = graph.saturate(&self.effort.limit);
@@ -63,10 +73,10 @@ impl<'a> Teller<'a> {
     /// Splits on the order of two versions, preferring a pair that closes one case, or both.
     fn cases(&mut self, supposed: &[Edge], open: &[(u32, u32)]) {
         let with = |edge: Edge| supposed.iter().copied().chain([edge]).collect::<Vec<Edge>>();
-        let closes = |edge| matches!(self.saturated(&with(edge)).1, Saturated::Contradiction(_));
+        let closes = |edge| matches!(self.saturated(&with(edge)).1, Saturation::Contradiction(_));
         let best = open
             .iter()
-            .take(TRIED)
+            .take(MAX_PAIRS_TRIED)
             .map(|pair| self.both(*pair))
             .max_by_key(|[one, other]| usize::from(closes(*one)) + usize::from(closes(*other)));
         let Some([one, other]) = best else { return };
@@ -77,7 +87,7 @@ impl<'a> Teller<'a> {
             let key = &self.transactions.keys[edge.key() as usize];
             let indent = "  ".repeat(supposed.len());
             self.story.push(format!("{indent}{word} that {key} had the version of {from} before that of {to}:"));
-            self.tell(&with(edge));
+            self.explain_case(&with(edge));
         }
     }
 

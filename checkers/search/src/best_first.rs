@@ -3,15 +3,15 @@
 //! A configuration is promising if it explains many returns with few operations linearized early
 //! and very few pending ones. All others wait in a heap. If the heap runs empty, no order exists.
 
-use super::best::Best;
+use super::cursor::Cursor;
+use super::priority_queue::BestFirstQueue;
 use super::search::Events;
 use super::seen::Seen;
 use super::space::{Config, Space};
-use super::walk::Walk;
 use super::{Budget, SequentialModel};
 
 /// The result of a best-first search. A level is the index of a return.
-pub(super) enum Dive {
+pub(super) enum BestFirstResult {
     /// An order of all operations.
     Order(Vec<u32>),
     /// No order explains the return at this level.
@@ -27,48 +27,48 @@ const USED: i64 = 8;
 
 /// Searches from `starts`, which explain all returns before `level`. The space is at `level` before
 /// and after.
-pub(super) fn dive<M: SequentialModel>(
+pub(super) fn best_first<M: SequentialModel>(
     space: &mut Space<'_, M>,
     events: &Events,
     level: usize,
     starts: &[Config],
     budget: &Budget,
-) -> Dive {
-    let patience = budget.configurations.min(100_000 + 20 * (events.levels() - level));
-    let walk = Walk::new(space, events, level);
-    let mut diver = Diver { walk, heap: Best::default(), seen: Seen::default() };
+) -> BestFirstResult {
+    let visits_left = budget.configurations.min(100_000 + 20 * (events.levels() - level));
+    let walk = Cursor::new(space, events, level);
+    let mut diver = BestFirstSearch { walk, heap: BestFirstQueue::default(), seen: Seen::default() };
     starts.iter().for_each(|config| diver.put(level, *config));
-    let outcome = diver.run(patience, budget);
+    let outcome = diver.run(visits_left, budget);
     diver.walk.go(level);
     outcome
 }
 
-struct Diver<'s, 'a, M: SequentialModel> {
-    walk: Walk<'s, 'a, M>,
+struct BestFirstSearch<'s, 'a, M: SequentialModel> {
+    walk: Cursor<'s, 'a, M>,
     /// Configurations, each with the level of the return that it explains next.
-    heap: Best<(i64, u32), (u32, Config)>,
+    heap: BestFirstQueue<(i64, u32), (u32, Config)>,
     seen: Seen,
 }
 
-impl<M: SequentialModel> Diver<'_, '_, M> {
-    fn run(&mut self, mut patience: usize, budget: &Budget) -> Dive {
+impl<M: SequentialModel> BestFirstSearch<'_, '_, M> {
+    fn run(&mut self, mut visits_left: usize, budget: &Budget) -> BestFirstResult {
         while let Some((level, config)) = self.heap.pop() {
             let reached = self.walk.reached;
             self.walk.go(level as usize);
             budget.limit.advance((self.walk.reached - reached) as u64);
             if self.walk.overfull {
-                return Dive::GaveUp(self.walk.reached);
+                return BestFirstResult::GaveUp(self.walk.reached);
             }
             if let Some(config) = self.follow(config) {
-                return Dive::Order(self.walk.space.order(&config));
+                return BestFirstResult::Order(self.walk.space.order(&config));
             }
-            patience = patience.saturating_sub(1 + self.seen.cost());
+            visits_left = visits_left.saturating_sub(1 + self.seen.cost());
             let room = self.seen.room(&budget.limit).is_ok() && budget.limit.exceeded().is_none();
-            if patience == 0 || self.walk.space.names() > NAMES || !room {
-                return Dive::GaveUp(self.walk.reached);
+            if visits_left == 0 || self.walk.space.names() > MAX_INTERNED || !room {
+                return BestFirstResult::GaveUp(self.walk.reached);
             }
         }
-        Dive::Contradiction(self.walk.reached)
+        BestFirstResult::Contradiction(self.walk.reached)
     }
 
     /// Advances while there is no choice, then pushes the choices. Returns a complete
@@ -106,7 +106,7 @@ impl<M: SequentialModel> Diver<'_, '_, M> {
 }
 
 /// The maximum number of states, steps and used vectors that one search may intern.
-const NAMES: usize = 1 << 21;
+const MAX_INTERNED: usize = 1 << 21;
 
 fn rank<M: SequentialModel>(space: &Space<'_, M>, level: usize, config: &Config, reads: u128) -> (i64, u32) {
     let early = i64::from((config.mask & !reads).count_ones());

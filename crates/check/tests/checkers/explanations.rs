@@ -5,12 +5,12 @@ use expect_test::{Expect, expect};
 use history::History;
 use testkit::timeline;
 
-fn judge(drawing: &str) -> Report {
+fn verdict_of(drawing: &str) -> Report {
     check(&timeline(drawing), &LINEARIZABLE, &Options { own_run: true, ..Options::default() })
 }
 
 fn tells(drawing: &str, expected: &Expect) {
-    let report = judge(drawing);
+    let report = verdict_of(drawing);
     let mut out = format!("{}\n", report.verdict);
     for anomaly in &report.anomalies {
         out.push_str(&format!("{}\n", anomaly.title));
@@ -39,7 +39,7 @@ fn a_read_must_not_go_back_in_time() {
 }
 
 #[test]
-fn a_key_that_is_empty_again_is_told_of_its_last_write() {
+fn a_key_that_is_empty_again_is_explained_by_its_last_write() {
     tells(
         "p0: [w x=1]  [w x=2]  [w x=3]
          p1:                             [r x=nil]",
@@ -220,11 +220,11 @@ fn a_run_that_never_succeeds_has_proved_nothing() {
 }
 
 #[test]
-fn what_registers_cannot_do_is_not_judged_as_theirs() {
+fn other_functions_are_not_checked_as_registers() {
     let mut history = timeline("p0: [w x=1]   [r x=2]");
     history.operations.function[1] = history::Function::Add;
     let report = check(&history, &LINEARIZABLE, &Options::default());
-    assert_eq!(report.verdict.to_string(), "unknown: `add` is no function of a register; another workload judges it");
+    assert_eq!(report.verdict.to_string(), "unknown: `add` is not a register function; check it with another workload");
 }
 
 #[test]
@@ -260,11 +260,11 @@ fn the_worst_verdict_wins() {
 
 fn loses(drawing: &str, expected: &Expect) {
     let history = timeline(drawing);
-    let told = |lost: check::LostWrite| {
+    let explained = |lost: check::LostWrite| {
         let (write, read) = (history.operations.get(lost.write as usize), history.operations.get(lost.read as usize));
         format!("{} of {} by {}, final read {}\n", check::explain::deed(&write), lost.key, write.process, read.process)
     };
-    expected.assert_eq(&lost_writes(&history).into_iter().map(told).collect::<String>());
+    expected.assert_eq(&lost_writes(&history).into_iter().map(explained).collect::<String>());
 }
 
 #[test]

@@ -8,18 +8,18 @@ use check_search::minimal;
 use check_types::Options;
 use history::object::Objects;
 
-use super::{Findings, Found, Object};
+use super::{Findings, Object, Violation};
 
 /// The sizes of the neighbourhoods that are tried.
-const NEAR: [usize; 3] = [16, 128, 1024];
+const NEIGHBOURHOODS: [usize; 3] = [16, 128, 1024];
 /// The total number of operations checked for one witness.
-const WORK: usize = 100_000;
+const MAX_SHRINK_WORK: usize = 100_000;
 
 /// Completes the witnesses that will be reported.
 pub(super) fn complete(history: &Objects, object: &Object, findings: &mut Findings, options: &Options) {
     let options = Options { recheck: false, certificate: false, threads: 1, ..options.clone() };
     for found in findings.found.iter_mut().take(options.anomalies) {
-        let mut left = WORK;
+        let mut left = MAX_SHRINK_WORK;
         let title = found.title;
         let mut shows = |places: &[u32]| {
             left = left.checked_sub(places.len())?;
@@ -31,7 +31,8 @@ pub(super) fn complete(history: &Objects, object: &Object, findings: &mut Findin
         if shows(&found.witness) != Some(false) {
             continue;
         }
-        let near = NEAR.iter().map(|most| nearest(history, found, *most)).find(|near| shows(near) == Some(true));
+        let near =
+            NEIGHBOURHOODS.iter().map(|most| nearest(history, found, *most)).find(|near| shows(near) == Some(true));
         if let Some(near) = near {
             found.witness = minimal(near, |places| places, shows);
             found.witness.sort_unstable();
@@ -40,7 +41,7 @@ pub(super) fn complete(history: &Objects, object: &Object, findings: &mut Findin
 }
 
 /// The operations on the witness's keys that are nearest to it, followed by the witness itself.
-fn nearest(history: &Objects, found: &Found, most: usize) -> Vec<u32> {
+fn nearest(history: &Objects, found: &Violation, most: usize) -> Vec<u32> {
     let keys: Vec<u32> = found.witness.iter().map(|&i| history.calls[i as usize].key).collect();
     let distance = |i: u32| found.witness.iter().map(|own| own.abs_diff(i)).min().unwrap_or(i);
     let mut near: Vec<u32> =

@@ -5,7 +5,7 @@ use super::search::Events;
 use super::space::Space;
 
 /// The space and its position. A level is the index of a return.
-pub(super) struct Walk<'s, 'a, M: SequentialModel> {
+pub(super) struct Cursor<'s, 'a, M: SequentialModel> {
     pub(super) space: &'s mut Space<'a, M>,
     pub(super) events: &'s Events,
     pub(super) level: usize,
@@ -18,10 +18,10 @@ pub(super) struct Walk<'s, 'a, M: SequentialModel> {
     pub(super) overfull: bool,
 }
 
-impl<'s, 'a, M: SequentialModel> Walk<'s, 'a, M> {
+impl<'s, 'a, M: SequentialModel> Cursor<'s, 'a, M> {
     /// The space must be at `level`.
     pub(super) fn new(space: &'s mut Space<'a, M>, events: &'s Events, level: usize) -> Self {
-        Walk { space, events, level, slots: Vec::new(), start: level, reached: level, overfull: false }
+        Cursor { space, events, level, slots: Vec::new(), start: level, reached: level, overfull: false }
     }
 
     /// Moves the space to a level.

@@ -19,7 +19,7 @@ pub(super) struct Step<'a> {
 
 /// One operation that a step declares.
 #[derive(Clone, Copy)]
-pub(super) struct Act<'a> {
+pub(super) struct StepOperation<'a> {
     pub step: &'a Step<'a>,
     pub object: &'a str,
     pub function: &'a str,
@@ -39,7 +39,7 @@ impl<'a> Step<'a> {
         Step { pair, place, who: if is_number { format!("p{name}") } else { name.into_owned() }, sent, done }
     }
 
-    fn asked(&self) -> Value<'a> {
+    fn invocation(&self) -> Value<'a> {
         self.pair.invoke.value()
     }
 
@@ -50,7 +50,7 @@ impl<'a> Step<'a> {
 
     /// The scenario and the step: `buy: pay`.
     pub(super) fn name(&self) -> &'a str {
-        self.asked().get("step").and_then(Value::word).unwrap_or("a step")
+        self.invocation().get("step").and_then(Value::word).unwrap_or("a step")
     }
 
     /// What is wrong with the answer, if the plan expects another one.
@@ -58,31 +58,31 @@ impl<'a> Step<'a> {
         self.answer("wrong")?.word()
     }
 
-    pub(super) fn acts(&'a self) -> impl Iterator<Item = Act<'a>> {
-        let means = self.asked().get("means").into_iter().flat_map(Value::items);
+    pub(super) fn acts(&'a self) -> impl Iterator<Item = StepOperation<'a>> {
+        let means = self.invocation().get("means").into_iter().flat_map(Value::items);
         means.filter_map(|means| {
             let word = |name| means.get(name).and_then(Value::word);
-            Some(Act { step: self, object: word("object")?, function: word("function")?, means })
+            Some(StepOperation { step: self, object: word("object")?, function: word("function")?, means })
         })
     }
 
     /// What the user sent: `POST /transfer {"from":1}`.
     fn request(&self) -> String {
-        const LONGEST: usize = 100;
+        const MAX_REQUEST_CHARS: usize = 100;
         let sent: Vec<&str> =
-            self.asked().get("send").into_iter().flat_map(Value::items).filter_map(Value::word).collect();
+            self.invocation().get("send").into_iter().flat_map(Value::items).filter_map(Value::word).collect();
         let [method, path, _, body] = sent[..] else { return self.name().to_string() };
         let text = format!("{method} {path} {body}");
-        match text.char_indices().nth(LONGEST) {
+        match text.char_indices().nth(MAX_REQUEST_CHARS) {
             Some((end, _)) => format!("{}...", &text[..end]),
             None => text.trim_end().to_string(),
         }
     }
 
     /// The step in a sentence.
-    pub(super) fn told(&self) -> String {
+    pub(super) fn describe(&self) -> String {
         let when = match self.done {
-            NEVER => format!("asked at {}, and nobody knows what came of it", Time(self.sent)),
+            NEVER => format!("sent at {}, outcome unknown", Time(self.sent)),
             done => format!("from {} to {}", Time(self.sent), Time(done)),
         };
         format!("{} at `{}`, {when}: {}", self.who, self.name(), self.request())
@@ -95,13 +95,13 @@ impl<'a> Step<'a> {
             begin: Time(self.sent),
             end: Time(self.done),
             label: self.name().to_string(),
-            tip: self.told(),
+            tip: self.describe(),
             value: None,
         }
     }
 }
 
-impl<'a> Act<'a> {
+impl<'a> StepOperation<'a> {
     /// A field of the operation, from the plan or from the response.
     pub(super) fn field(&self, name: &str) -> Option<Value<'a>> {
         self.means.get(name).filter(|value| !value.is_nil())

@@ -29,6 +29,7 @@ pub struct Zone {
 
 impl Zone {
     /// The key by which chains are ordered.
+    #[inline]
     pub fn low(&self) -> u64 {
         self.f.min(self.s)
     }
@@ -36,13 +37,13 @@ impl Zone {
 
 /// How many operations before a window are scanned for mutations still open in it. Missing one only
 /// makes the proof fail.
-const BEFORE: usize = 256;
+const LOOKBACK: usize = 256;
 
 /// The attempts: how many forward zones to add on each side of a window, and the search budget.
-const LEFT: [(usize, usize); 3] = [(1, 100), (2, 1000), (8, 10_000)];
+const ATTEMPTS: [(usize, usize); 3] = [(1, 100), (2, 1000), (8, 10_000)];
 
 /// If windows cover half of the history plus this many operations, the whole history is checked.
-const MANY: usize = 1024;
+const MIN_WINDOW_BUDGET: usize = 1024;
 
 type Undecided<'a> = &'a dyn Fn(&Columns, usize) -> BTreeSet<u32>;
 
@@ -59,23 +60,23 @@ pub fn fit(
 ) -> bool {
     let at = |&i: &u32| {
         let low = zone(i as usize, columns.expected[i as usize]).map_or(0, |zone| zone.low());
-        Span { key: columns.key[i as usize], since: low, until: low }
+        Window { key: columns.key[i as usize], since: low, until: low }
     };
-    let around = Around { columns, zone, steps: Cell::new(0) };
-    let left: Vec<Span> = misses.iter().filter(|&&i| !around.can_wait(i as usize)).map(at).collect();
+    let around = WindowSearch { columns, zone, steps: Cell::new(0) };
+    let left: Vec<Window> = misses.iter().filter(|&&i| !around.can_wait(i as usize)).map(at).collect();
     left.is_empty() || around.fit(left, undecided).is_some()
 }
 
 /// The time between the `f` of two forward zones of a key.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-struct Span {
+struct Window {
     key: u32,
     since: u64,
     until: u64,
 }
 
 /// Sorts windows and merges those that overlap.
-fn merged(mut spans: Vec<Span>) -> Vec<Span> {
+fn merged(mut spans: Vec<Window>) -> Vec<Window> {
     spans.sort_unstable();
     spans.dedup_by(|next, span| {
         let overlap = next.key == span.key && next.since < span.until;
@@ -85,14 +86,14 @@ fn merged(mut spans: Vec<Span>) -> Vec<Span> {
     spans
 }
 
-struct Around<'a> {
+struct WindowSearch<'a> {
     columns: &'a Columns,
     zone: &'a dyn Fn(usize, u64) -> Option<Zone>,
     /// The number of operations scanned so far.
     steps: Cell<usize>,
 }
 
-impl Around<'_> {
+impl WindowSearch<'_> {
     /// Whether the expected value of miss `i` can be installed later than by default: after the
     /// miss was invoked, or with the next chain. Its predecessor then stays longer, so no other
     /// miss may have expected that.
@@ -100,13 +101,13 @@ impl Around<'_> {
         let columns = self.columns;
         let (expected, until) = (columns.expected[i], columns.sent[i]);
         let low = |j: usize, value: u64| (self.zone)(j, value).map_or(0, |zone| zone.low());
-        let Some(mine) = (self.zone)(i, expected).filter(|mine| mine.by >= until && self.has_time().is_some()) else {
+        let Some(mine) = (self.zone)(i, expected).filter(|mine| mine.by >= until && self.has_budget().is_some()) else {
             return false;
         };
         // An earlier chain, and the latest chain that other misses expected meanwhile, which must
         // be replaced by then.
         let (mut before, mut needed) = (0, 0);
-        for j in (i.saturating_sub(BEFORE)..i).rev().filter(|&j| columns.key[j] == columns.key[i]) {
+        for j in (i.saturating_sub(LOOKBACK)..i).rev().filter(|&j| columns.key[j] == columns.key[i]) {
             self.steps.set(self.steps.get() + 1);
             if columns.sent[j] <= before {
                 return needed < before;
@@ -126,9 +127,9 @@ impl Around<'_> {
     }
 
     /// `None`: no other install times exist, or finding them takes too long.
-    fn fit(&self, mut wrong: Vec<Span>, undecided: Undecided<'_>) -> Option<()> {
+    fn fit(&self, mut wrong: Vec<Window>, undecided: Undecided<'_>) -> Option<()> {
         let mut right = BTreeSet::new();
-        for (chains, budget) in LEFT {
+        for (chains, budget) in ATTEMPTS {
             let wide = self.widen(wrong, chains)?;
             let mut open = merged(wide.into_iter().chain(right.iter().copied()).collect());
             open.retain(|span| !right.contains(span));
@@ -144,9 +145,9 @@ impl Around<'_> {
     }
 
     /// Widens each window by `chains` forward zones on each side. `None`: that takes too long.
-    fn widen(&self, mut spans: Vec<Span>, chains: usize) -> Option<Vec<Span>> {
+    fn widen(&self, mut spans: Vec<Window>, chains: usize) -> Option<Vec<Window>> {
         let sent = |instant: u64| self.columns.sent.partition_point(|sent| *sent <= instant);
-        let mut wide: Vec<Span> = Vec::with_capacity(spans.len());
+        let mut wide: Vec<Window> = Vec::with_capacity(spans.len());
         spans.sort_unstable();
         for mut span in spans {
             if wide.last().is_some_and(|last| last.key == span.key && span.until < last.until) {
@@ -159,13 +160,13 @@ impl Around<'_> {
                 span.until = after.filter_map(lasts).find(|f| *f > span.until).unwrap_or(NEVER);
             }
             wide.push(span);
-            self.has_time()?;
+            self.has_budget()?;
         }
         Some(merged(wide))
     }
 
-    fn has_time(&self) -> Option<()> {
-        (self.steps.get() <= 4 * self.columns.len() + MANY).then_some(())
+    fn has_budget(&self) -> Option<()> {
+        (self.steps.get() <= 4 * self.columns.len() + MIN_WINDOW_BUDGET).then_some(())
     }
 
     /// The `f` of the chain that operation `i` saw, if it is on `key` and has a forward zone.
@@ -176,14 +177,14 @@ impl Around<'_> {
     }
 
     /// A history with one key per window. `None`: the windows are too large to be worth it.
-    fn operations(&self, spans: &[Span]) -> Option<Columns> {
+    fn operations(&self, spans: &[Window]) -> Option<Columns> {
         let mut operations = Vec::new();
         for (place, span) in (0..).zip(spans) {
-            let begin = self.columns.sent.partition_point(|sent| *sent < span.since).saturating_sub(BEFORE);
+            let begin = self.columns.sent.partition_point(|sent| *sent < span.since).saturating_sub(LOOKBACK);
             let end = self.columns.sent.partition_point(|sent| *sent <= span.until);
             self.steps.set(self.steps.get() + end - begin);
-            self.has_time()?;
-            if operations.len() > self.columns.len() / 2 + MANY {
+            self.has_budget()?;
+            if operations.len() > self.columns.len() / 2 + MIN_WINDOW_BUDGET {
                 return None;
             }
             for mut operation in (begin..end).filter_map(|i| self.inside(span, i)) {
@@ -196,7 +197,7 @@ impl Around<'_> {
     }
 
     /// Operation `i` clipped to a window, if it matters there.
-    fn inside(&self, &Span { key, since, until }: &Span, i: usize) -> Option<Operation> {
+    fn inside(&self, &Window { key, since, until }: &Window, i: usize) -> Option<Operation> {
         let (columns, sent, done) = (self.columns, self.columns.sent[i], self.columns.done[i]);
         if columns.key[i] != key || done < since {
             return None;

@@ -2,16 +2,16 @@
 
 use history::{Completion, Datum, Function, Request, object};
 
-use super::{Alarm, Appends, Calls, Progress, Registers, Step, Ticket};
+use super::{Alarm, AppendStream, ObjectStream, Progress, RegisterStream, Step, Ticket};
 
 /// The online checker of a run. An event is a [`Request`] or [`Completion`], plus a body for
 /// non-numeric values.
-pub struct Recorded(Object);
+pub struct OnlineChecker(Object);
 
 enum Object {
-    Registers(Registers),
-    Calls(Calls),
-    Appends(Appends),
+    RegisterStream(RegisterStream),
+    ObjectStream(ObjectStream),
+    AppendStream(AppendStream),
 }
 
 /// The workloads with an online linearizability checker, and their [`ObjectStream::names`].
@@ -22,15 +22,19 @@ const CALLS: &[(&str, &str)] = &[
     ("fenced-mutex", "fenced-mutex"),
 ];
 
-impl Recorded {
+impl OnlineChecker {
     /// The checker of a workload and model; `None` if they can only be checked offline.
-    pub fn of(workload: &str, model: &str) -> Option<Recorded> {
+    pub fn for_workload(workload: &str, model: &str) -> Option<OnlineChecker> {
         match (workload, model) {
-            ("register" | "cas-register", "linearizable") => Some(Recorded(Object::Registers(Registers::new()))),
-            ("list-append", "strict-serializable") => Some(Recorded(Object::Appends(Appends::default()))),
+            ("register" | "cas-register", "linearizable") => {
+                Some(OnlineChecker(Object::RegisterStream(RegisterStream::new())))
+            }
+            ("list-append", "strict-serializable") => {
+                Some(OnlineChecker(Object::AppendStream(AppendStream::default())))
+            }
             (_, "linearizable") => {
                 let (_, name) = CALLS.iter().find(|(of, _)| *of == workload)?;
-                Calls::of(name).map(Object::Calls).map(Recorded)
+                ObjectStream::for_object(name).map(Object::ObjectStream).map(OnlineChecker)
             }
             _ => None,
         }
@@ -39,12 +43,12 @@ impl Recorded {
     /// Invokes an operation; `body` is its argument if that is not a number.
     pub fn invoke(&mut self, process: u32, request: &Request, body: &Datum) -> Ticket {
         match &mut self.0 {
-            Object::Registers(registers) => registers.invoke(process, request),
-            Object::Appends(appends) => {
+            Object::RegisterStream(registers) => registers.invoke(process, request),
+            Object::AppendStream(appends) => {
                 let steps: Vec<Step> = body.items().iter().filter_map(step).collect();
                 appends.invoke(process, &steps)
             }
-            Object::Calls(calls) => {
+            Object::ObjectStream(calls) => {
                 let argument = i64::try_from(request.argument).unwrap_or(object::NOTHING);
                 calls.invoke(process, request.key, action(request.function), argument)
             }
@@ -55,13 +59,13 @@ impl Recorded {
     /// the first violation of its object.
     pub fn complete(&mut self, ticket: Ticket, completion: &Completion, body: &Datum, at: u64) -> Option<Alarm> {
         match &mut self.0 {
-            Object::Registers(registers) => registers.complete(ticket, completion, at),
-            Object::Appends(appends) => {
+            Object::RegisterStream(registers) => registers.complete(ticket, completion, at),
+            Object::AppendStream(appends) => {
                 let lists: Vec<Vec<i64>> = body.items().iter().filter_map(read).collect();
                 let lists: Vec<&[i64]> = lists.iter().map(Vec::as_slice).collect();
                 appends.complete(ticket, completion.outcome, &lists, at)
             }
-            Object::Calls(calls) => {
+            Object::ObjectStream(calls) => {
                 let result = i64::try_from(completion.result).unwrap_or(object::NOTHING);
                 calls.complete(ticket, completion.outcome, result, &integers(body), at)
             }
@@ -71,9 +75,9 @@ impl Recorded {
     /// What is known so far.
     pub fn progress(&self) -> &Progress {
         match &self.0 {
-            Object::Registers(registers) => registers.progress(),
-            Object::Calls(calls) => calls.progress(),
-            Object::Appends(appends) => appends.progress(),
+            Object::RegisterStream(registers) => registers.progress(),
+            Object::ObjectStream(calls) => calls.progress(),
+            Object::AppendStream(appends) => appends.progress(),
         }
     }
 }
@@ -112,7 +116,7 @@ mod tests {
     use super::*;
     use check_types::Verdict;
 
-    fn told(mut object: Recorded, calls: &[(Function, &str, &str)]) -> (Vec<Alarm>, Verdict) {
+    fn feed(mut object: OnlineChecker, calls: &[(Function, &str, &str)]) -> (Vec<Alarm>, Verdict) {
         let mut alarms = Vec::new();
         for (at, (function, asked, answer)) in calls.iter().enumerate() {
             let datum = |text: &str| Datum::parse(text).expect(text);
@@ -127,16 +131,16 @@ mod tests {
     #[test]
     fn every_kind_of_object_is_followed() {
         use Function::{Acquire, Add, Read, Txn};
-        let of = |workload, model| Recorded::of(workload, model).expect(workload);
+        let of = |workload, model| OnlineChecker::for_workload(workload, model).expect(workload);
         let set = [(Add, "1", "null"), (Read, "null", "[1]"), (Add, "2", "null"), (Read, "null", "[1]")];
-        let (alarms, verdict) = told(of("set", "linearizable"), &set);
+        let (alarms, verdict) = feed(of("set", "linearizable"), &set);
         assert_eq!((alarms.len(), alarms[0].at, verdict), (1, 3, Verdict::Invalid), "2 is lost");
-        assert_eq!(told(of("set", "linearizable"), &set[..3]).1, Verdict::Valid);
+        assert_eq!(feed(of("set", "linearizable"), &set[..3]).1, Verdict::Valid);
         let counter = [(Add, "1", "null"), (Read, "null", "1"), (Read, "null", "0")];
-        assert_eq!(told(of("counter", "linearizable"), &counter).0.len(), 1);
+        assert_eq!(feed(of("counter", "linearizable"), &counter).0.len(), 1);
         let lock = [(Acquire, r#""a""#, "7"), (Acquire, r#""b""#, "8")];
-        assert_eq!(told(of("fenced-mutex", "linearizable"), &lock).0.len(), 1, "held twice");
-        assert!(Recorded::of("kafka", "jepsen").is_none());
+        assert_eq!(feed(of("fenced-mutex", "linearizable"), &lock).0.len(), 1, "held twice");
+        assert!(OnlineChecker::for_workload("kafka", "jepsen").is_none());
         let mut lists = of("list-append", "strict-serializable");
         let steps = |text| Datum::parse(text).expect(text);
         let append = steps(r#"[["append",0,1]]"#);
@@ -144,8 +148,8 @@ mod tests {
         assert_eq!(lists.complete(ticket, &Completion::ok(history::NIL), &append, 1), None);
         let ticket = lists.invoke(1, &Request::read(0), &steps(r#"[["r",0,null]]"#));
         lists.complete(ticket, &Completion::ok(history::NIL), &steps(r#"[["r",0,[]]]"#), 2);
-        let Object::Appends(appends) = &mut lists.0 else { panic!("lists") };
+        let Object::AppendStream(appends) = &mut lists.0 else { panic!("lists") };
         assert!(appends.finish().is_some(), "the append is lost");
-        assert_eq!(told(of("list-append", "strict-serializable"), &[(Txn, "[]", "[]")]).1, Verdict::Valid);
+        assert_eq!(feed(of("list-append", "strict-serializable"), &[(Txn, "[]", "[]")]).1, Verdict::Valid);
     }
 }

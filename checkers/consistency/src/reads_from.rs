@@ -6,8 +6,8 @@ use check_types::Limit;
 use history::NIL;
 
 use super::clocks::Reason;
+use super::counterexample::Refutation;
 use super::sessions::{INITIAL, Sessions, shows};
-use super::story::Refutation;
 
 /// The unambiguous part: each operation's source, and which operations took effect.
 pub(super) fn certain(sessions: &Sessions) -> (Vec<u32>, Vec<bool>) {
@@ -19,9 +19,9 @@ pub(super) fn certain(sessions: &Sessions) -> (Vec<u32>, Vec<bool>) {
 pub(super) type Refute = fn(&Sessions, &Limit) -> Result<Option<Refutation>, Reason>;
 
 /// The result of checking sessions.
-pub(super) enum Settled {
+pub(super) enum SessionVerdict {
     /// The model holds. Contains the order, as history indices, if the checker found one.
-    Kept(Option<Vec<u32>>),
+    Holds(Option<Vec<u32>>),
     /// The model is violated. Contains the argument, if no choice was needed.
     Broken(Option<Refutation>),
     /// The budget ran out.
@@ -29,19 +29,19 @@ pub(super) enum Settled {
 }
 
 /// Searches for a choice that satisfies the model, checking at most `work` operations in total.
-pub(super) fn settle(sessions: &Sessions, refute: Refute, limit: &Limit, work: usize) -> Settled {
+pub(super) fn settle(sessions: &Sessions, refute: Refute, limit: &Limit, work: usize) -> SessionVerdict {
     let judged = |sessions: &Sessions| match refute(sessions, limit) {
-        Ok(None) => Settled::Kept(None),
-        Ok(refuted) => Settled::Broken(refuted),
-        Err(reason) => Settled::Undecided(reason),
+        Ok(None) => SessionVerdict::Holds(None),
+        Ok(refuted) => SessionVerdict::Broken(refuted),
+        Err(reason) => SessionVerdict::Undecided(reason),
     };
-    let mut search = Search { sessions, refute, limit, work };
+    let mut search = ReadsFromSearch { sessions, refute, limit, work };
     let start = Choice::certain(sessions);
     if !sessions.unsettled.is_empty() {
         return match search.extend(&start) {
-            Ok(true) => Settled::Kept(None),
-            Ok(false) => Settled::Broken(None),
-            Err(reason) => Settled::Undecided(reason),
+            Ok(true) => SessionVerdict::Holds(None),
+            Ok(false) => SessionVerdict::Broken(None),
+            Err(reason) => SessionVerdict::Undecided(reason),
         };
     }
     if start.kept.iter().all(|kept| *kept) {
@@ -49,7 +49,7 @@ pub(super) fn settle(sessions: &Sessions, refute: Refute, limit: &Limit, work: u
     }
     match judged(&sessions.settled(&start.from, &start.kept)) {
         // The argument's indices refer to the reduced sessions, so it is dropped.
-        Settled::Broken(_) => Settled::Broken(None),
+        SessionVerdict::Broken(_) => SessionVerdict::Broken(None),
         other => other,
     }
 }
@@ -63,7 +63,7 @@ struct Choice {
     open: Vec<u32>,
 }
 
-struct Search<'a> {
+struct ReadsFromSearch<'a> {
     sessions: &'a Sessions,
     refute: Refute,
     limit: &'a Limit,
@@ -89,7 +89,7 @@ impl Choice {
     fn happened(&mut self, sessions: &Sessions, op: u32) {
         let mut op = op;
         while op < INITIAL && !std::mem::replace(&mut self.kept[op as usize], true) {
-            if sessions.sight(op).is_some() {
+            if sessions.observation(op).is_some() {
                 return self.open.push(op);
             }
             op = self.from[op as usize];
@@ -97,7 +97,7 @@ impl Choice {
     }
 }
 
-impl Search<'_> {
+impl ReadsFromSearch<'_> {
     /// Whether a choice can be completed.
     fn extend(&mut self, choice: &Choice) -> Result<bool, Reason> {
         let Some(left) = self.work.checked_sub(self.sessions.len() + 1) else {
@@ -109,12 +109,12 @@ impl Search<'_> {
             return Ok(false);
         }
         let Some(&op) = choice.open.last() else { return Ok(true) };
-        let Some(sight) = self.sessions.sight(op) else { return Ok(false) };
-        let mut makers = self.sessions.makers(op, sight);
+        let Some(observation) = self.sessions.observation(op) else { return Ok(false) };
+        let mut writers_of = self.sessions.writers_of(op, observation);
         // What was written before the operation is the likelier choice.
-        makers.sort_by_key(|maker| *maker > op);
-        makers.extend(shows(sight, NIL).then_some(INITIAL));
-        for maker in makers {
+        writers_of.sort_by_key(|maker| *maker > op);
+        writers_of.extend(shows(observation, NIL).then_some(INITIAL));
+        for maker in writers_of {
             let mut next = choice.clone();
             next.open.pop();
             next.from[op as usize] = maker;

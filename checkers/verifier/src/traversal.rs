@@ -1,13 +1,13 @@
 //! A lazy depth-first traversal for replaying one process's view: another process's operation is
 //! applied as late as possible, after all its dependencies.
 
-use super::causes::Causes;
+use super::causes::CausalOrder;
 
 /// The maximum number of operations visited in all replays of an order.
-const MOST: usize = 1_000_000_000;
+const MAX_VISITS: usize = 1_000_000_000;
 
 /// Receives the operations of a traversal.
-pub(super) trait Viewer {
+pub(super) trait Visitor {
     /// Adds the dependencies of `op` to `needed`.
     fn before(&self, op: u32, needed: &mut Vec<u32>);
 
@@ -16,7 +16,7 @@ pub(super) trait Viewer {
 }
 
 /// Which operations the current replay has applied.
-pub(super) struct Walk {
+pub(super) struct Traversal {
     /// The number of the replay, from 1.
     pub replay: u32,
     /// Per operation: `2 r` if replay `r` applied it; `2 r - 1` while it waits for dependencies.
@@ -25,9 +25,9 @@ pub(super) struct Walk {
     left: usize,
 }
 
-impl Walk {
-    pub fn new(causes: &Causes) -> Walk {
-        Walk { replay: 0, state: vec![0; causes.key.len()], waiting: Vec::new(), left: MOST }
+impl Traversal {
+    pub fn new(causes: &CausalOrder) -> Traversal {
+        Traversal { replay: 0, state: vec![0; causes.key.len()], waiting: Vec::new(), left: MAX_VISITS }
     }
 
     /// Whether the budget is spent.
@@ -46,7 +46,7 @@ impl Walk {
     }
 
     /// Applies `op` after its dependencies. False: that is impossible, or takes too long.
-    pub fn to(&mut self, op: u32, viewer: &mut impl Viewer) -> bool {
+    pub fn to(&mut self, op: u32, viewer: &mut impl Visitor) -> bool {
         let (open, shown) = (self.replay * 2 - 1, self.replay * 2);
         self.waiting.clear();
         self.waiting.push(op);

@@ -106,15 +106,15 @@ pub(super) fn anomaly(history: &History, refutation: &Refutation, indices: &[u32
     let mut keys: Vec<u32> = operations.iter().map(|op| op.request.key).collect();
     keys.sort_unstable();
     keys.dedup();
-    let teller = Teller { history, operations: &operations, keyed: keys.len() > 1 };
-    let mut story = teller.sessions();
-    story.extend(refutation.arguments.iter().map(|argument| teller.sentence(argument)));
+    let explainer = Explainer { history, operations: &operations, keyed: keys.len() > 1 };
+    let mut story = explainer.sessions();
+    story.extend(refutation.arguments.iter().map(|argument| explainer.sentence(argument)));
     let names: Vec<String> = keys.iter().map(|key| history.key_name(*key)).collect();
     let title = match keys.as_slice() {
         [key] => check_report::words::title(history, refutation.title, *key),
         _ => format!("{}, keys {}", refutation.title, names.join(" and ")),
     };
-    let arrows = teller.arrows(refutation);
+    let arrows = explainer.arrows(refutation);
     let drawing = Some(check_report::picture::with_arrows_in(history, &title, &operations, &arrows));
     let kind = AnomalyKind::Object(refutation.title);
     Anomaly { kind, title, story, operations, indices: indices.to_vec(), drawing }
@@ -133,12 +133,12 @@ pub(super) fn plain(
     indices.sort_unstable();
     indices.dedup();
     let operations: Vec<Operation> = indices.iter().map(|&i| history.operations.get(i as usize)).collect();
-    let teller = Teller { history, operations: &operations, keyed: false };
-    let mut story = teller.sessions();
+    let explainer = Explainer { history, operations: &operations, keyed: false };
+    let mut story = explainer.sessions();
     let mut sentence = told.to_string();
     for (place, i) in named.iter().enumerate() {
         let op = indices.binary_search(&(*i as u32)).unwrap_or(usize::MAX);
-        sentence = sentence.replace(&format!("{{{place}}}"), &teller.name(op as u32));
+        sentence = sentence.replace(&format!("{{{place}}}"), &explainer.name(op as u32));
     }
     story.push(sentence);
     let key = operations.first().map_or(0, |op| op.request.key);
@@ -147,14 +147,14 @@ pub(super) fn plain(
     Anomaly { kind, title, story, operations, indices, drawing }
 }
 
-struct Teller<'a> {
+struct Explainer<'a> {
     history: &'a History,
     operations: &'a [Operation],
     /// Whether there are several keys.
     keyed: bool,
 }
 
-impl Teller<'_> {
+impl Explainer<'_> {
     /// One sentence per process, listing its operations.
     fn sessions(&self) -> Vec<String> {
         let mut processes: Vec<u32> = Vec::new();
@@ -165,17 +165,17 @@ impl Teller<'_> {
         }
         let deeds = |process: &u32| {
             let own = self.operations.iter().filter(|op| op.process.0 == *process);
-            let deeds: Vec<String> = own.map(|op| self.deed(op)).collect();
+            let deeds: Vec<String> = own.map(|op| self.describe(op)).collect();
             format!("{} {}.", client(&self.history.labels, *process), deeds.join(", then "))
         };
         processes.iter().map(deeds).collect()
     }
 
     /// `wrote 1 to key x at 0.001000 s`.
-    fn deed(&self, op: &Operation) -> String {
+    fn describe(&self, op: &Operation) -> String {
         let words = Words::of(self.history);
         let at = if words.has_times() { format!(" at {}", words.instant(op.sent)) } else { String::new() };
-        format!("{}{}{at}", words.deed(op), self.key(op))
+        format!("{}{}{at}", words.describe(op), self.key(op))
     }
 
     fn key(&self, op: &Operation) -> String {
