@@ -80,3 +80,35 @@ fn the_verifier_cannot_import_a_checker() {
     }
     assert_eq!(reached, BTreeSet::from(["base", "check-types", "history"]));
 }
+
+/// The names of the crate's top-level modules that the files of `module` mention as `crate::NAME`.
+fn imports(source: &Path, module: &str) -> BTreeSet<String> {
+    let (mut paths, mut found) = (vec![source.join(format!("{module}.rs")), source.join(module)], BTreeSet::new());
+    while let Some(path) = paths.pop() {
+        paths.extend(std::fs::read_dir(&path).into_iter().flatten().flatten().map(|entry| entry.path()));
+        let text = std::fs::read_to_string(&path).unwrap_or_default();
+        for rest in
+            text.lines().filter(|line| !line.trim().starts_with("//")).flat_map(|line| line.split("crate::").skip(1))
+        {
+            let name: String = rest.chars().take_while(|c| c.is_alphanumeric() || *c == '_').collect();
+            assert!(source.join(format!("{name}.rs")).exists(), "{path:?}: import `crate::{rest}` from its module");
+            found.insert(name);
+        }
+    }
+    found.into_iter().filter(|name| name != module).collect()
+}
+
+#[test]
+fn the_modules_of_the_core_import_each_other_in_no_circle() {
+    for source in ["core/sut/src", "core/runner/src"].map(|folder| root().join(folder)) {
+        let files = std::fs::read_dir(&source).expect("the crate").flatten().map(|entry| entry.file_name());
+        let modules = files.filter_map(|file| Some(file.to_str()?.strip_suffix(".rs")?.to_string()));
+        let mut left: Layers = modules.map(|module| (module.clone(), imports(&source, &module))).collect();
+        while let Some(leaf) =
+            left.keys().find(|module| left[*module].iter().all(|used| !left.contains_key(used))).cloned()
+        {
+            left.remove(&leaf);
+        }
+        assert!(left.is_empty(), "these modules are in a circle, or depend on one: {left:?}");
+    }
+}

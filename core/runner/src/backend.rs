@@ -90,7 +90,9 @@ pub trait Cluster {
     }
 
     /// What passed over the links so far.
-    fn traffic(&mut self) -> Traffic;
+    fn traffic(&mut self) -> Traffic {
+        Traffic::new()
+    }
 
     /// Whether every message passes through our hands: then a rule of a link holds even if nobody
     /// sends anything over it.
@@ -99,7 +101,9 @@ pub trait Cluster {
     }
 
     /// Who leads, as far as anybody can see. A node that a fault has stopped does not.
-    fn leader(&mut self) -> Option<NodeId>;
+    fn leader(&mut self) -> Option<NodeId> {
+        None
+    }
 
     /// Whether it is worth waiting for a leader when there is none.
     fn expects_leader(&self) -> bool {
@@ -107,7 +111,9 @@ pub trait Cluster {
     }
 
     /// Who was seen to take the lead since this was last asked.
-    fn elected(&mut self) -> Vec<LeaderRecord>;
+    fn elected(&mut self) -> Vec<LeaderRecord> {
+        Vec::new()
+    }
 
     /// Asks the system for something, as its operator would. One action at a time; `limit` is when
     /// it may be given up.

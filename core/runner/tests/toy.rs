@@ -1,0 +1,281 @@
+//! A deployment, a driver and a backend that the core has never heard of, joined in a registry of
+//! their own. The nodes are registers in memory: there are no processes, sockets or real time.
+
+use std::cell::RefCell;
+use std::collections::{BTreeMap, BTreeSet};
+use std::io;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+
+use base::{NodeId, Time};
+use fault::FaultAction;
+use history::{
+    Action, AdminOperation, Answer, ClockDomain, Completion, ErrorKind, Function, NIL, Phase, Recorder, Request,
+};
+use load::{Control, Dialled, Engine, Ready, Stage, Wires};
+use proto::client::{Client, Effects};
+use proto::{Target, Token};
+use report::Verdict;
+use runner::{
+    Backend, BackendKind, Cluster, EndRecord, FaultEvidence, FaultScheduler, Journal, PhaseRunner, PlanSource,
+    Registry, RunPlan, RunRequest, Stages, Stop,
+};
+use sut::{
+    Deployment, DeploymentInfo, Driver, DriverKind, Launch, Layout, NodeSpec, ReadinessProbe, RunError, Servers, Site,
+    System, SystemKind,
+};
+
+static SYSTEMS: &[SystemKind] = &[SystemKind::new("toy", "one register server", |_, client, drivers| {
+    let info = DeploymentInfo::new("toy", 1, Launch::Processes { ports: Vec::new(), relayed: false });
+    Some(System::new(Arc::new(ToyDeployment(info)), (drivers[0].read)(client?, false)?))
+})];
+static DRIVERS: &[DriverKind] = &[DriverKind::new("words", Vec::new, |_, _| Some(Arc::new(ToyDriver)))];
+static BACKENDS: &[BackendKind] = &[BackendKind::new("memory", "nodes in memory", |plan, _| {
+    Box::new(ToyBackend { durable: plan.or("durable", true) })
+})];
+static REGISTRY: Registry = Registry::new(SYSTEMS, DRIVERS, BACKENDS, |_, name| Err(format!("no plan `{name}`")));
+
+#[test]
+fn a_new_backend_and_a_new_driver_need_no_change_to_the_core() {
+    let run = |durable: bool| {
+        let text = format!(
+            "durable = {durable}\nsystem.kind = 'toy'\nload.rate = '200/s'\n\
+             workload = {{ kind = 'register', keys = 3 }}\nphases = {{ warmup = '0s', load = '4s' }}\n\
+             faults.at = [{{ at = '1s', lasts = '1s', kind = 'kill', target = 'n1' }}]"
+        );
+        let source = PlanSource { name: "toy.toml", text: &text, set: &[], seed: Some(1) };
+        let plan = REGISTRY.read_plan(&source).unwrap_or_else(|wrong| panic!("{wrong}"));
+        let (runs, stop) = (tempfile::tempdir().unwrap(), Stop::default());
+        runner::execute(&REGISTRY, RunRequest::new(plan, runs.path(), &stop), &mut |_| {}).unwrap()
+    };
+    let (durable, volatile) = (run(true), run(false));
+    assert_eq!((durable.verdict, durable.testbed.as_str()), (Verdict::Valid, "memory"), "{:?}", durable.reasons);
+    assert!(durable.faults[0].proven);
+    assert_eq!(volatile.verdict, Verdict::Invalid, "the kill erases acknowledged writes");
+}
+
+struct ToyDeployment(DeploymentInfo);
+
+impl Deployment for ToyDeployment {
+    fn info(&self) -> &DeploymentInfo {
+        &self.0
+    }
+
+    fn start_command(&self, _: NodeId, _: &Site) -> NodeSpec {
+        NodeSpec::default()
+    }
+
+    fn readiness_probe(&self, _: NodeId, _: &Site) -> Option<ReadinessProbe> {
+        None
+    }
+
+    fn endpoints(&self, _: &Site) -> Vec<std::net::SocketAddr> {
+        vec![([0, 0, 0, 0], 0).into()]
+    }
+}
+
+/// Sends `KEY VALUE`, where the value of a read is nil, and gets the value that the key then has.
+struct ToyDriver;
+
+impl Driver for ToyDriver {
+    fn client(&self, _: u32, _: &Servers<'_>) -> Box<dyn Client> {
+        Box::new(ToyClient(None))
+    }
+}
+
+struct ToyClient(Option<(Token, Function)>);
+
+impl Client for ToyClient {
+    fn invoke(&mut self, _: Time, token: Token, request: &Request, _: Target, effects: &mut Effects) {
+        self.0 = Some((token, request.function));
+        let value = if request.function == Function::Write { request.argument } else { NIL };
+        effects.write(NodeId(0), |buffer| buffer.extend(format!("{} {value}", request.key).bytes()));
+    }
+
+    fn abandon(&mut self, _: Token, _: &mut Effects) {
+        self.0 = None;
+    }
+
+    fn receive(&mut self, _: Time, _: NodeId, bytes: &[u8], effects: &mut Effects) -> usize {
+        let (token, function) = self.0.take().unwrap();
+        let value = if function == Function::Read { str::from_utf8(bytes).unwrap().parse().unwrap() } else { NIL };
+        effects.complete(token, Completion::ok(value));
+        bytes.len()
+    }
+
+    fn lost(&mut self, _: Time, _: NodeId, _: bool, effects: &mut Effects) {
+        self.0.take().into_iter().for_each(|(token, _)| effects.complete(token, Completion::fail(ErrorKind::Disconnected)));
+    }
+}
+
+struct ToyBackend {
+    durable: bool,
+}
+
+impl Backend for ToyBackend {
+    fn run(&self, plan: &mut RunPlan, _: &Stop, journal: &mut Journal<'_>) -> Result<(), RunError> {
+        journal.started(plan, "memory", &[])?;
+        let site = Site { layout: Layout::default(), folder: "/".into(), prefix: String::new(), seed: plan.seed };
+        let recorder = Recorder::create(&journal.folder().file("history"), 0, &ClockDomain::default())?;
+        let (server, faults) =
+            (Server { durable: self.durable, ..Server::default() }, FaultScheduler::new(&plan.faults, &[]));
+        let state = Rc::new(RefCell::new(ToyRun { server, faults, journal }));
+        let engine = Engine::over(
+            ToyNetwork { state: state.clone(), replies: BTreeMap::new(), ready: BTreeSet::new() },
+            plan.engine_options(&site),
+            recorder,
+        )?;
+        let mut stages = ToyStages { engine, state };
+        PhaseRunner::new(plan).0.play(&mut stages)?;
+        stages.engine.finish().unwrap().finish().unwrap();
+        Ok(())
+    }
+}
+
+#[derive(Default)]
+struct Server {
+    now: Time,
+    down: bool,
+    durable: bool,
+    values: BTreeMap<u64, u64>,
+}
+
+impl Cluster for Server {
+    fn now(&self) -> Time {
+        self.now
+    }
+
+    fn nodes(&self) -> usize {
+        1
+    }
+
+    fn change(&mut self, actions: &[FaultAction]) -> Vec<FaultEvidence> {
+        self.down = matches!(actions, [FaultAction::Kill(_)]);
+        self.values.retain(|_, _| self.durable);
+        vec![FaultEvidence { text: format!("down: {}", self.down), holds: true }]
+    }
+
+    fn administer(&mut self, _: Action, _: Time) {}
+
+    fn administered(&mut self) -> Option<AdminOperation> {
+        None
+    }
+}
+
+struct ToyRun<'a, 'j> {
+    server: Server,
+    faults: FaultScheduler,
+    journal: &'a mut Journal<'j>,
+}
+
+impl ToyRun<'_, '_> {
+    fn advance(&mut self, span: Duration) -> Result<(), RunError> {
+        self.server.now = self.server.now + span;
+        self.journal.set_now(self.server.now);
+        self.faults.run_due(&mut self.server, self.journal)
+    }
+}
+
+struct ToyNetwork<'a, 'j> {
+    state: Rc<RefCell<ToyRun<'a, 'j>>>,
+    /// By connection.
+    replies: BTreeMap<u64, String>,
+    ready: BTreeSet<u64>,
+}
+
+impl Wires for ToyNetwork<'_, '_> {
+    type End = u64;
+    const REAL: bool = false;
+
+    fn now(&self) -> Time {
+        self.state.borrow().server.now
+    }
+
+    fn dial(&mut self, _: u32, _: NodeId, connection: u64) -> io::Result<Dialled<u64>> {
+        Ok(Dialled::Up(connection))
+    }
+
+    fn is_up(&mut self, _: &u64) -> bool {
+        true
+    }
+
+    fn send(&mut self, connection: &u64, bytes: &[u8]) -> io::Result<Option<usize>> {
+        let server = &mut self.state.borrow_mut().server;
+        if server.down {
+            return Err(io::ErrorKind::BrokenPipe.into());
+        }
+        let (key, value) = str::from_utf8(bytes).unwrap().split_once(' ').unwrap();
+        let stored = server.values.entry(key.parse().unwrap()).or_insert(NIL);
+        *stored = value.parse().ok().filter(|value| *value != NIL).unwrap_or(*stored);
+        self.replies.insert(*connection, stored.to_string());
+        self.ready.insert(*connection);
+        Ok(Some(bytes.len()))
+    }
+
+    fn receive(&mut self, connection: &u64, buffer: &mut [u8]) -> io::Result<Option<usize>> {
+        self.replies.remove(connection).map(|reply| io::Read::read(&mut reply.as_bytes(), buffer)).transpose()
+    }
+
+    fn wait(&mut self, wait: Duration, ready: &mut Vec<Ready>) -> io::Result<()> {
+        let span = if self.ready.is_empty() { wait } else { Duration::from_micros(100) };
+        ready.extend(std::mem::take(&mut self.ready).into_iter().map(|data| Ready {
+            data,
+            readable: true,
+            writable: true,
+            gone: false,
+        }));
+        self.state.borrow_mut().advance(span).map_err(|error| io::Error::other(error.to_string()))
+    }
+}
+
+struct ToyStages<'a, 'j> {
+    engine: Engine<ToyNetwork<'a, 'j>>,
+    state: Rc<RefCell<ToyRun<'a, 'j>>>,
+}
+
+impl Stages for ToyStages<'_, '_> {
+    fn enter(&mut self, phase: &'static str) -> Result<(), RunError> {
+        self.state.borrow_mut().journal.phase(phase)
+    }
+
+    fn begin_load(&mut self) -> Result<(), RunError> {
+        let state = &mut *self.state.borrow_mut();
+        state.faults.begin(state.server.now);
+        state.journal.load_began(state.server.now)
+    }
+
+    fn run(&mut self, stage: Stage<'_>) -> Result<Vec<Option<Answer>>, RunError> {
+        let phase = stage.phase;
+        let report = self.engine.run(stage, &Control::new(), |_| {})?;
+        if phase == Phase::Load {
+            self.state.borrow_mut().journal.load_ended(&report);
+        }
+        Ok(self.engine.take_answers())
+    }
+
+    fn now(&self) -> Time {
+        self.engine.now()
+    }
+
+    fn next_index(&self) -> u64 {
+        self.engine.next_index()
+    }
+
+    fn stop_recording(&mut self) {
+        self.engine.stop_recording();
+    }
+
+    fn wait_healed(&mut self) -> Result<(), RunError> {
+        assert!(self.state.borrow().faults.is_over(), "the plan's fault ends before its load");
+        Ok(())
+    }
+
+    fn idle(&mut self, span: Duration) -> Result<(), RunError> {
+        self.state.borrow_mut().advance(span)
+    }
+
+    fn ended(&mut self, record: EndRecord) -> Result<(), RunError> {
+        self.state.borrow_mut().journal.ended(record)
+    }
+}
