@@ -1,31 +1,32 @@
-//! The nodes of a real run, and what can be done to them.
+//! Implements [`Cluster`] for local processes: applies fault actions through the testbed, and
+//! forwards admin operations to the admin thread.
 
 use std::collections::BTreeMap;
 use std::sync::mpsc::{Receiver, Sender};
 use std::time::Instant;
 
-use base::{Lies, NodeId, Time};
+use base::{ByzantineModes, NodeId, Time};
 use fault::FaultAction;
-use history::{Action, AdminOperation};
+use history::{AdminAction, AdminOperation};
+use runner::leader::LeaderTracker;
+use runner::record::LeaderRecord;
+use runner::{Cluster, FaultEvidence, Traffic, describe_byzantine};
 use sut::System;
 use testbed::{Evidence, LinkChange, Testbed};
 
-use crate::deploy::Deployed;
-use runner::leader::LeaderTracker;
-use runner::record::LeaderRecord;
-use runner::{Cluster, FaultEvidence, Traffic, describe_lies};
+use crate::deploy::DeployedSystem;
 
 /// Real processes on a testbed.
 pub(crate) struct LocalCluster<'a> {
     pub(crate) system: &'a System,
-    pub(crate) deployed: &'a Deployed,
-    pub(crate) view: &'a LeaderTracker,
+    pub(crate) deployed: &'a DeployedSystem,
+    pub(crate) leaders: &'a LeaderTracker,
     pub(crate) epoch: Instant,
-    /// To the operator, and what it says.
-    pub(crate) orders: Sender<(Action, Time)>,
-    pub(crate) answers: Receiver<AdminOperation>,
-    /// Who lies, and how.
-    pub(crate) liars: BTreeMap<NodeId, Lies>,
+    /// The channels to and from the admin thread.
+    pub(crate) admin_requests: Sender<(AdminAction, Time)>,
+    pub(crate) admin_results: Receiver<AdminOperation>,
+    /// The nodes that are Byzantine now.
+    pub(crate) byzantine: BTreeMap<NodeId, ByzantineModes>,
 }
 
 impl Cluster for LocalCluster<'_> {
@@ -37,36 +38,36 @@ impl Cluster for LocalCluster<'_> {
         self.system.nodes()
     }
 
-    fn change(&mut self, changes: &[FaultAction]) -> Vec<FaultEvidence> {
+    fn apply(&mut self, changes: &[FaultAction]) -> Vec<FaultEvidence> {
         let on_links = |change: &FaultAction| match *change {
             FaultAction::Link { from, to, rule } => Some(LinkChange { from, to, rule }),
             _ => None,
         };
         let links: Vec<LinkChange> = changes.iter().filter_map(on_links).collect();
         let processes = changes.iter().filter(|change| on_links(change).is_none());
-        let mut seen: Vec<FaultEvidence> = processes.map(|change| self.change_process(change)).collect();
+        let mut evidence: Vec<FaultEvidence> = processes.map(|change| self.apply_to_process(change)).collect();
         if !links.is_empty()
             && let Some(mut testbed) = self.deployed.testbed()
             && let Err(error) = testbed.set_links(&links)
         {
-            seen.push(failed(error.to_string()));
+            evidence.push(failed(error.to_string()));
         }
-        seen
+        evidence
     }
 
-    fn lie(&mut self, liars: &BTreeMap<NodeId, Lies>) -> Vec<FaultEvidence> {
-        let before = std::mem::replace(&mut self.liars, liars.clone());
-        let changed = NodeId::all(self.system.nodes()).filter(|node| before.get(node) != liars.get(node));
-        changed.map(|node| self.change_lies(node, liars.get(&node).copied().unwrap_or_default())).collect()
+    fn set_byzantine(&mut self, byzantine: &BTreeMap<NodeId, ByzantineModes>) -> Vec<FaultEvidence> {
+        let before = std::mem::replace(&mut self.byzantine, byzantine.clone());
+        let changed = NodeId::all(self.system.nodes()).filter(|node| before.get(node) != byzantine.get(node));
+        changed.map(|node| self.set_node_byzantine(node, byzantine.get(&node).copied().unwrap_or_default())).collect()
     }
 
-    fn lies(&mut self) -> (u64, u64) {
+    fn byzantine_counts(&mut self) -> (u64, u64) {
         let (system, site) = (self.system, &self.deployed.site);
         let observe = || {
             NodeId::all(system.nodes()).filter_map(|node| system.deployment.poll_status(node, site)).collect::<Vec<_>>()
         };
-        let seen = self.among_clients(observe);
-        let gauges: Vec<(String, u64)> = seen.into_iter().flat_map(|seen| seen.gauges).collect();
+        let statuses = self.in_client_namespace(observe);
+        let gauges: Vec<(String, u64)> = statuses.into_iter().flat_map(|status| status.gauges).collect();
         let sum = |name: &str| gauges.iter().filter(|(gauge, _)| gauge == name).map(|(_, count)| count).sum();
         (sum("lies_told"), sum("lies_believed"))
     }
@@ -77,87 +78,87 @@ impl Cluster for LocalCluster<'_> {
     }
 
     fn leader(&mut self) -> Option<NodeId> {
-        self.view.leader()
+        self.leaders.leader()
     }
 
     fn expects_leader(&self) -> bool {
         self.system.info().reports_leader
     }
 
-    fn elected(&mut self) -> Vec<LeaderRecord> {
-        self.view.take_elected()
+    fn leader_changes(&mut self) -> Vec<LeaderRecord> {
+        self.leaders.take_changes()
     }
 
-    fn administer(&mut self, action: Action, limit: Time) {
-        // The operator lives as long as the run.
-        let _ = self.orders.send((action, limit));
+    fn administer(&mut self, action: AdminAction, deadline: Time) {
+        // The admin thread lives as long as the run.
+        let _ = self.admin_requests.send((action, deadline));
     }
 
-    fn administered(&mut self) -> Option<AdminOperation> {
-        self.answers.try_recv().ok()
+    fn take_admin_result(&mut self) -> Option<AdminOperation> {
+        self.admin_results.try_recv().ok()
     }
 }
 
 impl LocalCluster<'_> {
-    /// Asks nodes from where clients live: a thread stays in the network that it enters, and this
-    /// one starts nodes.
-    fn among_clients<T: Send>(&self, ask: impl FnOnce() -> T + Send) -> T {
+    /// Runs `probe` in the clients' network namespace. That takes another thread, because a thread
+    /// stays in the namespace that it enters, and this one starts nodes.
+    fn in_client_namespace<T: Send>(&self, probe: impl FnOnce() -> T + Send) -> T {
         let clients = &self.deployed.clients;
         if !clients.is_separate() {
-            return ask();
+            return probe();
         }
         std::thread::scope(|scope| {
-            let asked = scope.spawn(|| {
-                // Where clients cannot live, no node can be asked, and the answer says so.
+            let thread = scope.spawn(|| {
+                // If entering fails, the probe fails too and reports that.
                 let _ = clients.enter();
-                ask()
+                probe()
             });
-            asked.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
+            thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
         })
     }
 
-    fn change_lies(&self, node: NodeId, lies: Lies) -> FaultEvidence {
-        let order = self.system.deployment.byzantine_request(node, &self.deployed.site, lies);
-        match order.map(|order| self.among_clients(move || order.send())) {
-            Some(Ok(())) => FaultEvidence { text: describe_lies(node, lies), holds: true },
-            // One that was killed meanwhile is honest when it is back.
+    fn set_node_byzantine(&self, node: NodeId, lies: ByzantineModes) -> FaultEvidence {
+        let request = self.system.deployment.byzantine_request(node, &self.deployed.site, lies);
+        match request.map(|request| self.in_client_namespace(move || request.send())) {
+            Some(Ok(())) => FaultEvidence::new(true, describe_byzantine(node, lies)),
+            // A node that was killed restarts honest.
             Some(Err(_)) if lies.is_empty() => {
-                FaultEvidence { text: format!("{node} is not there to be made honest"), holds: true }
+                FaultEvidence::new(true, format!("{node} is not there to be made honest"))
             }
             Some(Err(error)) => failed(format!("{node} cannot be made to lie: {error}")),
             None => failed(format!("{} cannot be made to lie", self.system.info().name)),
         }
     }
 
-    /// What cannot be made is evidence that does not hold.
-    fn change_process(&self, change: &FaultAction) -> FaultEvidence {
+    /// An action that fails gives evidence that does not hold.
+    fn apply_to_process(&self, change: &FaultAction) -> FaultEvidence {
         match *change {
             FaultAction::Kill(node) => {
-                self.view.set_away(node, true);
+                self.leaders.set_down(node, true);
                 self.on_testbed(|testbed| testbed.kill(node))
             }
             FaultAction::Pause(node) => {
-                self.view.set_away(node, true);
+                self.leaders.set_down(node, true);
                 self.on_testbed(|testbed| testbed.pause(node))
             }
             FaultAction::Resume(node) => {
-                let seen = self.on_testbed(|testbed| testbed.resume(node));
-                self.view.set_away(node, false);
-                seen
+                let evidence = self.on_testbed(|testbed| testbed.resume(node));
+                self.leaders.set_down(node, false);
+                evidence
             }
             FaultAction::Start(node) => {
-                let seen = self.start(node);
-                self.view.set_away(node, false);
-                seen
+                let evidence = self.start(node);
+                self.leaders.set_down(node, false);
+                evidence
             }
-            // A plan that asks for it is refused.
+            // Other actions were taken out of the plan before the run.
             _ => failed(format!("`{change}` is not possible here")),
         }
     }
 
     fn start(&self, node: NodeId) -> FaultEvidence {
         match self.deployed.start(self.system, node) {
-            Ok(evidence) => evidence.first().map_or_else(|| failed("nothing runs here".into()), seen),
+            Ok(evidence) => evidence.first().map_or_else(|| failed("nothing runs here".into()), observed),
             Err(error) => failed(error.to_string()),
         }
     }
@@ -165,7 +166,7 @@ impl LocalCluster<'_> {
     fn on_testbed(&self, change: impl FnOnce(&mut dyn Testbed) -> Result<Evidence, testbed::Error>) -> FaultEvidence {
         match self.deployed.testbed() {
             Some(mut testbed) => match change(&mut **testbed) {
-                Ok(evidence) => seen(&evidence),
+                Ok(evidence) => observed(&evidence),
                 Err(error) => failed(error.to_string()),
             },
             None => failed("an attached system cannot be harmed".into()),
@@ -173,10 +174,10 @@ impl LocalCluster<'_> {
     }
 }
 
-fn seen(evidence: &Evidence) -> FaultEvidence {
-    FaultEvidence { text: evidence.to_string(), holds: evidence.holds() }
+fn observed(evidence: &Evidence) -> FaultEvidence {
+    FaultEvidence::new(evidence.holds(), evidence.to_string())
 }
 
 fn failed(text: String) -> FaultEvidence {
-    FaultEvidence { text, holds: false }
+    FaultEvidence::new(false, text)
 }

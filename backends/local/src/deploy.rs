@@ -1,50 +1,51 @@
-//! Brings a system up on a testbed, and takes it down.
+//! Deploys a system on this machine: chooses the testbed (loopback or network namespaces), starts
+//! the nodes, waits until they are ready, and stops them.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use base::NodeId;
-use report::LeftOut;
+use report::SkippedFault;
 use runner::{Folder, RunPlan, Stop, Unsupported, leave_out};
 use sut::{Launch, Layout, PortSpec, RunError, Site, System};
 use testbed::{ClientNamespace, Framing, Guard, Loopback, LoopbackOptions, Namespaces, Testbed, User};
 
-use crate::logs::not_up;
+use crate::logs::start_error;
 use crate::support::unsupported;
 use crate::{LocalBackend, Network};
 
-/// A system that runs.
-pub struct Deployed {
-    /// Where it runs; none for a system that ran already.
+/// A system on its testbed.
+pub(crate) struct DeployedSystem {
+    /// `None` for a system that was already running.
     testbed: Option<Arc<Mutex<Box<dyn Testbed>>>>,
     /// Addresses and folders.
     pub site: Site,
-    /// Where its clients live.
+    /// The network namespace of its clients.
     pub clients: ClientNamespace,
     /// The testbed's name.
     pub name: &'static str,
-    /// What a reader should know of where it runs.
+    /// Notes about the testbed, for the report.
     pub notes: Vec<String>,
-    /// Faults of the plan that cannot be inflicted here.
-    pub left_out: Vec<LeftOut>,
-    /// As whom nodes run, if not as assize does.
+    /// The faults of the plan that cannot be injected here.
+    pub left_out: Vec<SkippedFault>,
+    /// The user that nodes run as, if it differs from ours.
     user: Option<User>,
 }
 
-const GRACE: Duration = Duration::from_secs(2);
+const STOP_GRACE_PERIOD: Duration = Duration::from_secs(2);
 
-impl Deployed {
-    /// Makes the testbed and the addresses, and takes the faults out of the plan that cannot be
-    /// inflicted there; starts nothing yet.
+impl DeployedSystem {
+    /// Creates the testbed and the addresses, and takes the unsupported faults out of the plan.
+    /// Starts nothing yet.
     ///
     /// # Errors
-    /// What is missing, and the way out.
-    pub fn prepare(
+    /// What is missing, with a hint.
+    pub(crate) fn prepare(
         backend: &LocalBackend,
         plan: &mut RunPlan,
         guard: &Guard,
         folder: &Folder,
-    ) -> Result<Deployed, RunError> {
+    ) -> Result<DeployedSystem, RunError> {
         let seed = plan.seed;
         let site = |layout| Site {
             layout,
@@ -56,8 +57,8 @@ impl Deployed {
         let (ports, framed) = match plan.system.info().launch.clone() {
             Launch::Attached(_) => {
                 let hint = "let the run start the system (`kind = \"command\"`), or take the faults out";
-                let unsupported = Unsupported::new("a system that runs already cannot be harmed", hint);
-                return Ok(Deployed {
+                let unsupported = Unsupported::new("faults cannot be injected into a system that runs already", hint);
+                return Ok(DeployedSystem {
                     testbed: None,
                     left_out: leave_out(plan, &|_, _| Some(unsupported.clone()))?,
                     site: site(Layout::default()),
@@ -69,18 +70,20 @@ impl Deployed {
             }
             Launch::Processes { ports, relayed } => (ports, relayed),
         };
-        let ground = PreparedTestbed::make(backend.network, framed && backend.relays, plan, guard, &ports);
-        let limited = ground.and_then(|ground| {
-            let (capabilities, bypassed) = (ground.testbed.capabilities(), framed && !backend.relays);
-            let limited = leave_out(plan, &|injection, plan| unsupported(&capabilities, bypassed, injection, plan));
-            let left_out = limited.map_err(|refused| match refused {
-                RunError::Unavailable(text) => RunError::Unavailable([&ground.notes[..], &[text]].concat().join("\n")),
+        let prepared = PreparedTestbed::make(backend.network, framed && backend.relays, plan, guard, &ports);
+        let supported = prepared.and_then(|prepared| {
+            let (capabilities, bypassed) = (prepared.testbed.capabilities(), framed && !backend.relays);
+            let supported = leave_out(plan, &|injection, plan| unsupported(&capabilities, bypassed, injection, plan));
+            let left_out = supported.map_err(|refused| match refused {
+                RunError::Unavailable(text) => {
+                    RunError::Unavailable([&prepared.notes[..], &[text]].concat().join("\n"))
+                }
                 other => other,
             })?;
-            Ok((ground, left_out))
+            Ok((prepared, left_out))
         });
-        refuse_missing(&plan.system, &limited)?;
-        let (PreparedTestbed { mut testbed, layout, mut notes }, left_out) = limited?;
+        refuse_missing(&plan.system, &supported)?;
+        let (PreparedTestbed { mut testbed, layout, mut notes }, left_out) = supported?;
         let user = other_user(&plan.system, folder)?;
         match (&user, &plan.system.info().user) {
             (Some(user), _) => testbed.nodes().run_as(user.clone()),
@@ -92,28 +95,29 @@ impl Deployed {
         let clients = testbed.client_namespace();
         let name = testbed.name();
         let testbed = Some(Arc::new(Mutex::new(testbed)));
-        Ok(Deployed { testbed, site: site(layout), clients, name, notes, left_out, user })
+        Ok(DeployedSystem { testbed, site: site(layout), clients, name, notes, left_out, user })
     }
 
     /// The testbed, if the system runs on one.
-    pub fn testbed(&self) -> Option<MutexGuard<'_, Box<dyn Testbed>>> {
+    pub(crate) fn testbed(&self) -> Option<MutexGuard<'_, Box<dyn Testbed>>> {
         self.testbed.as_ref().map(|testbed| testbed.lock().unwrap_or_else(PoisonError::into_inner))
     }
 
-    /// Starts a node, first or again. A system that ran already has none to start.
-    pub fn start(&self, system: &System, node: NodeId) -> Result<Vec<testbed::Evidence>, RunError> {
+    /// Starts or restarts a node. Does nothing for an attached system.
+    pub(crate) fn start(&self, system: &System, node: NodeId) -> Result<Vec<testbed::Evidence>, RunError> {
         let Some(mut testbed) = self.testbed() else { return Ok(Vec::new()) };
         let data = self.site.node_folder(node).join("data");
         let made = std::fs::create_dir_all(&data).and_then(|()| self.user.iter().try_for_each(|user| user.give(&data)));
-        made.map_err(|error| base::trouble::at(&data, error))?;
+        made.map_err(|error| base::io_error::at(&data, error))?;
         Ok(vec![testbed.start(node, &system.deployment.start_command(node, &self.site))?])
     }
 
-    /// Starts every node and waits until all serve. Call it from a thread that may reach them.
+    /// Starts every node and waits until all are ready. Call it from the clients' network
+    /// namespace.
     ///
     /// # Errors
     /// Which node does not come up, why, and the end of its log.
-    pub fn start_all(&self, system: &System, stop: &Stop) -> Result<Duration, RunError> {
+    pub(crate) fn start_all(&self, system: &System, stop: &Stop) -> Result<Duration, RunError> {
         let began = Instant::now();
         for node in NodeId::all(system.nodes()) {
             self.start(system, node)?;
@@ -124,14 +128,14 @@ impl Deployed {
         Ok(began.elapsed())
     }
 
-    fn wait_ready(&self, system: &System, node: NodeId, limit: Instant, stop: &Stop) -> Result<(), RunError> {
+    fn wait_ready(&self, system: &System, node: NodeId, deadline: Instant, stop: &Stop) -> Result<(), RunError> {
         loop {
             let Err(reason) = system.deployment.poll_ready(node, &self.site) else { return Ok(()) };
             if let Some((ended, exit)) = self.ended(system, node) {
-                return Err(self.not_up(ended, &format!("ended with {exit}{}", hint(exit))));
+                return Err(self.start_error(ended, &format!("ended with {exit}{}", hint(exit))));
             }
-            if Instant::now() > limit {
-                return Err(self.not_up(node, &format!("did not come up in time: {reason}")));
+            if Instant::now() > deadline {
+                return Err(self.start_error(node, &format!("did not come up in time: {reason}")));
             }
             if stop.is_set() {
                 return Err(RunError::Interrupted { folder: self.site.folder.display().to_string() });
@@ -140,8 +144,8 @@ impl Deployed {
         }
     }
 
-    /// Why a node does not come up: it ended, or it waits for another that did. What another leaves
-    /// in the background may serve.
+    /// A node whose exit explains why `node` is not ready: itself, or a peer that it may wait for.
+    /// A peer that has left a process in the background may still serve.
     fn ended(&self, system: &System, node: NodeId) -> Option<(NodeId, testbed::Exit)> {
         let mut testbed = self.testbed()?;
         if let Some(exit) = testbed.exit_status(node) {
@@ -151,26 +155,26 @@ impl Deployed {
         NodeId::all(system.nodes()).find_map(gone)
     }
 
-    fn not_up(&self, node: NodeId, what: &str) -> RunError {
-        not_up(node, what, &self.site.node_folder(node).join("log"))
+    fn start_error(&self, node: NodeId, what: &str) -> RunError {
+        start_error(node, what, &self.site.node_folder(node).join("log"))
     }
 
-    /// Opens all links and lets every paused node go on.
-    pub fn heal(&self) {
+    /// Heals all links and resumes every paused node.
+    pub(crate) fn heal(&self) {
         if let Some(mut testbed) = self.testbed() {
             let _ = testbed.heal_links(true);
         }
     }
 
     /// Stops every node, with the system's own command first if it has one.
-    pub fn stop(&self, system: &System) {
+    pub(crate) fn stop(&self, system: &System) {
         for node in NodeId::all(system.nodes()) {
             if let Some((program, arguments)) = system.deployment.stop_command(node, &self.site) {
                 let _ = std::process::Command::new(program).args(arguments).stdin(std::process::Stdio::null()).status();
             }
         }
         if let Some(mut testbed) = self.testbed() {
-            let _ = testbed.stop_all(GRACE);
+            let _ = testbed.stop_all(STOP_GRACE_PERIOD);
         }
     }
 }
@@ -199,15 +203,15 @@ impl PreparedTestbed {
         match network {
             Network::Loopback => Ok(PreparedTestbed::with(loopback()?, plan, ports)?),
             Network::Namespaces => namespaces().map_err(|error| {
-                RunError::Unavailable(format!("{error}; or choose `--set testbed=auto`, which takes what can be had"))
+                RunError::Unavailable(format!("{error}; or choose `--set testbed=auto`, which falls back to loopback"))
             }),
             // Making them is the only proof: a container may grant namespaces and forbid the mounts
             // that keep them.
             Network::Auto => namespaces().or_else(|refused| {
-                let ground = PreparedTestbed::with(loopback()?.instead_of_namespaces(&refused), plan, ports)?;
+                let prepared = PreparedTestbed::with(loopback()?.instead_of_namespaces(&refused), plan, ports)?;
                 Ok(PreparedTestbed {
                     notes: vec![format!("on loopback instead of network namespaces: {refused}")],
-                    ..ground
+                    ..prepared
                 })
             }),
         }
@@ -223,7 +227,7 @@ impl PreparedTestbed {
     }
 }
 
-/// As whom the nodes of a system run, if that is for assize to say.
+/// The user that nodes run as, if the plan names one and assize runs as root.
 ///
 /// # Errors
 /// If that user cannot reach the run folder.
@@ -244,24 +248,23 @@ fn other_user(system: &System, folder: &Folder) -> Result<Option<User>, RunError
     }
 }
 
-/// Tells everything that has to be installed at once: what the system needs, and what its faults
-/// do.
+/// Reports all missing dependencies at once: those of the system and those of its faults.
 fn refuse_missing(
     system: &System,
-    limited: &Result<(PreparedTestbed, Vec<LeftOut>), RunError>,
+    supported: &Result<(PreparedTestbed, Vec<SkippedFault>), RunError>,
 ) -> Result<(), RunError> {
     let mut lines = system.missing();
     if lines.is_empty() {
         return Ok(());
     }
-    match limited {
-        Ok((_, left_out)) => lines.extend(report::left_out::refused(left_out)),
+    match supported {
+        Ok((_, left_out)) => lines.extend(report::skipped::refusal_reasons(left_out)),
         Err(error) => lines.push(error.to_string()),
     }
     Err(RunError::Unavailable(lines.join("\n")))
 }
 
-/// What the exit codes of a shell say.
+/// A hint for the exit codes that a shell gives a meaning.
 fn hint(exit: testbed::Exit) -> &'static str {
     match exit {
         testbed::Exit::Code(127) => " (the program of `system.start` was not found: is it installed, and on PATH?)",

@@ -73,8 +73,8 @@ impl Backend for LocalBackend {
     }
 }
 
-/// Undoes what killed runs have left on this machine, and registers this run. Its changes are undone
-/// when the guard is dropped, or by the next run after a `kill -9`.
+/// Undoes what killed runs have left on this machine, and registers this run. Its changes are
+/// undone when the guard is dropped, or by the next run after a `kill -9`.
 ///
 /// # Errors
 /// If the registry of runs cannot be read or written.

@@ -1,4 +1,4 @@
-//! Finds in the log of a node why it did not start, or that it panicked.
+//! Scans the log of a node for the reason why it did not start, and for panics.
 
 use std::path::Path;
 
@@ -7,8 +7,8 @@ use runner::folder::log_tail;
 use runner::record::NodeProblem;
 use sut::RunError;
 
-/// Why a node does not come up, with the end of its log.
-pub fn not_up(node: NodeId, what: &str, log: &Path) -> RunError {
+/// The error for a node that does not come up, with the end of its log.
+pub fn start_error(node: NodeId, what: &str, log: &Path) -> RunError {
     let starved = testbed::tells_of_full_disk(log);
     let why = if starved { " because the disk was full: make room, or choose another with `--runs`" } else { "" };
     let tail: String = log_tail(log, 0, 8).iter().map(|line| format!("\n  | {line}")).collect();
@@ -16,13 +16,14 @@ pub fn not_up(node: NodeId, what: &str, log: &Path) -> RunError {
     RunError::Unavailable(format!("{node} {what}{why}{tail}"))
 }
 
-/// What is wrong with a node when a run is over: it ended although no fault ended it (`exit` says
-/// how), or its log tells of a panic, in a line that no fault excuses.
+/// The problem of a node at the end of a run: an exit that no fault caused (`exit` describes it),
+/// or a panic in a log line that no fault excuses.
 pub fn problem(node: NodeId, log: &Path, exit: Option<String>, excused: impl Fn(u64) -> bool) -> Option<NodeProblem> {
     let mut findings = testbed::scan_log(log).unwrap_or_default();
     findings.retain(|found| !excused(found.line));
-    let told = |found: &testbed::Finding| format!("{}:{}: {}", runner::folder::short_path(log), found.line, found.text);
-    let evidence: Vec<String> = findings.iter().map(told).collect();
+    let describe =
+        |found: &testbed::Finding| format!("{}:{}: {}", runner::folder::short_path(log), found.line, found.text);
+    let evidence: Vec<String> = findings.iter().map(describe).collect();
     let node = node.to_string();
     if let Some(exit) = exit {
         let starved = testbed::tells_of_full_disk(log);

@@ -1,9 +1,9 @@
-//! A real run: nodes that are processes, under a load that is sockets, on this machine's clock.
+//! Coordinates the threads of a run with real processes, real sockets and the wall clock.
 //!
-//! Threads beside the conductor: the load, the operator, the monitor that watches who leads, and
-//! the check that goes on meanwhile. They tell the conductor what happens; it sees to the timetable
-//! and alone writes the event stream. Whatever ends the run, the testbed is taken down, and the
-//! registry's guard undoes the rest.
+//! The load, admin operations, leader probes, resource sampling and the online checker each have a
+//! thread. They report to the main thread, which runs the fault scheduler and alone writes the
+//! journal. However the run ends, the testbed is taken down and the registry's guard undoes the
+//! rest.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -11,10 +11,10 @@ use std::sync::mpsc::{self, Receiver, Sender};
 use std::time::{Duration, Instant, SystemTime};
 
 use base::{NodeId, Time};
-use check::stream::Recorded;
-use history::{Action, AdminOperation, ClockDomain, InitialValue, Recorder};
+use check::stream::OnlineChecker;
+use history::{ClockDomain, InitialValue, Recorder};
 use load::{Control, EngineOptions, EngineTeam, StageReport};
-use runner::online::{self, Finding, Standing, Tails, Violation};
+use runner::online::{self, MergedTails, OnlineFinding, OnlineProgress, Violation};
 use runner::record::{NodeProblem, Usage};
 use runner::{
     Cluster as _, EndRecord, Event, FaultScheduler, Journal, LeaderTracker, OnlineCheck, PhaseRunner, RunPlan, Stop,
@@ -23,13 +23,12 @@ use sut::{RunError, System};
 use testbed::Guard;
 
 use crate::LocalBackend;
-use crate::admin::AdminClient;
 use crate::cluster::LocalCluster;
-use crate::deploy::Deployed;
+use crate::deploy::DeployedSystem;
 use crate::stages::LocalStages;
 use crate::usage::UsageMeter;
 
-/// Carries a plan out, from the start of its nodes to the final reads.
+/// Runs a plan from the start of its nodes to the final reads.
 ///
 /// # Errors
 /// If the nodes cannot be deployed or do not come up; if the load engine fails; if the user wants
@@ -41,37 +40,37 @@ pub(crate) fn run(
     stop: &Stop,
     journal: &mut Journal<'_>,
 ) -> Result<(), RunError> {
-    let deployed = Deployed::prepare(backend, plan, guard, journal.folder())?;
+    let deployed = DeployedSystem::prepare(backend, plan, guard, journal.folder())?;
     journal.started(plan, deployed.name, &deployed.notes)?;
     journal.left_out(deployed.left_out.clone())?;
     let mut options = plan.engine_options(&deployed.site);
     options.programs = plan.system.client_programs(&deployed.site).map(load::Programs::new);
     let scheduler = FaultScheduler::new(&plan.faults, &plan.admin);
-    let followed = plan.online_checker();
+    let online_checker = plan.online_checker();
     let (check, initial, threads, restarts) =
         (plan.check, plan.initial, plan.client.threads as u16, !plan.faults.is_empty());
     let (phases, system) = PhaseRunner::new(plan);
-    let view = LeaderTracker::default();
-    let scene = LocalRun {
+    let leaders = LeaderTracker::default();
+    let shared = LocalRun {
         system,
         check,
         initial,
         threads,
-        standing: Standing::default(),
+        online_progress: OnlineProgress::default(),
         deployed: &deployed,
-        view: &view,
-        meter: UsageMeter::new(system, &deployed, &view),
+        leaders: &leaders,
+        meter: UsageMeter::new(system, &deployed, &leaders),
         restarts,
         over: AtomicBool::new(false),
         control: Control::new(),
         stop,
         epoch: journal.epoch(),
     };
-    let done = scene.play(options, phases, scheduler, followed, journal);
+    let done = shared.run_phases(options, phases, scheduler, online_checker, journal);
     deployed.heal();
-    journal.metrics.gauges = view.gauges();
-    journal.metrics.problems = scene.problems();
-    deployed.stop(scene.system);
+    journal.metrics.gauges = leaders.gauges();
+    journal.metrics.problems = shared.problems();
+    deployed.stop(shared.system);
     done
 }
 
@@ -79,37 +78,35 @@ pub(crate) fn run(
 struct LocalRun<'a> {
     system: &'a System,
     check: OnlineCheck,
-    /// What registers hold at first.
+    /// The initial value of registers.
     initial: Option<u64>,
-    /// How many threads ask.
+    /// The number of load threads.
     threads: u16,
-    /// What the check that goes on meanwhile knows.
-    standing: Standing,
-    deployed: &'a Deployed,
-    view: &'a LeaderTracker,
+    online_progress: OnlineProgress,
+    deployed: &'a DeployedSystem,
+    leaders: &'a LeaderTracker,
     meter: UsageMeter<'a>,
     /// Faults may restart nodes, and with them their counters.
     restarts: bool,
-    /// The threads beside the load may end.
+    /// Tells the helper threads to exit.
     over: AtomicBool,
     control: Control,
     stop: &'a Stop,
     epoch: Instant,
 }
 
-/// What the threads tell the conductor.
+/// A message to the main thread.
 pub(crate) enum RunMessage {
     Phase(&'static str),
     LoadBegan(Time),
     Tick(Box<load::Tick>),
     Load(Box<StageReport>, Option<Usage>),
     Ended(EndRecord),
-    Found(Finding),
+    Finding(OnlineFinding),
     Over(Result<(), RunError>),
 }
 
-/// Ends the threads of a run when the conductor leaves the scene, also by a panic: the scope waits
-/// for them.
+/// Stops the threads when the main thread returns or panics, because the scope waits for them.
 struct StopThreadsOnDrop<'a>(&'a LocalRun<'a>);
 
 impl Drop for StopThreadsOnDrop<'_> {
@@ -119,60 +116,65 @@ impl Drop for StopThreadsOnDrop<'_> {
     }
 }
 
-/// Tells the conductor when a thread panics; it would wait for the others until the load is over,
-/// or for ever.
+/// Reports a thread's panic to the main thread, which might otherwise wait forever.
 struct PanicReporter<'a>(&'a Sender<RunMessage>);
 
 impl Drop for PanicReporter<'_> {
     fn drop(&mut self) {
         if std::thread::panicking() {
-            let _ = self.0.send(RunMessage::Over(Err(died())));
+            let _ = self.0.send(RunMessage::Over(Err(thread_died())));
         }
     }
 }
 
-/// How often the conductor looks whether the user wants to stop.
-const PERIOD: Duration = Duration::from_millis(50);
+/// How often the main thread checks whether the user wants to stop.
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 impl LocalRun<'_> {
-    fn play(
+    fn run_phases(
         &self,
         options: EngineOptions,
         mut phases: PhaseRunner<'_>,
         scheduler: FaultScheduler,
-        followed: Option<Recorded>,
+        online_checker: Option<OnlineChecker>,
         journal: &mut Journal<'_>,
     ) -> Result<(), RunError> {
         let (folder, clock) = (journal.folder().file("history"), clock_domain(self.epoch));
         let recorders = (0..self.threads).map(|writer| Recorder::create(&folder, writer, &clock));
         let recorders = recorders.collect::<Result<Vec<_>, _>>()?;
         std::thread::scope(|scope| {
-            let _halt = StopThreadsOnDrop(self);
+            let _stop_threads = StopThreadsOnDrop(self);
             let starting = scope.spawn(|| {
                 self.deployed.clients.enter()?;
                 self.deployed.start_all(self.system, self.stop)
             });
             let took = starting.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))?;
-            journal.tell(Event::Ready { seconds: took.as_secs_f64() })?;
-            let (tell, messages) = mpsc::channel();
+            journal.emit(Event::Ready { seconds: took.as_secs_f64() })?;
+            let (sender, messages) = mpsc::channel();
             let (heal, healed) = mpsc::channel();
-            let (to_monitor, to_operator, found) = (tell.clone(), tell.clone(), tell.clone());
-            if let Some(object) = followed {
-                let tails = Tails::new(recorders.iter().map(Recorder::tail));
+            let (to_monitor, to_admin, findings) = (sender.clone(), sender.clone(), sender.clone());
+            if let Some(object) = online_checker {
+                let tails = MergedTails::new(recorders.iter().map(Recorder::tail));
                 let initial = self.initial.map(InitialValue::number);
                 scope.spawn(move || {
-                    let told = &mut |finding| drop(found.send(RunMessage::Found(finding)));
-                    online::watch(tails, object, initial, &self.standing, &self.over, told);
+                    let report = &mut |finding| drop(findings.send(RunMessage::Finding(finding)));
+                    online::watch(tails, object, initial, &self.online_progress, &self.over, report);
                 });
             }
             scope.spawn(move || {
-                let _alarm = PanicReporter(&to_monitor);
+                let _reporter = PanicReporter(&to_monitor);
                 self.monitor();
             });
-            let ((orders, ordered), (answer, answers)) = (mpsc::channel(), mpsc::channel());
+            let ((admin_requests, requests), (results, admin_results)) = (mpsc::channel(), mpsc::channel());
             scope.spawn(move || {
-                let _alarm = PanicReporter(&to_operator);
-                self.administer(&ordered, &answer);
+                let _reporter = PanicReporter(&to_admin);
+                // If entering fails, the operations fail too and report that.
+                let _ = self.deployed.clients.enter();
+                let over = || self.stop.is_set() || self.over.load(Ordering::Relaxed);
+                let site = &self.deployed.site;
+                if let Err(error) = crate::admin::serve(self.system, site, self.epoch, &requests, &results, &over) {
+                    let _ = to_admin.send(RunMessage::Over(Err(error.into())));
+                }
             });
             scope.spawn(move || self.watch_meter());
             if self.deployed.testbed().is_some() {
@@ -181,19 +183,27 @@ impl LocalRun<'_> {
                 scope.spawn(move || crate::sampler::watch(self.deployed, self.epoch, lines, &over));
             }
             scope.spawn(move || {
-                let _alarm = PanicReporter(&tell);
-                let done = self.load(options, recorders, &mut phases, &tell, healed);
-                let _ = tell.send(RunMessage::Over(done));
+                let _reporter = PanicReporter(&sender);
+                let done = self.load(options, recorders, &mut phases, &sender, healed);
+                let _ = sender.send(RunMessage::Over(done));
             });
-            let (system, deployed, view, epoch) = (self.system, self.deployed, self.view, self.epoch);
-            let mut nodes = LocalCluster { system, deployed, view, epoch, orders, answers, liars: BTreeMap::new() };
-            self.listen(&messages, &mut nodes, scheduler, &heal, journal)
+            let (system, deployed, leaders, epoch) = (self.system, self.deployed, self.leaders, self.epoch);
+            let mut nodes = LocalCluster {
+                system,
+                deployed,
+                leaders,
+                epoch,
+                admin_requests,
+                admin_results,
+                byzantine: BTreeMap::new(),
+            };
+            self.main_loop(&messages, &mut nodes, scheduler, &heal, journal)
         })
     }
 
-    /// Sees to the timetable and writes down what the threads tell, until the load is over or the
-    /// user wants to stop.
-    fn listen(
+    /// Runs the fault scheduler and records the threads' messages, until all phases are over or the
+    /// user stops the run.
+    fn main_loop(
         &self,
         messages: &Receiver<RunMessage>,
         nodes: &mut LocalCluster<'_>,
@@ -211,22 +221,22 @@ impl LocalRun<'_> {
                 let _ = healed.send(());
                 loaded = false;
             }
-            let patience = scheduler.next_moment().since(nodes.now()).min(PERIOD);
-            let message = match messages.recv_timeout(patience) {
+            let timeout = scheduler.next_transition().since(nodes.now()).min(POLL_INTERVAL);
+            let message = match messages.recv_timeout(timeout) {
                 Ok(message) => message,
                 Err(mpsc::RecvTimeoutError::Timeout) => continue,
-                Err(mpsc::RecvTimeoutError::Disconnected) => return Err(died()),
+                Err(mpsc::RecvTimeoutError::Disconnected) => return Err(thread_died()),
             };
             match message {
                 RunMessage::Phase(name) => journal.phase(name)?,
                 RunMessage::LoadBegan(at) => {
-                    panic_if_asked("conductor");
+                    panic_if_requested("runner");
                     journal.load_began(at)?;
                     scheduler.begin(at);
                 }
-                RunMessage::Tick(tick) => journal.tick(&tick, self.check.online.then(|| self.standing.get()))?,
-                RunMessage::Found(finding) => {
-                    if self.found(finding, journal)? {
+                RunMessage::Tick(tick) => journal.tick(&tick, self.check.online.then(|| self.online_progress.get()))?,
+                RunMessage::Finding(finding) => {
+                    if self.record_finding(finding, journal)? {
                         self.control.stop();
                         scheduler.cancel(nodes, journal)?;
                         self.over.store(true, Ordering::Relaxed);
@@ -243,15 +253,15 @@ impl LocalRun<'_> {
         }
     }
 
-    /// The check that goes on meanwhile says something. Whether that ends the run: the first
-    /// violation does if the plan wants it.
-    fn found(&self, finding: Finding, journal: &mut Journal<'_>) -> Result<bool, RunError> {
+    /// Records a finding of the online checker, and returns whether it stops the run
+    /// (`check.stop`).
+    fn record_finding(&self, finding: OnlineFinding, journal: &mut Journal<'_>) -> Result<bool, RunError> {
         let violation: Violation = match finding {
-            Finding::GaveUp(reason) => {
+            OnlineFinding::GaveUp(reason) => {
                 let text = format!("not checked while the load runs, only afterwards: {reason}");
                 return journal.note(text).map(|()| false);
             }
-            Finding::Violation(violation) => violation,
+            OnlineFinding::Violation(violation) => violation,
         };
         journal.violation(&violation)?;
         let ends = self.check.stop && !self.control.is_stopped();
@@ -264,69 +274,44 @@ impl LocalRun<'_> {
     fn monitor(&self) {
         if self.deployed.clients.enter().is_ok() {
             let over = || {
-                panic_if_asked("monitor");
+                panic_if_requested("monitor");
                 self.over.load(Ordering::Relaxed)
             };
-            self.view.watch(self.system, &self.deployed.site, self.epoch, &over);
+            self.leaders.watch(self.system, &self.deployed.site, self.epoch, &over);
         }
     }
 
     fn watch_meter(&self) {
-        // Without faults nothing restarts, and asking would only cost the system time.
+        // Without faults nothing restarts, and probes would only load the system.
         if self.restarts && self.deployed.clients.enter().is_ok() {
             self.meter.watch(&|| self.over.load(Ordering::Relaxed));
         }
     }
 
-    /// Asks for what the conductor orders, one action after another.
-    fn administer(&self, orders: &Receiver<(Action, Time)>, answer: &Sender<AdminOperation>) {
-        let over = || self.stop.is_set() || self.over.load(Ordering::Relaxed);
-        let Ok(mut order) = orders.recv() else { return };
-        let mut operator = self.operator();
-        while !over() {
-            let (action, limit) = order;
-            let _ = answer.send(operator.perform(action, limit, &over));
-            order = loop {
-                match orders.recv_timeout(Duration::from_millis(10)) {
-                    Ok(order) => break order,
-                    Err(mpsc::RecvTimeoutError::Timeout) => operator.idle(),
-                    Err(mpsc::RecvTimeoutError::Disconnected) => return,
-                }
-            };
-        }
-    }
-
-    fn operator(&self) -> AdminClient {
-        // Where clients cannot live, no node can be asked, and the answer says so.
-        let _ = self.deployed.clients.enter();
-        let client = self.system.client(u32::MAX, &self.deployed.site);
-        AdminClient::new(client, self.system.deployment.endpoints(&self.deployed.site), self.epoch)
-    }
-
-    /// The load, on a thread of its own: its programs die with the thread that started them.
+    /// The load thread. Client programs die with the thread that started them.
     fn load(
         &self,
         options: EngineOptions,
         recorders: Vec<Recorder>,
         phases: &mut PhaseRunner<'_>,
-        tell: &Sender<RunMessage>,
+        sender: &Sender<RunMessage>,
         healed: Receiver<()>,
     ) -> Result<(), RunError> {
         self.deployed.clients.enter()?;
         let engine = self.engine(options, recorders)?;
-        let mut asker = LocalStages { engine, control: &self.control, meter: &self.meter, tell, healed };
-        phases.play(&mut asker)?;
-        asker.finish()
+        let mut stages = LocalStages { engine, control: &self.control, meter: &self.meter, sender, healed };
+        phases.run_phases(&mut stages)?;
+        stages.finish()
     }
 
     fn engine(&self, options: EngineOptions, recorders: Vec<Recorder>) -> Result<EngineTeam, RunError> {
         let secured = self.system.driver.tls(&self.system.servers(&self.deployed.site));
-        let tls = secured.map(|secured| runner::tls::shake_hands(&secured, &options.endpoints)).transpose()?;
+        let tls = secured.map(|secured| runner::tls::handshake(&secured, &options.endpoints)).transpose()?;
         let recorders = recorders.into_iter().map(Some).collect();
         Ok(EngineTeam::new(options, recorders, self.epoch, tls.as_ref())?)
     }
 
-    /// Nodes that ended although no fault ended them, and panics in their logs.
+    /// Finds exits that no fault caused, and panics in the logs.
     fn problems(&self) -> Vec<NodeProblem> {
         let problem = |node: NodeId| {
             let mut testbed = self.deployed.testbed()?;
@@ -345,14 +330,14 @@ fn clock_domain(epoch: Instant) -> ClockDomain {
     ClockDomain { epoch_unix_ns, ..ClockDomain::default() }
 }
 
-/// Panics where a test of the clean-up asks for it (`ASSIZE_TEST_PANIC=load`). A release build has
-/// no such hook.
-pub(crate) fn panic_if_asked(place: &str) {
-    if cfg!(debug_assertions) && std::env::var_os("ASSIZE_TEST_PANIC").is_some_and(|asked| asked == place) {
+/// Panics at this place if a test of the clean-up requests it (`ASSIZE_TEST_PANIC=load`). A release
+/// build has no such hook.
+pub(crate) fn panic_if_requested(place: &str) {
+    if cfg!(debug_assertions) && std::env::var_os("ASSIZE_TEST_PANIC").is_some_and(|requested| requested == place) {
         panic!("asked to, in {place}");
     }
 }
 
-fn died() -> RunError {
+fn thread_died() -> RunError {
     RunError::Unavailable("a thread of the run died; please report this with what was printed above".into())
 }

@@ -1,25 +1,24 @@
-//! Looks about once a second at what each node takes of its machine, and writes it down:
-//! `footprints.jsonl` in the run folder.
+//! Samples the memory, open files, threads and disk usage of each node about once a second, and
+//! writes them to `footprints.jsonl` in the run folder.
 
 use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use measure::Footprint;
-
-use crate::deploy::Deployed;
-use runner::folder::Lines;
+use measure::ResourceSample;
+use runner::folder::JsonLinesFile;
 use runner::machine::thread_cpu;
 
-/// How often nodes are looked at.
-const PERIOD: Duration = Duration::from_secs(1);
-/// Looking takes at most one part in so many of a processor: at nodes of thousands of processes or
-/// files it happens less often.
-const LEAST_PAUSE: u32 = 100;
+use crate::deploy::DeployedSystem;
 
-/// Looks again and again until `over`. Stops early when nothing can be written down any more.
-pub fn watch(deployed: &Deployed, epoch: Instant, mut lines: Lines, over: &dyn Fn() -> bool) {
+const SAMPLE_INTERVAL: Duration = Duration::from_secs(1);
+/// Sampling may use at most 1/100 of a core, so it is rarer for nodes with thousands of processes
+/// or files.
+const MIN_PAUSE_FACTOR: u32 = 100;
+
+/// Samples periodically until `over` returns true or a write fails.
+pub(crate) fn watch(deployed: &DeployedSystem, epoch: Instant, mut lines: JsonLinesFile, over: &dyn Fn() -> bool) {
     let mut next = Instant::now();
     while !over() {
         if Instant::now() < next {
@@ -27,46 +26,44 @@ pub fn watch(deployed: &Deployed, epoch: Instant, mut lines: Lines, over: &dyn F
             continue;
         }
         let (began, used) = (Instant::now(), thread_cpu());
-        for footprint in look(deployed, epoch) {
-            // A full disk ends the run by its records; this is no more than a report without these
-            // figures.
+        for footprint in sample(deployed, epoch) {
+            // The recorder reports a full disk. Here it only costs the report some samples.
             if lines.push(&footprint).is_err() {
                 return;
             }
         }
-        // Processor time: on a busy machine much more of it passes by the clock.
-        next = began + PERIOD.max(thread_cpu().saturating_sub(used) * LEAST_PAUSE);
+        // Uses CPU time, because the wall time is much longer on a busy machine.
+        next = began + SAMPLE_INTERVAL.max(thread_cpu().saturating_sub(used) * MIN_PAUSE_FACTOR);
     }
 }
 
-fn look(deployed: &Deployed, epoch: Instant) -> Vec<Footprint> {
+fn sample(deployed: &DeployedSystem, epoch: Instant) -> Vec<ResourceSample> {
     let Some(mut testbed) = deployed.testbed() else { return Vec::new() };
     let at_ns = epoch.elapsed().as_nanos() as u64;
-    let seen = testbed.footprints();
-    // Faults wait for the testbed, and data folders can be large.
+    let sampled = testbed.footprints();
+    // Faults wait for this lock, and data folders can be large.
     drop(testbed);
-    let footprint = |seen: testbed::Footprint| Footprint {
+    let footprint = |sampled: testbed::Footprint| ResourceSample {
         at_ns,
-        node: seen.node.to_string(),
-        start: seen.starts,
-        memory: seen.memory,
-        files: seen.files,
-        threads: Some(seen.threads),
-        disk: size(&deployed.site.node_folder(seen.node).join("data")),
-        cpu_ns: Some(seen.cpu.as_nanos() as u64),
+        node: sampled.node.to_string(),
+        start: sampled.starts,
+        memory: sampled.memory,
+        files: sampled.files,
+        threads: Some(sampled.threads),
+        disk: size(&deployed.site.node_folder(sampled.node).join("data")),
+        cpu_ns: Some(sampled.cpu.as_nanos() as u64),
     };
-    seen.into_iter().map(footprint).collect()
+    sampled.into_iter().map(footprint).collect()
 }
 
-/// Bytes that a folder takes on the disk: what is allocated, not how long files claim to be. `None`
-/// if it cannot be read.
+/// The bytes allocated to a folder, without the holes of sparse files. `None` if it cannot be read.
 fn size(folder: &Path) -> Option<u64> {
     let mut total = 0;
     for entry in fs::read_dir(folder).ok()?.flatten() {
         // A file may be removed at any moment.
-        let Ok(about) = entry.metadata() else { continue };
-        total += about.blocks() * 512;
-        if about.is_dir() {
+        let Ok(metadata) = entry.metadata() else { continue };
+        total += metadata.blocks() * 512;
+        if metadata.is_dir() {
             total += size(&entry.path()).unwrap_or(0);
         }
     }

@@ -1,36 +1,36 @@
-//! The load of a real run, on a thread of its own: what it has to say to the conductor, it sends.
+//! Implements [`Stages`] on the load thread: runs the load engine, and sends its progress to the
+//! main thread.
 
 use std::sync::mpsc::{Receiver, Sender};
 use std::time::{Duration, Instant};
 
 use base::Time;
-use base::trouble::explain;
+use base::io_error::explain;
 use history::{Answer, Phase};
 use load::{Control, EngineTeam, Stage};
-
-use crate::run::{RunMessage, panic_if_asked};
-use crate::usage::UsageMeter;
-use runner::EndRecord;
-use runner::Stages;
+use runner::{EndRecord, Stages};
 use sut::RunError;
 
-/// The load engine, and its lines to the conductor.
+use crate::run::{RunMessage, panic_if_requested};
+use crate::usage::UsageMeter;
+
+/// The load engine, and its channels to and from the main thread.
 pub(crate) struct LocalStages<'a> {
     pub(crate) engine: EngineTeam,
     pub(crate) control: &'a Control,
     pub(crate) meter: &'a UsageMeter<'a>,
-    pub(crate) tell: &'a Sender<RunMessage>,
-    /// All faults are over and healed, and the operator is done.
+    pub(crate) sender: &'a Sender<RunMessage>,
+    /// Signals that all faults are healed and all admin operations are complete.
     pub(crate) healed: Receiver<()>,
 }
 
 impl LocalStages<'_> {
-    fn tell(&self, message: RunMessage) {
-        // A conductor that has gone stops the engine.
-        let _ = self.tell.send(message);
+    fn send(&self, message: RunMessage) {
+        // If the main thread is gone, it has stopped the engine.
+        let _ = self.sender.send(message);
     }
 
-    /// Ends the records.
+    /// Closes the recorders.
     pub(crate) fn finish(self) -> Result<(), RunError> {
         let finished = self.engine.finish().into_iter().try_for_each(|recorder| recorder.finish().map(drop));
         finished.map_err(|error| RunError::Unavailable(format!("records were lost: {error}")))
@@ -39,23 +39,23 @@ impl LocalStages<'_> {
 
 impl Stages for LocalStages<'_> {
     fn enter(&mut self, phase: &'static str) -> Result<(), RunError> {
-        self.tell(RunMessage::Phase(phase));
+        self.send(RunMessage::Phase(phase));
         Ok(())
     }
 
     fn begin_load(&mut self) -> Result<(), RunError> {
         self.meter.begin();
-        self.tell(RunMessage::LoadBegan(self.engine.now()));
-        panic_if_asked("load");
+        self.send(RunMessage::LoadBegan(self.engine.now()));
+        panic_if_requested("load");
         Ok(())
     }
 
     fn run(&mut self, stage: Stage<'_>) -> Result<Vec<Option<Answer>>, RunError> {
         let phase = stage.phase;
-        let tell = self.tell;
+        let sender = self.sender;
         let on_tick = |tick: &load::Tick| {
             if phase != Phase::Final {
-                let _ = tell.send(RunMessage::Tick(Box::new(tick.clone())));
+                let _ = sender.send(RunMessage::Tick(Box::new(tick.clone())));
             }
         };
         let report = self.engine.run(stage, self.control, on_tick);
@@ -63,7 +63,7 @@ impl Stages for LocalStages<'_> {
             report.map_err(|error| RunError::Unavailable(format!("the load engine failed: {}", explain(&error))))?;
         if phase == Phase::Load {
             let usage = self.meter.end(report.machine.cpu);
-            self.tell(RunMessage::Load(Box::new(report), usage));
+            self.send(RunMessage::Load(Box::new(report), usage));
         }
         Ok(self.engine.take_answers())
     }
@@ -81,7 +81,7 @@ impl Stages for LocalStages<'_> {
     }
 
     fn wait_healed(&mut self) -> Result<(), RunError> {
-        // Without a conductor there is nothing to wait for.
+        // If the main thread is gone, there is nothing to wait for.
         let _ = self.healed.recv();
         Ok(())
     }
@@ -95,7 +95,7 @@ impl Stages for LocalStages<'_> {
     }
 
     fn ended(&mut self, record: EndRecord) -> Result<(), RunError> {
-        self.tell(RunMessage::Ended(record));
+        self.send(RunMessage::Ended(record));
         Ok(())
     }
 

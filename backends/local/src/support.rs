@@ -1,4 +1,4 @@
-//! Which faults can be injected into processes on this machine.
+//! Decides which faults can be injected into processes on this machine.
 
 use base::NodeId;
 use fault::{ClusterView, FaultAction, Injection, Requirement};
@@ -25,7 +25,8 @@ pub(crate) fn unsupported(
         return Some(Unsupported::new(&reason, hint));
     }
     let changes = injection.actions(&ClusterView::new(plan.system.nodes(), Some(NodeId(0))));
-    let is_needed = |can: &&Capability| can.fault == kind.name || changes.iter().any(|change| takes(change, can.fault));
+    let is_needed =
+        |can: &&Capability| can.fault == kind.name || changes.iter().any(|change| requires(change, can.fault));
     let lack = capabilities.iter().filter(is_needed).find_map(|can| can.lack.as_ref())?;
     Some(match bypassed && kind.needs.contains(&Requirement::LinkRules) {
         true => Unsupported::new(
@@ -36,9 +37,9 @@ pub(crate) fn unsupported(
     })
 }
 
-/// Whether a testbed must be capable of `fault` to make this change, whatever the kind that asks
-/// for it is called.
-fn takes(change: &FaultAction, fault: &str) -> bool {
+/// Whether this action needs the testbed's capability `fault`, whichever kind of fault it comes
+/// from.
+fn requires(change: &FaultAction, fault: &str) -> bool {
     let FaultAction::Link { rule, .. } = change else { return false };
     match fault {
         "partition" => rule.cut,

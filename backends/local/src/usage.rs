@@ -1,37 +1,37 @@
-//! What a run costs: processor time and syncs of the nodes, and processor time of the bench itself,
-//! over the load phase.
+//! Measures the resources that the load phase uses: CPU time and syncs of the nodes, messages
+//! between them, and the CPU time of assize itself.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use base::NodeId;
-use sut::System;
-
-use crate::deploy::Deployed;
 use runner::leader::LeaderTracker;
 use runner::machine::process_cpu;
 use runner::record::{NodeUsage, Usage};
+use sut::System;
 
-/// How often nodes are asked while faults may restart them: so much may be missed of what a node
-/// that was killed did last.
-const PERIOD: Duration = Duration::from_secs(1);
+use crate::deploy::DeployedSystem;
+
+/// How often counters are read while faults may restart nodes. A killed node loses at most this
+/// much of its count.
+const SAMPLE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Counts from [`begin`](UsageMeter::begin) to [`end`](UsageMeter::end).
-pub struct UsageMeter<'a> {
+pub(crate) struct UsageMeter<'a> {
     system: &'a System,
-    deployed: &'a Deployed,
-    view: &'a LeaderTracker,
-    counts: Mutex<Counts>,
+    deployed: &'a DeployedSystem,
+    leaders: &'a LeaderTracker,
+    counts: Mutex<UsageCounters>,
 }
 
 #[derive(Default)]
-struct Counts {
+struct UsageCounters {
     began: Option<UsageBaseline>,
-    syncs: BTreeMap<NodeId, Count>,
+    syncs: BTreeMap<NodeId, RestartingCounter>,
 }
 
-/// What the clocks showed at the start.
+/// The counters at the start of the load phase.
 struct UsageBaseline {
     at: Instant,
     bench: Duration,
@@ -41,53 +41,54 @@ struct UsageBaseline {
 
 /// A counter that starts again from zero whenever its node does.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-struct Count {
+struct RestartingCounter {
     /// What was counted since the start.
     total: u64,
     last: u64,
 }
 
-impl Count {
-    fn starting_at(seen: u64) -> Count {
-        Count { total: 0, last: seen }
+impl RestartingCounter {
+    fn starting_at(value: u64) -> RestartingCounter {
+        RestartingCounter { total: 0, last: value }
     }
 
-    fn see(&mut self, seen: u64) {
-        self.total += seen.checked_sub(self.last).unwrap_or(seen);
-        self.last = seen;
+    fn update(&mut self, value: u64) {
+        self.total += value.checked_sub(self.last).unwrap_or(value);
+        self.last = value;
     }
 }
 
 impl<'a> UsageMeter<'a> {
-    /// Counts nothing yet.
-    pub fn new(system: &'a System, deployed: &'a Deployed, view: &'a LeaderTracker) -> UsageMeter<'a> {
-        UsageMeter { system, deployed, view, counts: Mutex::default() }
+    /// A meter that has not begun.
+    pub(crate) fn new(system: &'a System, deployed: &'a DeployedSystem, leaders: &'a LeaderTracker) -> UsageMeter<'a> {
+        UsageMeter { system, deployed, leaders, counts: Mutex::default() }
     }
 
     /// The load phase begins.
-    pub fn begin(&self) {
-        let syncs = self.ask_syncs().into_iter().map(|(node, seen)| (node, Count::starting_at(seen))).collect();
+    pub(crate) fn begin(&self) {
+        let syncs =
+            self.poll_syncs().into_iter().map(|(node, value)| (node, RestartingCounter::starting_at(value))).collect();
         let (nodes, messages) = (self.read_cpu(), self.count_messages());
         let began = UsageBaseline { nodes, messages, bench: process_cpu(), at: Instant::now() };
-        *self.lock() = Counts { began: Some(began), syncs };
+        *self.lock() = UsageCounters { began: Some(began), syncs };
     }
 
-    /// Looks at counters that a restart resets, until `over`.
-    pub fn watch(&self, over: &dyn Fn() -> bool) {
-        let mut next = Instant::now() + PERIOD;
+    /// Periodically reads the counters that a restart resets, until `over` returns true.
+    pub(crate) fn watch(&self, over: &dyn Fn() -> bool) {
+        let mut next = Instant::now() + SAMPLE_INTERVAL;
         while !over() {
             std::thread::sleep(Duration::from_millis(50));
             if Instant::now() >= next {
-                self.look();
-                next = Instant::now() + PERIOD;
+                self.sample();
+                next = Instant::now() + SAMPLE_INTERVAL;
             }
         }
     }
 
-    /// The load phase is over: what it cost. `generator` is the processor time of the load engine's
+    /// Returns the usage of the load phase. `generator` is the CPU time of the load engine's
     /// thread.
-    pub fn end(&self, generator: Duration) -> Option<Usage> {
-        self.look();
+    pub(crate) fn end(&self, generator: Duration) -> Option<Usage> {
+        self.sample();
         let (now, bench, messages) = (self.read_cpu(), process_cpu(), self.count_messages());
         let state = self.lock();
         let began = state.began.as_ref()?;
@@ -104,21 +105,21 @@ impl<'a> UsageMeter<'a> {
         })
     }
 
-    fn look(&self) {
+    fn sample(&self) {
         if self.lock().began.is_none() {
             return;
         }
-        let seen = self.ask_syncs();
+        let syncs = self.poll_syncs();
         let mut state = self.lock();
-        for (node, seen) in seen {
-            // A node that could not be asked at the start is counted from its first answer.
-            state.syncs.entry(node).or_insert(Count::starting_at(seen)).see(seen);
+        for (node, value) in syncs {
+            // A node that did not answer at the start is counted from its first answer.
+            state.syncs.entry(node).or_insert(RestartingCounter::starting_at(value)).update(value);
         }
     }
 
-    fn ask_syncs(&self) -> Vec<(NodeId, u64)> {
-        let here = NodeId::all(self.system.nodes()).filter(|node| !self.view.is_away(*node));
-        here.filter_map(|node| Some((node, self.system.deployment.poll_syncs(node, &self.deployed.site)?))).collect()
+    fn poll_syncs(&self) -> Vec<(NodeId, u64)> {
+        let up = NodeId::all(self.system.nodes()).filter(|node| !self.leaders.is_down(*node));
+        up.filter_map(|node| Some((node, self.system.deployment.poll_syncs(node, &self.deployed.site)?))).collect()
     }
 
     fn read_cpu(&self) -> BTreeMap<NodeId, Duration> {
@@ -131,7 +132,7 @@ impl<'a> UsageMeter<'a> {
         counted.iter().map(|(.., counters)| counters.forwarded).sum()
     }
 
-    fn lock(&self) -> std::sync::MutexGuard<'_, Counts> {
+    fn lock(&self) -> std::sync::MutexGuard<'_, UsageCounters> {
         self.counts.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -146,10 +147,10 @@ mod tests {
 
     #[test]
     fn a_counter_goes_on_over_restarts() {
-        let mut count = Count::starting_at(100);
-        count.see(110);
-        count.see(4); // the node was restarted and has done four since
-        count.see(9);
+        let mut count = RestartingCounter::starting_at(100);
+        count.update(110);
+        count.update(4); // the node was restarted and has done four since
+        count.update(9);
         assert_eq!(count.total, 19);
     }
 }

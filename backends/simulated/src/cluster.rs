@@ -1,43 +1,42 @@
-//! The servers of the simulated world, and what can be done to them.
+//! Implements [`Cluster`] for the simulator: injects fault actions into a [`sim::World`] and reads
+//! back their effect.
 
 use std::collections::BTreeMap;
 
-use base::{Lies, NodeId, Time};
+use base::{ByzantineModes, NodeId, Time};
 use fault::{FaultAction, MachineRule};
-use history::{Action, AdminOperation};
+use history::{AdminAction, AdminOperation};
 use proto::Target;
+use runner::record::{LeaderRecord, NodeProblem};
+use runner::{Cluster, FaultEvidence, Traffic, describe_byzantine};
 use sut::LinkCounters;
 
-use runner::record::{LeaderRecord, NodeProblem};
-use runner::{Cluster, FaultEvidence, Traffic, describe_lies};
-
-/// A simulated world as the place of a run.
+/// The nodes of a simulated run.
 pub(crate) struct SimulatedCluster {
     pub(crate) world: sim::World,
-    count: usize,
-    /// The client that asks for what operators want.
-    operator: u32,
-    asked: Option<Action>,
-    /// Who was last seen to lead.
+    nodes: usize,
+    /// The simulated client that sends admin operations.
+    admin_client: u32,
+    pending_admin: Option<AdminAction>,
+    /// The last leader that was reported, and its epoch.
     leader: Option<(NodeId, u64)>,
 }
 
 impl SimulatedCluster {
-    pub(crate) fn new(mut world: sim::World, count: usize) -> SimulatedCluster {
-        let operator = world.add_client();
-        SimulatedCluster { world, count, operator, asked: None, leader: None }
+    pub(crate) fn new(mut world: sim::World, nodes: usize) -> SimulatedCluster {
+        let admin_client = world.add_client();
+        SimulatedCluster { world, nodes, admin_client, pending_admin: None, leader: None }
     }
 
-    /// Who leads and can be seen to: a node that stands still answers nobody.
+    /// The leader as a client could see it: a paused node answers nobody.
     fn leader_now(&self) -> Option<(NodeId, u64)> {
-        let awake = NodeId::all(self.count).filter(|node| !self.world.is_paused(*node));
+        let awake = NodeId::all(self.nodes).filter(|node| !self.world.is_paused(*node));
         let leads = awake.filter_map(|node| Some((node, self.world.leads(node)?)));
         leads.max_by_key(|(node, epoch)| (*epoch, std::cmp::Reverse(*node)))
     }
 
-    /// What can be seen of a change, and whether it is as it should be. Links show it when they are
-    /// mended.
-    fn seen(&self, change: &FaultAction) -> Option<FaultEvidence> {
+    /// The evidence for an action. For a link it comes from the counters when the fault ends.
+    fn observe(&self, change: &FaultAction) -> Option<FaultEvidence> {
         let (node, holds, text) = match *change {
             FaultAction::Kill(node) => (node, !self.world.is_up(node), "is down"),
             FaultAction::Start(node) => (node, self.world.is_up(node), "is up"),
@@ -49,27 +48,22 @@ impl SimulatedCluster {
                 (node, wiped, "is down, its disk empty")
             }
             FaultAction::Machine { node, rule } => return Some(self.machine(node, rule)),
-            _ => return Some(FaultEvidence { text: format!("`{change}` is not possible here"), holds: false }),
+            _ => return Some(FaultEvidence::new(false, format!("`{change}` is not possible here"))),
         };
-        Some(FaultEvidence {
-            text: format!("{node} {}{text}", if holds { "" } else { "not as it should be: it " }),
-            holds,
-        })
+        Some(FaultEvidence::new(holds, format!("{node} {}{text}", if holds { "" } else { "not as it should be: it " })))
     }
 
     fn machine(&self, node: NodeId, rule: MachineRule) -> FaultEvidence {
-        let is = self.world.machine(node);
-        match is == rule {
-            true => FaultEvidence { text: format!("{node}: {rule}"), holds: true },
-            false => {
-                FaultEvidence { text: format!("{node} not as it should be: {is} instead of {rule}"), holds: false }
-            }
+        let actual = self.world.machine(node);
+        match actual == rule {
+            true => FaultEvidence::new(true, format!("{node}: {rule}")),
+            false => FaultEvidence::new(false, format!("{node} not as it should be: {actual} instead of {rule}")),
         }
     }
 
-    /// Nodes that ended although no fault ended them.
+    /// The nodes that halted without a fault.
     pub(crate) fn problems(&self) -> Vec<NodeProblem> {
-        let halted = NodeId::all(self.count).filter_map(|node| Some((node, self.world.halted(node)?)));
+        let halted = NodeId::all(self.nodes).filter_map(|node| Some((node, self.world.halted(node)?)));
         let problem = |(node, why): (NodeId, &str)| NodeProblem {
             node: node.to_string(),
             text: format!("ended by itself: {why}"),
@@ -85,33 +79,33 @@ impl Cluster for SimulatedCluster {
     }
 
     fn nodes(&self) -> usize {
-        self.count
+        self.nodes
     }
 
-    fn change(&mut self, changes: &[FaultAction]) -> Vec<FaultEvidence> {
-        changes.iter().for_each(|change| self.world.inject(change));
-        changes.iter().filter_map(|change| self.seen(change)).collect()
+    fn apply(&mut self, actions: &[FaultAction]) -> Vec<FaultEvidence> {
+        actions.iter().for_each(|change| self.world.inject(change));
+        actions.iter().filter_map(|change| self.observe(change)).collect()
     }
 
-    fn lie(&mut self, liars: &BTreeMap<NodeId, Lies>) -> Vec<FaultEvidence> {
-        let mut seen = Vec::new();
-        for node in NodeId::all(self.count) {
-            let lies = liars.get(&node).copied().unwrap_or_default();
+    fn set_byzantine(&mut self, byzantine: &BTreeMap<NodeId, ByzantineModes>) -> Vec<FaultEvidence> {
+        let mut evidence = Vec::new();
+        for node in NodeId::all(self.nodes) {
+            let lies = byzantine.get(&node).copied().unwrap_or_default();
             if self.world.lies(node) == lies {
                 continue;
             }
             self.world.lie(node, lies);
-            seen.push(FaultEvidence { text: describe_lies(node, lies), holds: self.world.lies(node) == lies });
+            evidence.push(FaultEvidence::new(self.world.lies(node) == lies, describe_byzantine(node, lies)));
         }
-        seen
+        evidence
     }
 
-    fn lies(&mut self) -> (u64, u64) {
+    fn byzantine_counts(&mut self) -> (u64, u64) {
         self.world.lies_so_far()
     }
 
     fn traffic(&mut self) -> Traffic {
-        let links = NodeId::all(self.count).flat_map(|from| NodeId::all(self.count).map(move |to| (from, to)));
+        let links = NodeId::all(self.nodes).flat_map(|from| NodeId::all(self.nodes).map(move |to| (from, to)));
         let counted = |(from, to)| {
             let (dropped, delayed) = self.world.bitten(from, to);
             ((from, to), LinkCounters { dropped, delayed, ..LinkCounters::default() })
@@ -128,7 +122,7 @@ impl Cluster for SimulatedCluster {
         self.leader.is_some()
     }
 
-    fn elected(&mut self) -> Vec<LeaderRecord> {
+    fn leader_changes(&mut self) -> Vec<LeaderRecord> {
         let Some((node, epoch)) = self.leader_now().filter(|leads| self.leader != Some(*leads)) else {
             return Vec::new();
         };
@@ -136,17 +130,17 @@ impl Cluster for SimulatedCluster {
         vec![LeaderRecord { at_ns: self.world.now().nanos(), node: node.to_string(), epoch }]
     }
 
-    /// The world gives operators a patience of its own.
-    fn administer(&mut self, action: Action, _limit: Time) {
-        self.asked = Some(action);
-        self.world.administer(self.operator, action, Target::Leader);
+    /// The simulator has its own timeout for admin operations.
+    fn administer(&mut self, action: AdminAction, _limit: Time) {
+        self.pending_admin = Some(action);
+        self.world.administer(self.admin_client, action, Target::Leader);
     }
 
-    fn administered(&mut self) -> Option<AdminOperation> {
-        if self.world.is_waiting(self.operator) {
+    fn take_admin_result(&mut self) -> Option<AdminOperation> {
+        if self.world.is_waiting(self.admin_client) {
             return None;
         }
-        let asked = self.asked.take()?;
-        self.world.admin_history().pop().filter(|done| done.action == asked)
+        let pending_admin = self.pending_admin.take()?;
+        self.world.admin_history().pop().filter(|done| done.action == pending_admin)
     }
 }

@@ -1,5 +1,6 @@
-//! A run in the simulated world: the same plan, workload, client actors, fault schedule, history
-//! and judgement as a real run, in virtual time. One seed gives the same history, byte for byte.
+//! The backend that runs a reference protocol as state machines in the deterministic simulator
+//! (`testbed = "simulated"`). The plan, workload, clients, fault schedule and checks are those of a
+//! real run. One seed gives the same history, byte for byte.
 
 #![forbid(unsafe_code)]
 
@@ -11,18 +12,17 @@ use base::{NodeId, Time};
 use fault::Requirement;
 use history::{ClockDomain, Recorder};
 use load::TICK;
-use plan::{DurationRange, Table};
-use sim::{Disk, Network, Unsynced, World};
-
 use plan::reference::{Section, field};
+use plan::{DurationRange, Table};
 use runner::{
     Backend, BackendKind, Cluster as _, FaultScheduler, Journal, POLL_INTERVAL, PhaseRunner, RunPlan, Stages as _,
     Stop, Unsupported,
 };
+use sim::{CrashRetention, Disk, Network, World};
 use sut::RunError;
 
 use self::cluster::SimulatedCluster;
-use self::stages::{Process, SimulatedRun, Window};
+use self::stages::{SimulatedProcess, SimulatedRun, TickWindow};
 
 mod cluster;
 pub mod search;
@@ -52,11 +52,11 @@ const SECTION: Section = Section {
     ],
 };
 
-/// What faults may demand here.
-const CAN: &[Requirement] =
+/// The requirements of faults that the simulator meets.
+const SUPPORTED: &[Requirement] =
     &[Requirement::ProcessControl, Requirement::LinkRules, Requirement::Clock, Requirement::Disk];
 
-/// How the world behaves where no fault says otherwise: the section `[simulated]`.
+/// The simulated backend, with the settings of `[simulated]`: network and disks without faults.
 #[derive(Clone, Debug, PartialEq)]
 pub struct SimulatedBackend {
     /// How long a message takes.
@@ -76,7 +76,7 @@ impl Default for SimulatedBackend {
 }
 
 impl SimulatedBackend {
-    /// Reads the section. What is wrong is reported to the table.
+    /// Reads the section, and reports errors to the table.
     pub fn from_plan(table: &Table<'_>) -> SimulatedBackend {
         let SimulatedBackend { latency, loss, sync } = SimulatedBackend::default();
         SimulatedBackend {
@@ -86,42 +86,41 @@ impl SimulatedBackend {
         }
     }
 
-    /// Messages on a link keep their order, as on a connection; a crash loses power, and any of the
-    /// writes that were not synced.
+    /// Links keep messages in order, like TCP. A crash loses power, and with it any subset of the
+    /// unsynced writes.
     fn options(&self, plan: &RunPlan) -> sim::Options {
         let range = |range: DurationRange| (range.min, range.max);
         sim::Options {
             seed: plan.seed.derive("world"),
             network: Network { latency: range(self.latency), loss: self.loss, fifo: true, ..Network::reliable() },
-            disk: Disk { sync: range(self.sync), unsynced: Unsynced::Any },
+            disk: Disk { sync: range(self.sync), unsynced: CrashRetention::Any },
             operation_timeout: plan.client.timeout,
             stop_at_violation: false,
             ..sim::Options::default()
         }
     }
 
-    /// What a reader of the report should know.
+    /// A note for the report.
     fn note(&self) -> String {
         format!(
             "virtual time: latencies and rates are of a simulated network ({} a message, {:.1} % lost) and simulated disks \
              ({} a sync), not of this machine; computing takes no time",
-            told(self.latency),
+            show_range(self.latency),
             self.loss * 100.0,
-            told(self.sync)
+            show_range(self.sync)
         )
     }
 }
 
-/// The world of a plan, before anything was asked.
+/// Builds the simulator for a plan.
 ///
 /// # Errors
-/// What of the plan has no meaning here, and the way out.
+/// If the plan needs something that the simulator does not support.
 pub fn world(settings: &SimulatedBackend, plan: &RunPlan) -> Result<World, RunError> {
-    let refuse = |what: String, way_out: &str| {
-        Err(RunError::Unavailable(format!("testbed `{NAME}` cannot do {what}; {way_out}")))
-    };
+    let refuse =
+        |what: String, hint: &str| Err(RunError::Unavailable(format!("testbed `{NAME}` cannot do {what}; {hint}")));
     let kinds = || plan.faults.iter().map(|injection| injection.fault.kind);
-    if let Some(kind) = kinds().find(|kind| kind.needs.iter().any(|need| !CAN.contains(need))) {
+    if let Some(kind) = kinds().find(|kind| kind.needs.iter().any(|need| !SUPPORTED.contains(need))) {
         return refuse(format!("`{}`", kind.name), "take the fault out, or choose another testbed");
     }
     if plan.check.stop {
@@ -130,14 +129,14 @@ pub fn world(settings: &SimulatedBackend, plan: &RunPlan) -> Result<World, RunEr
     let factory = plan.system.deployment.state_machines().and_then(|any| any.downcast_ref::<sim::WorldFactory>());
     match factory.and_then(|build| build(settings.options(plan))) {
         Some(world) => Ok(world),
-        None => {
-            refuse(format!("`{}`: only our own protocols are actors", plan.system.info().name), "choose `loopback`")
-        }
+        None => refuse(
+            format!("`{}`: only the reference protocols can be simulated", plan.system.info().name),
+            "choose `loopback`",
+        ),
     }
 }
 
-/// How long servers may take to be ready.
-const START_LIMIT: Duration = Duration::from_secs(20);
+const START_TIMEOUT: Duration = Duration::from_secs(20);
 
 impl Backend for SimulatedBackend {
     fn run(&self, plan: &mut RunPlan, stop: &Stop, journal: &mut Journal<'_>) -> Result<(), RunError> {
@@ -155,8 +154,9 @@ impl Backend for SimulatedBackend {
         world.watch_completions();
         let clock = ClockDomain { name: NAME.into(), ..ClockDomain::default() };
         let recorder = Recorder::create(&journal.folder().file("history"), 0, &clock)?;
-        let processes = (0..plan.client.processes).map(|_| Process { client: world.add_client(), turn: 0 }).collect();
-        let mut scene = SimulatedRun {
+        let processes =
+            (0..plan.client.processes).map(|_| SimulatedProcess { client: world.add_client(), turn: 0 }).collect();
+        let mut run = SimulatedRun {
             nodes: SimulatedCluster::new(world, plan.system.nodes()),
             scheduler: FaultScheduler::new(&plan.faults, &plan.admin),
             journal,
@@ -166,14 +166,14 @@ impl Backend for SimulatedBackend {
             client: plan.client,
             seed: plan.seed,
             processes,
-            under_way: BTreeMap::new(),
+            pending: BTreeMap::new(),
             next_index: 0,
             next_tick: Time::ZERO + TICK,
-            window: Window::default(),
+            window: TickWindow::default(),
         };
-        wait_ready(&mut scene)?;
-        PhaseRunner::new(plan).0.play(&mut scene)?;
-        let SimulatedRun { nodes, journal, recorder, .. } = scene;
+        wait_ready(&mut run)?;
+        PhaseRunner::new(plan).0.run_phases(&mut run)?;
+        let SimulatedRun { nodes, journal, recorder, .. } = run;
         journal.metrics.problems = nodes.problems();
         journal.metrics.oracles = Some(nodes.world.violation().map(ToString::to_string).unwrap_or_default());
         journal.set_now(nodes.now());
@@ -181,26 +181,26 @@ impl Backend for SimulatedBackend {
     }
 }
 
-/// As a real run does: every server must say that it can be asked.
-fn wait_ready(scene: &mut SimulatedRun<'_, '_>) -> Result<(), RunError> {
-    let limit = scene.nodes.now() + START_LIMIT;
+/// Waits until every node is ready, as a real run does.
+fn wait_ready(run: &mut SimulatedRun<'_, '_>) -> Result<(), RunError> {
+    let deadline = run.nodes.now() + START_TIMEOUT;
     let member =
-        |seen: &proto::Observation| seen.gauges.iter().find(|(name, _)| *name == "member").map(|gauge| gauge.1);
+        |status: &proto::Observation| status.gauges.iter().find(|(name, _)| *name == "member").map(|gauge| gauge.1);
     let serves = |world: &World, node| {
-        world.observe(node).is_some_and(|seen| proto::serves(seen.role, seen.epoch, member(&seen)))
+        world.observe(node).is_some_and(|status| proto::serves(status.role, status.epoch, member(&status)))
     };
-    while let Some(node) = NodeId::all(scene.nodes.nodes()).find(|node| !serves(&scene.nodes.world, *node)) {
-        if scene.nodes.now() >= limit {
-            let why = scene.nodes.world.halted(node).unwrap_or("it knows of no leader");
-            return Err(RunError::Unavailable(format!("{node} did not come up in {START_LIMIT:?}: {why}")));
+    while let Some(node) = NodeId::all(run.nodes.nodes()).find(|node| !serves(&run.nodes.world, *node)) {
+        if run.nodes.now() >= deadline {
+            let why = run.nodes.world.halted(node).unwrap_or("it knows of no leader");
+            return Err(RunError::Unavailable(format!("{node} did not come up in {START_TIMEOUT:?}: {why}")));
         }
-        scene.idle(POLL_INTERVAL)?;
+        run.idle(POLL_INTERVAL)?;
     }
-    let now = scene.nodes.now();
-    scene.journal.set_now(now);
-    scene.journal.tell(runner::Event::Ready { seconds: now.seconds() })
+    let now = run.nodes.now();
+    run.journal.set_now(now);
+    run.journal.emit(runner::Event::Ready { seconds: now.seconds() })
 }
 
-fn told(range: DurationRange) -> String {
+fn show_range(range: DurationRange) -> String {
     format!("{} to {}", show_duration(range.min), show_duration(range.max))
 }

@@ -1,26 +1,21 @@
-//! The load in the simulated world. One thread does in turn what the threads of a real run do side
-//! by side: it lets the world go on until the next thing is due or an operation ends, then sees to
-//! faults, to who leads, and to the load.
+//! The event loop of a simulated run. One thread advances the simulator until something is due or
+//! an operation completes, then runs the fault scheduler and invokes the next operations.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use base::{NodeId, ProcessId, Seed, Time};
 use history::{Answer, Claim, Completion, ErrorKind, Invocation, Phase, Recorder, Request, Slot};
-use load::{Ask, Asker, Counts, Source, TICK, What, Work};
+use load::{NextOperation, OperationOrigin, OutcomeCounts, Requester, Source, TICK, Work};
 use measure::Histogram;
 use proto::{Target, Token};
+use runner::{Cluster, EndRecord, FaultScheduler, Journal, POLL_INTERVAL, Stages, Stop};
+use sut::RunError;
 use workload::Generator;
 
 use crate::cluster::SimulatedCluster;
-use runner::EndRecord;
-use runner::Journal;
-use runner::Stop;
-use runner::{Cluster, Stages};
-use runner::{FaultScheduler, POLL_INTERVAL};
-use sut::RunError;
 
-/// One run under way.
+/// The state of a run in progress.
 pub(crate) struct SimulatedRun<'a, 'j> {
     pub(crate) nodes: SimulatedCluster,
     pub(crate) scheduler: FaultScheduler,
@@ -30,46 +25,46 @@ pub(crate) struct SimulatedRun<'a, 'j> {
     pub(crate) recording: bool,
     pub(crate) client: load::Settings,
     pub(crate) seed: Seed,
-    /// By place: what the load calls a process is a client of the world.
-    pub(crate) processes: Vec<Process>,
-    pub(crate) under_way: BTreeMap<Token, UnderWay>,
+    /// Indexed by process number. Each process is a client of the simulator.
+    pub(crate) processes: Vec<SimulatedProcess>,
+    pub(crate) pending: BTreeMap<Token, PendingOperation>,
     /// Index of the next operation of the workload.
     pub(crate) next_index: u64,
     pub(crate) next_tick: Time,
-    pub(crate) window: Window,
+    pub(crate) window: TickWindow,
 }
 
-pub(crate) struct Process {
+pub(crate) struct SimulatedProcess {
     pub(crate) client: u32,
-    /// Which node it asks, under a rotating policy.
+    /// Selects its node under the rotating target policy.
     pub(crate) turn: u64,
 }
 
-pub(crate) struct UnderWay {
+pub(crate) struct PendingOperation {
     process: u32,
     due: Time,
     slot: Option<Slot>,
-    /// Its place in the list that is being asked, if one is.
+    /// Its index, if the stage is a list of operations.
     place: Option<u32>,
-    /// What was asked, if the workload wants to be told of the answer.
-    asked: Option<Invocation>,
+    /// The invocation, if the workload wants to see the answer.
+    invocation: Option<Invocation>,
 }
 
-/// What happened since the last tick, and since the stage began.
+/// Statistics since the last tick; `counts` are since the start of the stage.
 #[derive(Default)]
-pub(crate) struct Window {
-    asked: u64,
+pub(crate) struct TickWindow {
+    offered: u64,
     answered: u64,
     latency: Histogram,
-    counts: Counts,
+    counts: OutcomeCounts,
 }
 
-/// What a stage asks, and what came of it.
-struct Stage<'s> {
+/// The state of one stage.
+struct StageState<'s> {
     phase: Phase,
     start: Time,
     generator: Option<&'s mut dyn Generator>,
-    /// Of each entry of a list.
+    /// The answer to each operation, if the stage is a list.
     answers: Vec<Option<Answer>>,
 }
 
@@ -104,10 +99,10 @@ impl Stages for SimulatedRun<'_, '_> {
     fn idle(&mut self, span: Duration) -> Result<(), RunError> {
         let end = self.nodes.now() + span;
         while self.nodes.now() < end {
-            self.look()?;
-            self.pass(end.min(self.scheduler.next()));
+            self.poll_scheduler()?;
+            self.advance(end.min(self.scheduler.next()));
         }
-        self.look()
+        self.poll_scheduler()
     }
 
     fn now(&self) -> Time {
@@ -130,48 +125,48 @@ impl Stages for SimulatedRun<'_, '_> {
 impl SimulatedRun<'_, '_> {
     fn stage(&mut self, phase: Phase, work: Work<'_>) -> Result<Vec<Option<Answer>>, RunError> {
         self.nodes.world.set_phase(phase);
-        self.window = Window::default();
+        self.window = TickWindow::default();
         let start = self.nodes.now();
         self.next_tick = start + TICK;
         let (mut source, generator) = Source::of(work, start, self.next_index, self.processes.len())
             .map_err(|error| RunError::Unavailable(error.to_string()))?;
-        let mut stage = Stage { phase, start, generator, answers: vec![None; source.length()] };
+        let mut stage = StageState { phase, start, generator, answers: vec![None; source.length()] };
         loop {
             let now = self.nodes.now();
-            self.look()?;
-            self.ask_all(&mut source, &mut stage, now);
+            self.poll_scheduler()?;
+            self.invoke_due(&mut source, &mut stage, now);
             while let Some(token) = self.nodes.world.take_completed() {
                 self.end(token, &mut source, &mut stage);
             }
-            self.ask_all(&mut source, &mut stage, now);
+            self.invoke_due(&mut source, &mut stage, now);
             if self.nodes.world.has_completed() {
                 continue;
             }
             if now >= self.next_tick {
                 self.tick(&source, &stage)?;
             }
-            if source.is_over(now) && self.under_way.is_empty() {
+            if source.is_over(now) && self.pending.is_empty() {
                 break;
             }
             let timeout = self.client.timeout;
             let due =
                 [source.next(), source.oldest().map(|due| due + timeout), Some(source.end()).filter(|end| *end > now)];
             let wake = due.into_iter().flatten().min().unwrap_or(Time::MAX);
-            self.pass(wake.min(self.next_tick).min(self.scheduler.next()));
+            self.advance(wake.min(self.next_tick).min(self.scheduler.next()));
         }
         self.next_index += source.indices();
         Ok(stage.answers)
     }
 
-    /// Lets time pass until then, or until an operation ends.
-    fn pass(&mut self, until: Time) {
+    /// Advances the simulator to `until`, or until an operation completes.
+    fn advance(&mut self, until: Time) {
         let span = until.since(self.nodes.now());
         let passed = self.nodes.world.run_until(span, sim::World::has_completed);
         debug_assert!(passed.is_ok(), "a violation does not stop this world");
     }
 
-    /// Sees to what is due beside the load.
-    pub(crate) fn look(&mut self) -> Result<(), RunError> {
+    /// Checks for a stop request and runs the fault scheduler.
+    pub(crate) fn poll_scheduler(&mut self) -> Result<(), RunError> {
         if self.stop.is_set() {
             return Err(RunError::Interrupted { folder: self.journal.folder().path().display().to_string() });
         }
@@ -179,87 +174,86 @@ impl SimulatedRun<'_, '_> {
         self.scheduler.run_due(&mut self.nodes, self.journal)
     }
 
-    fn ask_all(&mut self, source: &mut Source<'_>, stage: &mut Stage<'_>, now: Time) {
-        self.window.asked += source.admit(now);
+    fn invoke_due(&mut self, source: &mut Source<'_>, stage: &mut StageState<'_>, now: Time) {
+        self.window.offered += source.admit(now);
         let timeout = self.client.timeout.as_nanos() as u64;
         while let Some((index, due)) = now.0.checked_sub(timeout).and_then(|at| source.give_up(Time(at))) {
             self.never_sent(index, due, stage);
         }
-        while let Some(ask) = source.take(now) {
-            self.ask(ask, source, stage);
+        while let Some(next) = source.take(now) {
+            self.invoke(next, source, stage);
         }
     }
 
-    fn ask(&mut self, ask: Ask, source: &Source<'_>, stage: &mut Stage<'_>) {
+    fn invoke(&mut self, next: NextOperation, source: &Source<'_>, stage: &mut StageState<'_>) {
         let now = self.nodes.now();
-        let (invocation, target, place) = match ask.what {
-            What::Scheduled(index) | What::Again(index) => {
-                (stage.invocation(index, ask.process), self.target(index, ask.process), None)
+        let (invocation, target, place) = match next.what {
+            OperationOrigin::Scheduled(index) | OperationOrigin::Again(index) => {
+                (stage.invocation(index, next.process), self.target(index, next.process), None)
             }
-            What::Listed { place, request, target } => {
+            OperationOrigin::Listed { place, request, target } => {
                 (source.listed(place).unwrap_or_else(|| request.into()), target, Some(place))
             }
         };
-        let client = self.processes[ask.process as usize].client;
+        let client = self.processes[next.process as usize].client;
         let Some(token) = self.nodes.world.invoke_any(client, &invocation, target) else { return };
         let Some(operation) = self.nodes.world.operation(token) else { return };
-        let scheduled = matches!(ask.what, What::Scheduled(_));
-        let due = if scheduled { ask.ready } else { now };
-        self.window.asked += u64::from(!scheduled);
+        let scheduled = matches!(next.what, OperationOrigin::Scheduled(_));
+        let due = if scheduled { next.ready } else { now };
+        self.window.offered += u64::from(!scheduled);
         let (process, node) = (operation.process, operation.node);
         let claim = Claim { process, node, request: invocation.request, due, sent: now, phase: stage.phase };
         let slot = self.recording.then(|| self.recorder.claim_with(&claim, &invocation.body));
-        let asked = stage.listens().then_some(invocation);
-        self.under_way.insert(token, UnderWay { process: ask.process, due, slot, place, asked });
+        let invocation = stage.listens().then_some(invocation);
+        self.pending.insert(token, PendingOperation { process: next.process, due, slot, place, invocation });
     }
 
     fn target(&self, index: u64, process: u32) -> Target {
         let client = &self.client;
-        // The seed that a real run's engine takes.
+        // The same seed as in the load engine of a real run.
         let seed = self.seed.derive("targets").derive("targets");
-        let asker = Asker { index, process, turn: self.processes[process as usize].turn };
-        client.target.target(seed, asker, self.nodes.nodes(), client.redirects)
+        let requester = Requester { index, process, turn: self.processes[process as usize].turn };
+        client.target.target(seed, requester, self.nodes.nodes(), client.redirects)
     }
 
-    fn never_sent(&mut self, index: u64, due: Time, stage: &mut Stage<'_>) {
+    fn never_sent(&mut self, index: u64, due: Time, stage: &mut StageState<'_>) {
         let request = stage.request(index);
-        // Nobody asked it: the record carries an id that no process has.
+        // No process sent it, so the record gets an id that no process has.
         let (process, node, sent) = (ProcessId(u32::MAX), NodeId(0), self.nodes.now());
         self.recorder.never_sent(&Claim { process, node, request, due, sent, phase: stage.phase });
         self.window.latency.record_infinite();
         self.window.counts.add(&Completion::fail(ErrorKind::NeverSent));
     }
 
-    /// Writes down how an operation ended; its process is free again.
-    fn end(&mut self, token: Token, source: &mut Source<'_>, stage: &mut Stage<'_>) {
-        let (Some(under_way), Some(operation)) = (self.under_way.remove(&token), self.nodes.world.operation(token))
-        else {
+    /// Records the completion of an operation and frees its process.
+    fn end(&mut self, token: Token, source: &mut Source<'_>, stage: &mut StageState<'_>) {
+        let (Some(pending), Some(operation)) = (self.pending.remove(&token), self.nodes.world.operation(token)) else {
             return;
         };
         let (completion, now) = (operation.completion, self.nodes.now());
         let answer = self.nodes.world.answer(token).unwrap_or_else(|| completion.into());
-        if let Some(slot) = under_way.slot {
+        if let Some(slot) = pending.slot {
             self.recorder.complete_with(slot, now, &answer);
         }
         let answered = load::is_answered(&completion);
-        self.processes[under_way.process as usize].turn += u64::from(!answered);
+        self.processes[pending.process as usize].turn += u64::from(!answered);
         self.window.counts.add(&completion);
         if answered {
             self.window.answered += 1;
-            self.window.latency.record(now.since(under_way.due).as_nanos() as u64);
+            self.window.latency.record(now.since(pending.due).as_nanos() as u64);
         } else {
             self.window.latency.record_infinite();
         }
-        if let Some(place) = under_way.place {
+        if let Some(place) = pending.place {
             stage.answers[place as usize] = Some(answer.clone());
         }
-        if let (Some(generator), Some(asked)) = (&mut stage.generator, &under_way.asked) {
-            generator.heard(under_way.process, asked, &answer);
+        if let (Some(generator), Some(invocation)) = (&mut stage.generator, &pending.invocation) {
+            generator.heard(pending.process, invocation, &answer);
         }
-        source.freed(under_way.process, now);
+        source.freed(pending.process, now);
     }
 
-    fn tick(&mut self, source: &Source<'_>, stage: &Stage<'_>) -> Result<(), RunError> {
+    fn tick(&mut self, source: &Source<'_>, stage: &StageState<'_>) -> Result<(), RunError> {
         let now = self.nodes.now();
         let window = now.since(self.next_tick) + TICK;
         let per_second = |count: u64| count as f64 / window.as_secs_f64();
@@ -268,29 +262,29 @@ impl SimulatedRun<'_, '_> {
             at: now,
             elapsed: now.since(stage.start),
             window,
-            asked_per_s: per_second(self.window.asked),
+            asked_per_s: per_second(self.window.offered),
             achieved_per_s: per_second(self.window.answered),
             p50: self.window.latency.percentile(0.5),
             p99: self.window.latency.percentile(0.99),
             counts: self.window.counts.clone(),
-            in_flight: self.under_way.len(),
+            in_flight: self.pending.len(),
             queued: source.queued(),
         };
-        self.window = Window { counts: std::mem::take(&mut self.window.counts), ..Window::default() };
+        self.window = TickWindow { counts: std::mem::take(&mut self.window.counts), ..TickWindow::default() };
         self.next_tick = now + TICK;
         self.journal.set_now(now);
         self.journal.tick(&tick, None)
     }
 
     fn gauges(&self) -> BTreeMap<String, BTreeMap<String, u64>> {
-        let seen = NodeId::all(self.nodes.nodes()).filter_map(|node| Some((node, self.nodes.world.observe(node)?)));
+        let status = NodeId::all(self.nodes.nodes()).filter_map(|node| Some((node, self.nodes.world.observe(node)?)));
         let gauges =
             |gauges: Vec<(&'static str, u64)>| gauges.into_iter().map(|(name, value)| (name.to_string(), value));
-        seen.map(|(node, seen)| (node.to_string(), gauges(seen.gauges).collect())).collect()
+        status.map(|(node, status)| (node.to_string(), gauges(status.gauges).collect())).collect()
     }
 }
 
-impl Stage<'_> {
+impl StageState<'_> {
     fn request(&mut self, index: u64) -> Request {
         self.generator.as_mut().expect("a load has a generator").request(index)
     }

@@ -1,27 +1,26 @@
-//! Where two runs in virtual time first differ. Each writes what all its nodes had done by so many
-//! moments: the file `trail`, a line for each moment.
+//! Finds where two runs in virtual time first diverge. Each run stores checkpoints in the file
+//! `trail`: at regular times, a hash of everything that each node has done so far.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use base::Time;
-use serde::Serialize;
-
 use runner::folder::Folder;
 use runner::record::RunRecord;
+use serde::Serialize;
 use sut::RunError;
 
-/// The file beside `plan.toml`.
+/// The name of the file in the run folder.
 pub const FILE: &str = "trail";
 
-/// What every node of a run had done by so many moments.
+/// The checkpoints of one run.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Checkpoints {
-    /// How far apart the moments are.
+    /// The interval between checkpoints, in nanoseconds.
     pub step: u64,
     /// The names of the nodes, the clients' last.
     pub nodes: Vec<String>,
-    /// A hash for each node, at each moment by which anything had happened.
+    /// A hash for each node, at each checkpoint before which anything happened.
     pub marks: BTreeMap<Time, Vec<u32>>,
 }
 
@@ -30,13 +29,13 @@ pub struct Checkpoints {
 pub struct RunDifference {
     /// Whether they are the same.
     pub same: bool,
-    /// Until when, in seconds, they are the same.
+    /// The time in seconds until which they are the same.
     pub same_until_s: f64,
-    /// By when they differ, if they do.
+    /// The time by which they differ, if they do.
     pub differ_by_s: Option<f64>,
     /// The nodes that differ first.
     pub nodes: Vec<String>,
-    /// What they were asked to do is not the same: other settings or another seed.
+    /// Whether their plans or seeds differ.
     pub other_plan: bool,
 }
 
@@ -44,15 +43,15 @@ impl Checkpoints {
     /// Writes it into a run folder.
     pub(crate) fn write(&self, folder: &Folder) -> Result<(), RunError> {
         let mut text = format!("{} {}\n", self.step, self.nodes.join(" "));
-        for (at, prints) in &self.marks {
+        for (at, hashes) in &self.marks {
             text.push_str(&(at.0 / self.step).to_string());
-            prints.iter().for_each(|print| text.push_str(&format!(" {print:08x}")));
+            hashes.iter().for_each(|hash| text.push_str(&format!(" {hash:08x}")));
             text.push('\n');
         }
         Ok(folder.write(FILE, text.as_bytes())?)
     }
 
-    /// The trail of a run.
+    /// Reads the checkpoints of a run.
     ///
     /// # Errors
     /// If the run has none, or it is damaged.
@@ -60,7 +59,7 @@ impl Checkpoints {
         let file = folder.file(FILE);
         let text = std::fs::read_to_string(&file).map_err(|_| {
             RunError::NotFound(format!(
-                "`{}` has no trail: only runs in virtual time can be the same (`--set testbed=virtual`)",
+                "`{}` has no checkpoints (`trail`): only runs in virtual time can be the same (`--set testbed=virtual`)",
                 folder.path().display()
             ))
         })?;
@@ -75,31 +74,31 @@ impl Checkpoints {
         let mark = |line: &str| {
             let mut words = line.split(' ');
             let at = words.next()?.parse::<u64>().ok()?.checked_mul(step)?;
-            let prints: Vec<u32> = words.map(|word| u32::from_str_radix(word, 16).ok()).collect::<Option<_>>()?;
-            (prints.len() == nodes.len()).then_some((Time(at), prints))
+            let hashes: Vec<u32> = words.map(|word| u32::from_str_radix(word, 16).ok()).collect::<Option<_>>()?;
+            (hashes.len() == nodes.len()).then_some((Time(at), hashes))
         };
         let marks = lines.map(mark).collect::<Option<_>>()?;
         Some(Checkpoints { step, nodes, marks })
     }
 
-    /// The marks that a trail with this step would have: the first of each step.
-    fn marks_every(&self, step: u64) -> BTreeMap<Time, &Vec<u32>> {
+    /// The checkpoints at a coarser interval: the first of each step.
+    fn thinned(&self, step: u64) -> BTreeMap<Time, &Vec<u32>> {
         let mut marks = BTreeMap::new();
-        for (at, prints) in &self.marks {
-            marks.entry(Time(at.0 - at.0 % step)).or_insert(prints);
+        for (at, hashes) in &self.marks {
+            marks.entry(Time(at.0 - at.0 % step)).or_insert(hashes);
         }
         marks
     }
 
-    /// Compares two runs, moment by moment.
+    /// Compares two runs, checkpoint by checkpoint.
     pub fn compare(&self, other: &Checkpoints) -> RunDifference {
-        // The marks of a longer run are further apart.
+        // The checkpoints of a longer run are further apart.
         let step = self.step.max(other.step);
-        let (ours, others) = (self.marks_every(step), other.marks_every(step));
-        let moments: BTreeSet<Time> = ours.keys().chain(others.keys()).copied().collect();
+        let (ours, others) = (self.thinned(step), other.thinned(step));
+        let times: BTreeSet<Time> = ours.keys().chain(others.keys()).copied().collect();
         let (mut same_until, mut differ_by) = (Time::ZERO, None);
-        for at in moments {
-            // A mark is made at the first chance after its moment.
+        for at in times {
+            // A checkpoint is taken at the first opportunity after its time.
             let by = Time(at.0 + step);
             match (ours.get(&at), others.get(&at)) {
                 (Some(a), Some(b)) if a == b && differ_by.is_none() => same_until = at,
@@ -108,7 +107,8 @@ impl Checkpoints {
                     let nodes = nodes.map(|(node, _)| node.clone()).collect();
                     return RunDifference::differ(same_until, differ_by.unwrap_or(by), nodes);
                 }
-                // One of them was at work while the other waited; the next common moment says who.
+                // One run was active while the other waited. The next common checkpoint names the
+                // node.
                 _ => _ = differ_by.get_or_insert(by),
             }
         }
@@ -134,14 +134,14 @@ impl RunDifference {
     /// Compares two run folders.
     ///
     /// # Errors
-    /// If one of them has no trail.
-    pub fn of(a: &Folder, b: &Folder) -> Result<RunDifference, RunError> {
+    /// If one of them has no checkpoints.
+    pub fn between(a: &Folder, b: &Folder) -> Result<RunDifference, RunError> {
         let found = Checkpoints::read(a)?.compare(&Checkpoints::read(b)?);
-        let asked = |folder: &Folder| {
+        let inputs = |folder: &Folder| {
             let record: Option<RunRecord> = folder.read_json("run.json");
             (record.map(|record| record.seed), std::fs::read(folder.file("plan.toml")).ok())
         };
-        Ok(RunDifference { other_plan: asked(a) != asked(b), ..found })
+        Ok(RunDifference { other_plan: inputs(a) != inputs(b), ..found })
     }
 }
 
@@ -165,24 +165,24 @@ impl fmt::Display for RunDifference {
 mod tests {
     use super::*;
 
-    fn trail(text: &str) -> Checkpoints {
+    fn parse(text: &str) -> Checkpoints {
         Checkpoints::parse(text).expect("a trail")
     }
 
     #[test]
     fn the_first_difference_is_found_at_its_node() {
-        let a = trail("1000000 n1 n2 clients\n1 0a 0b 0c\n2 1a 1b 0c\n4 2a 2b 0c\n");
+        let a = parse("1000000 n1 n2 clients\n1 0a 0b 0c\n2 1a 1b 0c\n4 2a 2b 0c\n");
         assert!(a.compare(&a).same);
-        let b = trail("1000000 n1 n2 clients\n1 0a 0b 0c\n2 1a 1f 0c\n4 2f 2f 0c\n");
+        let b = parse("1000000 n1 n2 clients\n1 0a 0b 0c\n2 1a 1f 0c\n4 2f 2f 0c\n");
         assert_eq!(a.compare(&b).to_string(), "they differ: first n2, between 0.001 s and 0.003 s");
-        let busy = trail("1000000 n1 n2 clients\n1 0a 0b 0c\n2 1a 1b 0c\n3 2f 1b 0c\n4 3f 2b 0c\n");
+        let busy = parse("1000000 n1 n2 clients\n1 0a 0b 0c\n2 1a 1b 0c\n3 2f 1b 0c\n4 3f 2b 0c\n");
         assert_eq!(a.compare(&busy).to_string(), "they differ: first n1, between 0.002 s and 0.004 s");
-        let long = trail("2000000 n1 n2 clients\n0 0a 0b 0c\n1 1a 1b 0c\n2 2a 2b 0c\n3 3a 3b 0c\n");
+        let long = parse("2000000 n1 n2 clients\n0 0a 0b 0c\n1 1a 1b 0c\n2 2a 2b 0c\n3 3a 3b 0c\n");
         assert_eq!(a.compare(&long).to_string(), "they differ: one run went on, between 0.004 s and 0.008 s");
     }
 
     #[test]
-    fn a_damaged_trail_is_none() {
+    fn a_damaged_file_is_rejected() {
         for text in ["", "0 n1\n", "x n1\n", "5 n1\n1 zz\n", "5 n1\n1 0a 0b\n", "5 n1\n99999999999999999999 0a\n"] {
             assert_eq!(Checkpoints::parse(text), None, "{text:?}");
         }

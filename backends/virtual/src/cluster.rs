@@ -1,4 +1,5 @@
-//! The servers of the traced world, and what can be done to them.
+//! Implements [`Cluster`] for programs under the tracer: starts them, applies fault actions, probes
+//! for the leader and sends admin operations, all without blocking.
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;
@@ -9,48 +10,46 @@ use std::time::Duration;
 
 use base::{NodeId, Time};
 use fault::{FaultAction, MachineRule};
-use history::{Action, AdminOperation, Completion, ErrorKind};
-use load::Solo;
+use history::{AdminAction, AdminOperation, Completion, ErrorKind};
+use load::AdminClient;
 use proto::{Target, Token};
-use sut::LinkCounters;
-use sut::{LeaderProbe, NodeStatus, Site, System};
-use tracer::{Exit, Program, Running};
-
-use crate::connections::{ConnectionOwner, SharedState};
-use crate::probes::PendingProbe;
-use crate::transport::{Dialer, OperatorWires};
 use runner::leader::{self, LeaderTracker};
 use runner::record::{LeaderRecord, NodeProblem};
 use runner::{Cluster, FaultEvidence, Traffic};
-use sut::RunError;
+use sut::{LeaderProbe, LinkCounters, NodeStatus, RunError, Site, System};
+use tracer::{Exit, Program, ProgramId};
 
-/// Unmodified programs as nodes.
+use crate::connections::{ConnectionOwner, SharedState};
+use crate::probes::PendingProbe;
+use crate::transport::{AdminTransport, Dialer};
+
+/// The nodes of a virtual run.
 pub(crate) struct VirtualCluster<'a> {
     pub(crate) system: &'a System,
     pub(crate) site: &'a Site,
     pub(crate) shared: Rc<RefCell<SharedState>>,
-    /// The run folder as it is called outside.
+    /// The run folder's real path; programs see it as [`tracer::HOME`].
     folder: PathBuf,
-    running: Vec<Option<Running>>,
-    view: LeaderTracker,
-    /// Who is being asked who it is, and what the others of this round said.
-    asking: Vec<(NodeId, PendingProbe<NodeStatus>)>,
+    running: Vec<Option<ProgramId>>,
+    leaders: LeaderTracker,
+    /// The pending leader probes of this round.
+    probes: Vec<(NodeId, PendingProbe<NodeStatus>)>,
     /// The leader commands of this round, each with its deadline.
-    commands: Vec<(NodeId, Running, Time)>,
-    heard: Vec<(NodeId, NodeStatus)>,
+    commands: Vec<(NodeId, ProgramId, Time)>,
+    statuses: Vec<(NodeId, NodeStatus)>,
     next_round: Time,
-    operator: Option<Solo<OperatorWires>>,
-    /// What the operator has asked, and when that may be given up.
-    asked: Option<(Token, AdminOperation, Time)>,
-    orders: u32,
-    /// Whose disks fail.
+    admin_client: Option<AdminClient<AdminTransport>>,
+    /// The pending admin operation and its deadline.
+    pending_admin: Option<(Token, AdminOperation, Time)>,
+    admin_count: u32,
+    /// The nodes whose disks fail.
     failing: BTreeSet<NodeId>,
-    /// Lines that nodes logged while a fault kept them from their disk: to give up then is right.
+    /// The log lines that nodes wrote during a disk fault, when a panic is legitimate.
     without_disk: Vec<(NodeId, Range<u64>)>,
 }
 
-/// How long the operator's connections may take to be made.
-const DIAL: Duration = Duration::from_millis(200);
+/// The connect timeout of the admin client.
+const CONNECT_TIMEOUT: Duration = Duration::from_millis(200);
 
 impl<'a> VirtualCluster<'a> {
     pub(crate) fn new(
@@ -65,106 +64,106 @@ impl<'a> VirtualCluster<'a> {
             shared,
             folder: folder.to_path_buf(),
             running: vec![None; system.nodes()],
-            view: LeaderTracker::default(),
-            asking: Vec::new(),
+            leaders: LeaderTracker::default(),
+            probes: Vec::new(),
             commands: Vec::new(),
-            heard: Vec::new(),
+            statuses: Vec::new(),
             next_round: Time::ZERO,
-            operator: None,
-            asked: None,
-            orders: 0,
+            admin_client: None,
+            pending_admin: None,
+            admin_count: 0,
             failing: BTreeSet::new(),
             without_disk: Vec::new(),
         }
     }
 
-    /// Where a file is outside that programs know by another path.
-    fn outside(&self, path: &Path) -> PathBuf {
+    /// Translates a path as programs see it into the real one.
+    fn real_path(&self, path: &Path) -> PathBuf {
         path.strip_prefix(tracer::HOME).map_or_else(|_| path.to_path_buf(), |inside| self.folder.join(inside))
     }
 
     fn node_folder(&self, node: NodeId) -> PathBuf {
-        self.outside(&self.site.node_folder(node))
+        self.real_path(&self.site.node_folder(node))
     }
 
-    /// A program that runs beside the clients.
-    pub(crate) fn bench_program(&self, program: PathBuf, args: Vec<String>, log: &str) -> Program {
+    /// A helper program, which runs on the clients' node.
+    pub(crate) fn helper_program(&self, program: PathBuf, args: Vec<String>, log: &str) -> Program {
         let dir = std::env::current_dir().unwrap_or_else(|_| "/".into());
         Program {
             program,
-            env: runner::secrets::variables_of(&args),
+            env: runner::secrets::required_variables(&args),
             args,
             dir,
             log: self.folder.join("clients").join(log),
         }
     }
 
-    /// Starts a node, first or again.
+    /// Starts or restarts a node.
     pub(crate) fn start(&mut self, node: NodeId) -> Result<(), RunError> {
         let data = self.node_folder(node).join("data");
-        std::fs::create_dir_all(&data).map_err(|error| base::trouble::at(&data, error))?;
+        std::fs::create_dir_all(&data).map_err(|error| base::io_error::at(&data, error))?;
         let spec = self.system.deployment.start_command(node, self.site);
-        let log = self.outside(&spec.log);
-        let env = [spec.env, runner::secrets::variables_of(&spec.args)].concat();
+        let log = self.real_path(&spec.log);
+        let env = [spec.env, runner::secrets::required_variables(&spec.args)].concat();
         let program = Program { program: spec.program, args: spec.args, env, dir: spec.dir, log };
         let shared = &mut *self.shared.borrow_mut();
         let started = match &mut shared.stdio {
             None => shared.world.start(node.index(), &program),
-            Some(stdio) => shared.world.start_spoken_to(node.index(), &program).map(|(running, line)| {
-                stdio.begin(shared.world.now(), node.index(), line);
+            Some(stdio) => shared.world.start_piped(node.index(), &program).map(|(running, line)| {
+                stdio.node_started(shared.world.now(), node.index(), line);
                 running
             }),
         };
-        let running = started.map_err(|error| RunError::Unavailable(tracer::way_out(&error)))?;
+        let running = started.map_err(|error| RunError::Unavailable(tracer::setup_hint(&error)))?;
         self.running[node.index()] = Some(running);
         Ok(())
     }
 
-    /// A node that has ended by itself, and how.
+    /// A node that has exited by itself, and its exit status.
     pub(crate) fn ended(&self) -> Option<(NodeId, Exit)> {
         let shared = self.shared.borrow();
         let exit = |node: NodeId| shared.world.exit(self.running[node.index()]?);
         NodeId::all(self.running.len()).find_map(|node| Some((node, exit(node)?)))
     }
 
-    pub(crate) fn not_up(&self, node: NodeId, what: &str) -> RunError {
-        local_backend::logs::not_up(node, what, &self.node_folder(node).join("log"))
+    pub(crate) fn start_error(&self, node: NodeId, what: &str) -> RunError {
+        local_backend::logs::start_error(node, what, &self.node_folder(node).join("log"))
     }
 
-    /// When somebody is asked who it is, at the latest.
-    pub(crate) fn next_look(&self) -> Time {
-        if self.asking.is_empty() && self.commands.is_empty() { self.next_round } else { Time::MAX }
+    /// The time of the next round of leader probes; never while a round is pending.
+    pub(crate) fn next_probe(&self) -> Time {
+        if self.probes.is_empty() && self.commands.is_empty() { self.next_round } else { Time::MAX }
     }
 
-    /// Looks who leads: asks every node in turn of a round, and takes in what they say once all
-    /// have.
-    pub(crate) fn watch(&mut self) {
+    /// Advances the leader probes: starts a round when it is due, and records it once it is
+    /// complete.
+    pub(crate) fn poll_leader(&mut self) {
         let now = self.now();
-        // What breaks while nothing is asked must not be found out by the next action.
-        if let Some(operator) = self.operator.as_mut().filter(|_| self.asked.is_none()) {
-            let _ = operator.poll();
+        // Notices broken connections now, so that they do not fail the next admin operation.
+        if let Some(admin_client) = self.admin_client.as_mut().filter(|_| self.pending_admin.is_none()) {
+            let _ = admin_client.poll();
         }
-        let heard = &mut self.heard;
-        self.asking.retain_mut(|(node, asking)| match asking.poll() {
+        let statuses = &mut self.statuses;
+        self.probes.retain_mut(|(node, probe)| match probe.poll() {
             None => true,
             Some(answer) => {
-                heard.extend(answer.ok().map(|seen| (*node, seen)));
+                statuses.extend(answer.ok().map(|status| (*node, status)));
                 false
             }
         });
         self.poll_leader_commands(now);
-        if !self.asking.is_empty() || !self.commands.is_empty() {
+        if !self.probes.is_empty() || !self.commands.is_empty() {
             return;
         }
-        if !self.heard.is_empty() {
-            self.view.take_in(now, std::mem::take(&mut self.heard));
+        if !self.statuses.is_empty() {
+            self.leaders.record_round(now, std::mem::take(&mut self.statuses));
         }
         if now >= self.next_round {
             self.next_round = now + leader::period(self.system, self.site);
-            for node in NodeId::all(self.running.len()).filter(|node| !self.view.is_away(*node)) {
+            for node in NodeId::all(self.running.len()).filter(|node| !self.leaders.is_down(*node)) {
                 match self.system.deployment.leader_probe(node, self.site) {
                     Some(LeaderProbe::Request(probe)) => {
-                        self.asking.push((node, PendingProbe::new(probe, &self.shared)))
+                        self.probes.push((node, PendingProbe::new(probe, &self.shared)))
                     }
                     Some(LeaderProbe::Command(line)) => {
                         let started = self.start_leader_command(line);
@@ -176,10 +175,10 @@ impl<'a> VirtualCluster<'a> {
         }
     }
 
-    fn start_leader_command(&self, line: String) -> Option<Running> {
+    fn start_leader_command(&self, line: String) -> Option<ProgramId> {
         let arguments = vec!["-c".into(), line];
         let world = &mut self.shared.borrow_mut().world;
-        world.start(world.bench(), &self.bench_program("/bin/sh".into(), arguments, "leader.log")).ok()
+        world.start(world.client_node(), &self.helper_program("/bin/sh".into(), arguments, "leader.log")).ok()
     }
 
     fn poll_leader_commands(&mut self, now: Time) {
@@ -187,7 +186,7 @@ impl<'a> VirtualCluster<'a> {
         self.commands.retain(|&(node, running, deadline)| {
             match world.exit(running) {
                 Some(exit) => {
-                    self.heard.push((node, NodeStatus { leads: exit == Exit::Code(0), ..NodeStatus::default() }))
+                    self.statuses.push((node, NodeStatus { leads: exit == Exit::Code(0), ..NodeStatus::default() }))
                 }
                 None if now >= deadline => _ = world.kill(running),
                 None => return true,
@@ -196,30 +195,30 @@ impl<'a> VirtualCluster<'a> {
         });
     }
 
-    /// What each node last said of itself.
+    /// The latest gauges of each node.
     pub(crate) fn gauges(&self) -> std::collections::BTreeMap<String, std::collections::BTreeMap<String, u64>> {
-        self.view.gauges()
+        self.leaders.gauges()
     }
 
-    /// Nodes that ended although no fault ended them, and panics in their logs.
+    /// Finds exits that no fault caused, panics in the logs, and violations of the stdio protocol.
     pub(crate) fn problems(&self) -> Vec<NodeProblem> {
         let shared = self.shared.borrow();
         let problem = |node: NodeId| {
-            let exit = shared.world.exit(self.running[node.index()]?).filter(|_| !self.view.is_away(node));
+            let exit = shared.world.exit(self.running[node.index()]?).filter(|_| !self.leaders.is_down(node));
             let excused = |line| self.without_disk.iter().any(|(other, lines)| *other == node && lines.contains(&line));
-            local_backend::logs::problem(node, &self.log(node), exit.map(told), excused)
+            local_backend::logs::problem(node, &self.log(node), exit.map(describe_exit), excused)
         };
         let violation =
             |(node, text): (NodeId, String)| NodeProblem { node: node.to_string(), text, ..NodeProblem::default() };
-        let breaches = shared.stdio.iter().flat_map(|stdio| stdio.router.violations());
-        NodeId::all(self.running.len()).filter_map(problem).chain(breaches.map(violation)).collect()
+        let violations = shared.stdio.iter().flat_map(|stdio| stdio.router.violations());
+        NodeId::all(self.running.len()).filter_map(problem).chain(violations.map(violation)).collect()
     }
 
     fn log(&self, node: NodeId) -> PathBuf {
         self.node_folder(node).join("log")
     }
 
-    /// A node cannot use its disk from now on, or can again.
+    /// Records that a node's disk has become unusable, or usable again.
     fn note_disk(&mut self, node: NodeId, usable: bool) {
         let lines = testbed::count_lines(&self.log(node)).unwrap_or(0);
         let open = self.without_disk.iter_mut().find(|(other, lines)| *other == node && lines.end == u64::MAX);
@@ -231,7 +230,7 @@ impl<'a> VirtualCluster<'a> {
     }
 
     fn kill(&mut self, node: NodeId) -> usize {
-        self.view.set_away(node, true);
+        self.leaders.set_down(node, true);
         let shared = &mut *self.shared.borrow_mut();
         if let Some(stdio) = &mut shared.stdio {
             stdio.router.node_stopped(node.index());
@@ -239,85 +238,81 @@ impl<'a> VirtualCluster<'a> {
         self.running[node.index()].map_or(0, |running| shared.world.kill(running))
     }
 
-    /// Changes a process or a machine, and says what is seen of that.
-    fn strike(&mut self, change: &FaultAction) -> FaultEvidence {
-        let seen = |holds, text: String| FaultEvidence { text, holds };
+    /// Applies an action to a process or a machine, and returns the evidence.
+    fn apply_to_node(&mut self, change: &FaultAction) -> FaultEvidence {
         match *change {
             FaultAction::Kill(node) => match self.kill(node) {
-                0 => seen(false, format!("{node} was not running")),
-                count => seen(true, format!("{node} is gone: {}", processes(count))),
+                0 => FaultEvidence::new(false, format!("{node} was not running")),
+                count => FaultEvidence::new(true, format!("{node} is gone: {}", processes(count))),
             },
             FaultAction::Wipe(node) => {
                 self.kill(node);
                 self.shared.borrow_mut().world.new_disk(node.index());
                 let data = self.node_folder(node).join("data");
                 let wiped = std::fs::remove_dir_all(&data).and_then(|()| std::fs::create_dir_all(&data));
-                seen(wiped.is_ok(), format!("{node} is down, its disk empty"))
+                FaultEvidence::new(wiped.is_ok(), format!("{node} is down, its disk empty"))
             }
             FaultAction::Start(node) => {
                 let started = self.start(node);
-                self.view.set_away(node, false);
+                self.leaders.set_down(node, false);
                 match started {
-                    Ok(()) => seen(true, format!("{node} runs again")),
-                    Err(error) => seen(false, format!("{node} does not start: {error}")),
+                    Ok(()) => FaultEvidence::new(true, format!("{node} runs again")),
+                    Err(error) => FaultEvidence::new(false, format!("{node} does not start: {error}")),
                 }
             }
             FaultAction::Pause(node) | FaultAction::Resume(node) => {
                 let paused = matches!(change, FaultAction::Pause(_));
-                self.view.set_away(node, paused);
+                self.leaders.set_down(node, paused);
                 let shared = &mut *self.shared.borrow_mut();
                 shared.world.pause(node.index(), paused);
                 let count = self.running[node.index()].map_or(0, |running| shared.world.processes(running));
                 let what = if paused { "stands still" } else { "goes on" };
-                seen(count > 0, format!("{node} {what}: {}", processes(count)))
+                FaultEvidence::new(count > 0, format!("{node} {what}: {}", processes(count)))
             }
             FaultAction::Machine { node, rule } => self.change_machine(node, rule),
-            _ => seen(false, format!("`{change}` is not possible here")),
+            _ => FaultEvidence::new(false, format!("`{change}` is not possible here")),
         }
     }
 
-    /// What the rule before did is the proof of it. A node that ended because its disk was full is
-    /// started again when there is room, as an operator would.
+    /// Sets a machine's rule; the evidence is what the previous rule did. A node that exited
+    /// because its disk was full is restarted once there is room, as an operator would do.
     fn change_machine(&mut self, node: NodeId, rule: MachineRule) -> FaultEvidence {
-        let struck = self.shared.borrow_mut().world.set_machine(node.index(), rule);
+        let stats = self.shared.borrow_mut().world.set_machine(node.index(), rule);
         self.note_disk(node, !rule.full);
         let exit = self.running[node.index()].and_then(|running| self.shared.borrow().world.exit(running));
-        if exit.is_some() && !rule.full && !self.view.is_away(node) && struck.is_some_and(|struck| struck.failed > 0) {
+        if exit.is_some() && !rule.full && !self.leaders.is_down(node) && stats.is_some_and(|stats| stats.failed > 0) {
             let started = self.start(node);
             let how = started.map_or_else(|error| format!("does not start: {error}"), |()| "was started again".into());
-            return FaultEvidence {
-                text: format!("{node} had ended because its disk was full, and {how}"),
-                holds: true,
-            };
+            return FaultEvidence::new(true, format!("{node} had ended because its disk was full, and {how}"));
         }
-        match struck {
-            None => FaultEvidence { text: format!("{node}: {rule}"), holds: true },
-            Some(struck) => FaultEvidence { text: format!("{node}: {rule}; before, {struck}"), holds: struck.is_any() },
+        match stats {
+            None => FaultEvidence::new(true, format!("{node}: {rule}")),
+            Some(stats) => FaultEvidence::new(stats.is_any(), format!("{node}: {rule}; before, {stats}")),
         }
     }
 
-    /// A disk begins to fail, or works again. A node that ended over it is started again then, as
-    /// an operator would.
+    /// Makes a disk fail or work again. A node that exited meanwhile is then restarted, as an
+    /// operator would do.
     fn change_disk(&mut self, node: NodeId, fails: bool) -> FaultEvidence {
         self.shared.borrow_mut().world.fail_disk(node.index(), fails);
         self.note_disk(node, !fails);
         let exit = self.running[node.index()].and_then(|running| self.shared.borrow().world.exit(running));
-        if fails || exit.is_none() || self.view.is_away(node) {
+        if fails || exit.is_none() || self.leaders.is_down(node) {
             let text = format!("{node}: its disk {}", if fails { "fails" } else { "works again" });
-            return FaultEvidence { text, holds: true };
+            return FaultEvidence::new(true, text);
         }
         let started = self.start(node);
         let how = started.map_or_else(|error| format!("does not start: {error}"), |()| "was started again".into());
-        FaultEvidence { text: format!("{node} had ended while its disk failed, and {how}"), holds: true }
+        FaultEvidence::new(true, format!("{node} had ended while its disk failed, and {how}"))
     }
 
-    fn operator(&mut self) -> &mut Solo<OperatorWires> {
+    fn admin_client(&mut self) -> &mut AdminClient<AdminTransport> {
         let (system, site, shared) = (self.system, self.site, &self.shared);
-        self.operator.get_or_insert_with(|| {
+        self.admin_client.get_or_insert_with(|| {
             let endpoints = system.deployment.endpoints(site);
             let nodes = endpoints.len();
-            let line = Dialer { shared: Rc::clone(shared), party: ConnectionOwner::Operator, endpoints };
-            Solo::new(system.client(u32::MAX, site), nodes, OperatorWires(line), DIAL)
+            let dialer = Dialer { shared: Rc::clone(shared), owner: ConnectionOwner::Admin, endpoints };
+            AdminClient::new(system.client(u32::MAX, site), nodes, AdminTransport(dialer), CONNECT_TIMEOUT)
         })
     }
 }
@@ -331,9 +326,9 @@ impl Cluster for VirtualCluster<'_> {
         self.running.len()
     }
 
-    fn change(&mut self, changes: &[FaultAction]) -> Vec<FaultEvidence> {
-        let mut seen = Vec::new();
-        for change in changes {
+    fn apply(&mut self, actions: &[FaultAction]) -> Vec<FaultEvidence> {
+        let mut evidence = Vec::new();
+        for change in actions {
             match *change {
                 FaultAction::Link { from, to, rule } => {
                     let shared = &mut *self.shared.borrow_mut();
@@ -342,16 +337,16 @@ impl Cluster for VirtualCluster<'_> {
                         None => shared.world.set_link(from.index(), to.index(), rule),
                     }
                 }
-                _ => seen.push(self.strike(change)),
+                _ => evidence.push(self.apply_to_node(change)),
             }
         }
-        seen
+        evidence
     }
 
     fn cut_power(&mut self, nodes: &[NodeId]) -> Vec<FaultEvidence> {
         let world = &mut self.shared.borrow_mut().world;
         let cut = |node: &NodeId| format!("{node} lost power: {}", world.cut_power(node.index()));
-        nodes.iter().map(cut).map(|text| FaultEvidence { text, holds: true }).collect()
+        nodes.iter().map(cut).map(|text| FaultEvidence::new(true, text)).collect()
     }
 
     fn fail_disks(&mut self, nodes: &BTreeSet<NodeId>) -> Vec<FaultEvidence> {
@@ -370,7 +365,7 @@ impl Cluster for VirtualCluster<'_> {
             if let Some(stdio) = &shared.stdio {
                 return ((from, to), stdio.router.counters(from.index(), to.index()));
             }
-            let counts = shared.world.counts(from.index(), to.index());
+            let counts = shared.world.link_stats(from.index(), to.index());
             let counters = LinkCounters {
                 forwarded: counts.passed,
                 dropped: counts.lost,
@@ -386,43 +381,43 @@ impl Cluster for VirtualCluster<'_> {
         links.filter(|(from, to)| from != to).map(counted).collect()
     }
 
-    fn carries_messages(&self) -> bool {
+    fn routes_messages(&self) -> bool {
         self.shared.borrow().stdio.is_some()
     }
 
     fn leader(&mut self) -> Option<NodeId> {
-        self.view.leader()
+        self.leaders.leader()
     }
 
     fn expects_leader(&self) -> bool {
         self.system.info().reports_leader
     }
 
-    fn elected(&mut self) -> Vec<LeaderRecord> {
-        self.view.take_elected()
+    fn leader_changes(&mut self) -> Vec<LeaderRecord> {
+        self.leaders.take_changes()
     }
 
-    fn administer(&mut self, action: Action, limit: Time) {
-        self.orders += 1;
-        let (token, now) = (Token(self.orders), self.now());
+    fn administer(&mut self, action: AdminAction, deadline: Time) {
+        self.admin_count += 1;
+        let (token, now) = (Token(self.admin_count), self.now());
         let begun = AdminOperation::begun(action, now);
-        // A connection that cannot be made is told to the client, which says so in its answer.
-        let _ = self.operator().administer(token, action, Target::Leader);
-        self.asked = Some((token, begun, limit));
+        // The client learns of a failed connect and reports it in its completion.
+        let _ = self.admin_client().administer(token, action, Target::Leader);
+        self.pending_admin = Some((token, begun, deadline));
     }
 
-    fn administered(&mut self) -> Option<AdminOperation> {
+    fn take_admin_result(&mut self) -> Option<AdminOperation> {
         let now = self.now();
-        let answer = self.operator().poll().ok().flatten();
-        let (token, mut operation, limit) = self.asked.take()?;
+        let answer = self.admin_client().poll().ok().flatten();
+        let (token, mut operation, deadline) = self.pending_admin.take()?;
         let completion = match answer {
             Some((of, completion)) if of == token => completion,
-            _ if now >= limit => {
-                let _ = self.operator().abandon(token);
+            _ if now >= deadline => {
+                let _ = self.admin_client().abandon(token);
                 Completion::info(ErrorKind::Timeout)
             }
             _ => {
-                self.asked = Some((token, operation, limit));
+                self.pending_admin = Some((token, operation, deadline));
                 return None;
             }
         };
@@ -435,8 +430,8 @@ fn processes(count: usize) -> String {
     if count == 1 { "1 process".into() } else { format!("{count} processes") }
 }
 
-/// How a program ended, in words.
-pub(crate) fn told(exit: Exit) -> String {
+/// Describes an exit status.
+pub(crate) fn describe_exit(exit: Exit) -> String {
     match exit {
         Exit::Code(code) => format!("exit code {code}"),
         Exit::Signal(signal) => format!("signal {signal}"),

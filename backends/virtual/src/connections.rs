@@ -1,4 +1,5 @@
-//! The traced world, and who of us has which connection in it.
+//! The state that the parts of a virtual run share: the program host, and assize's own connections
+//! to the nodes. It routes each readiness event to the connection's owner.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -7,142 +8,141 @@ use std::net::SocketAddr;
 use std::rc::Rc;
 
 use base::Time;
-use load::Ready;
-use tracer::{Event, Line};
+use load::Readiness;
+use tracer::{ConnectionId, Event};
 
 use crate::host::ProgramHost;
 use crate::stdio::StdioLinks;
 
-/// Who speaks to the servers.
+/// The part of assize that uses a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum ConnectionOwner {
     /// The load engine.
     Load,
-    /// The operator.
-    Operator,
-    /// Whoever asks nodes who they are.
-    Watch,
+    /// The admin client.
+    Admin,
+    /// Readiness and leader probes.
+    Probe,
 }
 
-/// How far a call has come.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ConnectionState {
-    Calling,
+    Connecting,
     Up,
     Refused,
 }
 
-struct Owned {
-    party: ConnectionOwner,
+struct OwnedConnection {
+    owner: ConnectionOwner,
     data: u64,
-    standing: ConnectionState,
+    state: ConnectionState,
 }
 
-/// The world and the connections of the bench.
+/// The program host and assize's connections in it.
 pub(crate) struct SharedState {
     pub(crate) world: ProgramHost,
-    lines: BTreeMap<Line, Owned>,
-    ready: Vec<(ConnectionOwner, Ready)>,
-    /// If the nodes have no sockets.
+    connections: BTreeMap<ConnectionId, OwnedConnection>,
+    ready: Vec<(ConnectionOwner, Readiness)>,
+    /// Present if the nodes have no sockets.
     pub(crate) stdio: Option<StdioLinks>,
 }
 
 impl SharedState {
     pub(crate) fn new(world: ProgramHost, stdio: Option<StdioLinks>) -> SharedState {
-        SharedState { world, lines: BTreeMap::new(), ready: Vec::new(), stdio }
+        SharedState { world, connections: BTreeMap::new(), ready: Vec::new(), stdio }
     }
 
-    /// Calls a node.
-    pub(crate) fn call(&mut self, to: SocketAddr, party: ConnectionOwner, data: u64) -> Line {
+    /// Connects to a node.
+    pub(crate) fn connect(&mut self, to: SocketAddr, owner: ConnectionOwner, data: u64) -> ConnectionId {
         let SocketAddr::V4(to) = to else { unreachable!("nodes have addresses of version 4 here") };
-        let line = self.world.call(to);
-        self.lines.insert(line, Owned { party, data, standing: ConnectionState::Calling });
-        line
+        let id = self.world.connect(to);
+        self.connections.insert(id, OwnedConnection { owner, data, state: ConnectionState::Connecting });
+        id
     }
 
-    /// A connection to a program that was started to be spoken to.
-    pub(crate) fn adopt(&mut self, line: Line, party: ConnectionOwner, data: u64) {
-        self.lines.insert(line, Owned { party, data, standing: ConnectionState::Up });
+    /// Registers the standard input and output of a client program as a connection.
+    pub(crate) fn adopt(&mut self, id: ConnectionId, owner: ConnectionOwner, data: u64) {
+        self.connections.insert(id, OwnedConnection { owner, data, state: ConnectionState::Up });
     }
 
-    pub(crate) fn standing(&self, line: Line) -> ConnectionState {
+    pub(crate) fn state(&self, id: ConnectionId) -> ConnectionState {
         if self.stdio.is_some() {
             return ConnectionState::Up;
         }
-        self.lines.get(&line).map_or(ConnectionState::Refused, |owned| owned.standing)
+        self.connections.get(&id).map_or(ConnectionState::Refused, |owned| owned.state)
     }
 
-    /// Writes on a connection of ours. False if it is over.
-    pub(crate) fn say(&mut self, line: Line, bytes: &[u8]) -> bool {
+    /// Writes to a connection. Returns false if it is closed.
+    pub(crate) fn send(&mut self, id: ConnectionId, bytes: &[u8]) -> bool {
         let now = self.world.now();
-        self.stdio.as_mut().is_some_and(|stdio| stdio.say(now, line, bytes)) || self.world.say(line, bytes)
+        self.stdio.as_mut().is_some_and(|stdio| stdio.send(now, id, bytes)) || self.world.send(id, bytes)
     }
 
-    /// Reads what has come on a connection of ours, as [`ProgramHost::hear`].
-    pub(crate) fn hear(&mut self, line: Line, buffer: &mut [u8]) -> io::Result<Option<usize>> {
-        match self.stdio.as_mut().and_then(|stdio| stdio.read(line, buffer)) {
+    /// Reads from a connection; `None` if nothing has arrived.
+    pub(crate) fn receive(&mut self, id: ConnectionId, buffer: &mut [u8]) -> io::Result<Option<usize>> {
+        match self.stdio.as_mut().and_then(|stdio| stdio.read(id, buffer)) {
             Some(length) => Ok((length > 0).then_some(length)),
-            None => self.world.hear(line, buffer),
+            None => self.world.receive(id, buffer),
         }
     }
 
-    pub(crate) fn drop_line(&mut self, line: Line) {
-        if self.stdio.as_mut().is_some_and(|stdio| stdio.leave(line)) {
+    pub(crate) fn close(&mut self, id: ConnectionId) {
+        if self.stdio.as_mut().is_some_and(|stdio| stdio.close(id)) {
             return;
         }
-        self.lines.remove(&line);
-        self.world.drop_line(line);
+        self.connections.remove(&id);
+        self.world.close(id);
     }
 
-    /// Lets time pass until then, or until something concerns one of us.
+    /// Advances time to `until`, or until one of our connections has an event.
     pub(crate) fn run_until(&mut self, until: Time) -> io::Result<()> {
         let next = self.stdio.as_ref().and_then(|stdio| stdio.router.next_delivery());
         self.world.run_until(next.map_or(until, |next| next.min(until)))?;
         while let Some(event) = self.world.take_event() {
-            if let (Event::Heard(line), Some(stdio)) = (event, &mut self.stdio)
-                && stdio.hear(&mut self.world, line)
+            if let (Event::Heard(id), Some(stdio)) = (event, &mut self.stdio)
+                && stdio.read_node_output(&mut self.world, id)
             {
                 continue;
             }
-            let (line, standing) = match event {
-                Event::Up(line) => (line, ConnectionState::Up),
-                Event::Refused(line) => (line, ConnectionState::Refused),
-                Event::Heard(line) => (line, ConnectionState::Up),
-                // Whoever waits for a program asks for its exit.
+            let (id, state) = match event {
+                Event::Up(id) => (id, ConnectionState::Up),
+                Event::Refused(id) => (id, ConnectionState::Refused),
+                Event::Heard(id) => (id, ConnectionState::Up),
+                // Exits are polled by whoever waits for them.
                 Event::Ended(_) => continue,
             };
-            let gone = standing == ConnectionState::Refused || self.world.is_over(line);
-            let Some(owned) = self.lines.get_mut(&line) else { continue };
-            owned.standing = standing;
+            let gone = state == ConnectionState::Refused || self.world.is_closed(id);
+            let Some(owned) = self.connections.get_mut(&id) else { continue };
+            owned.state = state;
             let readable = matches!(event, Event::Heard(_));
-            self.ready.push((owned.party, Ready { data: owned.data, readable, writable: true, gone }));
+            self.ready.push((owned.owner, Readiness { data: owned.data, readable, writable: true, gone }));
         }
         if let Some(stdio) = &mut self.stdio {
             let mut ready = Vec::new();
-            stdio.carry(&mut self.world, &mut ready);
+            stdio.deliver(&mut self.world, &mut ready);
             self.ready.extend(ready.into_iter().map(|ready| (ConnectionOwner::Load, ready)));
         }
         Ok(())
     }
 
-    /// What there is to do for one of us.
-    pub(crate) fn take_ready(&mut self, party: ConnectionOwner, ready: &mut Vec<Ready>) {
-        ready.extend(self.ready.extract_if(.., |(of, _)| *of == party).map(|(_, ready)| ready));
+    /// Takes the readiness events of one owner.
+    pub(crate) fn take_ready(&mut self, owner: ConnectionOwner, ready: &mut Vec<Readiness>) {
+        ready.extend(self.ready.extract_if(.., |(of, _)| *of == owner).map(|(_, ready)| ready));
     }
 
-    pub(crate) fn has_ready(&self, party: ConnectionOwner) -> bool {
-        self.ready.iter().any(|(of, _)| *of == party)
+    pub(crate) fn has_ready(&self, owner: ConnectionOwner) -> bool {
+        self.ready.iter().any(|(of, _)| *of == owner)
     }
 }
 
-/// A connection that ends when it is dropped.
+/// A connection that closes when it is dropped.
 pub(crate) struct Connection {
-    pub(crate) line: Line,
+    pub(crate) id: ConnectionId,
     pub(crate) shared: Rc<RefCell<SharedState>>,
 }
 
 impl Drop for Connection {
     fn drop(&mut self) {
-        self.shared.borrow_mut().drop_line(self.line);
+        self.shared.borrow_mut().close(self.id);
     }
 }

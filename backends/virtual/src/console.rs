@@ -1,18 +1,14 @@
-//! What is printed about nodes without sockets while they run: their standard error and their messages if
-//! the plan asks for that, and a warning if they spin. None of it goes into the report.
+//! Prints the standard error and the messages of nodes without sockets while they run, if the plan
+//! enables that, and warns of nodes that spin. None of it goes into the report.
 
 use std::fs::File;
 use std::io::{BufRead, BufReader};
 use std::path::PathBuf;
 
 use base::{NodeId, Time};
-use sut::System;
-use sut::{LogSettings, MessageRecord};
-
-use runner::Event;
-use runner::Journal;
 use runner::folder::Folder;
-use sut::RunError;
+use runner::{Event, Journal};
+use sut::{LogSettings, MessageRecord, RunError, System};
 
 /// A system call takes a microsecond of virtual time. Nodes spin if calls take more than half of
 /// the time, and there are more than starting any runtime needs.
@@ -82,7 +78,7 @@ impl Console {
         self.may_warn = false;
         let text = "a node seems to loop without waiting, which is very slow in virtual time; let it block or sleep, \
                     or try `--clock real`";
-        journal.tell(Event::Note { text: text.into() })
+        journal.emit(Event::Note { text: text.into() })
     }
 }
 
@@ -101,5 +97,5 @@ impl FollowedLog {
 fn print(journal: &mut Journal<'_>, at: Time, text: &str) -> Result<(), RunError> {
     // A node must not control the terminal.
     let text = plan::secret::redact(text).replace(char::is_control, " ");
-    journal.tell(Event::Note { text: format!("{:.3} s {text}", at.seconds()) })
+    journal.emit(Event::Note { text: format!("{:.3} s {text}", at.seconds()) })
 }

@@ -1,33 +1,33 @@
-//! Whether a run repeats, and what it is compared by.
+//! Records whether a virtual run is repeatable, and the checkpoints by which two runs are compared.
 
-use tracer::Doubt;
+use runner::Journal;
+use sut::RunError;
+use tracer::Nondeterminism;
 
 use crate::checkpoints::Checkpoints;
 use crate::host::ProgramHost;
-use runner::Journal;
-use sut::RunError;
 
-/// Why the same seed may give another run, if it may: what happened first, where and when.
-pub(crate) fn of(world: &ProgramHost, nodes: usize) -> Option<String> {
-    let (at, node, doubt) = world.doubt()?;
-    let why = match doubt {
-        Doubt::Computed => "computed for two seconds without a call and was interrupted",
-        Doubt::Slept => "slept in a call that only the kernel ends",
+/// Describes the first source of nondeterminism in the run, if there was one.
+pub(crate) fn describe(world: &ProgramHost, nodes: usize) -> Option<String> {
+    let (at, node, nondeterminism) = world.nondeterminism()?;
+    let why = match nondeterminism {
+        Nondeterminism::Computed => "computed for two seconds without a call and was interrupted",
+        Nondeterminism::Slept => "slept in a call that only the kernel ends",
     };
     Some(format!("a thread of {} {why}, at {at}", tracer::name(node, nodes)))
 }
 
-/// Writes both into the run folder.
-pub(crate) fn write_down(world: &ProgramHost, nodes: usize, journal: &mut Journal<'_>) -> Result<(), RunError> {
-    journal.metrics.may_differ = of(world, nodes);
+/// Writes that and the checkpoints into the run folder.
+pub(crate) fn record(world: &ProgramHost, nodes: usize, journal: &mut Journal<'_>) -> Result<(), RunError> {
+    journal.metrics.may_differ = describe(world, nodes);
     if let Some(why) = journal.metrics.may_differ.clone() {
         journal.note(format!("the same seed may give another run: {why}"))?;
     }
-    let (step, marks) = world.marks();
-    let trail = Checkpoints {
+    let (step, marks) = world.checkpoints();
+    let checkpoints = Checkpoints {
         step,
         nodes: (0..=nodes).map(|node| tracer::name(node, nodes)).collect(),
         marks: marks.iter().map(|mark| (mark.at, mark.prints.clone())).collect(),
     };
-    trail.write(journal.folder())
+    checkpoints.write(journal.folder())
 }

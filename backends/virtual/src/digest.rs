@@ -1,20 +1,20 @@
-//! What two runs are compared by: one number for all that clients saw and all that faults did.
+//! The digest of a virtual run: one hash of its history and its faults. Two runs with the same
+//! digest looked the same to their clients.
 
 use std::hash::Hasher;
 
 use base::Fingerprint;
-
 use runner::folder::Folder;
 use sut::RunError;
 
-/// The file beside `plan.toml`.
+/// The name of the file in the run folder.
 pub const FILE: &str = "digest";
 
 /// The digest of a run.
 ///
 /// # Errors
 /// If its records cannot be read.
-pub fn of(folder: &Folder) -> Result<String, RunError> {
+pub fn compute(folder: &Folder) -> Result<String, RunError> {
     let history =
         history::History::open(folder.file("history")).map_err(|error| RunError::History(error.to_string()))?;
     let faults = std::fs::read(folder.file("faults.jsonl"))?;
@@ -24,7 +24,7 @@ pub fn of(folder: &Folder) -> Result<String, RunError> {
     Ok(format!("{:016x}", digest.finish()))
 }
 
-/// Writes it beside the plan.
+/// Writes the digest into the run folder.
 pub(crate) fn write(folder: &Folder) -> Result<(), RunError> {
-    Ok(folder.write(FILE, format!("{}\n", of(folder)?).as_bytes())?)
+    Ok(folder.write(FILE, format!("{}\n", compute(folder)?).as_bytes())?)
 }

@@ -1,51 +1,44 @@
-//! How time passes for everybody: for the servers, for who asks them, and for what the plan lets
-//! happen beside the load.
+//! The event loop of a virtual run: advances servers, clients and scheduled faults, and writes the
+//! nodes' log lines and messages into the run folder.
 
 use std::cell::RefCell;
 use std::rc::Rc;
 use std::time::Duration;
 
 use base::{NodeId, Time};
-use sut::{MessageRecord, ReadinessProbe};
-use tracer::{Exit, Running};
+use runner::folder::JsonLinesFile;
+use runner::{Cluster as _, FaultScheduler, Journal, OutputLine, POLL_INTERVAL, Stop};
+use sut::{MessageRecord, ReadinessProbe, RunError};
+use tracer::{Exit, ProgramId};
 
-use crate::cluster::{VirtualCluster, told};
+use crate::cluster::{VirtualCluster, describe_exit};
 use crate::connections::{ConnectionOwner, SharedState};
 use crate::console::Console;
 use crate::determinism;
 use crate::probes::PendingProbe;
-use runner::Cluster as _;
-use runner::Journal;
-use runner::OutputLine;
-use runner::Stop;
-use runner::folder::Lines;
-use runner::{FaultScheduler, POLL_INTERVAL};
-use sut::RunError;
 
-/// How long to wait between two looks whether a node serves, at most.
-const LONGEST_PAUSE: Duration = Duration::from_millis(500);
+/// The longest pause between two readiness probes.
+const MAX_POLL_INTERVAL: Duration = Duration::from_millis(500);
 
-/// Most bytes of messages that are kept of a run: a folder should stay small, however much nodes
-/// talk.
-const MOST_CARRIED: usize = 64 << 20;
+/// The limit of `messages.jsonl`, so that the run folder stays small.
+const MAX_MESSAGE_LOG_BYTES: usize = 64 << 20;
 
 /// How often replicas that run by the real clock are probed for convergence.
 const PROBE_INTERVAL: Duration = Duration::from_millis(150);
 
-/// A run under way.
+/// The state of a run in progress.
 pub(crate) struct VirtualRun<'a, 'j> {
     pub(crate) nodes: VirtualCluster<'a>,
     pub(crate) scheduler: FaultScheduler,
     pub(crate) journal: &'a mut Journal<'j>,
     stop: &'a Stop,
     shared: Rc<RefCell<SharedState>>,
-    said: Lines,
-    /// What became of messages, if there is a courier; and how many bytes of that may still be
-    /// written.
-    carried: Option<(Lines, usize)>,
+    output_log: JsonLinesFile,
+    /// For nodes without sockets: `messages.jsonl`, and how many more bytes it may take.
+    message_log: Option<(JsonLinesFile, usize)>,
     console: Console,
-    /// What ended the run in the middle of a wait.
-    pub(crate) trouble: Option<RunError>,
+    /// The error that ended the run while the load engine was waiting.
+    pub(crate) error: Option<RunError>,
 }
 
 impl<'a, 'j> VirtualRun<'a, 'j> {
@@ -55,31 +48,31 @@ impl<'a, 'j> VirtualRun<'a, 'j> {
         journal: &'a mut Journal<'j>,
         stop: &'a Stop,
     ) -> Result<VirtualRun<'a, 'j>, RunError> {
-        let said = journal.folder().append(OutputLine::FILE)?;
+        let output_log = journal.folder().append(OutputLine::FILE)?;
         let shared = Rc::clone(&nodes.shared);
-        let messages = || journal.folder().append(MessageRecord::FILE);
-        let has_courier = shared.borrow().stdio.is_some();
-        let carried = has_courier.then(messages).transpose()?.map(|lines| (lines, MOST_CARRIED));
+        let open_log = || journal.folder().append(MessageRecord::FILE);
+        let has_router = shared.borrow().stdio.is_some();
+        let message_log = has_router.then(open_log).transpose()?.map(|lines| (lines, MAX_MESSAGE_LOG_BYTES));
         let console = Console::new(nodes.system, journal.folder());
-        Ok(VirtualRun { nodes, scheduler, journal, stop, shared, said, carried, console, trouble: None })
+        Ok(VirtualRun { nodes, scheduler, journal, stop, shared, output_log, message_log, console, error: None })
     }
 
-    /// Lets time pass until then; if the load listens, only until there is something for it.
-    pub(crate) fn pass(&mut self, until: Time, listening: bool) -> Result<(), RunError> {
+    /// Advances time to `until`. With `wake_load`, returns as soon as the load has an event.
+    pub(crate) fn advance(&mut self, until: Time, wake_load: bool) -> Result<(), RunError> {
         loop {
             if self.stop.is_set() {
                 let folder = self.journal.folder().path().display().to_string();
                 return Err(RunError::Interrupted { folder });
             }
             self.journal.set_now(self.nodes.now());
-            self.nodes.watch();
+            self.nodes.poll_leader();
             self.scheduler.run_due(&mut self.nodes, self.journal)?;
             let now = self.nodes.now();
-            if now >= until || (listening && self.shared.borrow().has_ready(ConnectionOwner::Load)) {
-                self.write_carried()?;
-                return self.write_said();
+            if now >= until || (wake_load && self.shared.borrow().has_ready(ConnectionOwner::Load)) {
+                self.write_messages()?;
+                return self.write_output();
             }
-            let next = until.min(self.scheduler.next()).min(self.nodes.next_look()).max(Time(now.0 + 1));
+            let next = until.min(self.scheduler.next()).min(self.nodes.next_probe()).max(Time(now.0 + 1));
             let mut shared = self.shared.borrow_mut();
             shared.run_until(next)?;
             if let Some(why) = shared.stdio.as_ref().and_then(|stdio| stdio.router.fatal_error()) {
@@ -91,11 +84,10 @@ impl<'a, 'j> VirtualRun<'a, 'j> {
         }
     }
 
-    /// Lets time pass until then. Real time is the user's, so it passes only until all replicas have
-    /// converged.
+    /// Runs the settle phase. By the wall clock it ends early once all replicas have converged.
     pub(crate) fn settle(&mut self, until: Time) -> Result<(), RunError> {
         if self.shared.borrow().world.world().is_some() {
-            return self.pass(until, false);
+            return self.advance(until, false);
         }
         loop {
             let now = self.nodes.now();
@@ -104,41 +96,42 @@ impl<'a, 'j> VirtualRun<'a, 'j> {
             if converged || now >= until {
                 return Ok(());
             }
-            self.pass(until.min(now + PROBE_INTERVAL), false)?;
+            self.advance(until.min(now + PROBE_INTERVAL), false)?;
         }
     }
 
-    fn write_carried(&mut self) -> Result<(), RunError> {
-        let carried = self.shared.borrow_mut().stdio.as_mut().map(|stdio| stdio.router.take_log());
-        self.console.print_messages(carried.as_deref().unwrap_or_default(), self.journal)?;
-        if let (Some((lines, room)), Some(carried)) = (&mut self.carried, carried.filter(|carried| !carried.is_empty()))
+    fn write_messages(&mut self) -> Result<(), RunError> {
+        let messages = self.shared.borrow_mut().stdio.as_mut().map(|stdio| stdio.router.take_log());
+        self.console.print_messages(messages.as_deref().unwrap_or_default(), self.journal)?;
+        if let (Some((lines, room)), Some(messages)) =
+            (&mut self.message_log, messages.filter(|messages| !messages.is_empty()))
             && *room > 0
         {
-            let carried: Vec<_> = carried.into_iter().map(runner::secrets::Redact::redacted).collect();
-            *room = room.saturating_sub(lines.push_all(&carried)?);
+            let messages: Vec<_> = messages.into_iter().map(runner::secrets::Redact::redacted).collect();
+            *room = room.saturating_sub(lines.push_all(&messages)?);
         }
         Ok(())
     }
 
-    fn write_said(&mut self) -> Result<(), RunError> {
+    fn write_output(&mut self) -> Result<(), RunError> {
         self.console.print_stderr(self.nodes.now(), self.journal)?;
-        let (lines, nodes) = (self.shared.borrow_mut().world.take_said(), self.nodes.nodes());
+        let (lines, nodes) = (self.shared.borrow_mut().world.take_log_lines(), self.nodes.nodes());
         for line in lines {
             let node = tracer::name(line.node, nodes);
-            self.said.push(&OutputLine::new(line.at, node, &line.text))?;
+            self.output_log.push(&OutputLine::new(line.at, node, &line.text))?;
         }
         Ok(())
     }
 
-    /// Starts every node and waits until all serve.
+    /// Starts every node and waits until all are ready.
     pub(crate) fn start_all(&mut self) -> Result<(), RunError> {
         let count = self.nodes.nodes();
         for node in NodeId::all(count) {
             self.nodes.start(node)?;
         }
-        let limit = self.nodes.now() + self.nodes.system.info().start_timeout;
+        let deadline = self.nodes.now() + self.nodes.system.info().start_timeout;
         for node in NodeId::all(count) {
-            // Each look may start a program, which takes more real time than virtual.
+            // Backs off, because each probe may start a program, which costs real time.
             let mut pause = POLL_INTERVAL;
             while let Err(why) = self.try_ready(node)? {
                 if let Some((node, exit)) = self.nodes.ended() {
@@ -148,70 +141,72 @@ impl<'a, 'j> VirtualRun<'a, 'j> {
                         }
                         _ => "",
                     };
-                    return Err(self.nodes.not_up(node, &format!("ended with {}{background}", told(exit))));
+                    return Err(self
+                        .nodes
+                        .start_error(node, &format!("ended with {}{background}", describe_exit(exit))));
                 }
-                if self.nodes.now() >= limit {
-                    let doubt = determinism::of(&self.shared.borrow().world, count);
-                    let doubt = doubt.map(|doubt| format!("; {doubt}")).unwrap_or_default();
-                    return Err(self.nodes.not_up(node, &format!("did not come up in time: {why}{doubt}")));
+                if self.nodes.now() >= deadline {
+                    let cause = determinism::describe(&self.shared.borrow().world, count);
+                    let cause = cause.map(|cause| format!("; {cause}")).unwrap_or_default();
+                    return Err(self.nodes.start_error(node, &format!("did not come up in time: {why}{cause}")));
                 }
-                self.pass(self.nodes.now() + pause, false)?;
-                pause = LONGEST_PAUSE.min(2 * pause);
+                self.advance(self.nodes.now() + pause, false)?;
+                pause = MAX_POLL_INTERVAL.min(2 * pause);
             }
         }
         let now = self.nodes.now();
         self.journal.set_now(now);
-        self.journal.tell(runner::Event::Ready { seconds: now.seconds() })
+        self.journal.emit(runner::Event::Ready { seconds: now.seconds() })
     }
 
-    /// Asks a node once whether it serves. Why not, if it does not.
+    /// Probes a node once. The inner error says why it is not ready.
     fn try_ready(&mut self, node: NodeId) -> Result<Result<(), String>, RunError> {
         if let Some(stdio) = &self.shared.borrow().stdio {
             return Ok(stdio.router.ready(node.index()));
         }
         match self.nodes.system.deployment.readiness_probe(node, self.nodes.site) {
-            Some(ReadinessProbe::Request(question)) => {
-                let mut asking = PendingProbe::new(question, &self.shared);
+            Some(ReadinessProbe::Request(probe)) => {
+                let mut pending = PendingProbe::new(probe, &self.shared);
                 loop {
-                    if let Some(answer) = asking.poll() {
+                    if let Some(answer) = pending.poll() {
                         return Ok(answer);
                     }
-                    self.pass(self.nodes.now() + POLL_INTERVAL / 10, false)?;
+                    self.advance(self.nodes.now() + POLL_INTERVAL / 10, false)?;
                 }
             }
             Some(ReadinessProbe::Command(line)) => {
-                let program = self.nodes.bench_program("/bin/sh".into(), vec!["-c".into(), line.clone()], "ready.log");
+                let program = self.nodes.helper_program("/bin/sh".into(), vec!["-c".into(), line.clone()], "ready.log");
                 let log_start = program.log.metadata().map_or(0, |log| log.len());
-                let bench = self.shared.borrow().world.bench();
-                let running = self.shared.borrow_mut().world.start(bench, &program)?;
+                let client_node = self.shared.borrow().world.client_node();
+                let running = self.shared.borrow_mut().world.start(client_node, &program)?;
                 let exit = self.wait_for(running)?;
                 if exit == Exit::Code(0) {
                     return Ok(Ok(()));
                 }
-                self.write_said()?;
+                self.write_output()?;
                 let output: String = runner::folder::log_tail(&program.log, log_start, 8)
                     .iter()
                     .map(|line| format!("\n{line}"))
                     .collect();
-                Ok(Err(format!("`{line}` ended with {}{output}", told(exit))))
+                Ok(Err(format!("`{line}` ended with {}{output}", describe_exit(exit))))
             }
             _ => Ok(Err(ReadinessProbe::NONE.into())),
         }
     }
 
-    fn wait_for(&mut self, running: Running) -> Result<Exit, RunError> {
+    fn wait_for(&mut self, running: ProgramId) -> Result<Exit, RunError> {
         loop {
             if let Some(exit) = self.shared.borrow().world.exit(running) {
                 return Ok(exit);
             }
-            self.pass(self.nodes.now() + POLL_INTERVAL / 10, false)?;
+            self.advance(self.nodes.now() + POLL_INTERVAL / 10, false)?;
         }
     }
 
-    /// Writes down what is left to say of the nodes.
+    /// Flushes the logs and records the problems of the nodes.
     pub(crate) fn finish(mut self) {
-        let _ = self.write_carried();
-        let _ = self.write_said();
+        let _ = self.write_messages();
+        let _ = self.write_output();
         self.journal.set_now(self.nodes.now());
         self.journal.metrics.problems = self.nodes.problems();
     }

@@ -1,10 +1,9 @@
-//! A run of real programs in virtual time: the same plan, clients, faults and judgement as a real
-//! run, with unmodified servers whose clock, network and disk are ours. One seed gives the same
-//! history, byte for byte.
+//! The backend that runs unmodified programs in virtual time (`testbed = "virtual"`). The crate
+//! `tracer` controls their clock, network and disk, while the plan, clients, faults and checks are
+//! those of a real run. One seed gives the same history, byte for byte.
 //!
-//! Conductor, clients and tracer take turns on one thread. The load engine gets its connections and
-//! its clock from the `connections`; whenever it waits, time passes for the servers,
-//! and what is due beside the load happens at its exact moment.
+//! The runner, the clients and the tracer take turns on one thread. Whenever the load engine waits
+//! (`transport`), the `event_loop` advances the servers and applies each fault at its exact time.
 
 #![forbid(unsafe_code)]
 
@@ -30,10 +29,11 @@ use self::event_loop::VirtualRun;
 use self::host::ProgramHost;
 use self::stages::VirtualStages;
 use self::stdio::StdioLinks;
-use self::transport::{Dialer, LoadWires, MakeProgram};
+use self::transport::{Dialer, LoadTransport, MakeProgram};
 
 pub mod checkpoints;
 mod cluster;
+mod compat;
 mod connections;
 mod console;
 mod determinism;
@@ -49,8 +49,8 @@ mod transport;
 /// The name of this testbed.
 pub const NAME: &str = "virtual";
 
-/// Where nodes that read and write lines run by this machine's clock.
-const BY_THE_CLOCK: &str = "loopback";
+/// The testbed on which nodes without sockets run by the wall clock.
+const WALL_CLOCK_TESTBED: &str = "loopback";
 
 /// The registry entry of `testbed = "virtual"`.
 pub const BACKEND: BackendKind = {
@@ -64,11 +64,12 @@ pub const BACKEND: BackendKind = {
     kind
 };
 
-/// The registry entry of `testbed = "loopback"` for nodes without sockets: the same event loop, with
-/// ordinary processes and the wall clock.
+/// The registry entry of `testbed = "loopback"` for nodes without sockets: the same event loop,
+/// with ordinary processes and the wall clock.
 pub const WALL_CLOCK: BackendKind = {
-    let mut kind =
-        BackendKind::new(BY_THE_CLOCK, "processes with pipes, by the wall clock", |_, _| Box::new(WallClockBackend));
+    let mut kind = BackendKind::new(WALL_CLOCK_TESTBED, "processes with pipes, by the wall clock", |_, _| {
+        Box::new(WallClockBackend)
+    });
     kind.transports = &[Transport::Stdio];
     kind
 };
@@ -104,19 +105,19 @@ impl Backend for VirtualBackend {
     }
 }
 
-/// How the world behaves where no fault says otherwise: the section `[virtual]`.
+/// The virtual backend, with the settings of `[virtual]`: network and disks without faults.
 #[derive(Clone, Debug, PartialEq)]
 pub struct VirtualBackend {
     /// How long bytes take from one node to another.
     pub latency: DurationRange,
     /// How long a disk takes to make writes durable.
     pub sync: DurationRange,
-    /// Whether the seed says which thread goes on after any call, or they take turns.
+    /// Whether the seed picks the next thread after each system call; otherwise threads take turns.
     pub shuffle: bool,
 }
 
 impl Default for VirtualBackend {
-    /// A data centre, as in the simulated world.
+    /// A data centre, as in the simulated backend.
     fn default() -> Self {
         let us = |min, max| DurationRange { min: Duration::from_micros(min), max: Duration::from_micros(max) };
         VirtualBackend { latency: us(50, 500), sync: us(200, 2_000), shuffle: false }
@@ -124,7 +125,7 @@ impl Default for VirtualBackend {
 }
 
 impl VirtualBackend {
-    /// Reads the section. What is wrong is reported to the table.
+    /// Reads the section, and reports errors to the table.
     pub fn from_plan(table: &Table<'_>) -> VirtualBackend {
         let VirtualBackend { latency, sync, .. } = VirtualBackend::default();
         VirtualBackend {
@@ -134,48 +135,48 @@ impl VirtualBackend {
         }
     }
 
-    /// What a reader of the report should know.
-    fn note(&self, protocol: Option<&dyn StdioProtocol>, by_the_clock: bool) -> String {
+    /// A note for the report.
+    fn note(&self, protocol: Option<&dyn StdioProtocol>, wall_clock: bool) -> String {
         if let Some(protocol) = protocol {
             let clock =
-                if by_the_clock { "by this machine's clock" } else { "virtual time, in which computing takes none" };
+                if wall_clock { "by this machine's clock" } else { "virtual time, in which computing takes none" };
             return format!("{clock}: a message takes {} between nodes on average", show_duration(protocol.latency()));
         }
-        let told = |range: DurationRange| format!("{} to {}", show_duration(range.min), show_duration(range.max));
+        let show_range = |range: DurationRange| format!("{} to {}", show_duration(range.min), show_duration(range.max));
         format!(
-            "virtual time: latencies and rates are those that were asked for (`[virtual]`: {} between nodes, {} a sync), not this machine's; \
+            "virtual time: latencies and rates are those of the settings (`[virtual]`: {} between nodes, {} a sync), not this machine's; \
              computing takes no time",
-            told(self.latency),
-            told(self.sync)
+            show_range(self.latency),
+            show_range(self.sync)
         )
     }
 }
 
-/// Tries whether programs can run in virtual time on this machine. The process that asks is good
-/// for nothing else afterwards.
+/// Tests whether programs can run in virtual time on this machine. The calling process is unusable
+/// afterwards.
 ///
 /// # Errors
-/// What is missing, and the way out.
-pub fn try_here(folder: &Path) -> Result<(), String> {
-    tracer::try_world(folder).map_err(|error| tracer::way_out(&error))
+/// What is missing, with a hint.
+pub fn check_support(folder: &Path) -> Result<(), String> {
+    tracer::try_world(folder).map_err(|error| tracer::setup_hint(&error))
 }
 
-/// Runtimes that look around every few microseconds would cost most of the time.
-const SHORTEST_SLEEP: Duration = Duration::from_millis(1);
+/// Shorter sleeps are rounded up: runtimes that poll every few microseconds would dominate the run.
+const MIN_SLEEP: Duration = Duration::from_millis(1);
 
-/// Carries a plan out, from the start of its servers to the final reads.
+/// Runs a plan from the start of its nodes to the final reads.
 ///
 /// # Errors
-/// What this machine does not allow; if the servers do not come up; if the user wants to stop.
+/// If this machine does not allow tracing, the nodes do not come up, or the user stops the run.
 fn run(
     settings: &VirtualBackend,
-    by_the_clock: bool,
+    wall_clock: bool,
     plan: &mut RunPlan,
     stop: &Stop,
     journal: &mut Journal<'_>,
 ) -> Result<(), RunError> {
     let refuse =
-        |what: &str, way_out: &str| Err(RunError::Unavailable(format!("testbed `{NAME}` cannot do {what}; {way_out}")));
+        |what: &str, hint: &str| Err(RunError::Unavailable(format!("testbed `{NAME}` cannot do {what}; {hint}")));
     let guard = local_backend::claim(journal)?;
     let Launch::Processes { ports, .. } = plan.system.info().launch.clone() else {
         return refuse("a system that runs already", "let the run start it (`kind = \"command\"`)");
@@ -186,10 +187,10 @@ fn run(
     if plan.faults.iter().any(|injection| !injection.fault.action.lies().is_empty()) {
         return refuse("`lie`", "choose `simulated` or `loopback`");
     }
-    const OF_MACHINES: &[&str] = &["clock", "full-disk", "slow-disk", "failing-disk", "power-cut"];
-    if let Some(fault) = plan.faults.iter().find(|it| by_the_clock && OF_MACHINES.contains(&it.fault.kind.name)) {
+    const MACHINE_FAULTS: &[&str] = &["clock", "full-disk", "slow-disk", "failing-disk", "power-cut"];
+    if let Some(fault) = plan.faults.iter().find(|it| wall_clock && MACHINE_FAULTS.contains(&it.fault.kind.name)) {
         return Err(RunError::Unavailable(format!(
-            "`{}` needs virtual time; take `testbed = \"{BY_THE_CLOCK}\"` out",
+            "`{}` needs virtual time; take `testbed = \"{WALL_CLOCK_TESTBED}\"` out",
             fault.fault.kind.name
         )));
     }
@@ -200,17 +201,17 @@ fn run(
     journal.set_now(Time::ZERO);
     journal.started(
         plan,
-        if by_the_clock { BY_THE_CLOCK } else { NAME },
-        &[settings.note(plan.system.driver.stdio_protocol(), by_the_clock)],
+        if wall_clock { WALL_CLOCK_TESTBED } else { NAME },
+        &[settings.note(plan.system.driver.stdio_protocol(), wall_clock)],
     )?;
     let folder = journal.folder().path().canonicalize()?;
-    let mut world = match by_the_clock {
-        true => ProgramHost::by_the_clock(plan.system.nodes(), guard.tag().run()),
+    let mut world = match wall_clock {
+        true => ProgramHost::wall_clock(plan.system.nodes(), guard.tag().run()),
         false => ProgramHost::Virtual(Box::new(world(settings, plan, &folder)?)),
     };
     let site = Site {
         layout: layout(plan.system.nodes(), &ports),
-        folder: if by_the_clock { folder.clone() } else { tracer::HOME.into() },
+        folder: if wall_clock { folder.clone() } else { tracer::HOME.into() },
         prefix: String::new(),
         seed: plan.seed,
     };
@@ -219,41 +220,41 @@ fn run(
     }
     let clock = ClockDomain { name: NAME.into(), ..ClockDomain::default() };
     let recorder = Recorder::create(&journal.folder().file("history"), 0, &clock)?;
-    let asked = stop.clone();
-    world.stop_when(move || asked.is_set());
+    let requested = stop.clone();
+    world.stop_when(move || requested.is_set());
     let stdio = plan
         .system
         .driver
         .stdio_protocol()
         .map(|protocol| StdioLinks::new(protocol.router(plan.client.timeout, plan.seed)));
     let shared = Rc::new(RefCell::new(SharedState::new(world, stdio)));
-    let played = play(plan, stop, journal, &site, &shared, recorder);
-    // How far it came is worth knowing however it ended.
-    let kept = determinism::write_down(&shared.borrow().world, plan.system.nodes(), journal);
-    played.and(kept)?;
-    if by_the_clock { Ok(()) } else { digest::write(journal.folder()) }
+    let outcome = run_phases(plan, stop, journal, &site, &shared, recorder);
+    // The checkpoints are useful however the run ended.
+    let recorded = determinism::record(&shared.borrow().world, plan.system.nodes(), journal);
+    outcome.and(recorded)?;
+    if wall_clock { Ok(()) } else { digest::write(journal.folder()) }
 }
 
-fn world(surroundings: &VirtualBackend, plan: &RunPlan, folder: &Path) -> Result<tracer::World, RunError> {
+fn world(settings: &VirtualBackend, plan: &RunPlan, folder: &Path) -> Result<tracer::World, RunError> {
     let world = tracer::World::new(tracer::Options {
         seed: plan.seed.derive(NAME),
         nodes: plan.system.nodes(),
         folder: folder.to_path_buf(),
-        latency: (surroundings.latency.min, surroundings.latency.max),
-        sync: (surroundings.sync.min, surroundings.sync.max),
-        shuffle: surroundings.shuffle,
-        shortest_sleep: SHORTEST_SLEEP,
+        latency: (settings.latency.min, settings.latency.max),
+        sync: (settings.sync.min, settings.sync.max),
+        shuffle: settings.shuffle,
+        shortest_sleep: MIN_SLEEP,
         power_cuts: plan.faults.iter().any(|injection| injection.fault.action.cuts_power()),
     });
-    let mut world = world.map_err(|error| RunError::Unavailable(tracer::way_out(&error)))?;
+    let mut world = world.map_err(|error| RunError::Unavailable(tracer::setup_hint(&error)))?;
     if plan.system.transport() == Transport::Stdio {
         world.start_as_children();
     }
     Ok(world)
 }
 
-/// From the start of the servers to the final reads.
-fn play(
+/// Starts the nodes and the load engine, and runs the phases.
+fn run_phases(
     plan: &mut RunPlan,
     stop: &Stop,
     journal: &mut Journal<'_>,
@@ -268,29 +269,29 @@ fn play(
     let nodes = VirtualCluster::new(system, site, &folder, Rc::clone(shared));
     let run_state = RefCell::new(VirtualRun::new(nodes, scheduler, journal, stop)?);
     run_state.borrow_mut().start_all()?;
-    let line = Dialer {
+    let dialer = Dialer {
         shared: Rc::clone(shared),
-        party: ConnectionOwner::Load,
+        owner: ConnectionOwner::Load,
         endpoints: system.deployment.endpoints(site),
     };
     let programs = client_programs(system, site, &folder);
-    let wires = LoadWires { run_state: &run_state, line, programs, started: BTreeMap::new(), answered: false };
-    let engine = Engine::over(wires, options, recorder)?;
-    let mut asker =
+    let transport =
+        LoadTransport { run_state: &run_state, dialer, programs, started: BTreeMap::new(), answered: false };
+    let engine = Engine::over(transport, options, recorder)?;
+    let mut stages =
         VirtualStages { engine, control: Control::new(), run_state: &run_state, answered: 0, settling: false };
-    let played = phases.play(&mut asker);
-    let answered = asker.answered;
-    let ended = asker.finish();
+    let outcome = phases.run_phases(&mut stages);
+    let answered = stages.answered;
+    let ended = stages.finish();
     let run_state = run_state.into_inner();
-    if let (Some(stdio), true) = (&shared.borrow().stdio, played.is_ok()) {
+    if let (Some(stdio), true) = (&shared.borrow().stdio, outcome.is_ok()) {
         stdio.router.statistics(answered).into_iter().try_for_each(|text| run_state.journal.note(text))?;
     }
     run_state.finish();
-    played.and(ended)
+    outcome.and(ended)
 }
 
-/// The programs that clients speak to, if they speak to no sockets. They run on a node of their
-/// own.
+/// Builds the client programs, if the driver uses any. They run on the clients' node.
 fn client_programs<'s>(system: &'s System, site: &'s Site, folder: &'s Path) -> Option<MakeProgram<'s>> {
     let servers = system.servers(site);
     let command = move |group, node| system.driver.client_command(group, node, &servers);
@@ -298,13 +299,13 @@ fn client_programs<'s>(system: &'s System, site: &'s Site, folder: &'s Path) -> 
     Some(Box::new(move |group, node| Program {
         program: "/bin/sh".into(),
         args: vec!["-c".into(), command(group, node).unwrap_or_default()],
-        env: runner::secrets::variables_of(command(group, node).as_slice()),
+        env: runner::secrets::required_variables(command(group, node).as_slice()),
         dir: std::env::current_dir().unwrap_or_else(|_| "/".into()),
         log: folder.join("clients").join(format!("p{group}-{node}.log")),
     }))
 }
 
-/// Every node has an address of its own, and the ports that its system is known by.
+/// Gives every node its own address, with the system's conventional ports.
 fn layout(nodes: usize, ports: &[PortSpec]) -> Layout {
     let port = |(place, spec): (usize, &PortSpec)| (spec.name.clone(), spec.usual.unwrap_or(8000 + place as u16));
     let mut layout = Layout::default();

@@ -1,5 +1,5 @@
-//! Nodes that read and write lines, by this machine's clock: ordinary processes with pipes. It
-//! speaks as the traced world does, as far as such nodes need it.
+//! Runs nodes without sockets as ordinary processes with pipes, by the wall clock. It offers the
+//! part of the tracer's interface that such nodes need.
 
 use std::collections::VecDeque;
 use std::io::{self, ErrorKind, Read, Write};
@@ -10,39 +10,39 @@ use std::time::{Duration, Instant};
 use base::{NodeId, Time};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::process::{Pid, Signal, kill_process_group};
-use tracer::{Event, Exit, Line, Program, Running};
+use tracer::{ConnectionId, Event, Exit, Program, ProgramId};
 
-/// How often it is seen whether a program has ended, or the user wants to stop.
+/// How often exits and stop requests are polled.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-/// How much is read from one program at a time: it may write without end.
+/// The limit of one read from one program, which may write without end.
 const MAX_READ_BYTES: usize = 1 << 20;
 
 /// A program with its pipes.
 struct PipedProcess {
     child: Child,
-    /// What its standard input has not taken yet.
+    /// Bytes that its standard input has not accepted yet.
     unsent: Vec<u8>,
-    heard: VecDeque<u8>,
+    received: VecDeque<u8>,
     exit: Option<Exit>,
-    /// It will write nothing more.
-    silent: bool,
+    /// Its standard output is closed.
+    closed: bool,
 }
 
-/// All programs. Each has the same number as its line.
-pub(crate) struct Pipes {
+/// All programs. The id of each is also the id of its connection.
+pub(crate) struct PipedProcesses {
     began: Instant,
-    /// By this name whatever is left behind is found and ended.
+    /// The tag by which leftover processes are found and killed.
     run: String,
     programs: Vec<PipedProcess>,
     events: VecDeque<Event>,
     stop: Box<dyn Fn() -> bool>,
 }
 
-impl Pipes {
-    pub(crate) fn new(run: &str) -> Pipes {
+impl PipedProcesses {
+    pub(crate) fn new(run: &str) -> PipedProcesses {
         let (programs, events) = (Vec::new(), VecDeque::new());
-        Pipes { began: Instant::now(), run: run.into(), programs, events, stop: Box::new(|| false) }
+        PipedProcesses { began: Instant::now(), run: run.into(), programs, events, stop: Box::new(|| false) }
     }
 
     pub(crate) fn now(&self) -> Time {
@@ -53,7 +53,7 @@ impl Pipes {
         self.stop = Box::new(stop);
     }
 
-    pub(crate) fn start_spoken_to(&mut self, node: usize, program: &Program) -> io::Result<(Running, Line)> {
+    pub(crate) fn start_piped(&mut self, node: usize, program: &Program) -> io::Result<(ProgramId, ConnectionId)> {
         let log = std::fs::OpenOptions::new().create(true).append(true).open(&program.log)?;
         let mut command = Command::new(&program.program);
         command.args(&program.args).envs(program.env.iter().cloned()).current_dir(&program.dir);
@@ -68,21 +68,21 @@ impl Pipes {
         self.programs.push(PipedProcess {
             child,
             unsent: Vec::new(),
-            heard: VecDeque::new(),
+            received: VecDeque::new(),
             exit: None,
-            silent: false,
+            closed: false,
         });
-        Ok((Running(number), Line(number)))
+        Ok((ProgramId(number), ConnectionId(number)))
     }
 
-    /// Lets time pass until then, or until there is something to read.
+    /// Waits until `until`, or until there is something to read.
     pub(crate) fn run_until(&mut self, until: Time) -> io::Result<()> {
         while self.events.is_empty() && self.now() < until && !(self.stop)() {
             let wait = until.since(self.now()).min(POLL_INTERVAL);
             let limit = Timespec { tv_sec: 0, tv_nsec: i64::from(wait.subsec_nanos()) };
             let mut waiting = Vec::new();
             for program in &self.programs {
-                if let Some(output) = program.child.stdout.as_ref().filter(|_| !program.silent) {
+                if let Some(output) = program.child.stdout.as_ref().filter(|_| !program.closed) {
                     waiting.push(PollFd::new(output, PollFlags::IN));
                 }
                 if let Some(input) = program.child.stdin.as_ref().filter(|_| !program.unsent.is_empty()) {
@@ -94,22 +94,22 @@ impl Pipes {
                 Err(error) => return Err(error.into()),
             }
             drop(waiting);
-            self.look();
+            self.poll_programs();
         }
         Ok(())
     }
 
-    fn look(&mut self) {
+    fn poll_programs(&mut self) {
         for (number, program) in (0..).zip(&mut self.programs) {
             program.send();
-            if program.listen() {
-                self.events.push_back(Event::Heard(Line(number)));
+            if program.read_output() {
+                self.events.push_back(Event::Heard(ConnectionId(number)));
             }
             if program.exit.is_none()
                 && let Ok(Some(status)) = program.child.try_wait()
             {
                 program.exit = Some(status.code().map_or(Exit::Signal(status.signal().unwrap_or(0)), Exit::Code));
-                self.events.push_back(Event::Ended(Running(number)));
+                self.events.push_back(Event::Ended(ProgramId(number)));
             }
         }
     }
@@ -118,38 +118,38 @@ impl Pipes {
         self.events.pop_front()
     }
 
-    pub(crate) fn say(&mut self, line: Line, bytes: &[u8]) -> bool {
-        let program = &mut self.programs[line.0 as usize];
+    pub(crate) fn send(&mut self, id: ConnectionId, bytes: &[u8]) -> bool {
+        let program = &mut self.programs[id.0 as usize];
         program.unsent.extend_from_slice(bytes);
         program.send();
         program.exit.is_none()
     }
 
-    pub(crate) fn hear(&mut self, line: Line, buffer: &mut [u8]) -> Option<usize> {
-        let heard = &mut self.programs[line.0 as usize].heard;
-        let length = heard.len().min(buffer.len());
-        buffer.iter_mut().zip(heard.drain(..length)).for_each(|(to, from)| *to = from);
+    pub(crate) fn receive(&mut self, id: ConnectionId, buffer: &mut [u8]) -> Option<usize> {
+        let received = &mut self.programs[id.0 as usize].received;
+        let length = received.len().min(buffer.len());
+        buffer.iter_mut().zip(received.drain(..length)).for_each(|(to, from)| *to = from);
         (length > 0).then_some(length)
     }
 
-    pub(crate) fn exit(&self, running: Running) -> Option<Exit> {
+    pub(crate) fn exit(&self, running: ProgramId) -> Option<Exit> {
         self.programs[running.0 as usize].exit
     }
 
-    /// Ends a program and what it has started. Returns how many there were: it alone counts.
-    pub(crate) fn kill(&mut self, running: Running) -> usize {
+    /// Kills a program's process group. Returns 1 if the program was running, else 0.
+    pub(crate) fn kill(&mut self, running: ProgramId) -> usize {
         let program = &mut self.programs[running.0 as usize];
         if program.exit.is_some() {
             return 0;
         }
         program.signal(Signal::KILL);
         program.exit = Some(Exit::Signal(9));
-        (program.silent, program.unsent) = (true, Vec::new());
+        (program.closed, program.unsent) = (true, Vec::new());
         let _ = program.child.wait();
         1
     }
 
-    pub(crate) fn pause(&mut self, running: Running, paused: bool) {
+    pub(crate) fn pause(&mut self, running: ProgramId, paused: bool) {
         self.programs[running.0 as usize].signal(if paused { Signal::STOP } else { Signal::CONT });
     }
 }
@@ -167,33 +167,33 @@ impl PipedProcess {
                 Ok(length) => drop(self.unsent.drain(..length)),
                 Err(error) if error.kind() == ErrorKind::Interrupted => {}
                 Err(error) if error.kind() == ErrorKind::WouldBlock => return,
-                // It reads no more.
+                // It has closed its standard input.
                 Err(_) => self.unsent.clear(),
             }
         }
     }
 
-    /// Takes what it has written. Whether there was something.
-    fn listen(&mut self) -> bool {
-        let before = self.heard.len();
+    /// Reads its standard output, and returns whether there was anything.
+    fn read_output(&mut self) -> bool {
+        let before = self.received.len();
         let mut block = [0; 16 << 10];
         while let Some(output) =
-            self.child.stdout.as_mut().filter(|_| !self.silent && self.heard.len() < before + MAX_READ_BYTES)
+            self.child.stdout.as_mut().filter(|_| !self.closed && self.received.len() < before + MAX_READ_BYTES)
         {
             match output.read(&mut block) {
-                Ok(0) => self.silent = true,
-                Ok(length) => self.heard.extend(&block[..length]),
+                Ok(0) => self.closed = true,
+                Ok(length) => self.received.extend(&block[..length]),
                 Err(error) if error.kind() == ErrorKind::Interrupted => {}
                 Err(error) if error.kind() == ErrorKind::WouldBlock => break,
-                Err(_) => self.silent = true,
+                Err(_) => self.closed = true,
             }
         }
-        self.heard.len() > before
+        self.received.len() > before
     }
 }
 
-impl Drop for Pipes {
+impl Drop for PipedProcesses {
     fn drop(&mut self) {
-        (0..self.programs.len() as u32).for_each(|number| _ = self.kill(Running(number)));
+        (0..self.programs.len() as u32).for_each(|number| _ = self.kill(ProgramId(number)));
     }
 }

@@ -1,4 +1,4 @@
-//! Probes to nodes that are asked beside the load: nobody waits for the answer.
+//! Sends a readiness or leader probe over a virtual connection, without blocking the event loop.
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -8,49 +8,49 @@ use sut::Probe;
 
 use crate::connections::{Connection, ConnectionOwner, ConnectionState, SharedState};
 
-/// A question under way.
+/// A probe that has no response yet.
 pub(crate) struct PendingProbe<T> {
-    question: Probe<T>,
-    end: Connection,
-    asked: bool,
-    heard: Vec<u8>,
-    limit: Time,
+    probe: Probe<T>,
+    connection: Connection,
+    sent: bool,
+    received: Vec<u8>,
+    deadline: Time,
 }
 
 impl<T> PendingProbe<T> {
-    /// Calls the node.
-    pub(crate) fn new(question: Probe<T>, shared: &Rc<RefCell<SharedState>>) -> PendingProbe<T> {
-        let (line, now) = {
+    /// Starts connecting to the node.
+    pub(crate) fn new(probe: Probe<T>, shared: &Rc<RefCell<SharedState>>) -> PendingProbe<T> {
+        let (id, now) = {
             let mut world = shared.borrow_mut();
-            (world.call(question.address, ConnectionOwner::Watch, 0), world.world.now())
+            (world.connect(probe.address, ConnectionOwner::Probe, 0), world.world.now())
         };
-        let end = Connection { line, shared: Rc::clone(shared) };
-        PendingProbe { limit: now + question.limit, question, end, asked: false, heard: Vec::new() }
+        let connection = Connection { id, shared: Rc::clone(shared) };
+        PendingProbe { deadline: now + probe.limit, probe, connection, sent: false, received: Vec::new() }
     }
 
-    /// The answer, once it is there; or why there is none.
+    /// The response or the error; `None` while it is pending.
     pub(crate) fn poll(&mut self) -> Option<Result<T, String>> {
-        let mut shared = self.end.shared.borrow_mut();
-        let (address, line) = (self.question.address, self.end.line);
-        match shared.standing(line) {
+        let mut shared = self.connection.shared.borrow_mut();
+        let (address, id) = (self.probe.address, self.connection.id);
+        match shared.state(id) {
             ConnectionState::Refused => return Some(Err(format!("{address} refuses connections"))),
-            ConnectionState::Calling if shared.world.now() < self.limit => return None,
-            ConnectionState::Up if shared.world.now() < self.limit => {}
-            _ => return Some(Err(format!("{address} does not answer within {:?}", self.question.limit))),
+            ConnectionState::Connecting if shared.world.now() < self.deadline => return None,
+            ConnectionState::Up if shared.world.now() < self.deadline => {}
+            _ => return Some(Err(format!("{address} does not answer within {:?}", self.probe.limit))),
         }
-        if !self.asked {
-            shared.world.say(line, &self.question.request);
-            self.asked = true;
+        if !self.sent {
+            shared.world.send(id, &self.probe.request);
+            self.sent = true;
         }
         let mut ended = false;
         let mut buffer = [0; 16 << 10];
         while !ended {
-            match shared.world.hear(line, &mut buffer) {
+            match shared.world.receive(id, &mut buffer) {
                 Ok(None) => break,
                 Ok(Some(0)) | Err(_) => ended = true,
-                Ok(Some(length)) => self.heard.extend_from_slice(&buffer[..length]),
+                Ok(Some(length)) => self.received.extend_from_slice(&buffer[..length]),
             }
         }
-        self.question.read(&self.heard, ended)
+        self.probe.read(&self.received, ended)
     }
 }

@@ -1,24 +1,22 @@
-//! The load of a traced run: the engine of real runs, over connections and a clock of the traced
-//! world.
+//! Implements [`Stages`] for a virtual run: the load engine of real runs, over virtual connections
+//! and the virtual clock.
 
 use std::cell::RefCell;
 use std::time::Duration;
 
 use base::Time;
-use base::trouble::explain;
+use base::io_error::explain;
 use history::{Answer, Phase, Recorder};
 use load::{Control, Engine, Stage};
-
-use crate::event_loop::VirtualRun;
-use crate::transport::LoadWires;
-use runner::EndRecord;
-use runner::POLL_INTERVAL;
-use runner::{Cluster as _, Stages};
+use runner::{Cluster as _, EndRecord, POLL_INTERVAL, Stages};
 use sut::RunError;
 
-/// The load engine in its scene.
+use crate::event_loop::VirtualRun;
+use crate::transport::LoadTransport;
+
+/// The load engine and the run that it drives.
 pub(crate) struct VirtualStages<'s, 'a, 'j> {
-    pub(crate) engine: Engine<LoadWires<'s, 'a, 'j>>,
+    pub(crate) engine: Engine<LoadTransport<'s, 'a, 'j>>,
     pub(crate) control: Control,
     pub(crate) run_state: &'s RefCell<VirtualRun<'a, 'j>>,
     /// Operations of the load that were answered.
@@ -28,7 +26,7 @@ pub(crate) struct VirtualStages<'s, 'a, 'j> {
 }
 
 impl VirtualStages<'_, '_, '_> {
-    /// Ends the records.
+    /// Closes the recorder.
     pub(crate) fn finish(self) -> Result<(), RunError> {
         let finished = self.engine.finish().map_or(Ok(0), Recorder::finish);
         finished.map(drop).map_err(|error| RunError::Unavailable(format!("records were lost: {error}")))
@@ -53,17 +51,17 @@ impl Stages for VirtualStages<'_, '_, '_> {
 
     fn run(&mut self, stage: Stage<'_>) -> Result<Vec<Option<Answer>>, RunError> {
         let phase = stage.phase;
-        let mut told = Ok(());
+        let mut reported = Ok(());
         let on_tick = |tick: &load::Tick| {
-            if phase != Phase::Final && told.is_ok() {
-                told = self.run_state.borrow_mut().journal.tick(tick, None);
+            if phase != Phase::Final && reported.is_ok() {
+                reported = self.run_state.borrow_mut().journal.tick(tick, None);
             }
         };
         let report = self.engine.run(stage, &self.control, on_tick);
-        told?;
+        reported?;
         let run_state = &mut *self.run_state.borrow_mut();
-        let report = match (report, run_state.trouble.take()) {
-            (_, Some(trouble)) => return Err(trouble),
+        let report = match (report, run_state.error.take()) {
+            (_, Some(error)) => return Err(error),
             (Err(error), _) => {
                 return Err(RunError::Unavailable(format!("the load engine failed: {}", explain(&error))));
             }
@@ -99,7 +97,7 @@ impl Stages for VirtualStages<'_, '_, '_> {
     fn idle(&mut self, span: Duration) -> Result<(), RunError> {
         let run_state = &mut *self.run_state.borrow_mut();
         let end = run_state.nodes.now() + span;
-        if self.settling { run_state.settle(end) } else { run_state.pass(end, false) }
+        if self.settling { run_state.settle(end) } else { run_state.advance(end, false) }
     }
 
     fn ended(&mut self, record: EndRecord) -> Result<(), RunError> {

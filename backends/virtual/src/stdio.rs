@@ -1,103 +1,103 @@
-//! Nodes without sockets in the traced world: their standard input and output, and the clients that
-//! speak to them through the [`MessageRouter`].
+//! Connects the standard input and output of nodes without sockets, and their clients, to the
+//! driver's [`MessageRouter`].
 
 use std::collections::BTreeMap;
 
 use base::Time;
-use load::Ready;
-use tracer::Line;
+use load::Readiness;
+use sut::MessageRouter;
+use tracer::ConnectionId;
 
 use crate::host::ProgramHost;
-use sut::MessageRouter;
 
-/// What clients hold in place of a connection has numbers from here on.
-const TALKS: u32 = 1 << 31;
+/// Client sessions get connection ids from here on, apart from those of the host.
+const FIRST_SESSION_ID: u32 = 1 << 31;
 
-/// A client and a node.
+/// A client's substitute for a connection to a node.
 struct ClientSession {
     group: u32,
     node: usize,
     data: u64,
-    /// What came and was not read yet.
+    /// Replies that were not read yet.
     inbox: Vec<u8>,
 }
 
-/// Who speaks through which pipe, and what is on its way.
+/// The pipes of the nodes and the sessions of the clients.
 pub(crate) struct StdioLinks {
     pub(crate) router: Box<dyn MessageRouter>,
-    pipes: BTreeMap<Line, usize>,
-    talks: BTreeMap<Line, ClientSession>,
-    /// By group: where replies go.
-    latest: BTreeMap<u32, Line>,
-    begun: u32,
+    pipes: BTreeMap<ConnectionId, usize>,
+    sessions: BTreeMap<ConnectionId, ClientSession>,
+    /// The session that gets each group's replies.
+    latest: BTreeMap<u32, ConnectionId>,
+    opened: u32,
 }
 
 impl StdioLinks {
     pub(crate) fn new(router: Box<dyn MessageRouter>) -> StdioLinks {
-        let (pipes, talks, latest) = (BTreeMap::new(), BTreeMap::new(), BTreeMap::new());
-        StdioLinks { router, pipes, talks, latest, begun: 0 }
+        let (pipes, sessions, latest) = (BTreeMap::new(), BTreeMap::new(), BTreeMap::new());
+        StdioLinks { router, pipes, sessions, latest, opened: 0 }
     }
 
-    /// A node was started, and this is its standard input and output.
-    pub(crate) fn begin(&mut self, now: Time, node: usize, line: Line) {
+    /// Registers the pipe of a node that was just started.
+    pub(crate) fn node_started(&mut self, now: Time, node: usize, id: ConnectionId) {
         self.pipes.retain(|_, other| *other != node);
-        self.pipes.insert(line, node);
+        self.pipes.insert(id, node);
         self.router.node_started(now, node);
     }
 
-    /// Something was written on a pipe. False if the line is none.
-    pub(crate) fn hear(&mut self, world: &mut ProgramHost, line: Line) -> bool {
-        let Some(&node) = self.pipes.get(&line) else { return false };
+    /// Passes a node's output to the router. Returns false if the connection is no node's pipe.
+    pub(crate) fn read_node_output(&mut self, world: &mut ProgramHost, id: ConnectionId) -> bool {
+        let Some(&node) = self.pipes.get(&id) else { return false };
         let mut block = [0; 16 << 10];
-        while let Ok(Some(length @ 1..)) = world.hear(line, &mut block) {
+        while let Ok(Some(length @ 1..)) = world.receive(id, &mut block) {
             self.router.node_output(world.now(), node, &block[..length]);
         }
         true
     }
 
-    /// Hands over what has arrived. Clients that got something are added to `ready`.
-    pub(crate) fn carry(&mut self, world: &mut ProgramHost, ready: &mut Vec<Ready>) {
+    /// Delivers the messages that are due, and adds the clients that got a reply to `ready`.
+    pub(crate) fn deliver(&mut self, world: &mut ProgramHost, ready: &mut Vec<Readiness>) {
         for (node, text) in self.router.deliver(world.now()) {
-            if let Some((line, _)) = self.pipes.iter().find(|(_, other)| **other == node) {
-                world.say(*line, text.as_bytes());
+            if let Some((id, _)) = self.pipes.iter().find(|(_, other)| **other == node) {
+                world.send(*id, text.as_bytes());
             }
         }
         for (group, text) in self.router.take_replies() {
-            let Some(talk) = self.latest.get(&group).and_then(|line| self.talks.get_mut(line)) else { continue };
-            talk.inbox.extend_from_slice(text.as_bytes());
-            ready.push(Ready { data: talk.data, readable: true, writable: true, gone: false });
+            let Some(session) = self.latest.get(&group).and_then(|id| self.sessions.get_mut(id)) else { continue };
+            session.inbox.extend_from_slice(text.as_bytes());
+            ready.push(Readiness { data: session.data, readable: true, writable: true, gone: false });
         }
     }
 
-    /// A client turns to a node.
-    pub(crate) fn dial(&mut self, group: u32, node: usize, data: u64) -> Line {
-        let line = Line(TALKS + self.begun);
-        self.begun += 1;
-        self.talks.insert(line, ClientSession { group, node, data, inbox: Vec::new() });
-        line
+    /// Opens a client session.
+    pub(crate) fn dial(&mut self, group: u32, node: usize, data: u64) -> ConnectionId {
+        let id = ConnectionId(FIRST_SESSION_ID + self.opened);
+        self.opened += 1;
+        self.sessions.insert(id, ClientSession { group, node, data, inbox: Vec::new() });
+        id
     }
 
-    /// A client asks something. False if it is none.
-    pub(crate) fn say(&mut self, now: Time, line: Line, bytes: &[u8]) -> bool {
-        let Some(talk) = self.talks.get(&line) else { return false };
-        self.latest.insert(talk.group, line);
+    /// Passes a client's request to the router. Returns false if the connection is no session.
+    pub(crate) fn send(&mut self, now: Time, id: ConnectionId, bytes: &[u8]) -> bool {
+        let Some(session) = self.sessions.get(&id) else { return false };
+        self.latest.insert(session.group, id);
         for body in String::from_utf8_lossy(bytes).lines() {
-            self.router.client_request(now, talk.group, talk.node, body);
+            self.router.client_request(now, session.group, session.node, body);
         }
         true
     }
 
-    /// What a client got; `None` if it is none.
-    pub(crate) fn read(&mut self, line: Line, buffer: &mut [u8]) -> Option<usize> {
-        let inbox = &mut self.talks.get_mut(&line)?.inbox;
+    /// Reads a client's replies; `None` if the connection is no session.
+    pub(crate) fn read(&mut self, id: ConnectionId, buffer: &mut [u8]) -> Option<usize> {
+        let inbox = &mut self.sessions.get_mut(&id)?.inbox;
         let length = inbox.len().min(buffer.len());
         buffer[..length].copy_from_slice(&inbox[..length]);
         inbox.drain(..length);
         Some(length)
     }
 
-    /// A client is done with a node. False if it is none.
-    pub(crate) fn leave(&mut self, line: Line) -> bool {
-        self.talks.remove(&line).is_some()
+    /// Closes a client session. Returns false if the connection is none.
+    pub(crate) fn close(&mut self, id: ConnectionId) -> bool {
+        self.sessions.remove(&id).is_some()
     }
 }

@@ -1,4 +1,5 @@
-//! Connections of the load engine and of the operator in the traced world.
+//! Implements the load crate's transport over virtual connections, for the load engine and for the
+//! admin client.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -8,40 +9,40 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use base::{NodeId, Time};
-use load::{Dialled, Ready, Wires};
-use tracer::{Program, Running};
+use load::{DialResult, Readiness, Transport};
+use tracer::{Program, ProgramId};
 
-use crate::cluster::told;
+use crate::cluster::describe_exit;
 use crate::connections::{Connection, ConnectionOwner, ConnectionState, SharedState};
 use crate::event_loop::VirtualRun;
 
-/// The program that speaks to a node for a group of processes.
+/// Builds the client program that talks to a node for a group of processes.
 pub(crate) type MakeProgram<'s> = Box<dyn Fn(u32, NodeId) -> Program + 's>;
 
-/// Those of the load: time passes while it waits.
-pub(crate) struct LoadWires<'s, 'a, 'j> {
+/// The load engine's transport. Virtual time advances while it waits.
+pub(crate) struct LoadTransport<'s, 'a, 'j> {
     pub(crate) run_state: &'s RefCell<VirtualRun<'a, 'j>>,
-    pub(crate) line: Dialer,
-    /// What is spoken to in place of the nodes.
+    pub(crate) dialer: Dialer,
+    /// Present if clients talk to programs instead of nodes.
     pub(crate) programs: Option<MakeProgram<'s>>,
-    pub(crate) started: BTreeMap<(u32, NodeId), Running>,
+    pub(crate) started: BTreeMap<(u32, NodeId), ProgramId>,
     pub(crate) answered: bool,
 }
 
-/// Those of the operator, who never waits.
-pub(crate) struct OperatorWires(pub(crate) Dialer);
+/// The admin client's transport, which never waits.
+pub(crate) struct AdminTransport(pub(crate) Dialer);
 
-/// Calls nodes for one of us.
+/// Opens connections to the nodes for one owner.
 pub(crate) struct Dialer {
     pub(crate) shared: Rc<RefCell<SharedState>>,
-    pub(crate) party: ConnectionOwner,
+    pub(crate) owner: ConnectionOwner,
     pub(crate) endpoints: Vec<SocketAddr>,
 }
 
 impl Dialer {
-    fn dial(&self, node: NodeId, data: u64) -> Dialled<Connection> {
-        let line = self.shared.borrow_mut().call(self.endpoints[node.index()], self.party, data);
-        Dialled::Connecting(Connection { line, shared: Rc::clone(&self.shared) })
+    fn dial(&self, node: NodeId, data: u64) -> DialResult<Connection> {
+        let id = self.shared.borrow_mut().connect(self.endpoints[node.index()], self.owner, data);
+        DialResult::Connecting(Connection { id, shared: Rc::clone(&self.shared) })
     }
 
     fn now(&self) -> Time {
@@ -51,45 +52,45 @@ impl Dialer {
 
 impl Connection {
     fn is_up(&self) -> bool {
-        self.shared.borrow().standing(self.line) == ConnectionState::Up
+        self.shared.borrow().state(self.id) == ConnectionState::Up
     }
 
     fn send(&self, bytes: &[u8]) -> io::Result<Option<usize>> {
-        match self.shared.borrow_mut().say(self.line, bytes) {
+        match self.shared.borrow_mut().send(self.id, bytes) {
             true => Ok(Some(bytes.len())),
             false => Err(io::ErrorKind::BrokenPipe.into()),
         }
     }
 
     fn receive(&self, buffer: &mut [u8]) -> io::Result<Option<usize>> {
-        self.shared.borrow_mut().hear(self.line, buffer)
+        self.shared.borrow_mut().receive(self.id, buffer)
     }
 }
 
-impl Wires for LoadWires<'_, '_, '_> {
+impl Transport for LoadTransport<'_, '_, '_> {
     type End = Connection;
     const REAL: bool = false;
 
     fn now(&self) -> Time {
-        self.line.now()
+        self.dialer.now()
     }
 
-    fn dial(&mut self, group: u32, node: NodeId, data: u64) -> io::Result<Dialled<Connection>> {
-        if let Some(stdio) = &mut self.line.shared.borrow_mut().stdio {
-            let line = stdio.dial(group, node.index(), data);
-            return Ok(Dialled::Up(Connection { line, shared: Rc::clone(&self.line.shared) }));
+    fn dial(&mut self, group: u32, node: NodeId, data: u64) -> io::Result<DialResult<Connection>> {
+        if let Some(stdio) = &mut self.dialer.shared.borrow_mut().stdio {
+            let id = stdio.dial(group, node.index(), data);
+            return Ok(DialResult::Up(Connection { id, shared: Rc::clone(&self.dialer.shared) }));
         }
-        let Some(make) = &self.programs else { return Ok(self.line.dial(node, data)) };
-        let mut shared = self.line.shared.borrow_mut();
-        let bench = shared.world.bench();
-        // The one before may hang over what it was asked.
+        let Some(make) = &self.programs else { return Ok(self.dialer.dial(node, data)) };
+        let mut shared = self.dialer.shared.borrow_mut();
+        let client_node = shared.world.client_node();
+        // The previous program may hang on its last request.
         if let Some(before) = self.started.remove(&(group, node)) {
             shared.world.kill(before);
         }
-        let (running, line) = shared.world.start_spoken_to(bench, &make(group, node))?;
-        shared.adopt(line, self.line.party, data);
+        let (running, id) = shared.world.start_piped(client_node, &make(group, node))?;
+        shared.adopt(id, self.dialer.owner, data);
         self.started.insert((group, node), running);
-        Ok(Dialled::Up(Connection { line, shared: Rc::clone(&self.line.shared) }))
+        Ok(DialResult::Up(Connection { id, shared: Rc::clone(&self.dialer.shared) }))
     }
 
     fn is_up(&mut self, end: &Connection) -> bool {
@@ -104,15 +105,15 @@ impl Wires for LoadWires<'_, '_, '_> {
         end.receive(buffer)
     }
 
-    fn wait(&mut self, wait: Duration, ready: &mut Vec<Ready>) -> io::Result<()> {
+    fn wait(&mut self, wait: Duration, ready: &mut Vec<Readiness>) -> io::Result<()> {
         let until = self.now() + wait;
         let mut run_state = self.run_state.borrow_mut();
-        if let Err(trouble) = run_state.pass(until, true) {
-            let told = io::Error::other(trouble.to_string());
-            run_state.trouble = Some(trouble);
-            return Err(told);
+        if let Err(error) = run_state.advance(until, true) {
+            let io_error = io::Error::other(error.to_string());
+            run_state.error = Some(error);
+            return Err(io_error);
         }
-        self.line.shared.borrow_mut().take_ready(self.line.party, ready);
+        self.dialer.shared.borrow_mut().take_ready(self.dialer.owner, ready);
         Ok(())
     }
 
@@ -121,13 +122,13 @@ impl Wires for LoadWires<'_, '_, '_> {
     }
 
     fn failure(&self) -> Option<String> {
-        let shared = self.line.shared.borrow();
+        let shared = self.dialer.shared.borrow();
         let exit = self.started.values().find_map(|running| shared.world.exit(*running)).filter(|_| !self.answered)?;
-        Some(format!("it ended with {}", told(exit)))
+        Some(format!("it ended with {}", describe_exit(exit)))
     }
 }
 
-impl Wires for OperatorWires {
+impl Transport for AdminTransport {
     type End = Connection;
     const REAL: bool = false;
 
@@ -135,7 +136,7 @@ impl Wires for OperatorWires {
         self.0.now()
     }
 
-    fn dial(&mut self, _group: u32, node: NodeId, data: u64) -> io::Result<Dialled<Connection>> {
+    fn dial(&mut self, _group: u32, node: NodeId, data: u64) -> io::Result<DialResult<Connection>> {
         Ok(self.0.dial(node, data))
     }
 
@@ -151,8 +152,8 @@ impl Wires for OperatorWires {
         end.receive(buffer)
     }
 
-    fn wait(&mut self, _wait: Duration, ready: &mut Vec<Ready>) -> io::Result<()> {
-        self.0.shared.borrow_mut().take_ready(self.0.party, ready);
+    fn wait(&mut self, _wait: Duration, ready: &mut Vec<Readiness>) -> io::Result<()> {
+        self.0.shared.borrow_mut().take_ready(self.0.owner, ready);
         Ok(())
     }
 }

@@ -1,5 +1,5 @@
-//! From a run folder to results: everything after the load is a function of the folder, so the same
-//! judgement can be had again.
+//! Analyzes a finished run: checks its history, measures it, and writes the reports. The analysis
+//! reads nothing but the run folder, so it gives the same results when it is repeated later.
 
 use std::cell::OnceCell;
 use std::path::Path;
@@ -9,10 +9,11 @@ use base::{NodeNames, Time};
 use check::{Loss, LostWrite, Model, Options};
 use history::event::Events;
 use history::{ErrorKind, History, OpenError, Phase};
-use measure::{Disturbance, Figures, Footprint, Loop, Measurement, Span, Trust};
-use report::{Command, Fact, Results, Severity, Verdict};
+use measure::{FaultSpan, LoopMode, Measurement, ObjectiveInputs, ResourceSample, Span, Trust};
+use report::{Command, Fact, RunResults, Severity, Verdict};
+use sut::{MessageRecord, MessageTrace, RunError, SentOperation};
 
-use self::steps::Steps;
+use self::steps::StepStats;
 use crate::end_record::{self, EndRecord};
 use crate::evidence::{self, Evidence};
 use crate::folder::{Folder, short_path};
@@ -20,33 +21,31 @@ use crate::history_check::HistoryChecker;
 use crate::plan::RunPlan;
 use crate::record::{AdminRecord, FaultRecord, LeaderRecord, Metrics, RunRecord, Usage};
 use crate::registry::Registry;
-use sut::RunError;
-use sut::{MessageRecord, MessageTrace, SentOperation};
 
 mod context;
 mod steps;
 
-/// Judges a run folder and writes `results.json`, `report.html` and `junit.xml` into it.
+/// Analyzes a run folder and writes `results.json`, `report.html` and `junit.xml` into it.
 ///
 /// # Errors
 /// If the history cannot be read or a file cannot be written.
-pub fn write_reports(registry: &Registry, folder: &Folder) -> Result<Results, RunError> {
+pub fn write_reports(registry: &Registry, folder: &Folder) -> Result<RunResults, RunError> {
     let results = results(registry, folder)?;
-    folder.write("results.json", report::json(&results).as_bytes())?;
-    folder.write("report.html", report::html(&results).as_bytes())?;
-    folder.write("junit.xml", report::junit(&results).as_bytes())?;
+    folder.write("results.json", results.to_json().as_bytes())?;
+    folder.write("report.html", results.to_html().as_bytes())?;
+    folder.write("junit.xml", results.to_junit().as_bytes())?;
     Ok(results)
 }
 
-/// Judges a run folder and writes nothing.
+/// Analyzes a run folder without writing to it.
 ///
 /// # Errors
 /// If the history or the plan cannot be read.
-pub fn results(registry: &Registry, folder: &Folder) -> Result<Results, RunError> {
+pub fn results(registry: &Registry, folder: &Folder) -> Result<RunResults, RunError> {
     StoredRun::open(registry, folder)?.results()
 }
 
-/// What was measured of a run, without its verdict.
+/// Measures a run without checking its history.
 ///
 /// # Errors
 /// If the history or the plan cannot be read.
@@ -65,21 +64,21 @@ pub fn missing_evidence(registry: &Registry, path: &Path) -> Option<String> {
 
 /// The result of checking one model.
 struct CheckedModel {
-    /// As the plan spells it.
+    /// The model's name in the plan.
     model: String,
     report: check::Report,
     seconds: f64,
 }
 
-/// Everything that is known of a run.
+/// The contents of a run folder.
 struct StoredRun {
     folder: Folder,
     record: RunRecord,
-    /// It ran in virtual time.
+    /// Whether it ran in virtual time.
     repeats_exactly: bool,
     plan_text: String,
     plan: RunPlan,
-    terms: HistoryChecker,
+    checker: HistoryChecker,
     /// The steps of scenarios, if the plan has any.
     steps: Vec<workload::StepName>,
     history: History,
@@ -88,11 +87,11 @@ struct StoredRun {
     /// Missing if the run was killed.
     metrics: Option<Metrics>,
     end: Option<EndRecord>,
-    /// What nodes took of their machine; none of a run in virtual time, or of an older assize.
-    footprints: Vec<Footprint>,
-    /// The history as events, once somebody needs it.
+    /// Resource samples of the nodes; empty for runs in virtual time and those of older versions.
+    footprints: Vec<ResourceSample>,
+    /// The history as events, read on first use.
     events: OnceCell<Events>,
-    /// Nodes are called as they call themselves.
+    /// Keeps the system's own node names in effect.
     _names: NodeNames,
 }
 
@@ -101,9 +100,9 @@ impl StoredRun {
         let damaged = || RunError::History(format!("`{}` is damaged", folder.file("run.json").display()));
         let record: RunRecord = folder.read_json("run.json").ok_or_else(damaged)?;
         let plan = folder.file("plan.toml");
-        let plan_text = std::fs::read_to_string(&plan).map_err(|error| base::trouble::at(&plan, error))?;
+        let plan_text = std::fs::read_to_string(&plan).map_err(|error| base::io_error::at(&plan, error))?;
         let plan = registry.read_stored_plan(&plan_text)?;
-        let terms = HistoryChecker::of_plan(&plan);
+        let checker = HistoryChecker::from_plan(&plan);
         let steps = plan.generator.steps();
         let names = plan.system.use_node_names();
         let history = History::open(folder.path()).map_err(history_error)?;
@@ -119,7 +118,7 @@ impl StoredRun {
             record,
             plan_text,
             plan,
-            terms,
+            checker,
             steps,
             history,
             faults,
@@ -132,8 +131,8 @@ impl StoredRun {
         })
     }
 
-    fn results(&self) -> Result<Results, RunError> {
-        let mut results = self.facts();
+    fn results(&self) -> Result<RunResults, RunError> {
+        let mut results = self.base_results();
         results.faults = self.faults.iter().map(StoredRun::fault).collect();
         let checked = self.check_models()?;
         // The counterexamples are those of the first model that is violated.
@@ -143,14 +142,14 @@ impl StoredRun {
         let trust = self.trust();
         let lateness = self.metrics.as_ref().map(|metrics| metrics.lateness.clone()).unwrap_or_default();
         results.measured(&measured, &lateness, &trust);
-        let steps = Steps::measure(&self.history, self.span(), &self.steps);
+        let steps = StepStats::measure(&self.history, self.span(), &self.steps);
         steps.add_to(&mut results);
         if self.has_reasons(&results) {
             let events = self.events()?;
             results.notes.extend(steps::reasons(events));
         }
         results.stress = report::Stress::new(&measured, &self.plan.objectives);
-        results.nodes_over_time = report::growth::courses(&self.footprints);
+        results.nodes_over_time = report::growth::node_series(&self.footprints);
         results.resources =
             self.metrics.as_ref().and_then(|metrics| metrics.usage.as_ref()).map(|usage| resources(usage, &measured));
         results.checks = checked.iter().map(|checked| model_check(&checked.report, checked.seconds)).collect();
@@ -160,38 +159,38 @@ impl StoredRun {
         results.checks.extend(evidence.checks);
         results.notes.extend(evidence.notes);
         results.anomalies = check.anomalies.iter().map(|found| anomaly(check, found)).collect();
-        for (anomaly, around) in results.anomalies.iter_mut().zip(self.circumstances(check)?) {
+        for (anomaly, around) in results.anomalies.iter_mut().zip(self.anomaly_contexts(check)?) {
             anomaly.story.extend(around);
         }
-        let trace = self.message_trace(&self.asked(check)?);
+        let trace = self.message_trace(&self.counterexample_operations(check)?);
         results.messages = trace.messages.into_iter().map(message).collect();
         results.anomalies.first_mut().into_iter().for_each(|first| first.story.extend(trace.explanation.clone()));
         let lost = self.lost_writes();
         results.timeline = self.timeline(check, lost.as_deref().unwrap_or_default());
-        let models: Vec<_> = checked.iter().map(|it| (it.model.clone(), decided(&it.report.verdict))).collect();
+        let models: Vec<_> = checked.iter().map(|it| (it.model.clone(), is_valid(&it.report.verdict))).collect();
         let losses = self.losses();
         let lost_writes = lost.as_ref().map(|lost| lost.len() as u64);
         let lost_writes = lost_writes.or(losses.as_ref().map(|losses| losses.iter().map(|loss| loss.writes).sum()));
-        let figures = Figures { measured: &measured, trust: &trust, lost_writes, models: &models };
+        let inputs = ObjectiveInputs { measured: &measured, trust: &trust, lost_writes, models: &models };
         results.objectives =
-            self.plan.objectives.iter().map(|objective| self.judge(objective, &figures).into()).collect();
-        results.objectives.extend(steps.judge(&figures, &self.history).into_iter().map(report::Objective::from));
+            self.plan.objectives.iter().map(|objective| self.evaluate(objective, &inputs).into()).collect();
+        results.objectives.extend(steps.evaluate(&inputs, &self.history).into_iter().map(report::Objective::from));
         let of_registers = lost.iter().flatten().map(|lost| self.lost_write(lost));
         let proofs = of_registers.chain(losses.into_iter().flatten().map(|loss| loss.description));
         let lost_writes = lost_writes.filter(|count| *count > 0);
         results.problems =
             self.problems(&results, lost_writes.map(|count| (count, proofs.take(5).collect())), evidence.problems);
         if !self.record.complete {
-            results.reasons.push("the run did not come to its end".into());
+            results.reasons.push("the run did not finish".into());
         }
-        let explained = check.verdict == check::Verdict::Invalid || self.terms.hides_values(&self.history);
+        let explained = check.verdict == check::Verdict::Invalid || self.checker.hides_values(&self.history);
         if self.record.stopped_ns.is_some() && !explained {
             let reason =
                 "a violation ended the run that the check of the whole history does not find (a bug in assize)";
             results.reasons.push(reason.into());
         }
-        let undone = self.admin.iter().filter(|done| done.outcome != "ok");
-        results.reasons.extend(undone.map(|done| format!("the operator asked for {}", done.told())));
+        let incomplete = self.admin.iter().filter(|done| done.outcome != "ok");
+        results.reasons.extend(incomplete.map(|done| format!("the operator asked for {}", done.describe())));
         results.conclude();
         let is_bounded = self.plan.objectives.iter().any(|it| matches!(it, measure::Objective::LostWrites(_)));
         if let Some(count) = lost_writes.filter(|_| check.verdict == check::Verdict::Valid && !is_bounded) {
@@ -203,13 +202,14 @@ impl StoredRun {
         Ok(results)
     }
 
-    /// A run that was killed, or ended at its first violation, is no pass anyway.
+    /// Empty for a run that was killed or stopped at its first violation, since it cannot pass
+    /// anyway.
     fn evidence(&self) -> Evidence {
         let Some(metrics) = self.metrics.as_ref().filter(|_| self.record.complete && self.record.stopped_ns.is_none())
         else {
             return Evidence::default();
         };
-        Evidence::collect(&evidence::Run {
+        Evidence::collect(&evidence::EvidenceSource {
             plan: &self.plan,
             history: &self.history,
             events: &|| self.events().ok(),
@@ -228,35 +228,37 @@ impl StoredRun {
         self.events.get().ok_or_else(|| RunError::History("it has no events".into()))
     }
 
-    /// Whether clients have said in words why operations were not answered as the plan expects.
-    fn has_reasons(&self, results: &Results) -> bool {
+    /// Whether clients have recorded error texts for operations that did not end as the plan
+    /// expects.
+    fn has_reasons(&self, results: &RunResults) -> bool {
         let unexpected = |error: &ErrorKind| matches!(error, ErrorKind::Other | ErrorKind::Malformed);
         match self.steps.is_empty() {
-            true => self.terms.described && self.history.operations.error.iter().any(unexpected),
+            true => self.checker.described && self.history.operations.error.iter().any(unexpected),
             false => results.operations.asked() > results.operations.answered,
         }
     }
 
-    /// What there is to say of each counterexample beside its operations: which nodes were asked, if
-    /// the story does not tell, and which faults struck.
-    fn circumstances(&self, check: &check::Report) -> Result<Vec<Vec<String>>, RunError> {
+    /// The context of each counterexample: the faults in force and, unless the explanation names
+    /// them already, the nodes that got its operations.
+    fn anomaly_contexts(&self, check: &check::Report) -> Result<Vec<Vec<String>>, RunError> {
         if check.anomalies.is_empty() {
             return Ok(Vec::new());
         }
         if self.is_of_registers() {
             let of_one =
                 |it: &history::Operation| [it.sent.0, if it.done == Time::MAX { it.sent.0 } else { it.done.0 }];
-            let moments = |found: &check::Anomaly| found.operations.iter().flat_map(of_one).collect::<Vec<u64>>();
-            let told = |found| context::told(&self.faults, moments(found)).into_iter().collect();
-            return Ok(check.anomalies.iter().map(told).collect());
+            let times = |found: &check::Anomaly| found.operations.iter().flat_map(of_one).collect::<Vec<u64>>();
+            let describe = |found| context::faults(&self.faults, times(found)).into_iter().collect();
+            return Ok(check.anomalies.iter().map(describe).collect());
         }
         let events = self.events()?;
-        let operations = events.operations().map_err(|wrong| RunError::History(wrong.message))?;
+        let operations = events.operations().map_err(|error| RunError::History(error.message))?;
         let of_one = |found: &check::Anomaly| {
-            let places = || found.indices.iter().map(|place| *place as usize).filter(|place| *place < operations.len());
-            let asked = || places().map(|place| operations.get(place).invoke);
-            let moments: Vec<u64> = asked().filter_map(|invoke| invoke.time()).collect();
-            context::nodes(asked()).into_iter().chain(context::told(&self.faults, moments)).collect()
+            let indices =
+                || found.indices.iter().map(|index| *index as usize).filter(|index| *index < operations.len());
+            let invocations = || indices().map(|index| operations.get(index).invoke);
+            let times: Vec<u64> = invocations().filter_map(|invoke| invoke.time()).collect();
+            context::nodes(invocations()).into_iter().chain(context::faults(&self.faults, times)).collect()
         };
         Ok(check.anomalies.iter().map(of_one).collect())
     }
@@ -270,7 +272,7 @@ impl StoredRun {
     }
 
     /// The operations of the first counterexample, if messages were kept.
-    fn asked(&self, check: &check::Report) -> Result<Vec<SentOperation>, RunError> {
+    fn counterexample_operations(&self, check: &check::Report) -> Result<Vec<SentOperation>, RunError> {
         let Some(found) = check.anomalies.first().filter(|_| self.folder.file(MessageRecord::FILE).exists()) else {
             return Ok(Vec::new());
         };
@@ -279,17 +281,17 @@ impl StoredRun {
             return Ok(found.operations.iter().map(of_register).collect());
         }
         let events = self.events()?;
-        let operations = events.operations().map_err(|wrong| RunError::History(wrong.message))?;
-        let of_object = |(_, it): (usize, history::event::Paired<'_>)| {
+        let operations = events.operations().map_err(|error| RunError::History(error.message))?;
+        let of_object = |(_, it): (usize, history::event::EventPair<'_>)| {
             let node = it.invoke.extra().get("node").and_then(|node| node.word().map(str::to_string));
             Some((Time(it.invoke.time()?), node?))
         };
-        let witness = operations.iter().enumerate().filter(|(place, _)| found.indices.contains(&(*place as u32)));
+        let witness = operations.iter().enumerate().filter(|(index, _)| found.indices.contains(&(*index as u32)));
         Ok(witness.filter_map(of_object).collect())
     }
 
-    /// What happened around the first counterexample.
-    fn timeline(&self, check: &check::Report, lost: &[LostWrite]) -> Vec<report::Moment> {
+    /// The timeline around the first counterexample.
+    fn timeline(&self, check: &check::Report, lost: &[LostWrite]) -> Vec<report::TimelineEvent> {
         let of_lost =
             |lost: &LostWrite| [lost.write, lost.read].map(|at| self.history.operations.get(at as usize)).to_vec();
         let operations = match check.anomalies.iter().find(|found| !found.operations.is_empty()) {
@@ -314,7 +316,7 @@ impl StoredRun {
         let options = Options { threads, recheck: true, ..Options::default() };
         let start = Instant::now();
         let report = if self.is_of_registers() {
-            self.terms.check(&self.history, Model::find(model).unwrap_or(&check::LINEARIZABLE), &options)
+            self.checker.check(&self.history, Model::find(model).unwrap_or(&check::LINEARIZABLE), &options)
         } else {
             self.check_object(model, options)?
         };
@@ -322,56 +324,57 @@ impl StoredRun {
     }
 
     fn is_of_registers(&self) -> bool {
-        self.terms.workload.is_none()
+        self.checker.workload.is_none()
     }
 
     fn check_object(&self, model: &str, options: Options) -> Result<check::Report, RunError> {
         let events = self.events()?;
         let options = Options { own_run: true, ..options };
-        let question = check::Question { model: Some(model.into()), options, ..check::Question::default() };
-        self.terms.check_events(events, &question).map_err(|refusal| match refusal {
-            check::Refusal::Malformed(wrong) => RunError::History(wrong.message),
-            check::Refusal::Unsupported(message) => RunError::History(message),
+        let request = check::CheckRequest { model: Some(model.into()), options, ..check::CheckRequest::default() };
+        self.checker.check_events(events, &request).map_err(|refusal| match refusal {
+            check::CheckError::Malformed(error) => RunError::History(error.message),
+            check::CheckError::Unsupported(message) => RunError::History(message),
         })
     }
 
-    /// Figures that a full disk has spoilt condemn nobody. Writes that were acknowledged and are
-    /// lost do.
-    fn judge(&self, objective: &measure::Objective, figures: &Figures) -> measure::Judgement {
+    /// Evaluates an objective. A performance objective that is missed while a node's disk was full
+    /// is `unknown`. A full disk does not excuse anomalies or lost writes.
+    fn evaluate(&self, objective: &measure::Objective, inputs: &ObjectiveInputs) -> measure::ObjectiveResult {
         let span = self.span();
         let all = self.history.iter().chain(self.history.never_sent.iter());
         let measured = all.filter(|operation| operation.phase != Phase::Final && span.contains(operation.due));
-        let judgement = evidence::load::without_refusals(objective, objective.judge(figures), figures, measured);
-        let of_promises = matches!(objective, measure::Objective::Model(_) | measure::Objective::LostWrites(_));
-        let starved = self.metrics.iter().flat_map(|metrics| &metrics.problems).any(|problem| problem.starved);
-        if of_promises || !starved || judgement.standing != measure::Standing::Missed {
-            return judgement;
+        let result = evidence::load::without_refusals(objective, objective.evaluate(inputs), inputs, measured);
+        let is_safety = matches!(objective, measure::Objective::Model(_) | measure::Objective::LostWrites(_));
+        let disk_was_full = self.metrics.iter().flat_map(|metrics| &metrics.problems).any(|problem| problem.starved);
+        if is_safety || !disk_was_full || result.standing != measure::ObjectiveStatus::Missed {
+            return result;
         }
         let reason = "the disk of a node was full".to_string();
-        measure::Judgement { standing: measure::Standing::Unknown, reason, ..judgement }
+        measure::ObjectiveResult { standing: measure::ObjectiveStatus::Unknown, reason, ..result }
     }
 
-    /// Nodes must not end by themselves, nor panic.
+    /// Checks that no node has exited or panicked.
     fn nodes_check(&self) -> report::Check {
         let fatal = |metrics: &Metrics| metrics.problems.iter().filter(|p| !p.survived).cloned().collect::<Vec<_>>();
         let problems = self.metrics.as_ref().map(fatal);
         let verdict = match &problems {
             None => Verdict::Unknown,
             Some(problems) if problems.is_empty() => Verdict::Valid,
-            // This machine's want of room is not the system's fault, nor does it excuse it.
+            // A full disk of this machine is not the system's fault, but the run cannot pass
+            // either.
             Some(problems) if problems.iter().all(|problem| problem.starved) => Verdict::Unknown,
             Some(_) => Verdict::Invalid,
         };
-        let told = problems.map(|all| all.iter().map(|p| format!("{} {}", p.node, p.text)).collect::<Vec<_>>());
-        let way_on = match verdict {
+        let text = problems.map(|all| all.iter().map(|p| format!("{} {}", p.node, p.text)).collect::<Vec<_>>());
+        let hint = match verdict {
             Verdict::Unknown => "; make room on that disk, or choose another with `--runs`",
             _ => "",
         };
-        let reason = told.map_or("the run did not end".into(), |told| told.join("; ") + way_on);
+        let reason = text.map_or("the run did not end".into(), |text| text.join("; ") + hint);
         report::Check { model: "nodes stay up".into(), verdict, reason, ..report::Check::default() }
     }
 
-    /// Of a simulated run: no invariant of the protocol was broken at any step.
+    /// For a simulated run, checks that no invariant of the protocol was violated at any step.
     fn oracles_check(&self) -> Option<report::Check> {
         let reason = self.metrics.as_ref()?.oracles.clone()?;
         let verdict = if reason.is_empty() { Verdict::Valid } else { Verdict::Invalid };
@@ -391,9 +394,9 @@ impl StoredRun {
 
     fn measure(&self) -> Measurement {
         let disturbance =
-            |fault: &FaultRecord| Disturbance { id: fault.id, start: Time(fault.start_ns), end: Time(fault.end_ns) };
-        let faults: Vec<Disturbance> = self.faults.iter().map(disturbance).collect();
-        let mode = if self.record.closed_loop { Loop::Closed } else { Loop::Open };
+            |fault: &FaultRecord| FaultSpan { id: fault.id, start: Time(fault.start_ns), end: Time(fault.end_ns) };
+        let faults: Vec<FaultSpan> = self.faults.iter().map(disturbance).collect();
+        let mode = if self.record.closed_loop { LoopMode::Closed } else { LoopMode::Open };
         let mut measured = Measurement::of(&self.history, self.span(), &faults, mode);
         measured.growths.extend(measure::growth::of_nodes(&self.footprints, self.span()));
         measured
@@ -401,31 +404,32 @@ impl StoredRun {
 
     fn trust(&self) -> Trust {
         match &self.metrics {
-            // Or it sent nothing, which meets no objective on latency or rate.
+            // The generator was late or sent nothing; neither meets a latency or rate objective.
             Some(Metrics { untrusted: Some(reason), .. }) => Trust::Late(reason.clone()),
             Some(_) => Trust::Trusted,
             None => Trust::Untrusted("the run did not end, so the generator's lateness is not known".into()),
         }
     }
 
-    /// `None` if no final read was answered, or the run was stopped before: then nobody can say.
+    /// The lost writes of registers. `None` if that is unknown, because no final read was answered
+    /// or the run was stopped before them.
     fn lost_writes(&self) -> Option<Vec<LostWrite>> {
-        let (asked, answered) = self.metrics.as_ref()?.final_reads;
-        if self.record.stopped_ns.is_some() || self.terms.hides_values(&self.history) {
+        let (sent, answered) = self.metrics.as_ref()?.final_reads;
+        if self.record.stopped_ns.is_some() || self.checker.hides_values(&self.history) {
             return None;
         }
-        let lost = || match &self.terms.initial {
+        let lost = || match &self.checker.initial {
             Some(initial) => check::lost_writes(&self.history.beginning_with(initial)),
             None => check::lost_writes(&self.history),
         };
-        let lost = (self.is_of_registers() && (asked == 0 || answered > 0)).then(lost)?;
+        let lost = (self.is_of_registers() && (sent == 0 || answered > 0)).then(lost)?;
         (!lost.is_empty() || self.read_everything()).then_some(lost)
     }
 
-    /// The same for all other objects.
+    /// The same for objects other than registers.
     fn losses(&self) -> Option<Vec<Loss>> {
-        let (workload, events) = (self.terms.workload?, self.events().ok()?);
-        let losses = check::losses(events, workload.name).filter(|_| !self.terms.hides_elements(events))?;
+        let (workload, events) = (self.checker.workload?, self.events().ok()?);
+        let losses = check::losses(events, workload.name).filter(|_| !self.checker.hides_elements(events))?;
         (!losses.is_empty() || self.read_everything()).then_some(losses)
     }
 
@@ -435,7 +439,7 @@ impl StoredRun {
         self.end.as_ref().is_none_or(|end| end.final_reads.unanswered == 0)
     }
 
-    fn facts(&self) -> Results {
+    fn base_results(&self) -> RunResults {
         let record = &self.record;
         let fact = |(name, value): &(String, String)| Fact::new(name, value);
         let folder = short_path(self.folder.path());
@@ -447,38 +451,32 @@ impl StoredRun {
         };
         let repeat = vec![
             Command::new(&repeats, format!("assize run {folder}/plan.toml")),
-            Command::new("judge it again", format!("assize check {folder}")),
+            Command::new("check it again", format!("assize check {folder}")),
             Command::new("look at the history", format!("assize export {folder} --format edn")),
         ];
         let mut notes = record.notes.clone();
-        notes.extend(self.admin.iter().map(|done| format!("the operator asked for {}", done.told())));
-        let (asked, answered) = metrics.final_reads;
-        if answered < asked && self.end.is_none() {
-            notes.push(format!("{} of {asked} final reads got no answer", asked - answered));
+        notes.extend(self.admin.iter().map(|done| format!("the operator asked for {}", done.describe())));
+        let (sent, answered) = metrics.final_reads;
+        if answered < sent && self.end.is_none() {
+            notes.push(format!("{} of {sent} final reads got no answer", sent - answered));
         }
-        Results {
-            seed: record.seed,
-            run: record.run.clone(),
-            name: record.plan.clone(),
-            folder,
-            system: record.system.clone(),
-            testbed: record.testbed.clone(),
-            nodes: base::NodeId::all(record.nodes).map(|node| node.to_string()).collect(),
-            started: crate::folder::rfc3339(record.started_unix),
-            seconds: record.seconds,
-            elections: self.elections(&metrics),
-            left_out: record.left_out.clone(),
-            leaders: metrics.leaders.iter().map(StoredRun::leader).collect(),
-            notes,
-            repeat,
-            versions: record.versions.iter().map(fact).collect(),
-            machine: record.machine.iter().map(fact).collect(),
-            plan: self.plan_text.clone(),
-            ..Results::default()
-        }
+        let mut results = RunResults::default();
+        (results.name, results.seed) = (record.plan.clone(), record.seed);
+        (results.run, results.folder) = (record.run.clone(), folder);
+        (results.system, results.testbed) = (record.system.clone(), record.testbed.clone());
+        results.nodes = base::NodeId::all(record.nodes).map(|node| node.to_string()).collect();
+        (results.started, results.seconds) = (crate::folder::rfc3339(record.started_unix), record.seconds);
+        results.elections = self.elections(&metrics);
+        results.left_out = record.left_out.clone();
+        results.leaders = metrics.leaders.iter().map(StoredRun::leader).collect();
+        (results.notes, results.repeat) = (notes, repeat);
+        results.versions = record.versions.iter().map(fact).collect();
+        results.machine = record.machine.iter().map(fact).collect();
+        results.plan = self.plan_text.clone();
+        results
     }
 
-    /// Changes of leader in the load phase. The first leader that was seen is none.
+    /// Counts the changes of leader in the load phase, without the first leader that was seen.
     fn elections(&self, metrics: &Metrics) -> u64 {
         let later = metrics.leaders.iter().skip(1);
         later.filter(|leader| leader.at_ns >= self.load_start().nanos()).count() as u64
@@ -502,10 +500,10 @@ impl StoredRun {
         }
     }
 
-    /// `lost`: how many acknowledged writes are lost, and proofs of that.
+    /// `lost` is the number of lost acknowledged writes, with descriptions of some.
     fn problems(
         &self,
-        results: &Results,
+        results: &RunResults,
         lost: Option<(u64, Vec<String>)>,
         of_evidence: Vec<report::Problem>,
     ) -> Vec<report::Problem> {
@@ -519,10 +517,10 @@ impl StoredRun {
         };
         let mut problems: Vec<report::Problem> = Vec::new();
         problems.extend(lost.map(|(count, proofs)| problem(Severity::Critical, lost_title(count), proofs)));
-        for (place, anomaly) in results.anomalies.iter().enumerate() {
+        for (index, anomaly) in results.anomalies.iter().enumerate() {
             let mut found = problem(Severity::Critical, anomaly.title.clone(), anomaly.story.clone());
-            // The same may have happened more than once.
-            let before = results.anomalies[..place].iter().filter(|before| before.title == anomaly.title).count();
+            // Anomalies with the same title need different ids.
+            let before = results.anomalies[..index].iter().filter(|before| before.title == anomaly.title).count();
             if before > 0 {
                 found.id = format!("{}-{}", found.id, before + 1);
             }
@@ -535,12 +533,12 @@ impl StoredRun {
         }
         for fault in &results.faults {
             let lasting = |recovery: &report::Recovery| recovery.state == report::RecoveryState::NotRecovered;
-            // A run that was ended before its time says nothing of recovery.
+            // A run that was stopped early says nothing about recovery.
             if self.record.stopped_ns.is_none() && fault.recovery.as_ref().is_some_and(lasting) {
                 let title =
                     format!("no recovery from fault {}: {} of {}", fault.id, fault.kind, fault.nodes.join(", "));
-                let told = format!("watched from {:.1} s to the end of the load", fault.start);
-                problems.push(problem(Severity::Major, title, vec![told]));
+                let text = format!("watched from {:.1} s to the end of the load", fault.start);
+                problems.push(problem(Severity::Major, title, vec![text]));
             }
         }
         problems
@@ -554,7 +552,7 @@ impl StoredRun {
             value => value.to_string(),
         };
         format!(
-            "key {}: {} wrote {} and was told ok at {}, but the final read on {} found {found}",
+            "key {}: {} wrote {} and got ok at {}, but the final read on {} found {found}",
             self.history.key_name(lost.key),
             write.process,
             write.request.argument,
@@ -574,7 +572,7 @@ fn lost_title(count: u64) -> String {
     if count == 1 { "1 acknowledged write is lost".into() } else { format!("{count} acknowledged writes are lost") }
 }
 
-/// What the load phase cost, for each operation that it brought about.
+/// The resources that the load phase used, per operation.
 fn resources(usage: &Usage, measured: &Measurement) -> report::Resources {
     let nodes = usage.nodes.iter().map(|(node, usage)| report::NodeResources {
         node: node.clone(),
@@ -582,7 +580,7 @@ fn resources(usage: &Usage, measured: &Measurement) -> report::Resources {
         syncs: usage.syncs,
     });
     let writes = measured.functions.iter().filter(|(function, _)| function.is_mutation());
-    let written = writes.map(|(_, figures)| figures.outcomes.ok).sum();
+    let written = writes.map(|(_, metrics)| metrics.outcomes.ok).sum();
     let (generator, bench) = (usage.generator_cpu_ns as f64 / 1e9, usage.bench_cpu_ns as f64 / 1e9);
     let ok = measured.outcomes.ok;
     let messages_per_ok = usage.messages.filter(|_| ok > 0).map(|messages| messages as f64 / ok as f64);
@@ -595,7 +593,7 @@ fn model_check(check: &check::Report, seconds: f64) -> report::Check {
         check::Verdict::Unknown { reason } => reason.clone(),
         check::Verdict::Invalid => match check.anomalies.first() {
             Some(first) if check.broken > 1 => {
-                // Registers are broken by the key, transactions and other objects in several ways.
+                // `broken` counts keys for registers, and kinds of anomaly for other objects.
                 let of_registers = check.isolation.is_none() && !matches!(first.kind, check::AnomalyKind::Object(_));
                 let what = if of_registers { " keys" } else { "" };
                 format!("{}, and {}{what} more", first.title, check.broken - 1)
@@ -622,7 +620,7 @@ fn anomaly(check: &check::Report, found: &check::Anomaly) -> report::Anomaly {
     }
 }
 
-fn decided(verdict: &check::Verdict) -> Option<bool> {
+fn is_valid(verdict: &check::Verdict) -> Option<bool> {
     match verdict {
         check::Verdict::Valid => Some(true),
         check::Verdict::Invalid => Some(false),
@@ -634,13 +632,13 @@ fn history_error(error: OpenError) -> RunError {
     if error.is_missing() { RunError::NotFound(error.to_string()) } else { RunError::History(error.to_string()) }
 }
 
-/// Words joined by hyphens: stable ids from titles.
+/// Turns a title into a stable id: its words, joined by hyphens.
 fn slug(title: &str) -> String {
     let words = title.split(|c: char| !c.is_ascii_alphanumeric()).filter(|word| !word.is_empty());
     words.map(str::to_ascii_lowercase).collect::<Vec<_>>().join("-")
 }
 
-/// The steps of a run's scenarios by their keys, like `buy: pay`; none if it has no scenarios.
+/// The names of a run's scenario steps, indexed by key, like `buy: pay`; empty without scenarios.
 pub fn step_names(registry: &Registry, folder: &Path) -> Vec<String> {
     let plan =
         std::fs::read_to_string(folder.join("plan.toml")).ok().and_then(|text| registry.read_stored_plan(&text).ok());

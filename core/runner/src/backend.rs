@@ -2,15 +2,15 @@
 //!
 //! A backend starts the nodes and then lets the runner drive it through two further traits. The
 //! [`FaultScheduler`](crate::FaultScheduler) applies faults to its [`Cluster`], and the
-//! [`PhaseRunner`](crate::PhaseRunner) sends the load through its [`Stages`]. It may use threads for
-//! them, or do one after another in virtual time.
+//! [`PhaseRunner`](crate::PhaseRunner) sends the load through its [`Stages`]. It may use threads
+//! for them, or do one after another in virtual time.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use base::{Lies, NodeId, Time};
+use base::{ByzantineModes, NodeId, Time};
 use fault::FaultAction;
-use history::{Action, AdminOperation, Answer};
+use history::{AdminAction, AdminOperation, Answer};
 use load::Stage;
 use sut::{LinkCounters, RunError};
 
@@ -34,24 +34,32 @@ pub trait Backend {
     fn run(&self, plan: &mut RunPlan, stop: &Stop, journal: &mut Journal<'_>) -> Result<(), RunError>;
 }
 
-/// What was seen of a change after it was made.
+/// An observation that shows whether a fault action took effect.
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct FaultEvidence {
-    /// In words.
+    /// The observation in words.
     pub text: String,
-    /// Whether it is as it should be.
+    /// Whether it confirms the action.
     pub holds: bool,
 }
 
-/// In which ways a node lies by now.
-pub fn describe_lies(node: NodeId, lies: Lies) -> String {
+impl FaultEvidence {
+    /// An observation, and whether it confirms the action.
+    pub fn new(holds: bool, text: impl Into<String>) -> FaultEvidence {
+        FaultEvidence { text: text.into(), holds }
+    }
+}
+
+/// The evidence text for a node's current Byzantine behaviour.
+pub fn describe_byzantine(node: NodeId, lies: ByzantineModes) -> String {
     if lies.is_empty() { format!("{node} is honest again") } else { format!("{node} lies: {lies}") }
 }
 
-/// What passed over each directed link since the start.
+/// The traffic on each directed link since the start.
 pub type Traffic = BTreeMap<(NodeId, NodeId), LinkCounters>;
 
-/// What can be done to a system where it runs, and what can be seen of it there.
+/// The running nodes, as the fault scheduler controls and observes them.
 pub trait Cluster {
     /// The run's clock.
     fn now(&self) -> Time;
@@ -59,48 +67,48 @@ pub trait Cluster {
     /// How many nodes the system has.
     fn nodes(&self) -> usize;
 
-    /// Makes the changes. Says what is seen of each change to a process or a machine; links show
-    /// theirs in [`traffic`](Cluster::traffic).
-    fn change(&mut self, changes: &[FaultAction]) -> Vec<FaultEvidence>;
+    /// Applies the actions, and returns evidence for each action on a process or a machine. The
+    /// evidence for links comes from [`traffic`](Cluster::traffic).
+    fn apply(&mut self, actions: &[FaultAction]) -> Vec<FaultEvidence>;
 
-    /// Takes from the disks of nodes that were just killed what was not durable. Says what is seen
-    /// of that; nothing where every kill does it.
+    /// Discards the unsynced writes of nodes that were just killed, and returns the evidence. A
+    /// backend on which every kill does that returns nothing.
     fn cut_power(&mut self, _nodes: &[NodeId]) -> Vec<FaultEvidence> {
         Vec::new()
     }
 
-    /// From now on the disks of these nodes fail, and no others. Says what is seen of that.
+    /// Makes the disks of exactly these nodes fail, and returns the evidence.
     fn fail_disks(&mut self, _nodes: &BTreeSet<NodeId>) -> Vec<FaultEvidence> {
         Vec::new()
     }
 
-    /// How many calls have failed on a node because its disk did.
+    /// How many system calls of a node have failed with a disk error.
     fn disk_errors(&self, _node: NodeId) -> u64 {
         0
     }
 
-    /// From now on these nodes lie, each in its ways, and no others. Says what is seen of that.
-    fn lie(&mut self, _liars: &BTreeMap<NodeId, Lies>) -> Vec<FaultEvidence> {
+    /// Makes exactly these nodes Byzantine, each in the given modes, and returns the evidence.
+    fn set_byzantine(&mut self, _nodes: &BTreeMap<NodeId, ByzantineModes>) -> Vec<FaultEvidence> {
         vec![FaultEvidence { text: "nodes cannot be made to lie here".into(), holds: false }]
     }
 
-    /// How many lies were told so far, and on how many of them somebody acted.
-    fn lies(&mut self) -> (u64, u64) {
+    /// How many Byzantine messages were sent so far, and how many of them a receiver acted on.
+    fn byzantine_counts(&mut self) -> (u64, u64) {
         (0, 0)
     }
 
-    /// What passed over the links so far.
+    /// The traffic on the links so far.
     fn traffic(&mut self) -> Traffic {
         Traffic::new()
     }
 
-    /// Whether every message passes through our hands: then a rule of a link holds even if nobody
-    /// sends anything over it.
-    fn carries_messages(&self) -> bool {
+    /// Whether the backend routes every message. A link fault then counts as effective even if the
+    /// link had no traffic.
+    fn routes_messages(&self) -> bool {
         false
     }
 
-    /// Who leads, as far as anybody can see. A node that a fault has stopped does not.
+    /// The current leader. A node that a fault has killed or paused does not count.
     fn leader(&mut self) -> Option<NodeId> {
         None
     }
@@ -110,28 +118,28 @@ pub trait Cluster {
         true
     }
 
-    /// Who was seen to take the lead since this was last asked.
-    fn elected(&mut self) -> Vec<LeaderRecord> {
+    /// Takes the changes of leader since the last call.
+    fn leader_changes(&mut self) -> Vec<LeaderRecord> {
         Vec::new()
     }
 
-    /// Asks the system for something, as its operator would. One action at a time; `limit` is when
-    /// it may be given up.
-    fn administer(&mut self, action: Action, limit: Time);
+    /// Starts an admin operation, which may be abandoned at `deadline`. Only one is pending at a
+    /// time.
+    fn administer(&mut self, action: AdminAction, deadline: Time);
 
-    /// What came of it, once.
-    fn administered(&mut self) -> Option<AdminOperation>;
+    /// Takes the result of the pending admin operation, once it is complete.
+    fn take_admin_result(&mut self) -> Option<AdminOperation>;
 }
 
-/// The load and the passing of time, for the phases of a run.
+/// Sends the load and advances time, as the phases of a run require.
 pub trait Stages {
-    /// A phase begins that is not the load.
+    /// Begins a phase other than the load phase.
     fn enter(&mut self, phase: &'static str) -> Result<(), RunError>;
 
-    /// The load that counts begins, and the schedule of faults with it.
+    /// Begins the measured load, and the fault schedule with it.
     fn begin_load(&mut self) -> Result<(), RunError>;
 
-    /// Runs a stage to its end. Returns the answer to each entry of a list.
+    /// Runs a stage to its end. If the stage is a list of operations, returns the answer to each.
     fn run(&mut self, stage: Stage<'_>) -> Result<Vec<Option<Answer>>, RunError>;
 
     /// The run's clock.
@@ -143,16 +151,16 @@ pub trait Stages {
     /// Leaves the operations of later stages out of the history.
     fn stop_recording(&mut self);
 
-    /// Returns when every fault is over and healed, and the operator is done.
+    /// Waits until every fault is healed and every admin operation is complete.
     fn wait_healed(&mut self) -> Result<(), RunError>;
 
-    /// Lets time pass while nobody asks anything.
+    /// Lets time pass without load.
     fn idle(&mut self, span: Duration) -> Result<(), RunError>;
 
-    /// Stores what came of the final reads and the probes.
+    /// Stores the outcome of the final reads and the probes.
     fn ended(&mut self, record: EndRecord) -> Result<(), RunError>;
 
-    /// Whether the run ends before its time.
+    /// Whether the run was stopped early.
     fn is_stopped(&self) -> bool {
         false
     }

@@ -1,5 +1,5 @@
-//! `end.json`: what came of the final reads and the recovery probes. Runs that had neither, and
-//! those of older versions, do not have this file.
+//! The format of `end.json`, which holds the outcome of the final reads and the recovery probes.
+//! Runs that had neither, and those of older versions, do not have this file.
 
 use serde::{Deserialize, Serialize};
 
@@ -13,7 +13,7 @@ pub const FILE: &str = "end.json";
 pub struct EndRecord {
     /// How many final reads were answered, and by which nodes.
     pub final_reads: FinalReadsRecord,
-    /// Probes are no part of the history: a write after the final reads would hide a lost one.
+    /// Probes are not in the history, because a write after the final reads would hide a lost one.
     pub probes: Vec<ProbeRecord>,
     /// When the last attempt ended, in nanoseconds of the run.
     pub ended_ns: u64,
@@ -23,6 +23,7 @@ pub struct EndRecord {
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
+#[non_exhaustive]
 pub struct FinalReadsRecord {
     /// How many reads were due and how many succeeded, counting each node.
     pub sent: u64,
@@ -38,6 +39,7 @@ pub struct FinalReadsRecord {
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
+#[non_exhaustive]
 pub struct NodeFailure {
     /// Counted from 0.
     pub node: u16,
@@ -50,6 +52,7 @@ pub struct NodeFailure {
 /// All attempts to write, or all attempts to read.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
+#[non_exhaustive]
 pub struct ProbeRecord {
     /// `write` or `read`.
     pub access: String,

@@ -1,12 +1,11 @@
-//! What a run tells while it goes on: the typed stream that every view reads (terminal, plain
-//! lines, `--json`).
+//! The events that a run emits while it is in progress. The terminal display, plain output and
+//! `--json` all render this stream.
 
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-/// One thing that happened in a run. Serialised as one JSON object a line, with its kind in
-/// `event`.
+/// One event of a run. It is serialized as one line of JSON, with its kind in `event`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(tag = "event", rename_all = "kebab-case")]
 pub enum Event {
@@ -26,15 +25,15 @@ pub enum Event {
         testbed: String,
         /// How many nodes there are.
         nodes: usize,
-        /// Load time asked for, in seconds (all phases that have a length).
+        /// The planned duration in seconds, over all phases that have a fixed length.
         seconds: f64,
     },
-    /// Something that a user should know: what is left out, what was cleaned up.
+    /// A note for the user, for example about a skipped fault or a clean-up.
     Note {
         /// The text.
         text: String,
     },
-    /// All nodes answer.
+    /// All nodes are ready.
     Ready {
         /// How long it took, in seconds.
         seconds: f64,
@@ -46,9 +45,9 @@ pub enum Event {
         /// Its name: `warm-up`, `load`, `settle`, `final reads`, `check`.
         phase: String,
     },
-    /// Figures of the last window.
+    /// Load statistics of the last window.
     Tick(Tick),
-    /// Another node leads.
+    /// The leader has changed.
     Leader {
         /// Seconds since the epoch of the run.
         at: f64,
@@ -63,7 +62,7 @@ pub enum Event {
         at: f64,
         /// Number of the fault in the schedule.
         id: u32,
-        /// What: `partition leader n2 (isolate)`.
+        /// Its description: `partition leader n2 (isolate)`.
         fault: String,
     },
     /// A fault is healed.
@@ -72,37 +71,37 @@ pub enum Event {
         at: f64,
         /// Number of the fault in the schedule.
         id: u32,
-        /// What.
+        /// Its description.
         fault: String,
-        /// What proves that it bit; empty if nothing does.
+        /// The evidence that it took effect; empty if there is none.
         evidence: Vec<String>,
     },
-    /// An operator's action was answered, or will not be.
+    /// An admin operation has completed or timed out.
     Admin {
         /// Seconds since the epoch of the run.
         at: f64,
-        /// What was asked and what came of it: `members n1 n2: ok after 0.12 s`.
+        /// The operation and its outcome: `members n1 n2: ok after 0.12 s`.
         action: String,
     },
-    /// A promise was broken, found while the load ran.
+    /// The online checker has found a violation.
     Violation {
         /// When it was certain, in seconds since the epoch of the run.
         at: f64,
-        /// Which key's.
+        /// The key on which it occurred.
         key: u32,
-        /// What: `stale read`.
+        /// The kind of anomaly: `stale read`.
         kind: String,
         /// The reason, in a sentence.
         because: String,
     },
-    /// The run ends before its time.
+    /// The run was stopped early.
     Stopped {
         /// Seconds since the epoch of the run.
         at: f64,
         /// Why.
         reason: String,
     },
-    /// The run is over and judged.
+    /// The run is over and analyzed.
     Finished {
         /// `valid`, `invalid` or `unknown`.
         verdict: String,
@@ -113,14 +112,14 @@ pub enum Event {
     },
 }
 
-/// Figures of the load so far.
+/// Statistics of the load so far.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Tick {
     /// Seconds since the epoch of the run.
     pub at: f64,
     /// The phase.
     pub phase: String,
-    /// Operations due per second in the last window.
+    /// The offered rate: operations due per second in the last window.
     pub asked: f64,
     /// Operations ended `ok` per second in the last window.
     pub achieved: f64,
@@ -145,7 +144,7 @@ pub struct Tick {
     /// Operations checked so far, if they are checked while the load runs.
     #[serde(default)]
     pub checked: Option<u64>,
-    /// Keys whose promise is broken so far.
+    /// Keys with a violation so far.
     #[serde(default)]
     pub broken: u64,
 }

@@ -1,15 +1,15 @@
 //! The rule for `valid`: a run passes only with positive evidence, for every workload and testbed.
 //!
-//! A checker says that the history holds no contradiction. That is also true of a system that was
-//! dead, or that was never asked. These checks stand beside the checker's:
+//! A checker only says that the history holds no contradiction. That is also true of a system that
+//! was dead or got no requests. So these checks run in addition:
 //!
 //! - [`recovery`]: the system accepts writes and answers reads at the end;
 //! - [`final_reads`]: acknowledged writes were looked for;
 //! - [`answers`]: every answer had the shape that its operation expects;
 //! - [`steps`]: every step of every scenario succeeded.
 //!
-//! [`load`] qualifies the figures: latency objectives, and what limited the load. That each fault
-//! took effect is part of its record, and `Results::conclude` turns all of this into the verdict.
+//! [`load`] qualifies the measurements: latency objectives, and what limited the load. Each fault's
+//! record says whether it took effect. The report combines all of this into the verdict.
 
 use base::Time;
 use history::event::Events;
@@ -28,7 +28,7 @@ mod recovery;
 mod steps;
 
 /// The parts of a finished run that evidence is drawn from.
-pub struct Run<'a> {
+pub(crate) struct EvidenceSource<'a> {
     pub plan: &'a RunPlan,
     pub history: &'a History,
     /// The same operations with their values and error texts. Reads the history again.
@@ -40,9 +40,9 @@ pub struct Run<'a> {
     pub end: Option<&'a EndRecord>,
 }
 
-/// What a run has shown, or failed to show.
+/// The checks, problems and notes that the rules have produced.
 #[derive(Default)]
-pub struct Evidence {
+pub(crate) struct Evidence {
     pub checks: Vec<Check>,
     pub problems: Vec<Problem>,
     pub notes: Vec<String>,
@@ -50,7 +50,7 @@ pub struct Evidence {
 
 impl Evidence {
     /// Applies every rule.
-    pub fn collect(run: &Run<'_>) -> Evidence {
+    pub(crate) fn collect(run: &EvidenceSource<'_>) -> Evidence {
         let mut evidence = Evidence::default();
         for rule in [recovery::check, final_reads::check, steps::check, load::check] {
             rule(run, &mut evidence);
@@ -67,7 +67,7 @@ impl Evidence {
     }
 }
 
-impl Run<'_> {
+impl EvidenceSource<'_> {
     /// The operations of the load phase that were sent.
     fn load(&self) -> impl Iterator<Item = Operation> {
         self.history.iter().filter(|operation| operation.phase == Phase::Load)

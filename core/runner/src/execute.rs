@@ -1,9 +1,9 @@
-//! One run from plan to verdict: creates the run folder, lets a backend run the plan, and analyzes
-//! what it has recorded.
+//! Executes one run from plan to verdict: creates the run folder, lets a backend run the plan, and
+//! analyzes the recorded history.
 
 use std::path::Path;
 
-use report::Results;
+use report::RunResults;
 use sut::RunError;
 
 use crate::backend::Backend;
@@ -45,7 +45,7 @@ pub fn execute(
     registry: &Registry,
     request: RunRequest<'_>,
     emit: &mut dyn FnMut(&Event),
-) -> Result<Results, RunError> {
+) -> Result<RunResults, RunError> {
     let RunRequest { mut plan, runs, stop, command, backend } = request;
     let backend = backend.map_or_else(|| registry.backend_for(&plan), Ok)?;
     let _names = plan.system.use_node_names();
@@ -56,17 +56,17 @@ pub fn execute(
     let folder = journal.folder().clone();
     let saved = journal.save(done.is_ok());
     folder.close();
-    // What ended the run is told before what then went wrong in writing it down.
-    let judged = done.and(saved).and_then(|()| {
+    // The error that ended the run takes precedence over an error in saving it.
+    let analyzed = done.and(saved).and_then(|()| {
         journal.phase("check")?;
         crate::analysis::write_reports(registry, &folder)
     });
-    let results = judged.map_err(|error| with_salvage(error.redacted(), &folder))?;
+    let results = analyzed.map_err(|error| with_salvage(error.redacted(), &folder))?;
     if results.verdict == report::Verdict::Valid {
         journal.folder().remove_data();
     }
     let verdict = results.verdict.name().into();
-    journal.tell(Event::Finished { verdict, exit_code: results.exit_code, folder: results.folder.clone() })?;
+    journal.emit(Event::Finished { verdict, exit_code: results.exit_code, folder: results.folder.clone() })?;
     Ok(results)
 }
 

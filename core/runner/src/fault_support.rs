@@ -4,7 +4,7 @@
 //! another matter: it leaves the run `unknown`.
 
 use fault::Injection;
-use report::LeftOut;
+use report::SkippedFault;
 use sut::RunError;
 
 use crate::plan::RunPlan;
@@ -30,11 +30,11 @@ impl Unsupported {
 pub fn leave_out(
     plan: &mut RunPlan,
     unsupported: &dyn Fn(&Injection, &RunPlan) -> Option<Unsupported>,
-) -> Result<Vec<LeftOut>, RunError> {
+) -> Result<Vec<SkippedFault>, RunError> {
     let mut left_out = Vec::new();
     for injection in std::mem::take(&mut plan.faults) {
         match unsupported_by_system(&injection, plan).or_else(|| unsupported(&injection, plan)) {
-            Some(Unsupported { reason, hint }) => left_out.push(LeftOut {
+            Some(Unsupported { reason, hint }) => left_out.push(SkippedFault {
                 id: injection.id,
                 kind: injection.fault.kind.name.to_string(),
                 target: injection.fault.target.to_string(),
@@ -45,7 +45,7 @@ pub fn leave_out(
         }
     }
     if plan.strict && !left_out.is_empty() {
-        let why = report::left_out::refused(&left_out).join("\n");
+        let why = report::skipped::refusal_reasons(&left_out).join("\n");
         return Err(RunError::Unavailable(format!(
             "{why}\nnothing was started; without `--strict` the plan runs without"
         )));
@@ -56,5 +56,5 @@ pub fn leave_out(
 fn unsupported_by_system(injection: &Injection, plan: &RunPlan) -> Option<Unsupported> {
     let hint = "take the fault out, or choose one of them (`assize list systems`)";
     let is_unsupported = !injection.fault.action.lies().is_empty() && !plan.system.info().supports_byzantine;
-    is_unsupported.then(|| Unsupported::new("only our own protocols can be made to lie", hint))
+    is_unsupported.then(|| Unsupported::new("only the reference protocols can be made Byzantine", hint))
 }

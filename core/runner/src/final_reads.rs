@@ -1,5 +1,5 @@
-//! The final reads: the workload says what to read, the system from which nodes. Failed reads are
-//! retried until none has succeeded for a while.
+//! Tracks the final reads after the load. The workload decides what to read, and the driver from
+//! which nodes. Failed reads are retried until none has succeeded for a while.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -13,62 +13,62 @@ use workload::Generator;
 use crate::end_record::{FinalReadsRecord, NodeFailure};
 
 /// The pause before something that failed is sent again.
-pub const RETRY_PAUSE: Duration = Duration::from_millis(500);
+pub(crate) const RETRY_PAUSE: Duration = Duration::from_millis(500);
 
 /// Reads that have yet to succeed.
-pub struct FinalReads {
-    pending: Vec<Read>,
+pub(crate) struct FinalReads {
+    pending: Vec<FinalRead>,
     /// For each read of the workload, whether some node has answered it.
     answered: Vec<bool>,
     /// How many reads there were at first, and how many are complete, counting each node.
     sent: u64,
     complete: u64,
-    /// Limits the pieces of one read, so that a log that invents records cannot keep the run going.
-    max_pieces: u64,
+    /// Limits the pages of one read, so that a log that invents records cannot keep the run going.
+    max_pages: u64,
 }
 
 /// One read from one node.
-struct Read {
+struct FinalRead {
     /// Its position among the workload's reads.
     id: usize,
     invocation: Invocation,
     target: Target,
-    pieces: u64,
+    pages: u64,
     /// What went wrong with the last attempt.
-    failure: Option<Failure>,
+    failure: Option<ReadFailure>,
 }
 
 #[derive(Clone)]
-enum Failure {
+enum ReadFailure {
     Error(Answer),
     /// It was answered, but acknowledged writes were not there yet.
     Incomplete,
 }
 
 impl FinalReads {
-    /// The reads that end a run of so many operations.
-    pub fn after_load(generator: &dyn Generator, system: &System, operations: u64) -> FinalReads {
+    /// The final reads after a load of this many operations.
+    pub(crate) fn after_load(generator: &dyn Generator, system: &System, operations: u64) -> FinalReads {
         FinalReads::new(generator.last(), |read| system.driver.final_targets(read, system.nodes()), operations)
     }
 
     /// The reads that a workload needs before anything changes.
-    pub fn before_load(generator: &dyn Generator) -> FinalReads {
+    pub(crate) fn before_load(generator: &dyn Generator) -> FinalReads {
         FinalReads::new(generator.first(), |_| vec![Target::Leader], 0)
     }
 
-    fn new(reads: Vec<Invocation>, targets: impl Fn(&Invocation) -> Vec<Target>, max_pieces: u64) -> FinalReads {
+    fn new(reads: Vec<Invocation>, targets: impl Fn(&Invocation) -> Vec<Target>, max_pages: u64) -> FinalReads {
         let on_nodes = |(id, invocation): (usize, &Invocation)| {
-            let read = |target| Read { id, invocation: invocation.clone(), target, pieces: 0, failure: None };
-            targets(invocation).into_iter().map(read).collect::<Vec<Read>>()
+            let read = |target| FinalRead { id, invocation: invocation.clone(), target, pages: 0, failure: None };
+            targets(invocation).into_iter().map(read).collect::<Vec<FinalRead>>()
         };
-        let pending: Vec<Read> = reads.iter().enumerate().flat_map(on_nodes).collect();
-        FinalReads { answered: vec![false; reads.len()], sent: pending.len() as u64, complete: 0, pending, max_pieces }
+        let pending: Vec<FinalRead> = reads.iter().enumerate().flat_map(on_nodes).collect();
+        FinalReads { answered: vec![false; reads.len()], sent: pending.len() as u64, complete: 0, pending, max_pages }
     }
 
     /// What to send next. Empty once more attempts would add nothing.
-    pub fn batch(&self, every_node: bool) -> Vec<(Invocation, Target)> {
+    pub(crate) fn batch(&self, every_node: bool) -> Vec<(Invocation, Target)> {
         let is_needed =
-            |read: &Read| (!self.answered[read.id] || every_node && !read.was_redirected()) && read.may_repeat();
+            |read: &FinalRead| (!self.answered[read.id] || every_node && !read.was_redirected()) && read.may_repeat();
         if !self.pending.iter().any(is_needed) {
             return Vec::new();
         }
@@ -77,14 +77,14 @@ impl FinalReads {
 
     /// While other reads make progress, those that have failed wait: a silent node would slow each
     /// batch down to the client's timeout.
-    fn sendable(&self) -> impl Iterator<Item = &Read> {
+    fn sendable(&self) -> impl Iterator<Item = &FinalRead> {
         let has_fresh = self.pending.iter().any(|read| read.failure.is_none());
         self.pending.iter().filter(move |read| read.is_sendable(has_fresh))
     }
 
-    /// Takes in the answers to the last [`batch`](FinalReads::batch), and returns whether any read
+    /// Records the answers to the last [`batch`](FinalReads::batch), and returns whether any read
     /// made progress.
-    pub fn record(&mut self, answers: Vec<Option<Answer>>, generator: &dyn Generator) -> bool {
+    pub(crate) fn record(&mut self, answers: Vec<Option<Answer>>, generator: &dyn Generator) -> bool {
         let has_fresh = self.pending.iter().any(|read| read.failure.is_none());
         let (mut answers, mut progress) = (answers.into_iter(), false);
         let (mut waiting, mut failed) = (Vec::new(), Vec::new());
@@ -94,16 +94,16 @@ impl FinalReads {
                 continue;
             };
             if !answer.is_ok() {
-                failed.push(Read { failure: Some(Failure::Error(answer)), ..read });
+                failed.push(FinalRead { failure: Some(ReadFailure::Error(answer)), ..read });
                 continue;
             }
             match generator.follow_up(&read.invocation, &answer) {
-                Some(next) if next == read.invocation || read.pieces > self.max_pieces => {
-                    failed.push(Read { failure: Some(Failure::Incomplete), ..read });
+                Some(next) if next == read.invocation || read.pages > self.max_pages => {
+                    failed.push(FinalRead { failure: Some(ReadFailure::Incomplete), ..read });
                     continue;
                 }
                 Some(next) => {
-                    (read.invocation, read.pieces, read.failure) = (next, read.pieces + 1, None);
+                    (read.invocation, read.pages, read.failure) = (next, read.pages + 1, None);
                     waiting.push(read);
                 }
                 None => (self.answered[read.id], self.complete) = (true, self.complete + 1),
@@ -116,12 +116,12 @@ impl FinalReads {
     }
 
     /// Whether the next batch repeats failed reads.
-    pub fn is_retry(&self) -> bool {
+    pub(crate) fn is_retry(&self) -> bool {
         self.pending.iter().all(|read| read.failure.is_some())
     }
 
-    /// What came of the reads.
-    pub fn summary(&self) -> FinalReadsRecord {
+    /// The outcome of the reads.
+    pub(crate) fn summary(&self) -> FinalReadsRecord {
         let mut nodes: BTreeMap<NodeId, NodeFailure> = BTreeMap::new();
         for read in self.pending.iter().filter(|read| self.answered[read.id] && !read.was_redirected()) {
             let Target::Only(node) = read.target else { continue };
@@ -132,10 +132,10 @@ impl FinalReads {
                 failure.error = read.error();
             }
             failure.refused &=
-                matches!(&read.failure, Some(Failure::Error(answer)) if is_refusal(answer.completion.error));
+                matches!(&read.failure, Some(ReadFailure::Error(answer)) if is_refusal(answer.completion.error));
         }
         let unanswered = self.pending.iter().filter(|read| !self.answered[read.id]);
-        let error = unanswered.min_by_key(|read| read.failure.is_none() || read.was_redirected()).map(Read::error);
+        let error = unanswered.min_by_key(|read| read.failure.is_none() || read.was_redirected()).map(FinalRead::error);
         FinalReadsRecord {
             sent: self.sent,
             complete: self.complete,
@@ -147,7 +147,7 @@ impl FinalReads {
     }
 }
 
-impl Read {
+impl FinalRead {
     fn is_sendable(&self, has_fresh: bool) -> bool {
         self.may_repeat() && (self.failure.is_none() || !has_fresh)
     }
@@ -155,19 +155,19 @@ impl Read {
     /// A step of a scenario that may have changed something is not sent twice.
     fn may_repeat(&self) -> bool {
         let may_have_happened =
-            matches!(&self.failure, Some(Failure::Error(answer)) if answer.completion.outcome == Outcome::Info);
+            matches!(&self.failure, Some(ReadFailure::Error(answer)) if answer.completion.outcome == Outcome::Info);
         !(may_have_happened && self.invocation.request.function == Function::Submit)
     }
 
     /// Whether the node said that reads are the leader's job.
     fn was_redirected(&self) -> bool {
-        matches!(&self.failure, Some(Failure::Error(answer)) if answer.completion.error == ErrorKind::NoLeader)
+        matches!(&self.failure, Some(ReadFailure::Error(answer)) if answer.completion.error == ErrorKind::NoLeader)
     }
 
     fn error(&self) -> String {
         match &self.failure {
-            Some(Failure::Error(answer)) => describe_error(answer),
-            Some(Failure::Incomplete) => {
+            Some(ReadFailure::Error(answer)) => describe_error(answer),
+            Some(ReadFailure::Incomplete) => {
                 format!("`{}` returns nothing more, although more was acknowledged", self.invocation.value())
             }
             None => "not sent, because earlier reads took all the time".into(),
@@ -176,12 +176,12 @@ impl Read {
 }
 
 /// Whether a node that gives this error is running and reachable.
-pub fn is_refusal(error: ErrorKind) -> bool {
+pub(crate) fn is_refusal(error: ErrorKind) -> bool {
     matches!(error, ErrorKind::NoLeader | ErrorKind::Unavailable | ErrorKind::Other)
 }
 
-/// The client's own words for an error, or else its kind.
-pub fn describe_error(answer: &Answer) -> String {
+/// The client's error text, or else the kind of the error.
+pub(crate) fn describe_error(answer: &Answer) -> String {
     const MAX_CHARACTERS: usize = 300;
     let text = plan::secret::redact(answer.body.text().unwrap_or(answer.completion.error.name()));
     text.chars().take(MAX_CHARACTERS).collect()

@@ -1,9 +1,12 @@
-//! The run folder: everything about one execution of a plan.
+//! The run folder, which holds everything about one execution of a plan:
 //!
-//! `plan.toml` as executed, `run.json` (what was run, on what), `history/` (the records),
-//! `faults.jsonl`, `events.jsonl`, `metrics.json`, `footprints.jsonl` (memory, open files, disk of
-//! each node, a line a second), `nodes/n1/` (log and data of a node), `results.json`,
-//! `report.html`, `junit.xml`. `runs/latest` points to the last.
+//! - `plan.toml` (as executed) and `run.json` (what was run, on which machine);
+//! - `history/`, `faults.jsonl`, `events.jsonl` and `metrics.json`;
+//! - `footprints.jsonl`: memory, open files and disk of each node, once a second;
+//! - `nodes/n1/`: the log and data of a node;
+//! - `results.json`, `report.html` and `junit.xml`.
+//!
+//! `runs/latest` points to the newest run folder.
 
 use std::fs;
 use std::io::{self, Read as _, Seek as _, SeekFrom, Write};
@@ -25,18 +28,18 @@ impl Folder {
     /// # Errors
     /// If the folder cannot be made; the error names it.
     pub fn create(runs: &Path, plan: &str, seed: u64) -> io::Result<Folder> {
-        fs::create_dir_all(runs).map_err(|error| named(error, runs))?;
-        let base = format!("{}-{}-{}", stamp(SystemTime::now()), file_name(plan), seed);
+        fs::create_dir_all(runs).map_err(|error| with_path(error, runs))?;
+        let base = format!("{}-{}-{}", timestamp(SystemTime::now()), file_name(plan), seed);
         let mut path = runs.join(&base);
         let mut copy = 1;
         while let Err(error) = fs::create_dir(&path) {
             if error.kind() != io::ErrorKind::AlreadyExists {
-                return Err(named(error, &path));
+                return Err(with_path(error, &path));
             }
             copy += 1;
             path = runs.join(format!("{base}-{copy}"));
         }
-        let folder = Folder { path: fs::canonicalize(&path).map_err(|error| named(error, &path))? };
+        let folder = Folder { path: fs::canonicalize(&path).map_err(|error| with_path(error, &path))? };
         folder.write("owner", std::process::id().to_string().as_bytes())?;
         point_latest(runs, &folder)?;
         Ok(folder)
@@ -47,7 +50,7 @@ impl Folder {
     /// # Errors
     /// If there is none at `path`.
     pub fn open(path: &Path) -> io::Result<Folder> {
-        let path = fs::canonicalize(path).map_err(|error| named(error, path))?;
+        let path = fs::canonicalize(path).map_err(|error| with_path(error, path))?;
         if path.join("run.json").exists() {
             return Ok(Folder { path });
         }
@@ -55,7 +58,7 @@ impl Folder {
         Err(io::Error::new(io::ErrorKind::NotFound, text))
     }
 
-    /// Where it is.
+    /// Its path.
     pub fn path(&self) -> &Path {
         &self.path
     }
@@ -70,15 +73,15 @@ impl Folder {
         self.path.join(name)
     }
 
-    /// Writes a file, replacing it in one step: a kill leaves the old or the new one.
+    /// Replaces a file atomically: a kill leaves the old or the new one.
     pub fn write(&self, name: &str, bytes: &[u8]) -> io::Result<()> {
         let file = self.file(name);
         let new = self.path.join(format!(".{name}.new"));
         let written = fs::write(&new, bytes).and_then(|()| fs::rename(&new, &file));
         written.map_err(|error| {
-            // Half a file would only take room where there is none.
+            // A partial file would waste space on a full disk.
             let _ = fs::remove_file(&new);
-            named(error, &file)
+            with_path(error, &file)
         })
     }
 
@@ -95,11 +98,11 @@ impl Folder {
     }
 
     /// Opens a file to add lines to.
-    pub fn append(&self, name: &str) -> io::Result<Lines> {
+    pub fn append(&self, name: &str) -> io::Result<JsonLinesFile> {
         let file = self.file(name);
         match fs::OpenOptions::new().create(true).append(true).open(&file) {
-            Ok(out) => Ok(Lines { file, out }),
-            Err(error) => Err(named(error, &file)),
+            Ok(out) => Ok(JsonLinesFile { file, out }),
+            Err(error) => Err(with_path(error, &file)),
         }
     }
 
@@ -110,55 +113,54 @@ impl Folder {
     }
 
     /// Removes the nodes' data (not their logs).
-    pub fn remove_data(&self) {
+    pub(crate) fn remove_data(&self) {
         let Ok(nodes) = fs::read_dir(self.file("nodes")) else { return };
         for node in nodes.flatten() {
             let _ = fs::remove_dir_all(node.path().join("data"));
         }
     }
 
-    /// How to go on when a run failed after operations were recorded: they are whole, and can be
-    /// judged.
-    pub fn salvage(&self) -> Option<String> {
+    /// If operations were recorded before a run failed, a hint that they can still be checked.
+    pub(crate) fn salvage(&self) -> Option<String> {
         let recorded = history::History::open(&self.path).ok().filter(|history| !history.is_empty())?;
         let (count, path) = (recorded.len(), short_path(&self.path));
         Some(format!(
-            "the {count} operations recorded until then are whole, in {path}; judge them with: assize check {path}"
+            "the {count} operations recorded until then are intact, in {path}; check them with: assize check {path}"
         ))
     }
 
-    /// Says that the run is over: `owner` names its process only while it runs.
-    pub fn close(&self) {
+    /// Marks the run as over by removing `owner`, the file with its process id.
+    pub(crate) fn close(&self) {
         let _ = fs::remove_file(self.file("owner"));
     }
 }
 
-/// A file of JSON lines, written as they come, so that a kill loses none.
+/// A file of JSON lines. It is unbuffered, so that a kill loses none.
 #[derive(Debug)]
-pub struct Lines {
+pub struct JsonLinesFile {
     file: PathBuf,
     out: fs::File,
 }
 
-impl Lines {
+impl JsonLinesFile {
     /// Adds a line.
     pub fn push(&mut self, value: &impl Serialize) -> io::Result<()> {
         self.push_all(std::slice::from_ref(value)).map(drop)
     }
 
-    /// Adds a line for each value. Returns how many bytes they are.
+    /// Adds a line for each value, and returns the number of bytes written.
     pub fn push_all(&mut self, values: &[impl Serialize]) -> io::Result<usize> {
         let mut lines = Vec::new();
         for value in values {
             serde_json::to_writer(&mut lines, value).map_err(io::Error::other)?;
             lines.push(b'\n');
         }
-        self.out.write_all(&lines).map_err(|error| named(error, &self.file))?;
+        self.out.write_all(&lines).map_err(|error| with_path(error, &self.file))?;
         Ok(lines.len())
     }
 }
 
-/// The path as people type it: relative to where they are, if it is below.
+/// The path for display: relative to the current folder, if it is below it.
 pub fn short_path(path: &Path) -> String {
     let here = std::env::current_dir().ok().and_then(|here| here.canonicalize().ok());
     let short = here.and_then(|here| path.strip_prefix(here).ok().map(Path::to_path_buf));
@@ -184,8 +186,8 @@ pub fn log_tail(log: &Path, start: u64, count: usize) -> Vec<String> {
         .collect()
 }
 
-fn named(error: io::Error, path: &Path) -> io::Error {
-    base::trouble::at(Path::new(&short_path(path)), error)
+fn with_path(error: io::Error, path: &Path) -> io::Error {
+    base::io_error::at(Path::new(&short_path(path)), error)
 }
 
 fn file_name(plan: &str) -> String {
@@ -199,19 +201,19 @@ fn point_latest(runs: &Path, folder: &Folder) -> io::Result<()> {
     let latest = runs.join("latest");
     std::os::unix::fs::symlink(folder.id(), &new)
         .and_then(|()| fs::rename(&new, &latest))
-        .map_err(|error| named(error, &latest))
+        .map_err(|error| with_path(error, &latest))
 }
 
 /// UTC as `20261121-104600`.
-fn stamp(now: SystemTime) -> String {
+fn timestamp(now: SystemTime) -> String {
     let seconds = now.duration_since(SystemTime::UNIX_EPOCH).map(|span| span.as_secs()).unwrap_or_default();
     rfc3339(seconds).replace(['-', ':', 'Z'], "").replace('T', "-")
 }
 
 /// Seconds of the Unix epoch as `2026-11-21T10:46:00Z`.
-pub fn rfc3339(seconds: u64) -> String {
-    let stamp = i64::try_from(seconds).ok().and_then(|seconds| jiff::Timestamp::from_second(seconds).ok());
-    stamp.unwrap_or(jiff::Timestamp::MAX).to_string()
+pub(crate) fn rfc3339(seconds: u64) -> String {
+    let timestamp = i64::try_from(seconds).ok().and_then(|seconds| jiff::Timestamp::from_second(seconds).ok());
+    timestamp.unwrap_or(jiff::Timestamp::MAX).to_string()
 }
 
 #[cfg(test)]
@@ -222,7 +224,7 @@ mod tests {
 
     #[test]
     fn a_stamp_is_the_civil_date() {
-        let at = |seconds| stamp(SystemTime::UNIX_EPOCH + Duration::from_secs(seconds));
+        let at = |seconds| timestamp(SystemTime::UNIX_EPOCH + Duration::from_secs(seconds));
         assert_eq!(at(0), "19700101-000000");
         assert_eq!(at(951_782_399), "20000228-235959");
         assert_eq!(at(951_782_400), "20000229-000000");

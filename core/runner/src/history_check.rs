@@ -1,38 +1,39 @@
-//! What a plan says of its run that the verdict on the history needs.
+//! Checks the history of a run in the light of its plan: the workload, the model and the initial
+//! values. The verdict is `unknown` where a mistake in a user-defined client could explain it.
 
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use check::{Model, Options, Question, Refusal, Report, Verdict};
-use history::event::{Events, Kind, Value};
+use check::{CheckError, CheckRequest, Model, Options, Report, Verdict};
+use history::event::{EventKind, Events, Value};
 use history::{Columns, Function, History, NIL, Outcome};
 
 use crate::evidence::answers;
 use crate::plan::RunPlan;
 use crate::registry::Registry;
 
-/// Where to look when values are not read as they were written.
-const POLL_INTERVAL: &str = "; look at `client.get` in the plan: `json` says where in the answer the value stands, `request` must name \
+/// The hint for when values are not read back as they were written.
+const READ_HINT: &str = "; look at `client.get` in the plan: `json` says where in the answer the value stands, `request` must name \
                     the key that `client.put` writes, and `missing` has the status of a key that holds nothing";
 
-/// What the verdict on a run's history needs beside the history.
+/// Checks histories with the settings of one plan.
 #[derive(Clone, Default)]
 #[non_exhaustive]
 pub struct HistoryChecker {
     /// What every register holds at first; nothing if `None`.
     pub initial: Option<String>,
-    /// Whether the plan itself describes how values are read (`client.get`), so that a mistake in
-    /// it can hide them.
+    /// Whether the plan defines how values are read (`client.get`), so that a mistake in it can
+    /// hide them.
     pub described: bool,
-    /// Which workload asked, as `assize check` names it; `None` of registers.
+    /// The workload, as `assize check` names it; `None` for registers.
     pub workload: Option<&'static check::Workload>,
     /// The model that the plan names.
     pub model: Option<String>,
 }
 
 impl HistoryChecker {
-    /// Those of a plan.
-    pub fn of_plan(plan: &RunPlan) -> HistoryChecker {
+    /// The checker for a plan.
+    pub fn from_plan(plan: &RunPlan) -> HistoryChecker {
         HistoryChecker::new(plan.workload, &plan.objectives, plan.initial, plan.system.driver.is_user_defined())
     }
 
@@ -48,37 +49,36 @@ impl HistoryChecker {
         HistoryChecker { initial: initial.map(|value| value.to_string()), described, workload, model }
     }
 
-    /// Judges the history of a run that asked another object than registers: as a history of it
-    /// from elsewhere would be judged.
+    /// Checks the history of an object other than registers, like an imported history.
     ///
     /// # Errors
-    /// What of the history or the question means nothing to the workload.
-    pub fn check_events(&self, events: &Events, question: &Question) -> Result<Report, Refusal> {
-        let unknown = || Refusal::Unsupported("nobody says which workload this is of".to_string());
+    /// If the history is malformed, or the workload does not support the requested model.
+    pub fn check_events(&self, events: &Events, request: &CheckRequest) -> Result<Report, CheckError> {
+        let unknown = || CheckError::Unsupported("the workload of this history is unknown".to_string());
         let workload = self.workload.ok_or_else(unknown)?;
-        let question = Question { model: question.model.clone().or(self.model.clone()), ..question.clone() };
-        if let Some(reason) = answers::of_transactions(events, workload.name) {
-            let model = workload.models.iter().find(|model| question.model.as_deref() == Some(model));
+        let request = CheckRequest { model: request.model.clone().or(self.model.clone()), ..request.clone() };
+        if let Some(reason) = answers::malformed_transactions(events, workload.name) {
+            let model = workload.models.iter().find(|model| request.model.as_deref() == Some(model));
             return Ok(Report::new(model.unwrap_or(&workload.models[0]), Verdict::unknown(reason), 0));
         }
-        let mut report = workload.judge(events, &question)?;
-        if let Some(reason) = nothing_taken(events).filter(|_| self.described && report.verdict == Verdict::Invalid) {
-            // What was taken out is not what the system holds.
+        let mut report = workload.check(events, &request)?;
+        if let Some(reason) = nothing_removed(events).filter(|_| self.described && report.verdict == Verdict::Invalid) {
+            // The client does not read what the system holds.
             return Ok(Report::new(report.model, Verdict::unknown(reason), report.operations));
         }
-        if let Some(reason) = answers::of_objects(events).or_else(|| never_ok(events)) {
+        if let Some(reason) = answers::malformed_objects(events).or_else(|| never_ok(events)) {
             report.verdict = report.verdict.merge(Verdict::unknown(reason));
         }
         Ok(report)
     }
 
-    /// Those of a run folder; nothing is known of a folder without a plan.
-    pub fn of_folder(registry: &Registry, folder: &Path) -> HistoryChecker {
+    /// The checker for a run folder; the default if the folder has no plan.
+    pub fn from_folder(registry: &Registry, folder: &Path) -> HistoryChecker {
         let text = std::fs::read_to_string(folder.join("plan.toml")).unwrap_or_default();
-        registry.read_stored_plan(&text).map(|plan| HistoryChecker::of_plan(&plan)).unwrap_or_default()
+        registry.read_stored_plan(&text).map(|plan| HistoryChecker::from_plan(&plan)).unwrap_or_default()
     }
 
-    /// Judges the history of the run.
+    /// Checks a history of registers.
     pub fn check(&self, history: &History, model: &Model, options: &Options) -> Report {
         let initial = options.initial.clone().or_else(|| self.initial.clone());
         let report = check::check(history, model, &Options { own_run: true, initial, ..options.clone() });
@@ -87,10 +87,10 @@ impl HistoryChecker {
             let Some(reason) = self.misread(&history.operations) else { return report };
             return Report { verdict: report.verdict.merge(Verdict::unknown(reason)), order: None, ..report };
         };
-        let reason =
-            answers::of_registers(&history.operations).map_or(unread.clone(), |misread| format!("{misread}; {unread}"));
+        let reason = answers::malformed_registers(&history.operations)
+            .map_or(unread.clone(), |misread| format!("{misread}; {unread}"));
         match report.verdict {
-            // What was read is not what the system holds.
+            // The client does not read what the system holds.
             Verdict::Invalid if self.described => {
                 Report::new(report.model, Verdict::unknown(reason), report.operations)
             }
@@ -99,17 +99,17 @@ impl HistoryChecker {
         }
     }
 
-    /// Whether the reads of the run say nothing of the system, because the plan reads them wrongly.
+    /// Whether the reads say nothing about the system, because the plan parses them wrongly.
     pub fn hides_values(&self, history: &History) -> bool {
         self.described && self.unread(&history.operations).is_some()
     }
 
     /// The same for queues and sets.
     pub(crate) fn hides_elements(&self, events: &Events) -> bool {
-        self.described && nothing_taken(events).is_some()
+        self.described && nothing_removed(events).is_some()
     }
 
-    /// Why the reads say nothing of the system, if no value was ever read.
+    /// The reason for `unknown` if no written value was ever read.
     fn unread(&self, columns: &Columns) -> Option<String> {
         // A compare-and-set that succeeds has seen a value too, but not by `client.get`.
         let reads = self.described && columns.function.contains(&Function::Read);
@@ -117,30 +117,30 @@ impl HistoryChecker {
         let values = if written == 1 { "value" } else { "values" };
         Some(format!(
             "none of the {written} {values} written was ever read{}",
-            if self.described { POLL_INTERVAL } else { "" }
+            if self.described { READ_HINT } else { "" }
         ))
     }
 
-    /// Why some answers say nothing of the system, if any was malformed.
+    /// The reason for `unknown` if any response was malformed.
     fn misread(&self, columns: &Columns) -> Option<String> {
-        Some(answers::of_registers(columns)? + if self.described { POLL_INTERVAL } else { "" })
+        Some(answers::malformed_registers(columns)? + if self.described { READ_HINT } else { "" })
     }
 }
 
-/// Functions that were asked and never `ok`, if there are any, and why: of these a run of one's own
-/// proves nothing.
+/// Names the functions that were invoked and never `ok`, with a reason. The run proves nothing
+/// about them.
 fn never_ok(events: &Events) -> Option<String> {
-    let ok = events.iter().filter(|event| event.kind() == Kind::Ok).map(|event| event.function());
+    let ok = events.iter().filter(|event| event.kind() == EventKind::Ok).map(|event| event.function());
     let ok: BTreeSet<&str> = ok.collect();
-    let dead: Vec<&str> = events.functions().filter(|function| !ok.contains(function)).collect();
-    let told = reasons(events).find(|(function, _, _)| dead.contains(function));
-    let because = told.map(|(_, _, reason)| format!(": {reason}")).unwrap_or_default();
-    (!dead.is_empty()).then(|| format!("no {} was ever ok{because}", dead.join(" and no ")))
+    let never_succeeded: Vec<&str> = events.functions().filter(|function| !ok.contains(function)).collect();
+    let explained = reasons(events).find(|(function, _, _)| never_succeeded.contains(function));
+    let because = explained.map(|(_, _, reason)| format!(": {reason}")).unwrap_or_default();
+    (!never_succeeded.is_empty()).then(|| format!("no {} was ever ok{because}", never_succeeded.join(" and no ")))
 }
 
-/// That nothing ever came out of queues or sets into which something was put, if that is so.
-fn nothing_taken(events: &Events) -> Option<String> {
-    let ok = || events.iter().filter(|event| event.kind() == Kind::Ok);
+/// The reason for `unknown` if values were put into a queue or set and none ever came out.
+fn nothing_removed(events: &Events) -> Option<String> {
+    let ok = || events.iter().filter(|event| event.kind() == EventKind::Ok);
     let taken = |(put, take): &(&str, &str)| {
         let held = ok().filter(|event| event.function() == *put).count();
         let is_nothing = |value: Value<'_>| value.is_nil() || (value.is_sequence() && value.items().next().is_none());
@@ -156,8 +156,7 @@ fn nothing_taken(events: &Events) -> Option<String> {
     [("enqueue", "dequeue"), ("add", "read")].iter().find_map(taken)
 }
 
-/// What clients have said in words of operations that did not end `ok`: function, kind of error,
-/// and the reason.
+/// The function, error kind and error text of each operation that has an error text.
 fn reasons(events: &Events) -> impl Iterator<Item = (&str, &str, &str)> {
     events.iter().filter_map(|event| {
         let (error, reason) = event.error().word()?.split_once(": ")?;
@@ -165,8 +164,8 @@ fn reasons(events: &Events) -> impl Iterator<Item = (&str, &str, &str)> {
     })
 }
 
-/// How many writes were acknowledged, if values were asked for (by `reads` alone, if that is said)
-/// and none that anybody wrote was ever seen.
+/// The number of acknowledged writes, if there are any and no written value was ever observed. With
+/// `reads`, only reads count as observations, and a compare-and-set does not.
 fn unread(columns: &Columns, reads: bool) -> Option<usize> {
     let all = || 0..columns.len();
     let ok = |at: &usize| columns.outcome[*at] == Outcome::Ok;
@@ -201,16 +200,16 @@ mod tests {
 
     use super::*;
 
-    /// What is said of these operations, one after another, of a system that the plan describes.
-    fn judged(operations: &[(Request, Completion)]) -> Verdict {
+    /// The verdict on these sequential operations of a user-defined client.
+    fn verdict(operations: &[(Request, Completion)]) -> Verdict {
         let operation = |(at, (request, completion)): (u64, &(Request, Completion))| {
             let (sent, done) = (Time(10 * at), Time(10 * at + 5));
             let (process, node, phase) = (ProcessId(0), NodeId(0), Phase::Load);
             Operation { process, node, request: *request, due: sent, sent, done, completion: *completion, phase }
         };
         let history = History::from_operations((1..).zip(operations).map(operation));
-        let terms = HistoryChecker { described: true, ..HistoryChecker::default() };
-        terms.check(&history, &check::LINEARIZABLE, &Options::default()).verdict
+        let checker = HistoryChecker { described: true, ..HistoryChecker::default() };
+        checker.check(&history, &check::LINEARIZABLE, &Options::default()).verdict
     }
 
     #[track_caller]
@@ -222,21 +221,21 @@ mod tests {
     fn a_plan_that_reads_nothing_is_no_lost_data() {
         let (write, cas) = (Request::write(0, 1), Request::cas(0, 1, 2));
         let ok = Completion::ok(NIL);
-        is_unknown(&judged(&[(write, ok), (cas, ok), (Request::read(0), ok)]), "`client.get`");
-        assert_eq!(judged(&[(write, ok), (cas, ok), (Request::read(0), Completion::ok(2))]), Verdict::Valid);
-        assert_eq!(judged(&[(write, ok), (cas, ok)]), Verdict::Valid, "nobody asked for a value");
+        is_unknown(&verdict(&[(write, ok), (cas, ok), (Request::read(0), ok)]), "`client.get`");
+        assert_eq!(verdict(&[(write, ok), (cas, ok), (Request::read(0), Completion::ok(2))]), Verdict::Valid);
+        assert_eq!(verdict(&[(write, ok), (cas, ok)]), Verdict::Valid, "nothing was read");
     }
 
     #[test]
     fn an_answer_that_is_no_value_leaves_the_verdict_open() {
         let misread = (Request::read(0), Completion::fail(ErrorKind::Malformed));
         let read = (Request::read(0), Completion::ok(1));
-        is_unknown(&judged(&[(Request::write(0, 1), Completion::ok(NIL)), read, misread]), "one read was answered");
+        is_unknown(&verdict(&[(Request::write(0, 1), Completion::ok(NIL)), read, misread]), "one read was answered");
     }
 
     #[test]
     fn a_queue_out_of_which_nothing_ever_came_may_be_another() {
-        let judged = |taken: &str| {
+        let verdict = |taken: &str| {
             let text = format!(
                 "{{\"process\":0,\"f\":\"enqueue\",\"value\":1,\"outcome\":\"ok\",\"sent\":1,\"done\":2}}\n\
                  {{\"process\":0,\"f\":\"dequeue\",\"value\":{taken},\"outcome\":\"ok\",\"sent\":3,\"done\":4}}\n\
@@ -244,10 +243,10 @@ mod tests {
             );
             let events = import::read(text.as_bytes(), Format::JsonLines).expect("a history");
             let workload = check::Workload::find("total-queue");
-            let terms = HistoryChecker { described: true, workload, ..HistoryChecker::default() };
-            terms.check_events(&events, &Question::default()).expect("it is judged").verdict
+            let checker = HistoryChecker { described: true, workload, ..HistoryChecker::default() };
+            checker.check_events(&events, &CheckRequest::default()).expect("it is checked").verdict
         };
-        is_unknown(&judged("null"), "look at `client.dequeue`");
-        assert_eq!(judged("1"), Verdict::Valid);
+        is_unknown(&verdict("null"), "look at `client.dequeue`");
+        assert_eq!(verdict("1"), Verdict::Valid);
     }
 }

@@ -1,49 +1,49 @@
-//! What the conductor writes down while a run goes on: the event stream, and the files of the run
-//! folder.
+//! The [`Journal`] records a run while it is in progress: it emits the event stream and writes the
+//! files of the run folder.
 
 use std::time::{Instant, SystemTime};
 
 use base::{NodeId, Time};
 use load::StageReport;
 use measure::Latency;
-use report::LeftOut;
+use report::SkippedFault;
+use sut::RunError;
 
 use crate::end_record::{self, EndRecord};
 use crate::event::{Event, Tick};
-use crate::folder::{Folder, Lines};
+use crate::folder::{Folder, JsonLinesFile};
 use crate::online::Violation;
 use crate::plan::RunPlan;
 use crate::record::{AdminRecord, FORMAT, FaultRecord, LeaderRecord, Metrics, RunRecord};
 use crate::secrets::Redact;
-use sut::RunError;
 
-/// The run's own record, written as it goes: a kill loses nothing that was told.
+/// Writes each event and record immediately, so that a kill loses nothing that was reported.
 pub struct Journal<'a> {
     folder: Folder,
     record: RunRecord,
-    /// What cannot be computed again from the records.
+    /// The measurements that cannot be recomputed from the history.
     pub metrics: Metrics,
-    events: Lines,
-    faults: Lines,
-    admin: Option<Lines>,
+    events: JsonLinesFile,
+    faults: JsonLinesFile,
+    admin: Option<JsonLinesFile>,
     in_force: Vec<(u32, String)>,
     violations: usize,
-    emit: &'a mut dyn FnMut(&Event),
+    on_event: &'a mut dyn FnMut(&Event),
     epoch: Instant,
     /// The run's clock, if it is not this machine's.
     virtual_now: Option<Time>,
 }
 
-/// Violations that are told in the report; the check of the whole history tells the others.
-const TOLD_VIOLATIONS: usize = 3;
+/// How many violations of the online checker become notes. The final check reports the others.
+const MAX_NOTED_VIOLATIONS: usize = 3;
 
 impl<'a> Journal<'a> {
-    /// Begins the record of a run.
+    /// Starts the journal of a run.
     pub fn open(
         plan: &RunPlan,
         folder: Folder,
         command: Vec<String>,
-        emit: &'a mut dyn FnMut(&Event),
+        on_event: &'a mut dyn FnMut(&Event),
     ) -> Result<Journal<'a>, RunError> {
         let mut versions = vec![("assize".to_string(), env!("CARGO_PKG_VERSION").to_string())];
         versions.extend(plan.system.deployment.versions());
@@ -70,7 +70,19 @@ impl<'a> Journal<'a> {
         let (in_force, violations, epoch) = (Vec::new(), 0, Instant::now());
         let admin = if plan.admin.is_empty() { None } else { Some(folder.append("admin.jsonl")?) };
         let virtual_now = None;
-        Ok(Journal { folder, record, metrics, events, faults, admin, in_force, violations, emit, epoch, virtual_now })
+        Ok(Journal {
+            folder,
+            record,
+            metrics,
+            events,
+            faults,
+            admin,
+            in_force,
+            violations,
+            on_event,
+            epoch,
+            virtual_now,
+        })
     }
 
     /// The run folder.
@@ -83,7 +95,7 @@ impl<'a> Journal<'a> {
         self.epoch
     }
 
-    /// The run's clock is virtual, and shows this.
+    /// Sets the time of a run whose clock is virtual.
     pub fn set_now(&mut self, now: Time) {
         self.virtual_now = Some(now);
     }
@@ -92,11 +104,11 @@ impl<'a> Journal<'a> {
         self.virtual_now.unwrap_or_else(|| Time(self.epoch.elapsed().as_nanos() as u64))
     }
 
-    /// Says where the system will run, and what a reader should know of that.
+    /// Records the backend that the system will run on, with notes about it.
     pub fn started(&mut self, plan: &RunPlan, testbed: &str, notes: &[String]) -> Result<(), RunError> {
         self.record.testbed = testbed.to_string();
         self.save_record()?;
-        self.tell(Event::Started {
+        self.emit(Event::Started {
             run: self.folder.id(),
             folder: crate::folder::short_path(self.folder.path()),
             plan: plan.name.clone(),
@@ -112,33 +124,32 @@ impl<'a> Journal<'a> {
         Ok(())
     }
 
-    /// Some faults of the plan cannot be inflicted where it runs. The report has a place of its own
-    /// for them.
-    pub fn left_out(&mut self, faults: Vec<LeftOut>) -> Result<(), RunError> {
-        let told = report::left_out::told(&faults);
+    /// Records the faults that the backend cannot inject. The report lists them separately.
+    pub fn left_out(&mut self, faults: Vec<SkippedFault>) -> Result<(), RunError> {
+        let notes = report::skipped::describe(&faults);
         self.record.left_out = faults;
         self.save_record()?;
-        told.into_iter().try_for_each(|text| self.tell(Event::Note { text }))
+        notes.into_iter().try_for_each(|text| self.emit(Event::Note { text }))
     }
 
-    /// Tells something that a reader should know, now and in the report.
+    /// Shows a note now, and keeps it for the report.
     pub fn note(&mut self, text: String) -> Result<(), RunError> {
         self.record.notes.push(text.clone());
         self.save_record()?;
-        self.tell(Event::Note { text: plan::secret::redact(&text) })
+        self.emit(Event::Note { text: plan::secret::redact(&text) })
     }
 
     /// A phase begins.
     pub fn phase(&mut self, name: &str) -> Result<(), RunError> {
         let at = self.now().seconds();
-        self.tell(Event::Phase { at, phase: name.to_string() })
+        self.emit(Event::Phase { at, phase: name.to_string() })
     }
 
-    /// The load phase begins: what is measured starts here.
+    /// Records the start of the load phase, where measuring begins.
     pub fn load_began(&mut self, at: Time) -> Result<(), RunError> {
         self.record.load_start_ns = Some(at.nanos());
         self.save_record()?;
-        self.tell(Event::Phase { at: at.seconds(), phase: "load".into() })
+        self.emit(Event::Phase { at: at.seconds(), phase: "load".into() })
     }
 
     /// The load phase is over.
@@ -153,11 +164,11 @@ impl<'a> Journal<'a> {
         self.metrics.lateness = report.lateness.clone();
         self.metrics.generator = report.machine.to_string();
         if !self.record.closed_loop {
-            self.metrics.untrusted = report.trust().doubt().map(str::to_string);
+            self.metrics.untrusted = report.trust().warning().map(str::to_string);
         }
     }
 
-    /// The final reads and the probes are over, and the nodes still run.
+    /// Records the outcome of the final reads and the probes, while the nodes still run.
     pub fn ended(&mut self, mut end: EndRecord) -> Result<(), RunError> {
         self.metrics.final_reads = (end.final_reads.sent, end.final_reads.complete);
         if end.has_failures() {
@@ -167,30 +178,29 @@ impl<'a> Journal<'a> {
         Ok(self.folder.write_json(end_record::FILE, &end.redacted())?)
     }
 
-    /// How the load goes.
-    /// `checked`: operations checked so far, and broken keys.
+    /// Emits load statistics. `checked` counts the operations checked so far and the violated keys.
     pub fn tick(&mut self, tick: &load::Tick, checked: Option<(u64, u64)>) -> Result<(), RunError> {
-        self.tell(Event::Tick(Tick {
+        self.emit(Event::Tick(Tick {
             faults: self.in_force.iter().map(|(_, text)| text.clone()).collect(),
             checked: checked.map(|(checked, _)| checked),
             broken: checked.map_or(0, |(_, broken)| broken),
-            ..tick_of(tick)
+            ..tick_event(tick)
         }))
     }
 
-    /// A promise was broken. The first few are told in the report too.
+    /// Emits a violation that the online checker found. The first few also go into the report.
     pub fn violation(&mut self, found: &Violation) -> Result<(), RunError> {
         let Violation { at, key, title, because } = found;
-        if self.violations < TOLD_VIOLATIONS {
+        if self.violations < MAX_NOTED_VIOLATIONS {
             self.record.notes.push(format!("found while the load ran, at {at}: {title} of key {key}: {because}"));
             self.save_record()?;
         }
         self.violations += 1;
         let (at, kind) = (at.seconds(), title.to_string());
-        self.tell(Event::Violation { at, key: *key, kind, because: because.clone() })
+        self.emit(Event::Violation { at, key: *key, kind, because: because.clone() })
     }
 
-    /// The run ends before its time, because of what was found at `found`.
+    /// Records that the run stops early because of a violation at the time `found`.
     pub fn stopped(&mut self, found: Time) -> Result<(), RunError> {
         let at = self.now();
         let load = self.record.load_start_ns.map(Time).filter(|start| *start <= found);
@@ -201,49 +211,49 @@ impl<'a> Journal<'a> {
         self.record.stopped_ns = Some(at.nanos());
         self.record.notes.push(reason.clone());
         self.save_record()?;
-        self.tell(Event::Stopped { at: at.seconds(), reason })
+        self.emit(Event::Stopped { at: at.seconds(), reason })
     }
 
-    /// Another node leads.
-    pub fn leader(&mut self, change: &LeaderRecord) -> Result<(), RunError> {
+    /// Records a change of leader.
+    pub(crate) fn leader(&mut self, change: &LeaderRecord) -> Result<(), RunError> {
         let at = Time(change.at_ns).seconds();
-        self.tell(Event::Leader { at, node: change.node.clone(), epoch: change.epoch })
+        self.emit(Event::Leader { at, node: change.node.clone(), epoch: change.epoch })
     }
 
-    /// A fault is in force.
-    pub fn fault_began(&mut self, fault: &FaultRecord) -> Result<(), RunError> {
-        let text = described(fault);
+    /// Records the start of a fault.
+    pub(crate) fn fault_began(&mut self, fault: &FaultRecord) -> Result<(), RunError> {
+        let text = describe_fault(fault);
         self.in_force.push((fault.id, text.clone()));
-        self.tell(Event::FaultBegan { at: Time(fault.start_ns).seconds(), id: fault.id, fault: text })
+        self.emit(Event::FaultBegan { at: Time(fault.start_ns).seconds(), id: fault.id, fault: text })
     }
 
-    /// A fault is undone.
-    pub fn fault_ended(&mut self, fault: &FaultRecord) -> Result<(), RunError> {
+    /// Records the end of a fault.
+    pub(crate) fn fault_ended(&mut self, fault: &FaultRecord) -> Result<(), RunError> {
         self.in_force.retain(|(id, _)| *id != fault.id);
         self.faults.push(fault)?;
         let evidence = if fault.proven { fault.evidence.clone() } else { Vec::new() };
         let at = Time(fault.end_ns).seconds();
-        self.tell(Event::FaultEnded { at, id: fault.id, fault: described(fault), evidence })
+        self.emit(Event::FaultEnded { at, id: fault.id, fault: describe_fault(fault), evidence })
     }
 
-    /// An operator's action was answered.
-    pub fn administered(&mut self, done: &AdminRecord) -> Result<(), RunError> {
+    /// Records the outcome of an admin operation.
+    pub(crate) fn admin_completed(&mut self, done: &AdminRecord) -> Result<(), RunError> {
         if let Some(admin) = &mut self.admin {
             admin.push(done)?;
         }
         let at = self.now().seconds();
-        self.tell(Event::Admin { at, action: done.told() })
+        self.emit(Event::Admin { at, action: done.describe() })
     }
 
-    /// Writes an event down and shows it.
-    pub fn tell(&mut self, event: Event) -> Result<(), RunError> {
+    /// Writes an event to `events.jsonl` and passes it to the caller's callback.
+    pub fn emit(&mut self, event: Event) -> Result<(), RunError> {
         self.events.push(&event)?;
-        (self.emit)(&event);
+        (self.on_event)(&event);
         Ok(())
     }
 
-    /// Writes what the threads have gathered; `complete` if every phase was gone through.
-    pub fn save(&mut self, complete: bool) -> Result<(), RunError> {
+    /// Writes `metrics.json` and `run.json`; `complete` says that every phase has run.
+    pub(crate) fn save(&mut self, complete: bool) -> Result<(), RunError> {
         self.record.complete = complete;
         self.record.seconds = self.epoch.elapsed().as_secs_f64();
         self.folder.write_json("metrics.json", &self.metrics.clone().redacted())?;
@@ -255,8 +265,8 @@ impl<'a> Journal<'a> {
     }
 }
 
-/// How a load goes, as views are told.
-pub fn tick_of(tick: &load::Tick) -> Tick {
+/// Converts the load engine's statistics into those of the event stream.
+pub fn tick_event(tick: &load::Tick) -> Tick {
     let micros = |latency: Option<Latency>| latency.map(Latency::micros).filter(|micros| micros.is_finite());
     let counts = &tick.counts;
     Tick {
@@ -276,7 +286,7 @@ pub fn tick_of(tick: &load::Tick) -> Tick {
     }
 }
 
-fn described(fault: &FaultRecord) -> String {
+fn describe_fault(fault: &FaultRecord) -> String {
     if fault.nodes.is_empty() || fault.nodes == [fault.target.clone()] {
         fault.text.clone()
     } else {

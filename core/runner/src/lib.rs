@@ -13,6 +13,7 @@
 
 pub mod analysis;
 mod backend;
+mod compat;
 mod end_record;
 mod event;
 mod evidence;
@@ -39,7 +40,7 @@ mod timeline;
 pub mod tls;
 
 pub use self::plan::{AdminStep, OnlineCheck, PhaseSettings, RecoverySettings, RunPlan};
-pub use backend::{Backend, Cluster, FaultEvidence, Stages, Traffic, describe_lies};
+pub use backend::{Backend, Cluster, FaultEvidence, Stages, Traffic, describe_byzantine};
 pub use end_record::EndRecord;
 pub use event::{Event, Tick};
 pub use evidence::load::TOO_FEW_CLIENTS;
@@ -48,7 +49,7 @@ pub use fault_support::{Unsupported, leave_out};
 pub use faults::{FaultScheduler, POLL_INTERVAL};
 pub use folder::Folder;
 pub use history_check::HistoryChecker;
-pub use journal::{Journal, tick_of};
+pub use journal::{Journal, tick_event};
 pub use leader::LeaderTracker;
 pub use phases::PhaseRunner;
 pub use reader::PlanSource;

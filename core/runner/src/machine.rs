@@ -1,10 +1,9 @@
-//! What a run ran on, for the report.
-
-use std::time::Duration;
+//! Describes the machine that a run ran on, for the report, and reads CPU clocks.
 
 use std::fs;
+use std::time::Duration;
 
-/// Name and value of what matters for figures.
+/// The properties of this machine that affect measurements, as names and values.
 pub fn describe() -> Vec<(String, String)> {
     let cores = std::thread::available_parallelism().map_or(0, usize::from);
     let facts = [

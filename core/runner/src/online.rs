@@ -1,8 +1,8 @@
-//! Checks what clients see while they see it, on a thread of its own: the load engine does nothing
-//! for it.
+//! The online checker: it checks operations while the load runs, on a thread of its own.
 //!
-//! It reads the records while they are written and tells them to the checkers of [`check::stream`].
-//! What it finds is certain, but the verdict of a run is always that of the whole history.
+//! It follows the recorder's files and feeds the checkers of [`check::stream`], so it costs the
+//! load engine nothing. A violation that it finds is certain, but the verdict of a run always comes
+//! from the check of the whole history.
 
 use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -10,46 +10,47 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use base::Time;
-use check::stream::{Alarm, Recorded, Ticket};
-use history::{Datum, Function, InitialValue, Told};
+use check::stream::{Alarm, OnlineChecker, Ticket};
+use history::{Datum, Function, InitialValue, TailEvent};
 
 mod tails;
 
-pub use tails::Tails;
+pub use tails::MergedTails;
 
-/// How often new records are looked at. A violation is known so much later, at most.
-const PERIOD: Duration = Duration::from_millis(20);
+/// How often new records are read, which bounds the delay until a violation is reported.
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-/// What is known so far, for whoever shows it.
+/// The progress of the online checker, for display.
 #[derive(Debug, Default)]
-pub struct Standing {
+pub struct OnlineProgress {
     checked: AtomicU64,
     broken: AtomicU64,
 }
 
-impl Standing {
-    /// Operations checked so far, and keys whose promise is broken.
+impl OnlineProgress {
+    /// The number of operations checked so far, and of keys with a violation.
     pub fn get(&self) -> (u64, u64) {
         (self.checked.load(Ordering::Relaxed), self.broken.load(Ordering::Relaxed))
     }
 }
 
-/// What the checker tells.
-pub enum Finding {
-    /// A promise was broken.
+/// A message from the online checker.
+pub enum OnlineFinding {
+    /// The history violates the model.
     Violation(Violation),
-    /// It cannot go on; the history is checked afterwards all the same.
+    /// The online checker has given up. The history is still checked afterwards.
     GaveUp(String),
 }
 
-/// A broken promise, found while the load ran.
+/// A violation that was found while the load ran.
 #[derive(Clone, Debug)]
+#[non_exhaustive]
 pub struct Violation {
     /// When it was certain, on the run's clock.
     pub at: Time,
-    /// Which key's.
+    /// The key on which it occurred.
     pub key: u32,
-    /// What: `stale read`.
+    /// The kind of anomaly: `stale read`.
     pub title: &'static str,
     /// The reason, in a sentence.
     pub because: String,
@@ -59,55 +60,55 @@ pub struct Violation {
 ///
 /// `initial` is what registers hold at first.
 pub fn watch(
-    mut tails: Tails,
-    object: Recorded,
+    mut tails: MergedTails,
+    object: OnlineChecker,
     initial: Option<InitialValue>,
-    standing: &Standing,
+    online_progress: &OnlineProgress,
     over: &AtomicBool,
-    told: &mut dyn FnMut(Finding),
+    report: &mut dyn FnMut(OnlineFinding),
 ) {
-    let mut checker = Checker { initial, object, tickets: BTreeMap::new() };
+    let mut checker = CheckerFeed { initial, object, tickets: BTreeMap::new() };
     while !over.load(Ordering::Relaxed) {
-        let poll = AssertUnwindSafe(|| tails.poll_bodies(&mut |event, body| checker.take(event, &body, told)));
+        let poll = AssertUnwindSafe(|| tails.poll_bodies(&mut |event, body| checker.take(event, &body, report)));
         let reason = match catch_unwind(poll) {
             Ok(Ok(true)) => {
                 let progress = checker.object.progress();
-                standing.checked.store(progress.checked, Ordering::Relaxed);
-                standing.broken.store(progress.broken, Ordering::Relaxed);
-                std::thread::sleep(PERIOD);
+                online_progress.checked.store(progress.checked, Ordering::Relaxed);
+                online_progress.broken.store(progress.broken, Ordering::Relaxed);
+                std::thread::sleep(POLL_INTERVAL);
                 continue;
             }
             Ok(Ok(false)) => return,
             Ok(Err(error)) => format!("the records cannot be read: {error}"),
             Err(_) => "it failed, which is a bug in assize".to_string(),
         };
-        return told(Finding::GaveUp(reason));
+        return report(OnlineFinding::GaveUp(reason));
     }
 }
 
-struct Checker {
+struct CheckerFeed {
     initial: Option<InitialValue>,
-    object: Recorded,
-    /// By the slots of the tails.
+    object: OnlineChecker,
+    /// The pending operations, by slot.
     tickets: BTreeMap<u32, (Function, Ticket)>,
 }
 
-impl Checker {
-    fn take(&mut self, event: Told, body: &Datum, told: &mut dyn FnMut(Finding)) {
+impl CheckerFeed {
+    fn take(&mut self, event: TailEvent, body: &Datum, report: &mut dyn FnMut(OnlineFinding)) {
         match event {
-            Told::Invoked { slot, process, request, .. } => {
+            TailEvent::Invoked { slot, process, request, .. } => {
                 let function = request.function;
                 let request = self.initial.map_or(request, |initial| initial.of_request(&request));
                 self.tickets.insert(slot, (function, self.object.invoke(process.0, &request, body)));
             }
-            Told::Ended { slot, completion, at } => {
+            TailEvent::Ended { slot, completion, at } => {
                 let ticket = self.tickets.remove(&slot);
                 let alarm = ticket.and_then(|(function, ticket)| {
                     let begun = self.initial.map(|initial| initial.of_completion(function, &completion));
                     self.object.complete(ticket, &begun.unwrap_or(completion), body, at.nanos())
                 });
                 if let Some(Alarm { at, key, title, because }) = alarm {
-                    told(Finding::Violation(Violation { at: Time(at), key, title, because }));
+                    report(OnlineFinding::Violation(Violation { at: Time(at), key, title, because }));
                 }
             }
         }

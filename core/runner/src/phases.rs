@@ -1,5 +1,5 @@
-//! The phases of a run, the same on every testbed: warm-up, load with faults, heal, settle, final
-//! reads, recovery probes.
+//! The phases of a run, which are the same on every backend: warm-up, load with faults, heal,
+//! settle, final reads and recovery probes.
 
 use std::time::Duration;
 
@@ -7,21 +7,20 @@ use base::{NodeId, Time};
 use history::{Answer, ErrorKind, Invocation, Phase};
 use load::{Limit, Stage, TargetPolicy, Work};
 use proto::Target;
-use sut::System;
+use sut::{RunError, System};
 use workload::{Access, Generator, PROBE_SPACING, Profile};
 
 use crate::backend::Stages;
 use crate::end_record::{EndRecord, ProbeRecord};
 use crate::final_reads::{FinalReads, RETRY_PAUSE, describe_error};
 use crate::plan::{PhaseSettings, RecoverySettings, RunPlan};
-use sut::RunError;
 
 /// How long answers are awaited when the load phase ends.
 const LOAD_DRAIN: Duration = Duration::from_secs(1);
 /// For how long one batch of reads or probes is sent.
 const BATCH_LIMIT: Duration = Duration::from_secs(5);
 
-/// What a run sends, and for how long.
+/// Takes a backend through the phases of a plan.
 pub struct PhaseRunner<'a> {
     phases: PhaseSettings,
     recovery: RecoverySettings,
@@ -51,11 +50,11 @@ impl<'a> PhaseRunner<'a> {
         )
     }
 
-    /// Goes through all phases. The nodes are up.
+    /// Runs all phases. The nodes must be ready.
     ///
     /// # Errors
-    /// Those of the testbed.
-    pub fn play(&mut self, stages: &mut dyn Stages) -> Result<(), RunError> {
+    /// Those of the backend.
+    pub fn run_phases(&mut self, stages: &mut dyn Stages) -> Result<(), RunError> {
         let mut first = FinalReads::before_load(&*self.generator);
         if !first.batch(true).is_empty() {
             stages.enter("first reads")?;

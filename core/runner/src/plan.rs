@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use base::Seed;
-use check::stream::Recorded;
+use check::stream::OnlineChecker;
 use fault::Injection;
 use load::EngineOptions;
 use measure::Objective;
@@ -29,35 +29,34 @@ pub struct RunPlan {
     pub testbed: &'static str,
     /// Whether that backend runs in virtual time, so that a seed repeats exactly.
     pub virtual_time: bool,
-    /// Who asks.
+    /// The settings of the clients.
     pub client: load::Settings,
-    /// What is asked.
+    /// The generator of operations.
     pub generator: Box<dyn Generator>,
     /// What every register holds before the run writes to it; nothing if `None`.
     pub initial: Option<u64>,
-    /// Which workload that is.
+    /// The workload that the generator belongs to.
     pub workload: &'static Workload,
-    /// When it is asked.
+    /// The load profile: when operations are due.
     pub profile: Profile,
-    /// What goes wrong, from the start of the load phase.
+    /// The faults, timed from the start of the load phase.
     pub faults: Vec<Injection>,
-    /// What an operator asks for meanwhile, from the start of the load phase.
+    /// The admin operations, timed likewise.
     pub admin: Vec<AdminStep>,
     /// How long each phase is.
     pub phases: PhaseSettings,
     /// What the system must do after the faults.
     pub recovery: RecoverySettings,
-    /// How it is checked while it goes on.
+    /// The settings of the online checker.
     pub check: OnlineCheck,
-    /// What the run must reach.
+    /// The objectives that the run must meet.
     pub objectives: Vec<Objective>,
-    /// The plan as it is run, seed and overrides and defaults included; running it again runs the
-    /// same.
+    /// The plan's text with its seed, overrides and defaults filled in. Running it repeats the run.
     pub effective: String,
-    /// What can be run and is probably not meant.
+    /// Warnings about settings that are valid and probably unintended.
     pub warnings: Vec<String>,
-    /// Whether a fault that cannot be inflicted where it runs refuses the run. The reader leaves that
-    /// to whoever runs it: otherwise such faults are left out.
+    /// Whether a fault that the backend cannot inject is an error. Otherwise it is skipped. The
+    /// caller sets this, not the plan.
     pub strict: bool,
 }
 
@@ -65,7 +64,7 @@ impl RunPlan {
     /// The options of the load engine for the system at this site.
     pub fn engine_options(&self, site: &Site) -> EngineOptions {
         let (settings, servers) = (&self.client, self.system.servers(site));
-        // Made ahead: the engine's factory may not borrow the system. It takes as many as it needs.
+        // Built in advance, because the engine's factory may not borrow the system.
         let groups = settings.connections.unwrap_or(settings.processes).min(settings.processes) as u32;
         let mut clients: Vec<_> = (0..groups).map(|group| Some(self.system.driver.client(group, &servers))).collect();
         let make = move |group: usize| clients[group].take().expect("each group's client is made once");
@@ -76,8 +75,8 @@ impl RunPlan {
     }
 
     /// The checker that runs during the load, if the plan wants one.
-    pub fn online_checker(&self) -> Option<Recorded> {
-        self.check.online.then(|| followed(self.workload, &self.objectives)).flatten()
+    pub fn online_checker(&self) -> Option<OnlineChecker> {
+        self.check.online.then(|| online_checker_for(self.workload, &self.objectives)).flatten()
     }
 }
 
@@ -105,13 +104,13 @@ impl PhaseSettings {
 /// How a run is checked while the load runs. The whole history is checked afterwards in any case.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct OnlineCheck {
-    /// Whether it is.
+    /// Whether the online checker runs.
     pub online: bool,
     /// Whether the first violation ends the run.
     pub stop: bool,
 }
 
-/// The model that the history is held against.
+/// The name of the consistency model that the history is checked against.
 pub(crate) fn model(objectives: &[Objective]) -> &str {
     let named = objectives.iter().find_map(|objective| match objective {
         Objective::Model(name) => Some(name.as_str()),
@@ -120,9 +119,8 @@ pub(crate) fn model(objectives: &[Objective]) -> &str {
     named.unwrap_or(check::LINEARIZABLE.name)
 }
 
-/// What checks the workload's operations while the load runs; `None` if they can only be judged as
-/// a whole.
-pub(crate) fn followed(workload: &Workload, objectives: &[Objective]) -> Option<Recorded> {
+/// The online checker of a workload; `None` if only whole histories of it can be checked.
+pub(crate) fn online_checker_for(workload: &Workload, objectives: &[Objective]) -> Option<OnlineChecker> {
     let name = if workload.is_of_registers() { "register" } else { workload.name };
-    Recorded::of(name, model(objectives))
+    OnlineChecker::of(name, model(objectives))
 }

@@ -8,13 +8,13 @@ use base::Seed;
 use fault::Injection;
 use history::Function;
 use load::TargetPolicy;
-use measure::{Figure, Objective};
+use measure::{GrowthMetric, Objective};
 use plan::reference::Section;
 use plan::{Diagnostics, Document, Growth, Rate, Share, Table};
 use sut::{System, SystemKind, Transport, WorkloadNeeds};
 use workload::{Generator, Profile, Workload};
 
-use crate::plan::{AdminStep, OnlineCheck, PhaseSettings, RecoverySettings, RunPlan, followed, model};
+use crate::plan::{AdminStep, OnlineCheck, PhaseSettings, RecoverySettings, RunPlan, model, online_checker_for};
 use crate::registry::{BackendKind, Registry};
 use crate::secrets::Redact;
 
@@ -22,8 +22,7 @@ mod files;
 mod reference;
 mod workload_override;
 
-/// Ends the load before its time. The schedule stays that of the whole load, without what would
-/// begin later.
+/// Applies `phases.until`. The schedule is that of the full load, without what would start later.
 fn end_early(phases: &mut PhaseSettings, table: &Table<'_>, faults: &mut Vec<Injection>, admin: &mut Vec<AdminStep>) {
     if let Some(until) = table.get::<Duration>("until") {
         phases.load = phases.load.min(until);
@@ -89,7 +88,8 @@ impl Registry {
     fn read_with(&self, source: &PlanSource<'_>, attach: Attach<'_>) -> Result<RunPlan, Diagnostics> {
         let mut document = Document::parse_with(source.name, source.text, &self.load_plan)?;
         let kind = source.set.iter().rev().find(|(key, _)| key.trim() == "workload.kind");
-        let left_out = kind.map_or(Vec::new(), |(_, kind)| workload_override::to_workload(&mut document, kind));
+        let left_out =
+            kind.map_or(Vec::new(), |(_, kind)| workload_override::drop_foreign_settings(&mut document, kind));
         for (key, value) in source.set {
             document.set(key, value)?;
         }
@@ -133,7 +133,7 @@ impl Registry {
         chosen
     }
 
-    /// Reads all sections before it gives up on one. Errors are left in the document.
+    /// Reads every section, also after an error. Errors are collected in the document.
     pub fn read_sections(&self, document: &Document) -> Option<RunPlan> {
         let root = document.root();
         document.depends("faults", &["system", "phases"]);
@@ -174,8 +174,8 @@ impl Registry {
         if workload.is_of_registers() {
             phases.final_reads &= can_read(&root, &system, &*generator);
         }
-        if check.online && followed(workload, &objectives).is_none() {
-            check = check.of_whole_histories(&root.section("check"), workload.name, model(&objectives));
+        if check.online && online_checker_for(workload, &objectives).is_none() {
+            check = check.offline_only(&root.section("check"), workload.name, model(&objectives));
         }
         let client = client?;
         let again = || Some(Workload::from_plan(&root.section("workload"), seed.derive("workload"))?.1);
@@ -214,23 +214,24 @@ fn fresh_seed() -> u64 {
     RandomState::new().build_hasher().finish() % 1_000_000_000
 }
 
-/// A system whose client cannot do what the workload asks would fail every such operation.
+/// Reports an error if the driver does not support a function that the workload invokes.
 fn check_functions(root: &Table<'_>, system: &System, workload: &Workload, generator: &dyn Generator) {
-    let asked: Vec<Function> = workload.functions.iter().copied().filter(|it| generator.asks(*it)).collect();
+    let invoked: Vec<Function> = workload.functions.iter().copied().filter(|it| generator.asks(*it)).collect();
     let section = root.section("workload");
     if system.driver.is_user_defined() {
-        let needs = WorkloadNeeds::new(workload.object, &asked, section.get::<u64>("keys") == Some(1));
+        let needs = WorkloadNeeds::new(workload.object, &invoked, section.get::<u64>("keys") == Some(1));
         return system.driver.check_client(&root.section("client"), &needs);
     }
     if let Some((only, served)) = system.driver.only_workload().filter(|(only, _)| *only != workload.name) {
-        let message = format!("nodes that serve `{served}` are not asked for `{}`", workload.name);
+        let message = format!("nodes that serve `{served}` cannot run the workload `{}`", workload.name);
         return section.error("kind", message, format!("write `workload.kind = \"{only}\"`"));
     }
-    let can = system.driver.functions();
-    let missing: Vec<String> = asked.iter().filter(|it| !can.contains(it)).map(|it| format!("`{it}`")).collect();
+    let supported = system.driver.functions();
+    let missing: Vec<String> =
+        invoked.iter().filter(|it| !supported.contains(it)).map(|it| format!("`{it}`")).collect();
     if !missing.is_empty() {
         let message =
-            format!("the workload asks for {}, which `{}` does not serve", missing.join(" and "), system.info().name);
+            format!("the workload needs {}, which `{}` does not serve", missing.join(" and "), system.info().name);
         let help = match workload.name {
             workload::scenario::OBJECT => {
                 "users need a web application: `system.kind = \"command\"`, or `system.endpoints`"
@@ -241,7 +242,7 @@ fn check_functions(root: &Table<'_>, system: &System, workload: &Workload, gener
     }
 }
 
-/// Each user has values of its own, so there must be enough.
+/// Each virtual user needs its own row of data, so there must be enough rows.
 fn check_users(root: &Table<'_>, generator: &dyn Generator, client: &load::Settings, profile: Option<&Profile>) {
     let users = match profile {
         Some(Profile::Closed { processes, .. }) => *processes,
@@ -263,17 +264,17 @@ fn is_closed(profile: &Profile) -> bool {
     matches!(profile, Profile::Closed { .. })
 }
 
-/// A plan may only write, through a client that cannot read: then nothing is read at the end
-/// either.
+/// Whether the driver can read. A write-only plan has no final reads.
 fn can_read(root: &Table<'_>, system: &System, generator: &dyn Generator) -> bool {
-    let can = system.driver.functions().contains(&Function::Read);
+    let supported = system.driver.functions().contains(&Function::Read);
     let client = root.section("client");
-    // One that the workload needs is told as a mistake.
-    if !can && !generator.asks(Function::Read) && !["get", "read"].iter().any(|name| client.keys().contains(name)) {
+    // If the workload needs reads, that is reported as an error elsewhere.
+    if !supported && !generator.asks(Function::Read) && !["get", "read"].iter().any(|name| client.keys().contains(name))
+    {
         let help = "describe `[client.get]`, so that every key is read at the end";
         client.warning("get", "nothing is read, so nothing can be found wrong", help);
     }
-    can
+    supported
 }
 
 impl PhaseSettings {
@@ -289,8 +290,8 @@ impl PhaseSettings {
 }
 
 impl OnlineCheck {
-    /// What can only be judged as a whole is checked when the load is over.
-    fn of_whole_histories(self, table: &Table<'_>, workload: &str, model: &str) -> OnlineCheck {
+    /// Turns the online checker off, for a model that needs the whole history.
+    fn offline_only(self, table: &Table<'_>, workload: &str, model: &str) -> OnlineCheck {
         if self.stop {
             let message =
                 format!("`{model}` of `{workload}` is checked when the load is over, so no violation ends the run");
@@ -310,8 +311,8 @@ impl OnlineCheck {
     }
 }
 
-/// What registers hold at first. Only systems that the plan describes may hold something: in all
-/// others keys are new in every run.
+/// The initial value of registers. Only user-defined systems may have one; the others get fresh
+/// keys in every run.
 fn initial(table: &Table<'_>, system: Option<&System>) -> Option<u64> {
     let initial = table.get("initial")?;
     match system {
@@ -326,11 +327,11 @@ fn initial(table: &Table<'_>, system: Option<&System>) -> Option<u64> {
 
 /// Reads `[client]`. A closed loop sets the number of processes itself.
 fn client(table: &Table<'_>, profile: Option<&Profile>, system: Option<&System>) -> Option<load::Settings> {
-    let usual = system.and_then(|system| system.driver.default_target());
-    // Whoever asks first for a setting says what the plan in the run folder has.
-    let target = usual
+    let default = system.and_then(|system| system.driver.default_target());
+    // The first read of a setting decides which default the effective plan gets.
+    let target = default
         .filter(|_| !table.keys().contains(&"target"))
-        .map(|usual| table.choice_or("target", TargetPolicy::NAMES, usual));
+        .map(|default| table.choice_or("target", TargetPolicy::NAMES, default));
     let mut settings = load::Settings::from_plan(table)?;
     settings.target = target.unwrap_or(settings.target);
     if let Some(Profile::Closed { processes, .. }) = profile {
@@ -339,16 +340,16 @@ fn client(table: &Table<'_>, profile: Option<&Profile>, system: Option<&System>)
     Some(settings)
 }
 
-/// The models that a workload can be held against, the default first.
+/// The models that a workload can be checked against, the default first.
 fn models(workload: &Workload, generator: &dyn Generator) -> Vec<&'static str> {
     let known = check::Workload::find(workload.judged_as()).map_or(&[][..], |workload| workload.models);
     let first = generator.model().or(known.first().copied());
     first.into_iter().chain(known.iter().copied().filter(|name| Some(*name) != first)).collect()
 }
 
-fn objectives(table: &Table<'_>, asked: Option<&(&'static Workload, Box<dyn Generator>)>) -> Vec<Objective> {
+fn objectives(table: &Table<'_>, chosen: Option<&(&'static Workload, Box<dyn Generator>)>) -> Vec<Objective> {
     let mut all = Vec::new();
-    let names = asked.map_or_else(
+    let names = chosen.map_or_else(
         || check::WORKLOADS.iter().flat_map(|workload| workload.models.iter().copied()).collect(),
         |(workload, generator)| models(workload, &**generator),
     );
@@ -372,9 +373,9 @@ fn objectives(table: &Table<'_>, asked: Option<&(&'static Workload, Box<dyn Gene
     all.extend(table.get::<Share>("error_share").map(|share| Objective::ErrorShare(share.0)));
     all.extend(table.get("recovery").map(Objective::Recovery));
     let growth = |figure| move |limit: Growth| Objective::Growth(figure, limit.0);
-    all.extend(table.get("memory_growth").map(growth(Figure::Memory)));
-    all.extend(table.get("disk_growth").map(growth(Figure::Disk)));
-    all.extend(table.get::<Rate>("files_growth").map(|limit| Objective::Growth(Figure::Files, limit.0)));
+    all.extend(table.get("memory_growth").map(growth(GrowthMetric::Memory)));
+    all.extend(table.get("disk_growth").map(growth(GrowthMetric::Disk)));
+    all.extend(table.get::<Rate>("files_growth").map(|limit| Objective::Growth(GrowthMetric::Files, limit.0)));
     all.extend(table.get::<Share>("slowdown").map(|share| Objective::Slowdown(share.0)));
     all
 }

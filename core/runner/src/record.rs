@@ -1,18 +1,19 @@
-//! What a run writes about itself: the values of `run.json`, `faults.jsonl` and `metrics.json`.
+//! The formats of the files in which a run describes itself: `run.json`, `faults.jsonl`,
+//! `admin.jsonl` and `metrics.json`.
 
 use std::collections::BTreeMap;
 
 use base::Time;
 use history::AdminOperation;
 use measure::Histogram;
-use report::LeftOut;
+use report::SkippedFault;
 use serde::{Deserialize, Serialize};
 
 /// The version of the run folder's format. Newer assize reads older folders.
 pub const FORMAT: u32 = 1;
 
-/// `run.json`: what was run, on what. Written at the start and again at every phase, so that a
-/// killed run can be judged.
+/// `run.json`: what was run, on which machine. It is rewritten as the run proceeds, so that a
+/// killed run can be analyzed.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct RunRecord {
     /// Version of the format.
@@ -37,7 +38,7 @@ pub struct RunRecord {
     pub machine: Vec<(String, String)>,
     /// When it started, in seconds of the Unix epoch.
     pub started_unix: u64,
-    /// Processes asked again when they were answered (no due times).
+    /// Whether the load was a closed loop, in which operations have no due times.
     pub closed_loop: bool,
     /// Start of the load phase in nanoseconds of the run, once it began.
     pub load_start_ns: Option<u64>,
@@ -46,44 +47,44 @@ pub struct RunRecord {
     /// When a violation that was found while the load ran ended it, in nanoseconds of the run.
     #[serde(default)]
     pub stopped_ns: Option<u64>,
-    /// Faults of the plan that could not be inflicted.
+    /// The faults of the plan that could not be injected.
     #[serde(default)]
-    pub left_out: Vec<LeftOut>,
-    /// What a reader should know: what was cleaned up, where the nodes ran and why.
+    pub left_out: Vec<SkippedFault>,
+    /// Notes for the report, such as clean-ups and the choice of testbed.
     pub notes: Vec<String>,
     /// How long the run took, in seconds.
     pub seconds: f64,
-    /// All phases were gone through: not killed, not interrupted.
+    /// Whether all phases ran, so that the run was neither killed nor interrupted.
     pub complete: bool,
 }
 
-/// A line of `faults.jsonl`: one fault, when it was undone.
+/// A line of `faults.jsonl`, written when the fault is healed.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct FaultRecord {
     /// Its number in the schedule.
     pub id: u32,
     /// Its kind: `kill`, `partition`.
     pub kind: String,
-    /// What it was aimed at, in the plan's words.
+    /// Its target as the plan spells it.
     pub target: String,
     /// The nodes that it hit.
     pub nodes: Vec<String>,
     /// The whole fault in words.
     pub text: String,
-    /// When it was in force, in nanoseconds of the run.
+    /// When it started, in nanoseconds of the run.
     pub start_ns: u64,
-    /// When it was undone.
+    /// When it was healed.
     pub end_ns: u64,
-    /// What was read back to prove it.
+    /// The observations of its effect.
     pub evidence: Vec<String>,
-    /// Whether that proves that it bit.
+    /// Whether the evidence proves that it took effect.
     pub proven: bool,
 }
 
-/// A line of `admin.jsonl`: one action of an operator.
+/// A line of `admin.jsonl`: one admin operation.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct AdminRecord {
-    /// What was asked: `members n1 n2 n3`.
+    /// The operation: `members n1 n2 n3`.
     pub action: String,
     /// When, in nanoseconds of the run.
     pub sent_ns: u64,
@@ -96,8 +97,8 @@ pub struct AdminRecord {
 }
 
 impl AdminRecord {
-    /// The record of an action.
-    pub fn of(operation: &AdminOperation) -> Self {
+    /// The record of a completed operation.
+    pub fn from_operation(operation: &AdminOperation) -> Self {
         let AdminOperation { action, sent, done, completion } = operation;
         AdminRecord {
             action: action.to_string(),
@@ -108,8 +109,8 @@ impl AdminRecord {
         }
     }
 
-    /// In words: `members n1 n2: ok after 0.12 s`.
-    pub fn told(&self) -> String {
+    /// Describes it: `members n1 n2: ok after 0.12 s`.
+    pub fn describe(&self) -> String {
         match self.done_ns {
             Some(done) if self.outcome == "ok" => {
                 let took = (done - self.sent_ns) as f64 / 1e9;
@@ -125,62 +126,60 @@ impl AdminRecord {
 pub struct LeaderRecord {
     /// When it was seen, in nanoseconds of the run.
     pub at_ns: u64,
-    /// Who led.
+    /// The new leader.
     pub node: String,
     /// In which term, ballot or view.
     pub epoch: u64,
 }
 
-/// Something wrong with a node that no fault of ours explains.
+/// A failure of a node that no injected fault explains.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct NodeProblem {
     /// Which node.
     pub node: String,
-    /// What: `ended by itself with exit code 70`, a panic in its log.
+    /// The description: `ended by itself with exit code 70`, or a panic in its log.
     pub text: String,
-    /// It went on serving, and what it logged may be usual: an exception in one thread.
+    /// The node kept serving, and what it logged may be harmless, like an exception in one thread.
     #[serde(default)]
     pub survived: bool,
-    /// It ended, and its log says that the disk was full: nobody can say that it would have ended
-    /// otherwise.
+    /// The node exited and its log reports a full disk, so the system may not be to blame.
     #[serde(default)]
     pub starved: bool,
     /// Where it was seen: file and line, or the lines themselves.
     pub evidence: Vec<String>,
 }
 
-/// `metrics.json`: what cannot be computed again from the records.
+/// `metrics.json`: the measurements that cannot be recomputed from the history.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Metrics {
     /// How late the generator itself was in the load phase.
     pub lateness: Histogram,
-    /// Why latencies and rates cannot be believed, if they cannot.
+    /// Why latencies and rates cannot be trusted, if so.
     pub untrusted: Option<String>,
-    /// What the machine did to the generator, in words.
+    /// The scheduler statistics of the load generator, in words.
     pub generator: String,
     /// Leaders seen in the load phase, in order.
     pub leaders: Vec<LeaderRecord>,
-    /// Final reads: asked and answered.
+    /// How many final reads were sent, and how many were answered.
     pub final_reads: (u64, u64),
-    /// What was wrong with nodes.
+    /// The failures of nodes.
     pub problems: Vec<NodeProblem>,
     /// Gauges of each node at the end of the load phase (what the system reports of itself).
     pub gauges: BTreeMap<String, BTreeMap<String, u64>>,
-    /// What the load phase cost.
+    /// The resources that the load phase used.
     pub usage: Option<Usage>,
-    /// Of a simulated run: which invariant of the protocol was broken first, and how; empty if none
-    /// was.
+    /// For a simulated run: the first violated invariant of the protocol; empty if there was none.
     #[serde(default)]
     pub oracles: Option<String>,
-    /// Of a run in virtual time: why it may differ when it is repeated, if it may.
+    /// For a run in virtual time: why the same seed may give another run, if so.
     #[serde(default)]
     pub may_differ: Option<String>,
 }
 
-/// What the load phase cost.
+/// The resources that the load phase used.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Usage {
-    /// How long was counted, the wait for the last answers included.
+    /// The length of the measurement, including the wait for the last responses.
     pub span_ns: u64,
     /// By node.
     pub nodes: BTreeMap<String, NodeUsage>,
@@ -188,8 +187,8 @@ pub struct Usage {
     pub generator_cpu_ns: u64,
     /// Processor time of assize as a whole: the engine, and relays and monitor beside it.
     pub bench_cpu_ns: u64,
-    /// Messages between nodes that the relays let through; unknown where there are none. Of
-    /// protocols that the relays do not know, pieces as they came.
+    /// Messages between nodes that the relays forwarded; `None` without relays. For protocols with
+    /// unknown framing, each chunk of bytes counts as one.
     #[serde(default)]
     pub messages: Option<u64>,
 }
@@ -200,6 +199,6 @@ pub struct NodeUsage {
     /// Processor time, user and system, of all its processes; unknown for a system that assize did
     /// not start.
     pub cpu_ns: Option<u64>,
-    /// How often it made writes durable; unknown if it does not say.
+    /// How often it synced its log; `None` if it does not report that.
     pub syncs: Option<u64>,
 }

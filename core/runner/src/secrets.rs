@@ -1,16 +1,15 @@
-//! Where a plan may use `{env.NAME}`, and the redaction of free text on its way out of a run.
+//! Keeps secrets out of a run's output, and decides where a plan may use `{env.NAME}`.
 //!
-//! Requests are redacted by the workload, and answers by its client. This is for the rest: notes,
-//! errors, and the lines of nodes' logs that a run quotes.
+//! The workload redacts requests, and its client redacts responses. This module redacts the rest:
+//! notes, errors, and the lines of node logs that a run quotes.
 
 use plan::secret::redact;
 use plan::{Diagnostics, Document};
 use serde_json::Value;
+use sut::{MessageRecord, RunError};
 
 use crate::end_record::EndRecord;
 use crate::record::{Metrics, RunRecord};
-use sut::MessageRecord;
-use sut::RunError;
 
 /// Reads the variables of a plan. They are not for settings that decide how a run is checked: that
 /// must work again later, without them.
@@ -29,14 +28,14 @@ pub(crate) fn register(document: &mut Document) {
     plan::secret::register(document.take_secrets());
 }
 
-/// The variables that a command line of the plan needs: `{env.NAME}` is `${NAME?}` in it. Programs in
-/// virtual time do not inherit our environment.
-pub fn variables_of(args: &[String]) -> Vec<(String, String)> {
+/// The variables that a command line of the plan needs: `{env.NAME}` is `${NAME?}` in it. Programs
+/// in virtual time do not inherit our environment.
+pub fn required_variables(args: &[String]) -> Vec<(String, String)> {
     let names = args.iter().flat_map(|arg| arg.split("${").skip(1)).filter_map(|rest| Some(rest.split_once("?}")?.0));
     names.filter_map(|name| Some((name.to_string(), std::env::var(name).ok()?))).collect()
 }
 
-/// Something with free text in it.
+/// A value that contains free text.
 pub trait Redact {
     /// The same without any registered secret.
     fn redacted(self) -> Self;

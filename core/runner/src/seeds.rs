@@ -1,5 +1,5 @@
-//! The one seed search: runs a job for consecutive seeds on several threads, and reports the results
-//! in the order of the seeds, so that the outcome does not depend on the number of threads.
+//! The seed search: runs a job for consecutive seeds on several threads, and reports the results in
+//! the order of the seeds, so that the outcome does not depend on the number of threads.
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;

@@ -1,12 +1,14 @@
+//! The flag by which Ctrl-C or a caller stops a run.
+
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-/// Whether the user wants the run to end. Set by a signal handler, read everywhere that waits.
+/// Whether the user wants the run to stop. A signal handler sets it, and every wait loop reads it.
 #[derive(Clone, Debug, Default)]
 pub struct Stop(Arc<AtomicBool>);
 
 impl Stop {
-    /// One that is set by SIGINT and SIGTERM. A second signal ends the process at once.
+    /// A flag that SIGINT and SIGTERM set. A second signal ends the process at once.
     ///
     /// # Errors
     /// If the handlers cannot be installed.
@@ -20,12 +22,12 @@ impl Stop {
         Ok(stop)
     }
 
-    /// Asks for the end.
+    /// Requests the stop.
     pub fn set(&self) {
         self.0.store(true, Ordering::Relaxed);
     }
 
-    /// Whether the end was asked for.
+    /// Whether the stop was requested.
     pub fn is_set(&self) -> bool {
         self.0.load(Ordering::Relaxed)
     }

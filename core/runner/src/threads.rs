@@ -1,20 +1,19 @@
-//! Loads that several threads of assize ask.
+//! Validates `client.threads`, and splits a workload's generator among the load threads.
 
 use load::Settings;
 use plan::Table;
 use workload::{Generator, Shards};
 
-/// Looks whether so many threads make sense. In virtual time there is always one, so that a seed
-/// stands for one run.
+/// Validates the number of threads. In virtual time it is always one, so that a seed determines the
+/// run.
 pub fn check(client: &Table<'_>, settings: &mut Settings, generator: &dyn Generator, virtual_time: bool) {
     if virtual_time {
         settings.threads = 1;
     }
     let (threads, processes) = (settings.threads, settings.processes);
     if let Some((_, data)) = generator.most_users().filter(|_| threads > 1) {
-        let message =
-            format!("each user has values of `{data}` for itself, and threads do not tell each other which are taken");
-        client.error("threads", message, "take `client.threads` out: one thread asks for all users");
+        let message = format!("each user has values of `{data}` for itself, and threads cannot share them");
+        client.error("threads", message, "take `client.threads` out: one thread runs all users");
     } else if threads > processes {
         let message = format!("{threads} threads cannot share {processes} processes");
         client.error(
@@ -27,14 +26,15 @@ pub fn check(client: &Table<'_>, settings: &mut Settings, generator: &dyn Genera
     }
 }
 
-/// Why so many threads are more than this machine has use for.
+/// A warning if this machine has fewer cores than threads.
 pub fn too_many(threads: usize) -> Option<String> {
     let cores = std::thread::available_parallelism().map_or(1, usize::from);
-    let text = format!("{threads} threads ask, but this machine has {cores} processors: they will wait for each other");
+    let text =
+        format!("{threads} threads send load, but this machine has {cores} processors: they will wait for each other");
     (threads > 1 && threads > cores).then_some(text)
 }
 
-/// A generator for each thread, in one. `again` makes another one like the first.
+/// Combines one generator per thread into one. `again` builds another generator like the first.
 pub fn generator(
     first: Box<dyn Generator>,
     threads: usize,

@@ -1,10 +1,10 @@
-//! One timeline of a failure in virtual time: what clients did, what faults did, who led, and what
-//! every node wrote to its log meanwhile.
+//! Builds the timeline around a counterexample of a run in virtual time. It merges client
+//! operations, faults, changes of leader and the log lines of all nodes.
 
 use base::Time;
-use check::explain::deed;
+use check::explain::describe;
 use history::Operation;
-use report::{Moment, MomentKind};
+use report::{TimelineEvent, TimelineEventKind};
 use serde::{Deserialize, Serialize};
 
 use crate::folder::Folder;
@@ -28,60 +28,63 @@ impl OutputLine {
     }
 }
 
-/// How much is shown before the first and after the last moment that matters.
-const AROUND: u64 = 500_000_000;
-/// Most lines of logs that are shown. Those nearest to an operation stay.
-const LINES: usize = 200;
-/// Longer lines are cut.
-const WIDTH: usize = 400;
+/// The margin before the first operation and after the last.
+const MARGIN_NS: u64 = 500_000_000;
+/// The log lines nearest to an operation are shown, up to this many.
+const MAX_LOG_LINES: usize = 200;
+/// Longer lines are truncated.
+const MAX_LINE_CHARACTERS: usize = 400;
 
-/// The timeline around these operations; empty if the run did not keep when programs wrote what.
-pub fn around(
+/// The timeline around these operations; empty if the run has no timestamped log lines.
+pub(crate) fn around(
     folder: &Folder,
     operations: &[Operation],
     faults: &[FaultRecord],
     leaders: &[LeaderRecord],
-) -> Vec<Moment> {
+) -> Vec<TimelineEvent> {
     let answered = |operation: &Operation| Some(operation.done.0).filter(|_| operation.done != Time::MAX);
-    let mut marks: Vec<u64> =
+    let mut times: Vec<u64> =
         operations.iter().flat_map(|operation| [Some(operation.sent.0), answered(operation)]).flatten().collect();
-    marks.sort_unstable();
-    let (Some(first), Some(last)) = (marks.first(), marks.last()) else { return Vec::new() };
-    let window = first.saturating_sub(AROUND)..=last + AROUND;
-    let said: Vec<OutputLine> = folder.read_lines(OutputLine::FILE);
-    if said.is_empty() {
+    times.sort_unstable();
+    let (Some(first), Some(last)) = (times.first(), times.last()) else { return Vec::new() };
+    let window = first.saturating_sub(MARGIN_NS)..=last + MARGIN_NS;
+    let lines: Vec<OutputLine> = folder.read_lines(OutputLine::FILE);
+    if lines.is_empty() {
         return Vec::new();
     }
-    let moment = |at: u64, kind, who: String, text: String| Moment { at: Time(at).seconds(), kind, who, text };
-    let mut moments: Vec<(u64, Moment)> = Vec::new();
+    let moment = |at: u64, kind, who: String, text: String| TimelineEvent { at: Time(at).seconds(), kind, who, text };
+    let mut moments: Vec<(u64, TimelineEvent)> = Vec::new();
     for operation in operations {
         let (who, sent) = (operation.process.to_string(), operation.sent.0);
-        let asks = format!("asks {}: {}", operation.node, operation.request.function);
-        moments.push((sent, moment(sent, MomentKind::Operation, who.clone(), asks)));
+        let invocation = format!("asks {}: {}", operation.node, operation.request.function);
+        moments.push((sent, moment(sent, TimelineEventKind::Operation, who.clone(), invocation)));
         if let Some(done) = answered(operation) {
-            moments.push((done, moment(done, MomentKind::Operation, who, deed(operation))));
+            moments.push((done, moment(done, TimelineEventKind::Operation, who, describe(operation))));
         }
     }
     for fault in faults {
         for (at, what) in [(fault.start_ns, "begins"), (fault.end_ns, "ends")] {
-            moments.push((at, moment(at, MomentKind::Fault, fault.nodes.join(", "), format!("{} {what}", fault.text))));
+            moments.push((
+                at,
+                moment(at, TimelineEventKind::Fault, fault.nodes.join(", "), format!("{} {what}", fault.text)),
+            ));
         }
     }
     for leader in leaders {
         let text = format!("leads, epoch {}", leader.epoch);
-        moments.push((leader.at_ns, moment(leader.at_ns, MomentKind::Leader, leader.node.clone(), text)));
+        moments.push((leader.at_ns, moment(leader.at_ns, TimelineEventKind::Leader, leader.node.clone(), text)));
     }
     moments.retain(|(at, _)| window.contains(at));
-    let mut near: Vec<(u64, OutputLine)> = said
+    let mut near: Vec<(u64, OutputLine)> = lines
         .into_iter()
-        .filter(|said| window.contains(&said.at_ns))
-        .map(|said| (marks.iter().map(|mark| mark.abs_diff(said.at_ns)).min().unwrap_or(0), said))
+        .filter(|line| window.contains(&line.at_ns))
+        .map(|line| (times.iter().map(|time| time.abs_diff(line.at_ns)).min().unwrap_or(0), line))
         .collect();
-    near.sort_by_key(|(distance, said)| (*distance, said.at_ns));
-    near.truncate(LINES);
-    for (_, said) in near {
-        let text: String = said.text.chars().take(WIDTH).collect();
-        moments.push((said.at_ns, moment(said.at_ns, MomentKind::Log, said.node, text)));
+    near.sort_by_key(|(distance, line)| (*distance, line.at_ns));
+    near.truncate(MAX_LOG_LINES);
+    for (_, line) in near {
+        let text: String = line.text.chars().take(MAX_LINE_CHARACTERS).collect();
+        moments.push((line.at_ns, moment(line.at_ns, TimelineEventKind::Log, line.node, text)));
     }
     moments.sort_by_key(|(at, moment)| (*at, moment.kind));
     moments.into_iter().map(|(_, moment)| moment).collect()

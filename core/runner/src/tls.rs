@@ -1,38 +1,37 @@
-//! Systems that are asked over TLS: whom the load engine believes.
+//! Sets up TLS for the load engine, and verifies each node's certificate before the load starts.
 
 use std::io;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use base::trouble::explain;
+use base::io_error::explain;
 use load::{Authorities, Tls};
-use sut::TlsSettings;
+use sut::{RunError, TlsSettings};
 
-use sut::RunError;
+/// The timeout of the first connection or handshake with a node.
+pub const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// How long the first handshake with a node may take.
-pub const FIRST: Duration = Duration::from_secs(5);
-
-/// Shakes hands with each node once: what is wrong is told before any load depends on it.
+/// Performs one handshake with each node, so that errors are reported before the load starts.
 ///
 /// # Errors
-/// Who does not answer or is not believed, and why.
-pub fn shake_hands(secured: &TlsSettings, endpoints: &[SocketAddr]) -> Result<Tls, RunError> {
-    let authorities = match &secured.ca {
-        _ if secured.insecure => Authorities::Anybody,
+/// If a node does not answer, or its certificate is not trusted.
+pub fn handshake(settings: &TlsSettings, endpoints: &[SocketAddr]) -> Result<Tls, RunError> {
+    let authorities = match &settings.ca {
+        _ if settings.insecure => Authorities::Anybody,
         Some(file) => Authorities::File(file.clone()),
         None => Authorities::System,
     };
-    let tls = Tls::new(&secured.names, &authorities)?;
-    for (node, (address, name)) in endpoints.iter().zip(&secured.names).enumerate() {
-        let way_out = "`client.ca` believes the certificate in a file, `client.insecure = true` any";
-        tls.try_out(node, *address, FIRST).map_err(|error| cannot_be_asked(name, &error, way_out))?;
+    let tls = Tls::new(&settings.names, &authorities)?;
+    for (node, (address, name)) in endpoints.iter().zip(&settings.names).enumerate() {
+        let hint = "`client.ca` trusts the certificate in a file, `client.insecure = true` any";
+        tls.try_out(node, *address, CONNECT_TIMEOUT).map_err(|error| connect_error(name, &error, hint))?;
     }
     Ok(tls)
 }
 
-/// Why a server cannot be asked; and `way_out`, if it is that nobody believes its certificate.
-pub fn cannot_be_asked(server: &str, error: &io::Error, way_out: &str) -> RunError {
-    let help = if error.kind() == io::ErrorKind::InvalidData { format!("; {way_out}") } else { String::new() };
-    RunError::Unavailable(format!("{server} cannot be asked: {}{help}", explain(error)))
+/// The error for a server that cannot be reached. `hint` is added if its certificate is not
+/// trusted.
+pub fn connect_error(server: &str, error: &io::Error, hint: &str) -> RunError {
+    let help = if error.kind() == io::ErrorKind::InvalidData { format!("; {hint}") } else { String::new() };
+    RunError::Unavailable(format!("{server} cannot be reached: {}{help}", explain(error)))
 }

@@ -11,9 +11,9 @@ use std::time::Duration;
 use base::{NodeId, Time};
 use fault::FaultAction;
 use history::{
-    Action, AdminOperation, Answer, ClockDomain, Completion, ErrorKind, Function, NIL, Phase, Recorder, Request,
+    AdminAction, AdminOperation, Answer, ClockDomain, Completion, ErrorKind, Function, NIL, Phase, Recorder, Request,
 };
-use load::{Control, Dialled, Engine, Ready, Stage, Wires};
+use load::{Control, DialResult, Engine, Readiness, Stage, Transport};
 use proto::client::{Client, Effects};
 use proto::{Target, Token};
 use report::Verdict;
@@ -105,7 +105,10 @@ impl Client for ToyClient {
     }
 
     fn lost(&mut self, _: Time, _: NodeId, _: bool, effects: &mut Effects) {
-        self.0.take().into_iter().for_each(|(token, _)| effects.complete(token, Completion::fail(ErrorKind::Disconnected)));
+        self.0
+            .take()
+            .into_iter()
+            .for_each(|(token, _)| effects.complete(token, Completion::fail(ErrorKind::Disconnected)));
     }
 }
 
@@ -127,7 +130,7 @@ impl Backend for ToyBackend {
             recorder,
         )?;
         let mut stages = ToyStages { engine, state };
-        PhaseRunner::new(plan).0.play(&mut stages)?;
+        PhaseRunner::new(plan).0.run_phases(&mut stages)?;
         stages.engine.finish().unwrap().finish().unwrap();
         Ok(())
     }
@@ -150,15 +153,15 @@ impl Cluster for Server {
         1
     }
 
-    fn change(&mut self, actions: &[FaultAction]) -> Vec<FaultEvidence> {
+    fn apply(&mut self, actions: &[FaultAction]) -> Vec<FaultEvidence> {
         self.down = matches!(actions, [FaultAction::Kill(_)]);
         self.values.retain(|_, _| self.durable);
-        vec![FaultEvidence { text: format!("down: {}", self.down), holds: true }]
+        vec![FaultEvidence::new(true, format!("down: {}", self.down))]
     }
 
-    fn administer(&mut self, _: Action, _: Time) {}
+    fn administer(&mut self, _: AdminAction, _: Time) {}
 
-    fn administered(&mut self) -> Option<AdminOperation> {
+    fn take_admin_result(&mut self) -> Option<AdminOperation> {
         None
     }
 }
@@ -171,7 +174,7 @@ struct ToyRun<'a, 'j> {
 
 impl ToyRun<'_, '_> {
     fn advance(&mut self, span: Duration) -> Result<(), RunError> {
-        self.server.now = self.server.now + span;
+        self.server.now += span;
         self.journal.set_now(self.server.now);
         self.faults.run_due(&mut self.server, self.journal)
     }
@@ -184,7 +187,7 @@ struct ToyNetwork<'a, 'j> {
     ready: BTreeSet<u64>,
 }
 
-impl Wires for ToyNetwork<'_, '_> {
+impl Transport for ToyNetwork<'_, '_> {
     type End = u64;
     const REAL: bool = false;
 
@@ -192,8 +195,8 @@ impl Wires for ToyNetwork<'_, '_> {
         self.state.borrow().server.now
     }
 
-    fn dial(&mut self, _: u32, _: NodeId, connection: u64) -> io::Result<Dialled<u64>> {
-        Ok(Dialled::Up(connection))
+    fn dial(&mut self, _: u32, _: NodeId, connection: u64) -> io::Result<DialResult<u64>> {
+        Ok(DialResult::Up(connection))
     }
 
     fn is_up(&mut self, _: &u64) -> bool {
@@ -217,9 +220,9 @@ impl Wires for ToyNetwork<'_, '_> {
         self.replies.remove(connection).map(|reply| io::Read::read(&mut reply.as_bytes(), buffer)).transpose()
     }
 
-    fn wait(&mut self, wait: Duration, ready: &mut Vec<Ready>) -> io::Result<()> {
+    fn wait(&mut self, wait: Duration, ready: &mut Vec<Readiness>) -> io::Result<()> {
         let span = if self.ready.is_empty() { wait } else { Duration::from_micros(100) };
-        ready.extend(std::mem::take(&mut self.ready).into_iter().map(|data| Ready {
+        ready.extend(std::mem::take(&mut self.ready).into_iter().map(|data| Readiness {
             data,
             readable: true,
             writable: true,

@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use base::{Lies, NodeId, Seed};
+use base::{ByzantineModes, NodeId, Seed};
 
 use crate::layout::{Layout, PortSpec};
 use crate::probe::{LeaderProbe, NodeStatus, Probe, ReadinessProbe};
@@ -35,7 +35,7 @@ pub trait Deployment: Send + Sync {
     }
 
     /// The request that makes a node Byzantine in these ways, or honest again.
-    fn byzantine_request(&self, _node: NodeId, _site: &Site, _lies: Lies) -> Option<Probe<()>> {
+    fn byzantine_request(&self, _node: NodeId, _site: &Site, _lies: ByzantineModes) -> Option<Probe<()>> {
         None
     }
 
@@ -84,7 +84,7 @@ pub trait Deployment: Send + Sync {
     }
 }
 
-/// What holds of a deployment wherever it runs.
+/// The properties of a deployment that do not depend on the backend.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct DeploymentInfo {
@@ -209,7 +209,7 @@ impl MissingDependency {
     }
 }
 
-/// Where a program is, if it is on the path (or where Debian puts daemons).
+/// Finds a program in `PATH`, or where Debian puts daemons.
 pub fn find_program(name: &str) -> Option<PathBuf> {
     if name.contains('/') {
         return Some(PathBuf::from(name)).filter(|path| path.exists());

@@ -28,8 +28,8 @@ pub trait Driver: Send + Sync {
         None
     }
 
-    /// For a [user-defined](Driver::is_user_defined) driver: reports to `[client]` what it lacks for
-    /// a workload. The runner checks other drivers by their [`functions`](Driver::functions).
+    /// For a [user-defined](Driver::is_user_defined) driver: reports to `[client]` what it lacks
+    /// for a workload. The runner checks other drivers by their [`functions`](Driver::functions).
     fn check_client(&self, _client: &Table<'_>, _needs: &WorkloadNeeds<'_>) {}
 
     /// Whether the plan defines the requests. A value that is never read may then be a mistake in

@@ -1,9 +1,8 @@
 //! The errors that keep a run from reaching a verdict.
 
-use std::fmt;
-use std::io;
+use std::{fmt, io};
 
-use base::trouble::explain;
+use base::io_error::explain;
 use plan::Diagnostics;
 
 /// Why a run did not come to a verdict. Verdicts are not errors.
@@ -17,7 +16,7 @@ pub enum RunError {
     Unavailable(String),
     /// A history cannot be read.
     History(String),
-    /// The user (or the system) asked to stop. Everything is healed; the run folder is kept.
+    /// The user or a signal stopped the run. Everything is healed, and the run folder is kept.
     Interrupted {
         /// The run folder.
         folder: String,

@@ -23,12 +23,12 @@ impl PortSpec {
         PortSpec { name: name.to_string(), peer: true, usual: None }
     }
 
-    /// A port for clients alone.
+    /// A port for clients only.
     pub fn client(name: &str) -> Self {
         PortSpec { name: name.to_string(), peer: false, usual: None }
     }
 
-    /// The same with a usual number.
+    /// Sets the port's conventional number.
     pub fn usually(self, number: u16) -> Self {
         PortSpec { usual: Some(number), ..self }
     }

@@ -1,22 +1,23 @@
-//! Counts of the traffic on a link between two nodes: the evidence that a network fault took effect.
+//! Counts of the traffic on a link between two nodes: the evidence that a network fault took
+//! effect.
 
 use std::fmt;
 use std::ops::{AddAssign, Sub};
 
 use serde::Serialize;
 
-/// What passed over one directed link, and what the rule did to it. Frames on relays, packets in
-/// namespaces.
+/// The traffic on one directed link, and what its rule did to it. Relays count frames, and
+/// namespaces count packets.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct LinkCounters {
-    /// Let through, on time or late. Not counted in namespaces, where the kernel forwards.
+    /// Forwarded, on time or late. Not counted in namespaces, where the kernel forwards.
     pub forwarded: u64,
-    /// Dropped without a word.
+    /// Dropped silently.
     pub dropped: u64,
-    /// Let through late. Also counted as forwarded.
+    /// Forwarded late. Also counted as forwarded.
     pub delayed: u64,
-    /// Kept back until the cut ended: what a link cannot drop without breaking the stream (a
-    /// connection being set up, or any bytes of a protocol that the relay does not know).
+    /// Held back until the partition ended, because dropping it would corrupt the stream: a
+    /// connection's handshake, or bytes of a protocol with unknown framing.
     pub held: u64,
     /// Bytes dropped.
     pub dropped_bytes: u64,
@@ -25,7 +26,7 @@ pub struct LinkCounters {
 }
 
 impl LinkCounters {
-    /// Frames or packets that a rule did something to.
+    /// The frames or packets that a rule affected.
     pub fn touched(&self) -> u64 {
         self.dropped + self.delayed + self.held
     }
@@ -58,7 +59,7 @@ impl Sub for LinkCounters {
 }
 
 impl fmt::Display for LinkCounters {
-    /// Names what is not zero: `12 dropped, 3 delayed`, or `untouched`.
+    /// Lists the counters that are not zero: `12 dropped, 3 delayed`, or `no traffic`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let all =
             [(self.dropped, "dropped"), (self.delayed, "delayed"), (self.held, "held"), (self.forwarded, "forwarded")];

@@ -1,4 +1,4 @@
-//! Probes: requests beside the load that find out whether a node is ready, and which node leads.
+//! Probes: requests outside the load that find out whether a node is ready, and which node leads.
 
 use std::io::{ErrorKind, Read, Write};
 use std::net::{SocketAddr, TcpStream};
@@ -50,11 +50,11 @@ impl<T> Probe<T> {
         Probe::new(address, request, limit, move |bytes, ended| Some(read(bytes, ended)?.and_then(&parse)))
     }
 
-    /// Reads the answer from all bytes so far; `ended`: the other side has ended the connection.
-    /// `None` if more bytes are needed, which is never so after the end.
+    /// Parses the response from all bytes so far; `ended` says that the peer has closed the
+    /// connection. Returns `None` if more bytes are needed, which never happens after the close.
     pub fn read(&self, bytes: &[u8], ended: bool) -> Option<Result<T, String>> {
-        let broken_off = || Err(format!("{} closed the connection in the middle of its answer", self.address));
-        (self.read)(bytes, ended).or_else(|| ended.then(broken_off))
+        let truncated = || Err(format!("{} closed the connection in the middle of its answer", self.address));
+        (self.read)(bytes, ended).or_else(|| ended.then(truncated))
     }
 
     /// Sends it over a socket of this machine and waits for the response.
@@ -71,7 +71,7 @@ impl<T> Probe<T> {
     /// As [`send`](Probe::send).
     pub fn send_to(&self, address: SocketAddr, request: &[u8], limit: Duration) -> Result<T, String> {
         let failure = |error: std::io::Error| match error.kind() {
-            // Where nothing is sent, only the connection can be late, and the error says so.
+            // Without a request only the connect can time out, and its error says so.
             ErrorKind::WouldBlock | ErrorKind::TimedOut if !request.is_empty() => {
                 format!("{address} does not answer within {limit:?}")
             }

@@ -1,8 +1,8 @@
-//! Commands of a plan, run by `/bin/sh` as people type them there.
+//! Prepares the shell commands of a plan for `/bin/sh`: fills in placeholders and adds `exec`.
 //!
-//! Where the shell can, it replaces itself with the program that it would start last: then signals,
-//! exit codes and the death of the bench reach the program directly. Where it cannot (pipes, jobs
-//! in the background), it stays; the testbed signals every process of a node.
+//! Where possible, the shell replaces itself with its last program, so that signals, exit codes and
+//! the death of assize reach that program directly. With pipes or background jobs the shell stays,
+//! and the testbed signals every process of the node.
 
 use std::net::SocketAddr;
 
@@ -24,15 +24,15 @@ pub fn placeholders(node: NodeId, endpoints: &[SocketAddr], site: &Site) -> [(&'
     ]
 }
 
-/// Puts values in the places of a command, each one word or part of one, however it is quoted
-/// there: a folder's name may have spaces. `{env.NAME}` becomes `${NAME?}` and is left to the
-/// shell, so that no command line in a message or a state file holds its value.
-pub fn fill(command: &str, places: &[(&str, String)]) -> String {
+/// Replaces the placeholders of a command, quoting each value so that it stays one word: a folder's
+/// name may have spaces. `{env.NAME}` becomes `${NAME?}` and is left to the shell, so that no
+/// command line in a message or a state file holds its value.
+pub fn fill(command: &str, placeholders: &[(&str, String)]) -> String {
     let mut out = String::new();
     let mut scan = QuoteState::default();
     let mut rest = command;
     while let Some(next) = rest.chars().next() {
-        if let Some((name, value)) = places.iter().find(|(name, _)| rest.starts_with(name)) {
+        if let Some((name, value)) = placeholders.iter().find(|(name, _)| rest.starts_with(name)) {
             value.chars().for_each(|c| scan.quote(c, &mut out));
             rest = &rest[name.len()..];
         } else if let Some((range, name)) =
@@ -63,7 +63,7 @@ pub fn with_exec(command: &str) -> String {
     }
 }
 
-/// What begins a command and is no program.
+/// Keywords and builtins, which `exec` cannot run.
 const SHELL_KEYWORDS: [&str; 27] = [
     "!", ".", ":", "{", "}", "case", "cd", "command", "do", "done", "elif", "else", "esac", "eval", "exec", "exit",
     "export", "fi", "for", "if", "read", "set", "source", "then", "until", "wait", "while",
@@ -138,7 +138,7 @@ impl QuoteState {
         }
     }
 
-    /// Writes a character so that the shell takes it for itself.
+    /// Writes a character so that the shell takes it literally.
     fn quote(&self, c: char, out: &mut String) {
         let special = match self.quote {
             None => !(c.is_alphanumeric() || "_-./:,=@%+".contains(c)),
@@ -183,14 +183,14 @@ mod tests {
 
     #[test]
     fn what_people_type_is_what_the_program_gets() {
-        let said = |command: &str| {
+        let stdout = |command: &str| {
             let output = Command::new("/bin/sh").args(["-c", &with_exec(command)]).output().expect("a shell");
             String::from_utf8_lossy(&output.stdout).trim().to_string()
         };
-        assert_eq!(said("NAME='a b' printenv NAME"), "a b");
-        assert_eq!(said("cd / && pwd"), "/");
-        assert_eq!(said("cd / && NAME=x sh -c 'echo $NAME $PWD'"), "x /");
-        assert_eq!(said("echo a | cat"), "a");
+        assert_eq!(stdout("NAME='a b' printenv NAME"), "a b");
+        assert_eq!(stdout("cd / && pwd"), "/");
+        assert_eq!(stdout("cd / && NAME=x sh -c 'echo $NAME $PWD'"), "x /");
+        assert_eq!(stdout("echo a | cat"), "a");
     }
 
     #[test]

@@ -1,4 +1,5 @@
-//! A [`System`] joins a deployment and a driver. Each kind of system and driver has a registry entry.
+//! A [`System`] joins a deployment and a driver. Each kind of system and driver has a registry
+//! entry.
 
 use std::process::{Command, Stdio};
 use std::sync::Arc;
@@ -88,7 +89,8 @@ impl System {
 pub enum Transport {
     /// Over the network.
     Sockets,
-    /// In lines on standard input and output, which a [`MessageRouter`](crate::MessageRouter) carries.
+    /// In lines on standard input and output, which a [`MessageRouter`](crate::MessageRouter)
+    /// carries.
     Stdio,
 }
 

@@ -1,30 +1,30 @@
-//! Plans side by side. The statistics are the report's; runs that an earlier build left behind are
-//! read here.
+//! Reads the runs of an earlier build as the baseline of a comparison (`assize compare`). The
+//! statistics are in [`report::compare`].
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
-use report::Results;
-pub use report::compare::{Comparison, Figure, Found, Side};
+use report::RunResults;
 
 #[doc(hidden)]
 pub use crate::compat::compare_aliases::*;
 use crate::{PlanSource, RunError};
 
-/// Runs of a plan that were made at another time, by `assize run --times` or an earlier comparison.
+/// Earlier runs of a plan, from `assize run --times` or a comparison.
 #[derive(Clone, Debug, Default)]
+#[non_exhaustive]
 pub struct BaselineRuns {
     /// In order of time.
-    pub runs: Vec<Results>,
-    /// What a reader should know of them.
+    pub runs: Vec<RunResults>,
+    /// Notes for the report.
     pub notes: Vec<String>,
-    /// Whether some were made on another machine, whose figures cannot be compared with those of
-    /// this one.
+    /// Whether some ran on another machine, so that their measurements are not comparable.
     pub elsewhere: bool,
 }
 
-/// Settings in which two builds of one system may differ, and what says nothing of a plan.
-const FREE: [&str; 9] = [
+/// The settings that may differ between runs of the same plan. From the fourth on they identify the
+/// build.
+const IGNORED_SETTINGS: [&str; 9] = [
     "format",
     "name",
     "seed",
@@ -46,10 +46,12 @@ impl BaselineRuns {
         let here = settings(effective_plan);
         let (mut runs, mut builds, mut other) = (Vec::new(), BTreeSet::new(), Vec::new());
         for results in all {
-            let there = settings(&renewed(&results.plan));
+            let there = settings(&with_current_defaults(&results.plan));
             match difference(&there, &here) {
                 None => {
-                    builds.insert(FREE[3..].iter().filter_map(|key| there.get(*key)).cloned().collect::<Vec<_>>());
+                    builds.insert(
+                        IGNORED_SETTINGS[3..].iter().filter_map(|key| there.get(*key)).cloned().collect::<Vec<_>>(),
+                    );
                     runs.push(results);
                 }
                 Some(difference) => other.push(difference),
@@ -80,23 +82,23 @@ impl BaselineRuns {
 }
 
 /// The results of a run folder, or of every run folder in a folder.
-fn results_in(folder: &Path) -> Result<Vec<Results>, RunError> {
-    let read = |folder: &Path| report::parse(&std::fs::read_to_string(folder.join("results.json")).ok()?).ok();
+fn results_in(folder: &Path) -> Result<Vec<RunResults>, RunError> {
+    let read = |folder: &Path| RunResults::from_json(&std::fs::read_to_string(folder.join("results.json")).ok()?).ok();
     if let Some(results) = read(folder) {
         return Ok(vec![results]);
     }
     if !folder.exists() {
         return Err(RunError::NotFound(format!("there is no folder `{}`", folder.display())));
     }
-    let entries = std::fs::read_dir(folder).map_err(|error| base::trouble::at(folder, error))?;
+    let entries = std::fs::read_dir(folder).map_err(|error| base::io_error::at(folder, error))?;
     // `latest` points to one of the others.
     let mut paths: Vec<_> = entries.flatten().map(|entry| entry.path()).filter(|path| !path.is_symlink()).collect();
     paths.sort();
     Ok(paths.iter().filter_map(|path| read(path)).collect())
 }
 
-/// A plan as this version of assize writes it, with the defaults that have come since.
-fn renewed(plan: &str) -> String {
+/// A stored plan with the defaults that this version of assize adds.
+fn with_current_defaults(plan: &str) -> String {
     let source = PlanSource { name: "plan.toml", text: plan, ..PlanSource::default() };
     crate::read_plan(&source).map_or_else(|_| plan.to_string(), |plan| plan.effective)
 }
@@ -120,16 +122,17 @@ fn settings(effective: &str) -> BTreeMap<String, String> {
 
 /// The first setting that makes them different plans.
 fn difference(there: &BTreeMap<String, String>, here: &BTreeMap<String, String>) -> Option<String> {
-    let keys: BTreeSet<&String> = there.keys().chain(here.keys()).filter(|key| !FREE.contains(&key.as_str())).collect();
+    let keys: BTreeSet<&String> =
+        there.keys().chain(here.keys()).filter(|key| !IGNORED_SETTINGS.contains(&key.as_str())).collect();
     let key = keys.into_iter().find(|key| there.get(*key) != here.get(*key))?;
     let shown =
         |settings: &BTreeMap<String, String>| settings.get(key).map_or("not set".into(), |value| format!("`{value}`"));
     Some(format!("`{key}` is {} and here {}", shown(there), shown(here)))
 }
 
-/// Where the runs were made, if not here. Another kernel is worth knowing; other processors make
-/// other figures.
-fn machine_notes(runs: &[Results], here: &[(String, String)]) -> (Vec<String>, bool) {
+/// Notes on how the runs' machine differs from this one, and whether that affects measurements.
+/// Another processor does; another kernel only gets a note.
+fn machine_notes(runs: &[RunResults], here: &[(String, String)]) -> (Vec<String>, bool) {
     let mut notes = BTreeSet::new();
     let mut elsewhere = false;
     for fact in runs.iter().flat_map(|run| &run.machine) {
@@ -156,10 +159,11 @@ mod tests {
     }
 
     fn keep(folder: &Path, name: &str, plan: &crate::RunPlan, processor: &str) {
-        let machine = vec![Fact::new("processor", processor)];
-        let results = Results { plan: plan.effective.clone(), started: name.into(), machine, ..Results::default() };
+        let mut results = RunResults::default();
+        (results.plan, results.started) = (plan.effective.clone(), name.into());
+        results.machine = vec![Fact::new("processor", processor)];
         std::fs::create_dir(folder.join(name)).expect("a folder");
-        std::fs::write(folder.join(name).join("results.json"), report::json(&results)).expect("written");
+        std::fs::write(folder.join(name).join("results.json"), results.to_json()).expect("written");
     }
 
     #[test]

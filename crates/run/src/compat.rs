@@ -4,18 +4,19 @@
 
 use std::path::Path;
 
-use check::{Model, Options, Question, Refusal, Report};
+use check::{CheckError, CheckRequest, Model, Options, Report};
 use history::History;
 use history::event::Events;
 use report::Results;
 
 use self::plan::Plan;
-use crate::compare::BaselineRuns;
 use crate::{Event, REGISTRY, RunError, RunRequest, Stop};
 
 pub mod plan;
+mod search;
 
 pub use registry::plans;
+pub use runner::tick_event as tick_of;
 
 pub struct Order<'a> {
     pub plan: Plan,
@@ -28,14 +29,7 @@ pub fn conduct(order: Order<'_>, emit: &mut dyn FnMut(&Event)) -> Result<Results
     let (plan, backend) = order.plan.into_current()?;
     let mut request = RunRequest::new(plan, order.runs, order.stop);
     (request.command, request.backend) = (order.command, Some(backend));
-    crate::execute(request, emit)
-}
-
-impl BaselineRuns {
-    #[doc(hidden)]
-    pub fn open(folder: &Path, plan: &Plan) -> Result<BaselineRuns, RunError> {
-        BaselineRuns::read(folder, &plan.effective)
-    }
+    crate::execute(request, emit).map(Results::from)
 }
 
 #[derive(Clone, Default)]
@@ -53,10 +47,10 @@ impl Terms {
     }
 
     pub fn of_folder(folder: &Path) -> Terms {
-        Terms::from_current(runner::HistoryChecker::of_folder(&REGISTRY, folder))
+        Terms::from_current(runner::HistoryChecker::from_folder(&REGISTRY, folder))
     }
 
-    pub fn check_events(&self, events: &Events, question: &Question) -> Result<Report, Refusal> {
+    pub fn check_events(&self, events: &Events, question: &CheckRequest) -> Result<Report, CheckError> {
         self.current().check_events(events, question)
     }
 
@@ -87,7 +81,32 @@ pub fn step_names(folder: &Path) -> Vec<String> {
 }
 
 pub(crate) mod compare_aliases {
-    pub use crate::compare::BaselineRuns as KeptRuns;
+    pub use report::compare::{Comparison, PairedMetric, PlanSummary, RatioEstimate};
+
+    use super::{Path, Plan, Results, RunError};
+
+    #[derive(Clone, Debug, Default)]
+    pub struct KeptRuns {
+        pub runs: Vec<Results>,
+        pub notes: Vec<String>,
+        pub elsewhere: bool,
+    }
+
+    impl KeptRuns {
+        pub fn open(folder: &Path, plan: &Plan) -> Result<KeptRuns, RunError> {
+            let crate::compare::BaselineRuns { runs, notes, elsewhere } =
+                crate::compare::BaselineRuns::read(folder, &plan.effective)?;
+            Ok(KeptRuns { runs: runs.into_iter().map(Results::from).collect(), notes, elsewhere })
+        }
+    }
+}
+
+pub(crate) mod capacity_aliases {
+    use measure::{Objective, capacity::RateAttempt};
+
+    pub fn attempt(rate: f64, objectives: &[Objective], results: &report::Results) -> RateAttempt {
+        crate::capacity::evaluate(rate, objectives, &results.clone().into())
+    }
 }
 
 pub mod judge {
@@ -97,7 +116,7 @@ pub mod judge {
     use crate::{Folder, REGISTRY, RunError};
 
     pub fn judge(folder: &Folder) -> Result<Results, RunError> {
-        analysis::write_reports(&REGISTRY, folder)
+        analysis::write_reports(&REGISTRY, folder).map(Results::from)
     }
 
     pub fn missing_evidence(path: &std::path::Path) -> Option<String> {
@@ -105,7 +124,7 @@ pub mod judge {
     }
 
     pub fn results_of(folder: &Folder) -> Result<Results, RunError> {
-        analysis::results(&REGISTRY, folder)
+        analysis::results(&REGISTRY, folder).map(Results::from)
     }
 
     pub fn measurement_of(folder: &Folder) -> Result<measure::Measurement, RunError> {
@@ -166,11 +185,12 @@ pub mod simulated {
 }
 
 pub mod traced {
-    pub use virtual_backend::{NAME, VirtualBackend as Surroundings, try_here};
+    pub use virtual_backend::{NAME, VirtualBackend as Surroundings, check_support as try_here};
 
     pub use super::journal::carry_out;
 
     pub mod hunt {
-        pub use crate::search::{FinishedRun as Ran, ShrinkStep as Step, VirtualSearch as Hunt};
+        pub use super::super::search::{Hunt, Ran};
+        pub use crate::search::ShrinkStep as Step;
     }
 }

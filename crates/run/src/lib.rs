@@ -3,7 +3,7 @@
 //! - [`read_plan`] and [`execute`]: one run, from a plan file to its results.
 //! - [`search`]: many runs in virtual time, and the smallest that fails.
 //! - [`compare`]: the runs that an earlier build left behind, as a baseline.
-//! - [`capacity`]: whether a system could take the rate of a run.
+//! - [`capacity`]: whether a system sustained the rate of a run.
 //!
 //! The crate `runner` does the work, and takes any registry.
 
@@ -15,7 +15,7 @@ pub mod search;
 #[doc(hidden)]
 pub use compat::*;
 pub use registry::REGISTRY;
-pub use runner::{Event, Folder, PlanSource, RunPlan, RunRequest, Stop, Tick, record, tick_of};
+pub use runner::{Event, Folder, PlanSource, RunPlan, RunRequest, Stop, Tick, record, tick_event};
 pub use sut::RunError;
 
 /// Reads a plan and the files that it names.
@@ -30,6 +30,6 @@ pub fn read_plan(source: &PlanSource<'_>) -> Result<RunPlan, ::plan::Diagnostics
 ///
 /// # Errors
 /// If the run could not be carried out; a bad verdict is not an error.
-pub fn execute(request: RunRequest<'_>, emit: &mut dyn FnMut(&Event)) -> Result<report::Results, RunError> {
+pub fn execute(request: RunRequest<'_>, emit: &mut dyn FnMut(&Event)) -> Result<report::RunResults, RunError> {
     runner::execute(&REGISTRY, request, emit)
 }

@@ -1,7 +1,8 @@
-//! Many runs in virtual time side by side, seed after seed, and the smallest that still fails.
+//! The seed search in virtual time: runs a plan with consecutive seeds in parallel, and shrinks a
+//! run that fails.
 //!
-//! A world takes its whole process with it, so each run is a process: this binary again, with the
-//! same plan. It keeps to one core, and dies with us.
+//! The tracer takes over its whole process, so each run is a child process of this binary. It is
+//! pinned to one core and dies with its parent.
 
 use std::io::{BufRead, BufReader};
 use std::os::unix::process::CommandExt;
@@ -9,7 +10,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
-use report::{Results, Verdict};
+use report::{RunResults, Verdict};
 
 use runner::seeds::{self, SeedJob};
 use virtual_backend::digest;
@@ -17,8 +18,9 @@ use virtual_backend::digest;
 use crate::record::RunRecord;
 use crate::{Event, Folder, REGISTRY, RunError, Stop};
 
-/// What to run again and again.
+/// The plan to search, and where its runs go.
 #[derive(Clone, Debug)]
+#[non_exhaustive]
 pub struct VirtualSearch<'a> {
     /// The plan, as `assize run` takes it: a file, or the name of a built-in one.
     pub plan: &'a str,
@@ -26,24 +28,25 @@ pub struct VirtualSearch<'a> {
     pub set: Vec<(String, String)>,
     /// Where run folders go.
     pub runs: &'a Path,
-    /// Whether a fault that cannot be inflicted refuses the run.
+    /// Whether a fault that cannot be injected is an error.
     pub strict: bool,
-    /// The user wants to stop.
+    /// Set when the user wants to stop.
     pub stop: &'a Stop,
 }
 
-/// One run of a hunt, judged.
+/// One analyzed run of a search.
 #[derive(Clone, Debug)]
+#[non_exhaustive]
 pub struct FinishedRun {
     /// Its seed.
     pub seed: u64,
     /// Its folder.
     pub folder: PathBuf,
-    /// What came of it.
-    pub results: Results,
+    /// Its results.
+    pub results: RunResults,
 }
 
-/// A step on the way to the smallest run that still fails.
+/// One attempt to shrink a failing run.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ShrinkStep {
     /// What was left out: `without fault 2`.
@@ -52,14 +55,19 @@ pub struct ShrinkStep {
     pub seed: Option<u64>,
 }
 
-/// With how many seeds a smaller run gets its chance to fail.
-const CHANCES: u64 = 4;
-/// How long a run is cut down at most.
-const PATIENCE: Duration = Duration::from_secs(90);
+/// How many seeds a smaller run is tried with.
+const SEEDS_PER_CANDIDATE: u64 = 4;
+/// The time limit of shrinking.
+const SHRINK_TIMEOUT: Duration = Duration::from_secs(90);
 
-impl VirtualSearch<'_> {
-    /// Runs seeds that follow each other, on all cores, until so many are done, one is refused, or,
-    /// if `until_invalid`, one is invalid. Tells of each run in the order of seeds.
+impl<'a> VirtualSearch<'a> {
+    /// A search of this plan without overrides, in which unsupported faults are skipped.
+    pub fn new(plan: &'a str, runs: &'a Path, stop: &'a Stop) -> VirtualSearch<'a> {
+        VirtualSearch { plan, set: Vec::new(), runs, strict: false, stop }
+    }
+
+    /// Runs `times` consecutive seeds on all cores, and reports each run in the order of the seeds.
+    /// Stops at an error and, with `until_invalid`, at the first invalid run.
     ///
     /// # Errors
     /// Why a run did not come to a verdict.
@@ -68,22 +76,24 @@ impl VirtualSearch<'_> {
         first: u64,
         times: u64,
         until_invalid: bool,
-        told: &mut dyn FnMut(&FinishedRun),
+        report: &mut dyn FnMut(&FinishedRun),
     ) -> Result<Option<FinishedRun>, RunError> {
         let cores = cores();
         let run = |job: &SeedJob<'_>| self.run_one(job, cores[job.worker]).transpose();
-        let is_last = |ran: &Result<FinishedRun, RunError>| {
-            ran.as_ref().map_or(true, |ran| until_invalid && ran.results.exit_code == 1)
+        let is_last = |finished: &Result<FinishedRun, RunError>| {
+            finished.as_ref().map_or(true, |finished| until_invalid && finished.results.exit_code == 1)
         };
         let mut invalid = Ok(None);
-        seeds::search(first..=first.saturating_add(times - 1), cores.len(), &run, &is_last, &mut |ran| match ran {
-            Ok(ran) => {
-                told(&ran);
-                if matches!(invalid, Ok(None)) && ran.results.exit_code == 1 {
-                    invalid = Ok(Some(ran));
+        seeds::search(first..=first.saturating_add(times - 1), cores.len(), &run, &is_last, &mut |finished| {
+            match finished {
+                Ok(finished) => {
+                    report(&finished);
+                    if matches!(invalid, Ok(None)) && finished.results.exit_code == 1 {
+                        invalid = Ok(Some(finished));
+                    }
                 }
+                Err(error) => invalid = Err(error),
             }
-            Err(error) => invalid = Err(error),
         });
         match invalid? {
             Some(found) if until_invalid => Ok(Some(found)),
@@ -92,13 +102,13 @@ impl VirtualSearch<'_> {
         }
     }
 
-    /// One run, in a process of its own. None if it is not needed any more.
+    /// Runs one seed in a child process. `None` if its result is no longer needed.
     fn run_one(&self, job: &SeedJob<'_>, core: usize) -> Result<Option<FinishedRun>, RunError> {
         if self.stop.is_set() {
             return Ok(None);
         }
         let seed = job.seed;
-        keep_to(core);
+        pin_to_core(core);
         let mut command = Command::new(std::env::current_exe()?);
         command.envs(plan::secret::hidden_credentials());
         command.args(["run", self.plan, "--json", "--seed", &seed.to_string(), "--runs"]).arg(self.runs);
@@ -116,7 +126,7 @@ impl VirtualSearch<'_> {
         }
         let mut child = command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn()?;
         let mut finished = None;
-        // It tells four times a virtual second how it goes.
+        // It emits an event four times per virtual second.
         for line in child.stdout.take().into_iter().flat_map(|out| BufReader::new(out).lines()) {
             if self.stop.is_set() || job.is_obsolete() {
                 // All that it has started dies with it.
@@ -138,34 +148,34 @@ impl VirtualSearch<'_> {
         Ok(Some(FinishedRun { seed, folder, results }))
     }
 
-    /// Cuts a run down that failed: shorter, with fewer faults and fewer processes, as long as one
-    /// of a few seeds still fails.
+    /// Shrinks a failing run to less time, fewer faults and fewer processes, as long as one of a
+    /// few seeds still fails.
     ///
     /// # Errors
     /// If the user wants to stop.
-    pub fn shrink(&self, found: FinishedRun, told: &mut dyn FnMut(&ShrinkStep)) -> Result<FinishedRun, RunError> {
-        let end = Instant::now() + PATIENCE;
+    pub fn shrink(&self, found: FinishedRun, report: &mut dyn FnMut(&ShrinkStep)) -> Result<FinishedRun, RunError> {
+        let end = Instant::now() + SHRINK_TIMEOUT;
         let (mut best, mut set) = (found, self.set.clone());
-        for cut in CUTS {
+        for cut in SHRINK_RULES {
             loop {
                 if Instant::now() >= end {
                     return Ok(best);
                 }
-                let Some(smaller) = self.try_cut(*cut, &best, &mut set, end, told)? else { break };
+                let Some(smaller) = self.try_rule(*cut, &best, &mut set, end, report)? else { break };
                 best = smaller;
             }
         }
         Ok(best)
     }
 
-    /// Tries what a way of cutting offers, in turn. The first that still fails is taken.
-    fn try_cut(
+    /// Tries the candidates of one shrinking rule in turn, and takes the first that still fails.
+    fn try_rule(
         &self,
-        cut: Cut,
+        cut: ShrinkRule,
         best: &FinishedRun,
         set: &mut Vec<(String, String)>,
         end: Instant,
-        told: &mut dyn FnMut(&ShrinkStep),
+        report: &mut dyn FnMut(&ShrinkStep),
     ) -> Result<Option<FinishedRun>, RunError> {
         for (what, key, value) in cut(best) {
             if Instant::now() >= end {
@@ -174,78 +184,78 @@ impl VirtualSearch<'_> {
             let mut smaller = set.clone();
             smaller.retain(|(known, _)| known != key);
             smaller.push((key.to_string(), value));
-            let hunt = VirtualSearch { set: smaller.clone(), ..self.clone() };
-            // A run that is refused is no smaller one.
-            let ran = match hunt.run(best.seed, CHANCES, true, &mut |_| {}) {
+            let search = VirtualSearch { set: smaller.clone(), ..self.clone() };
+            // A candidate that cannot run does not count as failing.
+            let finished = match search.run(best.seed, SEEDS_PER_CANDIDATE, true, &mut |_| {}) {
                 Err(interrupted @ RunError::Interrupted { .. }) => return Err(interrupted),
-                other => other.ok().flatten().filter(|ran| ran.results.verdict == Verdict::Invalid),
+                other => other.ok().flatten().filter(|finished| finished.results.verdict == Verdict::Invalid),
             };
-            told(&ShrinkStep { what, seed: ran.as_ref().map(|ran| ran.seed) });
-            if ran.is_some() {
+            report(&ShrinkStep { what, seed: finished.as_ref().map(|finished| finished.seed) });
+            if finished.is_some() {
                 *set = smaller;
-                return Ok(ran);
+                return Ok(finished);
             }
         }
         Ok(None)
     }
 
-    /// Runs it once more as it was. Whether clients and faults did the same.
+    /// Repeats a run, and returns whether its digest is the same.
     ///
     /// # Errors
     /// If it does not run.
-    pub fn repeats(&self, ran: &FinishedRun) -> Result<bool, RunError> {
-        let plan = ran.folder.join("plan.toml").display().to_string();
+    pub fn repeats(&self, finished: &FinishedRun) -> Result<bool, RunError> {
+        let plan = finished.folder.join("plan.toml").display().to_string();
         let again =
-            VirtualSearch { plan: &plan, set: Vec::new(), ..self.clone() }.run(ran.seed, 1, false, &mut |_| {})?;
+            VirtualSearch { plan: &plan, set: Vec::new(), ..self.clone() }.run(finished.seed, 1, false, &mut |_| {})?;
         let digest = |folder: &Path| std::fs::read_to_string(folder.join(digest::FILE)).ok();
-        Ok(again.is_some_and(|again| digest(&again.folder) == digest(&ran.folder)))
+        Ok(again.is_some_and(|again| digest(&again.folder) == digest(&finished.folder)))
     }
 }
 
-/// What could be left out of a run: in words, and the setting that does it.
-type Cut = fn(&FinishedRun) -> Vec<(String, &'static str, String)>;
+/// A shrinking rule. Each candidate is a description, a setting and its value.
+type ShrinkRule = fn(&FinishedRun) -> Vec<(String, &'static str, String)>;
 
-const CUTS: &[Cut] = &[shorter, fewer_faults, shorter, fewer_processes];
+const SHRINK_RULES: &[ShrinkRule] = &[shorter, fewer_faults, shorter, fewer_processes];
 
-fn fewer_faults(ran: &FinishedRun) -> Vec<(String, &'static str, String)> {
-    let ids: Vec<u32> = ran.results.faults.iter().map(|fault| fault.id).collect();
+fn fewer_faults(finished: &FinishedRun) -> Vec<(String, &'static str, String)> {
+    let ids: Vec<u32> = finished.results.faults.iter().map(|fault| fault.id).collect();
     let list = |ids: Vec<u32>| format!("[{}]", ids.iter().map(u32::to_string).collect::<Vec<_>>().join(", "));
-    let mut cuts = Vec::new();
+    let mut candidates = Vec::new();
     if !ids.is_empty() {
-        cuts.push(("without faults".to_string(), "faults.only", list(Vec::new())));
+        candidates.push(("without faults".to_string(), "faults.only", list(Vec::new())));
     }
     if ids.len() > 2 {
         let half = ids.len() / 2;
         for (kept, left_out) in [(&ids[..half], &ids[half..]), (&ids[half..], &ids[..half])] {
-            cuts.push((format!("without faults {}", words(left_out)), "faults.only", list(kept.to_vec())));
+            candidates.push((format!("without faults {}", words(left_out)), "faults.only", list(kept.to_vec())));
         }
     }
     if ids.len() > 1 {
         for id in ids.iter().rev() {
             let kept = ids.iter().copied().filter(|other| other != id).collect();
-            cuts.push((format!("without fault {id}"), "faults.only", list(kept)));
+            candidates.push((format!("without fault {id}"), "faults.only", list(kept)));
         }
     }
-    cuts
+    candidates
 }
 
 fn words(ids: &[u32]) -> String {
     ids.iter().map(u32::to_string).collect::<Vec<_>>().join(", ")
 }
 
-/// Below this nothing is gained.
-const SHORTEST: f64 = 1.0;
+/// The shortest load phase worth trying, in seconds.
+const MIN_LOAD_SECONDS: f64 = 1.0;
 
-fn shorter(ran: &FinishedRun) -> Vec<(String, &'static str, String)> {
-    let record: Option<RunRecord> = Folder::open(&ran.folder).ok().and_then(|folder| folder.read_json("run.json"));
+fn shorter(finished: &FinishedRun) -> Vec<(String, &'static str, String)> {
+    let record: Option<RunRecord> = Folder::open(&finished.folder).ok().and_then(|folder| folder.read_json("run.json"));
     let seconds = record.map_or(0.0, |record| record.load_length_ns as f64 / 1e9);
     let shares = [0.5, 0.75].into_iter().map(|share| (seconds * share * 10.0).ceil() / 10.0);
     let cut = |seconds: f64| (format!("with {seconds} s of load"), "phases.until", format!("{seconds}s"));
-    shares.filter(|shorter| *shorter >= SHORTEST && *shorter < seconds).map(cut).collect()
+    shares.filter(|shorter| *shorter >= MIN_LOAD_SECONDS && *shorter < seconds).map(cut).collect()
 }
 
-fn fewer_processes(ran: &FinishedRun) -> Vec<(String, &'static str, String)> {
-    let Ok(plan) = REGISTRY.read_stored_plan(&ran.results.plan) else { return Vec::new() };
+fn fewer_processes(finished: &FinishedRun) -> Vec<(String, &'static str, String)> {
+    let Ok(plan) = REGISTRY.read_stored_plan(&finished.results.plan) else { return Vec::new() };
     let (setting, processes) = match plan.profile {
         workload::Profile::Closed { processes, .. } => ("load.processes", processes),
         _ => ("client.processes", plan.client.processes),
@@ -257,14 +267,14 @@ fn fewer_processes(ran: &FinishedRun) -> Vec<(String, &'static str, String)> {
 /// The cores that we may use.
 fn cores() -> Vec<usize> {
     use rustix::thread::{CpuSet, sched_getaffinity};
-    let may = sched_getaffinity(None).ok();
+    let allowed = sched_getaffinity(None).ok();
     let cores: Vec<usize> =
-        may.map_or(Vec::new(), |may| (0..CpuSet::MAX_CPU).filter(|core| may.is_set(*core)).collect());
+        allowed.map_or(Vec::new(), |allowed| (0..CpuSet::MAX_CPU).filter(|core| allowed.is_set(*core)).collect());
     if cores.is_empty() { vec![0] } else { cores }
 }
 
-/// What this thread starts runs on one core.
-fn keep_to(core: usize) {
+/// Pins this thread, and the processes that it starts, to one core.
+fn pin_to_core(core: usize) {
     let mut one = rustix::thread::CpuSet::new();
     one.set(core);
     let _ = rustix::thread::sched_setaffinity(None, &one);

@@ -1,4 +1,5 @@
-//! One URL under load: no plan, no model, only how fast it answers and with what.
+//! Load-tests one HTTP URL without a plan or a consistency model (`assize load`), and counts
+//! latencies and status codes.
 
 #![forbid(unsafe_code)]
 
@@ -16,23 +17,22 @@ use http_driver::http::{self, Response};
 use http_driver::http_client::{Exchange, HttpClient};
 use load::{Authorities, Control, EngineOptions, EngineTeam, Limit, Stage, StageReport, Tick, Tls, Work};
 use plan::secret::{REDACTED, is_secret_name};
+use runner::threads;
+use runner::tls::{CONNECT_TIMEOUT, connect_error};
+use sut::RunError;
 use url::{Position, Url};
 use workload::{Generator, Profile};
 
-use runner::threads;
-use runner::tls::{FIRST, cannot_be_asked};
-use sut::RunError;
-
-/// Who is asked, and for what.
+/// A parsed and resolved URL.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LoadTarget {
     /// `host` or `host:port`, as it stands in the URL.
     pub host: String,
-    /// Where that is.
+    /// The resolved address.
     pub address: SocketAddr,
     /// Path and query.
     pub path: String,
-    /// Whether it is asked over TLS.
+    /// Whether it uses TLS.
     pub secure: bool,
 }
 
@@ -47,7 +47,8 @@ impl LoadTarget {
         let host = url[Position::BeforeHost..Position::AfterPort].to_string();
         let addresses = url.socket_addrs(|| None).unwrap_or_default();
         // `localhost` has two addresses, and a server may listen on one only.
-        let answers = |address: &&SocketAddr| addresses.len() > 1 && TcpStream::connect_timeout(address, FIRST).is_ok();
+        let answers =
+            |address: &&SocketAddr| addresses.len() > 1 && TcpStream::connect_timeout(address, CONNECT_TIMEOUT).is_ok();
         let address = addresses.iter().find(answers).or(addresses.first());
         let address = *address.ok_or_else(|| format!("there is no address for `{host}`"))?;
         let path = url[Position::BeforePath..Position::AfterQuery].to_string();
@@ -63,8 +64,8 @@ pub fn basic_authorization(url: &str) -> Option<String> {
     Some(format!("Authorization: Basic {}\r\n", STANDARD.encode(pair)))
 }
 
-/// A URL as it was typed, without `user:password` and the values of parameters like `token`. It need
-/// not be valid: error messages quote it too.
+/// A URL as it was typed, without `user:password` and the values of parameters like `token`. It
+/// need not be valid: error messages quote it too.
 pub fn redacted(url: &str) -> String {
     let (address, query) = url.split_once('?').map_or((url, None), |(address, query)| (address, Some(query)));
     let (scheme, rest) = address.split_at(address.find("://").map_or(0, |at| at + 3));
@@ -96,13 +97,13 @@ fn parse_url(typed: &str) -> Result<Url, String> {
     })
 }
 
-/// What to ask, how often and for how long.
+/// The request to send, its rate and its duration.
 pub struct LoadConfig<'a> {
-    /// Who is asked.
+    /// The URL.
     pub target: LoadTarget,
-    /// Further servers that do the same work, and the rule by which each request gets one.
+    /// Further servers, among which requests are balanced.
     pub others: Vec<LoadTarget>,
-    /// The rule.
+    /// The balancing rule.
     pub balance: Rule,
     /// The method.
     pub method: String,
@@ -110,27 +111,27 @@ pub struct LoadConfig<'a> {
     pub headers: String,
     /// The body.
     pub body: Vec<u8>,
-    /// When it is asked.
+    /// The load profile.
     pub profile: Profile,
-    /// Most requests in flight at once, each on a connection of its own.
+    /// The maximum number of requests in flight, each on its own connection.
     pub processes: usize,
-    /// How many threads ask, each with its share of the requests and connections.
+    /// The number of load threads, which share the requests and connections.
     pub threads: usize,
-    /// How long it is asked before anything counts.
+    /// The length of the warm-up, which is not measured.
     pub warmup: Duration,
-    /// How long it is asked.
+    /// The length of the measured load.
     pub length: Duration,
     /// How long a request may wait for a connection, and again for its answer.
     pub timeout: Duration,
-    /// Whose certificates are believed.
+    /// The trusted certificate authorities.
     pub authorities: Authorities,
-    /// Ends it before its time.
+    /// Stops the load early.
     pub control: &'a Control,
 }
 
-/// What came of it.
+/// The results of the load.
 pub struct LoadOutcome {
-    /// Figures and errors.
+    /// Latencies, rates and errors.
     pub report: StageReport,
     /// Answers by status, in order.
     pub statuses: Vec<(u16, u64)>,
@@ -139,12 +140,12 @@ pub struct LoadOutcome {
 }
 
 impl LoadOutcome {
-    /// Answers that say no error.
+    /// The number of responses with a status below 400.
     pub fn good(&self) -> u64 {
         self.statuses.iter().filter(|(status, _)| *status < 400).map(|(_, count)| count).sum()
     }
 
-    /// The same for each second.
+    /// The same per second.
     pub fn good_per_s(&self) -> f64 {
         self.good() as f64 / self.report.lasted().as_secs_f64().max(f64::EPSILON)
     }
@@ -158,27 +159,27 @@ impl LoadOutcome {
     }
 }
 
-/// Asks, and tells four times a second how it goes.
+/// Runs the load, and calls `on_tick` four times a second.
 ///
 /// # Errors
-/// If the server cannot be reached at all, or is not believed.
+/// If the server cannot be reached, or its certificate is not trusted.
 pub fn run_load(config: &LoadConfig<'_>, mut on_tick: impl FnMut(&Tick)) -> Result<LoadOutcome, RunError> {
     let targets: Vec<&LoadTarget> = [&config.target].into_iter().chain(&config.others).collect();
     let unavailable = |target: &LoadTarget, error: std::io::Error| {
-        let way_out = "`--ca FILE` believes the certificate in that file, `--insecure` any";
-        cannot_be_asked(&format!("{} ({})", target.host, target.address), &error, way_out)
+        let hint = "`--ca FILE` trusts the certificate in that file, `--insecure` any";
+        connect_error(&format!("{} ({})", target.host, target.address), &error, hint)
     };
     let hosts: Vec<String> = targets.iter().map(|target| target.host.clone()).collect();
     let tls = config.target.secure.then(|| Tls::new(&hosts, &config.authorities)).transpose();
     let tls = tls.map_err(|error| unavailable(&config.target, error))?;
     for (server, target) in targets.iter().enumerate() {
         let tried = match &tls {
-            Some(tls) => tls.try_out(server, target.address, FIRST),
-            None => TcpStream::connect_timeout(&target.address, FIRST).map(drop),
+            Some(tls) => tls.try_out(server, target.address, CONNECT_TIMEOUT),
+            None => TcpStream::connect_timeout(&target.address, CONNECT_TIMEOUT).map(drop),
         };
         tried.map_err(|error| unavailable(target, error))?;
     }
-    let heard = Arc::new(ResponseCounts::default());
+    let responses = Arc::new(ResponseCounts::default());
     let is_host = |line: &&str| line.to_ascii_lowercase().starts_with("host:");
     let (own_host, headers): (Vec<&str>, Vec<&str>) = config.headers.split_inclusive("\r\n").partition(is_host);
     let request = |target: &&LoadTarget| {
@@ -188,9 +189,9 @@ pub fn run_load(config: &LoadConfig<'_>, mut on_tick: impl FnMut(&Tick)) -> Resu
         bytes
     };
     let requests: Arc<[Vec<u8>]> = targets.iter().map(request).collect();
-    let (head, tally, servers) = (config.method == "HEAD", Arc::clone(&heard), targets.len());
+    let (head, shared, servers) = (config.method == "HEAD", Arc::clone(&responses), targets.len());
     let make = move |_group| -> Box<dyn proto::client::Client> {
-        let exchange = FixedRequest { requests: Arc::clone(&requests), head, heard: Arc::clone(&tally) };
+        let exchange = FixedRequest { requests: Arc::clone(&requests), head, responses: Arc::clone(&shared) };
         Box::new(HttpClient::new(servers, exchange))
     };
     let epoch = Instant::now();
@@ -204,21 +205,21 @@ pub fn run_load(config: &LoadConfig<'_>, mut on_tick: impl FnMut(&Tick)) -> Resu
         .map_err(|error| unavailable(&config.target, error))?;
     let mut generator =
         threads::generator(Box::new(ConstantGenerator), config.threads, || Some(Box::new(ConstantGenerator)));
-    let mut ask = |phase, length, on_tick: &mut dyn FnMut(&Tick)| {
+    let mut run_stage = |phase, length, on_tick: &mut dyn FnMut(&Tick)| {
         let work = Work::Load { profile: &config.profile, generator: &mut *generator, limit: Limit::Time(length) };
         let stage = Stage { phase, work, drain: config.timeout };
         engine.run(stage, config.control, on_tick).map_err(|error| unavailable(&config.target, error))
     };
     if !config.warmup.is_zero() {
-        ask(Phase::Warmup, config.warmup, &mut |_| {})?;
-        heard.forget();
+        run_stage(Phase::Warmup, config.warmup, &mut |_| {})?;
+        responses.reset();
     }
-    let report = ask(Phase::Load, config.length, &mut on_tick)?;
-    let (statuses, bytes) = heard.told();
+    let report = run_stage(Phase::Load, config.length, &mut on_tick)?;
+    let (statuses, bytes) = responses.totals();
     Ok(LoadOutcome { report, statuses, bytes })
 }
 
-/// The same request every time: what is asked does not depend on a workload.
+/// Generates the same request every time.
 struct ConstantGenerator;
 
 impl Generator for ConstantGenerator {
@@ -227,7 +228,7 @@ impl Generator for ConstantGenerator {
     }
 }
 
-/// What was answered, by everybody.
+/// Response counts over all threads.
 struct ResponseCounts {
     statuses: Vec<AtomicU64>,
     bytes: AtomicU64,
@@ -240,21 +241,21 @@ impl Default for ResponseCounts {
 }
 
 impl ResponseCounts {
-    fn forget(&self) {
+    fn reset(&self) {
         self.statuses.iter().chain([&self.bytes]).for_each(|count| count.store(0, Ordering::Relaxed));
     }
 
-    fn told(&self) -> (Vec<(u16, u64)>, u64) {
+    fn totals(&self) -> (Vec<(u16, u64)>, u64) {
         let counts = self.statuses.iter().zip(0..).map(|(count, status)| (status, count.load(Ordering::Relaxed)));
         (counts.filter(|(_, count)| *count > 0).collect(), self.bytes.load(Ordering::Relaxed))
     }
 }
 
-/// One request that never changes, as each server gets it.
+/// The bytes of the request, for each server.
 struct FixedRequest {
     requests: Arc<[Vec<u8>]>,
     head: bool,
-    heard: Arc<ResponseCounts>,
+    responses: Arc<ResponseCounts>,
 }
 
 impl Exchange for FixedRequest {
@@ -263,7 +264,7 @@ impl Exchange for FixedRequest {
     }
 
     fn completion(&self, _request: &Request, response: &Response) -> Completion {
-        self.heard.statuses[usize::from(response.status).min(999)].fetch_add(1, Ordering::Relaxed);
+        self.responses.statuses[usize::from(response.status).min(999)].fetch_add(1, Ordering::Relaxed);
         // An error status is an answer with a service time, but it meets no latency objective.
         let error = if response.status < 400 { ErrorKind::None } else { ErrorKind::Unexpected };
         Completion { error, ..Completion::ok(0) }
@@ -277,12 +278,12 @@ impl Exchange for FixedRequest {
         false
     }
 
-    fn body_limit(&self, _asked: &Invocation) -> Option<usize> {
+    fn body_limit(&self, _invocation: &Invocation) -> Option<usize> {
         Some(0)
     }
 
     fn count_body(&mut self, length: u64) {
-        self.heard.bytes.fetch_add(length, Ordering::Relaxed);
+        self.responses.bytes.fetch_add(length, Ordering::Relaxed);
     }
 }
 

@@ -1,55 +1,55 @@
-//! A specimen whose runs end early when the time of the hunt is over.
+//! Wraps the subject of a seed search, so that its runs end early at the search's deadline.
 
 use std::sync::Arc;
 
 use base::Rng;
-use history::{Action, Operation};
+use history::{AdminAction, Operation};
 use proto::{Parameters, Target};
-use sim::explore::{Case, Judgement, Specimen};
-use sim::{Dialogue, Exchange, World};
+use sim::explore::{Case, HistoryVerdict, SearchSubject};
+use sim::{Exchange, OperationGenerator, World};
 
-/// A specimen, and who says whether its runs are late.
+/// A subject, and the test for the deadline.
 pub(crate) struct WithDeadline<'a> {
-    pub specimen: &'a (dyn Specimen + Sync),
+    pub subject: &'a (dyn SearchSubject + Sync),
     pub is_late: Arc<dyn Fn() -> bool + Send + Sync>,
 }
 
-impl Specimen for WithDeadline<'_> {
+impl SearchSubject for WithDeadline<'_> {
     fn world(&self, case: &Case, options: sim::Options) -> Result<World, String> {
-        let mut world = self.specimen.world(case, options)?;
+        let mut world = self.subject.world(case, options)?;
         world.end_when(self.is_late.clone());
         Ok(world)
     }
 
     fn knobs(&self, rng: &mut Rng, nodes: usize) -> Parameters {
-        self.specimen.knobs(rng, nodes)
+        self.subject.knobs(rng, nodes)
     }
 
-    fn actions(&self, rng: &mut Rng, nodes: usize, most: usize) -> Vec<(Action, Target)> {
-        self.specimen.actions(rng, nodes, most)
+    fn actions(&self, rng: &mut Rng, nodes: usize, most: usize) -> Vec<(AdminAction, Target)> {
+        self.subject.actions(rng, nodes, most)
     }
 
     fn marks(&self) -> &'static [&'static str] {
-        self.specimen.marks()
+        self.subject.marks()
     }
 
     fn lags(&self) -> bool {
-        self.specimen.lags()
+        self.subject.lags()
     }
 
-    fn dialogue(&self, case: &Case) -> Option<Box<dyn Dialogue>> {
-        self.specimen.dialogue(case)
+    fn dialogue(&self, case: &Case) -> Option<Box<dyn OperationGenerator>> {
+        self.subject.dialogue(case)
     }
 
-    fn judge(&self, history: &[Operation]) -> Judgement {
-        self.specimen.judge(history)
+    fn judge(&self, history: &[Operation]) -> HistoryVerdict {
+        self.subject.judge(history)
     }
 
-    fn judge_patiently(&self, history: &[Operation]) -> Judgement {
-        self.specimen.judge_patiently(history)
+    fn judge_patiently(&self, history: &[Operation]) -> HistoryVerdict {
+        self.subject.judge_patiently(history)
     }
 
-    fn judge_exchanges(&self, exchanges: &[Exchange]) -> Judgement {
-        self.specimen.judge_exchanges(exchanges)
+    fn judge_exchanges(&self, exchanges: &[Exchange]) -> HistoryVerdict {
+        self.subject.judge_exchanges(exchanges)
     }
 }

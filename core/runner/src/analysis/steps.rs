@@ -1,84 +1,84 @@
-//! The steps of scenarios in results: their names from the plan, their figures from the history.
+//! Measures each step of an HTTP scenario and evaluates its objectives. The names of the steps come
+//! from the plan, and their statistics from the history.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
 
 use history::event::Events;
 use history::{History, Phase};
-use measure::{Figures, Judgement, Measurement, Objective, ScenarioFigures, Span, StepFigures};
-use report::{Results, Scenario, Step};
+use measure::{Measurement, Objective, ObjectiveInputs, ObjectiveResult, ScenarioMetrics, Span, StepMetrics};
+use report::{RunResults, Scenario, Step};
 use workload::StepName;
 
 use crate::evidence::load::without_refusals;
 
-/// What was measured of the steps of a plan. Audits are no part of the load.
-pub struct Steps<'a> {
+/// The statistics of a plan's steps. Audit steps do not count as load.
+pub(crate) struct StepStats<'a> {
     names: &'a [StepName],
-    steps: BTreeMap<u32, StepFigures>,
-    scenarios: Vec<(&'a str, ScenarioFigures)>,
+    steps: BTreeMap<u32, StepMetrics>,
+    scenarios: Vec<(&'a str, ScenarioMetrics)>,
 }
 
-impl<'a> Steps<'a> {
+impl<'a> StepStats<'a> {
     /// Measures the steps with these names, in order of their keys.
-    pub fn measure(history: &History, span: Span, names: &'a [StepName]) -> Steps<'a> {
+    pub(crate) fn measure(history: &History, span: Span, names: &'a [StepName]) -> StepStats<'a> {
         let scenarios = scenarios(names);
         let ranges: Vec<Range<u32>> = scenarios.iter().map(|(_, range)| range.clone()).collect();
-        let (steps, figures) = measure::steps(history.iter().chain(history.never_sent.iter()), span, &ranges);
-        Steps { names, steps, scenarios: scenarios.into_iter().map(|(name, _)| name).zip(figures).collect() }
+        let (steps, metrics) = measure::steps(history.iter().chain(history.never_sent.iter()), span, &ranges);
+        StepStats { names, steps, scenarios: scenarios.into_iter().map(|(name, _)| name).zip(metrics).collect() }
     }
 
-    /// Adds the figures to the results.
-    pub fn add_to(&self, results: &mut Results) {
-        let step = |(key, figures): (&u32, _)| {
+    /// Adds the statistics to the results.
+    pub(crate) fn add_to(&self, results: &mut RunResults) {
+        let step = |(key, metrics): (&u32, _)| {
             let StepName { scenario, step, .. } = &self.names[*key as usize];
-            Step::measured(scenario, step, figures)
+            Step::measured(scenario, step, metrics)
         };
         results.steps = self.steps.iter().map(step).collect();
-        results.scenarios = self.scenarios.iter().map(|(name, figures)| Scenario::measured(name, figures)).collect();
+        results.scenarios = self.scenarios.iter().map(|(name, metrics)| Scenario::measured(name, metrics)).collect();
     }
 
-    /// Judges the objectives that single steps have.
-    pub fn judge(&self, figures: &Figures<'_>, history: &History) -> Vec<Judgement> {
+    /// Evaluates the objectives of individual steps.
+    pub(crate) fn evaluate(&self, inputs: &ObjectiveInputs<'_>, history: &History) -> Vec<ObjectiveResult> {
         let of_step = |(name, key): (&StepName, u32)| {
             let latency = self.steps.get(&key).map(|step| step.latency.clone()).unwrap_or_default();
-            let measured = Measurement { latency, ..figures.measured.clone() };
-            let judge = |(quantile, limit): &(f64, std::time::Duration)| {
-                let (objective, figures) =
-                    (Objective::Latency(*quantile, *limit), Figures { measured: &measured, ..figures.clone() });
+            let measured = Measurement { latency, ..inputs.measured.clone() };
+            let evaluate = |(quantile, limit): &(f64, std::time::Duration)| {
+                let (objective, inputs) =
+                    (Objective::Latency(*quantile, *limit), ObjectiveInputs { measured: &measured, ..inputs.clone() });
                 let all = history.iter().chain(history.never_sent.iter());
                 let of_step = all.filter(|operation| operation.phase == Phase::Load && operation.request.key == key);
-                let judgement = without_refusals(&objective, objective.judge(&figures), &figures, of_step);
-                Judgement { name: format!("{} of `{}: {}`", judgement.name, name.scenario, name.step), ..judgement }
+                let result = without_refusals(&objective, objective.evaluate(&inputs), &inputs, of_step);
+                ObjectiveResult { name: format!("{} of `{}: {}`", result.name, name.scenario, name.step), ..result }
             };
-            name.objectives.iter().map(judge).collect::<Vec<_>>()
+            name.objectives.iter().map(evaluate).collect::<Vec<_>>()
         };
         self.names.iter().zip(0..).filter(|(name, _)| !name.objectives.is_empty()).flat_map(of_step).collect()
     }
 }
 
-/// Why steps were not answered as expected, the most frequent first: `115 times: ...`.
-pub fn reasons(events: &Events) -> Vec<String> {
-    /// After these a reader has understood.
-    const MOST: usize = 5;
+/// The reasons why steps failed, the most frequent first: `115 times: ...`.
+pub(crate) fn reasons(events: &Events) -> Vec<String> {
+    const MAX_REASONS: usize = 5;
     const STATUS: &str = " with status 404";
     let mut counts: BTreeMap<&str, (u64, &str)> = BTreeMap::new();
     let words = events.iter().filter_map(|event| event.error().word()?.split_once(": "));
     for (_, reason) in words {
-        // Pages and values differ, and the status or what was expected says enough.
+        // Groups by status or expectation, because response bodies and values vary.
         let status = reason.find(" with status ").map(|at| (at + STATUS.len()).min(reason.len()));
         let end = status.or_else(|| reason.find(", not ")).unwrap_or(reason.len());
-        let alike = reason.get(..end).unwrap_or(reason);
-        counts.entry(alike).or_insert((0, reason)).0 += 1;
+        let group = reason.get(..end).unwrap_or(reason);
+        counts.entry(group).or_insert((0, reason)).0 += 1;
     }
     let mut counts: Vec<(u64, &str)> = counts.into_values().collect();
     counts.sort_by_key(|(count, _)| std::cmp::Reverse(*count));
-    let told = |(count, reason): &(u64, &str)| {
+    let describe = |(count, reason): &(u64, &str)| {
         if *count == 1 { reason.to_string() } else { format!("{count} times: {reason}") }
     };
-    counts.iter().take(MOST).map(told).collect()
+    counts.iter().take(MAX_REASONS).map(describe).collect()
 }
 
-/// The keys of each scenario.
+/// The range of keys of each scenario.
 fn scenarios(names: &[StepName]) -> Vec<(&str, Range<u32>)> {
     let mut scenarios: Vec<(&str, Range<u32>)> = Vec::new();
     for (key, name) in (0..).zip(names).filter(|(_, name)| !name.scenario.is_empty()) {

@@ -1,14 +1,14 @@
-//! Every answer had the shape that its operation expects. A value that could not be read is
-//! neither there nor missing, so the model's own verdict is `unknown`.
+//! Checks that every response had the shape that its operation expects. A value that could not be
+//! parsed is neither present nor missing, so it makes the model's verdict `unknown`.
 
 use std::collections::BTreeSet;
 
 use base::NodeId;
-use history::event::{Events, Paired, Value};
+use history::event::{EventPair, Events, Value};
 use history::{Columns, ErrorKind, Function};
 
 /// Which nodes gave malformed answers about registers, if any did.
-pub fn of_registers(columns: &Columns) -> Option<String> {
+pub(crate) fn malformed_registers(columns: &Columns) -> Option<String> {
     let malformed: Vec<usize> = (0..columns.len()).filter(|at| columns.error[*at] == ErrorKind::Malformed).collect();
     let nodes: BTreeSet<NodeId> = malformed.iter().map(|at| NodeId(columns.node[*at])).collect();
     let nodes = nodes.iter().map(NodeId::to_string).collect::<Vec<_>>().join(", ");
@@ -22,11 +22,11 @@ pub fn of_registers(columns: &Columns) -> Option<String> {
 }
 
 /// The same for other objects, with the first of the answers.
-pub fn of_objects(events: &Events) -> Option<String> {
-    fn detail<'e>(operation: &Paired<'e>) -> Option<&'e str> {
+pub(crate) fn malformed_objects(events: &Events) -> Option<String> {
+    fn detail<'e>(operation: &EventPair<'e>) -> Option<&'e str> {
         operation.error().word()?.strip_prefix(ErrorKind::Malformed.name())
     }
-    let malformed: Vec<Paired<'_>> =
+    let malformed: Vec<EventPair<'_>> =
         events.operations().ok()?.iter().filter(|operation| detail(operation).is_some()).collect();
     let first = detail(malformed.first()?)?;
     let nodes: BTreeSet<&str> = malformed.iter().filter_map(node).collect();
@@ -35,7 +35,7 @@ pub fn of_objects(events: &Events) -> Option<String> {
 
 /// Reads in transactions that returned a list where the workload has registers, or the reverse. A
 /// client cannot tell, and the checker would refuse the whole history.
-pub fn of_transactions(events: &Events, workload: &str) -> Option<String> {
+pub(crate) fn malformed_transactions(events: &Events, workload: &str) -> Option<String> {
     let (expects_list, expected) = match workload {
         "list-append" => (true, "a list"),
         "rw-register" => (false, "one value"),
@@ -51,7 +51,7 @@ pub fn of_transactions(events: &Events, workload: &str) -> Option<String> {
     })
 }
 
-fn node<'e>(operation: &Paired<'e>) -> Option<&'e str> {
+fn node<'e>(operation: &EventPair<'e>) -> Option<&'e str> {
     operation.invoke.extra().get("node")?.word()
 }
 

@@ -1,18 +1,18 @@
-//! Acknowledged writes were looked for: every final read was answered to its end, by every node
-//! that serves clients.
+//! Checks that the run could have noticed a lost write: every node that serves clients must have
+//! answered every final read completely.
 
 use std::collections::BTreeSet;
 
 use base::NodeId;
-use history::{Action, Outcome, Phase};
+use history::{AdminAction, Outcome, Phase};
 use report::checks::FINAL_READS;
 use report::{Problem, Severity, Verdict};
 
-use super::{Evidence, Run};
+use super::{Evidence, EvidenceSource};
 use crate::end_record::{FinalReadsRecord, NodeFailure};
 use crate::final_reads::is_refusal;
 
-pub(super) fn check(run: &Run<'_>, evidence: &mut Evidence) {
+pub(super) fn check(run: &EvidenceSource<'_>, evidence: &mut Evidence) {
     // Older run folders have only the two counts.
     let (sent, complete) = run.metrics.final_reads;
     let unanswered = if complete == 0 { sent } else { 0 };
@@ -51,12 +51,12 @@ pub(super) fn check(run: &Run<'_>, evidence: &mut Evidence) {
 }
 
 /// Why a node need not answer the reads that other nodes have answered.
-fn excuse(run: &Run<'_>, failure: &NodeFailure) -> Option<&'static str> {
+fn excuse(run: &EvidenceSource<'_>, failure: &NodeFailure) -> Option<&'static str> {
     let node = NodeId(failure.node);
     let is_member = run.metrics.gauges.get(&node.to_string()).and_then(|gauges| gauges.get("member")) != Some(&0);
-    // A node that was removed may never hear of it.
+    // A node that was removed may never learn of it.
     let last_members = run.plan.admin.iter().rev().find_map(|planned| match planned.action {
-        Action::Members(members) => Some(members),
+        AdminAction::Members(members) => Some(members),
         _ => None,
     });
     let is_member = is_member && last_members.is_none_or(|members| members.contains(node));
@@ -78,7 +78,7 @@ fn excuse(run: &Run<'_>, failure: &NodeFailure) -> Option<&'static str> {
 
 /// Whether some node refused all reads before the first fault. Then only some nodes serve reads by
 /// design, and a failover changes which.
-fn has_standby(run: &Run<'_>) -> bool {
+fn has_standby(run: &EvidenceSource<'_>) -> bool {
     let first_fault = run.first_fault();
     let (mut refused, mut served) = (BTreeSet::new(), BTreeSet::new());
     let early = run.history.iter().filter(|operation| operation.phase != Phase::Final && operation.sent < first_fault);

@@ -1,14 +1,14 @@
-//! The figures describe the load that the plan asked for: quick refusals do not meet a latency
-//! objective, and a note says when assize itself shaped the load.
+//! Checks that the measurements describe the load that the plan specifies. Fast refusals do not
+//! meet a latency objective, and a note says when assize itself limited the load.
 
 use std::time::Duration;
 
 use base::units::show_count;
 use history::{ErrorKind, Operation, Outcome, Phase};
-use measure::{Figures, Histogram, Judgement, Latency, Measurement, Objective, Standing};
+use measure::{Histogram, Latency, Measurement, Objective, ObjectiveInputs, ObjectiveResult, ObjectiveStatus};
 use workload::Profile;
 
-use super::{Evidence, Run};
+use super::{Evidence, EvidenceSource};
 
 /// How the note begins that names `client.processes` as a limit of the load.
 pub const TOO_FEW_CLIENTS: &str = "`client.processes` limited the load";
@@ -21,13 +21,13 @@ const MIN_SHARE: f64 = 0.01;
 /// Fewer may have waited by chance.
 const MIN_WAITING: u64 = 5;
 
-pub(super) fn check(run: &Run<'_>, evidence: &mut Evidence) {
+pub(super) fn check(run: &EvidenceSource<'_>, evidence: &mut Evidence) {
     evidence.notes.extend(too_few_clients(run));
     evidence.notes.extend(measured_inserts(run));
 }
 
 /// Looks only at the time before the first fault: afterwards clients wait for the system.
-fn too_few_clients(run: &Run<'_>) -> Option<String> {
+fn too_few_clients(run: &EvidenceSource<'_>) -> Option<String> {
     let Profile::Open(_) = run.plan.profile else { return None };
     let lateness = Duration::from_nanos(run.metrics.lateness.max().and_then(Latency::nanos).unwrap_or(0));
     let first_fault = run.first_fault();
@@ -51,7 +51,7 @@ fn too_few_clients(run: &Run<'_>) -> Option<String> {
     })
 }
 
-fn measured_inserts(run: &Run<'_>) -> Option<String> {
+fn measured_inserts(run: &EvidenceSource<'_>) -> Option<String> {
     let inserts = Some(run.plan.generator.preload()).filter(|inserts| *inserts > 0)?;
     let all = run.history.iter().chain(run.history.never_sent.iter());
     let early = all.filter(|operation| operation.phase == Phase::Warmup).count() as u64;
@@ -65,15 +65,15 @@ fn measured_inserts(run: &Run<'_>) -> Option<String> {
 }
 
 /// A latency objective must also be met without the operations that the system refused or aborted,
-/// and with wrong answers counted as errors. `operations` are those that `judgement` is about.
-pub fn without_refusals(
+/// and with wrong answers counted as errors. `operations` are those that `result` is about.
+pub(crate) fn without_refusals(
     objective: &Objective,
-    judgement: Judgement,
-    figures: &Figures<'_>,
+    result: ObjectiveResult,
+    inputs: &ObjectiveInputs<'_>,
     operations: impl Iterator<Item = Operation>,
-) -> Judgement {
-    if !matches!(objective, Objective::Latency(..)) || judgement.standing != Standing::Met {
-        return judgement;
+) -> ObjectiveResult {
+    if !matches!(objective, Objective::Latency(..)) || result.standing != ObjectiveStatus::Met {
+        return result;
     }
     let (mut latency, mut excluded) = (Histogram::new(), 0);
     for operation in operations {
@@ -88,13 +88,13 @@ pub fn without_refusals(
         }
     }
     if excluded == 0 {
-        return judgement;
+        return result;
     }
-    let strict =
-        objective.judge(&Figures { measured: &Measurement { latency, ..figures.measured.clone() }, ..figures.clone() });
-    if strict.standing == Standing::Met {
-        return judgement;
+    let strict = objective
+        .evaluate(&ObjectiveInputs { measured: &Measurement { latency, ..inputs.measured.clone() }, ..inputs.clone() });
+    if strict.standing == ObjectiveStatus::Met {
+        return result;
     }
-    let reason = format!("{} only with {} refusals and wrong answers", judgement.measured, show_count(excluded));
-    Judgement { name: judgement.name, reason, ..strict }
+    let reason = format!("{} only with {} refusals and wrong answers", result.measured, show_count(excluded));
+    ObjectiveResult { name: result.name, reason, ..strict }
 }

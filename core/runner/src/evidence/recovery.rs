@@ -1,5 +1,5 @@
-//! The system works at the end: a probe of each kind succeeded after the final reads. Where no
-//! probe may be sent, the load itself must not end in failures.
+//! Checks that the system has recovered: a write probe and a read probe must succeed after the
+//! final reads. If no probes were sent, the load itself must not end in a streak of failures.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -9,14 +9,14 @@ use history::{Function, Operation, Outcome, Phase};
 use report::checks::RECOVERY;
 use report::{Problem, Severity, Verdict};
 
-use super::{Evidence, Run};
+use super::{Evidence, EvidenceSource};
 use crate::end_record::{EndRecord, ProbeRecord};
 
 /// Fewer failures in a row than this, or than this share of the load phase, may be chance.
 const MIN_FAILURES: u64 = 5;
 const MIN_SHARE: f64 = 0.1;
 
-pub(super) fn check(run: &Run<'_>, evidence: &mut Evidence) {
+pub(super) fn check(run: &EvidenceSource<'_>, evidence: &mut Evidence) {
     match run.end {
         _ if !run.plan.recovery.required => {}
         Some(end) if !end.probes.is_empty() => probes(run, end, evidence),
@@ -24,7 +24,7 @@ pub(super) fn check(run: &Run<'_>, evidence: &mut Evidence) {
     }
 }
 
-fn probes(run: &Run<'_>, end: &EndRecord, evidence: &mut Evidence) {
+fn probes(run: &EvidenceSource<'_>, end: &EndRecord, evidence: &mut Evidence) {
     let failed: Vec<(&ProbeRecord, Option<Time>)> =
         end.probes.iter().filter(|probe| !probe.succeeded).map(|probe| (probe, last_success(run, probe))).collect();
     if failed.is_empty() {
@@ -35,8 +35,8 @@ fn probes(run: &Run<'_>, end: &EndRecord, evidence: &mut Evidence) {
         None => format!("no {} ever succeeded ({})", probe.access, probe.error),
     };
     let failures = failed.iter().map(describe).collect::<Vec<_>>().join("; ");
-    // What never worked or cannot be read may be a mistake in the plan, and a full disk is this
-    // machine's fault.
+    // A probe that never worked or cannot be parsed may be a mistake in the plan, and a full disk
+    // is this machine's fault.
     let may_be_the_plan = failed.iter().all(|(probe, since)| since.is_none() || probe.malformed);
     if may_be_the_plan || run.metrics.problems.iter().any(|problem| problem.starved) {
         return evidence.fail(RECOVERY, Verdict::Unknown, failures);
@@ -59,46 +59,48 @@ fn probes(run: &Run<'_>, end: &EndRecord, evidence: &mut Evidence) {
 }
 
 /// When an operation like the probe last succeeded.
-fn last_success(run: &Run<'_>, probe: &ProbeRecord) -> Option<Time> {
+fn last_success(run: &EvidenceSource<'_>, probe: &ProbeRecord) -> Option<Time> {
     let function = Function::find(&probe.function)?;
     if function == Function::Txn && probe.access == "write" {
         let writes = |step: history::event::Value<'_>| step.items().next().and_then(|name| name.word()) != Some("r");
-        let committed = (run.events)()?.iter().filter(|event| event.kind() == history::event::Kind::Ok);
+        let committed = (run.events)()?.iter().filter(|event| event.kind() == history::event::EventKind::Ok);
         return committed
             .filter(|event| event.value().items().any(writes))
             .filter_map(|event| event.time())
             .max()
             .map(Time);
     }
-    let alike = run.history.iter().filter(|operation| operation.request.function == function);
-    alike.filter(|operation| operation.completion.outcome == Outcome::Ok).map(|operation| operation.done).max()
+    let same_function = run.history.iter().filter(|operation| operation.request.function == function);
+    same_function.filter(|operation| operation.completion.outcome == Outcome::Ok).map(|operation| operation.done).max()
 }
 
 /// Operations of one kind that have all failed since the last one was answered.
-struct Streak {
+struct FailureStreak {
     since: Time,
-    /// Those that were sent when faults could no longer explain it.
+    /// The failures of operations that were sent after the faults were healed.
     failures: u64,
     last: Operation,
 }
 
-fn end_of_load(run: &Run<'_>, evidence: &mut Evidence) {
+fn end_of_load(run: &EvidenceSource<'_>, evidence: &mut Evidence) {
     let healed = run.faults.iter().map(|fault| Time(fault.end_ns) + run.plan.phases.settle).max().unwrap_or(Time::ZERO);
     let steps = run.plan.generator.steps();
-    let mut streaks: BTreeMap<(Function, u32), Streak> = BTreeMap::new();
+    let mut streaks: BTreeMap<(Function, u32), FailureStreak> = BTreeMap::new();
     for operation in run.history.iter().filter(|operation| operation.phase != Phase::Final) {
         let kind = (operation.request.function, if steps.is_empty() { 0 } else { operation.request.key });
         if operation.completion.is_answer() {
-            streaks.insert(kind, Streak { since: operation.done, failures: 0, last: operation });
+            streaks.insert(kind, FailureStreak { since: operation.done, failures: 0, last: operation });
         } else if let Some(streak) = streaks.get_mut(&kind).filter(|_| operation.sent >= healed) {
             (streak.failures, streak.last) = (streak.failures + 1, operation);
         }
     }
     let min_length: Duration = run.span.length().mul_f64(MIN_SHARE);
     let is_lasting =
-        |streak: &Streak| streak.failures >= MIN_FAILURES && streak.last.sent.since(streak.since) >= min_length;
+        |streak: &FailureStreak| streak.failures >= MIN_FAILURES && streak.last.sent.since(streak.since) >= min_length;
     let lasting = streaks.into_iter().filter(|(_, streak)| is_lasting(streak));
-    if let Some(((function, key), Streak { since, failures, last })) = lasting.min_by_key(|(_, streak)| streak.since) {
+    if let Some(((function, key), FailureStreak { since, failures, last })) =
+        lasting.min_by_key(|(_, streak)| streak.since)
+    {
         let name = steps.get(key as usize).map_or(function.name(), |name| &name.step);
         let reason = format!(
             "did not recover while the load ran: `{name}` has not succeeded since {:.1} s, and failed the last {failures} times ({})",

@@ -1,62 +1,60 @@
+//! Merges the records that several load threads are writing into one stream, ordered by time.
+
 use std::collections::VecDeque;
 use std::io;
 
 use base::Time;
-use history::{Datum, Tail, Told};
+use history::{Datum, Tail, TailEvent};
 
-/// The records of several writers while they are written, as one stream of events in the order of
-/// time.
-///
-/// What one writer recorded is told once all others have come as far. With one writer it is its
-/// [`Tail`].
+/// Follows several recorders. An event is passed on once all recorders have reached its time.
 #[derive(Debug)]
-pub struct Tails {
-    all: Vec<Follower>,
+pub struct MergedTails {
+    all: Vec<TailFollower>,
 }
 
 #[derive(Debug)]
-struct Follower {
+struct TailFollower {
     tail: Tail,
-    /// Read and not yet told.
-    waiting: VecDeque<(Told, Datum)>,
-    /// When the newest operation began that it has read.
+    /// Events that were read and not yet passed on.
+    waiting: VecDeque<(TailEvent, Datum)>,
+    /// The invocation time of the newest operation that it has read.
     reached: Time,
 }
 
-impl Tails {
+impl MergedTails {
     /// Follows all of these.
-    pub fn new(tails: impl IntoIterator<Item = Tail>) -> Tails {
-        let follower = |tail| Follower { tail, waiting: VecDeque::new(), reached: Time::ZERO };
-        Tails { all: tails.into_iter().map(follower).collect() }
+    pub fn new(tails: impl IntoIterator<Item = Tail>) -> MergedTails {
+        let follower = |tail| TailFollower { tail, waiting: VecDeque::new(), reached: Time::ZERO };
+        MergedTails { all: tails.into_iter().map(follower).collect() }
     }
 
     /// As [`Tail::poll_bodies`]; false once a recorder has ended.
     ///
     /// # Errors
     /// As [`Tail::poll_bodies`].
-    pub fn poll_bodies(&mut self, told: &mut dyn FnMut(Told, Datum)) -> io::Result<bool> {
+    pub fn poll_bodies(&mut self, report: &mut dyn FnMut(TailEvent, Datum)) -> io::Result<bool> {
         let count = self.all.len() as u32;
         for (number, follower) in (0..).zip(&mut self.all) {
-            let Follower { tail, waiting, reached } = follower;
-            let goes_on = tail.poll_bodies(&mut |event, body| {
-                if let Told::Invoked { at, .. } = event {
+            let TailFollower { tail, waiting, reached } = follower;
+            let is_open = tail.poll_bodies(&mut |event, body| {
+                if let TailEvent::Invoked { at, .. } = event {
                     *reached = at;
                 }
-                waiting.push_back((of_writer(event, number, count), body));
+                waiting.push_back((with_unique_slot(event, number, count), body));
             })?;
-            if !goes_on {
+            if !is_open {
                 return Ok(false);
             }
         }
         let reached = self.all.iter().map(|follower| follower.reached).min().unwrap_or_default();
         while let Some((event, body)) = self.next(reached) {
-            told(event, body);
+            report(event, body);
         }
         Ok(true)
     }
 
     /// Takes the earliest event, if none that is earlier can still come.
-    fn next(&mut self, reached: Time) -> Option<(Told, Datum)> {
+    fn next(&mut self, reached: Time) -> Option<(TailEvent, Datum)> {
         let heads = self.all.iter_mut().filter_map(|follower| {
             let key = order(&follower.waiting.front()?.0);
             (key.0 <= reached).then_some((key, follower))
@@ -67,16 +65,16 @@ impl Tails {
 }
 
 /// By time; at the same instant, invocations come first.
-fn order(event: &Told) -> (Time, bool) {
+fn order(event: &TailEvent) -> (Time, bool) {
     match event {
-        Told::Invoked { at, .. } => (*at, false),
-        Told::Ended { at, .. } => (*at, true),
+        TailEvent::Invoked { at, .. } => (*at, false),
+        TailEvent::Ended { at, .. } => (*at, true),
     }
 }
 
 /// The same event, with a slot that no other writer's operation has.
-fn of_writer(mut event: Told, number: u32, count: u32) -> Told {
-    let (Told::Invoked { slot, .. } | Told::Ended { slot, .. }) = &mut event;
+fn with_unique_slot(mut event: TailEvent, number: u32, count: u32) -> TailEvent {
+    let (TailEvent::Invoked { slot, .. } | TailEvent::Ended { slot, .. }) = &mut event;
     *slot = *slot * count + number;
     event
 }
@@ -93,17 +91,17 @@ mod tests {
     }
 
     #[test]
-    fn several_writers_are_told_as_one() {
+    fn several_writers_are_merged_by_time() {
         let dir = tempfile::tempdir().unwrap();
         let make = |writer| Recorder::create(dir.path(), writer, &ClockDomain::default()).unwrap();
         let (mut left, mut right) = (make(0), make(1));
-        let mut tails = Tails::new([left.tail(), right.tail()]);
+        let mut tails = MergedTails::new([left.tail(), right.tail()]);
         let mut poll = || {
             let mut events = Vec::new();
-            assert!(tails.poll_bodies(&mut |told, _| events.push(told)).unwrap());
-            let show = |told: &Told| match told {
-                Told::Invoked { slot, request, at, .. } => format!("{} +{} in {slot}", at.0, request.argument),
-                Told::Ended { slot, at, .. } => format!("{} - in {slot}", at.0),
+            assert!(tails.poll_bodies(&mut |event, _| events.push(event)).unwrap());
+            let show = |event: &TailEvent| match event {
+                TailEvent::Invoked { slot, request, at, .. } => format!("{} +{} in {slot}", at.0, request.argument),
+                TailEvent::Ended { slot, at, .. } => format!("{} - in {slot}", at.0),
             };
             events.iter().map(show).collect::<Vec<_>>()
         };

@@ -3,25 +3,25 @@
 use std::time::Duration;
 
 use base::NodeId;
-use history::Action;
+use history::AdminAction;
 use plan::Table;
 
-/// One action at its time.
+/// One scheduled admin operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct AdminStep {
     /// From the start of the load phase.
     pub at: Duration,
-    /// What is asked.
-    pub action: Action,
+    /// The operation.
+    pub action: AdminAction,
 }
 
 impl AdminStep {
-    /// Reads the entries `[[admin.at]]`, sorted by time. `nodes`: how many there are.
+    /// Reads the entries `[[admin.at]]` for a cluster of `nodes` nodes, sorted by time.
     pub fn from_plan(admin: &Table<'_>, load: Duration, nodes: usize) -> Vec<AdminStep> {
-        let mut planned: Vec<AdminStep> =
+        let mut steps: Vec<AdminStep> =
             admin.tables("at").iter().filter_map(|entry| read(entry, load, nodes)).collect();
-        planned.sort_by_key(|planned| planned.at);
-        planned
+        steps.sort_by_key(|step| step.at);
+        steps
     }
 }
 
@@ -29,18 +29,18 @@ fn read(entry: &Table<'_>, load: Duration, nodes: usize) -> Option<AdminStep> {
     let (at, text) = (entry.need::<Duration>("at"), entry.need::<String>("do"));
     let (at, text) = (at?, text?);
     if at >= load {
-        entry.error("at", format!("`{}.at` is after the end of the load phase", entry.path()), "ask for it earlier");
+        entry.error("at", format!("`{}.at` is after the end of the load phase", entry.path()), "schedule it earlier");
     }
     let known = |node: NodeId| node.index() < nodes;
-    let action = text.parse::<Action>().and_then(|action| match action {
-        Action::Members(members) if !members.iter().all(known) => Err(format!("there are {nodes} nodes")),
-        Action::Transfer(node) if !known(node) => Err(format!("there are {nodes} nodes")),
+    let action = text.parse::<AdminAction>().and_then(|action| match action {
+        AdminAction::Members(members) if !members.iter().all(known) => Err(format!("there are {nodes} nodes")),
+        AdminAction::Transfer(node) if !known(node) => Err(format!("there are {nodes} nodes")),
         action => Ok(action),
     });
     match action {
         Ok(action) => Some(AdminStep { at, action }),
-        Err(wrong) => {
-            entry.error("do", wrong, "write `members n1 n2 n3`, `transfer n2` or `compact`");
+        Err(error) => {
+            entry.error("do", error, "write `members n1 n2 n3`, `transfer n2` or `compact`");
             None
         }
     }

@@ -1,4 +1,5 @@
-//! Plans that name files: a trace, and the times that it says; the data of scenarios.
+//! Reads the files that a plan refers to: a trace of operations to replay, and the data of HTTP
+//! scenarios.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -6,18 +7,18 @@ use std::time::Duration;
 use plan::{Diagnostics, Document, Table};
 use workload::{Arrivals, Profile, scenario, trace};
 
-/// After the last operation of a trace, its answer belongs to the load phase too.
-const LAST_ANSWER: f64 = 0.1;
+/// Seconds added to the load phase for the response to a trace's last operation.
+const LAST_RESPONSE_SECONDS: f64 = 0.1;
 
 /// Reads the files that the plan names: a trace, or the data of scenarios. Returns their settings
 /// and paths as TOML, for a plan that is kept elsewhere.
-pub fn attach(document: &mut Document, plan: &str) -> Result<Vec<(String, String)>, Diagnostics> {
+pub(crate) fn attach(document: &mut Document, plan: &str) -> Result<Vec<(String, String)>, Diagnostics> {
     let trace = attach_trace(document, plan)?.map(|file| ("workload.file".to_string(), file));
     Ok(trace.into_iter().chain(attach_data(document, plan)).collect())
 }
 
-/// Reads the trace that the plan names, if it does, and makes the load phase as long unless the
-/// plan says how long it is. Returns the file's path.
+/// Reads the plan's trace, if it has one, and returns its path. The load phase is as long as the
+/// trace unless the plan sets it.
 fn attach_trace(document: &mut Document, plan: &str) -> Result<Option<String>, Diagnostics> {
     let root = document.root();
     let Some(section) = root.table("workload").filter(is_trace) else { return Ok(None) };
@@ -32,12 +33,12 @@ fn attach_trace(document: &mut Document, plan: &str) -> Result<Option<String>, D
         document.set("phases.warmup", "0s")?;
     }
     if let Some(length) = length.filter(|length| !has_load && length.is_finite()) {
-        document.set("phases.load", &format!("{}ms", ((length + LAST_ANSWER) * 1e3).ceil()))?;
+        document.set("phases.load", &format!("{}ms", ((length + LAST_RESPONSE_SECONDS) * 1e3).ceil()))?;
     }
     Ok(Some(file))
 }
 
-/// Reads the data that the plan names for its users.
+/// Reads the data files of the plan's virtual users.
 fn attach_data(document: &mut Document, plan: &str) -> Vec<(String, String)> {
     let files: Vec<_> = {
         let root = document.root();
@@ -55,12 +56,12 @@ fn attach_data(document: &mut Document, plan: &str) -> Vec<(String, String)> {
     attached.collect()
 }
 
-/// What the file holds, or why it cannot be read; and its path as TOML, which keeps a variable that
-/// `file` has in this section.
+/// The file's text or the read error, and its path as a TOML value. A path with a variable is kept
+/// as written.
 fn read_file(plan: &str, name: &str, section: &Table<'_>) -> (Result<String, String>, String) {
     let file = find(plan, name);
     let text =
-        std::fs::read(&file).and_then(base::text::decode).map_err(|error| base::trouble::at(&file, error).to_string());
+        std::fs::read(&file).and_then(base::text::decode).map_err(|error| base::io_error::at(&file, error).to_string());
     let file = std::fs::canonicalize(&file).unwrap_or(file);
     let written = section.unexpanded().get::<String>("file").filter(|written| written != name);
     (text, toml_string(&written.unwrap_or_else(|| file.display().to_string())))
@@ -74,7 +75,7 @@ fn is_of_kind(section: &Table<'_>, name: &str) -> bool {
     section.get::<String>("kind").is_some_and(|kind| kind == name)
 }
 
-/// Beside the plan, or else where assize was started.
+/// Looks for a file beside the plan, and then in the current folder.
 fn find(plan: &str, name: &str) -> PathBuf {
     let beside = Path::new(plan).parent().unwrap_or(Path::new("")).join(name);
     if beside.exists() { beside } else { PathBuf::from(name) }
@@ -84,14 +85,14 @@ fn toml_string(text: &str) -> String {
     format!("\"{}\"", text.replace('\\', "\\\\").replace('"', "\\\""))
 }
 
-/// The times of the trace, which nothing else in the plan may contradict.
-pub fn profile(root: &Table<'_>, arrivals: Arrivals, warmup: Duration) -> Option<Profile> {
+/// The load profile of a trace. Reports an error if the plan also sets a rate or a warm-up.
+pub(crate) fn profile(root: &Table<'_>, arrivals: Arrivals, warmup: Duration) -> Option<Profile> {
     if root.table("load").is_some_and(|load| !load.keys().is_empty()) {
         let load = root.section("load");
         load.error(
             "",
-            "a trace is asked at its own times",
-            "take `[load]` out; `workload.speed = 2` asks twice as fast",
+            "a trace sets its own arrival times",
+            "take `[load]` out; `workload.speed = 2` replays it twice as fast",
         );
         load.give_up();
         return None;
@@ -105,7 +106,7 @@ pub fn profile(root: &Table<'_>, arrivals: Arrivals, warmup: Duration) -> Option
 }
 
 /// A stored plan in which a trace is replaced by a register workload, which needs no file.
-pub fn without_trace(text: &str) -> Result<String, Diagnostics> {
+pub(crate) fn without_trace(text: &str) -> Result<String, Diagnostics> {
     let mut document = Document::parse("plan.toml", text)?;
     if !document.root().table("workload").is_some_and(|section| is_trace(&section)) {
         return Ok(text.to_string());

@@ -6,7 +6,7 @@ pub(super) const SECTIONS: &[Section] = &[
     Section {
         when: None,
         path: "admin.at[]",
-        about: "What an operator asks for while the load runs, beside the faults: one table `[[admin.at]]` for each action. An action that does not end `ok` makes the verdict `unknown`.",
+        about: "Admin operations that are sent while the load runs, beside the faults: one table `[[admin.at]]` for each action. An action that does not end `ok` makes the verdict `unknown`.",
         fields: &[
             field("at", "duration", "required", "when, from the start of the load phase"),
             field(
@@ -24,12 +24,7 @@ pub(super) const SECTIONS: &[Section] = &[
         fields: &[
             field("warmup", "duration", "`\"2s\"`", "load before measuring, without faults"),
             field("load", "duration", "`\"30s\"`", "load with faults: what is measured"),
-            field(
-                "until",
-                "duration",
-                "none",
-                "ends the load before its time; faults that would begin later are left out",
-            ),
+            field("until", "duration", "none", "ends the load early; faults that would begin later are left out"),
             field("settle", "duration", "the system's own", "quiet time after the heal, before the final reads"),
             field(
                 "final_reads",
@@ -50,7 +45,7 @@ pub(super) const SECTIONS: &[Section] = &[
                 "stop",
                 "`never` or `first-violation`",
                 "`\"never\"`",
-                "whether the first violation ends the run: faults are healed, nothing more is asked, and there are no final reads",
+                "whether the first violation ends the run: faults are healed, nothing more is sent, and there are no final reads",
             ),
         ],
     },

@@ -96,7 +96,7 @@ endings! {
     a_panic_under_load_leaves_nothing: Ending::Panic("load"), TestbedChoice::Loopback;
     a_panic_under_load_leaves_no_namespace: Ending::Panic("load"), TestbedChoice::Namespaces;
     a_panic_of_the_monitor_leaves_nothing: Ending::Panic("monitor"), TestbedChoice::Loopback;
-    a_panic_of_the_runner_leaves_nothing: Ending::Panic("conductor"), TestbedChoice::Loopback;
+    a_panic_of_the_runner_leaves_nothing: Ending::Panic("runner"), TestbedChoice::Loopback;
     kill_minus_nine_and_clean_leaves_nothing: Ending::KilledThenClean, TestbedChoice::Loopback;
     kill_minus_nine_and_clean_leaves_no_namespace: Ending::KilledThenClean, TestbedChoice::Namespaces;
     kill_minus_nine_and_the_next_run_leaves_nothing: Ending::KilledThenNextRun, TestbedChoice::Loopback;
@@ -245,7 +245,7 @@ fn a_killed_run_can_be_checked_over_all_that_was_answered() {
     let report = bench.assize(&["report", &folder]).expect(2);
     assert!(report.out.contains("report.html"), "{}", report.err);
     let results = read_json(&run.folder.join("results.json"));
-    assert!(results["reasons"].to_string().contains("did not come to its end"), "{}", results["reasons"]);
+    assert!(results["reasons"].to_string().contains("did not finish"), "{}", results["reasons"]);
 }
 
 /// How many operations ended `ok`, by the last figures of each phase.

@@ -123,7 +123,7 @@ fn faults_need_a_system_that_was_deployed() {
     let fault = "[[faults.at]]\nat = \"500ms\"\nlasts = \"500ms\"\nkind = \"kill\"\ntarget = \"random\"\n";
     bench.write("attached.toml", &format!("{plan}\n{fault}"));
     let ended = bench.assize(&["run", "attached.toml", "--strict"]).expect(69);
-    assert!(ended.err.contains("cannot be harmed"), "{}", ended.err);
+    assert!(ended.err.contains("faults cannot be injected"), "{}", ended.err);
 }
 
 #[test]

@@ -135,5 +135,5 @@ fn two_runs_are_the_same_or_differ_at_a_node_and_a_moment() {
     assert!(differ.out.contains("n1") && differ.out.contains("seeds are not the same"), "{}", differ.out);
     std::fs::remove_file(bench.path(&a).join("trail")).expect("there is one");
     let none = bench.assize(&["check", &a, "--same-as", &b]).expect(66);
-    assert!(none.err.contains("has no trail"), "{}", none.err);
+    assert!(none.err.contains("has no checkpoints"), "{}", none.err);
 }
