@@ -1,4 +1,5 @@
-//! A client of such nodes: one request at a time, each with a number by which its reply is known.
+//! The sans-IO client of Maelstrom nodes. It has one request pending at a time, and matches replies
+//! by `msg_id`.
 
 use base::{NodeId, Time};
 use history::{Answer, Completion, Datum, ErrorKind, Invocation, Request};
@@ -7,30 +8,29 @@ use proto::{Target, Token};
 
 use super::MaelstromWorkload;
 
-/// Writes the bodies of requests as lines, and reads those of replies. Whoever carries them adds
-/// who speaks to whom.
-pub(super) struct LineClient {
-    dialect: MaelstromWorkload,
+/// Writes request bodies as lines and reads reply bodies. The router adds the envelopes.
+pub(super) struct MaelstromClient {
+    workload: MaelstromWorkload,
     group: u32,
     last: i64,
     open: Option<(Token, i64, Invocation)>,
 }
 
-impl LineClient {
-    pub(super) fn new(dialect: MaelstromWorkload, group: u32) -> LineClient {
-        LineClient { dialect, group, last: 0, open: None }
+impl MaelstromClient {
+    pub(super) fn new(workload: MaelstromWorkload, group: u32) -> MaelstromClient {
+        MaelstromClient { workload, group, last: 0, open: None }
     }
 }
 
-impl Client for LineClient {
+impl Client for MaelstromClient {
     fn invoke(&mut self, now: Time, token: Token, request: &Request, target: Target, effects: &mut Effects) {
         self.ask(now, token, &(*request).into(), target, effects);
     }
 
     fn ask(&mut self, _: Time, token: Token, invocation: &Invocation, target: Target, effects: &mut Effects) {
         self.last += 1;
-        let Some(mut fields) = self.dialect.request(invocation, (self.group, self.last)) else {
-            // It was never asked, so nothing was refused either.
+        let Some(mut fields) = self.workload.request(invocation, (self.group, self.last)) else {
+            // The request was never sent, so this is no failed precondition.
             return effects.complete(token, Completion::fail(ErrorKind::Other));
         };
         fields.push(("msg_id", self.last.into()));
@@ -55,10 +55,10 @@ impl Client for LineClient {
             let line = String::from_utf8_lossy(&bytes[consumed..consumed + length]);
             consumed += length + 1;
             let Ok(reply) = Datum::parse(&line) else { continue };
-            // Late replies, and second ones, are for nobody.
+            // Late and duplicate replies are ignored.
             let number = reply.get("in_reply_to").and_then(Datum::integer);
-            if let Some((token, _, asked)) = self.open.take_if(|(_, open, _)| Some(*open) == number) {
-                effects.answer(token, self.dialect.answer(&asked, &reply));
+            if let Some((token, _, invocation)) = self.open.take_if(|(_, open, _)| Some(*open) == number) {
+                effects.answer(token, self.workload.answer(&invocation, &reply));
             }
         }
         consumed

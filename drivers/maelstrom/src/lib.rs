@@ -30,17 +30,17 @@ use sut::{
     Transport,
 };
 
-mod calls;
 mod client;
 mod program;
 mod router;
 mod settings;
 mod topology;
 mod trace;
+mod workload;
 
-pub use calls::MaelstromWorkload;
 pub use settings::{LatencyDistribution, NetworkSettings};
 pub use topology::Topology;
+pub use workload::MaelstromWorkload;
 
 /// The registry entry.
 pub const SYSTEM: SystemKind = {
@@ -96,12 +96,12 @@ struct Maelstrom {
 
 impl Maelstrom {
     fn from_plan(system: &Table<'_>) -> Option<System> {
-        // Everything is read before anything is given up, so that all that is wrong is told.
+        // Reads every setting before it gives up, so that all errors are reported at once.
         let names = system.or("names", Vec::new());
         let nodes = system.or("nodes", if names.is_empty() { 5 } else { names.len() });
         let bin: Option<String> = system.need("bin");
         let args = system.or("args", Vec::new());
-        let dialect = system.choice_needed("workload", MaelstromWorkload::NAMES);
+        let workload = system.choice_needed("workload", MaelstromWorkload::NAMES);
         let latency = system.or("latency", Duration::ZERO);
         let spread = system.choice_or("latency_dist", LatencyDistribution::NAMES, "constant");
         let topology = system.choice_or("topology", Topology::NAMES, "grid");
@@ -110,8 +110,8 @@ impl Maelstrom {
         log.stderr = system.or("log_stderr", false);
         log.sent = system.or("log_net_send", false);
         log.received = system.or("log_net_recv", false);
-        let (bin, dialect) = (PathBuf::from(bin?), dialect?);
-        let neighbours = (dialect == MaelstromWorkload::Broadcast).then(|| topology.neighbours(nodes));
+        let (bin, workload) = (PathBuf::from(bin?), workload?);
+        let neighbours = (workload == MaelstromWorkload::Broadcast).then(|| topology.neighbours(nodes));
         let first = system.or("first", 1);
         if first > 1 {
             system.error("first", "the first node is called n0 or n1", "write 0 or 1");
@@ -126,7 +126,7 @@ impl Maelstrom {
         let mut info = DeploymentInfo::new("maelstrom", nodes, Launch::Processes { ports: Vec::new(), relayed: false });
         info.settle = Duration::from_secs(10);
         info.node_names = if is_named { names.clone() } else { Vec::new() };
-        let network = NetworkSettings { dialect, latency, spread, names, is_named, neighbours };
+        let network = NetworkSettings { dialect: workload, latency, spread, names, is_named, neighbours };
         Some(System::new(
             Arc::new(Maelstrom { info, bin, args }),
             Arc::new(MaelstromDriver { network, availability, log }),
@@ -134,7 +134,7 @@ impl Maelstrom {
     }
 }
 
-/// Messages find nodes by their names, and folders are called after them.
+/// Validates node names, which address messages and name folders.
 fn check_names(names: &[String], nodes: usize) -> Result<(), (String, &'static str)> {
     if names.len() != nodes {
         return Err((format!("{} names for {nodes} nodes", names.len()), "name each node once"));
@@ -158,7 +158,7 @@ fn check_names(names: &[String], nodes: usize) -> Result<(), (String, &'static s
     }
 }
 
-/// The services that nodes may ask.
+/// The services that nodes may call.
 const SERVICES: [&str; 4] = ["lin-kv", "seq-kv", "lww-kv", "lin-tso"];
 
 impl Deployment for Maelstrom {
@@ -205,7 +205,7 @@ impl MaelstromDriver {
 
 impl Driver for MaelstromDriver {
     fn client(&self, group: u32, _servers: &Servers<'_>) -> Box<dyn Client> {
-        Box::new(client::LineClient::new(self.network.dialect, group))
+        Box::new(client::MaelstromClient::new(self.network.dialect, group))
     }
 
     fn functions(&self) -> Vec<Function> {

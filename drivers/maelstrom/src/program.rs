@@ -1,4 +1,5 @@
-//! Finds the program of a node and says how to start it.
+//! Finds the program of a Maelstrom node, builds its command line, and diagnoses why it cannot
+//! start.
 
 use std::io::Read as _;
 use std::os::unix::fs::PermissionsExt as _;

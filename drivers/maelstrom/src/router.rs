@@ -1,71 +1,72 @@
-//! Carries the messages of nodes that have no sockets but read and write lines of JSON, as
-//! Maelstrom does: to each other, to their clients, and to the services that they may ask. Pure:
-//! who runs the nodes hands over what they wrote, and takes what they get.
+//! The network of Maelstrom nodes: routes their JSON lines to other nodes, to clients and to the
+//! built-in services, applies latency and link faults, and reports violations of the protocol.
+//!
+//! It does no I/O. The backend passes in what nodes wrote, and takes out what they receive.
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::time::Duration;
 
 use base::{NodeId, Rng, Seed, Time};
-use fault::{Fate, LinkRule};
+use fault::{Delivery, LinkRule};
 use serde_json::{Value, json};
 use sut::{LinkCounters, MessageRecord, MessageRouter};
 
-use self::body::{Body, RawFields};
-use self::commits::Commits;
-use self::convergence::Convergence;
-use self::figures::Tally;
-use self::freshness::Freshness;
+use self::body::{MessageBody, RawFields};
+use self::commits::CommitTracker;
+use self::convergence::ConvergenceTracker;
 use self::services::{Service, Services};
+use self::stable_latency::StableLatencyTracker;
+use self::statistics::MessageCounts;
 use self::storm::StormDetector;
-use self::success::Success;
-use crate::calls::MaelstromWorkload;
+use self::success::SuccessCounts;
 use crate::settings::{LatencyDistribution, NetworkSettings};
+use crate::workload::MaelstromWorkload;
 
 mod body;
 mod commits;
 mod convergence;
-mod figures;
-mod freshness;
 mod reply;
 mod services;
+mod stable_latency;
+mod statistics;
 mod storm;
 mod success;
 
-/// Who sends or gets a message.
+/// The sender or receiver of a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Participant {
     Node(usize),
-    /// A client, by its number. The first is the bench, which greets new nodes.
+    /// A client, by its number. Client 0 is assize itself, which initializes new nodes.
     Client(u32),
     Service(Service),
 }
 
-/// The client that greets nodes, and the numbers of what it tells them.
-const BENCH: Participant = Participant::Client(0);
+/// The client that initializes nodes, and the `msg_id`s of its requests.
+const INIT_CLIENT: Participant = Participant::Client(0);
 const INIT: i64 = 1;
 const TOPOLOGY: i64 = 2;
-/// Its probes of convergence have the numbers from here on.
+/// Its convergence probes have ids from here on.
 const FIRST_PROBE: i64 = 3;
 
-/// A longer line ends the run: it is no message, and would fill the memory.
+/// A longer line ends the run, before it fills the memory.
 const MAX_LINE_BYTES: usize = 16 << 20;
-/// So many lines that are no messages end the run.
+/// This many lines that are not messages end the run.
 const MAX_STRAY_LINES: u64 = 100_000;
-/// Different problems of one node that are reported.
-const MAX_BREACHES: usize = 5;
+/// How many different violations of one node are reported.
+const MAX_VIOLATIONS: usize = 5;
 
 const ONLY_MESSAGES: &str =
     "standard output is for messages, one JSON object with `src`, `dest` and `body` a line; log to standard error";
 
-/// A message on its way.
+/// A message in flight.
 struct InFlightMessage {
     sent: Time,
     from: Participant,
     to: Participant,
     /// The `src` that the receiver sees.
     source: String,
-    body: Body,
+    body: MessageBody,
 }
 
 /// A request of a client that waits for its reply.
@@ -82,24 +83,24 @@ struct ProtocolViolation {
     times: u64,
 }
 
-/// A node, as far as it speaks.
+/// What the router knows of a node.
 #[derive(Default)]
 struct NodeState {
-    runs: bool,
-    /// It has answered `init`, and was told its neighbours.
-    knows: bool,
-    /// It has answered all greetings.
+    running: bool,
+    /// It has answered `init` and was sent the topology.
+    initialized: bool,
+    /// It has completed the handshake.
     ready: bool,
-    /// What it has written of a line that is not complete.
+    /// The start of a line that has no end yet.
     partial: Vec<u8>,
 }
 
-/// The post between nodes, clients and services.
+/// Routes messages between nodes, clients and services.
 pub(crate) struct MaelstromRouter {
-    speech: NetworkSettings,
+    settings: NetworkSettings,
     names: Vec<String>,
     rng: Rng,
-    seats: Vec<NodeState>,
+    nodes: Vec<NodeState>,
     /// By the time of arrival, then in the order in which they were sent.
     due: BTreeMap<(Time, u64), InFlightMessage>,
     sent: u64,
@@ -113,31 +114,36 @@ pub(crate) struct MaelstromRouter {
     timeout: Duration,
     /// The share of requests that must succeed.
     availability: Option<f64>,
-    convergence: Convergence,
+    convergence: ConvergenceTracker,
     probes: i64,
     stray_lines: u64,
     /// Why the run cannot go on, because of a node's output.
     fatal: Option<String>,
-    freshness: Freshness,
-    success: Success,
-    tally: Tally,
-    commits: Commits,
-    rush: StormDetector,
-    breaches: Vec<ProtocolViolation>,
-    /// What became of messages since that was last asked.
-    carried: Vec<MessageRecord>,
+    stable_latency: StableLatencyTracker,
+    success: SuccessCounts,
+    message_counts: MessageCounts,
+    commits: CommitTracker,
+    storm: StormDetector,
+    violations: Vec<ProtocolViolation>,
+    /// The records of messages since the last `take_log`.
+    log: Vec<MessageRecord>,
 }
 
 impl MaelstromRouter {
-    /// The post for these nodes. `availability` is the share of requests that must succeed within
+    /// A router for these nodes. `availability` is the share of requests that must succeed within
     /// `timeout`.
-    pub fn new(speech: &NetworkSettings, availability: Option<f64>, timeout: Duration, seed: Seed) -> MaelstromRouter {
-        let nodes = speech.names.len();
+    pub fn new(
+        settings: &NetworkSettings,
+        availability: Option<f64>,
+        timeout: Duration,
+        seed: Seed,
+    ) -> MaelstromRouter {
+        let nodes = settings.names.len();
         MaelstromRouter {
-            speech: speech.clone(),
-            names: speech.names.clone(),
+            settings: settings.clone(),
+            names: settings.names.clone(),
             rng: seed.derive("messages").rng(),
-            seats: (0..nodes).map(|_| NodeState::default()).collect(),
+            nodes: (0..nodes).map(|_| NodeState::default()).collect(),
             due: BTreeMap::new(),
             sent: 0,
             rules: BTreeMap::new(),
@@ -147,17 +153,17 @@ impl MaelstromRouter {
             open: BTreeMap::new(),
             timeout,
             availability,
-            convergence: Convergence::default(),
+            convergence: ConvergenceTracker::default(),
             probes: 0,
             stray_lines: 0,
             fatal: None,
-            freshness: Freshness::default(),
-            success: Success::default(),
-            tally: Tally::default(),
-            commits: Commits::default(),
-            rush: StormDetector::new(nodes),
-            breaches: Vec::new(),
-            carried: Vec::new(),
+            stable_latency: StableLatencyTracker::default(),
+            success: SuccessCounts::default(),
+            message_counts: MessageCounts::default(),
+            commits: CommitTracker::default(),
+            storm: StormDetector::new(nodes),
+            violations: Vec::new(),
+            log: Vec::new(),
         }
     }
 
@@ -166,30 +172,39 @@ impl MaelstromRouter {
             return;
         }
         let fields: RawFields<'_> = serde_json::from_str(line).unwrap_or_default();
-        let Some(body) = fields.get("body").and_then(|body| Body::parse(body.get())) else {
+        let Some(body) = fields.get("body").and_then(|body| MessageBody::parse(body.get())) else {
             self.stray_lines += 1;
             if self.stray_lines >= MAX_STRAY_LINES {
                 let name = &self.names[node];
                 self.fatal = Some(format!("{name} prints lines like `{}` without end; {ONLY_MESSAGES}", short(line)));
             }
-            return self.breach(node, format!("printed `{}`, which is no message; {ONLY_MESSAGES}", short(line)));
+            return self
+                .report_violation(node, format!("printed `{}`, which is no message; {ONLY_MESSAGES}", short(line)));
         };
         let text = |name: &str| fields.get(name).map_or("null", |value| value.get());
-        let party = |name: &str| self.find(&serde_json::from_str::<String>(text(name)).ok()?);
-        // Some pass a message on as it came, so `src` need not be the sender.
-        let (source, to) = (party("src"), party("dest"));
+        let participant = |name: &str| self.find(&serde_json::from_str::<String>(text(name)).ok()?);
+        // Some nodes forward a message unchanged, so `src` need not be the sender.
+        let (source, to) = (participant("src"), participant("dest"));
         let nodes = || format!("the nodes are {} to {}", self.names[0], self.names[self.names.len() - 1]);
         let Some(to) = to else {
-            return self
-                .breach(node, format!("wrote to {}, and nobody is called so; {}", short(text("dest")), nodes()));
+            return self.report_violation(
+                node,
+                format!("wrote to {}, which does not exist; {}", short(text("dest")), nodes()),
+            );
         };
         if source.is_none() {
-            self.breach(node, format!("wrote as `src` {}, and nobody is called so; {}", short(text("src")), nodes()));
+            self.report_violation(
+                node,
+                format!("wrote as `src` {}, which does not exist; {}", short(text("src")), nodes()),
+            );
         }
         if let Some(extra) = fields.keys().find(|name| !["id", "src", "dest", "body"].contains(&name.as_str())) {
-            self.breach(node, format!("sent `{}` beside `body`, which Maelstrom refuses; put it inside", short(extra)));
+            self.report_violation(
+                node,
+                format!("sent `{}` beside `body`, which Maelstrom refuses; put it inside", short(extra)),
+            );
         }
-        self.post(now, Participant::Node(node), to, source.map(|source| self.name(source)), body);
+        self.send(now, Participant::Node(node), to, source.map(|source| self.name(source)), body);
     }
 
     fn find(&self, name: &str) -> Option<Participant> {
@@ -200,58 +215,65 @@ impl MaelstromRouter {
         Service::find(name).map(Participant::Service).or_else(client)
     }
 
-    fn name(&self, party: Participant) -> String {
-        match party {
+    fn name(&self, participant: Participant) -> String {
+        match participant {
             Participant::Node(node) => self.names[node].clone(),
             Participant::Client(client) => format!("c{client}"),
             Participant::Service(service) => service.name().into(),
         }
     }
 
-    /// Sends a body. Clients are at their nodes; everything else takes its time.
-    fn post(&mut self, now: Time, from: Participant, to: Participant, source: Option<String>, body: Body) {
-        let near = matches!(from, Participant::Client(_)) || matches!(to, Participant::Client(_));
-        if self.rush.has_no_end(now, matches!(from, Participant::Client(_))) {
+    /// Sends a message. Only messages to and from clients have no latency.
+    fn send(&mut self, now: Time, from: Participant, to: Participant, source: Option<String>, body: MessageBody) {
+        let involves_client = matches!(from, Participant::Client(_)) || matches!(to, Participant::Client(_));
+        if self.storm.count(now, matches!(from, Participant::Client(_))) {
             let (from, to, kind) = (self.name(from), self.name(to), short(body.value["type"].as_str().unwrap_or("?")));
-            self.rush.name(format!("{from} sent `{kind}` to {to}"));
+            self.storm.report(format!("{from} sent `{kind}` to {to}"));
         }
-        let mut after = if near { Duration::ZERO } else { self.latency() };
+        let mut after = if involves_client { Duration::ZERO } else { self.latency() };
         match (from, to) {
             (Participant::Node(from), Participant::Node(to)) => {
-                self.tally.nodes += u64::from(from != to);
+                self.message_counts.nodes += u64::from(from != to);
                 let rule = self.rules.get(&(from, to)).copied().unwrap_or_default();
-                // Whether the link is cut is seen at the other end.
+                // A partition is applied on delivery.
                 match (LinkRule { cut: false, ..rule }).fate(&mut self.rng) {
-                    Fate::Drop => {
+                    Delivery::Drop => {
                         self.count(from, to).dropped += 1;
                         let (from, to) = (Participant::Node(from), Participant::Node(to));
-                        return self.note(now, from, to, Err("the network lost it"), body.value);
+                        return self.log_message(now, from, to, Err("the network lost it"), body.value);
                     }
-                    Fate::Deliver { after: longer } => {
+                    Delivery::Deliver { after: longer } => {
                         self.count(from, to).delayed += u64::from(!longer.is_zero());
                         after += longer;
                     }
                 }
             }
-            _ if near => self.tally.clients += 1,
-            _ => self.tally.services += 1,
+            _ if involves_client => self.message_counts.clients += 1,
+            _ => self.message_counts.services += 1,
         }
         self.sent += 1;
         let source = source.unwrap_or_else(|| self.name(from));
         self.due.insert((now + after, self.sent), InFlightMessage { sent: now, from, to, source, body });
     }
 
-    /// Writes down what became of a message: when it came, or why not.
-    fn note(&mut self, sent: Time, from: Participant, to: Participant, came: Result<Time, &str>, body: Value) {
-        self.carried.push(MessageRecord::new(sent, came, self.name(from), self.name(to), body));
+    /// Records when a message arrived, or why it was lost.
+    fn log_message(
+        &mut self,
+        sent: Time,
+        from: Participant,
+        to: Participant,
+        arrival: Result<Time, &str>,
+        body: Value,
+    ) {
+        self.log.push(MessageRecord::new(sent, arrival, self.name(from), self.name(to), body));
     }
 
     fn latency(&mut self) -> Duration {
-        match self.speech.spread {
-            _ if self.speech.latency.is_zero() => Duration::ZERO,
-            LatencyDistribution::Constant => self.speech.latency,
-            LatencyDistribution::Uniform => self.speech.latency.mul_f64(2.0 * self.rng.unit()),
-            LatencyDistribution::Exponential => self.speech.latency.mul_f64(-(1.0 - self.rng.unit()).ln()),
+        match self.settings.spread {
+            _ if self.settings.latency.is_zero() => Duration::ZERO,
+            LatencyDistribution::Constant => self.settings.latency,
+            LatencyDistribution::Uniform => self.settings.latency.mul_f64(2.0 * self.rng.unit()),
+            LatencyDistribution::Exponential => self.settings.latency.mul_f64(-(1.0 - self.rng.unit()).ln()),
         }
     }
 
@@ -259,7 +281,7 @@ impl MaelstromRouter {
         self.counters.entry((from, to)).or_default()
     }
 
-    /// Whether the link on which a message comes to this node is cut now; counts the message.
+    /// Whether the link of a message to this node is partitioned now. Counts the message.
     fn is_cut(&mut self, from: Participant, node: usize) -> bool {
         let Participant::Node(from) = from else { return false };
         let cut = self.rules.get(&(from, node)).is_some_and(|rule| rule.cut);
@@ -268,77 +290,79 @@ impl MaelstromRouter {
         cut
     }
 
-    /// A node answers a greeting.
-    fn greeted(&mut self, now: Time, from: Participant, body: &Value) {
+    /// Handles a node's reply to `init`, `topology` or a convergence probe.
+    fn handshake_reply(&mut self, now: Time, from: Participant, body: &Value) {
         let Participant::Node(node) = from else { return };
         let number = body["in_reply_to"].as_i64();
         if number.is_some_and(|number| (FIRST_PROBE..FIRST_PROBE + self.probes).contains(&number)) {
             return self.convergence.probed(node, body);
         }
-        let is_topology = number == Some(TOPOLOGY) || (number != Some(INIT) && self.seats[node].knows);
-        let (asked, wanted) = if is_topology { ("topology", "topology_ok") } else { ("init", "init_ok") };
-        if body["type"] != wanted {
-            return self.breach(
+        let is_topology = number == Some(TOPOLOGY) || (number != Some(INIT) && self.nodes[node].initialized);
+        let (request_type, expected) = if is_topology { ("topology", "topology_ok") } else { ("init", "init_ok") };
+        if body["type"] != expected {
+            return self.report_violation(
                 node,
-                format!("answered `{asked}` with `{}`, and not with `{wanted}`", short(&body.to_string())),
+                format!("answered `{request_type}` with `{}`, and not with `{expected}`", short(&body.to_string())),
             );
         }
         if !matches!(number, Some(INIT | TOPOLOGY)) {
-            return self
-                .breach(node, format!("answered `{asked}` without the `msg_id` of the request as `in_reply_to`"));
+            return self.report_violation(
+                node,
+                format!("answered `{request_type}` without the `msg_id` of the request as `in_reply_to`"),
+            );
         }
         if number == Some(TOPOLOGY)
-            && let Err(problem) = reply::check(self.speech.dialect, &json!({ "type": asked }), body)
+            && let Err(problem) = reply::check(self.settings.dialect, &json!({ "type": request_type }), body)
         {
-            self.breach(node, problem);
+            self.report_violation(node, problem);
         }
-        match &self.speech.neighbours {
-            Some(neighbours) if number == Some(INIT) && !self.seats[node].ready => {
+        match &self.settings.neighbours {
+            Some(neighbours) if number == Some(INIT) && !self.nodes[node].ready => {
                 let names =
                     |places: &Vec<usize>| places.iter().map(|place| self.names[*place].clone()).collect::<Vec<_>>();
                 let topology: BTreeMap<&String, Vec<String>> =
                     self.names.iter().zip(neighbours.iter().map(names)).collect();
                 let body = json!({ "type": "topology", "msg_id": TOPOLOGY, "topology": topology });
-                self.seats[node].knows = true;
-                self.post(now, BENCH, Participant::Node(node), None, body.into());
+                self.nodes[node].initialized = true;
+                self.send(now, INIT_CLIENT, Participant::Node(node), None, body.into());
             }
-            _ => self.seats[node].ready = true,
+            _ => self.nodes[node].ready = true,
         }
     }
 
-    /// A client gets a message. Late replies and second ones are dropped.
-    fn reply(&mut self, now: Time, from: Participant, client: u32, reply: &Body) {
+    /// Delivers a reply to a client. Late and duplicate replies are dropped.
+    fn reply(&mut self, now: Time, from: Participant, client: u32, reply: &MessageBody) {
         let Entry::Occupied(open) = self.open.entry(client) else { return };
         if open.get().body["msg_id"] != reply.value["in_reply_to"] || now.since(open.get().sent) > self.timeout {
             return;
         }
         let OpenRequest { sent, node, body: request } = open.remove();
-        let dialect = self.speech.dialect;
-        self.success.answered(dialect, node, &request, &reply.value);
-        if let Err(problem) = reply::check(dialect, &request, &reply.value) {
+        let workload = self.settings.dialect;
+        self.success.answered(workload, node, &request, &reply.value);
+        if let Err(problem) = reply::check(workload, &request, &reply.value) {
             // To the client it is an error without a code: the request may have taken effect.
             let error = json!({ "type": "error", "in_reply_to": request["msg_id"], "text": "malformed reply" });
             self.replies.push((client - 1, format!("{error}\n")));
-            return self.breach(if let Participant::Node(sender) = from { sender } else { node }, problem);
+            return self.report_violation(if let Participant::Node(sender) = from { sender } else { node }, problem);
         }
-        if matches!(dialect, MaelstromWorkload::Broadcast | MaelstromWorkload::GSet) {
-            self.freshness.answered(now, sent, &request, &reply.value);
+        if matches!(workload, MaelstromWorkload::Broadcast | MaelstromWorkload::GSet) {
+            self.stable_latency.answered(now, sent, &request, &reply.value);
         }
         self.convergence.answered(&request, &reply.value);
         self.commits.answered(client, &request, &reply.value);
         self.replies.push((client - 1, format!("{}\n", reply.text)));
     }
 
-    fn breach(&mut self, node: usize, text: String) {
+    fn report_violation(&mut self, node: usize, text: String) {
         let node = NodeId(node as u16);
         // Problems that differ only in numbers, or in the value that was found, are the same.
         let shape = |text: &str| {
             text.split(reply::FOUND).take(1).flat_map(|text| text.split(char::is_numeric)).collect::<String>()
         };
-        let of_node = self.breaches.iter().filter(|known| known.node == node).count();
-        match self.breaches.iter_mut().find(|known| known.node == node && shape(&known.text) == shape(&text)) {
+        let of_node = self.violations.iter().filter(|known| known.node == node).count();
+        match self.violations.iter_mut().find(|known| known.node == node && shape(&known.text) == shape(&text)) {
             Some(known) => known.times += 1,
-            None if of_node < MAX_BREACHES => self.breaches.push(ProtocolViolation { node, text, times: 1 }),
+            None if of_node < MAX_VIOLATIONS => self.violations.push(ProtocolViolation { node, text, times: 1 }),
             None => {}
         }
     }
@@ -346,45 +370,45 @@ impl MaelstromRouter {
 
 impl MessageRouter for MaelstromRouter {
     fn node_started(&mut self, now: Time, node: usize) {
-        self.seats[node] = NodeState { runs: true, ..NodeState::default() };
+        self.nodes[node] = NodeState { running: true, ..NodeState::default() };
         let body = json!({ "type": "init", "msg_id": INIT, "node_id": self.names[node], "node_ids": self.names });
-        self.post(now, BENCH, Participant::Node(node), None, body.into());
+        self.send(now, INIT_CLIENT, Participant::Node(node), None, body.into());
     }
 
     fn node_stopped(&mut self, node: usize) {
-        self.seats[node] = NodeState::default();
+        self.nodes[node] = NodeState::default();
     }
 
     fn ready(&self, node: usize) -> Result<(), String> {
-        let NodeState { ready, knows, .. } = self.seats[node];
-        let asked = if knows { "topology" } else { "init" };
-        let wrong = self.breaches.iter().rfind(|breach| breach.node.index() == node);
+        let NodeState { ready, initialized, .. } = self.nodes[node];
+        let request_type = if initialized { "topology" } else { "init" };
+        let last = self.violations.iter().rfind(|violation| violation.node.index() == node);
         let why =
-            || wrong.map_or_else(|| format!("it has not answered `{asked}`"), |wrong| format!("it {}", wrong.text));
+            || last.map_or_else(|| format!("it has not answered `{request_type}`"), |last| format!("it {}", last.text));
         if ready { Ok(()) } else { Err(why()) }
     }
 
     fn client_request(&mut self, now: Time, client: u32, node: usize, body: &str) {
-        let Some(body) = Body::parse(body) else { return };
+        let Some(body) = MessageBody::parse(body) else { return };
         let client = client + 1;
         self.open.insert(client, OpenRequest { sent: now, node, body: body.value.clone() });
         self.success.sent(node, &body.value);
         self.convergence.sent(&body.value);
-        self.post(now, Participant::Client(client), Participant::Node(node), None, body);
+        self.send(now, Participant::Client(client), Participant::Node(node), None, body);
     }
 
     fn probe_convergence(&mut self, now: Time) -> bool {
-        if !Convergence::applies_to(self.speech.dialect) {
+        if !ConvergenceTracker::applies_to(self.settings.dialect) {
             return false;
         }
-        if self.convergence.is_reached(self.speech.dialect, self.seats.len()) {
+        if self.convergence.is_reached(self.settings.dialect, self.nodes.len()) {
             return true;
         }
-        for node in 0..self.seats.len() {
-            if self.seats[node].ready {
+        for node in 0..self.nodes.len() {
+            if self.nodes[node].ready {
                 let read = json!({ "type": "read", "msg_id": FIRST_PROBE + self.probes });
                 self.probes += 1;
-                self.post(now, BENCH, Participant::Node(node), None, read.into());
+                self.send(now, INIT_CLIENT, Participant::Node(node), None, read.into());
             }
         }
         false
@@ -395,7 +419,7 @@ impl MessageRouter for MaelstromRouter {
             if self.fatal.is_some() {
                 return;
             }
-            let line = &mut self.seats[node].partial;
+            let line = &mut self.nodes[node].partial;
             line.extend_from_slice(piece);
             if line.len() > MAX_LINE_BYTES {
                 let (name, limit) = (&self.names[node], MAX_LINE_BYTES >> 20);
@@ -408,7 +432,7 @@ impl MessageRouter for MaelstromRouter {
     }
 
     fn take_log(&mut self) -> Vec<MessageRecord> {
-        std::mem::take(&mut self.carried)
+        std::mem::take(&mut self.log)
     }
 
     fn next_delivery(&self) -> Option<Time> {
@@ -417,12 +441,12 @@ impl MessageRouter for MaelstromRouter {
 
     fn deliver(&mut self, now: Time) -> Vec<(usize, String)> {
         let mut lines = Vec::new();
-        while let Some(parcel) = self.due.first_entry().filter(|entry| entry.key().0 <= now) {
-            let ((_, id), InFlightMessage { sent, from, to, source, body }) = parcel.remove_entry();
-            let mut came = Ok(now);
+        while let Some(entry) = self.due.first_entry().filter(|entry| entry.key().0 <= now) {
+            let ((_, id), InFlightMessage { sent, from, to, source, body }) = entry.remove_entry();
+            let mut arrival = Ok(now);
             match to {
-                Participant::Node(node) if self.is_cut(from, node) => came = Err("the link was cut"),
-                Participant::Node(node) if !self.seats[node].runs => came = Err("nobody was there"),
+                Participant::Node(node) if self.is_cut(from, node) => arrival = Err("the link was cut"),
+                Participant::Node(node) if !self.nodes[node].running => arrival = Err("nobody was there"),
                 Participant::Node(node) => {
                     // Names need no escapes.
                     let (dest, body) = (&self.names[node], &body.text);
@@ -431,15 +455,15 @@ impl MessageRouter for MaelstromRouter {
                         format!(r#"{{"id":{id},"src":"{source}","dest":"{dest}","body":{body}}}"#) + "\n",
                     ));
                 }
-                Participant::Client(0) => self.greeted(now, from, &body.value),
+                Participant::Client(0) => self.handshake_reply(now, from, &body.value),
                 Participant::Client(client) => self.reply(now, from, client, &body),
                 Participant::Service(service) => {
                     let answer = self.services.answer(service, &source, &body);
                     let back = self.find(&source).unwrap_or(from);
-                    self.post(now, to, back, None, answer);
+                    self.send(now, to, back, None, answer);
                 }
             }
-            self.note(sent, from, to, came, body.value);
+            self.log_message(sent, from, to, arrival, body.value);
         }
         lines
     }
@@ -449,7 +473,7 @@ impl MessageRouter for MaelstromRouter {
     }
 
     fn violations(&self) -> Vec<(NodeId, String)> {
-        let counted = self.breaches.iter().map(|ProtocolViolation { node, text, times }| match times {
+        let counted = self.violations.iter().map(|ProtocolViolation { node, text, times }| match times {
             1 => (*node, text.clone()),
             _ => (*node, format!("{text} ({times} times)")),
         });
@@ -460,7 +484,7 @@ impl MessageRouter for MaelstromRouter {
     }
 
     fn fatal_error(&self) -> Option<String> {
-        self.fatal.clone().or_else(|| self.rush.told())
+        self.fatal.clone().or_else(|| self.storm.error())
     }
 
     fn set_link(&mut self, from: usize, to: usize, rule: LinkRule) {
@@ -472,17 +496,17 @@ impl MessageRouter for MaelstromRouter {
     }
 
     fn statistics(&self, operations: u64) -> Vec<String> {
-        let mut told = vec![self.tally.told(operations)];
-        told.extend(self.availability.map(|_| format!("availability: {}", self.success.availability())));
-        told.extend(self.commits.told());
-        if let Some(lateness) = self.freshness.lateness() {
-            told.push(lateness.told());
-            let is_challenge = self.seats.len() == 25 && self.speech.latency == Duration::from_millis(100);
-            if is_challenge && self.speech.dialect == MaelstromWorkload::Broadcast {
-                told.extend(figures::challenges(&self.tally, operations, &lateness));
+        let mut notes = vec![self.message_counts.describe(operations)];
+        notes.extend(self.availability.map(|_| format!("availability: {}", self.success.availability())));
+        notes.extend(self.commits.describe());
+        if let Some(latencies) = self.stable_latency.latencies() {
+            notes.push(latencies.describe());
+            let is_challenge = self.nodes.len() == 25 && self.settings.latency == Duration::from_millis(100);
+            if is_challenge && self.settings.dialect == MaelstromWorkload::Broadcast {
+                notes.extend(statistics::challenges(&self.message_counts, operations, &latencies));
             }
         }
-        told
+        notes
     }
 }
 

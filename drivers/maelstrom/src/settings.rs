@@ -2,22 +2,22 @@
 
 use std::time::Duration;
 
-use crate::calls::MaelstromWorkload;
+use crate::workload::MaelstromWorkload;
 
-/// How messages of nodes travel that have no sockets.
+/// The Maelstrom workload, the nodes' names, and how their messages travel.
 #[derive(Clone, Debug, PartialEq)]
 pub struct NetworkSettings {
-    /// What is asked.
+    /// The workload that the nodes serve.
     pub dialect: MaelstromWorkload,
     /// How long a message takes between two nodes, or to a service, on average.
     pub latency: Duration,
-    /// How much that varies.
+    /// The distribution of that latency.
     pub spread: LatencyDistribution,
-    /// What the nodes are called.
+    /// The names of the nodes in messages.
     pub names: Vec<String>,
-    /// Whether reports and folders call them so, too.
+    /// Whether reports and folders use these names too.
     pub is_named: bool,
-    /// The neighbours of each node, by its place, if the workload tells them.
+    /// The neighbours of each node by index, if the workload has a topology.
     pub neighbours: Option<Vec<Vec<usize>>>,
 }
 
@@ -27,7 +27,7 @@ pub enum LatencyDistribution {
     /// All are equal.
     #[default]
     Constant,
-    /// Between nothing and twice the mean.
+    /// Uniform between zero and twice the mean.
     Uniform,
     /// Exponentially: most are short, and some very long.
     Exponential,

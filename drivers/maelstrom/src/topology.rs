@@ -1,13 +1,15 @@
-/// Who is whose neighbour in `broadcast`.
+//! The topologies that Maelstrom's `broadcast` workload suggests to nodes.
+
+/// Which nodes are neighbours in `broadcast`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Topology {
     /// In rows and columns.
     Grid,
     /// One after the other.
     Line,
-    /// Everybody knows everybody.
+    /// Every node is a neighbour of every other.
     Total,
-    /// Each has so many below it.
+    /// A tree with this many children per node.
     Tree(usize),
 }
 

@@ -1,9 +1,9 @@
-//! The few messages that matter to a counterexample: who was told the value that is missing, and
-//! where it was lost.
+//! Selects the few messages that explain a counterexample: which nodes received the missing value,
+//! and where it was lost.
 //!
-//! The [router](crate::router) writes down what became of every message; here is chosen what a
-//! reader needs: what was asked and answered, and of the messages between nodes those that told
-//! somebody something new, or would have.
+//! The [router](crate::router) logs every message. This module keeps the requests and replies of
+//! the operations, and those messages between nodes that brought a node the value first, or would
+//! have.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,98 +13,98 @@ use sut::{MessageRecord, MessageTrace, SentOperation};
 
 mod describe;
 
-/// Most messages that are drawn.
-const MOST: usize = 36;
-/// More values at once are told by nobody.
-const MOST_VALUES: usize = 3;
+/// The most messages that a report draws.
+const MAX_MESSAGES: usize = 36;
+/// The most values that are traced at once.
+const MAX_VALUES: usize = 3;
 
 /// The messages around these operations; without operations, those of the first value that a client
 /// wrote after `start_ns`, or the first messages.
-pub(crate) fn choose(all: &[MessageRecord], asked: &[SentOperation], start_ns: u64) -> MessageTrace {
+pub(crate) fn choose(all: &[MessageRecord], operations: &[SentOperation], start_ns: u64) -> MessageTrace {
     let later = |message: &&MessageRecord| message.sent_ns >= start_ns;
     let first = all.iter().filter(later).find(|message| is_request(message) && !values(&message.body).is_empty());
     let first = first.map(|message| (Time(message.sent_ns), message.to.clone()));
-    let is_example = asked.is_empty();
-    let asked = if is_example { first.as_slice() } else { asked };
-    let news = News::follow(all, asked);
-    let mut chosen: Vec<&MessageRecord> = news.chosen.iter().map(|place| &all[*place]).collect();
+    let is_example = operations.is_empty();
+    let operations = if is_example { first.as_slice() } else { operations };
+    let spread = ValueSpread::follow(all, operations);
+    let mut chosen: Vec<&MessageRecord> = spread.chosen.iter().map(|index| &all[*index]).collect();
     if chosen.len() < 3 && is_example {
         chosen = all.iter().filter(later).collect();
     }
-    chosen.truncate(MOST);
+    chosen.truncate(MAX_MESSAGES);
     let mut trace = MessageTrace::default();
-    let labelled = |message: &MessageRecord| (message.clone(), describe::text(&message.body, &news.values));
+    let labelled = |message: &MessageRecord| (message.clone(), describe::text(&message.body, &spread.values));
     trace.messages = chosen.into_iter().map(labelled).collect();
-    trace.explanation = if is_example { Vec::new() } else { describe::story(all, &news) };
+    trace.explanation = if is_example { Vec::new() } else { describe::explain(all, &spread) };
     trace
 }
 
-/// Who learned what from which message.
-struct News {
+/// How the written values spread from node to node.
+struct ValueSpread {
     /// What the operations wrote.
     values: Vec<Value>,
-    /// The places of the messages that matter.
+    /// The indices of the messages that matter.
     chosen: BTreeSet<usize>,
-    /// By party: the message that told it the value first, since it began.
-    told: BTreeMap<String, usize>,
-    /// Messages with the value that were lost while the other did not have it.
+    /// By receiver: the first message that brought it the value since its last start.
+    received: BTreeMap<String, usize>,
+    /// Messages with the value that were lost while the receiver did not have it.
     lost: Vec<usize>,
-    /// The nodes that were asked.
-    asked: Vec<String>,
+    /// The nodes that got the operations.
+    targets: Vec<String>,
 }
 
-impl News {
-    fn follow(all: &[MessageRecord], asked: &[SentOperation]) -> News {
+impl ValueSpread {
+    fn follow(all: &[MessageRecord], operations: &[SentOperation]) -> ValueSpread {
         let mut chosen = BTreeSet::new();
         let mut end = 0;
-        for asked in asked {
-            let Some(request) = request(all, asked, &chosen) else { continue };
+        for operation in operations {
+            let Some(request) = request(all, operation, &chosen) else { continue };
             let reply = reply(all, request);
             end = end.max(all[reply.unwrap_or(request)].sent_ns);
             chosen.extend([Some(request), reply].into_iter().flatten());
         }
-        let mut written: Vec<Value> = chosen.iter().flat_map(|place| values(&all[*place].body)).collect();
+        let mut written: Vec<Value> = chosen.iter().flat_map(|index| values(&all[*index].body)).collect();
         written.dedup();
-        written.truncate(MOST_VALUES);
-        let mut news = News {
+        written.truncate(MAX_VALUES);
+        let mut spread = ValueSpread {
             values: written,
             chosen,
-            told: BTreeMap::new(),
+            received: BTreeMap::new(),
             lost: Vec::new(),
-            asked: asked.iter().map(|(_, node)| node.clone()).collect(),
+            targets: operations.iter().map(|(_, node)| node.clone()).collect(),
         };
-        if !news.values.is_empty() {
-            news.spread(all, end);
+        if !spread.values.is_empty() {
+            spread.replay(all, end);
         }
-        news
+        spread
     }
 
-    /// Goes through the messages as they came, until `end`.
-    fn spread(&mut self, all: &[MessageRecord], end: u64) {
+    /// Replays the messages in order of arrival, until `end`.
+    fn replay(&mut self, all: &[MessageRecord], end: u64) {
         let begin = self.chosen.first().map_or(0, |first| all[*first].sent_ns);
-        let arrives = |place: &usize| all[*place].came_ns.unwrap_or(all[*place].sent_ns);
-        let mut places: Vec<usize> = (0..all.len()).filter(|place| (begin..=end).contains(&arrives(place))).collect();
-        places.sort_by_key(|place| (arrives(place), *place));
-        for place in places {
-            let message = &all[place];
-            if message.body["type"] == "init" && self.told.remove(&message.to).is_some() {
-                // It was killed, and knows only what it had kept.
-                self.chosen.insert(place);
+        let arrives = |index: &usize| all[*index].came_ns.unwrap_or(all[*index].sent_ns);
+        let mut indices: Vec<usize> = (0..all.len()).filter(|index| (begin..=end).contains(&arrives(index))).collect();
+        indices.sort_by_key(|index| (arrives(index), *index));
+        for index in indices {
+            let message = &all[index];
+            if message.body["type"] == "init" && self.received.remove(&message.to).is_some() {
+                // It was restarted, and may have lost the value.
+                self.chosen.insert(index);
             }
-            let tells = self.values.iter().any(|value| mentions(&message.body, value));
-            if !tells || self.told.contains_key(&message.to) || is_client(&message.to) {
+            let has_value = self.values.iter().any(|value| mentions(&message.body, value));
+            if !has_value || self.received.contains_key(&message.to) || is_client(&message.to) {
                 continue;
             }
             if message.came_ns.is_some() {
-                self.told.insert(message.to.clone(), place);
-                self.chosen.insert(place);
+                self.received.insert(message.to.clone(), index);
+                self.chosen.insert(index);
             } else {
-                // Many try again and again.
+                // Only the first loss on a link is drawn, since many nodes retry.
                 let same = |other: &&usize| (&all[**other].from, &all[**other].to) == (&message.from, &message.to);
                 if !self.lost.iter().any(|other| same(&other)) {
-                    self.chosen.insert(place);
+                    self.chosen.insert(index);
                 }
-                self.lost.push(place);
+                self.lost.push(index);
             }
         }
     }
@@ -113,20 +113,20 @@ impl News {
 /// The request that a client sent for this operation.
 fn request(all: &[MessageRecord], (sent, node): &SentOperation, taken: &BTreeSet<usize>) -> Option<usize> {
     let first = all.partition_point(|message| message.sent_ns < sent.nanos());
-    let is_it = |place: &usize| is_request(&all[*place]) && all[*place].to == *node && !taken.contains(place);
+    let is_it = |index: &usize| is_request(&all[*index]) && all[*index].to == *node && !taken.contains(index);
     (first..all.len()).find(is_it)
 }
 
 fn reply(all: &[MessageRecord], request: usize) -> Option<usize> {
-    let asked = &all[request];
-    let is_it = |place: &usize| {
-        let message = &all[*place];
-        message.to == asked.from && message.body["in_reply_to"] == asked.body["msg_id"]
+    let sent = &all[request];
+    let is_it = |index: &usize| {
+        let message = &all[*index];
+        message.to == sent.from && message.body["in_reply_to"] == sent.body["msg_id"]
     };
     (request + 1..all.len()).find(is_it)
 }
 
-/// `c0` is the bench, which greets nodes.
+/// This includes `c0`, which is assize itself.
 fn is_client(name: &str) -> bool {
     name.strip_prefix('c').is_some_and(|number| number.parse::<u32>().is_ok())
 }
@@ -152,7 +152,7 @@ fn values(body: &Value) -> Vec<Value> {
     }
 }
 
-/// Whether a value stands anywhere in a body, but for the numbers of messages.
+/// Whether a value occurs anywhere in a body, apart from message ids.
 fn mentions(body: &Value, value: &Value) -> bool {
     match body {
         Value::Array(items) => items.iter().any(|item| mentions(item, value)),

@@ -1,7 +1,7 @@
-//! The body of a message, with its numbers as the sender wrote them.
+//! The body of a Maelstrom message, with its numbers as the sender wrote them.
 //!
-//! A [`Value`] rounds integers beyond 64 bits and may change the last digit of a float. Nodes, clients
-//! and stores therefore get the text.
+//! A [`Value`] rounds integers beyond 64 bits and may change the last digit of a float. Nodes,
+//! clients and stores therefore get the text.
 
 use std::collections::BTreeMap;
 
@@ -12,21 +12,21 @@ use serde_json::value::RawValue;
 pub(super) type RawFields<'a> = BTreeMap<String, &'a RawValue>;
 
 /// A message body.
-pub(super) struct Body {
+pub(super) struct MessageBody {
     /// JSON without white space and with sorted keys, so that equal values have equal texts.
     pub text: String,
     /// For looking at fields.
     pub value: Value,
 }
 
-impl Body {
+impl MessageBody {
     /// `None` unless it is a JSON object.
-    pub(super) fn parse(json: &str) -> Option<Body> {
+    pub(super) fn parse(json: &str) -> Option<MessageBody> {
         // This also bounds the depth that `write_canonical` recurses to.
         let value = serde_json::from_str::<Value>(json).ok().filter(Value::is_object)?;
         let mut text = String::with_capacity(json.len());
         write_canonical(json.trim(), &mut text).ok()?;
-        Some(Body { text, value })
+        Some(MessageBody { text, value })
     }
 
     /// The text of each field.
@@ -35,9 +35,9 @@ impl Body {
     }
 }
 
-impl From<Value> for Body {
-    fn from(value: Value) -> Body {
-        Body { text: value.to_string(), value }
+impl From<Value> for MessageBody {
+    fn from(value: Value) -> MessageBody {
+        MessageBody { text: value.to_string(), value }
     }
 }
 
@@ -71,9 +71,10 @@ mod tests {
 
     #[test]
     fn numbers_keep_every_digit() {
-        let body =
-            Body::parse(r#"{"z": [1180591620717411303425, 1766686800.1234567], "a": {"y": "\u00e9", "x": 1.0}}"#);
+        let body = MessageBody::parse(
+            r#"{"z": [1180591620717411303425, 1766686800.1234567], "a": {"y": "\u00e9", "x": 1.0}}"#,
+        );
         assert_eq!(body.unwrap().text, r#"{"a":{"x":1.0,"y":"é"},"z":[1180591620717411303425,1766686800.1234567]}"#);
-        assert!(Body::parse("[1]").is_none());
+        assert!(MessageBody::parse("[1]").is_none());
     }
 }

@@ -1,14 +1,15 @@
-//! Whether the replicas of a set or counter have converged, so that a run by the real clock need not
-//! wait any longer for its final reads. The verdict comes from those reads alone.
+//! Detects when the replicas of a set or counter have converged, so that a run by the wall clock
+//! can start its final reads early. The verdict comes from those reads alone.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::MaelstromWorkload;
 use serde_json::Value;
+
+use crate::MaelstromWorkload;
 
 /// What clients have added, and what each node last showed to a probe.
 #[derive(Default)]
-pub(super) struct Convergence {
+pub(super) struct ConvergenceTracker {
     /// Elements or deltas that were acknowledged.
     added: Vec<i64>,
     /// Additions without an acknowledgement: they may still take effect.
@@ -17,11 +18,11 @@ pub(super) struct Convergence {
     shown: BTreeMap<usize, BTreeSet<i64>>,
 }
 
-impl Convergence {
+impl ConvergenceTracker {
     /// Whether a workload has replicas that may be late, and a `read` of their whole state.
-    pub(super) fn applies_to(dialect: MaelstromWorkload) -> bool {
+    pub(super) fn applies_to(workload: MaelstromWorkload) -> bool {
         matches!(
-            dialect,
+            workload,
             MaelstromWorkload::Broadcast
                 | MaelstromWorkload::GSet
                 | MaelstromWorkload::GCounter
@@ -48,8 +49,8 @@ impl Convergence {
     }
 
     /// Whether all nodes show exactly what was added, and nothing more can arrive.
-    pub(super) fn is_reached(&self, dialect: MaelstromWorkload, nodes: usize) -> bool {
-        let expected: BTreeSet<i64> = match dialect {
+    pub(super) fn is_reached(&self, workload: MaelstromWorkload, nodes: usize) -> bool {
+        let expected: BTreeSet<i64> = match workload {
             MaelstromWorkload::GCounter | MaelstromWorkload::PnCounter => {
                 [self.added.iter().fold(0, |sum: i64, it| sum.wrapping_add(*it))].into()
             }
@@ -71,7 +72,7 @@ mod tests {
 
     #[test]
     fn replicas_have_converged_when_all_show_every_addition() {
-        let mut convergence = Convergence::default();
+        let mut convergence = ConvergenceTracker::default();
         for add in [2, 3].map(|delta| json!({ "type": "add", "delta": delta })) {
             convergence.sent(&add);
             convergence.answered(&add, &json!({ "type": "add_ok" }));

@@ -1,12 +1,12 @@
-//! The shape of every reply to a client, as Maelstrom's schemas define it.
+//! Validates the shape of every reply to a client, as Maelstrom's schemas define it.
 //!
 //! Where Maelstrom allows any value, only integers are allowed here, because clients write nothing
 //! else. A transaction must come back with the steps that it was sent with.
 
-use crate::MaelstromWorkload;
 use serde_json::Value;
 
 use super::short;
+use crate::MaelstromWorkload;
 
 /// In the text of a problem, the offending value follows this.
 pub(super) const FOUND: &str = ", but is ";
@@ -20,9 +20,9 @@ struct Payload {
     fits: fn(&Value, &Value) -> bool,
 }
 
-fn payload(dialect: MaelstromWorkload, request_type: &str) -> Option<Payload> {
+fn payload(workload: MaelstromWorkload, request_type: &str) -> Option<Payload> {
     let payload = |name, expected, fits| Some(Payload { name, expected, fits });
-    match (dialect, request_type) {
+    match (workload, request_type) {
         (_, "echo") => payload("echo", "the text of the request", |echo, request| *echo == request["echo"]),
         (_, "generate") => payload("id", "any value", |_, _| true),
         (MaelstromWorkload::Broadcast, "read") => {
@@ -57,7 +57,7 @@ fn payload(dialect: MaelstromWorkload, request_type: &str) -> Option<Payload> {
 }
 
 /// What is wrong with a reply, in words that follow the name of a node.
-pub(super) fn check(dialect: MaelstromWorkload, request: &Value, reply: &Value) -> Result<(), String> {
+pub(super) fn check(workload: MaelstromWorkload, request: &Value, reply: &Value) -> Result<(), String> {
     let [request_type, reply_type] = [request, reply].map(|body| body["type"].as_str().unwrap_or_default());
     // An error may carry anything.
     if reply_type == "error" {
@@ -69,7 +69,7 @@ pub(super) fn check(dialect: MaelstromWorkload, request: &Value, reply: &Value) 
             short(reply_type)
         ));
     }
-    let payload = payload(dialect, request_type);
+    let payload = payload(workload, request_type);
     if let Some(Payload { name, expected, fits }) = payload {
         let Some(value) = reply.get(name) else {
             return Err(format!("answered with `{reply_type}` that lacks `{name}` ({expected})"));
@@ -165,16 +165,16 @@ mod tests {
             (Kafka, typed("poll"), "msgs", json!([{}, { "0": [[0, 7]], "1": null }]), json!([null, [], { "0": [7] }])),
             (Kafka, typed("list_committed_offsets"), "offsets", json!([{ "0": 4 }]), json!(["none", { "0": "4" }])),
         ];
-        for (dialect, request, field, right, wrong) in table {
+        for (workload, request, field, right, wrong) in table {
             let reply_type = format!("{}_ok", request["type"].as_str().unwrap());
-            let checked = |value: &Value| check(dialect, &request, &json!({ "type": reply_type, field: value }));
+            let checked = |value: &Value| check(workload, &request, &json!({ "type": reply_type, field: value }));
             for value in right.as_array().unwrap() {
                 assert_eq!(checked(value), Ok(()));
             }
             for value in wrong.as_array().unwrap() {
                 assert!(checked(value).is_err_and(|problem| problem.contains(field)), "{request}: {value}");
             }
-            assert!(check(dialect, &request, &typed(&reply_type)).is_err_and(|problem| problem.contains("lacks")));
+            assert!(check(workload, &request, &typed(&reply_type)).is_err_and(|problem| problem.contains("lacks")));
         }
     }
 }

@@ -1,22 +1,23 @@
-//! The services that nodes may ask: stores of different strength, and a source of timestamps.
+//! Maelstrom's built-in services, which nodes may call: three key-value stores with different
+//! consistency, and a timestamp oracle.
 
 use std::collections::BTreeMap;
 
 use base::Rng;
 use serde_json::json;
 
-use super::body::Body;
+use super::body::MessageBody;
 
 /// Which service.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Service {
     /// A linearizable store.
     LinKv,
-    /// A sequentially consistent one.
+    /// A sequentially consistent store.
     SeqKv,
-    /// One whose replicas forget writes: the last one wins.
+    /// A last-write-wins store with two replicas.
     LwwKv,
-    /// Numbers that only grow.
+    /// A linearizable timestamp oracle.
     LinTso,
 }
 
@@ -34,33 +35,33 @@ impl Service {
 }
 
 /// How many states back a sequentially consistent read may see.
-const STATES: u64 = 32;
+const MAX_STALE_STATES: u64 = 32;
 
-/// All of them. Keys and values are JSON texts.
+/// The state of all services. Keys and values are JSON texts.
 pub(super) struct Services {
     rng: Rng,
     linear: BTreeMap<String, String>,
-    /// By key: the values that it had, and from which state on. The last one holds.
+    /// By key: its versions, each with the number of the state that introduced it, oldest first.
     sequential: BTreeMap<String, Vec<(u64, String)>>,
     state: u64,
     /// By client, the latest state that it has seen.
     seen: BTreeMap<String, u64>,
-    /// Two replicas: by key, when it was written and what.
-    replicas: [Replica; 2],
+    /// The replicas of `lww-kv`.
+    replicas: [LwwReplica; 2],
     timestamp: u64,
 }
 
-/// A replica that takes the later of two writes, by a clock that counts what it has seen.
+/// A replica that keeps the later of two writes, by a Lamport clock.
 #[derive(Default)]
-struct Replica {
+struct LwwReplica {
     clock: u64,
     values: BTreeMap<String, (u64, String)>,
     /// Keys written here since the other replica last learned from this one.
     unshared: Vec<String>,
 }
 
-impl Replica {
-    fn learn(&mut self, other: &mut Replica) {
+impl LwwReplica {
+    fn learn(&mut self, other: &mut LwwReplica) {
         self.clock = self.clock.max(other.clock);
         for key in other.unshared.drain(..) {
             let theirs = &other.values[&key];
@@ -71,27 +72,37 @@ impl Replica {
     }
 }
 
-/// What a store is asked.
-enum Wish<'a> {
+/// A request to a store.
+enum StoreRequest<'a> {
     Read,
     Write(&'a str),
     Cas { from: &'a str, to: &'a str, create: bool },
 }
 
-/// A refusal: its number and why.
-type Refusal = (u32, String);
+/// What a successful request does: it returns a value, or writes one.
+enum StoreEffect {
+    Found(String),
+    Write(String),
+}
 
-impl Wish<'_> {
-    /// What comes of it where the key holds this: an answer, or the new value.
-    fn weigh(&self, key: &str, found: Option<&String>) -> Result<Result<String, String>, Refusal> {
+/// Maelstrom's error code, and a text.
+type ServiceError = (u32, String);
+
+impl StoreRequest<'_> {
+    /// Evaluates the request against the key's current value.
+    fn evaluate(&self, key: &str, found: Option<&String>) -> Result<StoreEffect, ServiceError> {
         let missing = || (20, format!("key {key} does not exist"));
         match (self, found) {
-            (Wish::Read, found) => found.cloned().map(Ok).ok_or_else(missing),
-            (Wish::Write(value), _) => Ok(Err(value.to_string())),
-            (Wish::Cas { to, create: true, .. }, None) => Ok(Err(to.to_string())),
-            (Wish::Cas { .. }, None) => Err(missing()),
-            (Wish::Cas { from, to, .. }, Some(found)) if found == from => Ok(Err(to.to_string())),
-            (Wish::Cas { from, .. }, Some(found)) => Err((22, format!("expected {from}, but key {key} has {found}"))),
+            (StoreRequest::Read, found) => found.cloned().map(StoreEffect::Found).ok_or_else(missing),
+            (StoreRequest::Write(value), _) => Ok(StoreEffect::Write(value.to_string())),
+            (StoreRequest::Cas { to, create: true, .. }, None) => Ok(StoreEffect::Write(to.to_string())),
+            (StoreRequest::Cas { .. }, None) => Err(missing()),
+            (StoreRequest::Cas { from, to, .. }, Some(found)) if found == from => {
+                Ok(StoreEffect::Write(to.to_string()))
+            }
+            (StoreRequest::Cas { from, .. }, Some(found)) => {
+                Err((22, format!("expected {from}, but key {key} has {found}")))
+            }
         }
     }
 }
@@ -110,7 +121,7 @@ impl Services {
     }
 
     /// The body of the reply.
-    pub(super) fn answer(&mut self, service: Service, asker: &str, request: &Body) -> Body {
+    pub(super) fn answer(&mut self, service: Service, caller: &str, request: &MessageBody) -> MessageBody {
         let kind = request.value["type"].as_str().unwrap_or_default();
         let fields = request.fields();
         let field = |name: &str| fields.get(name).map_or("null", |value| value.get());
@@ -120,38 +131,38 @@ impl Services {
                 Ok(format!(r#""type":"ts_ok","ts":{}"#, self.timestamp - 1))
             }
             (Service::LinTso, _) => Err((10, format!("lin-tso does not know `{kind}`"))),
-            _ => self.store(service, asker, kind, &field),
+            _ => self.store(service, caller, kind, &field),
         };
         let reply =
             outcome.unwrap_or_else(|(code, text)| format!(r#""type":"error","code":{code},"text":{}"#, json!(text)));
         let reply = format!(r#"{{{reply},"in_reply_to":{}}}"#, field("msg_id"));
-        Body::parse(&reply).expect("it is made of JSON that was parsed")
+        MessageBody::parse(&reply).expect("it is made of JSON that was parsed")
     }
 
     /// The fields of a store's reply.
     fn store<'a>(
         &mut self,
         service: Service,
-        asker: &str,
+        caller: &str,
         kind: &str,
         field: &dyn Fn(&str) -> &'a str,
-    ) -> Result<String, Refusal> {
-        let wish = match kind {
-            "read" => Wish::Read,
-            "write" => Wish::Write(field("value")),
+    ) -> Result<String, ServiceError> {
+        let request = match kind {
+            "read" => StoreRequest::Read,
+            "write" => StoreRequest::Write(field("value")),
             "cas" => {
                 let create = !matches!(field("create_if_not_exists"), "null" | "false") && service != Service::LwwKv;
-                Wish::Cas { from: field("from"), to: field("to"), create }
+                StoreRequest::Cas { from: field("from"), to: field("to"), create }
             }
             _ => return Err((10, format!("{} does not know `{kind}`", service.name()))),
         };
         let key = field("key").to_string();
         let found = match service {
-            Service::SeqKv => self.sequential(asker, &key, &wish)?,
-            Service::LwwKv => self.last_wins(&key, &wish)?,
-            _ => match wish.weigh(&key, self.linear.get(&key))? {
-                Ok(found) => Some(found),
-                Err(new) => {
+            Service::SeqKv => self.sequential(caller, &key, &request)?,
+            Service::LwwKv => self.last_wins(&key, &request)?,
+            _ => match request.evaluate(&key, self.linear.get(&key))? {
+                StoreEffect::Found(found) => Some(found),
+                StoreEffect::Write(new) => {
                     self.linear.insert(key, new);
                     None
                 }
@@ -163,41 +174,48 @@ impl Services {
         })
     }
 
-    /// What changes nothing may see any state that its client has not left behind, also a write of
-    /// what is there; a change needs the newest.
-    fn sequential(&mut self, asker: &str, key: &str, wish: &Wish<'_>) -> Result<Option<String>, Refusal> {
-        let seen = self.seen.get(asker).copied().unwrap_or(0).max(self.state.saturating_sub(STATES - 1));
+    /// A request without effect (which includes writing the current value) may see any state since
+    /// the client's last. A change applies to the newest state.
+    fn sequential(
+        &mut self,
+        caller: &str,
+        key: &str,
+        request: &StoreRequest<'_>,
+    ) -> Result<Option<String>, ServiceError> {
+        let seen = self.seen.get(caller).copied().unwrap_or(0).max(self.state.saturating_sub(MAX_STALE_STATES - 1));
         let at = self.rng.within(seen..=self.state);
         let versions = self.sequential.entry(key.to_string()).or_default();
         let then = versions.iter().rev().find(|(since, _)| *since <= at).map(|(_, value)| value);
-        let outcome = wish.weigh(key, then);
-        let changes = matches!(&outcome, Ok(Err(new)) if Some(new) != then);
+        let outcome = request.evaluate(key, then);
+        let changes = matches!(&outcome, Ok(StoreEffect::Write(new)) if Some(new) != then);
         if !changes {
-            self.seen.insert(asker.to_string(), at);
-            return outcome.map(Result::ok);
+            self.seen.insert(caller.to_string(), at);
+            return outcome.map(|effect| if let StoreEffect::Found(found) = effect { Some(found) } else { None });
         }
-        self.seen.insert(asker.to_string(), self.state);
-        let Err(new) = wish.weigh(key, versions.last().map(|(_, value)| value))? else { return Ok(None) };
+        self.seen.insert(caller.to_string(), self.state);
+        let StoreEffect::Write(new) = request.evaluate(key, versions.last().map(|(_, value)| value))? else {
+            return Ok(None);
+        };
         self.state += 1;
-        self.seen.insert(asker.to_string(), self.state);
+        self.seen.insert(caller.to_string(), self.state);
         versions.push((self.state, new));
         // Older ones cannot be seen any more.
-        let oldest = self.state.saturating_sub(STATES);
+        let oldest = self.state.saturating_sub(MAX_STALE_STATES);
         let gone = versions.iter().rposition(|(since, _)| *since <= oldest).unwrap_or(0);
         versions.drain(..gone);
         Ok(None)
     }
 
-    /// One of two replicas answers, which now and then learn from each other.
-    fn last_wins(&mut self, key: &str, wish: &Wish<'_>) -> Result<Option<String>, Refusal> {
-        let [from, to, asked] = [0; 3].map(|_| self.rng.below(2) as usize);
+    /// A random replica answers, after a random exchange between the replicas.
+    fn last_wins(&mut self, key: &str, request: &StoreRequest<'_>) -> Result<Option<String>, ServiceError> {
+        let [from, to, chosen] = [0; 3].map(|_| self.rng.below(2) as usize);
         if let Ok([from, to]) = self.replicas.get_disjoint_mut([from, to]) {
             to.learn(from);
         }
-        let replica = &mut self.replicas[asked];
-        match wish.weigh(key, replica.values.get(key).map(|(_, value)| value))? {
-            Ok(found) => Ok(Some(found)),
-            Err(new) => {
+        let replica = &mut self.replicas[chosen];
+        match request.evaluate(key, replica.values.get(key).map(|(_, value)| value))? {
+            StoreEffect::Found(found) => Ok(Some(found)),
+            StoreEffect::Write(new) => {
                 replica.clock += 1;
                 replica.values.insert(key.to_string(), (replica.clock, new));
                 replica.unshared.push(key.to_string());

@@ -1,17 +1,18 @@
-//! How many requests succeeded. As in Maelstrom, every type of request must succeed at least once,
-//! and availability is the share of successes among the requests that were sent.
+//! Counts the requests that succeeded. As in Maelstrom, every type of request must succeed at least
+//! once, and availability is the share of successes among the requests that were sent.
 
 use std::collections::BTreeMap;
 
-use crate::MaelstromWorkload;
 use serde_json::Value;
 
-/// Fewer requests than these say nothing: a fault may have met them all.
-const FEW: u64 = 5;
+use crate::MaelstromWorkload;
+
+/// Fewer failures than this prove nothing, since one fault may have caused them all.
+const MIN_REQUESTS: u64 = 5;
 
 /// Counts by type of request, then by node.
 #[derive(Default)]
-pub(super) struct Success(BTreeMap<String, BTreeMap<usize, RequestCounts>>);
+pub(super) struct SuccessCounts(BTreeMap<String, BTreeMap<usize, RequestCounts>>);
 
 #[derive(Clone, Copy, Default)]
 struct RequestCounts {
@@ -19,19 +20,19 @@ struct RequestCounts {
     succeeded: u64,
 }
 
-impl Success {
+impl SuccessCounts {
     pub(super) fn sent(&mut self, node: usize, request: &Value) {
         self.counts(node, request).sent += 1;
     }
 
     /// A reply came in time to a request that was sent to this node.
-    pub(super) fn answered(&mut self, dialect: MaelstromWorkload, node: usize, request: &Value, reply: &Value) {
+    pub(super) fn answered(&mut self, workload: MaelstromWorkload, node: usize, request: &Value, reply: &Value) {
         // That a register is missing, or holds another value, is a result.
         let code = reply["code"].as_i64().or(reply["error"].as_i64());
         let is_result =
             matches!((request["type"].as_str(), code), (Some("read"), Some(20)) | (Some("cas"), Some(20 | 22)));
         self.counts(node, request).succeeded +=
-            u64::from(reply["type"] != "error" || (dialect == MaelstromWorkload::LinKv && is_result));
+            u64::from(reply["type"] != "error" || (workload == MaelstromWorkload::LinKv && is_result));
     }
 
     fn counts(&mut self, node: usize, request: &Value) -> &mut RequestCounts {
@@ -44,7 +45,7 @@ impl Success {
         self.0.iter().filter_map(|(name, by_node)| {
             let RequestCounts { sent, succeeded } = total(by_node.values());
             let text = format!("never answered `{name}` with `{name}_ok`, nor did any other node, in {sent} requests");
-            (succeeded == 0 && sent >= FEW).then_some((*by_node.keys().next()?, text))
+            (succeeded == 0 && sent >= MIN_REQUESTS).then_some((*by_node.keys().next()?, text))
         })
     }
 
@@ -89,14 +90,14 @@ mod tests {
     use super::*;
 
     /// Five reads on node 1 that end with this error, and five additions on node 0 that succeed.
-    fn reads_fail(dialect: MaelstromWorkload, code: i64) -> Success {
-        let mut success = Success::default();
+    fn reads_fail(workload: MaelstromWorkload, code: i64) -> SuccessCounts {
+        let mut success = SuccessCounts::default();
         let [read, add] = ["read", "add"].map(|name| json!({ "type": name }));
-        for _ in 0..FEW {
+        for _ in 0..MIN_REQUESTS {
             success.sent(1, &read);
             success.sent(0, &add);
-            success.answered(dialect, 1, &read, &json!({ "type": "error", "code": code }));
-            success.answered(dialect, 0, &add, &json!({ "type": "add_ok" }));
+            success.answered(workload, 1, &read, &json!({ "type": "error", "code": code }));
+            success.answered(workload, 0, &add, &json!({ "type": "add_ok" }));
         }
         success
     }

@@ -1,8 +1,10 @@
+//! Tests of the router and its services, with the test in the role of the nodes.
+
 use super::*;
 
-fn speech(dialect: MaelstromWorkload) -> NetworkSettings {
+fn settings(workload: MaelstromWorkload) -> NetworkSettings {
     NetworkSettings {
-        dialect,
+        dialect: workload,
         latency: Duration::from_millis(100),
         spread: LatencyDistribution::Constant,
         names: vec!["n1".into(), "n2".into()],
@@ -15,9 +17,9 @@ fn at(ms: u64) -> Time {
     Time::ZERO + Duration::from_millis(ms)
 }
 
-/// Two nodes that have been greeted.
-fn router(dialect: MaelstromWorkload) -> MaelstromRouter {
-    let mut router = MaelstromRouter::new(&speech(dialect), Some(1.0), Duration::from_secs(5), Seed(1));
+/// Two nodes that have completed the handshake.
+fn router(workload: MaelstromWorkload) -> MaelstromRouter {
+    let mut router = MaelstromRouter::new(&settings(workload), Some(1.0), Duration::from_secs(5), Seed(1));
     for node in 0..2 {
         router.node_started(at(0), node);
         assert!(router.deliver(at(0))[0].1.contains("\"node_ids\":[\"n1\",\"n2\"]"));
@@ -33,50 +35,57 @@ fn router(dialect: MaelstromWorkload) -> MaelstromRouter {
     router
 }
 
-fn say(router: &mut MaelstromRouter, now: Time, node: usize, dest: &str, body: &str) {
+fn node_sends(router: &mut MaelstromRouter, now: Time, node: usize, dest: &str, body: &str) {
     router.node_output(now, node, format!("{{\"src\":\"n1\",\"dest\":\"{dest}\",\"body\":{body}}}\n").as_bytes());
 }
 
 #[test]
-fn clients_are_near_and_nodes_far() {
+fn only_messages_between_nodes_have_latency() {
     let mut router = router(MaelstromWorkload::Broadcast);
     router.client_request(at(1), 7, 0, r#"{"type":"read","msg_id":3}"#);
     let lines = router.deliver(at(1));
     assert!(lines[0].1.contains(r#""src":"c8""#), "{lines:?}");
-    say(&mut router, at(1), 0, "c8", r#"{"type":"read_ok","messages":[],"in_reply_to":3}"#);
-    say(&mut router, at(1), 0, "n2", r#"{"type":"gossip"}"#);
+    node_sends(&mut router, at(1), 0, "c8", r#"{"type":"read_ok","messages":[],"in_reply_to":3}"#);
+    node_sends(&mut router, at(1), 0, "n2", r#"{"type":"gossip"}"#);
     assert!(router.deliver(at(1)).is_empty());
     assert_eq!(router.take_replies(), [(7, "{\"in_reply_to\":3,\"messages\":[],\"type\":\"read_ok\"}\n".to_string())]);
     assert_eq!(router.next_delivery(), Some(at(101)));
     assert_eq!(router.deliver(at(101))[0].0, 1);
-    assert_eq!(router.tally.nodes, 1);
+    assert_eq!(router.message_counts.nodes, 1);
 }
 
 #[test]
 fn a_cut_link_loses_what_arrives_while_it_is_cut() {
     let mut router = router(MaelstromWorkload::Broadcast);
-    say(&mut router, at(0), 0, "n2", r#"{"type":"a"}"#);
+    node_sends(&mut router, at(0), 0, "n2", r#"{"type":"a"}"#);
     router.set_link(0, 1, LinkRule::CUT);
     assert!(router.deliver(at(100)).is_empty());
-    say(&mut router, at(100), 0, "n2", r#"{"type":"b"}"#);
+    node_sends(&mut router, at(100), 0, "n2", r#"{"type":"b"}"#);
     router.set_link(0, 1, LinkRule::CLEAR);
     assert!(router.deliver(at(200))[0].1.contains("\"b\""));
     assert_eq!((router.counters(0, 1).dropped, router.counters(0, 1).forwarded), (1, 1));
 }
 
 #[test]
-fn what_a_node_does_wrong_is_told_once_with_the_way_out() {
+fn a_violation_is_reported_once_with_a_hint() {
     let mut router = router(MaelstromWorkload::Echo);
     router.node_output(at(0), 0, b"starting 1...\nstarting 2...\n");
-    say(&mut router, at(0), 1, "n9", "{}");
+    node_sends(&mut router, at(0), 1, "n9", "{}");
     router.client_request(at(0), 0, 0, r#"{"type":"echo","echo":"hello","msg_id":5}"#);
     router.deliver(at(0));
-    say(&mut router, at(0), 0, "c1", r#"{"type":"echo_ok","echo":"hullo","in_reply_to":5}"#);
+    node_sends(&mut router, at(0), 0, "c1", r#"{"type":"echo_ok","echo":"hullo","in_reply_to":5}"#);
     router.deliver(at(0));
-    let told: Vec<String> = router.breaches.iter().map(|it| format!("{} {}x {}", it.node, it.times, it.text)).collect();
-    assert!(told[0].starts_with("n1 2x printed `starting 1...`") && told[0].contains("standard error"), "{told:?}");
-    assert_eq!(told[1], "n2 1x wrote to \"n9\", and nobody is called so; the nodes are n1 to n2");
-    assert_eq!(told[2], "n1 1x answered with `echo_ok` whose `echo` must be the text of the request, but is \"hullo\"");
+    let reported: Vec<String> =
+        router.violations.iter().map(|it| format!("{} {}x {}", it.node, it.times, it.text)).collect();
+    assert!(
+        reported[0].starts_with("n1 2x printed `starting 1...`") && reported[0].contains("standard error"),
+        "{reported:?}"
+    );
+    assert_eq!(reported[1], "n2 1x wrote to \"n9\", which does not exist; the nodes are n1 to n2");
+    assert_eq!(
+        reported[2],
+        "n1 1x answered with `echo_ok` whose `echo` must be the text of the request, but is \"hullo\""
+    );
     assert!(router.take_replies()[0].1.contains(r#""type":"error""#), "the client does not see it");
 }
 
@@ -84,7 +93,7 @@ fn what_a_node_does_wrong_is_told_once_with_the_way_out() {
 fn a_reply_after_the_timeout_is_no_success() {
     let mut router = router(MaelstromWorkload::UniqueIds);
     router.client_request(at(0), 0, 1, r#"{"type":"generate","msg_id":1}"#);
-    say(&mut router, at(5_001), 1, "c1", r#"{"type":"generate_ok","id":1,"in_reply_to":1}"#);
+    node_sends(&mut router, at(5_001), 1, "c1", r#"{"type":"generate_ok","id":1,"in_reply_to":1}"#);
     router.deliver(at(5_001));
     assert!(router.take_replies().is_empty());
     let (node, text) = &router.violations()[0];
@@ -92,9 +101,10 @@ fn a_reply_after_the_timeout_is_no_success() {
 }
 
 #[test]
-fn envelopes_and_greetings_are_checked() {
+fn envelopes_and_handshakes_are_checked() {
     let first_problem = |line: &str| {
-        let mut router = MaelstromRouter::new(&speech(MaelstromWorkload::Echo), None, Duration::from_secs(5), Seed(1));
+        let mut router =
+            MaelstromRouter::new(&settings(MaelstromWorkload::Echo), None, Duration::from_secs(5), Seed(1));
         router.node_started(at(0), 0);
         router.node_output(at(0), 0, format!("{line}\n").as_bytes());
         router.deliver(at(0));
@@ -118,7 +128,7 @@ fn output_without_end_ends_the_run() {
 #[test]
 fn the_replicas_of_lww_kv_lag_and_converge() {
     let mut services = Services::new(Seed(1).rng());
-    let mut request = |body: String| services.answer(Service::LwwKv, "n1", &Body::parse(&body).unwrap()).value;
+    let mut request = |body: String| services.answer(Service::LwwKv, "n1", &MessageBody::parse(&body).unwrap()).value;
     let read = |key| format!(r#"{{"type":"read","key":{key}}}"#);
     let mut missed = 0;
     for key in 0..100 {
@@ -132,7 +142,7 @@ fn the_replicas_of_lww_kv_lag_and_converge() {
 #[test]
 fn stores_keep_large_integers_apart() {
     let mut services = Services::new(Seed(1).rng());
-    let mut request = |body: &str| services.answer(Service::LinKv, "n1", &Body::parse(body).unwrap()).text;
+    let mut request = |body: &str| services.answer(Service::LinKv, "n1", &MessageBody::parse(body).unwrap()).text;
     request(r#"{"type":"write","key":1,"value":1180591620717411303425}"#);
     assert!(request(r#"{"type":"cas","key":1,"from":1180591620717411303426,"to":0}"#).contains(r#""code":22"#));
     assert!(request(r#"{"type":"read","key":1}"#).contains(r#""value":1180591620717411303425"#));
@@ -141,23 +151,23 @@ fn stores_keep_large_integers_apart() {
 #[test]
 fn services_answer_as_strongly_as_they_are_called() {
     let mut services = Services::new(Seed(1).rng());
-    let mut ask = |service, asker: &str, body: &str| {
-        let reply = services.answer(service, asker, &Body::parse(body).unwrap()).value;
+    let mut call = |service, caller: &str, body: &str| {
+        let reply = services.answer(service, caller, &MessageBody::parse(body).unwrap()).value;
         reply["value"].as_i64().or(reply["code"].as_i64()).or(reply["ts"].as_i64()).unwrap_or(-1)
     };
-    assert_eq!(ask(Service::LinKv, "n1", r#"{"type":"read","key":"a"}"#), 20);
+    assert_eq!(call(Service::LinKv, "n1", r#"{"type":"read","key":"a"}"#), 20);
     assert_eq!(
-        ask(Service::LinKv, "n1", r#"{"type":"cas","key":"a","from":0,"to":1,"create_if_not_exists":true}"#),
+        call(Service::LinKv, "n1", r#"{"type":"cas","key":"a","from":0,"to":1,"create_if_not_exists":true}"#),
         -1
     );
-    assert_eq!(ask(Service::LinKv, "n2", r#"{"type":"cas","key":"a","from":0,"to":2}"#), 22);
-    assert_eq!(ask(Service::LinKv, "n2", r#"{"type":"read","key":"a"}"#), 1);
-    assert_eq!([0, 1].map(|_| ask(Service::LinTso, "n1", r#"{"type":"ts"}"#)), [0, 1]);
+    assert_eq!(call(Service::LinKv, "n2", r#"{"type":"cas","key":"a","from":0,"to":2}"#), 22);
+    assert_eq!(call(Service::LinKv, "n2", r#"{"type":"read","key":"a"}"#), 1);
+    assert_eq!([0, 1].map(|_| call(Service::LinTso, "n1", r#"{"type":"ts"}"#)), [0, 1]);
     let (mut stale, mut back) = (0, 0);
     for value in 0..300 {
-        ask(Service::SeqKv, "writer", &format!(r#"{{"type":"write","key":1,"value":{value}}}"#));
-        assert_eq!(ask(Service::SeqKv, "writer", r#"{"type":"read","key":1}"#), value, "who wrote it sees it");
-        let found = ask(Service::SeqKv, "reader", r#"{"type":"read","key":1}"#);
+        call(Service::SeqKv, "writer", &format!(r#"{{"type":"write","key":1,"value":{value}}}"#));
+        assert_eq!(call(Service::SeqKv, "writer", r#"{"type":"read","key":1}"#), value, "who wrote it sees it");
+        let found = call(Service::SeqKv, "reader", r#"{"type":"read","key":1}"#);
         if found != 20 {
             assert!(found >= back, "{found} after {back}");
             back = found;

@@ -1,9 +1,11 @@
+//! Tests of the selection and description of messages around a counterexample.
+
 use serde_json::json;
 
 use super::*;
 
 /// `from to sent came body`; came `-`: lost.
-fn post(text: &str) -> Vec<MessageRecord> {
+fn parse_log(text: &str) -> Vec<MessageRecord> {
     let line = |line: &str| {
         let mut words = line.trim().splitn(5, ' ');
         let mut word = || words.next().unwrap();
@@ -23,7 +25,7 @@ fn post(text: &str) -> Vec<MessageRecord> {
 
 #[test]
 fn a_lost_value_is_followed_to_where_it_was_lost() {
-    let all = post(
+    let all = parse_log(
         r#"c1 n0 10 10 {"type":"broadcast","message":17,"msg_id":1}
            n0 c1 10 10 {"type":"broadcast_ok","in_reply_to":1}
            n0 n1 10 110 {"type":"gossip","seen":[16,17]}
@@ -34,8 +36,8 @@ fn a_lost_value_is_followed_to_where_it_was_lost() {
            c3 n2 900 900 {"type":"read","msg_id":4}
            n2 c3 900 900 {"type":"read_ok","in_reply_to":4,"messages":[16,18]}"#,
     );
-    let asked = [(10, "n0"), (900, "n2")].map(|(ms, node)| (Time(ms * 1_000_000), node.to_string()));
-    let shown = choose(&all, &asked, 0);
+    let operations = [(10, "n0"), (900, "n2")].map(|(ms, node)| (Time(ms * 1_000_000), node.to_string()));
+    let shown = choose(&all, &operations, 0);
     let drawn: Vec<String> =
         shown.messages.iter().map(|(it, label)| format!("{} {} {label}", it.from, it.to)).collect();
     assert_eq!(

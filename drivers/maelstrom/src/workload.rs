@@ -1,13 +1,14 @@
-//! Operations as Maelstrom's requests, and its replies as answers.
+//! Translates operations into the requests of Maelstrom's workloads, and their replies into
+//! completions.
 
 use history::{Answer, Completion, Datum, ErrorKind, Function, Invocation, NIL};
 
-/// A workload of Maelstrom: which requests its nodes know.
+/// A Maelstrom workload, which defines the requests that nodes must serve.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum MaelstromWorkload {
-    /// A text comes back.
+    /// Nodes echo a text.
     Echo,
-    /// Ids are given out.
+    /// Nodes generate unique ids.
     UniqueIds,
     /// A message reaches every node.
     Broadcast,
@@ -44,10 +45,10 @@ impl MaelstromWorkload {
 
     /// Maelstrom's name.
     pub fn name(self) -> &'static str {
-        MaelstromWorkload::NAMES.iter().find(|(_, dialect)| *dialect == self).map_or("", |(name, _)| name)
+        MaelstromWorkload::NAMES.iter().find(|(_, workload)| *workload == self).map_or("", |(name, _)| name)
     }
 
-    /// The workload (`workload.kind`) that asks for it.
+    /// The `workload.kind` that generates its operations.
     pub fn workload(self) -> &'static str {
         match self {
             MaelstromWorkload::Echo | MaelstromWorkload::UniqueIds => "unique-ids",
@@ -73,14 +74,14 @@ impl MaelstromWorkload {
         }
     }
 
-    /// The fields of the request beside `msg_id`; `None` if nodes of this dialect do not know such
-    /// an operation, or it cannot succeed. No two requests have the same client and number.
+    /// The fields of the request other than `msg_id`; `None` if this workload has no such
+    /// operation, or it cannot succeed. The pair of client and number is unique to the request.
     pub(super) fn request(
         self,
-        asked: &Invocation,
+        invocation: &Invocation,
         (client, number): (u32, i64),
     ) -> Option<Vec<(&'static str, Datum)>> {
-        let (function, value) = (asked.request.function, asked.value());
+        let (function, value) = (invocation.request.function, invocation.value());
         let kind = |name: &str| ("type", Datum::from(name));
         Some(match (self, function) {
             (MaelstromWorkload::Echo, Function::Generate) => {
@@ -93,15 +94,15 @@ impl MaelstromWorkload {
             (MaelstromWorkload::GCounter | MaelstromWorkload::PnCounter, Function::Add) => {
                 vec![kind("add"), ("delta", value)]
             }
-            (MaelstromWorkload::LinKv, Function::Read) => vec![kind("read"), ("key", asked.request.key.into())],
+            (MaelstromWorkload::LinKv, Function::Read) => vec![kind("read"), ("key", invocation.request.key.into())],
             (MaelstromWorkload::LinKv, Function::Write) => {
-                vec![kind("write"), ("key", asked.request.key.into()), ("value", value)]
+                vec![kind("write"), ("key", invocation.request.key.into()), ("value", value)]
             }
-            // There is no way to ask for the first write.
-            (MaelstromWorkload::LinKv, Function::Cas) if asked.request.expected == NIL => return None,
+            // Maelstrom has no compare-and-set for a key that does not exist yet.
+            (MaelstromWorkload::LinKv, Function::Cas) if invocation.request.expected == NIL => return None,
             (MaelstromWorkload::LinKv, Function::Cas) => {
                 let [from, to] = [0, 1].map(|place| value.items().get(place).cloned().unwrap_or_default());
-                vec![kind("cas"), ("key", asked.request.key.into()), ("from", from), ("to", to)]
+                vec![kind("cas"), ("key", invocation.request.key.into()), ("from", from), ("to", to)]
             }
             (_, Function::Read) => vec![kind("read")],
             (MaelstromWorkload::TxnListAppend | MaelstromWorkload::TxnRwRegister, Function::Txn) => {
@@ -109,45 +110,45 @@ impl MaelstromWorkload {
             }
             (MaelstromWorkload::Kafka, Function::Send) => {
                 let [log, value] = [1, 2].map(|place| value.items().first()?.items().get(place).cloned());
-                vec![kind("send"), ("key", named(&log?)), ("msg", value?)]
+                vec![kind("send"), ("key", log_name(&log?)), ("msg", value?)]
             }
             (MaelstromWorkload::Kafka, Function::Poll) => {
                 let positions = value.items().first()?.items().get(1)?.clone();
-                let from = positions.pairs().iter().map(|(log, at)| (named(log), at.clone()));
+                let from = positions.pairs().iter().map(|(log, at)| (log_name(log), at.clone()));
                 vec![kind("poll"), ("offsets", Datum::Map(from.collect()))]
             }
             (MaelstromWorkload::Kafka, Function::Commit) => {
-                // What counts is the last offset that was processed.
+                // Maelstrom commits the last offset that was processed, not the next.
                 let last =
-                    value.pairs().iter().map(|(log, at)| (named(log), Datum::from(at.integer().unwrap_or(1) - 1)));
+                    value.pairs().iter().map(|(log, at)| (log_name(log), Datum::from(at.integer().unwrap_or(1) - 1)));
                 vec![kind("commit_offsets"), ("offsets", Datum::Map(last.collect()))]
             }
             (MaelstromWorkload::Kafka, Function::Assign) => {
-                vec![kind("list_committed_offsets"), ("keys", Datum::list(value.items().iter().map(named)))]
+                vec![kind("list_committed_offsets"), ("keys", Datum::list(value.items().iter().map(log_name)))]
             }
             _ => return None,
         })
     }
 
-    /// What a reply says of an operation.
-    pub(super) fn answer(self, asked: &Invocation, reply: &Datum) -> Answer {
+    /// Translates a reply into the answer to an operation.
+    pub(super) fn answer(self, invocation: &Invocation, reply: &Datum) -> Answer {
         let kind = reply.get("type").and_then(Datum::text).unwrap_or_default();
         if kind == "error" {
-            return error(self, asked, reply);
+            return error(self, invocation, reply);
         }
-        let function = asked.request.function;
-        let given = |name: &str| reply.get(name).cloned().ok_or(name.to_string());
+        let function = invocation.request.function;
+        let field = |name: &str| reply.get(name).cloned().ok_or(name.to_string());
         let value = match (self, function) {
-            (MaelstromWorkload::Echo, _) => given("echo"),
-            (MaelstromWorkload::UniqueIds, _) => given("id"),
-            // An empty set may come as nothing.
-            (MaelstromWorkload::Broadcast, Function::Read) => given("messages").map(listed),
-            (MaelstromWorkload::GSet, Function::Read) => given("value").map(listed),
-            (MaelstromWorkload::TxnListAppend | MaelstromWorkload::TxnRwRegister, _) => given("txn"),
-            (MaelstromWorkload::Kafka, Function::Send) => given("offset").map(|offset| sent(asked, offset)),
-            (MaelstromWorkload::Kafka, Function::Poll) => given("msgs").map(|found| polled(&found)),
-            (MaelstromWorkload::Kafka, Function::Assign) => given("offsets").map(|found| by_log(&found, Datum::clone)),
-            (_, Function::Read) => given("value"),
+            (MaelstromWorkload::Echo, _) => field("echo"),
+            (MaelstromWorkload::UniqueIds, _) => field("id"),
+            // An empty set may be `null`.
+            (MaelstromWorkload::Broadcast, Function::Read) => field("messages").map(null_as_empty),
+            (MaelstromWorkload::GSet, Function::Read) => field("value").map(null_as_empty),
+            (MaelstromWorkload::TxnListAppend | MaelstromWorkload::TxnRwRegister, _) => field("txn"),
+            (MaelstromWorkload::Kafka, Function::Send) => field("offset").map(|offset| sent(invocation, offset)),
+            (MaelstromWorkload::Kafka, Function::Poll) => field("msgs").map(|found| polled(&found)),
+            (MaelstromWorkload::Kafka, Function::Assign) => field("offsets").map(|found| by_log(&found, Datum::clone)),
+            (_, Function::Read) => field("value"),
             _ => Ok(Datum::Nil),
         };
         match value {
@@ -160,25 +161,25 @@ impl MaelstromWorkload {
     }
 }
 
-/// Logs have texts as names there.
-fn named(log: &Datum) -> Datum {
+/// Maelstrom names logs by strings.
+fn log_name(log: &Datum) -> Datum {
     match log {
         Datum::Integer(log) => log.to_string().as_str().into(),
         other => other.clone(),
     }
 }
 
-fn unnamed(log: &Datum) -> Datum {
+fn log_number(log: &Datum) -> Datum {
     log.text().and_then(|text| text.parse::<i64>().ok()).map_or_else(|| log.clone(), Datum::from)
 }
 
-fn listed(value: Datum) -> Datum {
+fn null_as_empty(value: Datum) -> Datum {
     if value.is_nil() { Datum::list([]) } else { value }
 }
 
 /// `[["send", log, [offset, value]]]`.
-fn sent(asked: &Invocation, offset: Datum) -> Datum {
-    let value = asked.value();
+fn sent(invocation: &Invocation, offset: Datum) -> Datum {
+    let value = invocation.value();
     let step = value.items().first().map(Datum::items).unwrap_or_default();
     let [log, value] = [1, 2].map(|place| step.get(place).cloned().unwrap_or_default());
     Datum::list([["send".into(), log, [offset, value].into()].into()])
@@ -186,22 +187,24 @@ fn sent(asked: &Invocation, offset: Datum) -> Datum {
 
 /// `[["poll", {log: [[offset, value], ...]}]]`.
 fn polled(found: &Datum) -> Datum {
-    // An empty list may come as nothing.
-    Datum::list([["poll".into(), by_log(found, |records| listed(records.clone()))].into()])
+    // An empty list may be `null`.
+    Datum::list([["poll".into(), by_log(found, |records| null_as_empty(records.clone()))].into()])
 }
 
-/// A map of logs, by their names here.
-fn by_log(found: &Datum, told: impl Fn(&Datum) -> Datum) -> Datum {
-    Datum::Map(found.pairs().iter().map(|(log, value)| (unnamed(log), told(value))).collect())
+/// Converts a map that is keyed by Maelstrom's log names.
+fn by_log(found: &Datum, convert: impl Fn(&Datum) -> Datum) -> Datum {
+    Datum::Map(found.pairs().iter().map(|(log, value)| (log_number(log), convert(value))).collect())
 }
 
-/// An error: its number says whether the operation may have happened all the same.
-fn error(dialect: MaelstromWorkload, asked: &Invocation, reply: &Datum) -> Answer {
+/// Translates an error. Its code says whether the failure is definite.
+fn error(workload: MaelstromWorkload, invocation: &Invocation, reply: &Datum) -> Answer {
     // Some nodes write the number under another name.
     let code = ["code", "error"].into_iter().find_map(|name| reply.get(name)?.integer());
-    let function = asked.request.function;
+    let function = invocation.request.function;
     let (definite, kind) = match code {
-        Some(20) if dialect == MaelstromWorkload::LinKv && function == Function::Read => return Answer::ok(Datum::Nil),
+        Some(20) if workload == MaelstromWorkload::LinKv && function == Function::Read => {
+            return Answer::ok(Datum::Nil);
+        }
         Some(0) => (false, ErrorKind::Timeout),
         Some(1) => (true, ErrorKind::Unreachable),
         Some(11) => (true, ErrorKind::Unavailable),
@@ -210,7 +213,7 @@ fn error(dialect: MaelstromWorkload, asked: &Invocation, reply: &Datum) -> Answe
         Some(10 | 12 | 20..=22) => (true, ErrorKind::Other),
         _ => (false, ErrorKind::Other),
     };
-    // What changes nothing did not happen either.
+    // An operation without effects always fails definitely.
     let definite = definite || !function.is_mutation();
     let completion = if definite { Completion::fail(kind) } else { Completion::info(kind) };
     Answer { completion, body: reply.get("text").filter(|text| text.text().is_some()).cloned().unwrap_or_default() }
@@ -220,12 +223,12 @@ fn error(dialect: MaelstromWorkload, asked: &Invocation, reply: &Datum) -> Answe
 mod tests {
     use super::*;
 
-    fn fields(dialect: MaelstromWorkload, asked: &Invocation) -> String {
-        dialect.request(asked, (0, 7)).map_or("none".into(), |fields| Datum::map(fields).to_string())
+    fn fields(workload: MaelstromWorkload, invocation: &Invocation) -> String {
+        workload.request(invocation, (0, 7)).map_or("none".into(), |fields| Datum::map(fields).to_string())
     }
 
-    fn answered(dialect: MaelstromWorkload, asked: &Invocation, reply: &str) -> String {
-        let answer = dialect.answer(asked, &Datum::parse(reply).unwrap());
+    fn answered(workload: MaelstromWorkload, invocation: &Invocation, reply: &str) -> String {
+        let answer = workload.answer(invocation, &Datum::parse(reply).unwrap());
         format!("{} {}", answer.completion.outcome, answer.value())
     }
 
@@ -267,9 +270,9 @@ mod tests {
 
     #[test]
     fn only_a_failed_comparison_says_something_about_a_value() {
-        let completion = |dialect: MaelstromWorkload, request: history::Request, code: i64| {
+        let completion = |workload: MaelstromWorkload, request: history::Request, code: i64| {
             let reply = Datum::map([("type", "error".into()), ("code", code.into())]);
-            dialect.answer(&request.into(), &reply).completion
+            workload.answer(&request.into(), &reply).completion
         };
         let cas = history::Request::cas(0, 1, 2);
         assert_eq!(completion(MaelstromWorkload::LinKv, cas, 22), Completion::fail(ErrorKind::Precondition));
@@ -282,14 +285,14 @@ mod tests {
     }
 
     #[test]
-    fn logs_have_names_there_and_numbers_here() {
-        let asked = |function, value: &str| Invocation::new("log", function, 0, Datum::parse(value).unwrap());
-        let poll = asked(Function::Poll, r#"[["poll",{"0":2}]]"#);
+    fn log_names_map_to_numbers() {
+        let invocation = |function, value: &str| Invocation::new("log", function, 0, Datum::parse(value).unwrap());
+        let poll = invocation(Function::Poll, r#"[["poll",{"0":2}]]"#);
         let reply = r#"{"type":"poll_ok","msgs":{"0":[[2,11]],"1":null}}"#;
         assert_eq!(answered(MaelstromWorkload::Kafka, &poll, reply), r#"ok [["poll",{"0":[[2,11]],"1":[]}]]"#);
-        let commit = asked(Function::Commit, r#"{"0":3}"#);
+        let commit = invocation(Function::Commit, r#"{"0":3}"#);
         assert_eq!(fields(MaelstromWorkload::Kafka, &commit), r#"{"type":"commit_offsets","offsets":{"0":2}}"#);
-        let anew = asked(Function::Assign, "[0,1]");
+        let anew = invocation(Function::Assign, "[0,1]");
         assert_eq!(fields(MaelstromWorkload::Kafka, &anew), r#"{"type":"list_committed_offsets","keys":["0","1"]}"#);
         let reply = r#"{"type":"list_committed_offsets_ok","offsets":{"0":2}}"#;
         assert_eq!(answered(MaelstromWorkload::Kafka, &anew, reply), r#"ok {"0":2}"#);

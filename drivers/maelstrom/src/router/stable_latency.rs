@@ -1,4 +1,5 @@
-//! How late replicas are: from when an element was acknowledged until nobody read without it.
+//! Measures Maelstrom's stable latency: the time from the acknowledgement of an element to the last
+//! read that misses it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -6,30 +7,27 @@ use std::time::Duration;
 use base::Time;
 use serde_json::Value;
 
-/// Elements, and how late the last read without each of them began.
+/// The stable latency of each element so far.
 #[derive(Default)]
-pub(super) struct Freshness {
-    /// When each was acknowledged, and how long after that somebody missed it.
+pub(super) struct StableLatencyTracker {
+    /// When each was acknowledged, and how much later a read missed it.
     elements: BTreeMap<String, (Time, Duration)>,
 }
 
-/// What people tune against.
+/// The distribution of stable latencies.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Lateness {
-    /// Half of the elements were everywhere so soon.
+pub(crate) struct StableLatency {
     pub median: Duration,
-    /// All but one of a hundred.
     pub p99: Duration,
-    /// All.
-    pub most: Duration,
+    pub max: Duration,
 }
 
-impl Freshness {
-    /// A client has got a reply to what it asked at `began`.
-    pub(super) fn answered(&mut self, now: Time, began: Time, asked: &Value, reply: &Value) {
+impl StableLatencyTracker {
+    /// Records the reply to a request that was sent at `began`.
+    pub(super) fn answered(&mut self, now: Time, began: Time, request: &Value, reply: &Value) {
         match reply["type"].as_str() {
             Some("broadcast_ok" | "add_ok") => {
-                let element = ["message", "element"].into_iter().find_map(|name| asked.get(name));
+                let element = ["message", "element"].into_iter().find_map(|name| request.get(name));
                 self.elements.entry(element.map(Value::to_string).unwrap_or_default()).or_insert((now, Duration::ZERO));
             }
             Some("read_ok") => {
@@ -46,10 +44,10 @@ impl Freshness {
     }
 
     /// None if nothing was added.
-    pub(super) fn lateness(&self) -> Option<Lateness> {
+    pub(super) fn latencies(&self) -> Option<StableLatency> {
         let mut all: Vec<Duration> = self.elements.values().map(|(_, late)| *late).collect();
         all.sort_unstable();
         let at = |part: f64| all.get(((part * all.len() as f64).ceil() as usize).max(1) - 1).copied();
-        Some(Lateness { median: at(0.5)?, p99: at(0.99)?, most: at(1.0)? })
+        Some(StableLatency { median: at(0.5)?, p99: at(0.99)?, max: at(1.0)? })
     }
 }
