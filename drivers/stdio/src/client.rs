@@ -1,34 +1,33 @@
-//! A client that is a program of the user's own, in any language: it reads operations from its
-//! standard input and prints what came of them, each a line of JSON.
+//! The line protocol to a client program of the user's own, in any language. The program reads
+//! operations from its standard input and prints their completions, each as a line of JSON.
 //!
 //! ```text
 //! < {"process":3,"f":"txn","value":[["append",7,12],["r",9,null]]}
 //! > {"outcome":"ok","value":[["append",7,12],["r",9,[4,12]]]}
 //! ```
 //!
-//! The fields are those of a history in JSON Lines. There is one program for each process, so a
-//! program has one operation at a time, and it can keep a connection or session as real clients do.
-//! Where it dies or does not answer in time the outcome is unknown, and it is started again.
+//! The fields are those of a history in JSON Lines. Each process has its own program, which
+//! therefore has one operation at a time and can keep a connection or session as real clients do.
+//! If it exits or times out, the outcome is unknown and it is restarted.
 
 use base::{NodeId, Time};
 use history::{Answer, Completion, Datum, ErrorKind, Function, Invocation, Request};
+use http_driver::http_client::unknown;
+use http_driver::http_template::history_value;
 use proto::client::{Client, Effects};
 use proto::{Target, Token};
 
-use http_driver::http_client::unknown;
-use http_driver::http_template::history_value;
-
-/// Speaks to the programs of one process, one for each node that it asks.
+/// The client of one process. It talks to one program for each node that the process uses.
 pub struct StdioClient {
     process: u32,
     nodes: usize,
-    open: Option<Open>,
+    open: Option<PendingOperation>,
 }
 
-struct Open {
+struct PendingOperation {
     token: Token,
     node: NodeId,
-    asked: Invocation,
+    invocation: Invocation,
 }
 
 impl StdioClient {
@@ -42,18 +41,15 @@ impl StdioClient {
             effects.answer(open.token, answer);
         }
     }
-}
 
-/// Operations as lines, and lines as answers.
-impl StdioClient {
-    fn line(&self, asked: &Invocation) -> String {
-        let Request { function, key, expected, .. } = asked.request;
+    fn line(&self, invocation: &Invocation) -> String {
+        let Request { function, key, expected, .. } = invocation.request;
         let mut fields = vec![("process", self.process.into()), ("f", function.name().into())];
         // Transactions, transfers and logs name their keys in the value, and ids have none.
-        if !matches!(asked.object, "txn" | "bank" | "log" | "ids") || key > 0 {
+        if !matches!(invocation.object, "txn" | "bank" | "log" | "ids") || key > 0 {
             fields.push(("key", key.into()));
         }
-        match (function, asked.value()) {
+        match (function, invocation.value()) {
             (Function::Cas, pair) => {
                 let [old, new] = [0, 1].map(|place| pair.items().get(place).cloned().unwrap_or_default());
                 debug_assert_eq!(old.is_nil(), expected == history::NIL);
@@ -64,29 +60,34 @@ impl StdioClient {
         Datum::map(fields).to_string()
     }
 
-    fn read(asked: &Invocation, line: &str) -> Answer {
-        let told = Datum::parse(line).unwrap_or_default();
-        let reason = told.get("error").and_then(Datum::text);
+    fn read(invocation: &Invocation, line: &str) -> Answer {
+        let reply = Datum::parse(line).unwrap_or_default();
+        let reason = reply.get("error").and_then(Datum::text);
         let error = reason.and_then(ErrorKind::find);
-        // What the program says in words of its own is kept.
-        let because = |completion| Answer {
+        // Keeps an error text that is not one of our error kinds.
+        let with_reason = |completion| Answer {
             completion,
             body: reason.filter(|_| error.is_none()).map(Datum::from).unwrap_or_default(),
         };
-        match told.get("outcome").and_then(Datum::text) {
-            Some("ok") => match history_value(asked, told.get("value").unwrap_or(&Datum::Nil)) {
+        match reply.get("outcome").and_then(Datum::text) {
+            Some("ok") => match history_value(invocation, reply.get("value").unwrap_or(&Datum::Nil)) {
                 Ok(value) => Answer::ok(value),
                 Err(expected) => {
-                    let reason = format!("`{}`: {expected}", asked.request.function);
-                    Answer { completion: unknown(&asked.request, ErrorKind::Malformed), body: Datum::from(&*reason) }
+                    let reason = format!("`{}`: {expected}", invocation.request.function);
+                    Answer {
+                        completion: unknown(&invocation.request, ErrorKind::Malformed),
+                        body: Datum::from(&*reason),
+                    }
                 }
             },
             // With any other error, a failed compare-and-set says nothing about the value.
-            Some("fail") if asked.request.function == Function::Cas && told.get("error").is_none_or(Datum::is_nil) => {
+            Some("fail")
+                if invocation.request.function == Function::Cas && reply.get("error").is_none_or(Datum::is_nil) =>
+            {
                 Completion::fail(ErrorKind::Precondition).into()
             }
-            Some("fail") => because(Completion::fail(error.unwrap_or(ErrorKind::Other))),
-            Some("info") => because(Completion::info(error.unwrap_or(ErrorKind::Other))),
+            Some("fail") => with_reason(Completion::fail(error.unwrap_or(ErrorKind::Other))),
+            Some("info") => with_reason(Completion::info(error.unwrap_or(ErrorKind::Other))),
             _ => {
                 let shown: String = line.trim().chars().take(80).collect();
                 let reason = format!("the client program printed `{shown}`, which says no `outcome`");
@@ -104,11 +105,11 @@ impl Client for StdioClient {
     fn ask(&mut self, _: Time, token: Token, invocation: &Invocation, target: Target, effects: &mut Effects) {
         let node = match target {
             Target::Node(node) | Target::Only(node) => node,
-            // Whoever leads, the program knows better; it is told one node to begin with.
+            // The program finds the leader itself, starting from this node.
             Target::Leader => NodeId((self.process as usize % self.nodes) as u16),
         };
         let line = self.line(invocation);
-        self.open = Some(Open { token, node, asked: invocation.clone() });
+        self.open = Some(PendingOperation { token, node, invocation: invocation.clone() });
         effects.write(node, |buffer| {
             buffer.extend_from_slice(line.as_bytes());
             buffer.push(b'\n');
@@ -128,7 +129,7 @@ impl Client for StdioClient {
             let line = String::from_utf8_lossy(&bytes[consumed..consumed + length]);
             consumed += length + 1;
             if let Some(open) = self.open.as_ref().filter(|open| open.node == node && !line.trim().is_empty()) {
-                let answer = Self::read(&open.asked, &line);
+                let answer = Self::read(&open.invocation, &line);
                 self.end(answer, effects);
             }
         }
@@ -137,7 +138,7 @@ impl Client for StdioClient {
 
     fn lost(&mut self, _: Time, node: NodeId, unsent: bool, effects: &mut Effects) {
         let Some(open) = self.open.as_ref().filter(|open| open.node == node) else { return };
-        let completion = match (unsent, open.asked.request.function.is_mutation()) {
+        let completion = match (unsent, open.invocation.request.function.is_mutation()) {
             (true, _) => Completion::fail(ErrorKind::Unreachable),
             (false, true) => Completion::info(ErrorKind::Disconnected),
             (false, false) => Completion::fail(ErrorKind::Disconnected),
@@ -151,9 +152,9 @@ mod tests {
     use super::*;
     use proto::client::Effect;
 
-    fn after(asked: Invocation, then: impl FnOnce(&mut StdioClient, &mut Effects)) -> (String, Option<Answer>) {
+    fn after(invocation: Invocation, then: impl FnOnce(&mut StdioClient, &mut Effects)) -> (String, Option<Answer>) {
         let (mut client, mut effects) = (StdioClient::new(3, 2), Effects::default());
-        client.ask(Time::ZERO, Token(1), &asked, Target::Leader, &mut effects);
+        client.ask(Time::ZERO, Token(1), &invocation, Target::Leader, &mut effects);
         let line = String::from_utf8(std::mem::take(&mut effects.bytes)).expect("text");
         effects.clear();
         then(&mut client, &mut effects);
@@ -165,8 +166,8 @@ mod tests {
         (line, answer)
     }
 
-    fn told(asked: Invocation, answer: &str) -> (String, String) {
-        let (line, answer) = after(asked, |client, effects| {
+    fn round_trip(invocation: Invocation, answer: &str) -> (String, String) {
+        let (line, answer) = after(invocation, |client, effects| {
             let line = format!("{answer}\n");
             assert_eq!(client.receive(Time::ZERO, NodeId(1), line.as_bytes(), effects), line.len());
         });
@@ -178,25 +179,26 @@ mod tests {
     fn operations_are_lines_and_lines_are_answers() {
         let json = |text| Datum::parse(text).expect(text);
         let txn = Invocation::new("txn", Function::Txn, 0, json(r#"[["r",1,null]]"#));
-        let (line, answer) = told(txn, r#"{"outcome":"ok","value":[["r",1,[2]]]}"#);
+        let (line, answer) = round_trip(txn, r#"{"outcome":"ok","value":[["r",1,[2]]]}"#);
         assert_eq!(line, "{\"process\":3,\"f\":\"txn\",\"value\":[[\"r\",1,null]]}\n");
         assert_eq!(answer, r#"ok [["r",1,[2]]] none"#);
-        let (line, answer) = told(Request::cas(7, 1, 2).into(), r#"{"outcome":"fail"}"#);
+        let (line, answer) = round_trip(Request::cas(7, 1, 2).into(), r#"{"outcome":"fail"}"#);
         assert_eq!(line, "{\"process\":3,\"f\":\"cas\",\"key\":7,\"value\":2,\"expected\":1}\n");
         assert_eq!(answer, "fail null precondition-failed");
-        let refused = told(Request::cas(7, 1, 2).into(), r#"{"outcome":"fail","error":"connection refused"}"#).1;
+        let refused = round_trip(Request::cas(7, 1, 2).into(), r#"{"outcome":"fail","error":"connection refused"}"#).1;
         assert_eq!(refused, r#"fail "connection refused" other"#);
-        assert_eq!(told(Request::read(0).into(), r#"{"outcome":"ok","value":5}"#).1, "ok 5 none");
-        assert_eq!(told(Request::write(0, 5).into(), r#"{"outcome":"ok","value":5}"#).1, "ok null none");
-        let traceback = told(Request::write(0, 5).into(), "Traceback (most recent call last):").1;
+        assert_eq!(round_trip(Request::read(0).into(), r#"{"outcome":"ok","value":5}"#).1, "ok 5 none");
+        assert_eq!(round_trip(Request::write(0, 5).into(), r#"{"outcome":"ok","value":5}"#).1, "ok null none");
+        let traceback = round_trip(Request::write(0, 5).into(), "Traceback (most recent call last):").1;
         assert!(traceback.starts_with("info ") && traceback.contains("Traceback"), "{traceback}");
-        let locked = told(Request::write(0, 5).into(), r#"{"outcome":"fail","error":"database is locked"}"#).1;
+        let locked = round_trip(Request::write(0, 5).into(), r#"{"outcome":"fail","error":"database is locked"}"#).1;
         assert_eq!(locked, r#"fail "database is locked" other"#);
     }
 
     #[test]
-    fn what_a_program_takes_with_it_is_unknown() {
-        let lost = |asked| after(asked, |client, effects| client.lost(Time::ZERO, NodeId(1), false, effects)).1;
+    fn a_mutation_is_unknown_if_its_program_exits() {
+        let lost =
+            |invocation| after(invocation, |client, effects| client.lost(Time::ZERO, NodeId(1), false, effects)).1;
         assert_eq!(lost(Request::write(0, 1).into()), Some(Completion::info(ErrorKind::Disconnected).into()));
         assert_eq!(lost(Request::read(0).into()), Some(Completion::fail(ErrorKind::Disconnected).into()));
     }

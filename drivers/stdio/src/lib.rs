@@ -59,10 +59,10 @@ const STDIO: Section = Section {
         what came of it. Both are JSON, in the fields of a [history](histories.md): `{\"process\":3,\"f\":\"enqueue\",\"value\":5}` is answered by \
         `{\"outcome\":\"ok\"}`. A `cas` that finds another value answers `fail` without an `error`, or with `precondition-failed`; any other `error` \
         says nothing about the value. A node that leaves reads to the leader answers `fail` with `no-leader`. A value of the wrong shape makes the verdict \
-        `unknown`. What a program was asked when it ended or hung is `info`, and it is started again. What it prints on standard error \
+        `unknown`. An operation whose program ended or hung is `info`, and it is started again. What it prints on standard error \
         is in `clients/` of the run folder. `examples/sqlite` has one of 30 lines.",
     fields: &[
-        field("kind", "`stdio`", "required", "how it is asked"),
+        field("kind", "`stdio`", "required", "the driver"),
         field(
             "command",
             "text",
