@@ -1,4 +1,4 @@
-//! A system that runs already: the run only connects to its endpoints.
+//! The deployment of a system that is already running: the run only connects to its endpoints.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -25,7 +25,7 @@ pub(crate) fn read(system: &Table<'_>, client: Option<&Table<'_>>, drivers: &[Dr
     let driver = crate::read_driver(system, client, drivers, https > 0)?;
     if driver.uses_tls() && !has_variables && (1..known.len()).contains(&https) {
         let help = "write `https://` before all of them, or before none";
-        system.error("endpoints", "some endpoints are asked over TLS and others are not", help);
+        system.error("endpoints", "some endpoints use TLS and others do not", help);
     }
     let endpoints = endpoints?;
     let launch = Launch::Attached(endpoints.iter().map(Endpoint::address).collect());

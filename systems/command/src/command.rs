@@ -1,4 +1,5 @@
-//! A system whose nodes are started, probed and stopped by shell commands of the plan.
+//! The deployment of a system whose nodes are started, probed and stopped by the plan's shell
+//! commands.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -41,7 +42,7 @@ pub(crate) fn read(system: &Table<'_>, client: Option<&Table<'_>>, drivers: &[Dr
     };
     let start: Option<String> = system.unexpanded().need("start");
     check_bin(system, bin.as_deref(), start.as_deref());
-    check_places(system, client, start.as_deref());
+    check_placeholders(system, client, start.as_deref());
     let start = start.map(fill_bin);
     let launch = Launch::Processes { ports: vec![PortSpec::client(CLIENT_PORT)], relayed: false };
     let mut info = DeploymentInfo::new("command", 1, launch);
@@ -70,8 +71,8 @@ pub(crate) fn read(system: &Table<'_>, client: Option<&Table<'_>>, drivers: &[Dr
 impl CommandSystem {
     fn refuse_plain_probes(&self, system: &Table<'_>) {
         if let Some(ReadyCheck::Http { path, .. }) = &self.ready {
-            let help = format!("ask with a command: `ready = \"curl --fail --insecure https://{{addr}}{path}\"`");
-            system.error("ready", "`ready` asks in the clear, and the nodes speak TLS", help);
+            let help = format!("use a command: `ready = \"curl --fail --insecure https://{{addr}}{path}\"`");
+            system.error("ready", "`ready` sends plain HTTP, and the nodes speak TLS", help);
         }
         if let Some(LeaderCheck::Http { path, .. }) = &self.leader {
             let help = format!("use a command: `leader = \"curl --fail --insecure https://{{addr}}{path}\"`");
@@ -155,19 +156,20 @@ fn check_bin(system: &Table<'_>, bin: Option<&str>, start: Option<&str>) {
 }
 
 /// Warns of a command that cannot tell a node where to listen.
-fn check_places(system: &Table<'_>, client: Option<&Table<'_>>, start: Option<&str>) {
-    const PLACES: [&str; 7] = ["{addr}", "{port}", "{peers}", "{ip}", "{node}", "{dir}", "{bin}"];
+fn check_placeholders(system: &Table<'_>, client: Option<&Table<'_>>, start: Option<&str>) {
+    const PLACEHOLDERS: [&str; 7] = ["{addr}", "{port}", "{peers}", "{ip}", "{node}", "{dir}", "{bin}"];
     let Some(start) = start else { return };
-    let asked_by_program = client.and_then(|client| client.get::<String>("kind")).is_some_and(|kind| kind == "stdio");
+    let uses_client_program =
+        client.and_then(|client| client.get::<String>("kind")).is_some_and(|kind| kind == "stdio");
     // `${dir}` is the shell's.
     let places = start.match_indices('{').filter(|(at, _)| !start[..*at].ends_with('$'));
     let words = places.filter_map(|(at, _)| Some(&start[at..=at + start[at..].find('}')?]));
-    let mut unknown = words.filter(|word| !PLACES.contains(word));
-    let meant = unknown.find_map(|word| Some((plan::nearest(word, PLACES)?, word)));
+    let mut unknown = words.filter(|word| !PLACEHOLDERS.contains(word));
+    let meant = unknown.find_map(|word| Some((plan::nearest(word, PLACEHOLDERS)?, word)));
     if let Some((near, word)) = meant {
-        let message = format!("nothing is known that could stand for `{word}`, so the shell gets it as it is");
+        let message = format!("`{word}` is not a placeholder, so the shell gets it as it is");
         system.warning("start", message, format!("did you mean `{near}`?"));
-    } else if !asked_by_program && !PLACES[..3].iter().any(|place| start.contains(place)) {
+    } else if !uses_client_program && !PLACEHOLDERS[..3].iter().any(|place| start.contains(place)) {
         let message = "`start` has no `{addr}`, so a node is not told where to listen";
         system.warning("start", message, "write it like `./server --listen {addr}`");
     }

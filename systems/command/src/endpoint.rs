@@ -1,4 +1,4 @@
-//! Where a system that runs already is asked.
+//! Parses and resolves the address of a node that is already running.
 
 use std::net::{SocketAddr, TcpStream, ToSocketAddrs};
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -7,13 +7,13 @@ use std::time::Duration;
 /// One node, as the plan names it, and every address behind that name: `localhost` has two, and a
 /// server may listen on one only.
 pub(crate) struct Endpoint {
-    /// `host:port` as written: what the server is called in requests.
+    /// `host:port` as written, which names the server in requests.
     pub host: String,
-    /// It is asked over TLS.
+    /// Whether it uses TLS.
     pub secure: bool,
     /// Invariant: at least one.
     addresses: Vec<SocketAddr>,
-    /// The place of the address that answered last.
+    /// The index of the address that answered last.
     answering: AtomicUsize,
 }
 

@@ -1,11 +1,10 @@
-//! `system.leader`: how to find out which node of the user's own system is the leader.
+//! Reads `system.leader`, the probe that finds out which node of a user-defined system leads.
 
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use plan::Table;
-
 use http_driver::ResponseMatch;
+use plan::Table;
 use plan::escape::Escape;
 use sut::{NodeStatus, Probe};
 

@@ -34,7 +34,7 @@ mod reference;
 
 /// The registry entry of `kind = "command"`.
 pub const COMMAND: SystemKind = {
-    let about = "your own system, started by commands of the plan and asked by HTTP templates";
+    let about = "your own system, started by commands of the plan, with HTTP templates as requests";
     let mut kind = SystemKind::new("command", about, command::read);
     kind.sections = || vec![reference::COMMAND, reference::LEADER_WHEN];
     kind
@@ -42,7 +42,7 @@ pub const COMMAND: SystemKind = {
 
 /// The registry entry of `kind = "endpoints"`.
 pub const ENDPOINTS: SystemKind = {
-    let about = "a system that runs already, asked by HTTP templates; no process faults";
+    let about = "a system that runs already, with HTTP templates as requests; no process faults";
     let mut kind = SystemKind::new("endpoints", about, attached::read);
     kind.sections = || vec![reference::ENDPOINTS];
     kind.implied_by = Some("endpoints");
