@@ -2,7 +2,7 @@
 //! operation.
 //!
 //! The gateway is the lean choice: no HTTP/2, no protobuf, nothing to generate. It costs the server
-//! a second hop inside its own process; figures taken through it say so.
+//! a second hop inside its own process; measurements include that hop.
 //!
 //! # What an error means
 //! etcd answers with `{"error", "code", "message"}`; the messages are those of
@@ -25,11 +25,10 @@ use base::NodeId;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use history::{Completion, ErrorKind, Function, NIL, Request};
-use serde_json::Value;
-
 use http_driver::http::{self, Response};
 use http_driver::http_client::{Exchange, unknown};
 use http_driver::text;
+use serde_json::Value;
 
 /// Translates operations to requests of the gateway and back.
 pub struct Gateway {
@@ -37,8 +36,7 @@ pub struct Gateway {
     hosts: Vec<String>,
     /// Goes before every key, so that runs against one cluster do not see each other.
     prefix: String,
-    /// Reads are answered from the asked node's own state: documented to be stale, for the plan
-    /// that shows it.
+    /// Whether reads use the node's local state. etcd documents that they may then be stale.
     serializable: bool,
     body: String,
 }

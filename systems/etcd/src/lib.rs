@@ -1,8 +1,9 @@
-//! etcd 3.4: a real cluster of Debian's `etcd-server`, asked through its JSON gateway.
+//! etcd as a system under test: deploys a cluster of etcd 3.4 or newer, and sends operations
+//! through its JSON gateway.
 //!
-//! Flags, readiness and timings are those that were seen to work (heartbeat 50 ms, election timeout
-//! 500 ms). After a heal a peer may need one to four seconds before it serves again: the stale TCP
-//! streams of the cut retransmit with back-off.
+//! The flags and timings are known to work with Debian's `etcd-server` (heartbeat 50 ms, election
+//! timeout 500 ms). After a heal a peer may need one to four seconds before it serves again,
+//! because its TCP connections retransmit with back-off.
 
 #![forbid(unsafe_code)]
 
@@ -28,7 +29,7 @@ pub use client::Gateway;
 
 /// The registry entry.
 pub const SYSTEM: SystemKind = {
-    let about = "an etcd 3.4 cluster, asked through its JSON gateway";
+    let about = "an etcd 3.4 cluster, through its JSON gateway";
     let mut kind = SystemKind::new("etcd", about, |system, _, _| Some(Etcd::from_plan(system)));
     kind.missing = missing;
     kind.sections = || vec![ETCD];
@@ -46,7 +47,7 @@ const ETCD: Section = Section {
             "serializable_reads",
             "true or false",
             "`false`",
-            "reads are answered by the asked member alone, and may be stale",
+            "reads are answered by the contacted member alone, and may be stale",
         ),
         field("arguments", "list of texts", "none", "further arguments of every node"),
         field("bin", "a program", "`\"etcd\"`", "the server; a path, or a name on PATH"),
@@ -186,9 +187,9 @@ fn counter(metrics: &str, name: &str) -> Option<u64> {
 }
 
 /// The first version whose JSON gateway answers at `/v3`.
-const OLDEST: (u32, u32) = (3, 4);
+const MIN_VERSION: (u32, u32) = (3, 4);
 
-/// What is needed to run etcd and not here.
+/// The dependencies of etcd that this machine lacks.
 pub fn missing() -> Vec<MissingDependency> {
     if find_program(PROGRAM).is_none() {
         return vec![MissingDependency {
@@ -199,13 +200,12 @@ pub fn missing() -> Vec<MissingDependency> {
     too_old(PROGRAM).into_iter().collect()
 }
 
-/// What to say if a server has no JSON gateway at `/v3`. A version that cannot be read may well be
-/// new enough: the nodes will show.
+/// Reports a server that has no JSON gateway at `/v3`. An unreadable version is accepted.
 fn too_old(bin: &str) -> Option<MissingDependency> {
     let program = find_program(bin)?;
     let version = version(&program)?;
-    major_and_minor(&version).filter(|found| *found < OLDEST)?;
-    let (major, minor) = OLDEST;
+    major_and_minor(&version).filter(|found| *found < MIN_VERSION)?;
+    let (major, minor) = MIN_VERSION;
     let program = program.display();
     let what =
         format!("etcd {major}.{minor} or newer (`{program}` is version {version}, which does not answer at `/v3`)");
@@ -213,14 +213,14 @@ fn too_old(bin: &str) -> Option<MissingDependency> {
     Some(MissingDependency { what, way_out: newer })
 }
 
-/// What the program says of itself: `3.4.23`.
+/// The version that the program prints: `3.4.23`.
 fn version(program: &Path) -> Option<String> {
     let output = Command::new(program).arg("--version").stdin(Stdio::null()).output().ok()?;
     let text = String::from_utf8_lossy(&output.stdout).into_owned();
     Some(text.lines().next()?.split_once(": ")?.1.trim().to_string())
 }
 
-/// The numbers that decide: `3.4.23` is (3, 4).
+/// `3.4.23` gives (3, 4).
 fn major_and_minor(version: &str) -> Option<(u32, u32)> {
     let mut numbers = version.trim_start_matches('v').split(['.', '-', '+']).map(|part| part.parse().ok());
     Some((numbers.next()??, numbers.next()??))
@@ -232,7 +232,7 @@ mod tests {
 
     #[test]
     fn versions_are_compared_as_numbers() {
-        let is_old = |version| major_and_minor(version).is_some_and(|found| found < OLDEST);
+        let is_old = |version| major_and_minor(version).is_some_and(|found| found < MIN_VERSION);
         assert!(["3.3.25", "2.3.8", "v3.2.0+git"].into_iter().all(is_old));
         assert!(!["3.4.23", "3.10.1", "3.5.0-rc.1", "4.0.0", "of today"].into_iter().any(is_old));
     }
@@ -247,7 +247,7 @@ mod tests {
     #[test]
     fn a_member_leads_if_it_names_itself() {
         let status = |leader| format!(r#"{{"header":{{"member_id":"81"}},{leader}"raftTerm":"7"}}"#);
-        let leads = |leader| read_status(status(leader).as_bytes()).map(|seen| (seen.leads, seen.epoch));
+        let leads = |leader| read_status(status(leader).as_bytes()).map(|status| (status.leads, status.epoch));
         assert_eq!(leads(r#""leader":"81","#), Some((true, 7)));
         assert_eq!(leads(r#""leader":"82","#), Some((false, 7)));
         assert_eq!(leads(""), Some((false, 7)), "it knows of no leader");
