@@ -3,7 +3,8 @@
 //! - [`ReferenceProtocol`]: one protocol with its types erased; it gives a [`System`](sut::System)
 //!   for plans, and a target for seed searches.
 //! - [`serve`]: one node as a process.
-//! - [`ObjectWorkload`]: a target for seed searches whose clients use queues, locks or transactions.
+//! - [`ObjectWorkload`]: a target for seed searches whose clients use queues, locks or
+//!   transactions.
 
 #![forbid(unsafe_code)]
 

@@ -1,124 +1,123 @@
-//! A specimen whose clients ask what a workload says: queues, locks, transactions. The object's own
-//! checker judges what they saw.
+//! Lets the simulator's seed search run any workload (queues, locks, transactions) against a
+//! reference protocol, and checks the histories with that workload's checker.
 
 use std::fmt::Write as _;
 
 use base::{Rng, Seed};
 use history::import::{self, Format};
-use history::{Action, Answer, Datum, ErrorKind, Invocation, Operation, Outcome, Phase};
+use history::{AdminAction, Answer, Datum, ErrorKind, Invocation, Operation, Outcome, Phase};
 use proto::{Parameters, Target};
-use sim::explore::{Case, Finding, Judgement, Specimen};
-use sim::{Dialogue, Exchange};
+use sim::explore::{Case, Finding, HistoryVerdict, SearchSubject};
+use sim::{Exchange, OperationGenerator};
 use workload::{Generator, Workload};
 
 use crate::protocol::ReferenceProtocol;
 
-/// A specimen and what its clients ask.
+/// A reference protocol and the workload that its clients run.
 #[derive(Clone, Copy)]
 pub struct ObjectWorkload {
-    info: &'static ReferenceProtocol,
+    protocol: &'static ReferenceProtocol,
     workload: &'static Workload,
-    judge: &'static check::Workload,
+    checker: &'static check::Workload,
 }
 
-/// What of a workload a hunt changes: little at a time, so that what clients do meets.
+/// Few keys, so that operations conflict.
 const SETTINGS: &str = "[workload]\nkeys = 2\n";
 
 impl ObjectWorkload {
-    /// A specimen whose clients ask this workload.
+    /// Pairs a protocol with the workload of this name.
     ///
     /// # Errors
-    /// That there is no such workload, or that the specimen does not serve it.
-    pub fn new(info: &'static ReferenceProtocol, name: &str) -> Result<ObjectWorkload, String> {
+    /// If there is no such workload, or the protocol does not support it.
+    pub fn new(protocol: &'static ReferenceProtocol, name: &str) -> Result<ObjectWorkload, String> {
         let names = || workload::WORKLOADS.iter().map(|workload| workload.name).collect::<Vec<_>>().join(", ");
         let workload =
             workload::find(name).ok_or_else(|| format!("there is no workload `{name}`; there are {}", names()))?;
-        if let Some(function) = workload.functions.iter().find(|function| !info.functions.contains(function)) {
-            return Err(format!("`{}` cannot `{function}`, which `{name}` asks", info.name));
+        if let Some(function) = workload.functions.iter().find(|function| !protocol.functions.contains(function)) {
+            return Err(format!("`{}` cannot `{function}`, which `{name}` needs", protocol.name));
         }
-        let as_another =
-            || format!("`{name}` is asked of a run only; `--workload {}` hunts in the same object", workload.object);
-        let judge = check::Workload::find(name).ok_or_else(as_another)?;
-        Ok(ObjectWorkload { info, workload, judge })
+        let only_in_runs =
+            || format!("`{name}` works only in a run; `--workload {}` searches the same object", workload.object);
+        let checker = check::Workload::find(name).ok_or_else(only_in_runs)?;
+        Ok(ObjectWorkload { protocol, workload, checker })
     }
 
     /// The workload that reveals this bug, if it shows in no history of registers.
-    pub fn workload_of(info: &ReferenceProtocol, bug: &str) -> Option<&'static str> {
-        let planted = info.bugs.iter().find(|planted| planted.name == bug)?;
+    pub fn workload_of(protocol: &ReferenceProtocol, bug: &str) -> Option<&'static str> {
+        let planted = protocol.bugs.iter().find(|planted| planted.name == bug)?;
         planted.caught_by.split(", ").find_map(workload::find).map(|workload| workload.name)
     }
 
-    /// What its clients ask.
+    /// The workload.
     pub fn workload(&self) -> &'static Workload {
         self.workload
     }
 
     fn generator(&self, seed: u64) -> Option<Box<dyn Generator>> {
-        let document = plan::Document::parse("hunt", SETTINGS).ok()?;
+        let document = plan::Document::parse("search", SETTINGS).ok()?;
         (self.workload.build)(&document.root().section("workload"), Seed(seed).derive("workload"))
     }
 }
 
-impl Specimen for ObjectWorkload {
+impl SearchSubject for ObjectWorkload {
     fn world(&self, case: &Case, options: sim::Options) -> Result<sim::World, String> {
-        self.info.world(case, options)
+        self.protocol.world(case, options)
     }
 
     fn knobs(&self, rng: &mut Rng, nodes: usize) -> Parameters {
-        self.info.knobs(rng, nodes)
+        self.protocol.knobs(rng, nodes)
     }
 
-    fn actions(&self, rng: &mut Rng, nodes: usize, most: usize) -> Vec<(Action, Target)> {
-        self.info.actions(rng, nodes, most)
+    fn actions(&self, rng: &mut Rng, nodes: usize, most: usize) -> Vec<(AdminAction, Target)> {
+        self.protocol.actions(rng, nodes, most)
     }
 
     fn marks(&self) -> &'static [&'static str] {
-        self.info.marks
+        self.protocol.marks
     }
 
     fn lags(&self) -> bool {
-        self.info.promise.is_some()
+        self.protocol.promise.is_some()
     }
 
-    fn dialogue(&self, case: &Case) -> Option<Box<dyn Dialogue>> {
+    fn dialogue(&self, case: &Case) -> Option<Box<dyn OperationGenerator>> {
         if self.workload.is_of_registers() {
             return None;
         }
         Some(Box::new(GeneratorAdapter(self.generator(case.seed)?)))
     }
 
-    fn judge(&self, history: &[Operation]) -> Judgement {
-        if self.workload.is_of_registers() { self.info.judge(history) } else { Judgement::Undecided }
+    fn judge(&self, history: &[Operation]) -> HistoryVerdict {
+        if self.workload.is_of_registers() { self.protocol.judge(history) } else { HistoryVerdict::Undecided }
     }
 
-    fn judge_patiently(&self, history: &[Operation]) -> Judgement {
-        if self.workload.is_of_registers() { self.info.judge_patiently(history) } else { Judgement::Undecided }
+    fn judge_patiently(&self, history: &[Operation]) -> HistoryVerdict {
+        if self.workload.is_of_registers() { self.protocol.judge_patiently(history) } else { HistoryVerdict::Undecided }
     }
 
-    fn judge_exchanges(&self, exchanges: &[Exchange]) -> Judgement {
-        // Where nobody was answered, nobody saw anything wrong: that answers must come is not for a
-        // checker of objects to say.
+    fn judge_exchanges(&self, exchanges: &[Exchange]) -> HistoryVerdict {
+        // A history without successes shows no anomaly. Liveness is checked elsewhere.
         if !exchanges.iter().any(|exchange| exchange.answer.is_ok()) {
-            // Unless the servers do not know the object: then nothing was tried.
-            let is_strange = |exchange: &Exchange| exchange.answer.completion.error == ErrorKind::Malformed;
-            return if exchanges.iter().any(is_strange) { Judgement::Undecided } else { Judgement::Holds };
+            // If the servers do not know the object, nothing was tested.
+            let is_malformed = |exchange: &Exchange| exchange.answer.completion.error == ErrorKind::Malformed;
+            return if exchanges.iter().any(is_malformed) { HistoryVerdict::Undecided } else { HistoryVerdict::Holds };
         }
-        // Where servers may lag behind each other, only what was read last says anything.
+        // If replicas may lag, only the final reads count.
         let counts = |exchange: &&Exchange| {
             !self.lags() || exchange.asked.request.function.is_mutation() || exchange.operation.phase == Phase::Final
         };
         let Ok(events) = import::read(lines(exchanges.iter().filter(counts)).as_bytes(), Format::JsonLines) else {
-            return Judgement::Undecided;
+            return HistoryVerdict::Undecided;
         };
-        let asked_for = || self.generator(0).and_then(|generator| generator.model());
-        let model = self.info.promise.or_else(asked_for).map(str::to_string);
+        let default_model = || self.generator(0).and_then(|generator| generator.model());
+        let model = self.protocol.promise.or_else(default_model).map(str::to_string);
         let options = check::Options { own_run: true, ..check::Options::default() };
-        let question = check::Question { model, options, ..check::Question::default() };
-        let Ok(report) = self.judge.judge(&events, &question) else { return Judgement::Undecided };
+        let request = check::CheckRequest { model, options, ..check::CheckRequest::default() };
+        let Ok(report) = self.checker.check(&events, &request) else { return HistoryVerdict::Undecided };
         match report.verdict {
-            check::Verdict::Valid => Judgement::Holds,
-            check::Verdict::Unknown { .. } => Judgement::Undecided,
-            check::Verdict::Invalid => Judgement::Broken(Finding {
+            check::Verdict::Valid => HistoryVerdict::Holds,
+            check::Verdict::Unknown { .. } => HistoryVerdict::Undecided,
+            check::Verdict::Invalid => HistoryVerdict::Broken(Finding {
                 by: self.workload.name.into(),
                 sentence: report.anomalies.first().map_or(String::new(), |anomaly| anomaly.story.join("; ")),
             }),
@@ -126,10 +125,10 @@ impl Specimen for ObjectWorkload {
     }
 }
 
-/// A generator, as clients of the simulated world ask it.
+/// Adapts a workload's generator to the simulator's clients.
 struct GeneratorAdapter(Box<dyn Generator>);
 
-impl Dialogue for GeneratorAdapter {
+impl OperationGenerator for GeneratorAdapter {
     fn next(&mut self, index: u64, client: u32) -> Invocation {
         self.0.invocation(index, client)
     }
@@ -143,13 +142,13 @@ impl Dialogue for GeneratorAdapter {
     }
 }
 
-/// A history as `assize check` reads it, an operation a line.
+/// Formats a history as JSON Lines, as `assize check` reads it.
 fn lines<'a>(exchanges: impl Iterator<Item = &'a Exchange>) -> String {
     let mut text = String::new();
     for Exchange { operation, asked, answer } in exchanges {
         let Operation { process, sent, done, completion, .. } = operation;
         let (function, key, outcome) = (asked.request.function, asked.request.key, completion.outcome);
-        // What changes an object and answers nothing is told again, as Jepsen has it.
+        // As in Jepsen, a mutation without a result repeats its argument.
         let value = match answer.value() {
             Datum::Nil if function.is_mutation() => asked.value(),
             value => value,
@@ -177,21 +176,21 @@ mod tests {
 
     #[test]
     fn an_object_that_no_server_knows_is_not_called_right() {
-        let info = &const { ReferenceProtocol::new::<paxos::PaxosRegister>() };
-        let judged = |error| {
+        let protocol = &const { ReferenceProtocol::new::<paxos::PaxosRegister>() };
+        let verdict = |error| {
             let asked = Invocation::new("set", Function::Add, 0, 1i64);
             let (sent, done, completion) = (Time(1), Time::MAX, Completion::info(error));
             let (process, node, request) = (ProcessId(0), NodeId(0), asked.request);
             let operation = Operation { process, node, request, due: sent, sent, done, completion, phase: Phase::Load };
             let exchange = Exchange { operation, asked, answer: completion.into() };
             ObjectWorkload {
-                info,
+                protocol,
                 workload: workload::find("set").unwrap(),
-                judge: check::Workload::find("set").unwrap(),
+                checker: check::Workload::find("set").unwrap(),
             }
             .judge_exchanges(&[exchange])
         };
-        assert_eq!(judged(ErrorKind::Malformed), Judgement::Undecided);
-        assert_eq!(judged(ErrorKind::Timeout), Judgement::Holds);
+        assert_eq!(verdict(ErrorKind::Malformed), HistoryVerdict::Undecided);
+        assert_eq!(verdict(ErrorKind::Timeout), HistoryVerdict::Holds);
     }
 }

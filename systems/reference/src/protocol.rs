@@ -2,47 +2,47 @@
 //! actors with messages as bytes, so they are compiled once and not once for each protocol.
 
 use base::{Bytes, NodeId, Rng};
-use history::{Action, Function, History, Operation};
+use history::{AdminAction, Function, History, Operation};
 use plan::reference::Field;
 use proto::client::{ActorClient, Client};
-use proto::{Actor, Bug, Context, Parameters, Protocol, Recovered, Target, Wired};
-use sim::explore::{Finding, Judgement};
+use proto::{Actor, Bug, Context, EncodedActor, Parameters, Protocol, RecoveredState, Target};
+use sim::explore::{Finding, HistoryVerdict};
 
-/// Boots a server of a specimen, messages as bytes.
-pub type Boot = Box<dyn FnOnce(NodeId, Recovered, &mut Context<'_, Bytes>) -> Box<dyn Actor<Message = Bytes>>>;
+/// Boots a server of a reference protocol, with messages as bytes.
+pub type Boot = Box<dyn FnOnce(NodeId, RecoveredState, &mut Context<'_, Bytes>) -> Box<dyn Actor<Message = Bytes>>>;
 
 type MakeClient = fn(&Parameters, usize, Rng) -> Result<Box<dyn Client>, String>;
 
-/// A protocol that can be served.
+/// A reference protocol with its types erased.
 pub struct ReferenceProtocol {
     /// Its name: the system's `kind`, and `assize node NAME`.
     pub name: &'static str,
-    /// The role of whoever leads, in the protocol's words; empty if nobody does.
+    /// The protocol's name for the leader's role; empty if it has no leader.
     pub leader: &'static str,
     /// The bugs that can be planted.
     pub bugs: &'static [Bug],
-    /// The names of rare paths that its actors speak of.
+    /// The names of its coverage marks, which flag rare code paths.
     pub marks: &'static [&'static str],
-    /// Settings that a plan may give, beside those of every specimen.
+    /// Its own settings in plans.
     pub parameters: &'static [Field],
-    /// What its clients can ask.
+    /// The functions that its clients support.
     pub functions: &'static [Function],
-    /// The workload that a hunt asks if nobody names another.
+    /// The default workload of a seed search.
     pub workload: &'static str,
-    /// The model that a hunt holds objects against, if it is less than the workload asks for: see
-    /// [`proto::Specimen::PROMISE`].
+    /// The model that a seed search checks, if it is weaker than the workload's default: see
+    /// [`proto::ReferenceProtocol::PROMISE`].
     pub promise: Option<&'static str>,
     boot: fn(&Parameters, usize) -> Result<Boot, String>,
     pub(crate) client: MakeClient,
     pub(crate) world: fn(&Parameters, usize, sim::Options) -> Result<sim::World, String>,
     cluster: fn(&Parameters, sim::exhaust::Scope) -> Result<sim::exhaust::Cluster, String>,
     knobs: fn(&mut Rng, usize) -> Parameters,
-    actions: fn(&mut Rng, usize, usize) -> Vec<(Action, Target)>,
+    actions: fn(&mut Rng, usize, usize) -> Vec<(AdminAction, Target)>,
 }
 
 fn boot<P: Protocol>(protocol: P) -> Boot {
     Box::new(move |me, disk, ctx| {
-        let mut server = Wired::boot(ctx, |ctx| protocol.boot(me, disk, ctx));
+        let mut server = EncodedActor::boot(ctx, |ctx| protocol.boot(me, disk, ctx));
         let lies = protocol.liars().into_iter().find(|(node, _)| *node == me);
         lies.into_iter().for_each(|(_, lies)| server.step(ctx, proto::Input::Lie(lies)));
         Box::new(server)
@@ -54,13 +54,13 @@ fn boot<P: Protocol>(protocol: P) -> Boot {
 const CONCURRENCY: usize = 1024;
 
 fn client<P: Protocol>(protocol: P, nodes: usize, rng: Rng) -> Box<dyn Client> {
-    let boot = |ctx: &mut Context<'_, Bytes>| Wired::boot(ctx, |ctx| protocol.client(ctx));
+    let boot = |ctx: &mut Context<'_, Bytes>| EncodedActor::boot(ctx, |ctx| protocol.client(ctx));
     Box::new(ActorClient::new(nodes, CONCURRENCY, rng, boot))
 }
 
 impl ReferenceProtocol {
-    /// What plans, hunts and docs need of a protocol.
-    pub const fn new<P: proto::Specimen>() -> ReferenceProtocol {
+    /// Erases the types of a protocol.
+    pub const fn new<P: proto::ReferenceProtocol>() -> ReferenceProtocol {
         ReferenceProtocol {
             name: P::NAME,
             leader: P::LEADER,
@@ -82,18 +82,18 @@ impl ReferenceProtocol {
         }
     }
 
-    /// A boot of one of its servers.
+    /// The function that boots one of its servers.
     ///
     /// # Errors
-    /// What is wrong with the parameters.
+    /// If the parameters are invalid.
     pub fn boot(&self, parameters: &Parameters, nodes: usize) -> Result<Boot, String> {
         (self.boot)(parameters, nodes)
     }
 
-    /// All of its participants within a small scope, to be searched exhaustively.
+    /// A small cluster for the exhaustive search.
     ///
     /// # Errors
-    /// What is wrong with the parameters, or that the specimen does not say its state.
+    /// If the parameters are invalid, or the protocol does not expose its state.
     pub fn cluster(
         &self,
         parameters: &Parameters,
@@ -103,7 +103,7 @@ impl ReferenceProtocol {
     }
 }
 
-impl sim::explore::Specimen for ReferenceProtocol {
+impl sim::explore::SearchSubject for ReferenceProtocol {
     fn world(&self, case: &sim::explore::Case, options: sim::Options) -> Result<sim::World, String> {
         (self.world)(&case.parameters, case.nodes, options)
     }
@@ -112,7 +112,7 @@ impl sim::explore::Specimen for ReferenceProtocol {
         (self.knobs)(rng, nodes)
     }
 
-    fn actions(&self, rng: &mut Rng, nodes: usize, most: usize) -> Vec<(Action, Target)> {
+    fn actions(&self, rng: &mut Rng, nodes: usize, most: usize) -> Vec<(AdminAction, Target)> {
         (self.actions)(rng, nodes, most)
     }
 
@@ -120,31 +120,31 @@ impl sim::explore::Specimen for ReferenceProtocol {
         self.marks
     }
 
-    fn judge(&self, operations: &[Operation]) -> Judgement {
-        judge(operations, QUICK)
+    fn judge(&self, operations: &[Operation]) -> HistoryVerdict {
+        check_linearizable(operations, SEARCH_BUDGET)
     }
 
-    fn judge_patiently(&self, operations: &[Operation]) -> Judgement {
-        judge(operations, PATIENT)
+    fn judge_patiently(&self, operations: &[Operation]) -> HistoryVerdict {
+        check_linearizable(operations, RECHECK_BUDGET)
     }
 }
 
-fn judge(operations: &[Operation], budget: usize) -> Judgement {
+fn check_linearizable(operations: &[Operation], budget: usize) -> HistoryVerdict {
     let history = History::from_operations(operations.to_vec());
     let options = check::Options { budget, ..check::Options::default() };
     let report = check::check(&history, &check::LINEARIZABLE, &options);
     match report.verdict {
-        check::Verdict::Valid => Judgement::Holds,
-        check::Verdict::Unknown { .. } => Judgement::Undecided,
-        check::Verdict::Invalid => Judgement::Broken(Finding {
+        check::Verdict::Valid => HistoryVerdict::Holds,
+        check::Verdict::Unknown { .. } => HistoryVerdict::Undecided,
+        check::Verdict::Invalid => HistoryVerdict::Broken(Finding {
             by: check::LINEARIZABLE.name.into(),
             sentence: report.anomalies.first().map_or(String::new(), |anomaly| anomaly.story.join(" ")),
         }),
     }
 }
 
-/// How many steps the search for an order may take in a hunt. Few histories need a search at all;
-/// one that is harder says nothing in the time that thousands of other runs take.
-const QUICK: usize = 50_000;
-/// And when the hunt is over: some ten seconds.
-const PATIENT: usize = 100 * QUICK;
+/// The budget of the linearizability search during a seed search, in steps. Few histories need the
+/// search at all, and a harder one would take as long as thousands of other runs.
+const SEARCH_BUDGET: usize = 50_000;
+/// The budget for undecided histories after the seed search: some ten seconds.
+const RECHECK_BUDGET: usize = 100 * SEARCH_BUDGET;

@@ -1,4 +1,4 @@
-//! One node of a reference protocol as a process: what `assize node` does.
+//! Runs one node of a reference protocol as a process: what `assize node` does.
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -8,12 +8,12 @@ use proto::Parameters;
 
 use crate::protocol::ReferenceProtocol;
 
-/// Serves one node until it is told to stop: what `assize node` does.
+/// Serves until a signal stops it.
 ///
 /// # Errors
-/// What is wrong with the options, or why the node cannot go on; told to a person.
-pub fn serve(info: &ReferenceProtocol, node: NodeOptions) -> Result<(), String> {
-    let boot = info.boot(&node.parameters, node.peers.len())?;
+/// A message for the user: the options are invalid, or the node cannot continue.
+pub fn serve(protocol: &ReferenceProtocol, node: NodeOptions) -> Result<(), String> {
+    let boot = protocol.boot(&node.parameters, node.peers.len())?;
     let options = host::Options {
         disk: parse_disk(&node.disk)?,
         cluster: node.cluster,
@@ -25,7 +25,8 @@ pub fn serve(info: &ReferenceProtocol, node: NodeOptions) -> Result<(), String> 
     host::serve(options, boot).map_err(|error| error.to_string())
 }
 
-/// Reads `durable`, or `volatile:20ms`: writes stay in the process and are synced so often.
+/// Parses `durable`, or `volatile:20ms`, where writes stay in memory and are synced at that
+/// interval.
 pub(crate) fn parse_disk(text: &str) -> Result<host::Disk, String> {
     match text.split_once(':') {
         None if text == "durable" => Ok(host::Disk::Durable),
@@ -47,7 +48,7 @@ pub struct NodeOptions {
     pub dir: PathBuf,
     /// How durable its disk is: `durable` or `volatile:20ms`.
     pub disk: String,
-    /// The same on all nodes of one cluster and no other: strangers are turned away.
+    /// The cluster's id. Nodes with another id are rejected.
     pub cluster: u64,
     /// The seed of its random choices.
     pub seed: u64,

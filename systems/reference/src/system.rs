@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use base::{Lies, NodeId};
+use base::{ByzantineModes, NodeId};
 use history::Function;
 use plan::{Plain, Table};
 use proto::Parameters;
@@ -42,7 +42,7 @@ impl ReferenceProtocol {
             }
         }
         if let Err(message) = self.boot(&parameters, nodes) {
-            // A protocol's complaint begins with the name of the setting.
+            // A protocol's error message begins with the name of the setting.
             let named = self.parameters.iter().find(|field| message.starts_with(&format!("`{}`", field.key)));
             let key = named.map_or("nodes", |field| field.key);
             let bug = parameters.get("bug").filter(|_| key == "bug").map_or("", String::as_str);
@@ -61,9 +61,9 @@ impl ReferenceProtocol {
         Box::new(move |mut options| {
             if let Some(host::Disk::Volatile { sync_every }) = disk {
                 // A write waits in the node's memory for the next sync, and a crash loses it.
-                let (least, most) = options.disk.sync;
-                options.disk.sync = (least + sync_every, most + sync_every);
-                options.disk.unsynced = sim::Unsynced::Lost;
+                let (min, most) = options.disk.sync;
+                options.disk.sync = (min + sync_every, most + sync_every);
+                options.disk.unsynced = sim::CrashRetention::Lost;
             }
             (self.world)(&parameters, nodes, options).ok()
         })
@@ -105,26 +105,31 @@ impl Deployment for ReferenceSystem {
     }
 
     fn poll_ready(&self, node: NodeId, site: &Site) -> Result<(), String> {
-        let seen = probe(node, site).send().map_err(|_| format!("{node} does not answer"))?;
-        serves(node, &seen)
+        let status = probe(node, site).send().map_err(|_| format!("{node} does not answer"))?;
+        serves(node, &status)
     }
 
     fn readiness_probe(&self, node: NodeId, site: &Site) -> Option<ReadinessProbe> {
-        Some(ReadinessProbe::Request(probe(node, site).and_then(move |seen| serves(node, &seen))))
+        Some(ReadinessProbe::Request(probe(node, site).and_then(move |status| serves(node, &status))))
     }
 
     fn leader_probe(&self, node: NodeId, site: &Site) -> Option<LeaderProbe> {
         let leader = self.protocol.leader;
-        Some(LeaderProbe::Request(probe(node, site).and_then(move |seen| Ok(identify(seen, leader)))))
+        Some(LeaderProbe::Request(probe(node, site).and_then(move |status| Ok(node_status(status, leader)))))
     }
 
-    fn byzantine_request(&self, node: NodeId, site: &Site, lies: Lies) -> Option<Probe<()>> {
-        let order = Probe::new(site.address(node, CLIENT_PORT), host::lie_request(lies), ORDER_LIMIT, observation);
-        Some(order.and_then(|_| Ok(())))
+    fn byzantine_request(&self, node: NodeId, site: &Site, lies: ByzantineModes) -> Option<Probe<()>> {
+        let request = Probe::new(
+            site.address(node, CLIENT_PORT),
+            host::lie_request(lies),
+            BYZANTINE_REQUEST_TIMEOUT,
+            observation,
+        );
+        Some(request.and_then(|_| Ok(())))
     }
 
     fn poll_syncs(&self, node: NodeId, site: &Site) -> Option<u64> {
-        probe(node, site).send().ok().map(|seen| seen.fsyncs)
+        probe(node, site).send().ok().map(|status| status.fsyncs)
     }
 
     fn state_machines(&self) -> Option<&dyn Any> {
@@ -144,32 +149,32 @@ impl Driver for ReferenceSystem {
     }
 }
 
-const PROBE_LIMIT: Duration = Duration::from_millis(250);
-/// An order that comes late is carried out all the same, so it is worth waiting for.
-const ORDER_LIMIT: Duration = Duration::from_secs(2);
+const PROBE_TIMEOUT: Duration = Duration::from_millis(250);
+/// Longer than that of a probe, because a late request still takes effect.
+const BYZANTINE_REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Asks a node for all that its actor and its runtime say.
-fn probe(node: NodeId, site: &Site) -> Probe<host::Observed> {
-    Probe::new(site.address(node, CLIENT_PORT), host::probe_request(), PROBE_LIMIT, observation)
+/// The probe for a node's role, epoch and gauges.
+fn probe(node: NodeId, site: &Site) -> Probe<host::NodeStatus> {
+    Probe::new(site.address(node, CLIENT_PORT), host::probe_request(), PROBE_TIMEOUT, observation)
 }
 
-fn observation(bytes: &[u8], _ended: bool) -> Option<Result<host::Observed, String>> {
+fn observation(bytes: &[u8], _ended: bool) -> Option<Result<host::NodeStatus, String>> {
     host::read_observation(bytes).map_err(|error| error.to_string()).transpose()
 }
 
-fn serves(node: NodeId, seen: &host::Observed) -> Result<(), String> {
-    let serves = proto::serves(&seen.role, seen.epoch, seen.gauges.get("member").copied());
+fn serves(node: NodeId, status: &host::NodeStatus) -> Result<(), String> {
+    let serves = proto::serves(&status.role, status.epoch, status.gauges.get("member").copied());
     if serves { Ok(()) } else { Err(format!("{node} knows of no leader yet")) }
 }
 
-/// Who a node is. `leader` is the role that leads; empty if the protocol has none.
-fn identify(seen: host::Observed, leader: &str) -> NodeStatus {
-    let leads = !leader.is_empty() && seen.role == leader;
-    let mut gauges: Vec<(String, u64)> = seen.gauges.into_iter().collect();
+/// Converts a node's status. `leader` is the role that leads; empty if the protocol has none.
+fn node_status(status: host::NodeStatus, leader: &str) -> NodeStatus {
+    let leads = !leader.is_empty() && status.role == leader;
+    let mut gauges: Vec<(String, u64)> = status.gauges.into_iter().collect();
     gauges.extend([
-        ("cpu_us".to_string(), seen.cpu_us),
-        ("fsyncs".to_string(), seen.fsyncs),
-        ("appended_bytes".to_string(), seen.appended_bytes),
+        ("cpu_us".to_string(), status.cpu_us),
+        ("fsyncs".to_string(), status.fsyncs),
+        ("appended_bytes".to_string(), status.appended_bytes),
     ]);
-    NodeStatus { leads, epoch: seen.epoch, gauges }
+    NodeStatus { leads, epoch: status.epoch, gauges }
 }
