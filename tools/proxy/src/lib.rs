@@ -1,8 +1,8 @@
-//! A small proxy in front of several HTTP servers: each request gets a server by a rule, also when
-//! many come over one connection.
+//! A small HTTP reverse proxy (`assize proxy`). It balances each request over several servers by a
+//! rule, also when many requests share a connection.
 //!
-//! Bodies of any length pass while they arrive (`relay`). A thread serves each client connection;
-//! connections to servers are kept and used again.
+//! Bodies of any length are streamed (`relay`). Each client connection has a thread, and
+//! connections to servers are pooled.
 
 #![forbid(unsafe_code)]
 
@@ -13,22 +13,21 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use balance::{Ask, Balancer, Rule};
+use balance::{Balancer, RequestInfo, Rule};
 use base::units::show_duration;
 use base::{Fingerprint, Seed, Time};
 use http_driver::http_request::RequestStart;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 
+mod compat;
 mod relay;
 
-use relay::{Relay, Relayed, read_within};
+use relay::{Relay, RelayedResponse, read_within};
 
-/// Most client connections at once.
+/// The maximum number of client connections.
 pub const MAX_CONNECTIONS: usize = 2000;
-/// How often servers are dialled to see whether they are there.
-const CHECKS: Duration = Duration::from_secs(1);
-/// How long a connection may take to be made.
-const DIAL: Duration = Duration::from_secs(1);
+const HEALTH_CHECK_INTERVAL: Duration = Duration::from_secs(1);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// A proxy; [`run`](Proxy::run) serves.
 pub struct Proxy {
@@ -38,26 +37,26 @@ pub struct Proxy {
     began: Instant,
     connections: AtomicUsize,
     timeout: Duration,
-    tell: Box<Tell>,
+    on_health: Box<HealthCallback>,
 }
 
-/// Hears that a server is down, and why, or that it is up again.
-type Tell = dyn Fn(SocketAddr, Option<&str>) + Send + Sync;
+/// Called with the reason when a server goes down, and with `None` when it is up again.
+type HealthCallback = dyn Fn(SocketAddr, Option<&io::Error>) + Send + Sync;
 
 struct Server {
     address: SocketAddr,
-    /// It could not be dialled when somebody last looked.
+    /// The last health check failed.
     down: AtomicBool,
-    /// Connections that nobody uses at the moment.
+    /// The pool of unused connections.
     idle: Mutex<Vec<TcpStream>>,
     answered: AtomicU64,
     failed: AtomicU64,
 }
 
-/// What a server did so far.
+/// The request counts of one server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ServerStats {
-    /// Where it is.
+    /// Its address.
     pub address: SocketAddr,
     /// Requests that it answered.
     pub answered: u64,
@@ -66,10 +65,10 @@ pub struct ServerStats {
 }
 
 impl Proxy {
-    /// Listens there, and shares requests among these servers.
+    /// Binds `listen`, to balance requests among these servers.
     ///
     /// # Errors
-    /// `InvalidInput` without servers; otherwise what the kernel says of the address.
+    /// `InvalidInput` without servers; otherwise the error of binding.
     pub fn new(listen: SocketAddr, servers: &[SocketAddr], rule: Rule) -> io::Result<Proxy> {
         if servers.is_empty() {
             return Err(io::Error::new(ErrorKind::InvalidInput, "a proxy needs servers"));
@@ -88,36 +87,35 @@ impl Proxy {
             began: Instant::now(),
             connections: AtomicUsize::new(0),
             timeout: Proxy::TIMEOUT,
-            tell: Box::new(|_, _| {}),
+            on_health: Box::new(|_, _| {}),
         })
     }
 
-    /// How long a server may take for an answer or pause in it, unless somebody says otherwise.
+    /// The default for how long a server may take to respond, or pause within a response.
     pub const TIMEOUT: Duration = Duration::from_secs(60);
 
-    /// The same proxy, whose servers may take so long for an answer.
+    /// Sets that timeout.
     #[must_use]
     pub fn with_timeout(self, timeout: Duration) -> Proxy {
         Proxy { timeout, ..self }
     }
 
-    /// The same proxy, which tells when a server cannot be dialled, and why, and when it can be
-    /// again (`None`).
+    /// Sets a callback for when a server goes down (with the reason) or is up again (`None`).
     #[must_use]
-    pub fn telling(self, tell: impl Fn(SocketAddr, Option<&str>) + Send + Sync + 'static) -> Proxy {
-        Proxy { tell: Box::new(tell), ..self }
+    pub fn on_health_change(self, on_health: impl Fn(SocketAddr, Option<&io::Error>) + Send + Sync + 'static) -> Proxy {
+        Proxy { on_health: Box::new(on_health), ..self }
     }
 
-    /// Where it listens.
+    /// The address that it listens on.
     ///
     /// # Errors
-    /// What the kernel says.
+    /// If the socket has none.
     pub fn address(&self) -> io::Result<SocketAddr> {
         self.listener.local_addr()
     }
 
-    /// What the servers did so far.
-    pub fn served(&self) -> Vec<ServerStats> {
+    /// The request counts of the servers so far.
+    pub fn server_stats(&self) -> Vec<ServerStats> {
         let of = |server: &Server| ServerStats {
             address: server.address,
             answered: server.answered.load(Ordering::Relaxed),
@@ -126,17 +124,17 @@ impl Proxy {
         self.servers.iter().map(of).collect()
     }
 
-    /// Serves until `stop` says so.
+    /// Serves until `stop` returns true.
     ///
     /// # Errors
-    /// What the kernel says when no more threads can be started.
+    /// If no more threads can be started.
     pub fn run(&self, stop: &(dyn Fn() -> bool + Sync)) -> io::Result<()> {
         self.listener.set_nonblocking(true)?;
         thread::scope(|scope| {
             scope.spawn(|| {
                 while !stop() {
-                    self.check();
-                    nap(CHECKS, stop);
+                    self.check_health();
+                    sleep(HEALTH_CHECK_INTERVAL, stop);
                 }
             });
             while !stop() {
@@ -148,7 +146,7 @@ impl Proxy {
                     continue; // it is closed
                 }
                 thread::Builder::new().stack_size(256 << 10).spawn_scoped(scope, move || {
-                    // A client that breaks off hurts nobody else.
+                    // An error affects only this client.
                     let _ = self.serve(client, from, stop);
                     self.connections.fetch_sub(1, Ordering::Relaxed);
                 })?;
@@ -165,19 +163,18 @@ impl Proxy {
         Time(self.began.elapsed().as_nanos() as u64)
     }
 
-    /// Looks whether the servers are there.
-    fn check(&self) {
-        for (place, server) in self.servers.iter().enumerate() {
-            let found = TcpStream::connect_timeout(&server.address, DIAL);
-            self.balancer().checked(place, found.is_ok());
+    /// Checks the health of each server by connecting to it.
+    fn check_health(&self) {
+        for (index, server) in self.servers.iter().enumerate() {
+            let found = TcpStream::connect_timeout(&server.address, CONNECT_TIMEOUT);
+            self.balancer().checked(index, found.is_ok());
             if server.down.swap(found.is_err(), Ordering::Relaxed) != found.is_err() {
-                let why = found.err().map(|error| base::trouble::explain(&error));
-                (self.tell)(server.address, why.as_deref());
+                (self.on_health)(server.address, found.as_ref().err());
             }
         }
     }
 
-    /// One client after its connection was accepted: request after request.
+    /// Serves the requests of one client connection.
     fn serve(&self, mut client: TcpStream, from: SocketAddr, stop: &dyn Fn() -> bool) -> io::Result<()> {
         client.set_nonblocking(false)?;
         client.set_nodelay(true)?;
@@ -188,7 +185,7 @@ impl Proxy {
                 Ok(Some(request)) => request,
                 Ok(None) if read_within(&mut client, &mut incoming, Duration::MAX, stop)? > 0 => continue,
                 Ok(None) => break,
-                Err(why) => return client.write_all(&refusal("400 Bad Request", &why)),
+                Err(why) => return client.write_all(&error_response("400 Bad Request", &why)),
             };
             let (length, timeout) = (request.head.length, self.timeout);
             let mut relay = Relay {
@@ -201,53 +198,54 @@ impl Proxy {
                 timeout,
                 stop,
             };
-            let trouble = match relay.receive().and_then(|()| self.answer(&mut relay, number(from))) {
+            let error = match relay.receive().and_then(|()| self.answer(&mut relay, client_id(from))) {
                 Ok(relayed) if relayed.close => break,
                 Ok(_) => {
                     relay.incoming.drain(..relay.length);
                     continue;
                 }
-                Err(trouble) => trouble,
+                Err(error) => error,
             };
-            let (status, why) = match trouble {
-                // The end of the connection tells the client that its response is not whole.
+            let (status, why) = match error {
+                // Closing the connection tells the client that its response is incomplete.
                 _ if relay.responding => break,
                 RelayError::ClientGone => break,
                 RelayError::BadRequest(why) => ("400 Bad Request", why),
                 RelayError::Unsent => ("503 Service Unavailable", "no server can be reached".into()),
-                RelayError::Late(why) => ("504 Gateway Timeout", why),
+                RelayError::Timeout(why) => ("504 Gateway Timeout", why),
                 RelayError::Unknown(why) => ("502 Bad Gateway", why),
             };
-            return client.write_all(&refusal(status, &why));
+            return client.write_all(&error_response(status, &why));
         }
         Ok(())
     }
 
-    /// Lets a server answer; the next one, if that is safe after the first has failed.
-    fn answer(&self, relay: &mut Relay<'_>, client: u32) -> Result<Relayed, RelayError> {
-        // The same path always meets the same server, under affinity.
+    /// Forwards a request to a server, and after a failure to the next one if that is safe.
+    fn answer(&self, relay: &mut Relay<'_>, client: u32) -> Result<RelayedResponse, RelayError> {
+        // Under affinity, the same path always goes to the same server.
         let end = relay.incoming.iter().position(|byte| *byte == b'\n').unwrap_or(0);
         let key = Fingerprint::of(&&relay.incoming[..end]);
         let (mut tried, mut reason) = (Vec::new(), RelayError::Unsent);
         while tried.len() < self.servers.len() {
             let (now, sent) = (self.now(), Instant::now());
-            let place = self.balancer().choose_another(Ask { now, client, key }, &tried);
-            let server = &self.servers[place];
-            let outcome = server.ask(relay);
-            // A long stream does not make a slow server, and a client that leaves no broken one.
+            let index = self.balancer().choose_another(RequestInfo { now, client, key }, &tried);
+            let server = &self.servers[index];
+            let outcome = server.forward(relay);
+            // A long stream does not count as a slow server, nor a client that leaves as a failed
+            // one.
             let latency = match &outcome {
                 Ok(relayed) => Some(relayed.began - sent),
-                Err(RelayError::ClientGone | RelayError::BadRequest(_)) => Some(sent.elapsed().min(DIAL)),
+                Err(RelayError::ClientGone | RelayError::BadRequest(_)) => Some(sent.elapsed().min(CONNECT_TIMEOUT)),
                 Err(_) => None,
             };
-            self.balancer().done(place, self.now(), latency);
+            self.balancer().done(index, self.now(), latency);
             if latency.is_some() { &server.answered } else { &server.failed }.fetch_add(1, Ordering::Relaxed);
-            tried.push(place);
+            tried.push(index);
             match outcome {
                 Err(RelayError::Unsent) => {}
-                Err(RelayError::Late(_)) => {
+                Err(RelayError::Timeout(_)) => {
                     let why = format!("{}: no answer within {}", server.address, show_duration(self.timeout));
-                    return Err(RelayError::Late(why));
+                    return Err(RelayError::Timeout(why));
                 }
                 Err(RelayError::Unknown(why)) => {
                     reason = RelayError::Unknown(format!("{}: {why}", server.address));
@@ -262,47 +260,47 @@ impl Proxy {
     }
 }
 
-/// Why there is no answer.
+/// Why a request got no response.
 enum RelayError {
-    /// The request has not left: another server may get it.
+    /// The request was not sent, so another server may get it.
     Unsent,
-    /// The time is over.
-    Late(String),
-    /// The client has closed its connection, or does not go on.
+    /// The server timed out.
+    Timeout(String),
+    /// The client has closed its connection or stalled.
     ClientGone,
-    /// The body of the request is no HTTP.
+    /// The request's body is malformed.
     BadRequest(String),
-    /// The server may have done what was asked.
+    /// The server failed, and may have executed the request.
     Unknown(String),
 }
 
 impl From<io::Error> for RelayError {
     fn from(error: io::Error) -> RelayError {
         match error.kind() {
-            ErrorKind::WouldBlock | ErrorKind::TimedOut => RelayError::Late(error.to_string()),
-            _ => RelayError::Unknown(base::trouble::explain(&error)),
+            ErrorKind::WouldBlock | ErrorKind::TimedOut => RelayError::Timeout(error.to_string()),
+            _ => RelayError::Unknown(base::io_error::explain(&error)),
         }
     }
 }
 
 impl Server {
-    fn ask(&self, relay: &mut Relay<'_>) -> Result<Relayed, RelayError> {
-        if let Some(kept) = self.kept() {
+    fn forward(&self, relay: &mut Relay<'_>) -> Result<RelayedResponse, RelayError> {
+        if let Some(kept) = self.take_idle() {
             match self.exchange(kept, relay) {
-                // The server may have closed it just then, without a look at the request.
+                // The server may have closed the idle connection without reading the request.
                 Err(RelayError::Unknown(_)) if relay.can_repeat() => {}
                 found => return found,
             }
         }
-        let fresh = TcpStream::connect_timeout(&self.address, DIAL).map_err(|_| RelayError::Unsent)?;
+        let fresh = TcpStream::connect_timeout(&self.address, CONNECT_TIMEOUT).map_err(|_| RelayError::Unsent)?;
         fresh.set_nodelay(true)?;
         fresh.set_write_timeout(Some(relay.timeout))?;
         self.exchange(fresh, relay)
     }
 
-    /// A connection that nobody uses and that the server has not closed meanwhile.
-    fn kept(&self) -> Option<TcpStream> {
-        // An end or an answer that nobody asked for can be read at once.
+    /// Takes a pooled connection that the server has not closed.
+    fn take_idle(&self) -> Option<TcpStream> {
+        // An idle connection is readable only if it was closed or has stray bytes.
         let is_open = |server: &TcpStream| {
             matches!(poll(&mut [PollFd::new(server, PollFlags::IN)], Some(&Timespec { tv_sec: 0, tv_nsec: 0 })), Ok(0))
         };
@@ -314,7 +312,7 @@ impl Server {
         }
     }
 
-    fn exchange(&self, mut server: TcpStream, relay: &mut Relay<'_>) -> Result<Relayed, RelayError> {
+    fn exchange(&self, mut server: TcpStream, relay: &mut Relay<'_>) -> Result<RelayedResponse, RelayError> {
         let relayed = relay.exchange(&mut server)?;
         if !relayed.close && relayed.clean {
             self.idle.lock().unwrap_or_else(PoisonError::into_inner).push(server);
@@ -323,12 +321,12 @@ impl Server {
     }
 }
 
-/// A client, for rules that tell clients apart: all connections of a machine are one.
-fn number(from: SocketAddr) -> u32 {
+/// Identifies a client for the balancing rules: all connections from one IP address are one client.
+fn client_id(from: SocketAddr) -> u32 {
     Fingerprint::of(&from.ip()) as u32
 }
 
-fn refusal(status: &str, why: &str) -> Vec<u8> {
+fn error_response(status: &str, why: &str) -> Vec<u8> {
     let body = format!("{why}\n");
     format!(
         "HTTP/1.1 {status}\r\nContent-Type: text/plain; charset=utf-8\r\nContent-Length: {}\r\nConnection: close\r\n\r\n{body}",
@@ -337,8 +335,8 @@ fn refusal(status: &str, why: &str) -> Vec<u8> {
     .into_bytes()
 }
 
-/// Sleeps, but not past the end of everything.
-fn nap(length: Duration, stop: &dyn Fn() -> bool) {
+/// Sleeps, but wakes early when `stop` returns true.
+fn sleep(length: Duration, stop: &dyn Fn() -> bool) {
     let until = Instant::now() + length;
     while !stop() && Instant::now() < until {
         thread::sleep(Duration::from_millis(50));

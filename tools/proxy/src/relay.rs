@@ -1,4 +1,4 @@
-//! One request on its way to a server, and the response on its way back.
+//! Streams one request from a client of the proxy to a server, and the response back.
 
 use std::io::{self, ErrorKind, Read, Write};
 use std::net::TcpStream;
@@ -15,10 +15,10 @@ const MAX_KEPT_REQUEST: usize = 1 << 20;
 /// has not reached the client, and another server can answer instead.
 const MAX_HELD_RESPONSE: usize = 64 << 10;
 const MAX_HOLD: Duration = Duration::from_millis(20);
-/// How often a thread that waits looks whether the proxy is to stop.
+/// How often a waiting thread checks whether the proxy should stop.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
-/// A client's connection, and its request under way.
+/// A client's connection and its current request.
 pub(super) struct Relay<'a> {
     pub client: &'a mut TcpStream,
     /// What was read from the client and not yet dropped; the request is at its front.
@@ -26,7 +26,7 @@ pub(super) struct Relay<'a> {
     pub request: RequestStart,
     /// How much of `incoming` belongs to the request.
     pub length: usize,
-    /// The beginning of the request has passed and is no longer kept.
+    /// The start of the request was forwarded and is no longer buffered.
     pub uploading: bool,
     /// The client has the beginning of a response.
     pub responding: bool,
@@ -35,7 +35,7 @@ pub(super) struct Relay<'a> {
 }
 
 /// A response that was passed on.
-pub(super) struct Relayed {
+pub(super) struct RelayedResponse {
     /// When its head came.
     pub began: Instant,
     /// The connections cannot be used again.
@@ -75,7 +75,7 @@ impl Relay<'_> {
     }
 
     /// Sends the request to a server, and its response to the client.
-    pub(super) fn exchange(&mut self, server: &mut TcpStream) -> Result<Relayed, RelayError> {
+    pub(super) fn exchange(&mut self, server: &mut TcpStream) -> Result<RelayedResponse, RelayError> {
         server.write_all(&self.incoming[..self.length])?;
         while !self.request.body.is_complete(false) {
             self.uploading = true;
@@ -89,7 +89,7 @@ impl Relay<'_> {
         let mut bytes = Vec::new();
         let head = loop {
             if read_within(server, &mut bytes, self.timeout, self.stop)? == 0 {
-                return Err(broke_off());
+                return Err(truncated());
             }
             if let Some(head) = ResponseHead::read_final(&bytes, self.request.head.head).map_err(RelayError::Unknown)? {
                 break head;
@@ -104,14 +104,14 @@ impl Relay<'_> {
         server: &mut TcpStream,
         head: &ResponseHead,
         mut bytes: Vec<u8>,
-    ) -> Result<Relayed, RelayError> {
+    ) -> Result<RelayedResponse, RelayError> {
         let (began, mut body) = (Instant::now(), head.body());
         let (mut ready, mut ended, mut held) = (head.length, false, true);
         loop {
             ready += body.read(&bytes[ready..], |_| {}).map_err(RelayError::Unknown)?;
             let complete = body.is_complete(ended);
             if ended && !complete {
-                return Err(broke_off());
+                return Err(truncated());
             }
             held &= !complete && ready < MAX_HELD_RESPONSE && began.elapsed() < MAX_HOLD;
             if !held {
@@ -121,7 +121,7 @@ impl Relay<'_> {
             }
             if complete {
                 let close = head.close || ended || self.request.head.close || !self.request.body.is_complete(false);
-                return Ok(Relayed { began, close, clean: bytes.is_empty() });
+                return Ok(RelayedResponse { began, close, clean: bytes.is_empty() });
             }
             match read_within(server, &mut bytes, if held { MAX_HOLD } else { self.timeout }, self.stop) {
                 Ok(length) => ended = length == 0,
@@ -132,7 +132,7 @@ impl Relay<'_> {
     }
 }
 
-fn broke_off() -> RelayError {
+fn truncated() -> RelayError {
     RelayError::Unknown("it broke off its answer".into())
 }
 

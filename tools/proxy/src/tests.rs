@@ -1,3 +1,5 @@
+//! Tests of the proxy against small HTTP servers on loopback.
+
 use std::io::Read;
 use std::sync::atomic::AtomicBool;
 
@@ -27,7 +29,7 @@ fn server(listener: TcpListener, name: &'static str, stop: &'static AtomicBool) 
 }
 
 /// One request on a connection that stays open.
-fn ask(client: &mut TcpStream) -> String {
+fn get(client: &mut TcpStream) -> String {
     client.write_all(b"GET / HTTP/1.1\r\nHost: x\r\n\r\n").unwrap();
     let mut bytes = Vec::new();
     loop {
@@ -55,7 +57,7 @@ fn requests_of_one_connection_are_shared_and_who_is_gone_is_left_out() {
     thread::scope(|scope| {
         scope.spawn(|| proxy.run(&|| stopped.load(Ordering::Relaxed)).unwrap());
         let mut client = TcpStream::connect(proxy.address().unwrap()).unwrap();
-        let answers: Vec<String> = (0..12).map(|_| ask(&mut client)).collect();
+        let answers: Vec<String> = (0..12).map(|_| get(&mut client)).collect();
         for name in ["200 one", "200 other"] {
             assert!(answers.iter().filter(|answer| *answer == name).count() >= 4, "{answers:?}");
         }
@@ -66,12 +68,12 @@ fn requests_of_one_connection_are_shared_and_who_is_gone_is_left_out() {
         assert!(text.starts_with("HTTP/1.1 400") && text.ends_with("that is no HTTP request\n"), "{text}");
         stopped.store(true, Ordering::Relaxed);
     });
-    let served = proxy.served();
-    assert_eq!(served.iter().map(|it| it.answered).sum::<u64>(), 12);
-    assert_eq!((served[0].failed, served[1].failed, served[2].answered), (0, 0, 0));
+    let server_stats = proxy.server_stats();
+    assert_eq!(server_stats.iter().map(|it| it.answered).sum::<u64>(), 12);
+    assert_eq!((server_stats[0].failed, server_stats[1].failed, server_stats[2].answered), (0, 0, 0));
 }
 
-/// Answers one request a connection, or reads it and closes; and goes on doing so.
+/// Serves one request per connection: answers it, or closes without a response.
 fn short(listener: TcpListener, answers: bool) {
     thread::spawn(move || {
         for client in listener.incoming() {
@@ -115,7 +117,7 @@ fn requests_outlive_connections_that_servers_close_and_reads_outlive_servers() {
         assert!((0..20).all(|_| status(two, "GET") == "200"), "another server can answer");
         stopped.store(true, Ordering::Relaxed);
     });
-    assert!(two.served()[1].failed > 0);
+    assert!(two.server_stats()[1].failed > 0);
 }
 
 #[test]
