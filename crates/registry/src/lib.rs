@@ -1,5 +1,5 @@
-//! The one place that names every protocol, system, driver, backend and built-in plan. Adding one
-//! is one line here.
+//! The registry of everything that is built in: the one place that names every protocol, system,
+//! driver, backend and plan. Adding one takes one line here.
 
 #![forbid(unsafe_code)]
 
@@ -63,7 +63,7 @@ pub fn find_protocol(name: &str) -> Option<&'static ReferenceProtocol> {
     PROTOCOLS.iter().find(|protocol| protocol.name == name)
 }
 
-const fn system_kind<P: proto::Specimen>() -> SystemKind {
+const fn system_kind<P: proto::ReferenceProtocol>() -> SystemKind {
     let mut kind = SystemKind::new(P::NAME, P::ABOUT, |system, _, _| Some(find_protocol(P::NAME)?.system(system)));
     kind.sections = || {
         let about = "Settings of our own systems.";

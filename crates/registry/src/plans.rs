@@ -1,4 +1,4 @@
-//! The plans that are built into the binary, so that it does its main job wherever it is installed.
+//! The example plans that are compiled into the binary, so that they run wherever it is installed.
 
 use std::path::Path;
 
@@ -54,7 +54,7 @@ built_in! {
 }
 
 impl BuiltIn {
-    /// What it shows: the comment at its head.
+    /// Its description: the comment at its head.
     pub fn about(&self) -> String {
         let comment = self.text.lines().map_while(|line| line.strip_prefix('#'));
         comment.map(str::trim).collect::<Vec<_>>().join(" ")
@@ -80,7 +80,7 @@ pub fn load(from: &str, name: &str) -> Result<(String, String), String> {
         Ok(text) => Ok((shown, text)),
         Err(error) => match find(name) {
             Some(plan) => Ok((plan.name.to_string(), plan.text.to_string())),
-            None => Err(format!("`{shown}`: {}", base::trouble::explain(&error))),
+            None => Err(format!("`{shown}`: {}", base::io_error::explain(&error))),
         },
     }
 }

@@ -1,4 +1,5 @@
-//! The reference of the settings that choose among the registry's entries.
+//! The reference of the plan settings that choose a system and a backend, from which the manual is
+//! generated.
 
 use plan::reference::{Section, field};
 

@@ -17,18 +17,18 @@ fn every_built_in_plan_is_read_and_every_setting_is_documented() {
         let name = format!("plans/{}.toml", plan.name);
         let document = Document::parse_with(&name, plan.text, &crate::plans::load).expect("parses");
         assert!(REGISTRY.read_sections(&document).is_some(), "{name}");
-        document.finish().unwrap_or_else(|wrong| panic!("{wrong}"));
+        document.finish().unwrap_or_else(|error| panic!("{error}"));
         assert_eq!(plan::reference::undocumented(&document, &sections()), [""; 0], "{name}");
     }
 }
 
 #[test]
-fn faults_of_an_unknown_system_are_not_judged_by_its_nodes() {
+fn faults_of_an_unknown_system_are_not_checked_against_its_nodes() {
     let text = "[system]\nkind = \"raft-kvv\"\n[load]\nrate = \"100/s\"\n[[faults.at]]\nat = \"2s\"\nlasts = \"1s\"\n\
                     kind = \"partition\"\ntarget = \"minority\"\n";
-    let wrong = read(&PlanSource { name: "plan.toml", text, ..PlanSource::default() }).err().expect("no such system");
-    let wrong = wrong.to_string();
-    assert!(wrong.contains("there is no `raft-kvv`") && !wrong.contains("no effect"), "{wrong}");
+    let error = read(&PlanSource { name: "plan.toml", text, ..PlanSource::default() }).err().expect("no such system");
+    let error = error.to_string();
+    assert!(error.contains("there is no `raft-kvv`") && !error.contains("no effect"), "{error}");
 }
 
 #[test]
@@ -39,7 +39,7 @@ fn reports_call_nodes_by_the_names_that_a_plan_gives_them() {
                  [workload]\nkind = \"set-full\"\n[load]\nrate = \"10/s\"\n"
         );
         let plan = read(&PlanSource { name: "plan.toml", text: &text, ..PlanSource::default() });
-        let plan = plan.unwrap_or_else(|wrong| panic!("{wrong}"));
+        let plan = plan.unwrap_or_else(|error| panic!("{error}"));
         let _names = plan.system.use_node_names();
         let mut router =
             plan.system.driver.stdio_protocol().expect("it has no sockets").router(plan.client.timeout, plan.seed);
@@ -59,7 +59,7 @@ fn the_effective_plan_is_its_own_effective_plan() {
         let first =
             read(&PlanSource { name: &name, text: plan.text, seed: Some(7), ..PlanSource::default() }).expect("reads");
         let source = PlanSource { name: "plan.toml", text: &first.effective, ..PlanSource::default() };
-        let second = read(&source).unwrap_or_else(|wrong| panic!("{name}: {wrong}"));
+        let second = read(&source).unwrap_or_else(|error| panic!("{name}: {error}"));
         assert_eq!(second.effective, first.effective, "{name}");
         assert_eq!(second.faults, first.faults, "{name}");
     }
@@ -71,7 +71,7 @@ fn every_plan_of_our_store_takes_every_workload() {
         for workload in workload::WORKLOADS.iter().filter(|workload| workload.stands_alone()) {
             let set = [("workload.kind".to_string(), workload.name.to_string())];
             let source = PlanSource { name: plan.name, text: plan.text, set: &set, seed: Some(1) };
-            let read = read(&source).unwrap_or_else(|wrong| panic!("{}: {wrong}", plan.name));
+            let read = read(&source).unwrap_or_else(|error| panic!("{}: {error}", plan.name));
             assert_eq!(read.workload.name, workload.name);
         }
     }
@@ -79,6 +79,6 @@ fn every_plan_of_our_store_takes_every_workload() {
     let text = "system.kind = 'raft-kv'\nload.rate = '1/s'\nobjectives.model = 'linearizable'\n\
                     workload = { value_size = '64B', keys = 3 }";
     let read =
-        read(&PlanSource { name: "my.toml", text, set: &set, seed: None }).unwrap_or_else(|wrong| panic!("{wrong}"));
+        read(&PlanSource { name: "my.toml", text, set: &set, seed: None }).unwrap_or_else(|error| panic!("{error}"));
     assert_eq!(read.warnings, ["`workload.value_size` of the plan means nothing to `set`, and is left out"]);
 }

@@ -1,18 +1,17 @@
 //! Tests of the simulated backend that need a real protocol.
 
 use std::sync::Arc;
+use std::time::Duration;
 
-use fault::{Action, Context, Fault, FaultAction, Injection, Kind, MachineRule, Selector};
+use base::NodeId;
+use fault::{Fault, FaultAction, FaultContext, FaultEffect, FaultKind, Injection, MachineRule, Requirement, Selector};
 use history::Request;
 use proto::Target;
-
-use super::read;
-use base::NodeId;
-use fault::Requirement;
 use runner::{PlanSource, RunPlan};
 use sim::World;
 use simulated_backend::SimulatedBackend;
-use std::time::Duration;
+
+use super::read;
 
 fn world(plan: &RunPlan) -> Result<World, sut::RunError> {
     let document = plan::Document::parse("plan.toml", &plan.effective)?;
@@ -22,7 +21,7 @@ fn world(plan: &RunPlan) -> Result<World, sut::RunError> {
 fn plan(set: &[(&str, &str)]) -> RunPlan {
     let text = "[system]\nkind = 'raft-kv'\n[workload]\nkind = 'register'\n[load]\nrate = '10/s'\n[faults]\n";
     let set: Vec<(String, String)> = set.iter().map(|(key, value)| (key.to_string(), value.to_string())).collect();
-    read(&PlanSource { name: "my.toml", text, set: &set, seed: Some(1) }).unwrap_or_else(|wrong| panic!("{wrong}"))
+    read(&PlanSource { name: "my.toml", text, set: &set, seed: Some(1) }).unwrap_or_else(|error| panic!("{error}"))
 }
 
 fn refused(plan: &RunPlan) -> String {
@@ -38,13 +37,13 @@ impl std::fmt::Display for Quake {
     }
 }
 
-impl Action for Quake {
-    fn actions(&self, _context: &mut Context<'_>) -> Vec<FaultAction> {
+impl FaultEffect for Quake {
+    fn actions(&self, _context: &mut FaultContext<'_>) -> Vec<FaultAction> {
         Vec::new()
     }
 }
 
-static QUAKE: Kind = Kind {
+static QUAKE: FaultKind = FaultKind {
     name: "quake",
     about: "",
     effect: "",
@@ -94,7 +93,7 @@ fn a_volatile_disk_syncs_late() {
     let client = world.add_client();
     world.run_until(Duration::from_secs(5), |world| world.leader().is_some()).expect("correct");
     world.invoke(client, Request::write(0, 1), Target::Leader);
-    let asked = world.now();
+    let sent = world.now();
     world.run_until(Duration::from_secs(5), |world| !world.is_waiting(client)).expect("correct");
-    assert!(world.now().since(asked) > Duration::from_millis(50));
+    assert!(world.now().since(sent) > Duration::from_millis(50));
 }

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use base::{Lies, NodeId};
+use base::{ByzantineModes, NodeId};
 use history::{Function, Invocation};
 use maelstrom::{MaelstromDriver, NetworkSettings as Speech};
 use plan::Table;
@@ -50,7 +50,7 @@ pub trait System: Send + Sync {
     fn identity(&self, _node: NodeId, _site: &Site) -> Option<Question<Observed>> {
         None
     }
-    fn lie(&self, _node: NodeId, _site: &Site, _lies: Lies) -> Option<Question<()>> {
+    fn lie(&self, _node: NodeId, _site: &Site, _lies: ByzantineModes) -> Option<Question<()>> {
         None
     }
     fn syncs(&self, _node: NodeId, _site: &Site) -> Option<u64> {
@@ -147,7 +147,7 @@ macro_rules! wrappers {
                 let LeaderProbe::Request(probe) = self.0.deployment.leader_probe(node, site)? else { return None };
                 Some(probe.into())
             }
-            fn lie(&self, node: NodeId, site: &Site, lies: Lies) -> Option<Question<()>> {
+            fn lie(&self, node: NodeId, site: &Site, lies: ByzantineModes) -> Option<Question<()>> {
                 self.0.deployment.byzantine_request(node, site, lies).map(Question::from)
             }
             fn syncs(&self, node: NodeId, site: &Site) -> Option<u64> { self.0.deployment.poll_syncs(node, site) }
@@ -230,7 +230,7 @@ impl sut::Deployment for Released {
     fn leader_probe(&self, node: NodeId, site: &Site) -> Option<LeaderProbe> {
         Some(LeaderProbe::Request(self.system.identity(node, site)?.into_probe()))
     }
-    fn byzantine_request(&self, node: NodeId, site: &Site, lies: Lies) -> Option<Probe<()>> {
+    fn byzantine_request(&self, node: NodeId, site: &Site, lies: ByzantineModes) -> Option<Probe<()>> {
         self.system.lie(node, site, lies).map(Question::into_probe)
     }
     fn endpoints(&self, site: &Site) -> Vec<SocketAddr> {
