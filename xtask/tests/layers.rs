@@ -1,10 +1,10 @@
-//! The `layers` block of ARCHITECTURE.md is the truth about who may use whom.
+//! Checks the dependencies between the crates against the `layers` block of ARCHITECTURE.md.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::process::Command;
 
-/// The folder of the specimens, which are one layer.
+/// The folder of the reference protocols, which are one layer.
 const PROTOCOLS: &str = "protocols";
 
 type Layers = BTreeMap<String, BTreeSet<String>>;

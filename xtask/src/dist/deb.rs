@@ -67,7 +67,7 @@ fn control(release: &Release, architecture: &str, kilobytes: u64) -> String {
          Installed-Size: {kilobytes}\nDepends: libc6 (>= {}), libgcc-s1\nRecommends: iproute2, nftables\nSuggests: etcd-server\n\
          Section: devel\nPriority: optional\nDescription: test bench for distributed systems\n \
          Deploys a distributed system, loads it, breaks it, and decides from what its\n clients saw whether it was right and how fast it was. \
-         Also judges histories that\n other tools recorded.\n",
+         Also checks histories that\n other tools recorded.\n",
         release.version, release.glibc
     )
 }
