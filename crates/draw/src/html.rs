@@ -104,6 +104,12 @@ mod tests {
     use super::*;
 
     #[test]
+    fn the_stylesheet_closes_every_rule() {
+        let style = include_str!("page.css");
+        assert_eq!(style.matches('{').count(), style.matches('}').count());
+    }
+
+    #[test]
     fn embedded_data_cannot_end_its_element() {
         assert!(script("", r#"{"a":"</script>"}"#).to_string().contains(r#"{"a":"\u003c/script\u003e"}"#));
         let image = picture("<a b=\"é\"/>", "", Markup::default()).to_string();

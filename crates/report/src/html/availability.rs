@@ -88,9 +88,11 @@ fn fault_bar(time: &Axis, fault: &Fault) -> Markup {
         _ => fault.start,
     };
     let bar = |class: &str, end: f64| markup!(r#"<i class="{}" {}></i>"#, class, between(time, fault.start, end));
-    let (side, at) = match time.position(fault.start) > 0.6 {
-        true => ("before", fault.start),
-        false => ("after", fault.end.max(recovered)),
+    // The label goes where it has room, so that it stays within the page.
+    let (side, at) = match fault.end.max(recovered) {
+        end if time.position(end) < 0.6 => ("after", end),
+        _ if time.position(fault.start) > 0.4 => ("before", fault.start),
+        _ => ("inside", fault.start),
     };
     let place = markup!(r#"data-a="{:.3}" style="left:{:.3}%""#, at, time.position(at) * 100.0);
     let degraded = (recovered > fault.start).then(|| bar("felt", recovered));
