@@ -17,8 +17,8 @@ use crate::Tally;
 /// How long a leader waits before it proposes again.
 const PAUSE: Duration = Duration::from_millis(5);
 
-/// Runs a cluster for `seconds` of simulated time and looks at the two invariants that the peer is
-/// held to, or at `all` of the specimen's.
+/// Runs a cluster for `seconds` of simulated time. It checks the two invariants of the baseline, or
+/// `all` of Raft's.
 pub fn run(nodes: usize, seed: u64, seconds: u64, all: bool) -> Tally {
     let settings = Settings {
         heartbeat: Duration::from_millis(30),
@@ -115,7 +115,7 @@ impl Protocol for Cluster {
     }
 }
 
-/// An oracle of Raft's, asked about the replica within.
+/// One of Raft's oracles, applied to the wrapped replica.
 struct Inner(Box<dyn Oracle<Replica<Sum>>>);
 
 impl Oracle<Proposer> for Inner {
@@ -141,12 +141,12 @@ struct Rules {
     led: [u64; 8],
     /// What was committed, by index.
     committed: Vec<u64>,
-    /// By server, up to where its log was looked at.
+    /// For each server, how far its log has been checked.
     seen: [u64; 8],
 }
 
 impl Rules {
-    /// Looks at what was committed on a server since it was last seen.
+    /// Checks the entries that a server has committed since the last call.
     fn read(&mut self, node: NodeId, replica: &Replica<Sum>) -> Result<(), String> {
         let commit = replica.commit();
         let seen = std::mem::replace(&mut self.seen[node.index()], commit);

@@ -167,7 +167,7 @@ impl Loop {
         }
     }
 
-    /// Takes what a node has to say, and looks at the invariants.
+    /// Handles a node's output, and checks the invariants.
     fn look_after(&mut self, node: usize) {
         while self.nodes[node].raw.has_ready() {
             let mut ready = self.nodes[node].raw.ready();

@@ -69,8 +69,8 @@ fn table() -> ExitCode {
 
 /// One measurement in a process of its own: millions a CPU-second.
 fn rate_alone(system: &str, Workload { clients, size }: Workload) -> f64 {
-    // A second or so: long enough for logs to be cut many times, and for the steps of some
-    // milliseconds in which the kernel tells the time.
+    // About a second: long enough for many log truncations, and for the kernel's CPU clock, which
+    // has steps of a few milliseconds.
     let count = match (system, clients) {
         ("openraft", 1) => 20_000,
         ("openraft", _) | ("raft-rs", 1) => 500_000,

@@ -9,12 +9,12 @@
 
 use std::future::Future;
 
-/// After so many applied values the log is cut.
+/// The number of applied values between log truncations.
 pub const CUT_EVERY: u64 = 65_536;
-/// So many values stay in it.
+/// The number of values that stay in the log.
 pub const KEEP: u64 = 4_096;
 
-/// What is asked.
+/// The requested action.
 #[derive(Clone, Copy, Debug)]
 pub struct Workload {
     pub clients: u64,
@@ -24,10 +24,10 @@ pub struct Workload {
 
 /// A system that has been brought up.
 pub trait System {
-    /// Lets the clients propose until so many more values are applied at the leader.
+    /// Lets the clients propose until `count` more values are applied at the leader.
     fn run(&mut self, workload: Workload, count: u64) -> impl Future<Output = ()>;
 
-    /// Lets the followers hear what is committed, and tells what each replica has applied.
+    /// Lets the followers catch up, and returns what each replica has applied.
     fn settle(&mut self) -> impl Future<Output = [Digest; 3]>;
 }
 

@@ -6,7 +6,7 @@ use std::fmt;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[non_exhaustive]
 pub enum ByzantineMode {
-    /// It tells half of the others something else than the rest.
+    /// It sends half of its peers a different message than the rest.
     Equivocate,
     /// It says what it cannot know, or speaks for another.
     Forge,

@@ -20,7 +20,7 @@ pub fn at(path: &Path, error: io::Error) -> io::Error {
     io::Error::new(error.kind(), format!("`{}`: {}", path.display(), explain(&error)))
 }
 
-/// Whether a file could be written there: worth a look before the work that fills it.
+/// Checks that the file's folder exists. Call it before the work that produces the file.
 ///
 /// # Errors
 /// That there is no such folder.

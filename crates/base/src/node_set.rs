@@ -10,7 +10,7 @@ use crate::NodeId;
 pub struct NodeSet(pub u64);
 
 impl NodeSet {
-    /// Nobody.
+    /// The empty set.
     pub const EMPTY: NodeSet = NodeSet(0);
     /// Nodes that a set can hold: those of an index below this.
     pub const LIMIT: usize = 64;
@@ -40,7 +40,7 @@ impl NodeSet {
         self.0.count_ones() as usize
     }
 
-    /// Whether nobody is in the set.
+    /// Whether the set is empty.
     pub fn is_empty(self) -> bool {
         self.0 == 0
     }

@@ -8,9 +8,8 @@ use super::Fingerprint;
 
 /// A hash map for lookups, with a hash function that is the same in every run.
 ///
-/// It hashes as the set of its entries, whatever the order in which they came. Keys that count up
-/// (slots of a log) lie side by side in memory, as in a list; keys that an adversary chooses are
-/// not meant for it.
+/// Its hash depends on the set of entries, not on the insertion order. Consecutive keys (such as
+/// log slots) are adjacent in memory. It is not suited to keys that an adversary chooses.
 #[derive(Clone, Debug)]
 pub struct StableMap<K, V>(HashMap<K, V, BuildHasherDefault<LocalityHasher>>);
 

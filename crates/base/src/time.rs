@@ -9,8 +9,8 @@ use std::time::Duration;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Time(pub u64);
 
-/// Hashes as an `i128`, as nothing else does: exhaustive search tells times from numbers by it, and
-/// takes two states for one that differ in when they were reached and in nothing else.
+/// Hashes as an `i128`, which no other type does. The model checker uses this to recognise times,
+/// and merges states that differ only in when they were reached.
 impl Hash for Time {
     fn hash<H: Hasher>(&self, state: &mut H) {
         state.write_i128(i128::from(self.0));

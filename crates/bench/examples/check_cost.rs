@@ -60,8 +60,7 @@ fn report(name: &str, operations: usize, alone: bool, judge: impl Fn(&Options)) 
     }
 }
 
-/// A stale read in the middle of a million operations: how long until it is found, made minimal and
-/// told.
+/// Measures the time to find, minimize and explain one stale read among a million operations.
 fn planted() {
     for large in [
         LargeRegister::REGISTER,

@@ -6,9 +6,8 @@ use std::collections::BTreeSet;
 use base::{NodeId, ProcessId, Rng, Time};
 use history::{Completion, Operation, Outcome, Phase, Request};
 
-/// Processes that each have one operation at a time and are busy four fifths of the time. Turns
-/// come in order of the instants at which operations take effect, so whoever answers them one after
-/// another makes a linearizable history.
+/// Processes that each have one operation at a time and are busy 80 % of the time. Turns come in
+/// order of their linearization points, so executing them in sequence gives a linearizable history.
 pub struct ClosedLoop {
     /// The processes in order of the instant at which their next operation takes effect.
     next: BTreeSet<(u64, u32)>,

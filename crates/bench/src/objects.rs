@@ -42,7 +42,7 @@ pub struct LargeObject {
     pub keys: u32,
     /// Share of operations with unknown outcome.
     pub pending: f64,
-    /// Values are drawn from so many; 0: each is new.
+    /// The number of distinct values, or 0 for unique values.
     pub values: u64,
     /// The seed.
     pub seed: u64,
@@ -66,7 +66,7 @@ impl LargeObject {
             let mut call = Call::new(turn.process, ObjectAction::Read, turn.sent, turn.done);
             call.key = key;
             let lost = rng.chance(self.pending);
-            // A lock that nobody knows to hold would stay taken for ever.
+            // A lock acquired with an unknown outcome would never be released.
             let happens = !lost || (self.kind != ObjectKind::Lock && rng.chance(0.5));
             let value = if self.values > 0 { rng.below(self.values) as i64 } else { number };
             let list = self.ask(&mut rng, &mut call, value, &mut contents[key as usize], happens);

@@ -5,15 +5,14 @@ use history::{Completion, ErrorKind, History, NIL, Request};
 
 use crate::ClosedLoop;
 
-/// Registers whose values are written again and again, so that only a search can tell what a read
-/// saw.
+/// Registers whose values repeat, so that only a search can determine which write a read saw.
 #[derive(Clone, Copy, Debug)]
 pub struct RepeatedValues {
     /// Operations.
     pub operations: u64,
     /// Processes in a closed loop, busy four fifths of the time.
     pub processes: u32,
-    /// Values are drawn from so many.
+    /// The number of distinct values.
     pub values: u64,
     /// Share of compare-and-sets, which expect any value; half of the rest are reads.
     pub cas: f64,

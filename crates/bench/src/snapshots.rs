@@ -27,8 +27,8 @@ impl Snapshots {
     /// 200 000 transactions that update a thousand registers.
     pub const REGISTERS: Snapshots = Snapshots { transactions: 200_000, keys: 1000, lists: false, stale: 8, torn: 1 };
 
-    /// Commits one after another; what is read was committed before the snapshot, which lies inside
-    /// the interval.
+    /// Commits are sequential. Each transaction reads what was committed before its snapshot, which
+    /// is taken inside its interval.
     pub fn history(self) -> Transactions {
         let mut rng = Rng::new(Seed(1).derive("snapshots"));
         let mut builder = Builder::new(true);
@@ -93,7 +93,7 @@ impl LiveKey {
         LiveKey { key, versions: Vec::new() }
     }
 
-    /// The commits after which nobody wrote to the key.
+    /// The commit after which the key was not written again.
     fn newest(&self) -> u64 {
         self.versions.last().map_or(0, |(at, _)| at + 1)
     }

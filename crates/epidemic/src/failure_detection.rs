@@ -36,7 +36,7 @@ pub struct Detection {
 }
 
 impl Detection {
-    /// Lets `dead` of so many members die.
+    /// Crashes `dead` of `members` members.
     ///
     /// # Errors
     /// What is wrong with the number of members.
@@ -53,8 +53,8 @@ impl Detection {
         WatchedWorld::new(settings, quiet(seed))
     }
 
-    /// Lets some of these members die. `tell` hears after each period how many have gone by since,
-    /// and how many of the deaths all others know.
+    /// Crashes some of these members. After each period, `tell` gets the number of elapsed periods
+    /// and of crashes that all others know about.
     ///
     /// # Errors
     /// A promise that was broken.
@@ -100,7 +100,7 @@ impl Traffic {
         Traffic { messages: world.messages(), bytes: world.bytes() }
     }
 
-    /// Messages and bytes of each of so many members in a period since then.
+    /// The messages and bytes per member and period since then.
     fn until(self, world: &World, members: usize, periods: u32) -> (f64, f64) {
         let now = Traffic::of(world);
         let each = |sent: u64| sent as f64 / members as f64 / f64::from(periods.max(1));
@@ -159,8 +159,8 @@ pub struct FalsePositives {
 const SLOW_MEMBER_DELAY: Duration = Duration::from_secs(3);
 
 impl FalsePositives {
-    /// How often a member that is not slow was accused, and how often one was held for dead, by
-    /// somebody who found it so itself, while so many periods went by.
+    /// Counts, over `periods` periods, how often a member that is not slow was suspected, and how
+    /// often one was declared dead by its own accuser.
     ///
     /// # Errors
     /// What is wrong with the number of members.

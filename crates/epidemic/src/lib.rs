@@ -48,7 +48,7 @@ pub struct Infection {
     pub after: Duration,
     /// In which round; 0 of the first.
     pub round: u32,
-    /// Who told it; the first has it from itself.
+    /// The member that informed it. For the first member, that is itself.
     pub from: NodeId,
 }
 
@@ -62,7 +62,7 @@ pub struct Epidemic {
 }
 
 impl Epidemic {
-    /// Lets a rumour spread among so many members. `loss` is the share of messages that are lost.
+    /// Spreads a rumour among `members` members. `loss` is the fraction of messages that are lost.
     ///
     /// # Errors
     /// What is wrong with the number of members.
@@ -74,7 +74,7 @@ impl Epidemic {
             round: ROUND,
             period: NEVER,
             repair: NEVER,
-            // In the theory nobody loses interest.
+            // In the theoretical model, members never stop spreading.
             interest: 50.0,
             ..Settings::new(members)
         };
@@ -136,8 +136,7 @@ pub fn expected(members: usize, way: SpreadMode) -> Vec<f64> {
     knew
 }
 
-/// A world in which messages and disks take next to no time, and nobody is told of connections:
-/// these are datagrams.
+/// Options for near-instant messages and disks, and no connection events, as with datagrams.
 pub fn quiet(seed: u64) -> Options {
     let latency = (Duration::from_micros(100), Duration::from_millis(1));
     let mut options = Options {

@@ -8,9 +8,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// The faults that are currently active, and their combined effect.
 ///
-/// Faults may overlap: a node that two faults killed starts when the second ends, a link that two
-/// faults disturb meets both rules at once. Whoever applies faults begins and ends them here and
-/// does what comes out.
+/// Faults may overlap. A node that two faults killed restarts when the second one ends, and a link
+/// that two faults affect gets both rules. Call `begin` and `end` for each fault, and apply the
+/// actions that they return.
 #[derive(Clone, Debug, Default)]
 pub struct ActiveFaults {
     faults: BTreeMap<u32, Vec<FaultAction>>,

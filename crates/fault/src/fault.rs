@@ -37,8 +37,8 @@ pub trait FaultEffect: fmt::Debug + fmt::Display + Send + Sync {
         compat::to_changes(self.actions(context))
     }
 
-    /// Whether the nodes that it kills lose what their disks had not made durable. A world in which
-    /// every kill does that need not ask.
+    /// Whether the nodes that it kills lose their unsynced writes. A backend in which every kill
+    /// does that can ignore this.
     fn cuts_power(&self) -> bool {
         false
     }
@@ -49,7 +49,7 @@ pub trait FaultEffect: fmt::Debug + fmt::Display + Send + Sync {
         false
     }
 
-    /// How the nodes that it changes lie while it lasts.
+    /// The ways in which the affected nodes are Byzantine while the fault lasts.
     fn lies(&self) -> ByzantineModes {
         ByzantineModes::NONE
     }
@@ -67,8 +67,8 @@ pub struct FaultContext<'a> {
 }
 
 impl Fault {
-    /// The changes that this fault makes to the system as it is now. Empty when there is nobody to
-    /// strike.
+    /// The actions that inject this fault into the current cluster. The list is empty if no node
+    /// matches the target.
     pub fn actions(&self, cluster: &ClusterView, rng: &mut Rng) -> Vec<FaultAction> {
         let targets = self.target.pick(cluster, rng);
         self.action.actions(&mut FaultContext { cluster, targets: &targets, rng })

@@ -23,8 +23,8 @@ pub struct LinkRule {
 /// Whether one message is dropped, or delivered after some delay.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Delivery {
-    /// It arrives, this much later than it would have. A link stays first in, first out: whoever
-    /// delivers holds a message back until those before it are through.
+    /// It arrives with this extra delay. Links stay FIFO, so the caller must hold a message until
+    /// all earlier ones are delivered.
     Deliver {
         /// The added delay.
         after: Duration,

@@ -11,7 +11,7 @@ pub struct MachineRule {
     pub ahead_ns: i64,
     /// How much faster its clocks run, in millionths; negative when slower.
     pub drift_ppm: i32,
-    /// A sync of its disk takes so many times as long.
+    /// The factor by which syncs are slowed.
     pub slower: u32,
     /// Its disk has no room: every sync fails.
     pub full: bool,

@@ -44,8 +44,8 @@ pub struct FaultKind {
     pub needs: &'static [Requirement],
     /// Its settings beside `at`, `lasts`, `kind` and `target`.
     pub options: &'static [Field],
-    /// Reads the options from an entry of the schedule. `None` when something is wrong; the table
-    /// has been told.
+    /// Reads the options from an entry of the schedule. On an error it reports to the table and
+    /// returns `None`.
     pub read: fn(&Table<'_>) -> Option<Arc<dyn FaultEffect>>,
     /// As `read`, for random schedules: options that are not set are drawn.
     pub draw: fn(&Table<'_>, &mut Rng) -> Option<Arc<dyn FaultEffect>>,

@@ -227,7 +227,8 @@ impl Constraints<'_> {
         planned
     }
 
-    /// One fault that can disturb this cluster. `None` when there is none; the table has been told.
+    /// Draws a fault that has an effect on this cluster. If there is none, it reports to the table
+    /// and returns `None`.
     fn draw(
         &self,
         random: &Table<'_>,

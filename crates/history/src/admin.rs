@@ -14,7 +14,7 @@ pub enum AdminAction {
     Members(NodeSet),
     /// This server is to lead.
     Transfer(NodeId),
-    /// The server that is asked is to put its state in a snapshot and forget the log before it.
+    /// The target server takes a snapshot and discards the log before it.
     Compact,
 }
 
@@ -46,23 +46,23 @@ impl std::str::FromStr for AdminAction {
 /// One admin action, from invocation to completion.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct AdminOperation {
-    /// What was asked.
+    /// The invocation.
     pub action: AdminAction,
     /// When it was invoked.
     pub sent: Time,
     /// When it completed; [`Time::MAX`] for `info`, which stays open for ever.
     pub done: Time,
-    /// What came of it.
+    /// The resulting value.
     pub completion: Completion,
 }
 
 impl AdminOperation {
-    /// An action that is under way.
+    /// An admin operation that has been invoked and has not completed.
     pub fn begun(action: AdminAction, sent: Time) -> Self {
         AdminOperation { action, sent, done: Time::MAX, completion: Completion::info(ErrorKind::Abandoned) }
     }
 
-    /// Writes down what came of it.
+    /// Records its outcome.
     pub fn complete(&mut self, completion: Completion, now: Time) {
         self.completion = completion;
         if completion.outcome != Outcome::Info {

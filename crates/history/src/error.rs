@@ -27,11 +27,11 @@ pub enum OpenError {
         /// What was expected, and what is there.
         message: String,
     },
-    /// There is nothing that looks like a history.
+    /// The input does not look like a history.
     Unrecognised {
         /// Which file or folder.
         path: PathBuf,
-        /// What was looked for.
+        /// What was expected.
         message: String,
     },
 }

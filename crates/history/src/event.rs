@@ -46,7 +46,7 @@ pub const NEVER: u32 = u32::MAX;
 /// The `:type` of an event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum EventKind {
-    /// The client asks.
+    /// The client invokes the operation.
     Invoke,
     /// It happened.
     Ok,
@@ -111,7 +111,8 @@ impl<'a> Event<'a> {
         self.arena.name(self.row.function)
     }
 
-    /// What the function means: `find` tells it by the name, and is asked once for each.
+    /// The meaning of the event's function. `find` maps a name to its meaning, and is called once
+    /// per name.
     #[inline]
     pub(crate) fn meaning<T: Copy>(self, known: &mut Functions<T>, find: impl Fn(&str) -> Option<T>) -> Option<T> {
         known.of(self.row.function, || find(self.function()))
@@ -168,12 +169,12 @@ pub(crate) type Functions<T> = NameCache<Symbol, T>;
 /// An invocation and its completion.
 #[derive(Clone, Copy, Debug)]
 pub struct EventPair<'a> {
-    /// Who, as the history says; 0, 1, ... by the first free number where it names nobody.
+    /// The process. If the history names none, it is the first free number.
     pub process: u32,
     /// The process, until an outcome is unknown: dense, counted in order of the first invocation.
     /// Order within a session is order of invocation.
     pub session: u32,
-    /// What came of it; `Info` if no completion is there.
+    /// The outcome, which is `Info` if the completion is missing.
     pub outcome: Outcome,
     /// The invocation.
     pub invoke: Event<'a>,
@@ -189,7 +190,7 @@ pub struct EventPair<'a> {
 }
 
 impl<'a> EventPair<'a> {
-    /// What was asked.
+    /// The invocation.
     #[inline]
     pub fn function(&self) -> &'a str {
         self.invoke.function()
@@ -363,8 +364,8 @@ impl Events {
         self.rows.iter().filter(move |row| is_new(row.function)).map(|row| self.arena.name(row.function))
     }
 
-    /// Pairs invocations with completions, in order of invocation. Linear, but for open operations
-    /// of nobody.
+    /// Pairs invocations with completions, in order of invocation. It takes linear time, except for
+    /// pending operations without a process.
     pub fn operations(&self) -> Result<Operations<'_>, EventError> {
         let mut pairing = Pairing::of(self);
         for index in 0..self.rows.len() {
@@ -408,9 +409,9 @@ impl Events {
         true
     }
 
-    /// Leaves out completions without an invocation, and gives an operation that its process left
-    /// behind an unknown outcome. Afterwards [`Events::operations`] finds no mistake. Every mistake
-    /// is told to `note`.
+    /// Drops completions without an invocation, and gives an unknown outcome to operations that
+    /// their process abandoned. [`Events::operations`] then succeeds. Each error is passed to
+    /// `note`.
     pub(crate) fn repair(&mut self, mut note: impl FnMut(EventError)) {
         let mut rows = Vec::with_capacity(self.rows.len());
         let mut pairing = Pairing::of(self);
@@ -498,12 +499,11 @@ impl<'a> Operations<'a> {
 struct Pairing<'a> {
     events: &'a Events,
     pairs: Vec<Pair>,
-    /// The operation under way of each process, by a dense table first and a tree for large
-    /// numbers.
+    /// The pending operation of each process.
     open: ProcessStates,
-    /// Open operations of nobody, by the number they borrow.
+    /// Pending operations without a process, by their temporary process number.
     nobody: BTreeMap<u32, u32>,
-    /// The processes that events name; found when the first operation of nobody begins.
+    /// The processes that events name. It is computed at the first operation without a process.
     named: Option<BTreeSet<u32>>,
     sessions: u32,
     replies: ReplyValidator,
@@ -512,7 +512,7 @@ struct Pairing<'a> {
 /// The pending invocation and the session of a process.
 #[derive(Clone, Copy)]
 struct ProcessState {
-    /// Its operation under way, or [`NEVER`].
+    /// Its pending operation, or [`NEVER`].
     pair: u32,
     /// Its session, or [`NEVER`] if the next invocation begins one.
     session: u32,
@@ -626,7 +626,7 @@ impl<'a> Pairing<'a> {
         Ok(())
     }
 
-    /// The function of the operation that the process has under way.
+    /// The function of the process's pending operation.
     fn under_way_of(&mut self, process: u32) -> Option<Symbol> {
         let pair = if process == NO_PROCESS { NEVER } else { self.open.of(process).pair };
         (pair != NEVER).then(|| self.events.rows[self.pairs[pair as usize].invoke as usize].function)
@@ -640,15 +640,15 @@ impl<'a> Pairing<'a> {
         *self.open.of(process) = IDLE;
     }
 
-    /// The first number that no open operation of nobody and no named process has.
+    /// The lowest number that is neither a named process nor in temporary use.
     fn first_free(&mut self) -> u32 {
         let rows = &self.events.rows;
         let named = self.named.get_or_insert_with(|| rows.iter().map(|row| row.process).collect());
         (0..NO_PROCESS).find(|number| !self.nobody.contains_key(number) && !named.contains(number)).unwrap_or(0)
     }
 
-    /// The earliest open operation of nobody with the same function and a value that may have
-    /// become this one.
+    /// The earliest pending operation without a process that has the same function and a compatible
+    /// value.
     fn fitting(&self, index: u32) -> Option<u32> {
         let completion = self.events.get(index as usize);
         let fits = |pair: u32| {

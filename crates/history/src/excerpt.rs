@@ -9,9 +9,9 @@ const MAX_WORD_BYTES: usize = 200;
 /// A longer sentence is cut.
 const MAX_TEXT_BYTES: usize = 2000;
 
-/// The text with the middle of very long words left out, and then the middle of the whole if it is
-/// still very long. Each gap names the length and a hash of the original, so that values which
-/// differ only there still look different.
+/// Cuts the middle out of very long words, and then out of the whole text if it is still very long.
+/// Each gap shows the length and a hash of the original, so values that differ only there still
+/// look different.
 pub fn excerpt(text: &str) -> Cow<'_, str> {
     if text.len() <= MAX_TEXT_BYTES && text.split(' ').all(|word| word.len() <= MAX_WORD_BYTES) {
         return text.into();

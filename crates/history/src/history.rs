@@ -121,7 +121,7 @@ impl History {
         self.labels.has_real_time()
     }
 
-    /// Whether the source says which nodes were asked. Without, `node` means nothing.
+    /// Whether the source names the node of each operation. If not, `node` is meaningless.
     pub fn has_nodes(&self) -> bool {
         self.labels.has_nodes()
     }
@@ -136,7 +136,7 @@ pub(crate) struct Collector {
 impl Collector {
     const BATCH_LEN: usize = 256;
 
-    /// Nothing yet, with room for so many.
+    /// An empty collector with capacity for `operations`.
     pub(crate) fn with_room(operations: usize) -> Collector {
         let mut history = History::default();
         history.operations.reserve(operations);
@@ -197,17 +197,17 @@ columns! {
     expected: u64 = |op| op.request.expected;
     /// The value read.
     result: u64 = |op| op.completion.result;
-    /// Who asked.
+    /// The invoking process.
     process: u32 = |op| op.process.0;
     /// The key.
     key: u32 = |op| op.request.key;
     /// Bytes of the value on the wire.
     size: u32 = |op| op.request.size;
-    /// The node that was asked first.
+    /// The node that the operation was sent to first.
     node: u16 = |op| op.node.0;
-    /// What was asked.
+    /// The invocation.
     function: Function = |op| op.request.function;
-    /// What came of it.
+    /// The resulting value.
     outcome: Outcome = |op| op.completion.outcome;
     /// Why it is not `ok`.
     error: ErrorKind = |op| op.completion.error;

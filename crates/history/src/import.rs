@@ -92,9 +92,9 @@ fn is_recorded(path: &Path) -> Result<bool, OpenError> {
     Ok(path.is_dir() || format_of(path)? == Format::Records)
 }
 
-/// Whether the file is best read by [`open`]. Runs of registers are not, nor are JSON Lines of
-/// registers with natural numbers, keys and times: [`History::open`](crate::History::open) reads
-/// these much faster. The first operations tell.
+/// Whether the file is best read by [`open`]. It is not for register runs, or for JSON Lines of
+/// registers with natural numbers, keys and times, which [`History::open`](crate::History::open)
+/// reads much faster. The first operations decide.
 pub fn holds_events(path: &Path) -> Result<bool, OpenError> {
     if is_recorded(path)? {
         return Ok(!recorded::is_of_registers(path)?);
@@ -135,7 +135,7 @@ pub(crate) fn window_of(path: &Path) -> Result<Window<'static>, OpenError> {
     compressed::expand(File::open(path).map_err(io)?).and_then(|text| Window::open(text, CHUNK_BYTES)).map_err(io)
 }
 
-/// The format that was asked for, or that the content shows.
+/// The requested format, or else the one detected from the content.
 pub(crate) fn recognise(path: &Path, window: &Window<'_>, asked: Option<Format>) -> Result<Format, OpenError> {
     asked
         .map_or_else(|| Format::recognise(window.bytes()), Ok)

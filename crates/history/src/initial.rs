@@ -104,8 +104,8 @@ impl History {
 impl Transactions {
     /// The same transactions, on registers that hold nothing at first where these hold `initial`.
     ///
-    /// Of a register to which `initial` is written again, nobody can tell which one a read saw:
-    /// such reads are left out, and their number is told.
+    /// If `initial` is also written to a register, a read of it is ambiguous. Such reads are
+    /// dropped, and their number is returned.
     #[must_use]
     pub fn beginning_with(&self, initial: &str) -> (Transactions, usize) {
         let mut begun = self.clone();

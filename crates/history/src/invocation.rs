@@ -22,7 +22,7 @@ pub struct Invocation {
 }
 
 impl Invocation {
-    /// Asks for `function` of the object's part `key` with this argument.
+    /// An invocation of `function` on the object's `key` with this argument.
     pub fn new(object: &'static str, function: Function, key: u32, value: impl Into<Datum>) -> Invocation {
         let (argument, body) = split(value.into());
         let size = if argument == NIL { 0 } else { 8 };

@@ -273,7 +273,7 @@ fn natural<T: TryFrom<u64>>(scanner: &mut Scanner<'_>, field: usize) -> Result<O
     number.map(Some).ok_or_else(|| EventError::new(at, format!("expected a natural number in `{}`", FIELDS[field])))
 }
 
-/// What the string means that stands there: `find` tells it, or what was expected.
+/// Parses the next string with `find`, which returns its meaning or what was expected.
 #[inline]
 fn pick<T: Copy>(
     scanner: &mut Scanner<'_>,

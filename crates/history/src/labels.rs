@@ -23,7 +23,7 @@ pub struct Labels {
     /// Only the order within each process is known.
     pub(crate) lacks_order: bool,
     pub(crate) lacks_nodes: bool,
-    /// There is one object, which nobody calls by a name.
+    /// There is only one object, and it has no name.
     pub(crate) lacks_keys: bool,
 }
 
@@ -51,7 +51,7 @@ impl Labels {
         !self.lacks_keys
     }
 
-    /// Whether the source says which node each operation asked.
+    /// Whether the source names the node of each operation.
     pub fn has_nodes(&self) -> bool {
         !self.lacks_nodes
     }
@@ -60,8 +60,8 @@ impl Labels {
 /// Register values from here on are words, numbered in order of appearance.
 pub(crate) const FIRST_WORD: u64 = 1 << 63;
 
-/// The number of the first process that has a name; later ones count down from there. (`u32::MAX`
-/// is nobody.)
+/// The number of the first named process. Later ones count down from it. `u32::MAX` means no
+/// process.
 const FIRST_NAMED: u32 = u32::MAX - 1;
 
 /// Processes below this are called by their number.

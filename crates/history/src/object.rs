@@ -75,7 +75,7 @@ actions! {
     Release = "release";
     /// Moves money: the list is from, to, amount.
     Transfer = "transfer";
-    /// Asks for a new id: `result`.
+    /// Requests a new id, which is the `result`.
     Generate = "generate";
     /// The string `result`.
     Get = "get";
@@ -86,15 +86,15 @@ actions! {
     /// Appends to and reads from logs: the list is of (0 send | 1 poll, log, offset, value); a send
     /// without an answer has the offset [`NOTHING`].
     Log = "log";
-    /// Chooses the logs that a consumer polls from now on: the list. Its position may be anywhere
-    /// afterwards. If it was told how far they were committed, `result` is the number of logs, and
-    /// pairs (log, offset) follow them.
+    /// Assigns the logs in the list to a consumer. Its position may be anywhere afterwards. If it
+    /// learned their committed offsets, `result` is the number of logs, and pairs of (log, offset)
+    /// follow them.
     Assign = "assign";
     /// Says how far a consumer has come: the list is of pairs (log, next offset).
     Commit = "commit";
-    /// Who leads: `argument` leads the term `result`; [`NOTHING`] if nobody is known to.
+    /// Reports that `argument` leads in the term `result`, or [`NOTHING`] if no leader is known.
     Inspect = "inspect";
-    /// What a watcher was told, in order: the list.
+    /// The list holds the events that a watcher received, in order.
     Watch = "watch";
     /// Reads and writes registers at once: the list is of (0 read | 1 write, key, value).
     Transact = "txn";
@@ -118,19 +118,19 @@ pub struct Span {
 /// One operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Call {
-    /// Who asked.
+    /// The invoking process.
     pub process: u32,
     /// Of which object, counted densely from 0.
     pub key: u32,
-    /// What was asked.
+    /// The invocation.
     pub action: ObjectAction,
-    /// What came of it.
+    /// The resulting value.
     pub outcome: Outcome,
     /// With which argument; [`NOTHING`] if none.
     pub argument: i64,
     /// What came back; [`NOTHING`] if nothing.
     pub result: i64,
-    /// The list that came back, or that was asked.
+    /// The list in the result or in the argument.
     pub list: Span,
     /// The invocation, in nanoseconds or as a rank.
     pub invoked: u64,

@@ -69,7 +69,7 @@ functions! {
     Release = 13, "release", changes;
     /// Moves money: the body says `from`, `to` and `amount`.
     Transfer = 14, "transfer", changes;
-    /// Asks for an id that nobody else is given.
+    /// Requests a unique id.
     Generate = 15, "generate", changes;
     /// Appends to logs; answers the offsets.
     Send = 16, "send", changes;
@@ -77,8 +77,8 @@ functions! {
     Poll = 17, "poll", asks;
     /// Says how far a consumer has come in its logs.
     Commit = 18, "commit", changes;
-    /// A step of a scenario that only looks: the body says what is sent, what is expected and what
-    /// it means.
+    /// A read-only step of a scenario. The body holds the request, the expected response and its
+    /// meaning.
     Visit = 19, "visit", asks;
     /// A step of a scenario that may change something.
     Submit = 20, "submit", changes;
@@ -87,7 +87,7 @@ functions! {
 }
 
 impl Function {
-    /// What registers are asked.
+    /// The functions of registers.
     pub const OF_REGISTERS: &[Function] = &[Function::Read, Function::Write, Function::Cas];
 
     /// The function with this code.
@@ -166,9 +166,9 @@ error_kinds! {
     Timeout = 1, "timeout";
     /// The connection could not be made, so nothing was sent.
     Unreachable = 2, "unreachable";
-    /// The connection broke while the operation was under way.
+    /// The connection broke while the operation was in flight.
     Disconnected = 3, "disconnected";
-    /// The node asked is not the leader, and no other could be found in time.
+    /// The node is not the leader, and no leader was found in time.
     NoLeader = 4, "no-leader";
     /// The node refused for want of room.
     Overloaded = 5, "overloaded";
@@ -178,10 +178,9 @@ error_kinds! {
     Malformed = 7, "malformed";
     /// The node said that it cannot serve now (no quorum, shutting down).
     Unavailable = 8, "unavailable";
-    /// The leader lost its office after it had taken the operation: the entry may still be
-    /// committed.
+    /// The leader was deposed after it accepted the operation. The entry may still be committed.
     LeaderChanged = 9, "leader-changed";
-    /// The bench ended (killed, interrupted) while the operation was under way.
+    /// Assize was killed or interrupted while the operation was in flight.
     Abandoned = 10, "abandoned";
     /// Still queued in the client at its deadline: never sent.
     NeverSent = 11, "never-sent";
@@ -322,11 +321,11 @@ impl fmt::Display for Phase {
 /// The fields of an operation that are recorded when it is invoked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Claim {
-    /// Who asks.
+    /// The invoking process.
     pub process: ProcessId,
-    /// The node that is asked first.
+    /// The node that the operation is sent to first.
     pub node: NodeId,
-    /// What is asked.
+    /// The requested action.
     pub request: Request,
     /// When it should have left, by the load profile.
     pub due: Time,
@@ -339,11 +338,11 @@ pub struct Claim {
 /// One request of one logical process, from invocation to completion.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Operation {
-    /// Who asked.
+    /// The invoking process.
     pub process: ProcessId,
-    /// The node that was asked first.
+    /// The node that the operation was sent to first.
     pub node: NodeId,
-    /// What was asked.
+    /// The invocation.
     pub request: Request,
     /// When it should have left, by the load profile.
     pub due: Time,
@@ -352,7 +351,7 @@ pub struct Operation {
     /// When it completed: read after the answer came. [`Time::MAX`] for `info`, which stays open
     /// for ever.
     pub done: Time,
-    /// What came of it.
+    /// The resulting value.
     pub completion: Completion,
     /// The part of the run.
     pub phase: Phase,

@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 pub(crate) struct Interval {
     pub process: u32,
     pub sent: u64,
-    /// `None`: nobody knows.
+    /// `None` if it is unknown.
     pub done: Option<u64>,
 }
 

@@ -36,7 +36,7 @@ pub const SIZE: usize = 64;
 pub enum Status {
     /// Nothing was written here.
     Empty = 0,
-    /// Under way. After the writer's death: unknown.
+    /// In flight. If the writer has died, the outcome is unknown.
     Claimed = 1,
     /// It happened.
     Ok = 2,
@@ -215,8 +215,8 @@ pub(crate) fn bodies(bytes: &[u8; SIZE]) -> BodyOffsets {
     BodyOffsets { asked: place(ARGUMENT_IS_BODY, 24), answered: place(RESULT_IS_BODY, 40) }
 }
 
-/// A record as it is now, while its writer may be completing it; and whether it is complete. What
-/// is under way reads as abandoned.
+/// Reads a record that its writer may be completing concurrently, and returns whether it is
+/// complete. A pending record reads as abandoned.
 ///
 /// # Safety
 /// `place` is aligned to 64 bytes and its 64 bytes are readable; they are written by

@@ -27,8 +27,8 @@ fn segments(path: &Path) -> Result<(PathBuf, Vec<PathBuf>), OpenError> {
     Ok((dir, paths))
 }
 
-/// Whether registers alone were asked, by the first operations:
-/// [`History::open`](crate::History::open) reads these faster.
+/// Whether the first operations are all on registers. [`History::open`](crate::History::open) reads
+/// such runs faster.
 ///
 /// # Errors
 /// If the first segment cannot be read.
@@ -110,7 +110,7 @@ impl EventsBuilder {
             // What did not certainly happen has no answer: it is the reason.
             Some(_) if kind != EventKind::Ok => asked,
             Some(place) => self.text(bodies, place)?,
-            // What changes an object and answers nothing is told again, as Jepsen has it.
+            // An update without a result repeats its argument, as in Jepsen.
             None if completion.result == NIL && request.function.is_mutation() => asked,
             None => self.number(completion.result)?,
         };

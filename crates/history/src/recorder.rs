@@ -116,8 +116,8 @@ impl Recorder {
         Tail::new(&self.dir, self.writer, Arc::clone(&self.gate))
     }
 
-    /// Records an operation that is about to leave. From here on a crash of the bench leaves it as
-    /// `info`.
+    /// Records an operation that is about to be sent. If assize crashes after this, the operation
+    /// reads as `info`.
     #[inline]
     pub fn claim(&mut self, claim: &Claim) -> Slot {
         self.put(|place| {
@@ -158,13 +158,12 @@ impl Recorder {
         });
     }
 
-    /// Records what became of a claimed operation. `done` of an `info` outcome is not kept: it
-    /// stays open for ever.
+    /// Records the outcome of a claimed operation. `done` is not kept for `info`, which stays open
+    /// for ever.
     #[inline]
     pub fn complete(&mut self, slot: Slot, done: Time, completion: Completion) {
-        // After a failure the writes of later operations are missing, so what was still open may
-        // have read what no record tells of. It stays `info`, and what is recorded stays a whole
-        // history.
+        // After a failure, later operations are not recorded, so a pending operation may have read
+        // an unrecorded write. It stays `info`, which keeps the recorded history self-contained.
         if slot == SCRATCH || self.failure.is_some() {
             return;
         }
@@ -191,7 +190,7 @@ impl Recorder {
         self.failure.as_ref()
     }
 
-    /// How often the writer had to wait for a segment: each is lateness of the bench.
+    /// How often the writer had to wait for a new segment. Each wait delays the load generator.
     pub fn stalls(&self) -> u64 {
         self.stalls
     }
@@ -202,7 +201,7 @@ impl Recorder {
         self.segments[..full].iter().map(|segment| segment.capacity as u64).sum::<u64>() + self.used as u64
     }
 
-    /// Ends the records: gives back the reserved room. Dropping does the same but cannot tell of
+    /// Finishes the records and frees the reserved space. Dropping does the same, but cannot report
     /// errors.
     pub fn finish(mut self) -> io::Result<u64> {
         let recorded = self.recorded();
@@ -213,9 +212,9 @@ impl Recorder {
         }
     }
 
-    /// Has `write` write a record at the next place: aligned to 64 bytes (a page, then multiples of
-    /// 64), inside the mapping, and touched by nobody else but for compare-exchanges of status
-    /// bytes that change nothing.
+    /// Calls `write` with the address of the next record. The address is 64-byte aligned and inside
+    /// the mapping. No other thread touches it, except for compare-exchanges of status bytes that
+    /// change nothing.
     #[inline]
     fn put(&mut self, write: impl Fn(*mut u8)) -> Slot {
         let mut segment = &self.segments[self.segments.len() - 1];
@@ -303,7 +302,8 @@ impl SegmentFactory {
 /// Pages kept writable ahead at every tick: 2 MiB of records a tick are 3 million operations a
 /// second.
 const NEAR_PAGES: usize = 512;
-/// Pages behind, where operations may still be under way; visited once in `SLOW_TICKS`.
+/// Pages behind the writer, where operations may still be pending. They are touched once per
+/// `SLOW_TICKS`.
 const BEHIND_PAGES: usize = 4096;
 const TICK: Duration = Duration::from_millis(10);
 const SLOW_TICKS: u64 = 100;
@@ -312,7 +312,7 @@ struct Prefaulter {
     maker: SegmentFactory,
     ahead: Arc<WriterPosition>,
     maps: Vec<Arc<MmapRaw>>,
-    /// So many segments, from the first, are left to the kernel.
+    /// How many segments, from the first, are no longer touched.
     released: usize,
     tick: u64,
 }
@@ -344,7 +344,7 @@ impl Prefaulter {
             self.tick += 1;
             thread::park_timeout(TICK);
         }
-        // A segment that was made but could not be handed over is nobody's.
+        // A segment that was created but never handed over has no owner.
         if let Some(Ok(segment)) = waiting {
             let _ = std::fs::remove_file(segment.path);
         }

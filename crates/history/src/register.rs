@@ -23,8 +23,8 @@ pub fn from_events(events: &Events) -> Result<History, EventError> {
     from_events_with(events, is_keyed(events))
 }
 
-/// The same, where it is known whether a list of two is a key and its value. A read may then be
-/// asked without its key: its answer tells it.
+/// Like [`from_events`], when it is known whether pairs are `[key value]`. A read may then be
+/// invoked without its key, which its completion supplies.
 pub fn from_events_with(events: &Events, keyed: bool) -> Result<History, EventError> {
     let operations = events.operations()?;
     let times = times(events);
@@ -58,8 +58,8 @@ pub(crate) fn times(events: &Events) -> Vec<u64> {
     times
 }
 
-/// Whether lists of two are a key and its value: if a read asks for `[key nil]`, or if nothing else
-/// stands there and no read is asked without a key.
+/// Whether pairs are `[key value]`. They are if a read is invoked with `[key nil]`, or if all
+/// values are pairs and no read is invoked without a key.
 pub fn is_keyed(events: &Events) -> bool {
     if events.keys_stand_beside {
         return false;
@@ -86,7 +86,8 @@ pub fn is_keyed(events: &Events) -> bool {
     tuples > 0 && !asked_without_key
 }
 
-/// The first value that is no tuple, where a read asks for `[key nil]`.
+/// The error for the first value that is not a tuple, in a history where a read is invoked with
+/// `[key nil]`.
 fn mixed(events: &Events, wrong: EventError) -> EventError {
     let odd = events.iter().find(|event| !event.value().is_nil() && event.value().tuple::<2>().is_none());
     odd.map_or(wrong, |event| EventError::new(event.value_at(), EXPECTED_TUPLE))
@@ -97,7 +98,7 @@ const EXPECTED_TUPLE: &str = "expected a tuple `[key value]` as elsewhere in thi
 #[derive(Default)]
 struct RegisterBuilder<'a> {
     keyed: bool,
-    /// A read was asked for `[key nil]` all the same.
+    /// A read was nevertheless invoked with `[key nil]`.
     mixed: bool,
     functions: Functions<Function>,
     names: KeyNames,
@@ -143,7 +144,7 @@ impl<'a> RegisterBuilder<'a> {
         let sent = times[pair.invoked as usize];
         let completion = self.completion(pair, &request)?;
         let open = completion.outcome == Outcome::Info || completion.error == ErrorKind::NeverSent;
-        // Without times, two operations of nobody have no order.
+        // Without times, two operations without a process have no order.
         let nobody = pair.completed != pair.ended && event.process().is_none();
         let mut operation = Operation {
             process: ProcessId(if nobody { pair.invoked } else { pair.process }),

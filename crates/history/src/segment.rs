@@ -144,12 +144,12 @@ impl Segment {
         Ok(Segment { path, capacity, map: Arc::new(map) })
     }
 
-    /// The memory, shared with whoever touches pages ahead.
+    /// The mapping, which is shared with the thread that touches pages in advance.
     pub fn map(&self) -> Arc<MmapRaw> {
         Arc::clone(&self.map)
     }
 
-    /// Where a record lives. `index` must be below `capacity`.
+    /// The address of a record. `index` must be below `capacity`.
     #[inline]
     pub fn place(&self, index: usize) -> *mut u8 {
         debug_assert!(index < self.capacity);
@@ -217,7 +217,7 @@ pub(crate) fn read_first(path: &Path, mut goes_on: impl FnMut(&Operation) -> boo
         .read_to_end(&mut bytes)
         .map_err(io)?;
     for bytes in bytes.get(HEADER_SIZE..).unwrap_or(&[]).chunks_exact(record::SIZE) {
-        // What cannot be read is told when all of it is.
+        // An unreadable record is reported later, when the whole segment is read.
         let Ok(Some(operation)) = record::read(bytes.try_into().expect("a whole record")) else { break };
         if !goes_on(&operation) {
             break;

@@ -28,9 +28,9 @@ use crate::segment::{ClockDomain, HEADER_SIZE, Header};
 pub enum TailEvent {
     /// An operation is invoked.
     Invoked {
-        /// Its place among those under way: free again when it has ended.
+        /// Its slot among the pending operations. The slot is reused after the completion.
         slot: u32,
-        /// Who asks.
+        /// The invoking process.
         process: ProcessId,
         /// What.
         request: Request,
@@ -41,7 +41,7 @@ pub enum TailEvent {
     Ended {
         /// The place that it was given.
         slot: u32,
-        /// What came of it.
+        /// The resulting value.
         completion: Completion,
         /// When; of an unknown outcome, not before its client gave up.
         at: Time,
@@ -54,18 +54,18 @@ pub struct Tail {
     dir: PathBuf,
     header: Header,
     gate: Arc<CloseGuard>,
-    /// The segments that are still looked at.
+    /// The segments that are still being polled.
     maps: BTreeMap<u32, MmapRaw>,
     /// Where the next claim will be.
     segment: u32,
     index: usize,
     /// Claimed and not complete.
     open: Vec<RecordPosition>,
-    /// Not told yet: claims, in order, with the places of their bodies.
+    /// Claims that have not been yielded, in order, with the offsets of their bodies.
     claims: VecDeque<(RecordPosition, Operation, Option<u64>)>,
-    /// Not told yet: completions, by time.
+    /// Completions that have not been yielded, by time.
     ended: BinaryHeap<Reverse<(Time, u32)>>,
-    /// What came of the operation in each slot, with the place of its body.
+    /// The completion of the operation in each slot, with the offset of its body.
     completions: Vec<Option<(Completion, Option<u64>)>>,
     free: Vec<u32>,
     bodies: BodyTail,
@@ -110,7 +110,8 @@ impl Tail {
         }
     }
 
-    /// Tells what is new. False once the recorder has ended: what it wrote last is in its files.
+    /// Yields the new events. Returns false once the recorder has finished; its last records are
+    /// then in its files.
     ///
     /// # Errors
     /// If a segment cannot be mapped, or holds what is no record.
@@ -165,9 +166,9 @@ impl Tail {
         Ok(newest)
     }
 
-    /// Looks again at what was under way. Outcomes that are unknown have no time: they end at the
-    /// newest claim. What has one is told at its time and not before, though that may be later than
-    /// the newest claim: it may also be later than one that comes next.
+    /// Polls the pending operations. An unknown outcome has no time, and ends at the newest claim.
+    /// A timed completion is held until its time, even if that is after the newest claim, because a
+    /// later claim may still precede it.
     fn read_completions(&mut self, newest: Option<Time>) -> io::Result<()> {
         let Some(newest) = newest else { return Ok(()) };
         for place in std::mem::take(&mut self.open) {
@@ -195,7 +196,7 @@ impl Tail {
         })
     }
 
-    /// Tells all invocations, and the completions before the newest: at the same instant,
+    /// Yields all invocations, and the completions before the newest one. At equal times,
     /// invocations come first.
     fn tell(&mut self, newest: Time, told: &mut dyn FnMut(TailEvent, Datum)) -> io::Result<()> {
         while let Some((place, operation, body)) = self.claims.pop_front() {
@@ -206,7 +207,7 @@ impl Tail {
         self.tell_ended(newest, told)
     }
 
-    /// Tells the completions before an instant.
+    /// Yields the completions before an instant.
     fn tell_ended(&mut self, before: Time, told: &mut dyn FnMut(TailEvent, Datum)) -> io::Result<()> {
         while let Some(&Reverse((at, slot))) = self.ended.peek()
             && at < before

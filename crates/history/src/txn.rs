@@ -85,7 +85,7 @@ pub struct Transactions {
     pub sent: Vec<Time>,
     /// Completion times, for people; [`Time::MAX`] if the outcome is unknown.
     pub done: Vec<Time>,
-    /// What became of it. Reads count only if `ok`.
+    /// Its outcome. Reads count only if it is `ok`.
     pub outcome: Vec<Outcome>,
     /// Where its micro-operations begin in `ops`; one more entry than transactions.
     pub first: Vec<u32>,
@@ -142,8 +142,8 @@ impl Transactions {
         self.labels.has_times()
     }
 
-    /// What a transaction is called in stories: by its place in order of invocation, `T3`; in a
-    /// part of a history, by its place in the whole.
+    /// The name of a transaction in counterexamples, such as `T3`. It is its position in order of
+    /// invocation in the whole history.
     pub fn name(&self, transaction: u32) -> String {
         format!("T{}", self.numbers.get(transaction as usize).unwrap_or(&transaction))
     }

@@ -124,7 +124,8 @@ fn cluster(what: &str, nodes: usize, first: u8) {
     }
 }
 
-/// Closed loop: each client asks again as soon as it is answered. Returns the latencies.
+/// Runs a closed loop, in which each client sends again as soon as it has a response. Returns the
+/// latencies.
 fn load(addr: SocketAddr, first: u8, span: Duration) -> (Vec<Duration>, Duration) {
     let mut request = Vec::new();
     wire::put_frame(&mut request, FrameKind::Message, &[first; 256]);

@@ -42,7 +42,7 @@ pub(crate) struct DiskWriter {
     gathered: Batch,
     /// The barrier of the last write.
     written: Barrier,
-    /// The barrier that the loop was told of last.
+    /// The last barrier that was reported to the loop.
     told: Barrier,
     /// When a volatile disk syncs next.
     sync_at: Option<Time>,
@@ -93,8 +93,8 @@ impl DiskWriter {
         })
     }
 
-    /// Becomes readable when [`poll`](Self::poll) has news. Watch it edge-triggered: nobody reads
-    /// it.
+    /// Becomes readable when [`poll`](Self::poll) has a result. Watch it edge-triggered, because it
+    /// is never read.
     pub fn news(&self) -> BorrowedFd<'_> {
         self.shared.done.as_fd()
     }
@@ -141,7 +141,7 @@ impl DiskWriter {
         Ok((durable > mem::replace(&mut self.told, durable)).then_some(durable))
     }
 
-    /// The barrier that the loop was told of last.
+    /// The last barrier that was reported to the loop.
     pub fn durable(&self) -> Barrier {
         self.told
     }
@@ -186,7 +186,7 @@ impl SyncChannel {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The thread: commits what was handed over until it is told to close or the disk fails.
+    /// The disk thread. It commits submitted writes until it is closed or the disk fails.
     fn serve(&self, mut log: Log) {
         let mut batch = Batch::new();
         while let Some(barrier) = self.take(&mut batch) {

@@ -38,10 +38,10 @@ pub(crate) struct Node {
     received: u64,
 }
 
-/// A message on its way out.
+/// A message that is about to be sent.
 enum OutgoingMessage {
     Honestly(Bytes),
-    /// By a liar.
+    /// Sent by a Byzantine node.
     Lied(Bytes),
 }
 
@@ -201,8 +201,8 @@ impl Node {
                 Output::CancelTimer(timer) => self.timers.cancel(timer),
                 Output::Label(text) => self.tell(&text),
                 Output::Halt(reason) => self.halted = Some(reason),
-                // A server completes nothing, its service time is what it is, and nobody here asks
-                // which paths it took.
+                // A server completes no operations, and real nodes ignore service times and
+                // coverage marks.
                 _ => {}
             }
         }
@@ -269,7 +269,8 @@ impl Node {
         }
     }
 
-    /// Adds a line to the node's story. A story that cannot be written is not worth a node.
+    /// Writes a line to the node's log. Errors are ignored, because they do not justify stopping
+    /// the node.
     fn tell(&mut self, label: &str) {
         let unix_ms = self.now.wall.nanos() / 1_000_000;
         let line = format!("{:.6} {unix_ms} {label}\n", self.now.monotonic.seconds());

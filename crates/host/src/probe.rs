@@ -43,7 +43,7 @@ pub struct NodeStatus {
     pub clients: u64,
 }
 
-/// What is written to a node, over a connection of its own, to be told its observation.
+/// The bytes that request a node's status on a new connection.
 pub fn probe_request() -> Vec<u8> {
     let mut request = Vec::new();
     wire::put_frame(&mut request, FrameKind::Hello, &Hello::Client.encode());
@@ -51,8 +51,8 @@ pub fn probe_request() -> Vec<u8> {
     request
 }
 
-/// What is written to a node, over a connection of its own, to make a liar of it, or an honest one
-/// of a liar ([`ByzantineModes::NONE`]). The answer is its observation.
+/// The bytes that make a node Byzantine, or honest again ([`ByzantineModes::NONE`]), on a new
+/// connection. The response is its status.
 pub fn lie_request(lies: ByzantineModes) -> Vec<u8> {
     let mut request = Vec::new();
     wire::put_frame(&mut request, FrameKind::Hello, &Hello::Client.encode());
@@ -77,7 +77,7 @@ pub fn read_observation(mut bytes: &[u8]) -> io::Result<Option<NodeStatus>> {
     Ok(None)
 }
 
-/// Asks the node at `addr` for its observation. Blocks for at most `timeout`.
+/// Requests the status of the node at `addr`. Blocks for at most `timeout`.
 pub fn probe(addr: SocketAddr, timeout: Duration) -> io::Result<NodeStatus> {
     let deadline = Instant::now() + timeout;
     let mut stream = TcpStream::connect_timeout(&addr, timeout)?;

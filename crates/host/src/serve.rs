@@ -43,12 +43,12 @@ pub struct Options {
     pub stop_on_stdin_eof: bool,
     /// What else stops it; without one, only an error does.
     pub stop: Option<Stop>,
-    /// Where the lines of its story go: `seconds-since-start unix-ms label ...`.
+    /// Where the node writes its log lines: `seconds-since-start unix-ms label ...`.
     pub story: Box<dyn io::Write>,
 }
 
 impl Options {
-    /// A durable node that tells its story on standard error and is stopped by nothing.
+    /// A durable node that logs to standard error and has no stop condition.
     pub fn new(me: NodeId, listen: SocketAddr, peers: Vec<SocketAddr>, dir: impl Into<PathBuf>) -> Self {
         Options {
             me,
@@ -67,7 +67,7 @@ impl Options {
     }
 }
 
-/// Why a node did not start, or stopped without being asked to.
+/// Why a node did not start, or stopped unexpectedly.
 #[derive(Debug)]
 pub enum HostError {
     /// It cannot listen.

@@ -33,13 +33,12 @@ pub struct AdminClient<W: Transport> {
 const GROUP: u32 = 0;
 
 impl<W: Transport> AdminClient<W> {
-    /// A client of so many nodes that has dialled none yet. A connection may take `connect_timeout`
-    /// to be made.
+    /// A client of `nodes` nodes, not yet connected. Connecting may take up to `connect_timeout`.
     pub fn new(client: Box<dyn Client>, nodes: usize, wires: W, connect_timeout: Duration) -> AdminClient<W> {
         AdminClient { network: Network::new(wires, nodes, vec![client], connect_timeout) }
     }
 
-    /// Asks for something.
+    /// Starts an admin operation.
     ///
     /// # Errors
     /// What [`Transport`] say when nothing can be dialled any more.
@@ -49,9 +48,9 @@ impl<W: Transport> AdminClient<W> {
         self.network.settle()
     }
 
-    /// Hands the client what came and fires what is due. Returns something that is over, once. Call
-    /// it also while nothing is asked: what breaks meanwhile must not be found out by the next
-    /// action.
+    /// Handles input and expired timers, and returns a completed operation if there is one. Call it
+    /// also while no operation is pending, so that broken connections are noticed before the next
+    /// one.
     ///
     /// # Errors
     /// As [`administer`](AdminClient::administer).
@@ -65,7 +64,7 @@ impl<W: Transport> AdminClient<W> {
         Ok((!over.is_empty()).then(|| over.remove(0)).map(|one| (one.token, one.answer.completion)))
     }
 
-    /// Gives up on what was asked: it is never returned.
+    /// Abandons an operation. It is never returned.
     ///
     /// # Errors
     /// As [`administer`](AdminClient::administer).

@@ -28,7 +28,7 @@ pub(crate) struct Connection<End> {
 
 #[derive(Debug, Default)]
 pub(crate) enum ConnectionState<End> {
-    /// Nobody has asked for it.
+    /// Not connected, and not needed so far.
     #[default]
     Down,
     /// Waiting before it is dialled again.

@@ -65,8 +65,8 @@ type RunStage<W> = fn(&mut Engine<W>, Stage<'_>, Option<Time>, &[&Control], &mut
 pub(crate) type OnTick<'t> = dyn FnMut(&Tick, &Histogram) + 't;
 
 impl Engine {
-    /// An engine that has dialled nobody yet. Times count from `epoch`. Without a recorder only
-    /// figures are kept.
+    /// An engine that is not yet connected. Times count from `epoch`. Without a recorder, only
+    /// statistics are kept.
     ///
     /// # Errors
     /// `InvalidInput` when there are no endpoints or processes, or more processes than the
@@ -165,7 +165,7 @@ impl<W: Transport> Engine<W> {
         // on time.
         let open = matches!(stage.work, Work::Load { profile: Profile::Open(_), .. });
         let _punctual = W::REAL.then(|| PriorityGuard::new(open));
-        // A closed loop needs each answer at once, to ask again.
+        // A closed loop needs each response immediately, to send the next operation.
         self.network.note_arrivals(W::REAL && open);
         let before = W::REAL.then(SchedulerStats::now);
         let start = start.unwrap_or_else(|| self.now());
@@ -204,7 +204,7 @@ impl<W: Transport> Engine<W> {
         self.recording = false;
     }
 
-    /// How many processes ask.
+    /// The number of processes.
     pub fn processes(&self) -> usize {
         self.processes.count()
     }
@@ -294,8 +294,8 @@ impl<'e, 's, W: Transport> ActiveStage<'e, 's, W> {
             }
             let wake = self.next_wake(now).min(drained_by);
             let events = self.wait(wake)?;
-            // All answers are read before anything else is asked: their times must not wait for
-            // writes.
+            // Read all responses before sending anything, so that writes do not delay their
+            // timestamps.
             for event in 0..events {
                 self.engine.network.handle(event)?;
                 self.collect();
@@ -307,7 +307,7 @@ impl<'e, 's, W: Transport> ActiveStage<'e, 's, W> {
         if now.since(self.window.since) >= TICK / 5 { self.tick(now, on_tick) } else { self.check_recorder() }
     }
 
-    /// Everything that time alone brings about, then what can be asked.
+    /// Handles expired timers, then sends the operations that are due.
     fn advance(&mut self, now: Time) -> io::Result<()> {
         self.engine.network.fire(now)?;
         self.engine.network.settle()?;

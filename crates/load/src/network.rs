@@ -54,7 +54,7 @@ pub(crate) struct Network<W: Transport> {
     effects: Effects,
     /// Connections that were given something to write.
     dirty: Vec<u32>,
-    /// Connections that broke and their generations; their clients are told in `settle`, never from
+    /// Broken connections and their generations. Their clients are notified in `settle`, never from
     /// within a call to them.
     losses: VecDeque<(u32, u32)>,
     /// What the last wait found ready.
@@ -65,12 +65,12 @@ pub(crate) struct Network<W: Transport> {
     is_noted: bool,
     /// Until when answers should be read at once.
     prompt_until: Time,
-    /// What was completed since the engine last looked.
+    /// The operations completed since the engine last collected them.
     pub(crate) completed: Vec<ClientCompletion>,
 }
 
 impl<W: Transport> Network<W> {
-    /// So many nodes, and the clients that speak to them. None is dialled yet.
+    /// A network of `nodes` nodes and their clients, not yet connected.
     pub(crate) fn new(wires: W, nodes: usize, clients: Vec<Box<dyn Client>>, connect_timeout: Duration) -> Network<W> {
         let count = clients.len() * nodes;
         Network {
@@ -128,7 +128,7 @@ impl<W: Transport> Network<W> {
         self.carry_out(group, now)
     }
 
-    /// Tells a group's client to forget an operation.
+    /// Makes a group's client abandon an operation.
     pub(crate) fn abandon(&mut self, group: u32, now: Time, token: Token) -> io::Result<()> {
         self.clients[group as usize].abandon(token, &mut self.effects);
         self.carry_out(group, now)
@@ -160,7 +160,7 @@ impl<W: Transport> Network<W> {
         self.completed.push(ClientCompletion { token, answer, done, is_noted: false });
     }
 
-    /// Writes what waits and tells the clients what broke, until neither is left.
+    /// Flushes writes and notifies clients of broken connections, until neither is left.
     pub(crate) fn settle(&mut self) -> io::Result<()> {
         while !self.dirty.is_empty() || !self.losses.is_empty() {
             while let Some(connection) = self.dirty.pop() {
@@ -347,7 +347,7 @@ impl<W: Transport> Network<W> {
         Ok(())
     }
 
-    /// Why nobody answers, if nobody ever did and it is known.
+    /// Why no response has ever arrived, if the reason is known.
     pub(crate) fn failure(&self) -> Option<String> {
         self.wires.failure()
     }
@@ -356,7 +356,7 @@ impl<W: Transport> Network<W> {
         self.losses.push_back((connection, self.connections[connection as usize].generation));
     }
 
-    /// Closes a broken connection and tells its client.
+    /// Closes a broken connection and notifies its client.
     fn lose(&mut self, connection: u32) -> io::Result<()> {
         let link = &mut self.connections[connection as usize];
         link.failed();

@@ -20,27 +20,26 @@ pub struct EngineOptions {
     pub endpoints: Vec<SocketAddr>,
     /// Makes the client of a connection group, by the group's number.
     pub clients: Box<dyn FnMut(usize) -> Box<dyn Client> + Send>,
-    /// How many logical processes ask: the most operations under way at once.
+    /// The number of logical processes, which is the maximum number of operations in flight.
     pub processes: usize,
     /// How many connection groups the processes share (a group has one client, and at most one
     /// connection to each node). `None`: as few as the client's concurrency allows.
     pub connections: Option<usize>,
-    /// How long an operation may be queued, and again how long it may be under way.
+    /// How long an operation may be queued, and separately how long it may be in flight.
     pub timeout: Duration,
     /// How long connecting may take.
     pub connect_timeout: Duration,
-    /// Which node is asked first.
+    /// Which node gets an operation first.
     pub target: TargetPolicy,
     /// Balances the load over the nodes, which are taken for equal, in place of `target`.
     pub balance: Option<Rule>,
-    /// Whether a client may go on to another node when the asked one sends it there or cannot be
-    /// reached.
+    /// Whether a client may try another node when the first one redirects it or is unreachable.
     pub redirects: bool,
     /// Whether to spin before an arrival.
     pub spin: Spin,
-    /// In an open loop, whether the process that was answered last asks next, and not the one that
-    /// has waited longest. Most connections then stay idle, as in the pools of usual HTTP clients,
-    /// and the few in use stay in the processor's caches.
+    /// Whether an open loop reuses the most recently freed process instead of the longest idle one.
+    /// Most connections then stay idle, as in a typical HTTP connection pool, and the few in use
+    /// stay in the CPU's caches.
     pub warm: bool,
     /// Decides the random choices of `target`.
     pub seed: Seed,
@@ -110,12 +109,12 @@ impl EngineOptions {
 pub enum TargetPolicy {
     /// A random node for each operation.
     Any,
-    /// Process `i` asks node `i mod n`, always.
+    /// Process `i` always uses node `i mod n`.
     Fixed,
     /// A process stays with its node until an operation was not answered, then turns to the next
     /// node.
     Rotating,
-    /// Whoever the client thinks leads.
+    /// The node that the client believes to be the leader.
     Leader,
 }
 
@@ -141,8 +140,8 @@ pub struct Requester {
 }
 
 impl TargetPolicy {
-    /// Which of so many nodes an operation is sent to first. `redirects`: whether the client may go
-    /// on to another.
+    /// The node that gets an operation first. `redirects` says whether the client may then try
+    /// another.
     pub fn target(self, seed: Seed, asker: Requester, nodes: usize, redirects: bool) -> Target {
         let turn = match self {
             TargetPolicy::Any => mix(seed.0, asker.index),
@@ -176,7 +175,7 @@ impl Spin {
     /// The names in plans.
     pub const NAMES: &[(&str, Spin)] = &[("auto", Spin::Auto), ("off", Spin::Off), ("on", Spin::On)];
 
-    /// How long each of so many threads spins.
+    /// How long each thread spins, given the number of threads.
     pub(crate) fn budget(self, threads: u32) -> Duration {
         let cores = std::thread::available_parallelism().map_or(1, usize::from);
         let spins = match self {

@@ -23,7 +23,7 @@ impl Pauses {
         self.0.first().map(|(until, ..)| *until).filter(|until| *until < end)
     }
 
-    /// Whoever goes on by now.
+    /// A process whose pause has ended.
     pub(crate) fn take(&mut self, now: Time, end: Time) -> Option<(Time, u32, u64)> {
         let is_due = self.next(end).is_some_and(|until| until <= now);
         is_due.then(|| self.0.pop_first()).flatten()

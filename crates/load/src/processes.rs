@@ -16,8 +16,8 @@ pub(crate) struct Processes {
     /// The next name that no process has had, of those that are this engine's.
     next_id: u32,
     under_way: usize,
-    /// Deadlines of operations under way. All have the same timeout, so they expire in the order in
-    /// which they were sent; an entry whose operation is over is skipped.
+    /// The deadlines of operations in flight. All have the same timeout, so they expire in the
+    /// order in which they were sent. Entries of completed operations are skipped.
     deadlines: VecDeque<(Time, Token)>,
 }
 
@@ -34,7 +34,7 @@ pub(crate) struct Process {
     pub(crate) group: u32,
     /// When its last operation ended.
     pub(crate) free_since: Time,
-    /// Which node it asks, under a rotating policy.
+    /// Its current node under a rotating policy.
     pub(crate) turn: u64,
     operation: Option<InFlight>,
 }
@@ -46,9 +46,9 @@ pub(crate) struct InFlight {
     pub(crate) sent: Time,
     /// Its record, if the run is recorded.
     pub(crate) slot: Option<Slot>,
-    /// Its place in the list that is being asked, if one is.
+    /// Its index in the stage's list, if there is one.
     pub(crate) place: Option<u32>,
-    /// What was asked, if the workload wants to be told of the answer.
+    /// The invocation, if the workload needs to see the response.
     pub(crate) asked: Option<Box<Invocation>>,
     /// The node that a balancer chose.
     pub(crate) balanced: Option<NodeId>,
@@ -60,7 +60,7 @@ const PLACE_BITS: u32 = 20;
 pub(crate) const MAX_PROCESSES: usize = 1 << PLACE_BITS;
 
 impl Processes {
-    /// The engine's own of `total` processes, over so many groups of connections.
+    /// This engine's share of `total` processes, spread over `groups` groups of connections.
     pub(crate) fn new(total: usize, groups: usize, shard: Shard) -> Self {
         let process = |place: u64| Process {
             number: shard.nth(place) as u32,
@@ -89,16 +89,16 @@ impl Processes {
         Token(self.all[place as usize].generation << PLACE_BITS | place)
     }
 
-    /// The process has this under way until `deadline`.
+    /// Records that the process has this operation in flight until `deadline`.
     pub(crate) fn begin(&mut self, place: u32, operation: InFlight, deadline: Time) {
         self.deadlines.push_back((deadline, self.token(place)));
         self.all[place as usize].operation = Some(operation);
         self.under_way += 1;
     }
 
-    /// The operation of this name is over. `None` if it already was. `renamed`: its outcome is
-    /// unknown, so the process goes on under a new id; `turned`: the process should ask another
-    /// node next.
+    /// Ends the operation with this token, or returns `None` if it has already ended. With
+    /// `renamed`, the outcome is unknown and the process continues under a new id. With `turned`,
+    /// the process uses another node next.
     pub(crate) fn end(&mut self, token: Token, now: Time, renamed: bool, turned: bool) -> Option<(u32, InFlight)> {
         let place = place_of(token);
         if token != self.token(place) {
@@ -121,13 +121,13 @@ impl Processes {
         self.under_way
     }
 
-    /// The names of everything under way.
+    /// The tokens of all operations in flight.
     pub(crate) fn tokens(&self) -> Vec<Token> {
         let places = 0..self.all.len() as u32;
         places.filter(|&place| self.get(place).operation.is_some()).map(|place| self.token(place)).collect()
     }
 
-    /// When the next operation under way expires.
+    /// When the next operation in flight times out.
     pub(crate) fn next_deadline(&mut self) -> Option<Time> {
         while let Some(&(deadline, token)) = self.deadlines.front() {
             let place = place_of(token);

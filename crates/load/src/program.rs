@@ -101,14 +101,14 @@ impl Spawner {
     }
 }
 
-/// Starts what is asked for, and looks after it until nobody asks any more.
+/// Spawns programs on request and supervises them until the channel closes.
 fn run(inbox: &Receiver<(ProgramKey, Command)>, failure: &Mutex<Option<String>>) {
     let mut running: BTreeMap<ProgramKey, Child> = BTreeMap::new();
     let fail = |text: String| _ = failure.lock().unwrap_or_else(PoisonError::into_inner).get_or_insert(text);
     loop {
         match inbox.recv_timeout(EXIT_POLL_INTERVAL) {
             Ok((place, command)) => {
-                // The one before may hang over what it was asked.
+                // The previous program may be stuck on a request.
                 if let Some(child) = running.remove(&place) {
                     end(child);
                 }

@@ -28,7 +28,7 @@ pub struct OutcomeCounts {
 }
 
 impl OutcomeCounts {
-    /// Everything that was asked and is over.
+    /// The number of finished operations.
     pub fn total(&self) -> u64 {
         self.ok + self.fail + self.info + self.never_sent
     }
@@ -90,7 +90,7 @@ pub struct Tick {
     pub p99: Option<Latency>,
     /// How everything since the stage began ended.
     pub counts: OutcomeCounts,
-    /// Operations under way.
+    /// The number of operations in flight.
     pub in_flight: usize,
     /// Operations due that wait for a process.
     pub queued: usize,
@@ -125,14 +125,14 @@ pub struct StageReport {
     pub waiting: Histogram,
     /// The rest of sent - due: this generator was late.
     pub lateness: Histogram,
-    /// For each answer, how long it may have lain unread because the engine was busy: since it last
-    /// looked, or since it woke up if it had been asleep. An upper bound. What passes between an
-    /// answer and the waking of a sleeping engine cannot be seen.
+    /// For each response, an upper bound on how long it waited unread while the engine was busy:
+    /// the time since the last poll, or since waking up. The delay between a response and the
+    /// wake-up of a sleeping engine cannot be measured.
     pub read_lag: Histogram,
     /// Most operations that waited for a process at once.
     pub most_queued: usize,
-    /// What became of each entry of a list; `None` if it was not asked or not answered. Empty for a
-    /// load.
+    /// The outcome of each entry of a list, or `None` if it was not sent or got no response. It is
+    /// empty for a load.
     pub answers: Vec<Option<Completion>>,
     /// What the machine did to the engine's thread.
     pub machine: SchedulerStats,
@@ -178,7 +178,7 @@ impl StageReport {
         self.machine = self.machine.beside(other.machine);
     }
 
-    /// How long was asked.
+    /// How long operations were sent.
     pub fn lasted(&self) -> Duration {
         self.ended.since(self.started)
     }
@@ -188,7 +188,7 @@ impl StageReport {
         per_second(self.asked, self.lasted())
     }
 
-    /// Operations per second that were answered while operations were being asked.
+    /// The responses per second while operations were being sent.
     pub fn achieved_per_s(&self) -> f64 {
         per_second(self.answered_in_time, self.lasted())
     }

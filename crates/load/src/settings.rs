@@ -27,7 +27,8 @@ pub struct Settings {
     pub redirects: bool,
     /// See [`EngineOptions::spin`].
     pub spin: Spin,
-    /// How many threads ask: the engines of an [`EngineTeam`](crate::EngineTeam).
+    /// The number of sending threads, which are the engines of an
+    /// [`EngineTeam`](crate::EngineTeam).
     pub threads: usize,
 }
 
@@ -88,7 +89,7 @@ pub const CLIENT: Section = Section {
 const MAX_THREADS: usize = 1024;
 
 impl Settings {
-    /// Reads a `[client]` section. `None` when something is wrong; the section has been told.
+    /// Reads a `[client]` section. On an error it reports to the section and returns `None`.
     pub fn from_plan(section: &Table<'_>) -> Option<Settings> {
         let settings = Settings {
             processes: section.or("processes", 20),

@@ -41,7 +41,7 @@ pub enum OperationOrigin {
     Listed {
         /// Its place there.
         place: u32,
-        /// What is asked.
+        /// The requested action.
         request: Request,
         /// Of whom.
         target: Target,
@@ -74,7 +74,7 @@ pub struct OpenLoop {
     next: Option<Time>,
     queue: VecDeque<(u64, Time)>,
     free: VecDeque<u32>,
-    /// Whoever was answered last asks next.
+    /// The most recently freed process sends next.
     warm: bool,
     /// Processes that go on by themselves.
     pauses: Pauses,
@@ -88,7 +88,7 @@ pub struct ClosedLoop {
     asked: u64,
     most: u64,
     end: Time,
-    /// Processes and when each asks next, in that order.
+    /// The processes and when each sends next, in that order.
     thinking: VecDeque<(Time, u32)>,
     /// Processes that go on by themselves.
     pauses: Pauses,
@@ -174,8 +174,8 @@ fn earliest(one: Option<Time>, other: Option<Time>) -> Option<Time> {
 }
 
 impl<'a> Source<'a> {
-    /// The source of a stage that begins at `start` with so many processes, and the generator of
-    /// its requests. `base` is the index of the engine's first operation that is its own.
+    /// The source of a stage that begins at `start`, and the generator of its requests. `base` is
+    /// the index of the engine's first operation in this stage.
     ///
     /// # Errors
     /// `InvalidInput` when a closed loop wants more processes than there are.
@@ -250,7 +250,7 @@ impl Source<'_> {
         }
     }
 
-    /// The next operation that can be asked now.
+    /// The next operation that can be sent now.
     pub fn take(&mut self, now: Time) -> Option<NextOperation> {
         let end = self.end();
         if let Some((ready, process, index)) = self.pauses().and_then(|pauses| pauses.take(now, end)) {
@@ -348,7 +348,7 @@ impl Source<'_> {
         }
     }
 
-    /// When the next operation can be asked, if nothing else happens.
+    /// When the next operation can be sent, if nothing else happens.
     pub fn next(&self) -> Option<Time> {
         match self {
             Source::Open(open) => earliest(open.next().filter(|_| !open.free.is_empty()), open.pauses.next(open.end)),
@@ -377,7 +377,7 @@ impl Source<'_> {
         }
     }
 
-    /// Whether nothing will be asked any more, whatever is answered.
+    /// Whether nothing more will be sent, whatever responses arrive.
     pub fn is_over(&self, now: Time) -> bool {
         match self {
             Source::Open(open) => open.queue.is_empty() && open.is_admitted(now),
@@ -386,7 +386,7 @@ impl Source<'_> {
         }
     }
 
-    /// Nothing that is due after `now` is asked.
+    /// Stops sending operations that are due after `now`.
     pub fn stop(&mut self, now: Time) {
         let end = match self {
             Source::Open(open) => &mut open.end,

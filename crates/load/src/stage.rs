@@ -11,10 +11,10 @@ use workload::{Generator, Profile};
 pub struct Stage<'a> {
     /// The part of the run, as the history records it.
     pub phase: Phase,
-    /// What is asked.
+    /// The requested action.
     pub work: Work<'a>,
-    /// How long answers are waited for after the last operation was asked. What is then under way
-    /// ends as `info`.
+    /// How long to wait for responses after the last operation was sent. Operations still in flight
+    /// then end as `info`.
     pub drain: Duration,
 }
 
@@ -32,14 +32,14 @@ pub enum Work<'a> {
     },
     /// These, once each, as soon as a process is free.
     List {
-        /// What is asked of whom.
+        /// The requests and their targets.
         requests: &'a [(Request, Target)],
-        /// Until when, at the latest; what was not asked by then has no answer in the report.
+        /// The time limit. Requests that were not sent by then have no result in the report.
         within: Duration,
     },
     /// The same of any object.
     Invocations {
-        /// What is asked of whom.
+        /// The requests and their targets.
         invocations: &'a [(Invocation, Target)],
         /// Until when, at the latest.
         within: Duration,
@@ -73,12 +73,12 @@ impl Control {
         Control { state: AtomicU8::new(0) }
     }
 
-    /// Ask nothing more, but wait for the answers that are due.
+    /// Stops sending, but waits for outstanding responses.
     pub fn stop(&self) {
         self.state.fetch_max(STOP, Ordering::Relaxed);
     }
 
-    /// Leave at once: what is queued is never sent, what is under way ends as `info`.
+    /// Stops immediately. Queued operations are never sent, and those in flight end as `info`.
     pub fn abort(&self) {
         self.state.fetch_max(ABORT, Ordering::Relaxed);
     }

@@ -25,8 +25,8 @@ use crate::tls::Tls;
 
 /// Several engines that together send what one [`Engine`] would.
 ///
-/// With one thread it is that engine. With several, a load needs a generator for each
-/// ([`Generator::shards`](workload::Generator::shards)); lists are asked by the first alone.
+/// With one thread it is just that engine. With several, a load needs one generator each
+/// ([`Generator::shards`](workload::Generator::shards)), and only the first engine sends lists.
 pub struct EngineTeam {
     /// Invariant: at least one.
     engines: Vec<Engine>,
@@ -36,8 +36,8 @@ pub struct EngineTeam {
 const START_DELAY: Duration = Duration::from_millis(2);
 
 impl EngineTeam {
-    /// Engines that have dialled nobody yet: as many as there are recorders, `None` for one whose
-    /// operations are not recorded. `tls` says how to speak to the endpoints, if not in the clear.
+    /// Creates one unconnected engine per entry of `recorders`; `None` means that its operations
+    /// are not recorded. `tls` configures TLS for the endpoints.
     ///
     /// # Errors
     /// As [`Engine::new`]; also when there are more threads than processes, or client programs for

@@ -18,10 +18,11 @@ use rustix::time::{ClockId, clock_gettime};
 /// Puts the kernel's timestamps on the run's clock.
 #[derive(Debug, Default)]
 pub(crate) struct ReceiveClock {
-    /// Wall clock minus the run's clock, in nanoseconds, at the last look and at the one before.
+    /// The wall clock minus the run's clock, in nanoseconds, at the last poll and at the one
+    /// before.
     distance: i64,
     before: i64,
-    /// Whether the wall clock went on as before at the last look.
+    /// Whether the wall clock had not jumped at the last poll.
     is_steady: bool,
 }
 

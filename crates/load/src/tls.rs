@@ -179,7 +179,7 @@ impl Session {
                 Err(error) => return Err(error),
             }
             connection.process_new_packets().map_err(io::Error::other)?;
-            // What a handshake wants to say is little, and nobody else will send it.
+            // Handshake output is small, and no later write would flush it.
             while !self.flush(connection)? {
                 let mut writable = [PollFd::new(&self.socket, PollFlags::OUT)];
                 let patience = Timespec { tv_sec: 1, tv_nsec: 0 };

@@ -43,19 +43,19 @@ pub trait Transport {
     /// The connection is broken.
     fn receive(&mut self, end: &Self::End, buffer: &mut [u8]) -> io::Result<Option<usize>>;
 
-    /// Waits until something is ready, at most that long, and adds what is to the list. With no
-    /// time to wait it only looks.
+    /// Waits at most `wait` until a connection is ready, and appends the ready ones to the list. A
+    /// zero `wait` only polls.
     ///
-    /// An end is told once each time that it becomes ready (edge-triggered): when bytes came, when
-    /// there is room again after a `send` that took less than all, when it is connected or refused,
-    /// when the other side is gone. What is told of an end that was dropped is ignored.
+    /// Readiness is edge-triggered. A connection is reported once when bytes arrive, when there is
+    /// space again after a partial `send`, when it is connected or refused, and when the peer
+    /// closes it. Reports for a dropped connection are ignored.
     ///
     /// # Errors
     /// Nothing can be waited for any more. It ends the stage.
     fn wait(&mut self, wait: Duration, ready: &mut Vec<Readiness>) -> io::Result<()>;
 
-    /// From now on, notes when bytes come for this end, or not any more: then
-    /// [`arrived`](Transport::arrived) says it. Asked of all ends alike.
+    /// Turns receive timestamps on or off for this connection. [`arrived`](Transport::arrived)
+    /// returns them. The engine sets all connections alike.
     fn note_arrivals(&mut self, _end: &Self::End, _wanted: bool) {}
 
     /// When the last of the bytes came that [`receive`](Transport::receive) has just read, if that was
@@ -67,7 +67,7 @@ pub trait Transport {
     /// Something was answered at all: what [`failure`](Transport::failure) may depend on.
     fn answered(&mut self) {}
 
-    /// Why nobody answers, if nobody ever did and it is known.
+    /// Why no response has ever arrived, if the reason is known.
     fn failure(&self) -> Option<String> {
         None
     }

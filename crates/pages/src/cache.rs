@@ -15,8 +15,8 @@ const DEFAULT_CACHE_BYTES: usize = 256 << 20;
 const MAX_BLOCKS: usize = 16;
 
 struct BlockCache {
-    /// Mappings that nobody uses, the oldest first: addresses, and sizes in whole huge pages. Free
-    /// places come last and have no size.
+    /// Unused mappings, oldest first, as addresses and sizes in huge pages. Empty slots come last
+    /// and have size 0.
     blocks: [(usize, usize); MAX_BLOCKS],
     /// Most bytes of them all.
     most: usize,
@@ -24,7 +24,7 @@ struct BlockCache {
 
 static CACHE: Mutex<BlockCache> = Mutex::new(BlockCache { blocks: [(0, 0); MAX_BLOCKS], most: DEFAULT_CACHE_BYTES });
 
-/// From now on keeps so many bytes at most. What is more goes back to the kernel.
+/// Sets the cache's size limit in bytes. Any excess is returned to the kernel.
 pub(super) fn keep(most: usize) {
     if let Ok(mut kept) = CACHE.lock() {
         kept.most = most;

@@ -16,10 +16,9 @@ use rustix::mm::{self, Advice, MapFlags, MremapFlags, ProtFlags};
 /// ignores the advice or follows it later).
 const HUGE_PAGE_BYTES: usize = 2 << 20;
 
-/// The system's allocator, but requests of 2 MiB and more are mapped so that huge pages fit, which
-/// the kernel is asked for (`madvise(2)`, `MADV_HUGEPAGE`; it may decline). They grow by moving
-/// pages instead of bytes. Memory that is never touched is never resident, but for the rest of a
-/// huge page.
+/// The system's allocator, except that requests of 2 MiB and more are aligned for huge pages and
+/// marked with `madvise(MADV_HUGEPAGE)`, which the kernel may ignore. They grow by remapping
+/// instead of copying. Untouched memory is never resident, apart from the rest of a huge page.
 ///
 /// Up to 256 MiB that were freed ([`HugePages::keep`]) wait for the next large request that need
 /// not be zeroed; the kernel takes them when it is short of memory (`MADV_FREE`). Until then they
@@ -75,8 +74,8 @@ unsafe impl GlobalAlloc for HugePages {
 }
 
 impl HugePages {
-    /// Keeps at most so many bytes of what is freed, from now on; 0: whatever is large goes back to
-    /// the kernel at once.
+    /// Sets how many freed bytes are cached. With 0, large blocks are returned to the kernel
+    /// immediately.
     pub fn keep(most: usize) {
         cache::keep(most);
     }

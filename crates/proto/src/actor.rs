@@ -28,16 +28,16 @@ pub trait Actor: 'static {
         Observation::default()
     }
 
-    /// Role and epoch, as [`observe`](Self::observe) says them: what a simulated world asks for at
-    /// every other step. Worth a definition of its own where the gauges cost something.
+    /// The role and the epoch, as [`observe`](Self::observe) reports them. The simulator calls this
+    /// very often, so override it if computing the gauges is costly.
     fn standing(&self) -> (&'static str, u64) {
         let Observation { role, epoch, .. } = self.observe();
         (role, epoch)
     }
 
-    /// Whether it makes a difference to the actor, as it stands, that its writes are durable. One
-    /// that says no may not be told of it ([`Input::Durable`]); what it said meanwhile leaves all
-    /// the same. No input may be waiting for its [`Input::BatchEnd`] then.
+    /// Whether the actor currently needs to know when its writes become durable. If not,
+    /// [`Input::Durable`] may be skipped; messages that waited for the disk are still sent. It must
+    /// be true while any input waits for [`Input::BatchEnd`].
     fn heeds_disk(&self) -> bool {
         true
     }
@@ -48,8 +48,8 @@ pub trait Actor: 'static {
         0
     }
 
-    /// Hashes everything that the actor's future depends on into `state` and says that it did: lets
-    /// exhaustive search tell states apart.
+    /// Hashes everything that the actor's future behaviour depends on into `state`, and returns
+    /// true. The model checker needs this to distinguish states.
     ///
     /// A derived `Hash` will do. What only describes the past (statistics, what the last step did)
     /// should be left out, or states that are the same count as many. Times and barriers are hashed
@@ -58,9 +58,9 @@ pub trait Actor: 'static {
         false
     }
 
-    /// A number that is another when anything else is known to the actor: whether it has acted on a
-    /// lie, or forgotten it. Exact if it says its state ([`fingerprint`](Self::fingerprint)); worth
-    /// a definition of its own where that is long.
+    /// A number that changes whenever the actor's state does, which shows whether it acted on a
+    /// Byzantine message. It is exact if the actor implements [`fingerprint`](Self::fingerprint).
+    /// Override it if that is slow.
     fn impression(&self) -> u64 {
         let mut state = Fingerprint::new();
         if self.fingerprint(&mut state) {
@@ -70,9 +70,9 @@ pub trait Actor: 'static {
         mix(self.features(), mix(Fingerprint::of(&role), epoch))
     }
 
-    /// What it would say in place of `honest` if it lied with all that it has: another statement
-    /// that is signed as well as this one. Without an idea of its own (`None`) a liar garbles what
-    /// it says ([`ByzantineNode`](crate::ByzantineNode)). Protocols that sign have one.
+    /// The validly signed message that a Byzantine version of this actor would send instead of
+    /// `honest`. With `None`, [`ByzantineNode`](crate::ByzantineNode) corrupts the message's bytes
+    /// instead. Protocols that sign their messages should implement this.
     fn lie(&self, _honest: &Self::Message, _rng: &mut Rng) -> Option<Self::Message> {
         None
     }
@@ -156,7 +156,7 @@ pub struct Token(pub u32);
 /// The node to which a client should send an operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Target {
-    /// Whoever the client thinks leads; redirects are followed.
+    /// The node that the client believes to be the leader. Redirects are followed.
     Leader,
     /// This node first; redirects are followed.
     Node(NodeId),
@@ -196,7 +196,7 @@ pub enum Input<M> {
         /// What it says.
         message: M,
     },
-    /// The channel to `peer` broke. Messages under way may or may not arrive.
+    /// The channel to `peer` broke. Messages in flight may or may not arrive.
     Lost {
         /// The other end.
         peer: Address,
@@ -206,8 +206,8 @@ pub enum Input<M> {
     },
     /// A timer fired. It is no longer set.
     Timer(TimerId),
-    /// Every write up to this barrier is durable. Told at least once for the last barrier of a
-    /// batch, if the actor heeds it ([`Actor::heeds_disk`]).
+    /// Every write up to this barrier is durable. It is delivered at least for the last barrier of
+    /// a batch, if [`Actor::heeds_disk`] is true.
     Durable(Barrier),
     /// The disk refused a write: nothing after the last `Durable` may be counted on. Most actors
     /// should stop serving.
@@ -217,14 +217,14 @@ pub enum Input<M> {
     },
     /// The inputs that were waiting are handled: the moment to send what was gathered (batching).
     BatchEnd,
-    /// A client is asked to do an operation. It must answer with `complete` exactly once, unless
-    /// abandoned before.
+    /// Invokes an operation at a client. The client must `complete` it exactly once, unless it is
+    /// abandoned first.
     Invoke {
         /// Names the operation in `complete`.
         token: Token,
         /// What to do.
         request: Request,
-        /// Which node to ask.
+        /// The node to send it to.
         target: Target,
     },
     /// The same of an operation on another object than a register, or whose argument is no number.
@@ -233,25 +233,25 @@ pub enum Input<M> {
         token: Token,
         /// What to do.
         invocation: Box<Invocation>,
-        /// Which node to ask.
+        /// The node to send it to.
         target: Target,
     },
-    /// A client is asked to do what an operator asks for. It must answer with `complete` exactly
-    /// once, unless abandoned before.
+    /// Invokes an admin operation at a client. The client must `complete` it exactly once, unless
+    /// it is abandoned first.
     Administer {
         /// Names the action in `complete`.
         token: Token,
         /// What to do.
         action: AdminAction,
-        /// Which node to ask.
+        /// The node to send it to.
         target: Target,
     },
     /// The runtime gave up on an operation (its time is over): forget it, answer nothing.
     Abandon(Token),
     /// To [`EncodedActor`](crate::EncodedActor) alone: from now on the server lies so. No actor is told.
     Lie(ByzantineModes),
-    /// To [`EncodedActor`](crate::EncodedActor) alone: a message arrived that a liar has sent. The actor is told
-    /// of a message like any other.
+    /// A message from a Byzantine node. Only [`EncodedActor`](crate::EncodedActor) receives this
+    /// input; the actor inside sees an ordinary message.
     Lied {
         /// Who sent it.
         from: Address,
@@ -262,14 +262,14 @@ pub enum Input<M> {
 
 /// The contents of a node's disk at boot, which is all that it knows from before the restart.
 ///
-/// **What was synced is all here**, and of the rest an arbitrary part: the log ends before the
-/// first record that a crash tore or lost, a blob has its old content or a later one. Nothing that
-/// waited for such a write was sent, so its loss needs no word. **Damage** to what was synced (bit
-/// rot) is never handed over: the runtime finds it by its checksums and does not boot the actor,
-/// because a server that comes back with less than it promised to keep breaks every quorum that it
-/// was part of ("Protocol-Aware Recovery for Consensus-Based Storage", Alagappan et al., FAST
-/// 2018). Such a server stays down until somebody gives it an empty disk, and then
-/// [`replaced`](Self::replaced) is all that it knows: see [`FaultTolerance::wiped`](crate::FaultTolerance).
+/// **Everything that was synced is here**, and an arbitrary part of the rest: the log ends before
+/// the first torn or lost record, and a blob has its old content or a later one. No message that
+/// depended on such a write was sent, so the loss is not reported. **Corruption** of synced data
+/// (bit rot) never reaches the actor. The runtime detects it by checksums and refuses to boot,
+/// because a server that returns with less than it promised breaks every quorum that it was part of
+/// ("Protocol-Aware Recovery for Consensus-Based Storage", Alagappan et al., FAST 2018). Such a
+/// server stays down until it gets an empty disk, and then knows only [`replaced`](Self::replaced).
+/// See [`FaultTolerance::wiped`](crate::FaultTolerance).
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct RecoveredState {
     /// Index of the first record of `log` (records before it were discarded by compaction).
@@ -278,9 +278,9 @@ pub struct RecoveredState {
     pub log: Vec<Bytes>,
     /// The named blobs.
     pub blobs: BTreeMap<String, Bytes>,
-    /// The disk is empty although a server of this name has served before: it was wiped, or is
-    /// another machine's. Whoever put it there says so (as with `initial-cluster-state` of etcd): a
-    /// server cannot know it from an empty disk. What it had promised is forgotten.
+    /// The disk is empty although this server has run before: it was wiped or replaced, and all
+    /// earlier promises are forgotten. A server cannot infer this from an empty disk, so the
+    /// operator states it (like etcd's `initial-cluster-state`).
     pub replaced: bool,
 }
 
@@ -303,9 +303,8 @@ pub struct Observation {
     pub gauges: Vec<(&'static str, u64)>,
 }
 
-/// Whether a server can be asked, by what is seen of it from outside: it knows of an epoch, or has
-/// nothing to wait for, because its protocol has no roles or because it is no member (a gauge
-/// `member` of 0).
+/// Whether a server's status shows that it is ready for requests. It is if it knows an epoch, if
+/// its protocol has no roles, or if it is not a member (its `member` gauge is 0).
 pub fn serves(role: &str, epoch: u64, member: Option<u64>) -> bool {
     epoch > 0 || role.is_empty() || member == Some(0)
 }

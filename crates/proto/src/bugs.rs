@@ -15,7 +15,7 @@ pub struct Bug {
     pub caught_by: &'static str,
 }
 
-/// Makes the registry of planted bugs of a specimen: `enum PlantedBug`, with a variant for each, and
+/// Defines a protocol's registry of planted bugs: `enum PlantedBug`, with one variant each, and
 /// `const BUGS: &[Bug]`.
 ///
 /// ```

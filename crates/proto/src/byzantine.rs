@@ -26,12 +26,12 @@ const REPLAY_BUFFER_LEN: usize = 256;
 const MAX_CORRUPTION_ATTEMPTS: usize = 16;
 
 impl<M: Message> ByzantineNode<M> {
-    /// Lies in these ways, as the seed has it.
+    /// A node that misbehaves in these ways. The seed determines its choices.
     pub fn new(lies: ByzantineModes, seed: Seed) -> Self {
         ByzantineNode { lies, rng: seed.rng(), past: VecDeque::new(), told: 0 }
     }
 
-    /// In which ways it lies.
+    /// The ways in which it misbehaves.
     pub fn lies(&self) -> ByzantineModes {
         self.lies
     }
@@ -66,7 +66,7 @@ impl<M: Message> ByzantineNode<M> {
         });
     }
 
-    /// A way to lie to this one.
+    /// Chooses a way to tamper with a message to this recipient.
     fn choose(&mut self, to: Address) -> Option<ByzantineMode> {
         let fits = |lie: &ByzantineMode| match to {
             Address::Node(_) => *lie != ByzantineMode::Answer,
@@ -119,7 +119,7 @@ enum Tampering<M> {
     Noise(Bytes),
 }
 
-/// Every other server is told something else, or nothing.
+/// Every second server gets a different message, or none.
 fn is_other_half(to: Address) -> bool {
     matches!(to, Address::Node(NodeId(node)) if node % 2 == 1)
 }

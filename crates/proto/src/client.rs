@@ -36,7 +36,7 @@ pub trait Client: Send {
         }
     }
 
-    /// Starts what an operator asks for. A client that has no such thing refuses.
+    /// Starts an admin operation. A client that does not support them fails it.
     fn administer(&mut self, _now: Time, token: Token, _action: AdminAction, _target: Target, effects: &mut Effects) {
         effects.complete(token, Completion::fail(ErrorKind::Other));
     }
@@ -63,7 +63,7 @@ pub trait Client: Send {
     /// A timer fired.
     fn timer(&mut self, _now: Time, _timer: TimerId, _effects: &mut Effects) {}
 
-    /// How many operations the client can have under way on one set of connections.
+    /// How many operations the client can have in flight on one set of connections.
     fn concurrency(&self) -> usize {
         1
     }
@@ -165,8 +165,8 @@ pub struct ActorClient<A> {
 }
 
 impl<A: Actor<Message = Bytes>> ActorClient<A> {
-    /// Wraps a client that `boot` starts. `nodes` is the number of servers; `concurrency` how many
-    /// operations the actor can have under way.
+    /// Wraps the client actor that `boot` creates. `nodes` is the number of servers, and
+    /// `concurrency` the number of operations that the actor can have in flight.
     pub fn new(
         nodes: usize,
         concurrency: usize,
@@ -202,7 +202,7 @@ impl<A: Actor<Message = Bytes>> ActorClient<A> {
                     Output::Write { barrier, .. } | Output::Append { barrier, .. } => {
                         inputs.push_back(Input::Durable(barrier));
                     }
-                    // Clients do not lie.
+                    // Clients are never Byzantine.
                     Output::Lie { .. } | Output::Noise { .. } => {}
                     Output::Send { .. } | Output::Busy(_) | Output::Label(_) | Output::Mark(_) | Output::Halt(_) => {}
                 }
@@ -238,8 +238,7 @@ impl<A: Actor<Message = Bytes> + Send> Client for ActorClient<A> {
                 Ok(Some(size)) => {
                     let frame = Bytes::copy_from_slice(&bytes[consumed..consumed + size]);
                     consumed += size;
-                    // A liar's answer is an answer: what it does to the client shows in the
-                    // history.
+                    // A Byzantine reply is handled like any other. Its effect shows in the history.
                     if let Ok(Frame::Usual(FrameKind::Message, message) | Frame::Lied(message)) = wire::open_any(&frame)
                     {
                         self.step(now, Input::Message { from: Address::Node(node), message }, effects);

@@ -91,7 +91,7 @@ impl<'a> Reader<'a> {
         Ok(self.bytes.slice(start..self.at))
     }
 
-    /// The next `length` bytes, for whoever copies them: cheaper where they are few.
+    /// The next `length` bytes as a slice. For a few bytes, copying them is cheaper than sharing.
     pub fn slice(&mut self, length: u64) -> Result<&'a [u8], DecodeError> {
         if length > self.left() as u64 {
             return Err(self.cut());

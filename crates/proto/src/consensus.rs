@@ -27,18 +27,19 @@ pub type Instance = (u64, u64);
 
 /// A server that reports the values it has proposed and decided.
 pub trait ConsensusNode {
-    /// Tells the proposals since the oracle last looked: instance, and a fingerprint of the value.
-    /// `cursor` is 0 in a new life, and else what the last call returned.
+    /// Reports each new proposal as its instance and a fingerprint of its value. `cursor` is 0
+    /// after a restart, and otherwise what the last call returned.
     fn proposed(&self, cursor: u64, tell: &mut dyn FnMut(Instance, u64)) -> u64;
 
-    /// Tells what the server decided, or learned to be decided, since the oracle last looked.
+    /// Reports each decision that the server has made or learned since the last call.
     fn decided(&self, cursor: u64, tell: &mut dyn FnMut(Instance, u64)) -> u64;
 
     /// An instance in words: `entry 5`, `version 2 of key 7`.
     fn show(instance: Instance) -> String;
 }
 
-/// The oracle of all its clauses, for a world of `nodes` servers: they share what the server tells.
+/// The consensus oracle for a cluster of `nodes` servers. It checks all properties from one report
+/// per step.
 pub fn oracles<S: ConsensusNode + 'static>(nodes: usize) -> Vec<Box<dyn Oracle<S>>> {
     vec![Box::new(ConsensusOracle { nodes: vec![Cursors::default(); nodes], ..ConsensusOracle::default() })]
 }

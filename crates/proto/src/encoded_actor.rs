@@ -14,9 +14,10 @@ pub struct EncodedActor<A: Actor> {
     actor: A,
     out: Out<A::Message>,
     malformed: u64,
-    /// It lies.
+    /// Set while it is Byzantine.
     liar: Option<ByzantineNode<A::Message>>,
-    /// How many lies it told before, how many it heard, and on how many of these it acted.
+    /// How many messages it tampered with earlier, how many tampered ones it received, and how many
+    /// of those it acted on.
     told: u64,
     heard: u64,
     believed: u64,
@@ -31,7 +32,8 @@ impl<A: Actor> EncodedActor<A> {
         EncodedActor { actor, out, malformed: 0, liar: None, told: 0, heard: 0, believed: 0 }
     }
 
-    /// A liar has sent this. It counts if it changes what the actor does or is.
+    /// Handles a message from a Byzantine node. It counts as acted on if it changes the actor's
+    /// state or outputs.
     fn hear_lie(&mut self, ctx: &mut Context<'_, Bytes>, from: Address, message: &Bytes) {
         self.heard += 1;
         let Ok(message) = A::Message::decode(message) else {

@@ -55,7 +55,7 @@ impl Value {
 const READ: u8 = 0;
 const WRITE: u8 = 1;
 const CAS: u8 = 2;
-/// What is asked of another object: `[object, function, key, value]` follows.
+/// An operation on another object. `[object, function, key, value]` follows.
 const CALL: u8 = 3;
 
 const DONE: u8 = 0;
@@ -237,13 +237,13 @@ impl Service for Kv {
     }
 }
 
-/// What is asked of an object that is no register.
+/// Decodes an operation on an object other than a register.
 fn asked(command: &[u8]) -> Option<Datum> {
     let text = command.strip_prefix(&[CALL])?;
     Datum::parse(std::str::from_utf8(text).ok()?).ok()
 }
 
-/// Does what a command or question asks of an object that is no register.
+/// Executes a command or a query on an object other than a register.
 fn call(mut cells: CellAccess<'_>, command: &[u8]) -> Bytes {
     let asked = asked(command).unwrap_or_default();
     let [object, function, key, value] = asked.items() else { return Bytes::from_static(&[INVALID]) };

@@ -1,11 +1,11 @@
 //! Coverage marks: named rare code paths of a protocol, so that a seed search can report which ones
 //! it never reached.
 
-/// Makes the registry of rare paths of a specimen: `enum Mark`, with a variant for each, and
-/// `const MARKS: &[&str]`, their names. At most 64.
+/// Defines a protocol's registry of rare code paths: `enum Mark`, with one variant each, and `const
+/// MARKS: &[&str]` with their names. At most 64 are allowed.
 ///
-/// An actor that takes such a path says so ([`Out::mark`](crate::Out::mark)); a hunt tells which
-/// paths no run has taken, and so what its silence does not vouch for.
+/// An actor calls [`Out::mark`](crate::Out::mark) when it takes such a path. A seed search lists
+/// the paths that no run took, which it has therefore not tested.
 ///
 /// ```
 /// proto::marks! {

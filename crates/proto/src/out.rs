@@ -89,7 +89,7 @@ pub enum Output<M> {
     Complete {
         /// Which operation.
         token: Token,
-        /// What came of it.
+        /// The resulting value.
         completion: Completion,
         /// What must be durable first.
         after: Barrier,
@@ -98,7 +98,7 @@ pub enum Output<M> {
     Answer {
         /// Which operation.
         token: Token,
-        /// What came of it.
+        /// The resulting value.
         answer: Box<Answer>,
         /// What must be durable first.
         after: Barrier,
@@ -130,7 +130,7 @@ pub enum Output<M> {
     /// The step took this long (service time), so that queueing can be simulated. Ignored by the
     /// real runtime.
     Busy(Duration),
-    /// A line for the story of the run: `became leader at term 3`.
+    /// A line for the run's transcript, such as `became leader at term 3`.
     Label(Cow<'static, str>),
     /// The actor takes a rare path: its number in the protocol's registry of marks.
     Mark(u8),
@@ -141,8 +141,7 @@ pub enum Output<M> {
 
 /// The reusable buffer that collects a step's outputs, in order.
 ///
-/// Invariant: `written` counts the writes of this life of the actor that uses it, so barriers only
-/// grow.
+/// Invariant: `written` counts the actor's writes since its last boot, so barriers only grow.
 #[derive(Clone, Debug)]
 pub struct Out<M> {
     outputs: Vec<Output<M>>,
@@ -150,7 +149,7 @@ pub struct Out<M> {
 }
 
 impl<M> Out<M> {
-    /// An empty list for an actor that has written nothing in this life.
+    /// An empty buffer for an actor that has just booted.
     pub fn new() -> Self {
         Out { outputs: Vec::new(), written: 0 }
     }
@@ -176,9 +175,9 @@ impl<M> Out<M> {
         self.push(|| Output::Send { to, message, after: Barrier::NONE });
     }
 
-    /// Sends a message once this write, and with it all before it, is durable: for one that
-    /// promises nothing of what was written later. The barrier is what the write returned, in this
-    /// life.
+    /// Sends a message once this write and all earlier ones are durable. Use it if the message does
+    /// not depend on later writes. The barrier must be one that a write returned since the last
+    /// boot.
     pub fn send_after(&mut self, barrier: Barrier, to: Address, message: M) {
         self.push(|| Output::Send { to, message, after: barrier });
     }
@@ -247,7 +246,7 @@ impl<M> Out<M> {
         self.outputs.push(Output::Busy(span));
     }
 
-    /// Adds a line to the story.
+    /// Adds a line to the transcript.
     pub fn label(&mut self, text: impl Into<Cow<'static, str>>) {
         self.outputs.push(Output::Label(text.into()));
     }

@@ -11,9 +11,9 @@ use crate::actor::{Actor, Context, Message, RecoveredState, TimerId};
 
 /// A protocol: how its servers and clients start.
 ///
-/// A value of the type holds the settings of one cluster (size, timeouts, planted bug). Adding a
-/// specimen is one crate under `protocols/` with one type that implements this, and one line in the
-/// registry of systems.
+/// A value of the type holds the settings of one cluster (size, timeouts, planted bug). To add a
+/// reference protocol, create a crate under `protocols/` with a type that implements this trait,
+/// and add one line to the registry of systems.
 pub trait Protocol: Send + Sync + 'static {
     /// What the participants say to each other.
     type Message: Message;
@@ -43,8 +43,8 @@ pub trait Protocol: Send + Sync + 'static {
         self
     }
 
-    /// The servers that lie from each of their boots on, and how: for settings that include liars.
-    /// A fault can make a liar of any other.
+    /// The servers that the settings make Byzantine from boot, and in which ways. A fault can make
+    /// any other server Byzantine.
     fn liars(&self) -> Vec<(NodeId, ByzantineModes)> {
         Vec::new()
     }
@@ -54,7 +54,8 @@ pub trait Protocol: Send + Sync + 'static {
         &[]
     }
 
-    /// What a timer of its servers is called in stories, in one word; its number if that is empty.
+    /// The one-word name of a server's timer in transcripts. If it is empty, the timer's number is
+    /// shown.
     fn timer(&self, _timer: TimerId) -> &'static str {
         ""
     }
@@ -96,7 +97,7 @@ pub trait Oracle<S>: Send + Sync {
     /// The name of the property: `election-safety`.
     fn name(&self) -> &'static str;
 
-    /// Looks at `server` after a step. An error is a violation, told in one sentence.
+    /// Checks `server` after a step. An error describes the violation in one sentence.
     fn after_step(&mut self, at: Time, node: NodeId, server: &S) -> Result<(), String>;
 
     /// `node` lost its memory (and keeps its disk).
@@ -108,14 +109,13 @@ pub trait Oracle<S>: Send + Sync {
         None
     }
 
-    /// Looks at `server` when all has been well for that long. An error counts as a lack of
-    /// progress.
+    /// Checks `server` after a period without faults. An error counts as a lack of progress.
     fn at_rest(&mut self, _at: Time, _node: NodeId, _server: &S) -> Result<(), String> {
         Ok(())
     }
 
-    /// A copy, with all that it remembers: lets exhaustive search take it along. Without one it is
-    /// not asked there.
+    /// A copy with all its state, for the model checker. An oracle that returns `None` is skipped
+    /// there.
     fn fork(&self) -> Option<Box<dyn Oracle<S>>> {
         None
     }
@@ -138,6 +138,6 @@ macro_rules! fork_by_clone {
     };
 }
 
-/// Settings of a specimen as text, from a plan or a command line: `election_timeout = 150ms`,
-/// `bug = stale-read`.
+/// A protocol's settings as text, from a plan or a command line: `election_timeout = 150ms`, `bug =
+/// stale-read`.
 pub type Parameters = BTreeMap<String, String>;

@@ -11,14 +11,14 @@ use crate::protocol::{Parameters, Protocol};
 /// A protocol that assize can run as a system: its documentation, how to parse its settings, and
 /// what a seed search may vary.
 ///
-/// With this and one line in the registry (`crates/system`), it runs in the simulated world and as
-/// real nodes; plans, hunts, `assize list` and the docs know it.
+/// With this trait and one line in the registry of systems, a protocol runs in the simulator and as
+/// real nodes, and is available to plans, seed searches, `assize list` and the docs.
 pub trait ReferenceProtocol: Protocol<Message: Sync, Server: Send + Sync, Client: Sync> + Sized {
     /// Its name: the system's `kind` in plans, and `assize node NAME`.
     const NAME: &'static str;
     /// What it is, in one sentence.
     const ABOUT: &'static str;
-    /// The role of whoever leads, in the protocol's words; empty if nobody does.
+    /// The protocol's name for the leader's role, or empty if it has no leader.
     const LEADER: &'static str = "";
     /// The bugs that can be planted.
     const BUGS: &'static [Bug] = &[];
@@ -26,28 +26,27 @@ pub trait ReferenceProtocol: Protocol<Message: Sync, Server: Send + Sync, Client
     const MARKS: &'static [&'static str] = &[];
     /// The settings that [`parse`](ReferenceProtocol::parse) reads.
     const PARAMETERS: &'static [Field] = &[];
-    /// What its clients can ask.
+    /// The functions that its clients support.
     const FUNCTIONS: &'static [Function] = Function::OF_REGISTERS;
-    /// The workload that a hunt asks if nobody names another: the one that shows most of what can
-    /// go wrong.
+    /// The default workload of a seed search: the one that exposes the most bugs.
     const WORKLOAD: &'static str = "register";
-    /// The model that a hunt holds objects against, if the protocol promises less than the workload
-    /// asks for: servers may lag behind each other, and reads count only when all has been well for
-    /// a while.
+    /// The model that a seed search checks, if the protocol guarantees less than the workload's own
+    /// model. Servers may then lag, and only reads after a period without faults count.
     const PROMISE: Option<&'static str> = None;
 
-    /// A cluster of so many servers with these settings.
+    /// A cluster of `nodes` servers with these settings.
     ///
     /// # Errors
     /// What is wrong with them, beginning with the setting's name in backquotes.
     fn parse(parameters: &Parameters, nodes: usize) -> Result<Self, String>;
 
-    /// Settings for one run of a hunt: legal, and apt to bring out what defaults hide.
+    /// Random settings for one run of a seed search. They are valid, and chosen to expose what the
+    /// defaults hide.
     fn knobs(_rng: &mut Rng, _nodes: usize) -> Parameters {
         Parameters::new()
     }
 
-    /// What an operator may ask for in one run of a hunt, `most` at most.
+    /// Random admin operations for one run of a seed search, at most `most`.
     fn actions(_rng: &mut Rng, _nodes: usize, _most: usize) -> Vec<(AdminAction, Target)> {
         Vec::new()
     }

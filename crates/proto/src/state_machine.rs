@@ -39,41 +39,40 @@ pub trait StateMachine: Clone + Default + Send + 'static {
     /// How exactly it wants to know how much time has passed, for leases and time-outs; `None`: not
     /// at all.
     ///
-    /// A leader tells it by commands ([`tell_time`](Self::tell_time)): before every command that
-    /// would else meet a state machine whose [`time`](Self::time) is older than this, and while it
-    /// [awaits](Self::awaits_time) something. The time is no wall clock: it goes on from what the
-    /// last leader told, as fast as the clock of whoever leads, and stands still while nobody does.
-    /// So between two commands no more of it passes than on the fastest of the servers' clocks, and
-    /// this step.
+    /// The leader proposes the time as a command ([`tell_time`](Self::tell_time)). It does so
+    /// before any command that would otherwise see a [`time`](Self::time) older than this step, and
+    /// while the state machine [awaits](Self::awaits_time) a deadline. This is not wall-clock time:
+    /// it continues from the last leader's value at the rate of the current leader's clock, and
+    /// stands still without a leader. Between two commands it thus advances by at most the time on
+    /// the fastest server clock, plus this step.
     fn clock_step() -> Option<Duration> {
         None
     }
 
-    /// The command that tells it this time. It keeps the greatest that it was told, so that no
-    /// leader turns it back.
+    /// The command that sets the time. The state machine keeps the maximum, so no leader can turn
+    /// it back.
     fn tell_time(_now: Time) -> Bytes {
         Bytes::new()
     }
 
-    /// The greatest time that it was told.
+    /// The latest time that has been set.
     fn time(&self) -> Time {
         Time::ZERO
     }
 
-    /// Whether something is due at some time, so that the time must be told also where nobody sends
-    /// commands.
+    /// Whether a deadline is pending, so that the time must advance even without client commands.
     fn awaits_time(&self) -> bool {
         false
     }
 
-    /// Whoever sends this command wants to be told the events of this listener from now on.
+    /// The listener to whose events the sender of this command subscribes.
     fn listener(_command: &[u8]) -> Option<u64> {
         None
     }
 
-    /// What happened since the last call that listeners did not ask for. The leader pushes it to
-    /// them, once, each as one more reply to the command that last named the listener. It may get
-    /// lost: who must know asks, too.
+    /// The events since the last call. The leader pushes each once, as an extra reply to the
+    /// command that last named its listener. Delivery is best effort, so a client that must know
+    /// has to poll too.
     fn take_events(&mut self) -> Vec<Event> {
         Vec::new()
     }

@@ -26,7 +26,7 @@ pub enum FrameKind {
     Hello = 1,
     /// A message of the protocol.
     Message = 2,
-    /// Asks for the node's observation. Empty payload.
+    /// Requests the node's status. The payload is empty.
     Probe = 3,
     /// The node's observation, as JSON.
     Observation = 4,
@@ -38,9 +38,9 @@ pub enum FrameKind {
 pub enum Frame {
     /// One of the usual.
     Usual(FrameKind, Bytes),
-    /// From the conductor: lie in these ways from now on, until the next such frame.
+    /// From the runner: be Byzantine in these ways until the next such frame.
     Lie(ByzantineModes),
-    /// A message that a liar has sent: to be taken like any other, and counted.
+    /// A message from a Byzantine node. It is handled like any other, and counted.
     Lied(Bytes),
 }
 
@@ -48,17 +48,17 @@ pub enum Frame {
 const LIE: u8 = 5;
 const LIED: u8 = 6;
 
-/// Appends the frame that makes a liar of a node, or an honest one of a liar.
+/// Appends the frame that makes a node Byzantine, or honest again.
 pub fn put_lies(buffer: &mut Vec<u8>, lies: ByzantineModes) {
     put_raw(buffer, LIE, &[lies.bits()]);
 }
 
-/// Appends the message of a liar.
+/// Appends a message from a Byzantine node.
 pub fn put_lied(buffer: &mut Vec<u8>, message: &[u8]) {
     put_raw(buffer, LIED, message);
 }
 
-/// As [`open_frame`], for whoever takes lies as well.
+/// Like [`open_frame`], but also accepts the frames of Byzantine nodes.
 ///
 /// # Errors
 /// What is wrong with the frame.

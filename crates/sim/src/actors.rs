@@ -88,9 +88,9 @@ pub(crate) trait DynActors {
     fn heeds_disk(&self, core: &SimCore, who: ParticipantId) -> bool;
     /// A server loses its memory.
     fn crash(&mut self, core: &SimCore, who: ParticipantId);
-    /// Makes a liar of a server, or an honest one of a liar.
+    /// Makes a server Byzantine, or honest again.
     fn lie(&mut self, who: ParticipantId, lies: ByzantineModes, seed: Seed);
-    /// In which ways a server lies, and how many lies it has told.
+    /// A server's Byzantine modes, and how many messages it has tampered with.
     fn lies(&self, who: ParticipantId) -> (ByzantineModes, u64);
     /// Forgets a message.
     fn free(&mut self, mail: u32);
@@ -106,21 +106,21 @@ pub(crate) trait DynActors {
     fn kind(&self, mail: u32) -> &'static str;
     /// A message in words.
     fn describe(&self, mail: u32, full: bool) -> String;
-    /// A copy of everything; `None` if somebody cannot be copied.
+    /// A copy of everything, or `None` if some actor or oracle cannot be copied.
     fn copy_all(&self) -> Option<Box<dyn DynActors>>;
     /// What an operator would see of a server.
     fn observe(&self, node: NodeId) -> Option<Observation>;
-    /// How long after the last fault and question somebody wants to look at the servers at rest.
+    /// How long after the last fault and operation the oracles want to check the quiescent servers.
     fn rests_after(&self) -> Option<Duration>;
-    /// Lets the oracles look at the servers at rest.
+    /// Runs the oracles' checks of the quiescent servers.
     fn look_at_rest(&mut self, core: &mut SimCore);
-    /// Looks at the messages that will be handed over next, and at whom they go to.
+    /// Prefetches the next messages to be delivered, and their recipients.
     fn warm(&self, core: &SimCore);
     /// What the protocol promises to survive.
     fn survives(&self) -> FaultTolerance;
     /// Messages that are kept.
     fn mail(&self) -> usize;
-    /// Itself, to be asked for the typed actors.
+    /// Itself, for downcasting to the typed actors.
     fn as_any(&self) -> &dyn Any;
 }
 
@@ -146,12 +146,12 @@ const MESSAGE: u32 = 8;
 /// A place for an actor. Empty while the participant is down.
 struct ActorSlot<A: Actor> {
     actor: Option<A>,
-    /// The last write of its life.
+    /// Its last write since it booted.
     written: Barrier,
     rng: Rng,
-    /// It lies.
+    /// Set while it is Byzantine.
     liar: Option<Box<ByzantineNode<A::Message>>>,
-    /// How many lies it told in earlier times.
+    /// How many messages it tampered with in earlier Byzantine periods.
     told: u64,
 }
 
@@ -165,7 +165,7 @@ impl<A: Actor> ActorSlot<A> {
         self.told += before.map_or(0, |liar| liar.told());
     }
 
-    /// If it lies, it does so now.
+    /// Tampers with the outputs if the actor is Byzantine.
     #[inline]
     fn twist(&mut self, out: &mut Out<A::Message>) {
         if let (Some(liar), Some(actor)) = (&mut self.liar, &self.actor) {
@@ -195,7 +195,7 @@ impl<A: Actor> ActorSlot<A> {
         outcome
     }
 
-    /// Whether it acts on a lie, and how many things it writes.
+    /// Returns whether it acted on the tampered message, and its number of writes.
     fn hear_lie(
         &mut self,
         out: &mut Out<A::Message>,
@@ -260,8 +260,8 @@ impl<P: Protocol> Actors<P> {
         }
     }
 
-    /// Lets a participant take an input of this kind, and does what it asks for. Part of whoever
-    /// calls it: an input is moved once.
+    /// Gives a participant an input of this kind, and performs its outputs. It is inlined, so that
+    /// the input is moved only once.
     #[inline(always)]
     fn take(
         &mut self,
@@ -291,7 +291,8 @@ impl<P: Protocol> Actors<P> {
         }
     }
 
-    /// As [`take`](Self::take), of a lie: it counts if it changes what the participant does or is.
+    /// Like [`take`](Self::take), for a tampered message. The message counts as acted on if it
+    /// changes the participant's state or outputs.
     #[cold]
     fn hear_lie(
         &mut self,
@@ -345,7 +346,7 @@ impl<P: Protocol> Actors<P> {
     fn examine(&mut self, core: &mut SimCore, who: ParticipantId, input: u32, writes: u32) {
         let Some(actor) = &self.servers[who.index()].actor else { return };
         for oracle in &mut self.oracles {
-            // What an oracle asks may be where a library finds itself in a state that cannot be.
+            // A library may panic on an impossible state when an oracle queries it.
             match catch(|| oracle.after_step(core.now, NodeId(who.0), actor)) {
                 Ok(Ok(())) => {}
                 Ok(Err(sentence)) => core.violate(oracle.name(), who, sentence),
@@ -519,7 +520,7 @@ impl<P: Protocol> DynActors for Actors<P> {
     }
 }
 
-/// Does what a step asked for, in order. Returns how many things it wrote.
+/// Performs a step's outputs in order. Returns the number of writes.
 #[inline]
 fn flush<M: Message>(out: &mut Out<M>, mail: &mut Slab<M>, core: &mut SimCore, who: ParticipantId) -> u32 {
     if out.is_empty() { 0 } else { perform_all(out, mail, core, who) }
@@ -662,7 +663,7 @@ fn tell(core: &mut SimCore, who: ParticipantId, text: &str) {
     }
 }
 
-/// Tells a change of role, so that protocols need no label for it.
+/// Logs a change of role, so that protocols need no label for it.
 #[cold]
 fn tell_role(core: &mut SimCore, who: ParticipantId, seen: Observation) {
     let before = std::mem::replace(&mut core.people[who.index()].seen, seen.clone());

@@ -11,20 +11,20 @@ use crate::world::World;
 /// The tampered messages of a simulation.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct TamperedMessages {
-    /// The numbers of the messages under way that are lies.
+    /// The numbers of the tampered messages in flight.
     under_way: BTreeSet<u64>,
     /// How many were acted on.
     believed: u64,
 }
 
 impl TamperedMessages {
-    /// Whether anybody may be about to hear a lie.
+    /// Whether any tampered message is in flight.
     #[inline]
     pub(crate) fn is_any(&self) -> bool {
         !self.under_way.is_empty()
     }
 
-    /// This message is a lie.
+    /// Marks this message as tampered.
     pub(crate) fn spread(&mut self, number: u64) {
         self.under_way.insert(number);
     }
@@ -34,16 +34,15 @@ impl TamperedMessages {
         self.under_way.remove(&number)
     }
 
-    /// Somebody has acted on a lie.
+    /// Counts a tampered message that was acted on.
     pub(crate) fn believe(&mut self) {
         self.believed += 1;
     }
 }
 
 impl World {
-    /// From now on a server lies in these ways, until it crashes or is told otherwise
-    /// ([`ByzantineModes::NONE`]). Whatever it is told, it goes on as an honest one would: only what it says
-    /// is changed on its way out.
+    /// Makes a server Byzantine in these ways, until it crashes or gets [`ByzantineModes::NONE`].
+    /// Its own state stays correct; only its outgoing messages are changed.
     pub fn lie(&mut self, node: NodeId, lies: ByzantineModes) {
         if self.lies(node) != lies {
             let what = if lies.is_empty() { "is honest again".into() } else { format!("lies: {lies}") };
@@ -53,13 +52,13 @@ impl World {
         }
     }
 
-    /// In which ways a server lies.
+    /// A server's current Byzantine modes.
     pub fn lies(&self, node: NodeId) -> ByzantineModes {
         self.cast.lies(ParticipantId(node.0)).0
     }
 
-    /// How many lies were told so far, and on how many of them somebody acted: a server or a client
-    /// that did something about it, or is not as it was.
+    /// How many messages were tampered with so far, and how many of those changed the state or the
+    /// outputs of a server or client.
     pub fn lies_so_far(&self) -> (u64, u64) {
         let told = NodeId::all(self.core.servers).map(|node| self.cast.lies(ParticipantId(node.0)).1).sum();
         (told, self.core.rumours.believed)

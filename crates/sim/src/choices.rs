@@ -157,7 +157,7 @@ impl Choices {
         replay.extend_from_slice(choices);
     }
 
-    /// Looks at where a stream is.
+    /// Prefetches a stream's state.
     #[inline]
     pub(crate) fn touch(&self, stream: Stream) -> u64 {
         self.tapes.get(stream.0 as usize).map_or(0, |tape| tape.written.len() as u64)

@@ -8,8 +8,8 @@ use crate::trace::TranscriptLine;
 /// The maximum length of a condensed transcript.
 pub const MAX_CONDENSED_LINES: usize = 300;
 
-/// Tells timers that fire again and again in one line, as those of libraries that count ticks do,
-/// and leaves out the middle of what is still too long: at most [`MAX_CONDENSED_LINES`] lines are left.
+/// Folds repeated timer lines, such as those of libraries that count ticks, and then cuts out the
+/// middle so that at most [`MAX_CONDENSED_LINES`] lines remain.
 pub fn condense(lines: Vec<TranscriptLine>) -> Vec<TranscriptLine> {
     let mut told: Vec<TranscriptLine> = Vec::new();
     let mut lines = lines.into_iter().peekable();

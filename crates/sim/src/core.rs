@@ -39,7 +39,7 @@ pub struct Options {
     pub clocks: Clocks,
     /// How long an operation may take before the runtime gives it up as `info`.
     pub operation_timeout: Duration,
-    /// Whether participants are told of lost connections ([`proto::Input::Lost`]), as over TCP.
+    /// Whether participants are notified of lost connections ([`proto::Input::Lost`]), as with TCP.
     pub connections: bool,
     /// Whether simultaneous events happen in the order in which they were caused, instead of in a
     /// seeded order.
@@ -53,16 +53,15 @@ pub struct Options {
     pub record: bool,
     /// Whether what servers went through is noted, for [`World::coverage`](crate::World::coverage).
     pub coverage: bool,
-    /// How much is told in words.
+    /// The transcript's level of detail.
     pub transcript: Transcript,
-    /// So many messages and timers within so short a time are a livelock, which is a violation:
-    /// nobody sees the end of such a run, and its messages would fill the memory. Zero: any number
-    /// is right.
+    /// This many messages and timers within this time count as a livelock, which is a violation:
+    /// the run would never end, and its messages would fill the memory. Zero disables the check.
     pub livelock: (u32, Duration),
     /// Whether the first violation stops the run. If not, it is kept and the run goes on, to see
     /// what clients see of it.
     pub stop_at_violation: bool,
-    /// The role of whoever leads, in the protocol's words; empty if nobody does.
+    /// The protocol's name for the leader's role, or empty if it has no leader.
     pub leader: &'static str,
 }
 
@@ -227,13 +226,14 @@ pub(crate) struct SimCore {
     pub(crate) messages: u64,
     /// How many bytes messages have had so far, if they are weighed.
     pub(crate) bytes: Option<u64>,
-    /// How many messages and timers may come before it is asked how long they took, and since when.
+    /// How many more messages and timers may occur before the next livelock check, and when the
+    /// count began.
     toil: (u32, Time),
-    /// Whether whoever wants the run has no time left.
+    /// Returns true when the caller's time budget is used up.
     pub(crate) is_late: Option<Arc<dyn Fn() -> bool + Send + Sync>>,
-    /// Whether an actor has asked to be stopped in this step.
+    /// Whether an actor has requested to halt in this step.
     pub(crate) halting: bool,
-    /// Whether clients are told by the names that they have in histories.
+    /// Whether the transcript names clients by their process in the history.
     pub(crate) names_processes: bool,
 }
 
@@ -283,7 +283,7 @@ impl SimCore {
         ParticipantId(self.people.len() as u16 - 1)
     }
 
-    /// Starts the clocks of a participant's next life and gives the seed of its random stream.
+    /// Starts the clocks of a booting participant, and returns the seed of its random stream.
     pub(crate) fn begin_life(&mut self, who: ParticipantId) -> Seed {
         let person = &mut self.people[who.index()];
         person.up = true;
@@ -335,15 +335,15 @@ impl SimCore {
         (person.clock, person.clock_set) = (clock, now);
     }
 
-    /// Looks at what it takes to hand something to a participant and to send what it answers.
+    /// Prefetches the state needed to deliver to a participant and to send its replies.
     #[inline]
     pub(crate) fn touch(&self, who: ParticipantId) -> u64 {
         self.people[who.index()].busy_until.0 ^ self.choices.touch(Stream::network(who.0))
     }
 
-    // What actors ask for.
+    // The outputs of actors.
 
-    /// Sends a message to somebody who is there: decides its fate and queues it.
+    /// Sends a message to an existing participant: decides its delivery and queues it.
     #[inline(always)]
     pub(crate) fn post(
         &mut self,
@@ -397,7 +397,7 @@ impl SimCore {
         }
     }
 
-    /// Ends the run if nobody waits for it any more.
+    /// Ends the run if the caller's time budget is used up.
     #[cold]
     pub(crate) fn end_if_late(&mut self, who: ParticipantId) {
         if self.is_late.as_ref().is_some_and(|is_late| is_late()) {
@@ -405,7 +405,7 @@ impl SimCore {
         }
     }
 
-    /// A message is under way: its sender may want to know whether it was.
+    /// Notes that a message was sent, because its sender may later need to know.
     #[inline]
     pub(crate) fn leaves(&mut self, from: ParticipantId, to: ParticipantId) {
         if self.options.connections {
@@ -431,7 +431,7 @@ impl SimCore {
         if person.waiting.front()?.after() <= person.durable { person.waiting.pop_front() } else { None }
     }
 
-    /// Begins a sync of what a step wrote, unless one is under way.
+    /// Starts a sync of a step's writes, unless one is in progress.
     pub(crate) fn sync(&mut self, who: ParticipantId) {
         let person = &mut self.people[who.index()];
         if !person.disk.start_sync() {
@@ -562,7 +562,7 @@ impl SimCore {
         self.halting = true;
     }
 
-    // What befalls participants.
+    // Faults of participants.
 
     /// Power is lost: memory, timers and what waited are gone; the disk keeps what it must and what
     /// the choices say. Messages that only the dead knew are given back to `cast`.
@@ -597,7 +597,7 @@ impl SimCore {
         }
     }
 
-    /// Whoever has a connection to `who` hears that it broke, unless a cut keeps the news away.
+    /// Notifies every peer of `who` that the connection broke, unless a partition separates them.
     fn break_connections(&mut self, who: ParticipantId) {
         if !self.options.connections {
             return;
@@ -610,7 +610,7 @@ impl SimCore {
         }
     }
 
-    /// Tells `who`, a little later, that its connection to `peer` is lost.
+    /// Notifies `who`, after a short delay, that its connection to `peer` is lost.
     pub(crate) fn notify_lost(&mut self, who: ParticipantId, peer: ParticipantId, unsent: bool) {
         let after = self.options.network.latency.0;
         self.queue.push(self.now + after, Event::Lost { who, peer, unsent });

@@ -44,9 +44,9 @@ pub enum CrashRetention {
     /// last record may be torn; a torn record fails its checksum at the next boot and is cut, so it
     /// counts as not written.
     Prefix,
-    /// Any of them: the cache wrote back what it liked, in any order, torn or mangled. The log ends
-    /// before the first record that is not whole; each blob has its old content or a new one,
-    /// whatever became of writes before and after it.
+    /// Any subset, in any order, possibly torn or corrupted. The log ends before the first
+    /// incomplete record. Each blob has its old content or a new one, independently of other
+    /// writes.
     Any,
 }
 
@@ -57,10 +57,9 @@ pub(crate) struct DiskState {
     log: VecDeque<Bytes>,
     blobs: BTreeMap<String, Bytes>,
     unsynced: VecDeque<DiskWrite>,
-    /// Writes of this life that are durable.
+    /// The number of durable writes since the last boot.
     durable: u64,
-    /// How many of `unsynced` the sync that is under way covers. Invariant: at most one sync is
-    /// under way.
+    /// How many of `unsynced` the current sync covers. Invariant: at most one sync is in progress.
     syncing: Option<usize>,
     health: DiskFaults,
 }
@@ -68,15 +67,15 @@ pub(crate) struct DiskState {
 /// The faults that currently affect a disk.
 #[derive(Clone, Debug, Default)]
 struct DiskFaults {
-    /// So many times slower; 0 is usual.
+    /// The slowdown factor, or 0 for normal speed.
     slower: u32,
     /// The next sync fails.
     fails_next: bool,
     /// There is no room.
     full: bool,
-    /// A sync failed in this life. What it covered is neither durable nor will a later sync make it
-    /// so (the kernel may have dropped the pages: "Can Applications Recover from fsync Failures?",
-    /// Rebello et al., USENIX ATC 2020).
+    /// A sync has failed since the last boot. Its writes are not durable, and no later sync makes
+    /// them so, because the kernel may have dropped the pages ("Can Applications Recover from fsync
+    /// Failures?", Rebello et al., USENIX ATC 2020).
     failed: Option<&'static str>,
     /// It stands where another was in service.
     replaced: bool,
@@ -85,13 +84,12 @@ struct DiskFaults {
 }
 
 impl DiskState {
-    /// Queues a write of this life.
+    /// Queues a write.
     pub(crate) fn write(&mut self, write: DiskWrite) {
         self.unsynced.push_back(write);
     }
 
-    /// Starts a sync of everything written so far, unless one is under way or there is nothing to
-    /// do.
+    /// Starts a sync of all writes so far, unless one is in progress or there are none.
     pub(crate) fn start_sync(&mut self) -> bool {
         let start = self.syncing.is_none() && !self.unsynced.is_empty() && self.health.failed.is_none();
         if start {
@@ -100,8 +98,7 @@ impl DiskState {
         start
     }
 
-    /// Ends the sync that is under way, and says up to where writes are durable now; an error if it
-    /// failed.
+    /// Finishes the current sync. Returns the durable barrier, or an error if the sync failed.
     pub(crate) fn finish_sync(&mut self) -> Result<Barrier, ()> {
         let covered = self.syncing.take().unwrap_or(0);
         if std::mem::take(&mut self.health.fails_next) {
@@ -121,12 +118,12 @@ impl DiskState {
         self.health.fails_next
     }
 
-    /// Whether a sync is under way.
+    /// Whether a sync is in progress.
     pub(crate) fn is_syncing(&self) -> bool {
         self.syncing.is_some()
     }
 
-    /// The first of the unsynced writes reach the disk, and nobody is told.
+    /// Makes the first unsynced writes durable without notifying the actor.
     pub(crate) fn persist(&mut self, writes: usize) {
         (0..writes).for_each(|_| self.persist_first());
     }
@@ -217,7 +214,7 @@ impl DiskState {
         std::mem::replace(&mut self.health.full, full) != full
     }
 
-    /// Syncs take so many times as long. Says whether that is news.
+    /// Slows syncs by this factor. Returns whether that is a change.
     pub(crate) fn set_slowness(&mut self, times: u32) -> bool {
         let times = times.max(1);
         std::mem::replace(&mut self.health.slower, times).max(1) != times

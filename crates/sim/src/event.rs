@@ -12,7 +12,7 @@ impl ParticipantId {
         self.0 as usize
     }
 
-    /// Its address in a world of so many servers.
+    /// Its address, given the number of servers.
     #[inline]
     pub(crate) fn address(self, servers: usize) -> Address {
         match self.index().checked_sub(servers) {
@@ -21,7 +21,7 @@ impl ParticipantId {
         }
     }
 
-    /// The participant at an address, in a world of so many servers.
+    /// The participant at an address, given the number of servers.
     #[inline]
     pub(crate) fn at(address: Address, servers: usize) -> ParticipantId {
         match address {
@@ -38,11 +38,12 @@ pub(crate) enum Event {
     Deliver { from: ParticipantId, to: ParticipantId, mail: u32 },
     /// The time of a timer may have come.
     Timer { who: ParticipantId, timer: TimerId },
-    /// A sync that began in this life of the node is over.
+    /// A sync has finished. `life` identifies the boot in which it began.
     Synced { who: ParticipantId, life: u32 },
-    /// A participant is to be told that its writes are durable (held back while it is paused).
+    /// Notifies a participant that its writes are durable. It is held back while the participant is
+    /// paused.
     Durable { who: ParticipantId, barrier: Barrier, life: u32 },
-    /// A participant is to be told that its disk refused a write.
+    /// Notifies a participant that a write has failed.
     DiskFailed { who: ParticipantId, life: u32 },
     /// The channel from `who` to `peer` broke.
     Lost { who: ParticipantId, peer: ParticipantId, unsent: bool },
@@ -58,7 +59,7 @@ pub(crate) enum Event {
     Trip { who: ParticipantId, trigger: u8, round: u32 },
     /// The fault driver undoes one of its faults, unless its round is over.
     Relent { fault: u32, round: u32 },
-    /// An act of a scripted storm.
+    /// A fault of a fault script.
     Act { index: u32 },
 }
 

@@ -54,7 +54,7 @@ pub struct FaultMix {
     /// before the write is durable, or after it. Finds lost promises far sooner than crashes by the
     /// clock.
     pub crash_after_write: f64,
-    /// What befalls servers when they do something.
+    /// The faults that are triggered by what servers do.
     pub triggers: Vec<Trigger>,
     /// Most nodes that are down at once.
     pub most_down: usize,
@@ -170,15 +170,15 @@ const MAX_CLOCK_JUMP_NS: u64 = 10_000_000_000;
 #[derive(Clone, Debug, Default)]
 pub(crate) struct FaultScheduler {
     mix: Option<FaultMix>,
-    /// Those of the mix: every step asks whether there are any.
+    /// The triggers of the mix. Every step checks whether there are any.
     triggers: Vec<Trigger>,
-    /// Counts storms: what an earlier one queued is void.
+    /// Counts fault phases. Events queued by an earlier phase are ignored.
     round: u32,
     /// What undoes each fault so far.
     pub(crate) reliefs: Vec<SimFault>,
     /// What was done so far, and when.
     pub(crate) done: Vec<(Time, SimFault)>,
-    /// What a scripted storm does.
+    /// The faults of a fault script.
     script: Vec<SimFault>,
     /// Which messages are held back: of whom, and of which kind.
     pub(crate) holds: Vec<(ParticipantId, String)>,
@@ -186,15 +186,15 @@ pub(crate) struct FaultScheduler {
     pub(crate) held: Vec<Event>,
     /// The server that hears of the past ([`TriggerEffect::Usurp`]), if one does.
     pub(crate) usurped: StaleServerPlan,
-    /// Links on which nothing arrives that is under way.
+    /// The links on which messages in flight are lost too.
     pub(crate) severed: Pairs,
     /// How the servers last fell apart ([`TriggerEffect::Regroup`], [`TriggerEffect::Schism`]).
     pub(crate) parted: TriggeredPartition,
     /// Who cannot say anything more at this instant.
     pub(crate) choked: Option<(ParticipantId, Time)>,
-    /// How often moments of a look were, by a hash of it.
+    /// How often each event signature occurred, indexed by its hash.
     looks: Vec<u32>,
-    /// By trigger: the looks that its moments had, in the order in which they first were.
+    /// For each trigger, the signatures of its events in order of first appearance.
     known: Vec<Vec<u64>>,
 }
 
@@ -216,7 +216,7 @@ impl FaultScheduler {
         &self.triggers
     }
 
-    /// Counts one more moment of a look, and says the how manieth it is.
+    /// Counts an occurrence of a signature, and returns the new count.
     pub(crate) fn count_look(&mut self, look: u64) -> u32 {
         self.looks.resize(MAX_SIGNATURES, 0);
         let count = &mut self.looks[look as usize % MAX_SIGNATURES];
@@ -224,7 +224,7 @@ impl FaultScheduler {
         *count
     }
 
-    /// Which of eight looks this one is at such a moment, from 1.
+    /// The group of this signature among the trigger's events, from 1 to 8.
     pub(crate) fn number_of_look(&mut self, trigger: usize, look: u64) -> u8 {
         if self.known.len() <= trigger {
             self.known.resize(trigger + 1, Vec::new());
@@ -242,7 +242,7 @@ impl FaultScheduler {
         Event::Trip { who, trigger: trigger as u8, round: self.round }
     }
 
-    /// Whether this storm still goes on.
+    /// Whether this fault phase is still the current one.
     pub(crate) fn is_round(&self, round: u32) -> bool {
         self.round == round
     }
@@ -321,7 +321,7 @@ impl World {
         (0..KINDS.len() as u8).for_each(|kind| self.schedule_strike(kind));
     }
 
-    /// Does each of these things at its time: a storm that was written down.
+    /// Runs a fault script: applies each fault at its time.
     pub fn play_storm(&mut self, acts: &[(Time, SimFault)]) {
         for (at, act) in acts {
             let index = self.core.storm.script.len() as u32;
@@ -330,7 +330,7 @@ impl World {
         }
     }
 
-    /// What the storm has done so far, in a form that [`play_storm`](Self::play_storm) does again.
+    /// The faults injected so far, as a script for [`play_storm`](Self::play_storm).
     pub fn storm_so_far(&self) -> &[(Time, SimFault)] {
         &self.core.storm.done
     }
@@ -363,7 +363,7 @@ impl World {
         self.core.storm.triggers = std::mem::take(&mut mix.triggers);
         let Some(before) = self.core.storm.mix.replace(mix) else { return };
         self.core.storm.known.clear(); // they were of other triggers
-        // Kinds that struck before have an event under way, which finds the new rate.
+        // Kinds that were already active have a queued event, which will use the new rate.
         let new = |kind: &u8| before.of(KINDS[usize::from(*kind)]).0.is_zero();
         (0..KINDS.len() as u8).filter(new).for_each(|kind| self.schedule_strike(kind));
     }
@@ -410,7 +410,7 @@ impl World {
         }
     }
 
-    /// The next act of a scripted storm, unless that is over.
+    /// Applies the next fault of the script, unless the script has ended.
     pub(crate) fn play(&mut self, index: u32) {
         if let Some(act) = self.core.storm.script.get(index as usize).cloned() {
             self.act(act);
@@ -520,8 +520,8 @@ fn directions(out: Pairs, shape: u32) -> Pairs {
     }
 }
 
-/// Whether every driven client got an `ok` for something it asked since `calm`. Looked at once a
-/// simulated millisecond.
+/// Whether every driven client got an `ok` for an operation invoked since `calm`. It is checked
+/// once per simulated millisecond.
 fn progress_check(calm: Time) -> impl FnMut(&World) -> bool {
     let mut next = calm;
     move |world| {

@@ -13,10 +13,10 @@ pub trait OperationGenerator {
     /// The operation of this index, for this client.
     fn next(&mut self, index: u64, client: u32) -> Invocation;
 
-    /// What came of an operation of this client, before it asks again.
+    /// Receives the result of a client's operation, before that client's next one.
     fn heard(&mut self, client: u32, asked: &Invocation, answer: &Answer);
 
-    /// What is asked when the load is over.
+    /// The final operations, which run after the load.
     fn last(&self) -> Vec<Invocation>;
 }
 
@@ -25,7 +25,7 @@ pub trait OperationGenerator {
 pub struct Exchange {
     /// By whom, when, and how it ended.
     pub operation: Operation,
-    /// What was asked.
+    /// The invocation.
     pub asked: Invocation,
     /// What was answered.
     pub answer: Answer,
@@ -37,8 +37,8 @@ pub(crate) struct ActiveGenerator {
     /// Shared by copies of a world, which therefore must not be made: see
     /// [`World::copy`](crate::World::copy).
     pub(crate) dialogue: Rc<RefCell<Box<dyn OperationGenerator>>>,
-    /// Whom the operation of an index is asked of.
+    /// The target of the operation with a given index.
     pub(crate) targets: Rc<dyn Fn(u64) -> Target>,
-    /// Whether nobody asks anything more.
+    /// Whether the load has stopped.
     pub(crate) is_over: bool,
 }

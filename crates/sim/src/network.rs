@@ -12,9 +12,9 @@ use crate::event::ParticipantId;
 use crate::per_link::PerLink;
 use crate::trigger::{StrInterner, focus_of, is_same};
 
-/// How the network behaves where no rule says otherwise. Messages on a link overtake each other
-/// unless `fifo`, and those under way when their receiver crashes reach its next life: stronger
-/// than TCP, which would lose them with the connection.
+/// The behaviour of links without a fault rule. Messages are reordered unless `fifo` is set, and
+/// those in flight when their receiver crashes are delivered after its restart. That is harsher
+/// than TCP, which would drop them with the connection.
 #[derive(Clone, Debug)]
 pub struct Network {
     /// The least and most time that a message takes; uniform between the two.
@@ -113,7 +113,7 @@ pub(crate) enum Delivery {
 struct Connection {
     /// Whether a message has passed since it was last reported lost.
     is_open: bool,
-    /// How many messages are under way.
+    /// The number of messages in flight.
     under_way: u32,
 }
 
@@ -135,7 +135,7 @@ pub(crate) struct Links {
     connections: PerLink<Connection>,
     /// How many messages rules have dropped and delayed.
     bitten: PerLink<(u64, u64)>,
-    /// Messages of the past, by slot in the troupe's keeping; the oldest is overwritten.
+    /// Old messages that can be replayed, by slot. The oldest is overwritten.
     memory: Vec<(ParticipantId, ParticipantId, u32)>,
     /// How many messages were ever put there.
     memorised: usize,
@@ -150,15 +150,15 @@ pub(crate) struct Links {
 const REPLAY_BUFFER_LEN: usize = 64;
 
 impl Links {
-    /// The links of a world with so many servers.
+    /// The links of a world with `servers` servers.
     pub(crate) fn new(servers: usize) -> Self {
         let mut links = Links { servers, ..Links::default() };
         links.make_room(servers);
         links
     }
 
-    /// Makes room for so many participants; rules stay. Room is made for twice as many, so that one
-    /// after another costs little.
+    /// Makes room for this many participants, and keeps the rules. Capacity doubles, so adding one
+    /// at a time is cheap.
     pub(crate) fn make_room(&mut self, people: usize) {
         if people > self.width {
             self.width = people.max(2 * self.width);
@@ -269,7 +269,7 @@ impl Links {
         self.connections.at(from, to).under_way += 1;
     }
 
-    /// A message arrives, whoever takes it.
+    /// Notes that a message arrived, whether or not it is handled.
     #[inline]
     pub(crate) fn arrives(&mut self, from: ParticipantId, to: ParticipantId) {
         let count = &mut self.connections.at(from, to).under_way;
@@ -284,7 +284,7 @@ impl Links {
         unused
     }
 
-    /// Whether nothing has passed since the link was last closed, and nothing is under way.
+    /// Whether nothing was delivered since the link was last closed, and nothing is in flight.
     pub(crate) fn is_unused(&self, from: ParticipantId, to: ParticipantId) -> bool {
         self.connections.get(from, to) == Connection::default()
     }
@@ -374,7 +374,7 @@ impl Links {
         Duration::from_nanos(if comes_late { draws.between(0, nanos(late.most)) } else { 0 })
     }
 
-    /// When a message arrives. Part of whoever calls it, but for what few networks have.
+    /// When a message arrives. It is inlined, except for rarely used network features.
     #[inline(always)]
     fn arrival(
         &mut self,

@@ -22,7 +22,7 @@ pub(crate) type Source = Rc<dyn Fn(u64) -> Option<(Request, Target)>>;
 struct AdminClient {
     client: u32,
     think: (Duration, Duration),
-    /// What it asks for, the last first.
+    /// Its remaining admin operations, in reverse order.
     actions: Vec<(AdminAction, Target)>,
 }
 
@@ -32,16 +32,15 @@ pub(crate) struct Operations {
     clients: Vec<ClientState>,
     processes: u32,
     source: Option<Source>,
-    /// What driven clients ask instead, if they ask other objects than registers.
+    /// The generator that driven clients use instead, for objects other than registers.
     talk: Option<ActiveGenerator>,
     asked: u64,
-    /// Operations that have ended, if somebody wants to know.
+    /// The finished operations, if the caller collects them.
     ended: Option<VecDeque<Token>>,
     think: (Duration, Duration),
     phase: Phase,
     operators: Vec<AdminClient>,
-    /// By token, what was asked of other objects than registers, and what was answered that is no
-    /// number.
+    /// By token, the invocation and the result body of operations on objects other than registers.
     beyond: BTreeMap<u32, (Invocation, Datum)>,
 }
 
@@ -49,7 +48,7 @@ pub(crate) struct Operations {
 struct OperationEntry {
     operation: Operation,
     target: Target,
-    /// What an operator asked; the request means nothing then.
+    /// The admin action, if it is one. The request is then unused.
     action: Option<AdminAction>,
     client: u32,
     open: bool,
@@ -59,7 +58,7 @@ struct OperationEntry {
 struct ClientState {
     process: ProcessId,
     driven: bool,
-    /// The operation under way.
+    /// The pending operation.
     open: Option<Token>,
     /// When its last `ok` operation was invoked.
     ok_sent: Option<Time>,
@@ -73,22 +72,22 @@ impl Operations {
         self.clients.len() as u32 - 1
     }
 
-    /// Whether the client has an operation under way.
+    /// Whether the client has a pending operation.
     pub(crate) fn is_open(&self, client: u32) -> bool {
         self.clients[client as usize].open.is_some()
     }
 
-    /// How many operations are under way.
+    /// The number of pending operations.
     pub(crate) fn under_way(&self) -> usize {
         self.clients.iter().filter(|client| client.open.is_some()).count()
     }
 
-    /// Writes an operation down before it is asked.
+    /// Records an operation before it is invoked.
     pub(crate) fn claim(&mut self, client: u32, request: Request, target: Target, now: Time) -> Token {
         self.claim_any(client, request, None, target, now)
     }
 
-    /// Writes an operator's action down before it is asked.
+    /// Records an admin operation before it is invoked.
     pub(crate) fn claim_action(&mut self, client: u32, action: AdminAction, target: Target, now: Time) -> Token {
         self.claim_any(client, Request::read(0), Some(action), target, now)
     }
@@ -123,21 +122,20 @@ impl Operations {
         token
     }
 
-    /// Keeps what the next operation asks, if its request does not say all.
+    /// Keeps the next operation's invocation, if the request alone does not describe it.
     pub(crate) fn claim_beyond(&mut self, invocation: &Invocation) {
         if !invocation.is_plain() {
             self.beyond.insert(self.all.len() as u32, (invocation.clone(), Datum::Nil));
         }
     }
 
-    /// What an operation asks, if its request does not say all.
+    /// An operation's invocation, if the request alone does not describe it.
     pub(crate) fn beyond(&self, token: Token) -> Option<&Invocation> {
         // Most worlds have registers alone.
         if self.beyond.is_empty() { None } else { self.beyond.get(&token.0).map(|(invocation, _)| invocation) }
     }
 
-    /// Keeps what is answered beside the completion that follows, if the operation is still under
-    /// way.
+    /// Keeps the body of the completion that follows, if the operation is still pending.
     pub(crate) fn note_answer(&mut self, token: Token, body: Datum) {
         if self.client_of_open(token).is_some()
             && let Some((_, answer)) = self.beyond.get_mut(&token.0)
@@ -146,20 +144,20 @@ impl Operations {
         }
     }
 
-    /// What came of an operation.
+    /// The result of an operation.
     pub(crate) fn answer(&self, token: Token) -> Option<Answer> {
         let completion = self.get(token)?.completion;
         let body = self.beyond.get(&token.0).filter(|_| completion.outcome == Outcome::Ok);
         Some(Answer { completion, body: body.map_or(Datum::Nil, |it| it.1.clone()) })
     }
 
-    /// What an operation asks, and of whom.
+    /// An operation's request and target.
     pub(crate) fn asked(&self, token: Token) -> (Request, Target) {
         let OperationEntry { operation, target, .. } = &self.all[token.0 as usize];
         (operation.request, *target)
     }
 
-    /// Writes down what came of an operation, and whose it was. `None` if it is over already.
+    /// Records an operation's outcome and returns its client, or `None` if it has already ended.
     pub(crate) fn complete(&mut self, token: Token, completion: Completion, now: Time) -> Option<u32> {
         let entry = self.all.get_mut(token.0 as usize).filter(|entry| entry.open)?;
         entry.open = false;
@@ -189,30 +187,30 @@ impl Operations {
         Some(client)
     }
 
-    /// The client of an operation that is still under way.
+    /// The client of a pending operation.
     pub(crate) fn client_of_open(&self, token: Token) -> Option<u32> {
         self.all.get(token.0 as usize).filter(|entry| entry.open).map(|entry| entry.client)
     }
 
-    /// The operation that a client has under way, and when it was asked.
+    /// A client's pending operation and its invocation time.
     pub(crate) fn open(&self, client: u32) -> Option<(Token, Time)> {
         let token = self.clients.get(client as usize)?.open?;
         Some((token, self.get(token)?.sent))
     }
 
-    /// All that are under way.
+    /// All pending operations.
     pub(crate) fn all_open(&self) -> Vec<Token> {
         self.clients.iter().filter_map(|client| client.open).collect()
     }
 
-    /// Lets these clients ask what `source` says, one operation after another.
+    /// Makes these clients run the operations of `source`, one at a time each.
     pub(crate) fn drive(&mut self, clients: &[u32], think: (Duration, Duration), source: Source) {
         clients.iter().for_each(|client| self.clients[*client as usize].driven = true);
         self.think = think;
         self.source = Some(source);
     }
 
-    /// Lets these clients ask what a dialogue says, one operation after another.
+    /// Makes these clients run the operations of a generator, one at a time each.
     pub(crate) fn converse(&mut self, clients: &[u32], think: (Duration, Duration), talk: ActiveGenerator) {
         clients.iter().for_each(|client| self.clients[*client as usize].driven = true);
         (self.think, self.talk) = (think, Some(talk));
@@ -231,7 +229,7 @@ impl Operations {
         Some((talk.dialogue.borrow_mut().next(index, client), (talk.targets)(index)))
     }
 
-    /// What was asked of other objects than registers, in order of invocation; what is under way is
+    /// The operations on objects other than registers, in order of invocation. Pending ones are
     /// `info`.
     pub(crate) fn exchanges(&self) -> Vec<Exchange> {
         let exchange = |(token, (asked, _)): (&u32, &(Invocation, Datum))| {
@@ -261,12 +259,12 @@ impl Operations {
         self.phase = phase;
     }
 
-    /// What an operator asked for, if the operation is one of an operator.
+    /// The admin action, if this is an admin operation.
     pub(crate) fn action(&self, token: Token) -> Option<AdminAction> {
         self.all.get(token.0 as usize)?.action
     }
 
-    /// Lets a further client ask for these actions, one after another.
+    /// Adds a client that runs these admin operations in sequence.
     pub(crate) fn operate(
         &mut self,
         client: u32,
@@ -287,7 +285,7 @@ impl Operations {
         self.operators.iter().any(|operator| operator.client == client)
     }
 
-    /// A driven client, or an operator, that has nothing under way.
+    /// An idle driven client, or an idle admin client.
     pub(crate) fn idle(&self, operator: bool) -> Option<u32> {
         let fits = |client: &u32| {
             let state = &self.clients[*client as usize];
@@ -296,7 +294,7 @@ impl Operations {
         (0..self.clients.len() as u32).find(fits)
     }
 
-    /// No driven client asks anything more.
+    /// Stops all driven clients from invoking more operations.
     pub(crate) fn stop(&mut self) {
         self.source = None;
         self.talk.iter_mut().for_each(|talk| talk.is_over = true);
@@ -325,7 +323,7 @@ impl Operations {
         (0..self.clients.len() as u32).filter(|&index| stuck(&self.clients[index as usize])).collect()
     }
 
-    /// All operations in order of invocation; those under way are `info`.
+    /// All operations in order of invocation. Pending ones are `info`.
     pub(crate) fn history(&self) -> Vec<Operation> {
         self.all.iter().filter(|entry| entry.action.is_none()).map(|entry| entry.operation).collect()
     }
@@ -348,7 +346,7 @@ impl Operations {
         self.clients[client as usize].process
     }
 
-    /// Who asked: by its process, or its place.
+    /// The name of an operation's client, by process or by index.
     fn asker(&self, token: Token, by_process: bool) -> String {
         let OperationEntry { operation, client, .. } = &self.all[token.0 as usize];
         if by_process { operation.process.to_string() } else { Address::Client(*client).to_string() }

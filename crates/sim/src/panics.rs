@@ -9,14 +9,15 @@ use std::sync::Once;
 pub(crate) const PANIC: &str = "panic";
 
 thread_local! {
-    /// Whether an actor takes a step on this thread: then nobody but the world hears of its panic.
+    /// Whether an actor is taking a step on this thread. Its panic is then reported only to the
+    /// simulator.
     static IN_STEP: Cell<bool> = const { Cell::new(false) };
     /// Where the last panic in a step was.
     static LAST_LOCATION: RefCell<String> = const { RefCell::new(String::new()) };
 }
 
-/// Keeps quiet what panics in steps: a hunt may see thousands of them while it looks for the
-/// shortest story. All other panics are told as before. The first world of a process does it.
+/// Silences panics inside steps, because shrinking may cause thousands of them. Other panics are
+/// printed as before. The first world of a process calls this.
 pub(crate) fn install_hook() {
     static ONCE: Once = Once::new();
     ONCE.call_once(|| {

@@ -21,7 +21,7 @@ pub(crate) struct PerLink<T> {
 }
 
 impl<T: Copy + Default + PartialEq> PerLink<T> {
-    /// Makes room for so many participants. What was set stays.
+    /// Makes room for this many participants, and keeps existing values.
     pub(crate) fn resize(&mut self, width: usize) {
         let old = std::mem::replace(&mut self.width, width);
         let values = std::mem::take(&mut self.all);

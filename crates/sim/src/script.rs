@@ -116,7 +116,7 @@ struct Interpreter<'a> {
     keys: BTreeMap<String, u32>,
     clients: u32,
     times: bool,
-    /// A violation is told once.
+    /// Set once a violation has been printed.
     violated: bool,
 }
 
@@ -150,7 +150,7 @@ impl Interpreter<'_> {
         };
     }
 
-    /// Operations are told with numbers of keys; scripts have names.
+    /// Replaces the key numbers in a transcript with the script's key names.
     fn with_key_names(&self, text: &str) -> String {
         let mut words: Vec<String> = text.split(' ').map(str::to_owned).collect();
         for word in &mut words {
@@ -230,8 +230,8 @@ impl Interpreter<'_> {
         Ok(())
     }
 
-    /// A world that `leader` leads. No protocol can be told who shall lead; but some seed elects
-    /// it.
+    /// A world in which `leader` leads. A leader cannot be forced on a protocol, so this tries
+    /// seeds until one elects it.
     fn with_leader(&self, cluster: &ClusterSpec, leader: NodeId) -> Result<World, String> {
         let mut cluster = cluster.clone();
         for _ in 0..1000 {

@@ -28,8 +28,7 @@ pub type Pairs = Vec<(u16, u16)>;
 pub enum SimFault {
     /// A server loses power.
     Crash(u16),
-    /// A server loses power; of its unsynced writes, just so many of the first have reached the
-    /// disk.
+    /// A server loses power, and exactly this many of its first unsynced writes survive.
     CrashBetween(u16, u32),
     /// It boots with what its disk kept.
     Restart(u16),
@@ -39,11 +38,11 @@ pub enum SimFault {
     Resume(u16),
     /// Links carry nothing.
     Cut(Pairs),
-    /// Links carry nothing, and what is under way on them is lost.
+    /// Cuts links, and loses the messages in flight on them.
     Sever(Pairs),
     /// Links take so much longer, give or take the second.
     Delay(Pairs, Duration, Duration),
-    /// Links lose so many messages of a million.
+    /// Links lose this many messages per million.
     Lose(Pairs, u32),
     /// Links do again what they should.
     Mend(Pairs),
@@ -56,14 +55,14 @@ pub enum SimFault {
     Release(u16),
     /// A timer of a server fires late: not before this instant (ns).
     Late(u16, u32, u64),
-    /// The clocks of a server run faster by so many millionths.
+    /// A server's clocks run faster by this many parts per million.
     Drift(u16, i32),
-    /// The wall clock of a server jumps ahead by so many nanoseconds, or back.
+    /// A server's wall clock jumps by this many nanoseconds, forwards or back.
     Jump(u16, i64),
-    /// The syncs of a server's disk take so many times as long; 1 is usual.
+    /// A server's syncs are slowed by this factor. 1 is normal speed.
     SlowDisk(u16, u32),
-    /// The next sync of a server's disk fails: its actor hears of it, and nothing more becomes
-    /// durable in this life.
+    /// A server's next sync fails. Its actor is notified, and nothing more becomes durable until it
+    /// restarts.
     FailDisk(u16),
     /// A server's disk is full: every sync fails.
     FillDisk(u16),
@@ -76,14 +75,14 @@ pub enum SimFault {
     Wipe(u16),
     /// A new machine with an empty disk takes the place and address of a server and boots.
     Replace(u16),
-    /// A driven client that has nothing under way asks this server for its next operation.
+    /// An idle driven client sends its next operation to this server.
     Ask(u16),
-    /// An operator who has nothing under way asks this server for the next action.
+    /// An idle admin client sends its next operation to this server.
     Administer(u16),
 }
 
 impl SimFault {
-    /// The server that it befalls, if it is about one.
+    /// The affected server, if the fault concerns one.
     pub fn server(&self) -> Option<u16> {
         match self.clone() {
             SimFault::Crash(node) | SimFault::Restart(node) | SimFault::Pause(node) | SimFault::Resume(node) => {
@@ -226,7 +225,7 @@ impl World {
         self.core.options.disk.unsynced = usual;
     }
 
-    /// Somebody who has nothing under way asks this server, and nobody else first.
+    /// Makes an idle client send its next operation to this server first.
     fn ask(&mut self, node: u16, operator: bool) {
         let Some(client) = self.core.operations.idle(operator) else { return };
         if operator {
@@ -340,16 +339,16 @@ impl World {
     }
 }
 
-/// The atlas of faults: what may still befall, given what did.
+/// The fault budget: which faults are still allowed, given those so far.
 impl World {
     /// So much drift, or the most that the protocol must bear.
     pub(crate) fn bearable_drift(&self, ppm: i32) -> i32 {
         ppm.min(i32::try_from(self.cast.survives().drift_ppm).unwrap_or(i32::MAX))
     }
 
-    /// Whether an act keeps the faults within what the protocol promises to survive. Counts every
-    /// server that ever lost something durable, also one that has caught up since: nobody can see
-    /// that from outside.
+    /// Whether a fault stays within what the protocol claims to tolerate. Every server that ever
+    /// lost durable data counts, even if it has caught up since, because that cannot be seen from
+    /// outside.
     pub fn permits(&self, act: &SimFault) -> bool {
         let survives = self.cast.survives();
         let damaged = |node: u16, also: fn(&SimFault) -> bool| {

@@ -41,13 +41,13 @@ pub enum Step {
     /// A participant hears that its connection to another broke, and whether it is certain that
     /// nothing got through.
     Lost(u16, u16, bool),
-    /// A client is asked for an operation.
+    /// A client invokes an operation.
     Invoke(u32, OperationSpec),
-    /// A client is asked for what an operator asks for, in words; and whom it is to ask.
+    /// A client invokes an admin operation, given as text, at this target.
     Administer(u32, String, TargetSpec),
     /// The time of a client's operation is over.
     GiveUp(u32),
-    /// Something befalls a server; with what the disk and the server's random stream were dealt.
+    /// A fault of a server, with the random choices of its disk and of its own stream.
     Act(SimFault, Vec<u32>, Vec<u32>),
 }
 
@@ -81,11 +81,11 @@ pub struct OperationSpec {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum TargetSpec {
-    /// Whoever leads.
+    /// The leader.
     Leader,
     /// This server first.
     Node(u16),
-    /// Nobody but this server.
+    /// Only this server.
     Only(u16),
 }
 
@@ -113,7 +113,7 @@ impl OperationSpec {
         OperationSpec { function: function as u8, key, argument, expected, size, aim: TargetSpec::at(target) }
     }
 
-    /// Asks this server first.
+    /// Targets this server first.
     pub(crate) fn aim_at(&mut self, node: u16) {
         self.aim = TargetSpec::Node(node);
     }
@@ -175,13 +175,13 @@ impl World {
         self.cast.number_messages(first_message(id));
     }
 
-    /// An operation that a client is about to be asked for.
+    /// Records an operation that a client is about to invoke.
     pub(crate) fn note_invocation(&mut self, client: u32, request: &Request, target: Target) {
         self.log.more = false;
         self.note(|_| Step::Invoke(client, OperationSpec::new(request, target)));
     }
 
-    /// An action that a client is about to be asked for.
+    /// Records an admin operation that a client is about to invoke.
     pub(crate) fn note_action(&mut self, client: u32, action: AdminAction, target: Target) {
         self.log.more = false;
         self.note(|_| Step::Administer(client, action.to_string(), TargetSpec::at(target)));
@@ -209,7 +209,7 @@ impl World {
 struct LostConnection {
     who: ParticipantId,
     peer: ParticipantId,
-    /// Whether nothing got through, unless something under way does.
+    /// Whether nothing was delivered, unless a message in flight still is.
     unsent: bool,
     under_way: Vec<u64>,
 }
@@ -234,7 +234,7 @@ pub(crate) struct StepReplay {
 }
 
 impl StepReplay {
-    /// Takes over a world whose servers have booted, and adds so many clients.
+    /// Takes over a world whose servers have booted, and adds `clients` clients.
     pub(crate) fn new(mut world: World, clients: u32, slow: &[u16], loose: bool, tick: Duration) -> StepReplay {
         (0..clients).for_each(|_| _ = world.add_client());
         world.log.played = true;
@@ -354,7 +354,7 @@ impl StepReplay {
         let lost = self.lost.remove(place);
         let unsent = lost.unsent && unsent;
         if unsent {
-            // It is told that nothing got through: so nothing may.
+            // The actor is told that nothing was delivered, so nothing may be.
             for name in &lost.under_way {
                 self.forget_fresh(*name);
                 self.sent.remove(name);
@@ -394,8 +394,8 @@ impl StepReplay {
         true
     }
 
-    /// Takes what a step has queued out of the queue: messages and news wait until a step asks for
-    /// them. Disks that are not slow are done.
+    /// Removes a step's events from the queue, so that messages and notifications wait until a step
+    /// delivers them. Syncs of disks that are not slow complete immediately.
     fn gather(&mut self) {
         while self.world.core.violation.is_none()
             && let Some((_, event)) = self.world.core.queue.pop_until(Time::MAX)
@@ -422,8 +422,8 @@ impl StepReplay {
         Some((name, from.0, to.0, self.world.cast.kind(mail)))
     }
 
-    /// The world, which goes on by itself from here: timers that are due fire, disks sync,
-    /// processes hear what they have yet to hear. What is under way is lost.
+    /// Returns the world, which runs normally from here: due timers fire, disks sync, and pending
+    /// notifications are delivered. Messages in flight are lost.
     pub(crate) fn release(self) -> World {
         let StepReplay { mut world, .. } = self;
         world.log.played = false;
@@ -443,7 +443,7 @@ impl StepReplay {
         world
     }
 
-    /// The clients that have an operation under way.
+    /// The clients with a pending operation.
     pub(crate) fn waiting(&self) -> Vec<u32> {
         let servers = self.world.servers();
         let clients = 0..(self.world.core.people.len() - servers) as u32;

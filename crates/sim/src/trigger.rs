@@ -29,14 +29,14 @@ use crate::world::World;
 pub struct Trigger {
     /// What it does.
     pub when: TriggerEvent,
-    /// Of eight looks that such moments have (which role was taken, which message came, ...), in
-    /// the order in which they first were, the one that counts, from 1; 0 for all.
+    /// Restricts the trigger to one of eight groups of event signatures (the role taken, the
+    /// message received, ...), numbered from 1 in order of first appearance. 0 means all.
     pub focus: u8,
-    /// Whether it strikes the more seldom, the more often a moment of the same look has been: what
-    /// happens all the time befalls a server no more often than what happens now and then.
+    /// Whether the probability falls with the number of earlier events of the same signature.
+    /// Frequent events then fire the trigger no more often than rare ones.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub rare: bool,
-    /// What befalls it.
+    /// The fault to inject.
     pub what: TriggerEffect,
     /// With which probability.
     pub chance: f64,
@@ -55,7 +55,7 @@ pub enum TriggerEvent {
     Wrote,
     /// It wrote several things in one step.
     WroteMore,
-    /// Its writes have reached the disk, and nobody was told.
+    /// Its writes are durable, and it has not been notified yet.
     Synced,
     /// Its abstract state changed.
     Turned,
@@ -90,13 +90,13 @@ pub enum TriggerEffect {
     Pause,
     /// It is cut off, in both directions or one.
     Isolate,
-    /// It and one other server are cut off from each other, and from nobody else.
+    /// It is partitioned from one other server only.
     Part,
-    /// Servers fall apart into two groups; those that the last such blow parted are together again.
+    /// The servers are partitioned into two groups. The previous such partition is healed.
     Regroup,
-    /// It is cut off from all others, with what it has begun. At the next such blow, to another
-    /// server, servers fall apart between the two: each has part of the others on its side. What is
-    /// under way between the sides is lost.
+    /// It is isolated, together with its unfinished work. When this effect next hits another
+    /// server, the cluster is split between the two, each with some of the others. Messages in
+    /// flight between the sides are lost.
     Schism,
     /// It is cut off in what it says, while what is said to it takes long.
     Deafen,
@@ -116,9 +116,9 @@ pub enum TriggerEffect {
     Replay,
     /// Many old messages come to it again.
     Echo,
-    /// Whoever has nothing under way asks it for something, now.
+    /// An idle client sends it an operation now.
     Ask,
-    /// An operator who has nothing under way asks it for something, now.
+    /// An idle admin client sends it an operation now.
     Administer,
     /// What it says is held back, of one kind of messages.
     Hold,
@@ -147,7 +147,7 @@ const MAX_TRIGGERED_FAULTS: usize = 10_000;
 pub(crate) struct TriggeredPartition {
     /// The links that were cut.
     links: Pairs,
-    /// Which of the storm's reliefs mends them.
+    /// The index of the scheduled action that heals them.
     relief: usize,
     /// Who was cut off alone, and awaits a rival.
     alone: Option<u16>,
@@ -156,7 +156,7 @@ pub(crate) struct TriggeredPartition {
 /// The faults that are planned for a server that is fed delayed messages.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct StaleServerPlan {
-    /// Which of the storm's reliefs.
+    /// The indices of its scheduled actions.
     plan: Range<usize>,
     /// The links on which it hears.
     delayed: Pairs,
@@ -206,7 +206,7 @@ impl SimCore {
             self.trace.covers(edge, self.now);
         }
         let turned = before != seen.features;
-        // An epoch is promised to somebody, so it changes with a write.
+        // An epoch is a promise, so it changes together with a write.
         if turned || seen.writes > 0 {
             self.look_for_epoch(who, standing());
         }
@@ -300,8 +300,8 @@ impl SimCore {
         Some(Duration::from_nanos(after))
     }
 
-    /// A sync of so many writes has begun and will end then: a crash just before that is one after
-    /// the writes and before the news.
+    /// A sync of these writes has started and ends at the given time. A crash just before that
+    /// falls between the writes and their notification.
     pub(crate) fn moment_of_sync(&mut self, who: ParticipantId, ends: Time) {
         for index in 0..self.storm.triggers().len() {
             if ends > self.now && self.pull(index, TriggerEvent::Synced, 0).is_some() {
@@ -348,9 +348,9 @@ impl World {
         }
     }
 
-    /// In small steps: a gap would tell it that something is wrong. One at a time, since it takes
-    /// calm all around; but who seemed to be alone in its role, and was not for long, is let go for
-    /// another.
+    /// The delay grows in small steps, because a gap would alert the server. Only one server is
+    /// affected at a time, since the rest must be undisturbed; one that led only briefly is
+    /// released in favour of another.
     fn usurp(&mut self, node: u16, (least, most): (Duration, Duration)) {
         let (now, begun) = (self.core.now, self.core.storm.usurped.clone());
         if now >= begun.cut && now < begun.over {
@@ -371,7 +371,7 @@ impl World {
         }
         let used_to_it = step * (steps + 1);
         self.relieve(SimFault::Cut(to.clone()), (used_to_it, used_to_it));
-        // It lasts until all that was under way has come.
+        // It lasts until all delayed messages have arrived.
         let ends = used_to_it + step * steps;
         self.act(SimFault::Drift(node, 0));
         for (act, relief) in self.outrun(node) {
@@ -385,7 +385,7 @@ impl World {
             StaleServerPlan { plan, delayed: from, cut: now + used_to_it, over: now + ends + most };
     }
 
-    /// What a blow comes to: acts, and what ends each.
+    /// Translates an effect into faults and the actions that heal them.
     fn blow(&mut self, who: ParticipantId, what: TriggerEffect) -> Vec<(SimFault, Option<SimFault>)> {
         let node = who.0;
         match what {
@@ -454,8 +454,8 @@ impl World {
         }
     }
 
-    /// Servers at random on its side, and all others. In half of the cases what is under way
-    /// arrives.
+    /// Partitions the server and a random group from all others. In half of the cases, messages in
+    /// flight still arrive.
     fn regroup(&mut self, node: u16, lasts: (Duration, Duration)) {
         let all = 0..self.core.servers as u16;
         let mut same = |other: &u16| *other != node && self.core.choices.choose(Stream::FAULTS, 2) == 1;
@@ -520,14 +520,14 @@ impl World {
     }
 }
 
-/// Whether two words of the program are the same. Mostly they are one and the same, and the letters
-/// need not be looked at.
+/// Whether two static strings are equal. Their addresses usually match, which avoids comparing the
+/// bytes.
 #[inline]
 pub(crate) fn is_same(a: &'static str, b: &'static str) -> bool {
     std::ptr::eq(a, b) || a == b
 }
 
-/// Which of eight groups a look is of, from 1.
+/// The group of a signature, from 1 to 8.
 pub(crate) fn focus_of(look: u64) -> u8 {
     (mix(look, 0) % 8) as u8 + 1
 }

@@ -59,9 +59,9 @@ impl World {
     /// The property that a run breaks when it is cut short.
     pub const CUT_SHORT: &'static str = "cut-short";
 
-    /// Lets others end the run: the world asks now and then, and stops as by a violation of
-    /// [`World::CUT_SHORT`] if they have no time left. Small worlds ask only if they look out for a
-    /// livelock ([`Options::livelock`]).
+    /// Sets a time budget. The world calls `is_late` periodically, and stops with a
+    /// [`World::CUT_SHORT`] violation when it returns true. Small worlds call it only if livelock
+    /// detection is on ([`Options::livelock`]).
     pub fn end_when(&mut self, is_late: Arc<dyn Fn() -> bool + Send + Sync>) {
         self.core.is_late = Some(is_late);
     }
@@ -115,9 +115,8 @@ impl World {
         }
     }
 
-    /// Lets time pass until servers should be at rest, if the protocol's oracles ask for that
-    /// ([`proto::Oracle::rests_after`]), and lets them look. For a world in which no fault strikes
-    /// any more and nobody asks.
+    /// Runs until the servers should be quiescent ([`proto::Oracle::rests_after`]), and then lets
+    /// the oracles check them. Call it after faults and load have stopped.
     pub fn rest(&mut self) -> Result<(), Violation> {
         let Some(span) = self.cast.rests_after() else { return Ok(()) };
         self.run_for(span)?;
@@ -346,8 +345,7 @@ impl World {
         self.core.operations.add_client()
     }
 
-    /// Asks a client to do an operation. `None` if it has one under way, or there is no such
-    /// client.
+    /// Invokes an operation at a client. Returns `None` if the client is busy or does not exist.
     pub fn invoke(&mut self, client: u32, request: Request, target: Target) -> Option<Token> {
         let who = ParticipantId::at(Address::Client(client), self.core.servers);
         if who.index() >= self.core.people.len() || self.core.operations.is_open(client) {
@@ -365,7 +363,7 @@ impl World {
         Some(token)
     }
 
-    /// Asks a client to do an operation of any object, likewise.
+    /// The same for an operation on any object.
     pub fn invoke_any(&mut self, client: u32, invocation: &Invocation, target: Target) -> Option<Token> {
         if client as usize >= self.core.people.len() - self.core.servers || self.core.operations.is_open(client) {
             return None;
@@ -374,13 +372,13 @@ impl World {
         self.invoke(client, invocation.request, target)
     }
 
-    /// What came of an operation.
+    /// The result of an operation.
     pub fn answer(&self, token: Token) -> Option<Answer> {
         self.core.operations.answer(token)
     }
 
-    /// Asks a client to do what an operator asks for. `None` if it has something under way, or
-    /// there is no such client.
+    /// Invokes an admin operation at a client. Returns `None` if the client is busy or does not
+    /// exist.
     pub fn administer(&mut self, client: u32, action: AdminAction, target: Target) -> Option<Token> {
         let who = ParticipantId::at(Address::Client(client), self.core.servers);
         if who.index() >= self.core.people.len() || self.core.operations.is_open(client) {
@@ -398,15 +396,14 @@ impl World {
         Some(token)
     }
 
-    /// Lets a client of its own, beside others, ask for these actions, one after another, with a
-    /// pause before each.
+    /// Adds a client that runs these admin operations in sequence, with a pause before each.
     pub fn operate(&mut self, pause: (Duration, Duration), actions: Vec<(AdminAction, Target)>) {
         let client = self.add_client();
         self.core.operations.operate(client, pause, actions);
         self.core.queue.push(self.core.now + pause.0, Event::Think { client });
     }
 
-    /// Whether a client has an operation under way.
+    /// Whether a client has a pending operation.
     pub fn is_waiting(&self, client: u32) -> bool {
         self.core.operations.is_open(client)
     }
@@ -426,7 +423,7 @@ impl World {
         self.core.operations.take_completed()
     }
 
-    /// How many operations are under way.
+    /// The number of pending operations.
     pub fn under_way(&self) -> usize {
         self.core.operations.under_way()
     }
@@ -445,9 +442,8 @@ impl World {
         clients.iter().for_each(|&client| self.core.queue.push(self.core.now, Event::Think { client }));
     }
 
-    /// Adds `clients` clients that ask what a dialogue says, each one operation after another,
-    /// thinking in between for a time within `think`. The operation of an index is asked of
-    /// `targets(index)`.
+    /// Adds `clients` clients that run a generator's operations one at a time each, with a think
+    /// time within `think`. The operation with a given index goes to `targets(index)`.
     pub fn converse(
         &mut self,
         clients: usize,
@@ -462,19 +458,18 @@ impl World {
         clients.iter().for_each(|&client| self.core.queue.push(self.core.now, Event::Think { client }));
     }
 
-    /// What the dialogue of the driven clients asks when the load is over; nothing if they have
-    /// none.
+    /// The final operations of the driven clients' generator, if they have one.
     pub fn last_of_dialogue(&self) -> Vec<Invocation> {
         self.core.operations.talk().map_or(Vec::new(), |talk| talk.dialogue.borrow().last())
     }
 
-    /// What was asked of other objects than registers, in order of invocation. What is under way is
+    /// The operations on objects other than registers, in order of invocation. Pending ones are
     /// `info`.
     pub fn exchanges(&self) -> Vec<Exchange> {
         self.core.operations.exchanges()
     }
 
-    /// Driven clients ask nothing more. Operations under way go on.
+    /// Stops driven clients from invoking more operations. Pending operations continue.
     pub fn stop_load(&mut self) {
         self.core.operations.stop();
     }
@@ -484,17 +479,17 @@ impl World {
         self.core.operations.set_phase(phase);
     }
 
-    /// An operation as it stands: `info` while it is under way.
+    /// An operation in its current state, which is `info` while it is pending.
     pub fn operation(&self, token: Token) -> Option<Operation> {
         self.core.operations.get(token)
     }
 
-    /// All operations so far, in order of invocation. Those under way are `info`.
+    /// All operations so far, in order of invocation. Pending ones are `info`.
     pub fn history(&self) -> Vec<Operation> {
         self.core.operations.history()
     }
 
-    /// All that operators asked for so far, in order of invocation.
+    /// All admin operations so far, in order of invocation.
     pub fn admin_history(&self) -> Vec<AdminOperation> {
         self.core.operations.admin_history()
     }
@@ -507,10 +502,9 @@ impl World {
         self.core.trace.hash()
     }
 
-    /// Which edges between abstract states servers went over, as numbers below 2^16, if
-    /// [`Options::coverage`] asks for them. An edge is a kind of input, and what
-    /// [`proto::Actor::features`] said before and after it. With the instant of the first time
-    /// (ns).
+    /// The edges between abstract states that servers have taken, if [`Options::coverage`] is set,
+    /// each with the time of its first occurrence (ns). An edge is a number below 2^16 that
+    /// identifies a kind of input and [`proto::Actor::features`] before and after it.
     pub fn coverage(&self) -> &[(u16, u64)] {
         self.core.trace.edges()
     }
@@ -543,24 +537,23 @@ impl World {
         self.core.bytes.unwrap_or(0)
     }
 
-    /// How many messages are under way or wait for a disk.
+    /// The number of messages that are in flight or wait for a disk.
     pub fn messages_under_way(&self) -> usize {
         self.cast.mail() - self.core.links.memories()
     }
 
-    /// The lines told since the last call.
+    /// The transcript lines since the last call.
     pub fn take_transcript(&mut self) -> Vec<TranscriptLine> {
         self.core.trace.take_lines()
     }
 
-    /// Names clients from now on as histories and verdicts do, by process (`p3`), and not by their
-    /// place (`c1`). A client is another process after each operation of which nobody knows what
-    /// came of it.
+    /// Makes the transcript name clients by process (`p3`), as histories and verdicts do, instead
+    /// of by index (`c1`). A client becomes a new process after each `info` outcome.
     pub fn name_processes(&mut self) {
         self.core.names_processes = true;
     }
 
-    /// Tells more, or less, from now on.
+    /// Changes the transcript's level of detail.
     pub fn set_transcript(&mut self, level: Transcript) {
         self.core.trace.set_level(level);
     }
@@ -807,7 +800,7 @@ impl World {
             && let Some(event) = self.core.people[who.index()].held.pop_front()
         {
             let more = !self.core.people[who.index()].held.is_empty();
-            // A timer's event was queued for an earlier instant: judge it by that.
+            // The timer's event was queued for an earlier instant, so use that one.
             match event {
                 Event::Timer { who, timer } => self.late_timer(who, timer, more),
                 Event::Durable { .. } | Event::DiskFailed { .. } => {

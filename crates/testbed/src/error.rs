@@ -28,7 +28,7 @@ pub enum Error {
     },
     /// This testbed cannot do that at all.
     Unsupported {
-        /// What was asked.
+        /// The invocation.
         what: String,
         /// The testbed that can, or the setting to change.
         way_out: &'static str,
@@ -65,7 +65,7 @@ impl Error {
     }
 }
 
-/// The tools of the testbed are of use to root only: who is not root is told both at once.
+/// The testbed's tools are useful only to root, so other users get both hints at once.
 fn install_as_root(packages: &str) -> String {
     let then = if rustix::process::geteuid().is_root() { "" } else { ", then run assize as root" };
     install(packages) + then

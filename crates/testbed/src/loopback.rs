@@ -52,8 +52,8 @@ impl Loopback {
         Ok(Loopback { nodes: Nodes::new(tag.clone())?, tag, options, links: None, way_in: None })
     }
 
-    /// Says that it stands in for network namespaces, which cannot be had because of this: its way
-    /// out is that of faults on links.
+    /// Marks this testbed as a fallback for network namespaces, which failed with this error. The
+    /// error's hint becomes the hint for link faults.
     pub fn instead_of_namespaces(self, refused: &Error) -> Self {
         let way_in =
             refused.way_out().map(|way_out| format!("use network namespaces, where links can be broken: {way_out}"));

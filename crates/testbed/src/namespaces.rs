@@ -378,8 +378,8 @@ fn interface(address: Ipv4Addr) -> String {
     format!("link set lo up\naddr add {address}/24 dev eth0\nlink set eth0 up\n")
 }
 
-/// Makes a namespace and gives it a name that outlives this process, as `ip netns add` does, but
-/// without turning /run/netns into a mount of its own, which nobody would take away again.
+/// Creates a named namespace that outlives this process, as `ip netns add` does, but without making
+/// /run/netns a mount point that would never be removed.
 fn make_namespace(name: &str) -> std::io::Result<OwnedFd> {
     let mut builder = fs::DirBuilder::new();
     builder.recursive(true).mode(0o755).create(NAMESPACES)?;

@@ -9,7 +9,7 @@ use fault::LinkRule;
 
 use sut::LinkCounters;
 
-/// The one table of the bench inside a node's namespace.
+/// Assize's only table inside a node's namespace.
 pub(crate) const TABLE: &str = "inet assize";
 
 /// The rule for packets that arrive from one node.
@@ -20,9 +20,9 @@ pub(crate) struct InboundRule {
     pub rule: LinkRule,
 }
 
-/// A script that replaces all rules of a node in one transaction. Drops happen on input: on output
-/// the sender would be told. Counters live beside the rules, so that they outlast a change of
-/// rules.
+/// A script that replaces all rules of a node in one transaction. Packets are dropped on input,
+/// because dropping on output would return an error to the sender. Counters are separate from the
+/// rules, so they survive a change of rules.
 pub(crate) fn replace(inbound: &[InboundRule]) -> String {
     let mut script = format!("add table {TABLE}\n");
     for line in inbound {

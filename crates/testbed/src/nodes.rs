@@ -36,7 +36,7 @@ pub struct Nodes {
     slots: BTreeMap<NodeId, NodeProcess>,
     /// A node's own network namespace: handle and inode.
     networks: BTreeMap<NodeId, (Arc<OwnedFd>, u64)>,
-    /// As whom all of them run, if not as the bench does.
+    /// The user that the nodes run as, if it is not assize's own.
     user: Option<User>,
     /// Processes that belonged to no node when footprints were last taken, by number and start.
     strangers: BTreeSet<(u32, u64)>,
@@ -47,8 +47,7 @@ struct NodeProcess {
     /// Set once the child was collected.
     exit: Option<Exit>,
     starts: u32,
-    /// When the node's very first process started: nothing older belongs to it, and need not be
-    /// looked at closely.
+    /// When the node's first process started. Older processes cannot belong to it, and are skipped.
     born: Option<u64>,
     spec: NodeSpec,
     /// Processor time of each process as it was last seen, by number and start.
@@ -144,7 +143,7 @@ impl Nodes {
         self.slots.get(&node).map_or(Duration::ZERO, |slot| slot.spent.values().sum())
     }
 
-    /// Looks at what its living processes have used.
+    /// Updates the CPU time used by the node's live processes.
     fn account(&mut self, node: NodeId) {
         let found = self.find(node);
         let Some(slot) = self.slots.get_mut(&node) else { return };
@@ -198,7 +197,7 @@ impl Nodes {
     /// Collects the child if it has ended, so that it does not stay behind as a zombie.
     fn collect(&mut self, node: NodeId) {
         let Some(slot) = self.slots.get_mut(&node).filter(|slot| slot.exit.is_none()) else { return };
-        // Once it is collected, nobody knows what it has used.
+        // Its CPU time is lost once it is reaped.
         if let Some(ended) = Process::look(slot.child.id()).filter(|process| !process.is_alive()) {
             slot.account(&ended);
         }
@@ -207,8 +206,8 @@ impl Nodes {
         }
     }
 
-    /// Sends the signal to every process of the node, also to those that forks add meanwhile, until
-    /// all are in a wanted state or patience ends; returns what /proc says then.
+    /// Signals every process of the node, including newly forked ones, until all are in a wanted
+    /// state or the timeout expires. Returns their states from /proc.
     fn signal_until(&mut self, node: NodeId, signal: Signal, wanted: impl Fn(char) -> bool) -> Vec<(u32, char)> {
         let deadline = Instant::now() + SIGNAL_TIMEOUT;
         loop {

@@ -10,9 +10,9 @@ use crate::error::{Error, Result};
 /// Lower ports are left to well-known services.
 const MIN_PORT: u16 = 12_000;
 
-/// Free ports on 127.0.0.1 that the kernel does not hand out to outgoing connections, so that a
-/// node that was killed gets its port back. Starts at a place that depends on `salt`, so that runs
-/// side by side rarely look at the same ports; `taken` are never chosen.
+/// Chooses free ports on 127.0.0.1 outside the ephemeral range, so that a killed node gets its port
+/// back. The starting point depends on `salt`, so concurrent runs rarely probe the same ports.
+/// Ports in `taken` are skipped.
 pub(crate) fn choose(count: usize, salt: u64, taken: &BTreeSet<u16>) -> Result<Vec<u16>> {
     let candidates = candidates(&ephemeral());
     let begin = (base::mix(salt, 0) % candidates.len() as u64) as usize;

@@ -55,9 +55,8 @@ impl Tool {
     }
 }
 
-/// Where a program is: a name without `/` is looked up in `PATH` and where Debian keeps what only
-/// root uses. Looking here instead of letting exec(2) search tells a missing program from a
-/// directory in `PATH` that may not be read.
+/// Finds a program. A name without `/` is searched in `PATH` and in Debian's `sbin` directories.
+/// Unlike exec(2), this distinguishes a missing program from an unreadable directory in `PATH`.
 pub(crate) fn find(program: &Path) -> Option<PathBuf> {
     if program.components().count() > 1 || program.is_absolute() {
         return std::path::absolute(program).ok().filter(|path| path.is_file());

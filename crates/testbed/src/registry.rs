@@ -117,7 +117,7 @@ impl Registry {
         Ok(swept)
     }
 
-    /// Runs whose owner lives: run id, owner's pid, run folder.
+    /// The runs whose owner is alive: run id, owner's pid and run folder.
     pub fn living(&self) -> Result<Vec<(String, u32, PathBuf)>> {
         let entries = entries(&self.dir)?.into_iter().filter_map(|(_, entry)| entry.ok());
         let living = entries.filter(|entry| entry.owner.condition() != OwnerStatus::Dead);
@@ -307,7 +307,7 @@ struct Owner {
 enum OwnerStatus {
     Living,
     Dead,
-    /// In another pid namespace: cannot be told from here.
+    /// The owner is in another pid namespace, so its state is unknown.
     OutOfSight,
 }
 

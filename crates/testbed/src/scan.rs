@@ -34,7 +34,7 @@ pub enum FindingKind {
     OutOfMemory,
     /// A sanitizer found a bug: a data race, a use after free.
     Sanitizer,
-    /// An exception that nobody caught, in a language where one thread may die alone.
+    /// An uncaught exception, in a language where it may kill only one thread.
     Exception,
 }
 
@@ -146,7 +146,7 @@ impl LogScanner {
     fn line(&mut self, line: &str) {
         self.lines += 1;
         let line = line.trim_end();
-        // A crash is often told in several lines: they make one finding.
+        // A crash report often spans several lines, which make one finding.
         if let Some(last) = self.findings.last_mut().filter(|last| self.lines - last.line <= CONTEXT_LINES) {
             return last.context.push(readable(line));
         }

@@ -80,7 +80,7 @@ fn spawn(mut command: Command, network: Option<Arc<OwnedFd>>, user: Option<User>
             }
             // After the change of user, which takes the signal back.
             rustix::process::set_parent_process_death_signal(Some(Signal::KILL))?;
-            // If the bench died before the line above, the signal will never come.
+            // If assize died before the line above, the signal will never come.
             if rustix::process::getppid().is_none_or(|parent| parent.as_raw_nonzero().get() as u32 != bench) {
                 return Err(io::ErrorKind::BrokenPipe.into());
             }

@@ -80,9 +80,9 @@ pub trait Testbed: Send {
         self.nodes().exit_status(node)
     }
 
-    /// Processor time, user and system, that the node's processes have used since it was first
-    /// started: restarts included, and the end of a process that the bench killed or collected
-    /// itself. Counted by the kernel in hundredths of a second.
+    /// The CPU time, user and system, that the node's processes have used since its first start. It
+    /// includes restarts, and processes that assize killed or reaped. The kernel counts it in
+    /// hundredths of a second.
     fn cpu(&mut self, node: NodeId) -> Duration {
         self.nodes().cpu(node)
     }
@@ -181,7 +181,7 @@ pub struct Limitation {
     pub way_out: String,
 }
 
-/// The network namespace of clients; the default is the one that the bench runs in.
+/// The network namespace of clients. The default is assize's own.
 #[derive(Clone, Debug, Default)]
 pub struct ClientNamespace {
     pub(crate) fd: Option<Arc<OwnedFd>>,

@@ -19,8 +19,7 @@ pub struct User {
 }
 
 impl User {
-    /// Looks a user up by name or number, wherever this machine has its users from. `None` if there
-    /// is none.
+    /// Looks up a user by name or number in the system's user database.
     pub fn find(name: &str) -> Option<User> {
         let entry = tell("getent", &["passwd", "--", name])?;
         let fields: Vec<&str> = entry.trim_end().split(':').collect();

@@ -12,7 +12,7 @@ use base::{Seed, Time};
 pub struct Options {
     /// Everything that is left to chance follows from it.
     pub seed: Seed,
-    /// How many nodes it has. One more is the place of the bench and its programs.
+    /// The number of nodes. One more is added for assize's clients and helper programs.
     pub nodes: usize,
     /// The folder that programs find as [`HOME`].
     pub folder: PathBuf,
@@ -22,8 +22,8 @@ pub struct Options {
     pub sync: (Duration, Duration),
     /// Whether threads take turns, or the seed says who is next, after any call.
     pub shuffle: bool,
-    /// No sleep is shorter. Runtimes that look around every few microseconds would cost most of the
-    /// time.
+    /// The minimum duration of a sleep. Runtimes that poll every few microseconds would otherwise
+    /// dominate the cost.
     pub shortest_sleep: Duration,
     /// Whether power may be cut. Programs then stop at every call that changes a file.
     pub power_cuts: bool,
@@ -35,9 +35,9 @@ pub const HOME: &str = "/srv";
 /// An event that the caller of the tracer must handle.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Event {
-    /// Somebody has answered a call.
+    /// A connection was accepted.
     Up(ConnectionId),
-    /// Nobody has.
+    /// A connection was refused.
     Refused(ConnectionId),
     /// There is something to read, or an end to notice.
     Heard(ConnectionId),
@@ -192,7 +192,7 @@ impl std::fmt::Display for PowerCutStats {
 /// The execution hashes of all nodes at one moment. The last hash is that of assize's own clients.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Checkpoint {
-    /// When: a multiple of the trail's step.
+    /// The time, which is a multiple of the checkpoint interval.
     pub at: Time,
     /// By node.
     pub prints: Vec<u32>,
@@ -207,7 +207,7 @@ pub enum Nondeterminism {
     Slept,
 }
 
-/// The name of a node: `n1`; the last is the bench's.
+/// The name of a node, such as `n1`. The last node is that of assize's clients.
 pub fn name(node: usize, nodes: usize) -> String {
     if node == nodes { "clients".into() } else { base::NodeId(node as u16).to_string() }
 }

@@ -18,12 +18,12 @@ pub fn setup_hint(error: &io::Error) -> String {
     format!("programs cannot run in virtual time here: {error}")
 }
 
-/// Unmodified programs in virtual time, which need another processor: nobody ever has one.
+/// A stub that cannot be constructed, because tracing needs an x86-64 CPU.
 // A structure, because callers of functions that return an empty `enum` are warned of code that is
 // never reached.
 pub struct World(Infallible);
 
-/// The methods of a world. Nobody can call them.
+/// The methods of a world. They can never be called.
 macro_rules! methods {
     ($($name:ident($self:ty $(, $argument:ty)*) $(-> $result:ty)?;)*) => {
         #[expect(missing_docs, reason = "the world itself describes them")]

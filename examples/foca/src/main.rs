@@ -10,13 +10,13 @@ use gossip::Settings;
 use member::FocaCluster;
 
 const SEED: u64 = 1;
-/// So many members die at once.
+/// The number of members that crash simultaneously.
 const CRASHED_MEMBERS: usize = 20;
-/// Mistakes are counted among so many members, while so many periods go by.
+/// The number of members for counting false positives. The next constant is the number of periods.
 const FALSE_POSITIVE_MEMBERS: usize = 100;
 const PERIODS: u32 = 3000;
 
-/// Who is compared: a name, and a world of so many of them.
+/// An implementation to compare: its name, and a constructor for a world of a given size.
 type Peer = (&'static str, fn(usize) -> WatchedWorld);
 
 const PEERS: [Peer; 3] = [

@@ -68,8 +68,8 @@ impl Protocol for FocaCluster {
     fn boot(&self, me: NodeId, _disk: RecoveredState, ctx: &mut Context<'_, Bytes>) -> FocaMember {
         let rng = SmallRng::seed_from_u64(ctx.rng.next_u64());
         let foca = Foca::new(Name { node: me.0, life: 0 }, self.config(), rng, PostcardCodec);
-        // It probes from the moment on when it knows somebody. Members that start together do not
-        // go on in step.
+        // It starts probing once it knows a member. The random delay keeps members from probing in
+        // step.
         ctx.out.set_timer(START, ctx.rng.duration(Duration::ZERO..=self.config().probe_period));
         FocaMember {
             foca,
@@ -125,8 +125,7 @@ impl Actor for FocaMember {
             },
             _ => Ok(()),
         };
-        // What it refuses (a message that came too late, say) is told by an error and changes
-        // nothing.
+        // An error means that foca rejected an input, such as a late message, and changed nothing.
         drop(done);
     }
 }
@@ -154,7 +153,7 @@ struct StepRuntime<'a, 'b> {
 }
 
 impl StepRuntime<'_, '_> {
-    /// Nobody's clock drifts here, and all started at once: a member's time is that of the world.
+    /// No clock drifts here and all members start together, so a member's time is the world's.
     fn note(&self, note: MemberEvent) {
         self.outside.notes.add(self.ctx.now.monotonic, self.outside.me, note);
     }
@@ -178,7 +177,7 @@ impl Runtime<Name> for StepRuntime<'_, '_> {
         if let Timer::ChangeSuspectToDown { member_id, .. } = &event {
             self.note(MemberEvent::Accused(NodeId(member_id.node)));
         }
-        // The world looks for a timer among all that were ever set, so numbers are used again.
+        // The simulator scans all timer ids that were ever set, so ids are reused.
         let timers = &mut self.outside.timers;
         let free = (1..).find(|timer| !timers.contains_key(timer)).expect("there are enough");
         timers.insert(free, event);

@@ -18,8 +18,9 @@ pub struct PrimaryBackup {
     pub hasty: bool,
 }
 
-/// What is said, and with it: `ASK` id, function, key, value, expected value · `ANSWER` id, whether
-/// it was refused, value held · `COPY` version, key, value · `COPIED` version. The rest is 0.
+/// A message kind and its fields: `ASK` id, function, key, value, expected value · `ANSWER` id,
+/// whether it was refused, value held · `COPY` version, key, value · `COPIED` version. The rest is
+/// 0.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Message([u64; 6]);
 
@@ -51,7 +52,7 @@ pub struct Server {
     log: Vec<[u64; 2]>,
     /// How much of the log each server has on its disk, as far as is known.
     durable: Vec<usize>,
-    /// Own writes under way, and how long the log is with each.
+    /// Its unsynced writes, each with the length of the log after it.
     writing: VecDeque<(Barrier, usize)>,
     /// Answers, and how long the log must be everywhere before each.
     waiting: VecDeque<(usize, Address, Message)>,
@@ -109,7 +110,7 @@ impl Server {
         self.copy(ctx);
     }
 
-    /// The primary sends each backup what it may lack, and looks again soon.
+    /// The primary sends each backup what it may lack, and sets a retry timer.
     fn copy(&mut self, ctx: &mut Context<'_, Message>) {
         for backup in NodeId::all(self.durable.len()).skip(1).filter(|_| self.me == NodeId(0)) {
             for (version, &[key, value]) in self.log.iter().enumerate().skip(self.durable[backup.index()]).take(16) {

@@ -116,8 +116,8 @@ impl Client {
         }
     }
 
-    /// The attempt came to nothing: another server is asked after a while, unless the operation
-    /// must not go on.
+    /// The attempt had no effect. Retries at another server after a pause, unless the operation
+    /// must end.
     fn go_elsewhere(&mut self, ctx: &mut Context<'_, Message>, token: Token, hint: Option<NodeId>) {
         let Some(pending) = self.pending.get(&token) else { return };
         let (asked, waited) = (pending.node, ctx.now.monotonic.since(pending.invoked));

@@ -19,12 +19,12 @@ pub struct Journal {
     first_members: ConfState,
     state: HardState,
     snapshot: Snapshot,
-    /// Whether the library asked for a newer one.
+    /// Whether the library has requested a newer one.
     wants_snapshot: Cell<bool>,
     /// Index and term of the entry before the first of `entries`.
     base: (u64, u64),
     entries: VecDeque<Entry>,
-    /// Records so far, of all lives.
+    /// The number of records so far, across restarts.
     records: u64,
     /// When this write is durable, the records before the given one can go.
     checkpoint: Option<(Barrier, u64)>,
@@ -92,7 +92,7 @@ impl Journal {
         Bytes::copy_from_slice(&self.snapshot.data)
     }
 
-    /// Whether the library asked for a newer snapshot since the last call.
+    /// Whether the library has requested a newer snapshot since the last call.
     pub fn wants_snapshot(&self) -> bool {
         self.wants_snapshot.take()
     }

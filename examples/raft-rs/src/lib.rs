@@ -30,7 +30,7 @@ use message::Message;
 use server::Server;
 use settings::Settings;
 
-/// A cluster of so many servers.
+/// A cluster of raft-rs servers.
 pub struct RaftRs {
     pub nodes: usize,
     pub settings: Settings,

@@ -75,7 +75,7 @@ fn command() -> Result<bool, String> {
     Ok(print_counterexample(&shrunk.run))
 }
 
-/// The story, and how it ends. Whether it ends well.
+/// Prints the transcript and the verdict. Returns whether the run passed.
 fn print_counterexample(run: &Run) -> bool {
     run.story.iter().for_each(|line| println!("{line}"));
     match &run.finding {

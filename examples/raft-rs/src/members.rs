@@ -35,7 +35,7 @@ pub fn change(now: ReplicaVoters, wanted: NodeSet, settings: Settings) -> Option
         change.set_change_type(kind);
         change
     };
-    // Those who come are first: somebody is always left.
+    // Additions come first, so that a voter always remains.
     let come = wanted.without(now.incoming).iter().map(|node| single(node, ConfChangeType::AddNode));
     let changes: Vec<_> = come.chain(now.incoming.without(wanted).iter().map(|node| single(node, gone))).collect();
     let first = changes.first()?;

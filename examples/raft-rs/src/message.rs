@@ -14,9 +14,9 @@ use raft::eraftpb::{self, MessageType};
 pub enum Message {
     /// Between servers.
     Raft(Box<eraftpb::Message>),
-    /// A client asks; if `here`, nobody but this server is to answer.
+    /// A client's request. If `here` is set, only this server may answer it.
     Ask { id: u64, here: bool, access: Access },
-    /// An operator asks.
+    /// An admin request.
     Administer { id: u64, action: AdminAction },
     /// A server answers.
     Answer { id: u64, answer: Answer },
@@ -25,7 +25,7 @@ pub enum Message {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Answer {
     Done(Bytes),
-    /// Ask another: this one, if it is known who leads.
+    /// A redirect, with the leader if it is known.
     Elsewhere(Option<NodeId>),
     /// It may happen or not.
     Unknown,
@@ -102,7 +102,7 @@ impl proto::Message for Message {
         })
     }
 
-    /// Faults are placed by the kind of message, and stories tell it.
+    /// Triggers select messages by kind, and transcripts show it.
     fn kind(&self) -> &'static str {
         match self {
             Message::Ask { .. } => "ask",

@@ -40,7 +40,7 @@ pub struct Server {
     seed: u64,
     /// Up to when ticks were counted.
     ticked: Time,
-    /// Numbers of what the library asked to be written, and the write that it waits for.
+    /// The number of each unsynced `Ready`, and the barrier that it waits for.
     unsynced: VecDeque<(u64, Barrier)>,
     pub(crate) durable: Barrier,
     /// The write of its present term and vote.
@@ -56,7 +56,7 @@ pub struct Server {
     /// Reads, by the number that the library knows them by.
     reads: BTreeMap<u64, Read>,
     next_read: u64,
-    /// To whom a snapshot is under way, and since when.
+    /// The nodes to which a snapshot is in flight, and since when.
     snapshots: BTreeMap<u64, Time>,
     /// The write of a leader's snapshot that is in the store and not yet on the disk. The library
     /// does not know then what is applied, and must not campaign.
@@ -116,7 +116,7 @@ impl Actor for Server {
         Observation { role, epoch: self.node.raft.term, gauges: Vec::new() }
     }
 
-    /// What a hunt tells states apart by: small, and without anything that counts up.
+    /// The abstract state for coverage guidance. It must be small and contain no counters.
     fn features(&self) -> u64 {
         let (raft, log) = (&self.node.raft, &self.node.raft.raft_log);
         let flags = [
@@ -201,7 +201,7 @@ impl Server {
         self.node.raft.set_randomized_election_timeout(least + drawn);
     }
 
-    /// The library wants to be told what became of a snapshot, and forgets reads that it could not
+    /// The library needs to be told the result of a snapshot, and drops reads that it could not
     /// serve.
     fn try_again(&mut self, now: Time) {
         let late = |since: &Time| now.since(*since) > RETRY_AFTER;
@@ -244,7 +244,7 @@ impl Server {
     fn on_ask(&mut self, ctx: Ctx<'_, '_>, from: Address, id: u64, access: Access) {
         let (raft, leader) = (&self.node.raft, self.leader());
         match access {
-            // Every server answers reads, if it knows whom to ask how recent its state is.
+            // Any server serves reads if it knows a leader to get a read index from.
             Access::Query(question) if leader.is_some() => {
                 self.read(Read { from, id, question, asked: ctx.now.monotonic, index: None });
             }
@@ -319,7 +319,7 @@ impl Server {
             self.take_snapshot(ctx);
         }
         let next = self.ticked + TICK * self.quiet_ticks() as u32;
-        // A clock that is not quite there when the timer fires shall not be asked again at once.
+        // If the clock is slightly behind when the timer fires, avoid firing again immediately.
         ctx.out.set_timer(TICKS, next.since(ctx.now.monotonic).max(Duration::from_micros(10)));
     }
 
@@ -340,8 +340,8 @@ impl Server {
             self.node.mut_store().save_state(ctx.out, state);
             self.office = if changes_office { ctx.out.barrier() } else { self.office };
         }
-        // What a leader says promises nothing that its disk must have, but for its office: the only
-        // voter of a cluster has it at once.
+        // A leader's messages need nothing on its disk except its term and vote, which matters for
+        // a sole voter that is elected immediately.
         for message in ready.take_messages() {
             self.note_snapshot(ctx.now.monotonic, &message);
             let to = Address::Node(node_of(message.to));
@@ -370,8 +370,7 @@ impl Server {
         }
     }
 
-    /// Whoever waits for a server that leads no more, or for a leader that is gone, should ask
-    /// another.
+    /// Redirects the clients that wait for a deposed server or a lost leader.
     fn forget_clients(&mut self, ctx: Ctx<'_, '_>) {
         for (_, read) in std::mem::take(&mut self.reads) {
             ctx.out.send_now(read.from, Message::Answer { id: read.id, answer: Answer::Elsewhere(None) });
@@ -389,7 +388,7 @@ impl Server {
         self.tell_synced();
     }
 
-    /// Tells the library which of its wishes are durable.
+    /// Tells the library which of its writes are durable.
     fn tell_synced(&mut self) {
         while let Some((number, _)) = self.unsynced.front().filter(|(_, write)| *write <= self.durable) {
             self.node.on_persist_ready(*number);
@@ -434,8 +433,7 @@ impl Server {
         };
         state.expect("a change that a leader let pass is possible");
         self.voters = members::voters(&self.node);
-        // The library leaves it to its user to take a leader out of office that is a member no
-        // more.
+        // The library leaves it to the application to make a removed leader step down.
         let raft = &mut self.node.raft;
         if raft.state == StateRole::Leader && !raft.promotable() {
             raft.become_follower(raft.term, raft::INVALID_ID);

@@ -13,7 +13,7 @@ pub enum Changes {
     One,
     /// Through a joint step that ends by itself.
     Joint,
-    /// Through a joint step that ends when the operator asks for the next change.
+    /// Through a joint configuration that ends with the next admin request.
     Explicit,
 }
 
@@ -27,7 +27,7 @@ pub struct Settings {
     pub batch: bool,
     /// Whether followers hear only by heartbeats what is committed.
     pub quiet: bool,
-    /// Most append messages under way to a follower.
+    /// The maximum number of append messages in flight to a follower.
     pub inflight: usize,
     /// Most bytes of entries in a message, if they are more than one; and in what is handed over to
     /// be applied.
@@ -43,7 +43,7 @@ pub struct Settings {
 }
 
 impl Settings {
-    /// The settings of a cluster of so many servers.
+    /// The settings of a cluster of `nodes` servers.
     ///
     /// # Errors
     /// What is wrong with them.

@@ -25,9 +25,9 @@ impl SearchSubject for RaftRsSubject {
 
     /// Other members, other leaders, snapshots; mostly of one kind alone.
     ///
-    /// Three members stay. The library goes by changes of members that it has applied, and a crash
-    /// may take a server back to before the last of them. Of one or two members nobody may be able
-    /// to lead then.
+    /// At least three members remain. The library uses the membership changes that it has applied,
+    /// and a crash may take a server back to before the last one. With one or two members, none
+    /// might then be able to lead.
     fn actions(&self, rng: &mut Rng, nodes: usize, most: usize) -> Vec<(AdminAction, Target)> {
         let kinds = *rng.pick(&[(0, 2), (0, 3), (0, 4), (2, 3)]);
         let node = |rng: &mut Rng| NodeId(rng.below(nodes as u64) as u16);

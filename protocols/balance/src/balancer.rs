@@ -24,8 +24,8 @@ pub struct RequestInfo {
 #[derive(Clone, Copy, Debug, Default)]
 struct ServerStats {
     open: u32,
-    /// Moving average of how long it takes, in nanoseconds, and when it was last brought up to
-    /// date; 0: it was never asked.
+    /// The moving average of its latency in nanoseconds (0 if it was never used), and when it was
+    /// last updated.
     average: f64,
     updated: Time,
     health: Health,
@@ -50,10 +50,10 @@ const EWMA_DECAY: Duration = Duration::from_secs(1);
 const FAILURE_PENALTY: Duration = Duration::from_secs(1);
 
 impl Balancer {
-    /// How long a client keeps an address that a name server told it.
+    /// How long a client caches an address from the name server.
     pub const DNS_TTL: Duration = Duration::from_secs(30);
 
-    /// Balances over so many servers, which are thought to be well.
+    /// A balancer over `servers` servers, which are assumed to be healthy.
     ///
     /// # Panics
     /// If there are none.
@@ -146,7 +146,7 @@ impl Balancer {
         it.updated = now;
     }
 
-    /// Somebody has looked whether a server is there.
+    /// Records the result of an active health check.
     pub fn checked(&mut self, server: usize, there: bool) {
         self.servers[server].health.checked(there);
     }
@@ -163,7 +163,7 @@ impl ServerStats {
         (-now.since(self.updated).as_secs_f64() / EWMA_DECAY.as_secs_f64()).exp()
     }
 
-    /// When a new request would probably be done. Who was never asked comes first.
+    /// The expected completion time of a new request. Servers that were never used come first.
     fn cost(&self, now: Time) -> f64 {
         self.average * self.kept(now).max(0.1) * f64::from(self.open + 1)
     }

@@ -13,7 +13,7 @@ pub struct Health {
     /// How often in a row it was left out.
     times: u32,
     until: Time,
-    /// What somebody found who looks regularly.
+    /// The result of the last active health check.
     down: bool,
 }
 
@@ -44,7 +44,7 @@ impl Health {
         }
     }
 
-    /// Somebody has looked whether it is there.
+    /// Records the result of an active health check.
     pub fn checked(&mut self, there: bool) {
         self.down = !there;
     }

@@ -17,8 +17,7 @@ pub struct Queues {
     pub work: Vec<Duration>,
     /// How busy the servers are on average: below 1, or the queues grow for ever.
     pub load: f64,
-    /// How many clients ask. The first ones ask more often than the later ones: the n-th in
-    /// proportion to 1 by the square root of n.
+    /// The number of clients. The n-th client's request rate is proportional to 1 / sqrt(n).
     pub clients: u32,
     /// How many requests are counted.
     pub requests: usize,
@@ -47,7 +46,7 @@ struct ServerEvent {
 }
 
 impl Queues {
-    /// So many equal servers that need a millisecond for a request.
+    /// `servers` equal servers with a mean service time of one millisecond.
     pub fn equal(servers: usize, load: f64) -> Queues {
         Queues {
             work: vec![Duration::from_millis(1); servers],
@@ -96,7 +95,7 @@ struct ServerPool<'q> {
     next: Time,
     pause: Duration,
     came: usize,
-    /// So many requests are not counted.
+    /// The number of warm-up requests, which are not counted.
     early: usize,
     shares: ClientWeights,
     arrivals: Rng,
@@ -181,7 +180,7 @@ fn exponential(rng: &mut Rng, mean: Duration) -> Duration {
     mean.mul_f64(-(1.0 - rng.unit()).ln())
 }
 
-/// How often each client asks.
+/// The relative request rate of each client.
 struct ClientWeights(Vec<f64>);
 
 impl ClientWeights {

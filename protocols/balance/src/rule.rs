@@ -7,8 +7,8 @@ pub enum Rule {
     Random,
     /// One after the other.
     RoundRobin,
-    /// Each client asks a name server, which gives out addresses in turn, and keeps what it was
-    /// told for [`DNS_TTL`](crate::Balancer::ANSWER_LIVES).
+    /// Each client gets an address from a round-robin name server, and caches it for
+    /// [`DNS_TTL`](crate::Balancer::DNS_TTL).
     Dns,
     /// The one with the fewest open requests.
     LeastLoaded,

@@ -7,8 +7,8 @@ use crate::Rule;
 /// With fewer servers, the formulas for infinitely many are inaccurate.
 const MIN_SERVERS_FOR_LIMIT: usize = 8;
 
-/// The time that all but this part of the requests take at most, with so many servers that are busy
-/// for this part of the time. None if there is no formula for the rule.
+/// The latency that only the given fraction of requests exceeds, for `servers` servers at
+/// utilization `load`. It is `None` if the rule has no formula.
 pub fn percentile(rule: Rule, servers: usize, load: f64, part: f64) -> Option<f64> {
     match rule {
         // Each server by itself is an M/M/1 queue: times are exponentially distributed.

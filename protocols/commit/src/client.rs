@@ -27,7 +27,7 @@ const MIN_BACKOFF: Duration = Duration::from_millis(5);
 /// The longest delay between retries.
 const MAX_BACKOFF: Duration = Duration::from_millis(80);
 
-/// A client of a cluster. Any number of operations can be under way.
+/// A client of a cluster. Any number of operations can be in flight.
 #[derive(Clone, Debug)]
 pub struct Client {
     settings: Settings,
@@ -45,9 +45,9 @@ struct PendingOperation {
     steps: Steps,
     target: Target,
     invoked: Time,
-    /// The attempt under way; `None` while pausing.
+    /// The current attempt, or `None` during backoff.
     attempt: Option<u64>,
-    /// Whom the present or next attempt asks.
+    /// The target of the current or next attempt.
     node: NodeId,
     hops: u32,
 }
@@ -87,7 +87,7 @@ impl Actor for Client {
 }
 
 impl Client {
-    /// A client that has asked nothing yet.
+    /// A new, idle client.
     pub fn new(settings: Settings, ctx: &mut Context<'_, Message>) -> Self {
         let attempts = ctx.rng.next_u64() >> 16;
         Client { settings, attempts, pending: BTreeMap::new(), waiting: BTreeMap::new() }
@@ -98,8 +98,7 @@ impl Client {
             return ctx.out.complete(token, Completion::fail(ErrorKind::Other));
         };
         let node = match target {
-            // Nobody leads. Where the first key lives, a transaction of that key alone needs nobody
-            // else.
+            // There is no leader. The home of the first key can run a single-key transaction alone.
             Target::Leader => steps.first().map_or(NodeId(0), |(_, step)| step.key.home(self.settings.nodes)),
             Target::Node(node) | Target::Only(node) => node,
         };
@@ -146,8 +145,8 @@ impl Client {
         }
     }
 
-    /// The attempt came to nothing: asks the next server after a pause, unless the operation must
-    /// not go on.
+    /// The attempt had no effect. Retries at the next server after a backoff, unless the operation
+    /// must end.
     fn go_elsewhere(&mut self, ctx: Ctx<'_, '_>, token: Token, why: ErrorKind) {
         let (nodes, patience) = (self.settings.nodes, self.settings.patience);
         let Some(pending) = self.pending.get_mut(&token) else { return };

@@ -30,14 +30,14 @@ pub(crate) struct CoordinatorTxn {
     /// Whether anything is written.
     writes: bool,
     participants: NodeSet,
-    /// When the client asked.
+    /// When the client's request arrived.
     began: Time,
     pub(crate) phase: CoordinatorPhase,
     /// When the phase began.
     since: Time,
     /// Who has answered in this phase.
     pub(crate) heard: NodeSet,
-    /// When the others are asked again, and how often they were.
+    /// When to resend, and how often that has happened.
     due: Time,
     tries: u32,
     /// The latest logical time of a vote: when it will have been committed.
@@ -54,8 +54,8 @@ pub(crate) enum CoordinatorPhase {
     PreCommitting,
     /// Replicated coordinator: that a majority has the decision.
     Proposing,
-    /// Three-phase commit: all had voted yes when the server went down. What became of it, others
-    /// know.
+    /// Three-phase commit: all had voted yes when the server crashed. Only the others know the
+    /// outcome.
     Doubtful,
     /// It is committed: that every participant has done it.
     Telling,
@@ -152,8 +152,7 @@ impl Server {
         self.ask_for_answers(ctx, id);
     }
 
-    /// Tells everybody who has not answered in this phase what it is about, the first time or once
-    /// more.
+    /// Sends the current phase's message to every server that has not responded to it.
     fn ask_for_answers(&mut self, ctx: Ctx<'_, '_>, id: TxnId) {
         let oldest = self.tasks.keys().next().map_or(0, |first| first.sequence);
         let Some(task) = self.tasks.get_mut(&id) else { return };
@@ -164,7 +163,7 @@ impl Server {
         let asked = if phase == CoordinatorPhase::Proposing { self.settings.acceptors(id) } else { participants };
         for node in asked.without(heard).iter() {
             match phase {
-                // Nobody has promised anything yet.
+                // No promise has been made yet.
                 CoordinatorPhase::Voting => {
                     if node != self.me {
                         self.reach.asked(node, self.now);
@@ -249,7 +248,7 @@ impl Server {
         }
     }
 
-    /// Somebody else decided: another coordinator, or the participants.
+    /// Learns a decision made by another coordinator or by the participants.
     pub(crate) fn learn(&mut self, ctx: Ctx<'_, '_>, id: TxnId, decision: Decision) {
         let Some(task) = self.tasks.get_mut(&id) else { return };
         match (task.phase, decision) {
@@ -316,8 +315,7 @@ impl Server {
         self.finish(ctx, id, |_| answer);
     }
 
-    /// Abort is presumed of whatever the coordinator does not know, so nothing is written down and
-    /// nobody acknowledges it.
+    /// Aborts are presumed, so they are neither logged nor acknowledged.
     fn tell_abort(&mut self, ctx: Ctx<'_, '_>, id: TxnId, participants: NodeSet) {
         for node in participants.iter() {
             self.tell_now(ctx, node, Message::Decided { id, decision: Decision::Abort });
@@ -346,8 +344,8 @@ impl Server {
         }
     }
 
-    /// What the coordinator says to somebody in doubt. False if it does not know the transaction:
-    /// then it did not commit it.
+    /// Replies to an in-doubt participant. Returns false if the transaction is unknown, which means
+    /// that it was not committed.
     pub(crate) fn answer_as_coordinator(&mut self, ctx: Ctx<'_, '_>, from: NodeId, id: TxnId) -> bool {
         let Some(task) = self.tasks.get(&id) else { return false };
         match task.phase {
@@ -366,7 +364,7 @@ impl Server {
         true
     }
 
-    /// Asks again where answers are missing, or does without them.
+    /// Resends where responses are missing, or times out.
     pub(crate) fn hasten_tasks(&mut self, ctx: Ctx<'_, '_>) {
         let (now, patience, silence) = (self.now, self.settings.patience, self.settings.silence);
         let reach = self.reach.clone();

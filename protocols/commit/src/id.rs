@@ -6,21 +6,21 @@ use base::NodeId;
 use proto::DecodeError;
 use proto::codec::{Reader, put};
 
-/// Low bits of a sequence number that count the transactions of one life.
+/// The low bits of a sequence number, which count the transactions since the last boot.
 const COUNT_BITS: u32 = 40;
 
-/// One attempt to do a transaction. Never used twice: the sequence begins with the number of the
-/// coordinator's life, which is durable before the first transaction of that life.
+/// Identifies one attempt of a transaction. It is never reused: the sequence starts with the
+/// coordinator's boot count, which is durable before its first transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct TxnId {
     /// Its coordinator.
     pub node: NodeId,
-    /// Grows with every transaction of the coordinator, over all of its lives.
+    /// Increases with every transaction of the coordinator, across restarts.
     pub sequence: u64,
 }
 
 impl TxnId {
-    /// The sequence number before the first of a life.
+    /// The sequence number before the first one of a boot.
     pub(crate) fn first_of_life(life: u64) -> u64 {
         life << COUNT_BITS
     }
@@ -34,7 +34,7 @@ impl TxnId {
     }
 }
 
-/// `n2.3.17`: the 17th transaction of the third life of n2.
+/// `n2.3.17` is the 17th transaction after the third boot of n2.
 impl fmt::Display for TxnId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let count = self.sequence & ((1 << COUNT_BITS) - 1);
@@ -48,7 +48,7 @@ impl fmt::Display for TxnId {
 pub struct Age {
     /// The coordinator's logical clock (Lamport 1978).
     pub stamp: u64,
-    /// Tells apart what began at the same time.
+    /// Breaks ties between equal times.
     pub node: NodeId,
     /// Likewise.
     pub count: u64,
@@ -64,7 +64,7 @@ impl Age {
     }
 }
 
-/// What became of a transaction.
+/// The outcome of a transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Decision {
     /// It happened, at this logical time: not before any participant voted for it.

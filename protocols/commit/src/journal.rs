@@ -45,7 +45,7 @@ pub(crate) enum Record {
     Prepared { id: TxnId, work: Work, at: u64 },
     /// It knows that all voted yes.
     PreCommitted { id: TxnId, at: u64 },
-    /// It knows what became of the transaction.
+    /// The server knows the transaction's outcome.
     Decided { id: TxnId, decision: Decision },
     /// The coordinator has all votes. In two-phase commit that is the decision.
     Ready { id: TxnId, participants: NodeSet, at: u64 },
@@ -143,7 +143,7 @@ impl Record {
 }
 
 impl Server {
-    /// Writes something down. What is told afterwards waits for it.
+    /// Logs a record. Later messages wait until it is durable.
     pub(crate) fn append(&mut self, ctx: Ctx<'_, '_>, record: &Record) {
         self.journal.number += 1;
         self.journal.next_index += 1;
@@ -200,7 +200,7 @@ impl Server {
             self.life = Reader::new(bytes).number()?;
         }
         if disk.replaced {
-            // How many lives there were is forgotten: one so far from them is another's.
+            // The boot count is lost, so pick a random one far beyond any earlier value.
             self.life = 1 << 22 | ctx.rng.next_u64() >> 42;
         }
         if let Some(bytes) = disk.blobs.get(CHECKPOINT) {

@@ -56,7 +56,7 @@ impl LockTable {
         }
     }
 
-    /// Takes all its locks if nobody is in the way: who has one, or is older and waits for it.
+    /// Takes all its locks, unless one is held or an older transaction waits for one.
     pub(crate) fn take(&mut self, rank: Rank, keys: &Keys) -> bool {
         let free = |(key, writes): &(Key, bool)| {
             let stands = |claim: &LockRequest| claim.excludes(rank, *writes) && (claim.held || claim.rank < rank);
@@ -96,7 +96,7 @@ impl LockTable {
         waiting
     }
 
-    /// How many keys somebody has.
+    /// The number of locked keys.
     pub(crate) fn held(&self) -> usize {
         self.claims.values().filter(|claims| claims.iter().any(|claim| claim.held)).count()
     }

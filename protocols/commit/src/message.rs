@@ -11,7 +11,7 @@ use crate::step::{Step, Steps, Value};
 /// A message.
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub enum Message {
-    /// A client asks for a transaction.
+    /// A client requests a transaction.
     Request {
         /// Names the attempt; the reply carries it. Never used for two attempts.
         id: u64,
@@ -65,7 +65,7 @@ pub enum Message {
         /// The transaction.
         id: TxnId,
     },
-    /// Phase 2: "this became of it".
+    /// Phase 2: the decision.
     Decided {
         /// The transaction.
         id: TxnId,
@@ -77,18 +77,18 @@ pub enum Message {
         /// The transaction.
         id: TxnId,
     },
-    /// "What became of it?"
+    /// Asks for the decision.
     Inquire {
         /// The transaction.
         id: TxnId,
     },
-    /// The coordinator lives, and does not know yet; or a participant does, and waits for locks.
+    /// The coordinator is up and has not decided yet, or a participant is up and waits for locks.
     Wait {
         /// The transaction.
         id: TxnId,
     },
-    /// Three-phase commit: a participant that takes the coordinator for dead asks how far the
-    /// others are.
+    /// Three-phase commit: a participant that considers the coordinator dead collects the others'
+    /// states.
     Collect {
         /// The transaction.
         id: TxnId,
@@ -111,7 +111,7 @@ pub enum Message {
     Promise {
         /// The transaction.
         id: TxnId,
-        /// The ballot that was asked for.
+        /// The requested ballot.
         ballot: Ballot,
         /// What was accepted last, and at which ballot.
         accepted: Option<(Ballot, Decision)>,
@@ -143,15 +143,14 @@ pub enum Message {
     },
 }
 
-/// One attempt to have a decision accepted. The coordinator has the lowest ballot, which is nobody
-/// else's.
+/// One attempt to have a decision accepted. The lowest ballot belongs to the coordinator.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Ballot {
     /// 0 for the coordinator.
     pub round: u64,
     /// Whose it is.
     pub node: NodeId,
-    /// In which of its lives.
+    /// That server's boot count.
     pub life: u64,
 }
 
@@ -160,7 +159,7 @@ pub struct Ballot {
 pub struct Work {
     /// Who is served first where transactions conflict.
     pub age: Age,
-    /// All earlier transactions of the coordinator are over, and nobody needs to remember them.
+    /// All earlier transactions of the coordinator have finished, and can be forgotten.
     pub oldest: u64,
     /// All who take part.
     pub participants: NodeSet,
@@ -175,16 +174,16 @@ pub enum Answer {
     Done(Arc<[(u16, Value)]>),
     /// A compare-and-set found another value, or an account holds too little: nothing happened.
     Precondition,
-    /// Nothing happened: somebody who takes part did not answer, or not in time.
+    /// Nothing happened, because a participant did not respond in time.
     Unavailable,
     /// It may have happened, or may yet.
     Unknown,
-    /// Nothing happened: too much is under way.
+    /// Nothing happened, because too many transactions are in flight.
     Overloaded,
 }
 
 impl Work {
-    /// Whether nobody else takes part: then there is nothing to agree on.
+    /// Whether there is no other participant, and so nothing to agree on.
     pub(crate) fn is_alone(&self) -> bool {
         self.participants.count() == 1
     }

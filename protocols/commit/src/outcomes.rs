@@ -9,10 +9,10 @@ use crate::id::{Decision, TxnId};
 
 /// The outcomes of the transactions that have finished at this participant.
 ///
-/// A message may come late or twice, and what is over must not begin again: so they are remembered
-/// until their coordinator says that all before a certain one are over everywhere. Of those, a
-/// participant that is still in doubt knows by that alone that it was aborted: had it been
-/// committed, the coordinator would wait for this very participant.
+/// A late or duplicate message must not restart a finished transaction. Outcomes are therefore kept
+/// until the coordinator reports that all transactions before some id have finished everywhere. A
+/// participant that is still in doubt about one of those knows that it aborted, because the
+/// coordinator would otherwise still be waiting for its acknowledgement.
 #[derive(Clone, Debug, Default, Hash)]
 pub(crate) struct TxnOutcomes {
     pub(crate) known: BTreeMap<TxnId, Decision>,

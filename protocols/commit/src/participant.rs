@@ -29,8 +29,8 @@ pub(crate) struct ParticipantTxn {
     pub(crate) effect: TxnEffect,
     /// The logical time of the vote.
     pub(crate) at: u64,
-    /// When the server last heard from somebody who sees to it. Since then it is blocked, if it is
-    /// in doubt.
+    /// When the server last heard from a node that is driving the transaction. If it is in doubt,
+    /// it has been blocked since then.
     pub(crate) heard: Time,
     /// The server was down in between.
     pub(crate) recovered: bool,
@@ -196,7 +196,7 @@ impl Server {
         }
     }
 
-    /// Asks what became of transactions in doubt, and does without the coordinator when that has
+    /// Asks for the outcomes of in-doubt transactions, and proceeds without a coordinator that has
     /// been silent for too long.
     pub(crate) fn resolve_doubts(&mut self, ctx: Ctx<'_, '_>) {
         self.hasten_terminations(ctx);
@@ -242,8 +242,8 @@ impl Server {
         self.tell(ctx, id.node, Message::No { id, precondition });
     }
 
-    /// Cooperative termination: another participant may know, or may not have voted. If all are in
-    /// doubt, two-phase commit has to wait.
+    /// Cooperative termination: another participant may know the outcome, or may not have voted. If
+    /// all are in doubt, two-phase commit blocks.
     fn do_without_coordinator(&mut self, ctx: Ctx<'_, '_>, id: TxnId) {
         let Some(part) = self.parts.get(&id) else { return };
         let others = part.work.participants.without([self.me, id.node].into_iter().collect());
@@ -257,7 +257,7 @@ impl Server {
         }
     }
 
-    /// Somebody is in doubt: its coordinator is asked, or another participant.
+    /// Handles an in-doubt participant's inquiry, as coordinator or as another participant.
     pub(crate) fn on_inquire(&mut self, ctx: Ctx<'_, '_>, from: NodeId, id: TxnId) {
         if id.node == self.me && self.answer_as_coordinator(ctx, from, id) {
             return;
@@ -277,8 +277,8 @@ impl Server {
         self.tell(ctx, from, Message::Decided { id, decision });
     }
 
-    /// The coordinator lives; or a participant that still waits for locks, which the coordinator
-    /// need only know to live.
+    /// The coordinator is up, or a participant that still waits for locks is, which is all that the
+    /// coordinator needs to know.
     pub(crate) fn on_wait(&mut self, id: TxnId) {
         self.terminations.remove(&id);
         if let Some(part) = self.parts.get_mut(&id) {

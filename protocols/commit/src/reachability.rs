@@ -6,10 +6,10 @@ use std::time::Duration;
 
 use base::{NodeId, Time};
 
-/// Servers that were asked for a vote, and from which nothing has come since.
+/// The servers that have sent nothing since they were asked for a vote.
 #[derive(Clone, Debug, Default, Hash)]
 pub(crate) struct Reachability {
-    /// Since when, and when they were last asked.
+    /// When each was first and last asked.
     unanswered: BTreeMap<NodeId, (Time, Time)>,
 }
 

@@ -32,7 +32,7 @@ pub(crate) struct Instance {
 #[derive(Clone, Debug, Hash)]
 pub(crate) struct RecoveryRound {
     ballot: Ballot,
-    /// The highest ballot that was promised to somebody else.
+    /// The highest ballot that was promised to another server.
     rival: u64,
     /// When it has come to nothing.
     until: Time,
@@ -58,7 +58,7 @@ impl Server {
         id
     }
 
-    /// Begins a round, unless one is under way.
+    /// Starts a round, unless one is in progress.
     pub(crate) fn take_over(&mut self, ctx: Ctx<'_, '_>, id: TxnId) {
         let before =
             self.rounds.get(&id).map_or((0, Time::ZERO), |round| (round.rival.max(round.ballot.round), round.until));
@@ -79,7 +79,7 @@ impl Server {
         };
         self.rounds.insert(id, round);
         for acceptor in self.settings.acceptors(id).iter() {
-            // The ballot must be no other life's, so it waits for the disk.
+            // The ballot must not be reused after a restart, so it waits for the disk.
             self.tell(ctx, acceptor, Message::Recover { id, ballot });
         }
     }

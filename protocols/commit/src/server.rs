@@ -27,7 +27,7 @@ use crate::settings::Settings;
 use crate::store::Store;
 use crate::termination::Termination;
 
-/// Set while something is under way: the moment to ask again, or to do without an answer.
+/// Set while there is pending work. It triggers resends and timeouts.
 pub(crate) const TICK: TimerId = TimerId(0);
 
 /// What a step may use.
@@ -40,7 +40,7 @@ pub struct Server {
     pub(crate) settings: Settings,
     /// How often the server has come up. Part of the ids of its transactions.
     pub(crate) life: u64,
-    /// `life` is durable: ids of it can be used.
+    /// The boot count is durable, so ids can be issued.
     pub(crate) serving: bool,
     /// A logical clock (Lamport 1978): not behind any time that this server has heard of.
     pub(crate) clock: u64,
@@ -87,15 +87,15 @@ pub(crate) struct TxnCounters {
     /// Transactions of its clients.
     pub(crate) committed: u64,
     pub(crate) aborted: u64,
-    /// The longest time that a transaction was in doubt here and its coordinator silent.
+    /// The longest time that a transaction was in doubt here while its coordinator was silent.
     pub(crate) blocked: Duration,
 }
 
 /// What a step did that atomic commitment is about.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Event {
-    /// The server votes yes. Nobody hears of it before it is durable, and it may vote anew if a
-    /// crash undoes that.
+    /// The server votes yes. The vote is sent only once it is durable, and a crash before that
+    /// allows a new vote.
     Voted {
         /// On this.
         id: TxnId,
@@ -245,7 +245,7 @@ impl Server {
         &self.events
     }
 
-    /// Whether a message speaks of servers that there are. Others are not told anything.
+    /// Whether a message names only existing servers. Other messages are ignored.
     fn is_sane(&self, message: &Message) -> bool {
         let all = NodeSet::first(self.settings.nodes);
         let knows_participants =
@@ -282,8 +282,7 @@ impl Server {
         }
     }
 
-    /// What became of a transaction: news for its coordinator, if that is this server and somebody
-    /// else decided, and for the participant.
+    /// Handles a decision as participant, and as coordinator if another server made it.
     fn on_decided(&mut self, ctx: Ctx<'_, '_>, id: TxnId, decision: Decision) {
         if id.node == self.me {
             self.learn(ctx, id, decision);
@@ -294,7 +293,7 @@ impl Server {
     fn on_durable(&mut self, ctx: Ctx<'_, '_>, barrier: Barrier) {
         self.durable = self.durable.max(barrier);
         self.journal.on_durable(ctx, barrier);
-        // The first write of a life is its number.
+        // The first write after a boot is the boot count.
         self.serving = true;
     }
 
@@ -342,8 +341,7 @@ impl Server {
         }
     }
 
-    /// Says something that promises nothing: a question, or that a transaction is aborted, which is
-    /// presumed of all that nobody knows.
+    /// Sends a message that promises nothing: a question, or an abort, which is presumed anyway.
     pub(crate) fn tell_now(&mut self, ctx: Ctx<'_, '_>, to: NodeId, message: Message) {
         if to == self.me {
             self.own_now.push_back(message);
@@ -352,13 +350,13 @@ impl Server {
         }
     }
 
-    /// Tells the oracles, at once.
+    /// Reports an event to the oracles immediately.
     pub(crate) fn note(&mut self, event: Event) {
         self.events.push(event);
     }
 
-    /// Tells the oracles when what was written so far is durable: what a crash undoes has not
-    /// happened.
+    /// Reports an event to the oracles once all writes so far are durable. An event that a crash
+    /// undoes does not count.
     pub(crate) fn note_durable(&mut self, ctx: Ctx<'_, '_>, event: Event) {
         self.unsure.push_back((ctx.out.barrier(), event));
     }

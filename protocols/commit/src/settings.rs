@@ -29,13 +29,13 @@ pub struct Settings {
     pub coordinators: usize,
     /// How many nodes keep each key. A write goes to all of them, a read to one.
     pub copies: usize,
-    /// After how long something that was not answered is asked again.
+    /// How long to wait before resending an unanswered message.
     pub repeat: Duration,
     /// Who has said nothing for so long is taken for dead.
     pub silence: Duration,
-    /// How long a coordinator waits for votes, and a client looks for a server that can do it.
+    /// The timeout of a coordinator that waits for votes, and of a client that looks for a server.
     pub patience: Duration,
-    /// After so many records of the log a checkpoint is written.
+    /// The number of log records between checkpoints.
     pub checkpoint: u64,
     /// The bug planted in this cluster, if any.
     pub bug: Option<PlantedBug>,

@@ -44,7 +44,7 @@ pub struct Value {
 /// What is done to a key.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum KeyOperation {
-    /// Tells its value.
+    /// Returns its value.
     Read,
     /// Sets it.
     Write(Value),
@@ -75,7 +75,7 @@ impl Key {
         (0..copies).map(|next| NodeId(((home.index() + next) % nodes) as u16)).collect()
     }
 
-    /// Where it lives.
+    /// The node that stores it.
     pub(crate) fn home(&self, nodes: usize) -> NodeId {
         let cell = match &self.cell {
             Datum::Nil => 0,

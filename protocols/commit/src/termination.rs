@@ -23,11 +23,12 @@ use crate::server::{Ctx, Server};
 /// A decision that this participant brings about.
 #[derive(Clone, Debug, Hash)]
 pub(crate) struct Termination {
-    /// When it began to ask, or to tell that all voted yes.
+    /// When it began to collect states, or to send pre-commits.
     since: Time,
     /// By participant, when it will have been committed, if it knows that all voted yes.
     stages: BTreeMap<NodeId, Option<u64>>,
-    /// Who has to hear that all voted yes before it can be committed. `None` while it asks.
+    /// The participants that must acknowledge the pre-commit before the commit. It is `None` while
+    /// states are collected.
     uninformed: Option<NodeSet>,
 }
 
@@ -45,7 +46,7 @@ impl Server {
         others.iter().for_each(|other| self.tell_now(ctx, other, Message::Collect { id }));
     }
 
-    /// Another participant takes the coordinator for dead, and asks how far this one is.
+    /// Another participant considers the coordinator dead, and asks for this one's state.
     pub(crate) fn on_collect(&mut self, ctx: Ctx<'_, '_>, from: NodeId, id: TxnId) {
         let is_alive = id.node == self.me && self.tasks.contains_key(&id);
         let pre_committed = match self.parts.get_mut(&id).filter(|_| !is_alive) {
@@ -71,7 +72,7 @@ impl Server {
         termination.stages.len() + 1 >= part.work.participants.count()
     }
 
-    /// Whoever is going to answer has.
+    /// Decides how to proceed once no more responses are expected.
     fn conclude(&mut self, ctx: Ctx<'_, '_>, id: TxnId) {
         let (Some(part), Some(termination)) = (self.parts.get(&id), self.terminations.get(&id)) else { return };
         if part.recovered && !self.has_all_stages(id) {
@@ -98,7 +99,7 @@ impl Server {
         uninformed.iter().for_each(|node| self.tell(ctx, node, Message::PreCommit { id, at }));
     }
 
-    /// All voted yes: a participant that knows it commits, whoever dies.
+    /// All voted yes. A participant that knows this commits, whichever servers crash.
     pub(crate) fn on_pre_commit(&mut self, ctx: Ctx<'_, '_>, from: NodeId, id: TxnId, at: u64) {
         let Some(part) = self.parts.get_mut(&id) else {
             if let Some(decision) = self.fates.get(id) {
@@ -147,14 +148,14 @@ impl Server {
         }
     }
 
-    /// Decides, and tells everybody.
+    /// Decides, and broadcasts the decision.
     fn spread(&mut self, ctx: Ctx<'_, '_>, id: TxnId, decision: Decision) {
         ctx.out.label(format!("{} decides {id} without its coordinator: {decision}", self.me));
         self.publish(ctx, id, decision);
     }
 
-    /// A decision that is not the coordinator's: for this server, all who take part, and the
-    /// coordinator if it lives.
+    /// Announces a decision that the coordinator did not make, to this server, all participants and
+    /// the coordinator.
     pub(crate) fn publish(&mut self, ctx: Ctx<'_, '_>, id: TxnId, decision: Decision) {
         let mut all = self.participants_of(id);
         all.insert(id.node);

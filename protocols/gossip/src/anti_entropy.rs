@@ -58,14 +58,14 @@ impl Server {
         let mut knows_more = all.len() != self.settings.nodes;
         for (node, said) in NodeId::all(all.len().min(self.settings.nodes)).zip(all) {
             let known = self.view.get(node);
-            // Who has only just been heard of tells of itself.
+            // A member that was only just discovered reports its own status.
             if *said > known && self.learn(ctx, node, *said) && known != MemberStatus::UNKNOWN {
                 self.tell_of(ctx, node);
             }
             knows_more |= self.view.get(node) != *said;
         }
         if !self.news.is_empty() {
-            // There may be somebody to tell them to now.
+            // There may now be a member to send them to.
             self.gossip_on(ctx);
         }
         if asks && knows_more {

@@ -24,7 +24,7 @@ const MIN_BACKOFF: Duration = Duration::from_millis(5);
 /// The longest delay between retries.
 const MAX_BACKOFF: Duration = Duration::from_millis(80);
 
-/// A client of a cluster. Any number of operations can be under way.
+/// A client of a cluster. Any number of operations can be in flight.
 #[derive(Clone, Debug)]
 pub struct Client {
     settings: Settings,
@@ -39,9 +39,9 @@ struct PendingOperation {
     ask: ClientRequest,
     target: Target,
     invoked: Time,
-    /// The attempt under way; `None` while pausing.
+    /// The current attempt, or `None` during backoff.
     attempt: Option<u64>,
-    /// Whom the present or next attempt asks.
+    /// The target of the current or next attempt.
     node: NodeId,
     hops: u32,
 }
@@ -75,7 +75,7 @@ impl Actor for Client {
 }
 
 impl Client {
-    /// A client that has asked nothing yet.
+    /// A new, idle client.
     pub(crate) fn new(settings: Settings, ctx: Ctx<'_, '_>) -> Self {
         Client { settings, attempts: ctx.rng.next_u64() >> 16, pending: BTreeMap::new() }
     }
@@ -83,7 +83,7 @@ impl Client {
     fn on_invoke(&mut self, ctx: Ctx<'_, '_>, token: Token, invocation: &Invocation, target: Target) {
         let nodes = self.settings.nodes;
         let node = match target {
-            // Nobody leads.
+            // There is no leader.
             Target::Leader => NodeId(ctx.rng.below(nodes as u64) as u16),
             Target::Node(node) | Target::Only(node) => node,
         };
@@ -117,8 +117,8 @@ impl Client {
         }
     }
 
-    /// The attempt came to nothing: asks the next member after a pause, unless the operation must
-    /// not go on.
+    /// The attempt had no effect. Retries at the next member after a backoff, unless the operation
+    /// must end.
     fn go_elsewhere(&mut self, ctx: Ctx<'_, '_>, token: Token, why: ErrorKind) {
         let Some(pending) = self.pending.get_mut(&token) else { return };
         let pause = (MIN_BACKOFF * 2u32.saturating_pow(pending.hops.min(10))).min(MAX_BACKOFF);

@@ -28,7 +28,8 @@ const MIN_TIMER: Duration = Duration::from_millis(1);
 /// What it takes to probe others.
 #[derive(Clone, Debug)]
 pub(crate) struct Detector {
-    /// Names probes. Starts at random, so that answers to an earlier life mean nothing.
+    /// Numbers the probes. It starts at a random value, so that replies to probes from before a
+    /// restart are ignored.
     number: u64,
     probe: Option<Probe>,
     round: NodePermutation,
@@ -38,13 +39,13 @@ pub(crate) struct Detector {
     relayed: VecDeque<IndirectProbe>,
 }
 
-/// A probe under way.
+/// A pending probe.
 #[derive(Clone, Copy, Debug)]
 struct Probe {
     node: NodeId,
     number: u64,
     is_answered: bool,
-    /// When others were asked, and how many of how many.
+    /// When indirect probes were requested, from how many members, and of how many candidates.
     asked: Option<(Time, usize, usize)>,
     /// How many of them said that they could not reach it either.
     nacks: usize,
@@ -64,9 +65,9 @@ pub(crate) struct Suspicion {
     since: Time,
     /// Who found that, each for itself.
     pub accusers: Vec<NodeId>,
-    /// Whether this member is one of them, in this life.
+    /// Whether this member has been an accuser since its last boot.
     pub is_own: bool,
-    /// Whether this member has told the suspect.
+    /// Whether this member has notified the suspect.
     pub is_told: bool,
 }
 
@@ -98,7 +99,7 @@ impl Detector {
 
 /// Probes.
 impl Server {
-    /// A period is over: judges its probe and begins the next.
+    /// Evaluates the finished period's probe, and starts the next.
     pub(crate) fn on_period(&mut self, ctx: Ctx<'_, '_>) {
         let unanswered = |probe: &Probe| !probe.is_answered && self.view.get(probe.node).is_member();
         if let Some(probe) = self.detector.probe.filter(unanswered) {
@@ -121,7 +122,7 @@ impl Server {
         ctx.out.set_timer(ANSWER, self.settings.timeout * self.patience());
     }
 
-    /// No answer came in time: others are asked to try, once.
+    /// The direct probe timed out. Requests indirect probes, once.
     pub(crate) fn probe_indirectly(&mut self, ctx: Ctx<'_, '_>) {
         let Some(probe) = self.detector.probe.filter(|probe| !probe.is_answered && probe.asked.is_none()) else {
             return;
@@ -138,8 +139,8 @@ impl Server {
         }
     }
 
-    /// A member that was itself held up (a pause, a slow disk) asks others late. They get their
-    /// time all the same.
+    /// A member that was itself delayed (a pause, a slow disk) requests indirect probes late. They
+    /// still get their full timeout.
     fn wait_for_others(&mut self, ctx: Ctx<'_, '_>) -> bool {
         let Some((at, 1.., _)) = self.detector.probe.and_then(|probe| probe.asked) else { return false };
         let left = (at + self.settings.timeout * self.patience()).since(ctx.now.monotonic);
@@ -201,7 +202,7 @@ impl Server {
         }
     }
 
-    /// Soon enough for the other to hear it within its own patience.
+    /// Early enough to reach the requester before its own timeout.
     fn nack_after(&self) -> Duration {
         self.settings.timeout * 4 / 5
     }

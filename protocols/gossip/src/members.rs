@@ -96,7 +96,7 @@ impl Server {
         }
     }
 
-    /// There is something to tell of a member.
+    /// Queues an update about a member for dissemination.
     pub(crate) fn tell_of(&mut self, ctx: Ctx<'_, '_>, node: NodeId) {
         self.news.add(node, self.settings.times(self.view.members()));
         self.gossip_on(ctx);

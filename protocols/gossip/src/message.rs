@@ -56,7 +56,7 @@ pub enum Reply {
 /// What participants say to each other. News of members go with whatever is said.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Message {
-    /// A client asks.
+    /// A client's request.
     Request {
         /// Names the attempt; the reply carries it. Never used for two attempts.
         id: u64,

@@ -76,10 +76,10 @@ fn join(event: &Event) -> Result<(), String> {
     }
 }
 
-/// An incarnation is a member's own: nobody has heard of one that it did not live in. So no view
-/// holds a member that never started, and none comes back with an incarnation that others find old.
+/// Only a member raises its own incarnation, so no other member knows one that it never had. Hence
+/// no view contains a member that never started, and none returns with an outdated incarnation.
 ///
-/// For each node, the incarnation it lives in, and the highest that another knows.
+/// For each node, its own incarnation and the highest that another member knows.
 #[derive(Clone)]
 struct OwnIncarnation(Vec<(u32, u32)>);
 
@@ -113,7 +113,7 @@ impl Oracle<Server> for OwnIncarnation {
 #[derive(Clone)]
 struct Agreement {
     span: Duration,
-    /// What the first member that was looked at has, and when.
+    /// The digests of the first member that was checked, and when.
     first: Option<(Time, NodeId, [u64; 2])>,
 }
 

@@ -23,8 +23,8 @@ impl ReferenceProtocol for Gossip {
         Settings::parse(parameters, nodes).map(Self::new)
     }
 
-    /// Each way to spread rumours, told so seldom that some are missed; suspicions that end soon;
-    /// checkpoints all the time.
+    /// Varies the dissemination mode, with so few retransmissions that some rumours are missed,
+    /// short suspicions, and frequent checkpoints.
     fn knobs(rng: &mut Rng, _nodes: usize) -> Parameters {
         let spread = ["push", "pull", "push-pull"][rng.below(3) as usize];
         let interest = ["0.1", "0.5", "2"][rng.below(3) as usize];

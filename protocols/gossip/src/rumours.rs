@@ -6,13 +6,13 @@ use std::ops::Bound::{Excluded, Unbounded};
 
 /// Rumours, and how many more times each will be sent.
 ///
-/// A member that has told a rumour λ·ln n times loses interest: then, with high probability,
-/// everybody knows (SWIM; "Epidemic algorithms for replicated database maintenance", Demers et al.,
-/// PODC 1987, calls them hot until then). Whom it missed, anti-entropy reaches.
+/// A member stops spreading a rumour after λ·ln n transmissions. With high probability all members
+/// then know it (SWIM; Demers et al., "Epidemic algorithms for replicated database maintenance",
+/// PODC 1987, call it hot until then). Anti-entropy reaches the rest.
 #[derive(Clone, Debug)]
 pub(crate) struct RumourQueue<T> {
     left: BTreeMap<T, u32>,
-    /// The last that was told: the next comes after it, so that all have their turn.
+    /// The last rumour sent. The next one follows it, so that all get their turn.
     last: Option<T>,
 }
 
@@ -21,7 +21,7 @@ impl<T: Copy + Ord> RumourQueue<T> {
         RumourQueue { left: BTreeMap::new(), last: None }
     }
 
-    /// Something new: to be told so many times.
+    /// Adds a rumour, to be sent `times` times.
     pub(crate) fn add(&mut self, rumour: T, times: u32) {
         self.left.insert(rumour, times);
     }
@@ -30,7 +30,7 @@ impl<T: Copy + Ord> RumourQueue<T> {
         self.left.is_empty()
     }
 
-    /// Some of them, to be told once now.
+    /// Up to `most` rumours to send now.
     pub(crate) fn take(&mut self, most: usize) -> Vec<T> {
         if self.left.is_empty() {
             return Vec::new();

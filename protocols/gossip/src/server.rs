@@ -54,23 +54,23 @@ pub enum Event {
         before: ItemValue,
         /// The other's.
         said: ItemValue,
-        /// What came of it.
+        /// The resulting value.
         after: ItemValue,
     },
     /// A probe has failed.
     Accused {
         /// Who did not answer.
         node: NodeId,
-        /// How many others were asked to help.
+        /// How many members were asked to probe indirectly.
         asked: usize,
         /// How many could have been.
         others: usize,
     },
-    /// A suspect is held for dead by somebody who has accused it.
+    /// An accuser declares a suspect dead.
     Buried {
         /// Who.
         node: NodeId,
-        /// Whether the accuser had told it.
+        /// Whether the accuser had notified it.
         was_told: bool,
     },
 }
@@ -81,14 +81,14 @@ pub struct Server {
     pub(crate) me: NodeId,
     pub(crate) settings: Settings,
     pub(crate) view: View,
-    /// When this is durable, others may hear of the own incarnation: one that a crash took back
-    /// would come again, as another life's.
+    /// The member's incarnation may be announced once this barrier is durable. Otherwise a crash
+    /// could cause it to be reused.
     pub(crate) known_from: Barrier,
     pub(crate) detector: Detector,
     /// Invariant: those that the view holds for suspect.
     pub(crate) suspects: BTreeMap<NodeId, Suspicion>,
     pub(crate) store: Store,
-    /// Of whom there is something to tell.
+    /// The members about which there are updates to spread.
     pub(crate) news: RumourQueue<NodeId>,
     /// Which items have changed.
     pub(crate) rumours: RumourQueue<ItemId>,

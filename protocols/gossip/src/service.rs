@@ -79,7 +79,7 @@ fn element_id(key: u32, element: i64) -> ItemId {
     ItemId { object: Object::Set, key, part: element as u64 }
 }
 
-/// What an operation asks of a member; `None` if members know no such thing.
+/// The request for an invocation, or `None` if members do not support it.
 pub(crate) fn ask_for(invocation: &Invocation) -> Option<ClientRequest> {
     let key = invocation.request.key;
     let value = invocation.value().integer();

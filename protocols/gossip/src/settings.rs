@@ -10,11 +10,11 @@ use crate::bugs::PlantedBug;
 /// Who says what is new: in each round a member turns to others at random.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Spread {
-    /// Whoever has news tells them.
+    /// Members with updates send them.
     Push,
-    /// Everybody asks for news.
+    /// All members request updates.
     Pull,
-    /// Everybody tells and asks.
+    /// All members send and request updates.
     PushPull,
 }
 
@@ -42,9 +42,9 @@ pub struct Settings {
     pub joined: bool,
     /// How often a member probes another.
     pub period: Duration,
-    /// How long the answer to a probe may take before others are asked to try.
+    /// The timeout of a direct probe, after which indirect probes are requested.
     pub timeout: Duration,
-    /// How many others are asked.
+    /// How many members are asked to probe indirectly.
     pub relays: usize,
     /// How many periods a suspect has to object, for each factor of ten in the number of members.
     pub suspicion: u32,
@@ -54,15 +54,15 @@ pub struct Settings {
     pub round: Duration,
     /// How many others a member turns to in a round.
     pub fanout: usize,
-    /// Who tells whom.
+    /// The dissemination mode.
     pub spread: Spread,
-    /// A rumour is told so many times ln n times by each member.
+    /// Each member sends a rumour this number times ln n times.
     pub interest: f64,
     /// How often a member compares all that it knows with another.
     pub repair: Duration,
-    /// After so many records of the log a checkpoint is written.
+    /// The number of log records between checkpoints.
     pub checkpoint: u64,
-    /// How long a client looks for a server that answers.
+    /// How long a client looks for a server that responds.
     pub patience: Duration,
     /// The bug planted in this cluster, if any.
     pub bug: Option<PlantedBug>,
@@ -70,7 +70,7 @@ pub struct Settings {
 
 /// How many independent accusers make a suspicion as short as it can be.
 pub(crate) const ACCUSERS: usize = 3;
-/// How many times as long a suspicion lasts if nobody else shares it.
+/// How much longer a suspicion lasts if it has only one accuser.
 pub(crate) const LONE_ACCUSER_FACTOR: u32 = 6;
 
 impl Settings {
@@ -112,12 +112,12 @@ impl Settings {
         self.bug == Some(bug)
     }
 
-    /// How often a member tells a rumour, in a cluster of so many.
+    /// How often a member sends a rumour in a cluster of this size.
     pub fn times(&self, members: usize) -> u32 {
         (self.interest * (members as f64 + 1.0).ln()).ceil().max(1.0) as u32
     }
 
-    /// How long a suspect has to object at least, in a cluster of so many, and at most.
+    /// The minimum and maximum time that a suspect has to refute, in a cluster of this size.
     pub fn suspicion_of(&self, members: usize) -> (Duration, Duration) {
         let least = self.period.mul_f64(f64::from(self.suspicion) * (members as f64).log10().max(1.0));
         (least, if self.lifeguard { least * LONE_ACCUSER_FACTOR } else { least })

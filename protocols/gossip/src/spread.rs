@@ -12,7 +12,7 @@ use crate::store::{Item, ItemId};
 const MAX_ITEMS_PER_MESSAGE: usize = 64;
 
 impl Server {
-    /// There is something to tell, or to ask for: a round is to come.
+    /// Schedules a gossip round, because there is something to push or pull.
     pub(crate) fn gossip_on(&mut self, ctx: Ctx<'_, '_>) {
         if !std::mem::replace(&mut self.is_gossiping, true) {
             ctx.out.set_timer(ROUND, self.settings.round);
@@ -32,13 +32,13 @@ impl Server {
             }
         }
         let has_more = !self.news.is_empty() || spread.pushes() && !self.rumours.is_empty();
-        // Who knows nobody keeps it for the first that it meets.
+        // A member that knows no others keeps it for the first one it meets.
         if spread.pulls() || has_more && !others.is_empty() {
             self.gossip_on(ctx);
         }
     }
 
-    /// Somebody asked.
+    /// Responds to a pull.
     pub(crate) fn push_updates(&mut self, ctx: Ctx<'_, '_>, to: NodeId) {
         let (news, items) = (self.news_for(to), self.new_items());
         if !news.is_empty() || !items.is_empty() {
@@ -46,7 +46,7 @@ impl Server {
         }
     }
 
-    /// There is a new value to tell.
+    /// Queues a new value for dissemination.
     pub(crate) fn spread(&mut self, ctx: Ctx<'_, '_>, id: ItemId) {
         self.rumours.add(id, self.settings.times(self.view.members()));
         self.gossip_on(ctx);

@@ -18,7 +18,7 @@ pub enum Condition {
     Dead,
 }
 
-/// Condition and incarnation of a member. The default is that of a member nobody has heard of.
+/// The condition and incarnation of a member. The default means that the member is unknown.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct MemberStatus(u32);
 
@@ -26,7 +26,7 @@ pub struct MemberStatus(u32);
 const CONDITION_BITS: u32 = 2;
 
 impl MemberStatus {
-    /// Of a member that nobody has heard of: anything overrides it.
+    /// The status of an unknown member. Any other status overrides it.
     pub const UNKNOWN: MemberStatus = MemberStatus(0);
 
     /// Of a member in this incarnation, which counts from 1.
@@ -34,12 +34,12 @@ impl MemberStatus {
         MemberStatus(incarnation.clamp(1, u32::MAX >> CONDITION_BITS) << CONDITION_BITS | condition as u32)
     }
 
-    /// How often the member has started or objected; 0 if nobody has heard of it.
+    /// How often the member has started or refuted a suspicion, or 0 if it is unknown.
     pub fn incarnation(self) -> u32 {
         self.0 >> CONDITION_BITS
     }
 
-    /// `None` if nobody has heard of it.
+    /// `None` if the member is unknown.
     pub fn condition(self) -> Option<Condition> {
         match (self.incarnation(), self.0 & ((1 << CONDITION_BITS) - 1)) {
             (0, _) => None,

@@ -64,8 +64,8 @@ const FIRST_LEAF: u32 = FAN_OUT * FAN_OUT * FAN_OUT;
 /// The items, and a Merkle tree over them, by which two replicas find out where they differ without
 /// telling each other all.
 ///
-/// The digest of a branch is the sum of the hashes of all items below it, so a change costs one
-/// addition a level. Whoever wants to fool it can; nobody here does.
+/// A branch's digest is the sum of the hashes of all items below it, so an update costs one
+/// addition per level. It does not resist an adversary.
 #[derive(Clone, Debug, Default)]
 pub struct Store {
     items: BTreeMap<ItemId, ItemValue>,

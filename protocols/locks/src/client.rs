@@ -50,7 +50,7 @@ pub struct Client {
     errands: BTreeMap<Token, CommandPurpose>,
     /// Errands so far.
     sent: u32,
-    /// The sign of life under way, and since when.
+    /// The pending KeepAlive, and when it was sent.
     beat: Option<(Token, Time)>,
     is_beating: bool,
 }
@@ -60,7 +60,7 @@ pub struct Client {
 enum CommandPurpose {
     /// For what this process does.
     Of(String),
-    /// For somebody who reads without a lock.
+    /// For a process that reads without a lock.
     Reader(Token),
     /// To keep these sessions alive.
     KeepAlive(Vec<u64>),
@@ -119,8 +119,8 @@ impl Client {
         Client { settings, raft, listener, holders, errands, sent: 0, beat: None, is_beating: false }
     }
 
-    /// A process asks for something. Who it is stands in what it asks: its name, or the token that
-    /// it was given.
+    /// Handles a process's operation. The invocation identifies the process, by its name or by its
+    /// fencing token.
     fn on_ask(&mut self, ctx: Ctx, token: Token, asked: &Invocation) {
         let (key, value) = (asked.request.key, asked.value());
         let sequencer = |value: &Datum| value.integer().and_then(|token| u64::try_from(token).ok());
@@ -148,7 +148,7 @@ impl Client {
             },
             _ => return ctx.out.complete(token, Completion::fail(ErrorKind::Malformed)),
         };
-        // Who does not hold the lock has lost it, and was not told so far.
+        // A process that does not hold the lock has lost it without being told.
         let Some(name) = name else { return ctx.out.complete(token, Completion::fail(ErrorKind::Precondition)) };
         let session = ctx.rng.next_u64();
         let holder = self.holders.entry(name.clone()).or_insert_with(|| Holder::new(session));
@@ -190,8 +190,8 @@ impl Client {
         }
     }
 
-    /// The runtime gave up on an operation. Its process does not know what came of it, and goes on
-    /// as another: nobody keeps its session alive.
+    /// The runtime abandoned an operation. Its process continues under a new id, and its session is
+    /// no longer kept alive.
     fn forget(&mut self, ctx: Ctx, token: Token) -> bool {
         let has = |holder: &Holder| holder.doing.as_ref().is_some_and(|doing| doing.token == token);
         if let Some(name) = self.holders.iter().find(|(_, holder)| has(holder)).map(|(name, _)| name.clone()) {
@@ -211,8 +211,7 @@ impl Client {
         self.raft.step(ctx, Input::Abandon(errand));
     }
 
-    /// Time for a sign of life, for whoever stood still to wake up, and for whoever waited too long
-    /// to give up.
+    /// Sends a KeepAlive, wakes paused processes, and times out those that waited too long.
     fn on_beat(&mut self, ctx: Ctx) {
         let now = ctx.now.monotonic;
         self.is_beating = !self.holders.is_empty();
@@ -247,8 +246,8 @@ impl Client {
         }
     }
 
-    /// A server tells which sessions live. They do for a lease from when they were last said to,
-    /// which was after the client had asked.
+    /// A server confirms which sessions are alive. Each lasts one lease from its renewal, which was
+    /// after the client sent the KeepAlive.
     fn on_alive(&mut self, ctx: Ctx, errand: Token, asked: &[u64], reply: Result<Reply, Completion>) {
         let Some((_, since)) = self.beat.take_if(|(beat, _)| *beat == errand) else { return };
         let Ok(Reply::Alive(alive, locks)) = reply else { return };
@@ -292,7 +291,7 @@ impl Client {
     }
 }
 
-/// What came of a read.
+/// The completion of a read.
 fn read(reply: Result<Reply, Completion>) -> Answer {
     match reply {
         Ok(Reply::Content(content)) => Completion::ok(number(&content)).into(),

@@ -11,7 +11,7 @@ use proto::codec::{Reader, put, put_bytes};
 /// Who may hold a lock beside its holder.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Mode {
-    /// Nobody: a writer.
+    /// No other holder: a write lock.
     Exclusive,
     /// Others that share it: readers.
     Shared,
@@ -32,24 +32,23 @@ pub enum Condition {
 /// A request that changes the state.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Command {
-    /// The leader tells the time.
+    /// The leader sets the time.
     Tell(Time),
-    /// Begins a session, which ends when nobody has kept it alive for `lease`. Beginning it twice
-    /// changes nothing.
+    /// Opens a session, which expires after `lease` without a KeepAlive. It is idempotent.
     Open {
         /// Its number, which the client chooses at random.
         session: u64,
-        /// Who is told its events.
+        /// The listener that receives its events.
         listener: u64,
-        /// How long it lives after the last sign of life.
+        /// How long it lasts after the last KeepAlive.
         lease: Duration,
         /// Bugs that are planted in how the service treats it, as bits: see
         /// [`PlantedBug`](crate::PlantedBug).
         planted: u8,
     },
-    /// A sign of life of several sessions.
+    /// Renews several sessions.
     KeepAlive {
-        /// Who is told their events.
+        /// The listener that receives their events.
         listener: u64,
         /// Which.
         sessions: Vec<u64>,
@@ -59,7 +58,8 @@ pub enum Command {
         /// Which.
         session: u64,
     },
-    /// Takes the lock of a file, or waits for it. Who has it or waits already is told so.
+    /// Acquires a file's lock, or waits for it. A session that already holds it or waits gets the
+    /// same reply again.
     Acquire {
         /// For whom.
         session: u64,
@@ -67,7 +67,7 @@ pub enum Command {
         path: String,
         /// Alone, or with others.
         mode: Mode,
-        /// How long nobody gets the lock if the session ends without having given it back.
+        /// How long the lock stays unavailable if the session expires while holding it.
         delay: Duration,
     },
     /// Gives a lock back, or no longer waits for it.
@@ -114,8 +114,8 @@ pub enum Reply {
     Refused,
     /// It is not done: there is no such session any more.
     NoSession,
-    /// The session has the lock, with this sequencer, and this is what the file holds: nobody else
-    /// will write to it.
+    /// The session holds the lock with this sequencer. The file has this content, and no other
+    /// session will write it.
     Granted(u64, Bytes),
     /// The session will get the lock in its turn, with a greater sequencer than this. (What comes
     /// late of an earlier turn has a lesser one.)
@@ -131,7 +131,7 @@ pub enum Reply {
     /// Unasked: a session that waited got the lock of this file, with this sequencer; and what the
     /// file holds.
     Got(u64, String, u64, Bytes),
-    /// Unasked: a session ended because nobody kept it alive.
+    /// An event: a session has expired.
     Ended(u64),
 }
 
@@ -331,7 +331,7 @@ impl Reply {
         reader.finish("reply").map(|()| reply)
     }
 
-    /// Whether these bytes are a reply that nobody asked for: `Got` or `Ended`.
+    /// Whether these bytes are an event (`Got` or `Ended`) rather than a reply.
     pub(crate) fn is_event(bytes: &Bytes) -> bool {
         matches!(bytes.first(), Some(9 | 10))
     }
@@ -351,7 +351,7 @@ pub(crate) fn nanos(span: Duration) -> u64 {
     u64::try_from(span.as_nanos()).unwrap_or(u64::MAX)
 }
 
-/// The number with which a file begins; [`history::NIL`] if nobody wrote one.
+/// The number at the start of a file, or [`history::NIL`] if there is none.
 pub(crate) fn number(content: &Bytes) -> u64 {
     content.first_chunk::<8>().map_or(history::NIL, |bytes| u64::from_le_bytes(*bytes))
 }

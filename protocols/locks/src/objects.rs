@@ -58,7 +58,7 @@ impl Service for LockService {
         match (invocation.request.function, Reply::decode(reply)) {
             (Function::Contains, Ok(Reply::Content(_))) => Answer::ok(1i64),
             (Function::Contains, Ok(Reply::Missing)) => Answer::ok(0i64),
-            // Whoever removes what is not there is done.
+            // Removing an absent element succeeds.
             (Function::Add, Ok(Reply::Done)) | (Function::Remove, Ok(Reply::Done | Reply::Refused)) => {
                 Answer::ok(Datum::Nil)
             }

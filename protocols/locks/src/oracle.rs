@@ -57,8 +57,7 @@ struct SessionOracle {
     promised: BTreeMap<u64, Time>,
     /// By path, who took the lock last, and with which sequencer.
     taken: BTreeMap<String, (u64, Option<u64>)>,
-    /// By path, the sequencer of a holder that was lost, and before when nobody else may get the
-    /// lock.
+    /// By path, the sequencer of a lost holder, and until when the lock must stay unavailable.
     held_back: BTreeMap<String, (u64, Time)>,
     /// The property that was broken last.
     broken: &'static str,

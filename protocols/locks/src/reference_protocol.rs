@@ -33,9 +33,9 @@ impl ReferenceProtocol for Locks {
         Settings::parse(parameters, nodes).map(Self::new)
     }
 
-    /// What Raft is hunted with, and leases so short that many end within a run. An operation may
-    /// take half a second: a holder that stands still for longer than its lease must come back
-    /// within that.
+    /// Raft's own variations, and leases so short that many expire within a run. An operation times
+    /// out after half a second, so a holder that pauses for longer than its lease must resume
+    /// within that time.
     fn knobs(rng: &mut Rng, nodes: usize) -> Parameters {
         let mut chosen = RaftKv::knobs(rng, nodes);
         let [lease, stall] =

@@ -36,7 +36,7 @@ pub struct LockService {
     /// The locks that anybody ever took, by the path of their file.
     locks: HashedMap<String, Lock>,
     sessions: HashedMap<u64, Session>,
-    /// What listeners will be told. Not part of the state.
+    /// The pending events for listeners. They are not part of the state.
     events: Vec<Event>,
 }
 
@@ -56,7 +56,7 @@ pub struct Node {
 /// The lock of a file.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Lock {
-    /// The sequencer of whoever holds it or held it last.
+    /// The sequencer of the current or last holder.
     pub generation: u64,
     /// How it is held.
     pub mode: Mode,
@@ -64,18 +64,18 @@ pub struct Lock {
     pub holders: BTreeSet<u64>,
     /// The sessions that wait for it, the first first.
     pub waiters: VecDeque<(u64, Mode)>,
-    /// Nobody gets it before.
+    /// The lock is unavailable until this time.
     pub free_from: Time,
-    /// How long nobody gets it if its holder's session ends.
+    /// How long it stays unavailable if its holder's session expires.
     pub delay: Duration,
 }
 
 /// A session.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Session {
-    /// Who is told its events.
+    /// The listener that receives its events.
     pub listener: u64,
-    /// How long it lives after a sign of life.
+    /// How long it lasts after a KeepAlive.
     pub lease: Duration,
     /// When it ends.
     pub ends: Time,
@@ -92,14 +92,14 @@ impl Session {
     }
 }
 
-/// What oracles and tests look at.
+/// Accessors for oracles and tests.
 impl LockService {
     /// All locks that anybody ever took, by path.
     pub fn locks(&self) -> impl Iterator<Item = (&String, &Lock)> {
         self.locks.iter()
     }
 
-    /// A session, if it lives.
+    /// A session, if it is alive.
     pub fn session(&self, session: u64) -> Option<&Session> {
         self.sessions.get(&session)
     }
@@ -109,7 +109,7 @@ impl LockService {
         self.nodes.get(path)
     }
 
-    /// Does what is asked.
+    /// Executes a command.
     pub fn execute(&mut self, command: Command) -> Reply {
         match command {
             Command::Tell(time) => self.tell(time),
@@ -165,8 +165,8 @@ impl LockService {
         Reply::Done
     }
 
-    /// The session lives for its lease from now on. "Now" was told up to a step ago: the session
-    /// must not end before its client thinks so.
+    /// Extends the session by its lease. The replicated time may be one step behind, and the
+    /// session must not expire before its client expects it to.
     fn renew(&mut self, session: u64, listener: u64) -> bool {
         let time = self.time;
         let renewed = self.sessions.change(&session, |session| {
@@ -189,9 +189,9 @@ impl LockService {
         Reply::Alive(alive, held)
     }
 
-    /// The session is over, and with it all that was its own. Who did not end it itself may still
-    /// think that it holds its locks, and what it sent may still be on its way: so nobody gets them
-    /// for a while (lock-delay).
+    /// Ends the session and releases what it owned. After an expiry, the client may still believe
+    /// that it holds its locks and its requests may be in flight, so the locks stay unavailable for
+    /// a while (lock-delay).
     fn end(&mut self, id: u64, expired: bool) -> Reply {
         let Some(session) = self.sessions.remove(&id) else { return Reply::NoSession };
         for path in &session.files {
@@ -262,8 +262,8 @@ impl LockService {
         Reply::Done
     }
 
-    /// Gives the lock to whoever is next, as long as it can be given. `asking` is answered, and
-    /// needs no event.
+    /// Grants the lock to the next waiters, as far as possible. `asking` gets a reply, and needs no
+    /// event.
     fn grant(&mut self, path: &str, asking: Option<u64>) {
         let (time, key) = (self.time, path.to_string());
         loop {

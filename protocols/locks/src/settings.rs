@@ -12,11 +12,11 @@ use crate::bugs::PlantedBug;
 pub struct Settings {
     /// Of the Raft cluster that holds the state.
     pub raft: raft::Settings,
-    /// How long a session lives after a sign of life from its client.
+    /// How long a session lasts after a KeepAlive.
     pub lease: Duration,
-    /// How long a client that does not know whether its session lives looks for a server that does.
+    /// How long a client in jeopardy looks for a server that confirms its session.
     pub grace: Duration,
-    /// How long nobody gets a lock whose holder was lost.
+    /// How long a lock stays unavailable after its holder was lost.
     pub lock_delay: Duration,
     /// How long a client waits for a lock that another has.
     pub wait: Duration,
@@ -68,12 +68,13 @@ impl Settings {
         settings.checked()
     }
 
-    /// How long after it asked a client may take its session for alive, by its own clock.
+    /// How long after sending a KeepAlive a client may assume that its session is alive, by its own
+    /// clock.
     pub(crate) fn trust(&self) -> Duration {
         self.lease.div_f64(1.0 + self.drift)
     }
 
-    /// How often a client gives signs of life.
+    /// The interval between KeepAlive messages.
     pub(crate) fn beat(&self) -> Duration {
         self.lease / 5
     }

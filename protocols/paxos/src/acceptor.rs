@@ -39,7 +39,7 @@ pub enum AcceptorResponse {
 }
 
 impl Register {
-    /// Phase 1: asks for a promise at `ballot` for the instance `version`.
+    /// Phase 1: handles a request for a promise at `ballot` for the instance `version`.
     pub fn prepare(&mut self, settings: &Settings, version: u64, ballot: Ballot) -> AcceptorResponse {
         let verdict = self.consider(settings, version, ballot);
         if verdict == AcceptorResponse::Granted {
@@ -53,7 +53,7 @@ impl Register {
         verdict
     }
 
-    /// Phase 2: asks to accept `value` at `ballot` for the instance `version`.
+    /// Phase 2: handles a request to accept `value` at `ballot` for the instance `version`.
     pub fn accept(&mut self, settings: &Settings, version: u64, ballot: Ballot, value: &Value) -> AcceptorResponse {
         let mut verdict = self.consider(settings, version, ballot);
         if settings.has(PlantedBug::AcceptsBelowPromise) && verdict == AcceptorResponse::Refused {

@@ -9,15 +9,14 @@ use proto::codec::{Reader, put, put_bytes};
 
 /// The number of an attempt: no two attempts of a key have the same, and any two can be compared.
 ///
-/// Unique because each part is: a server counts its lives durably, and its rounds of a key within a
-/// life.
+/// It is unique because a server counts its boots durably, and its rounds per key within a boot.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Ballot {
     /// Higher wins. 0 is below every attempt.
     pub round: u64,
     /// Whose attempt it is.
     pub node: NodeId,
-    /// In which life of that server.
+    /// That server's boot count.
     pub life: u64,
 }
 

@@ -27,11 +27,11 @@ const MIN_BACKOFF: Duration = Duration::from_millis(5);
 /// The longest delay between retries.
 const MAX_BACKOFF: Duration = Duration::from_millis(80);
 
-/// A client of a cluster. Any number of operations can be under way.
+/// A client of a cluster. Any number of operations can be in flight.
 #[derive(Clone, Debug)]
 pub struct Client {
     settings: Settings,
-    /// Whom it asks if the choice is its own: the same server until that one fails.
+    /// The default target. It changes only when that server fails.
     home: NodeId,
     /// Names attempts. Starts at random, so that a server which gives this client's number to
     /// another does not confuse them.
@@ -46,9 +46,9 @@ struct PendingOperation {
     request: Request,
     target: Target,
     invoked: Time,
-    /// The attempt under way; `None` while pausing.
+    /// The current attempt, or `None` during backoff.
     attempt: Option<u64>,
-    /// Whom the present or next attempt asks.
+    /// The target of the current or next attempt.
     node: NodeId,
     hops: u32,
 }
@@ -137,16 +137,16 @@ impl Client {
         }
     }
 
-    /// The server did not answer in time: it may be paused or cut off, so look elsewhere the next
-    /// time.
+    /// The server did not respond in time. It may be paused or partitioned, so try another one
+    /// next.
     fn on_abandon(&mut self, ctx: Ctx<'_, '_>, token: Token) {
         if let Some(pending) = self.release(ctx, token) {
             self.avoid(pending.node);
         }
     }
 
-    /// The attempt came to nothing: asks the next server after a pause, unless the operation must
-    /// not go on.
+    /// The attempt had no effect. Retries at the next server after a backoff, unless the operation
+    /// must end.
     fn go_elsewhere(&mut self, ctx: Ctx<'_, '_>, token: Token, why: ErrorKind) {
         let (nodes, patience) = (self.settings.nodes, self.settings.patience);
         let Some(pending) = self.pending.get_mut(&token) else { return };

@@ -12,7 +12,7 @@ use crate::ballot::{Ballot, Value};
 /// A message. `version` is the instance of the key that it is about.
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub enum Message {
-    /// A client asks for an operation.
+    /// A client requests an operation.
     Request {
         /// Names the attempt; the reply carries it. Never used for two attempts.
         id: u64,
@@ -137,7 +137,7 @@ pub enum Answer {
     Unavailable,
     /// The value was proposed, and may be chosen yet.
     Unknown,
-    /// Nothing was proposed: too much is under way.
+    /// Nothing was proposed, because too many operations are in flight.
     Overloaded,
 }
 

@@ -49,7 +49,7 @@ impl ConsensusNode for Server {
     }
 }
 
-/// At one ballot one value is proposed, whoever restarts meanwhile.
+/// Only one value is proposed at each ballot, even across restarts.
 #[derive(Clone, Debug, Default, Hash)]
 struct OneValuePerBallot {
     proposed: BTreeMap<((u32, u64), Ballot), u64>,
@@ -77,7 +77,7 @@ impl Oracle<Server> for OneValuePerBallot {
     }
 }
 
-/// Within a life, the promise of a key does not go back.
+/// Between restarts, a key's promise never decreases.
 #[derive(Clone, Debug, Hash)]
 struct PromiseMonotone(Vec<BTreeMap<u32, Ballot>>);
 

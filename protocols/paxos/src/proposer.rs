@@ -54,7 +54,7 @@ struct ClientOperation {
     mine: Option<(u64, Value)>,
     /// A read that met a proposal in flight: the version that has to be decided first.
     needs: Option<u64>,
-    /// How often a read has looked.
+    /// How often a read has queried.
     looks: u32,
 }
 
@@ -68,7 +68,7 @@ struct Attempt {
     phase: AttemptPhase,
     /// How often it was refused in a row: sets the pause.
     refusals: u32,
-    /// Acceptors that were told what they lack since all were asked last.
+    /// The acceptors that were sent missing decisions since the last broadcast.
     told: NodeSet,
 }
 
@@ -113,7 +113,7 @@ impl Responses {
     }
 }
 
-/// What a newly decided version means for the operation under way.
+/// What a newly decided version means for the current operation.
 enum DecisionEffect {
     Answer(Answer),
     /// It has to be tried for the next version.
@@ -146,7 +146,7 @@ impl Attempt {
         }
     }
 
-    /// The message of the present phase, for whoever has not answered it.
+    /// The current phase's message, for the acceptors that have not responded.
     fn message(&self, key: u32, known: u64) -> Option<(Message, Responses)> {
         let (version, ballot) = (self.version, self.ballot);
         Some(match &self.phase {
@@ -188,7 +188,7 @@ impl Server {
         }
     }
 
-    /// Asks what is decided.
+    /// Queries the latest decided version.
     fn query(&mut self, ctx: Ctx<'_, '_>, key: u32, job: ClientOperation) {
         self.questions += 1;
         let (id, me, forgot) = (self.questions, self.me, self.forgot);
@@ -291,7 +291,7 @@ impl Server {
         }
     }
 
-    /// Phase 2: the value of the highest ballot that was told, or else the operation's own.
+    /// Phase 2: proposes the reported value with the highest ballot, or else the operation's own.
     fn propose(&mut self, ctx: Ctx<'_, '_>, key: u32) {
         let own_first = self.settings.has(PlantedBug::OwnValueFirst);
         let Some(KeyState { register, task: Some(task), .. }) = self.keys.get_mut(&key) else { return };
@@ -325,12 +325,12 @@ impl Server {
             return;
         }
         let (value, ballot, version) = (value.clone(), task.ballot, task.version);
-        // Tells what is so already and promises nothing: no need to wait for the disk.
+        // This announces a fact and promises nothing, so it need not wait for the disk.
         self.to_peers(ctx, &Message::Chosen { key, version, ballot }, Responses::default());
         self.learn(ctx, key, version, &value);
     }
 
-    /// Somebody was promised more: waits, and tries again with a higher ballot.
+    /// A higher ballot was promised. Backs off, and retries with a higher one.
     pub(crate) fn on_refused(&mut self, ctx: Ctx<'_, '_>, key: u32, ballot: Ballot, promised: Ballot) {
         let blind = self.settings.has(PlantedBug::RetriesBlindly);
         let Some(entry) = self.keys.get_mut(&key) else { return };
@@ -345,9 +345,9 @@ impl Server {
         self.pause(ctx, key);
     }
 
-    /// An acceptor lacks what was decided before: tells it, and asks again. Once until all are
-    /// asked anew: were every such answer answered, a network that repeats messages would multiply
-    /// them without end while what is told is under way.
+    /// An acceptor lacks an earlier decision, so send it and ask again. This happens once per
+    /// broadcast, because a network that duplicates messages would otherwise multiply them without
+    /// bound.
     pub(crate) fn on_behind(&mut self, ctx: Ctx<'_, '_>, from: NodeId, key: u32, ballot: Ballot) {
         let Some(KeyState { register, task: Some(task), .. }) = self.keys.get_mut(&key) else { return };
         let known = register.version;
@@ -414,11 +414,10 @@ impl Server {
         ctx.out.set_timer(TimerId(key), ctx.rng.duration(Duration::from_micros(1)..=limit));
     }
 
-    /// Sends the message of the present phase to all who have not answered it, and looks again
-    /// later.
+    /// Sends the current phase's message to all that have not responded, and sets the retry timer.
     ///
-    /// At once, whatever the disk does: questions and proposals promise nothing. (The server's life
-    /// is durable.)
+    /// It is sent without waiting for the disk, because queries and proposals promise nothing and
+    /// the boot count is durable.
     fn ask(&mut self, ctx: Ctx<'_, '_>, key: u32) {
         let Some(KeyState { register, task: Some(task), .. }) = self.keys.get_mut(&key) else { return };
         task.told = NodeSet::EMPTY;
@@ -443,7 +442,7 @@ impl Server {
         self.keys.get_mut(&key)?.task.as_mut()
     }
 
-    /// How many operations are under way.
+    /// The number of pending operations.
     pub(crate) fn tasks(&self) -> usize {
         self.keys.values().filter(|entry| entry.task.is_some()).count()
     }

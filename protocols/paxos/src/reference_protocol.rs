@@ -18,7 +18,7 @@ impl ReferenceProtocol for PaxosRegister {
         Settings::parse(parameters, nodes).map(Self::new)
     }
 
-    /// Quorums of unequal size, and more or less patience with rivals.
+    /// Varies the quorum sizes and the backoff.
     fn knobs(rng: &mut Rng, nodes: usize) -> Parameters {
         let majority = nodes / 2 + 1;
         let prepare = if rng.chance(0.3) { rng.within(majority as u64..=nodes as u64) as usize } else { majority };

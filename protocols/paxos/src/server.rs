@@ -21,7 +21,7 @@ use crate::settings::Settings;
 const BOOT_COUNT: &str = "life";
 /// The blob that holds all registers as of the last compaction of the log.
 const REGISTERS: &str = "registers";
-/// The log is compacted when it has so many records, and so many for each key.
+/// The log is compacted when it has this many records in all, and this many per key.
 const COMPACTION_THRESHOLD: (u64, u64) = (8_192, 8);
 
 /// What a step may use.
@@ -34,7 +34,7 @@ pub struct Server {
     pub(crate) settings: Settings,
     /// How often the server has come up. Part of its ballots.
     pub(crate) life: u64,
-    /// `life` is durable: ballots of it can be used.
+    /// The boot count is durable, so ballots can be issued.
     pub(crate) serving: bool,
     pub(crate) keys: BTreeMap<u32, KeyState>,
     /// Names queries.
@@ -181,8 +181,8 @@ impl Server {
             settings,
         };
         if disk.replaced {
-            // The ballots of the lives before are forgotten too: a life so far from them is
-            // another's.
+            // The earlier ballots are lost too, so pick a random boot count far beyond any earlier
+            // value.
             server.life = 1 << 32 | ctx.rng.next_u64() >> 33;
         }
         match server.recover(disk) {
@@ -348,8 +348,8 @@ impl Server {
         let version = register.version;
         let value = (version > known).then(|| register.value.clone());
         let in_flight = register.accepted.is_some();
-        // What is decided or accepted and not on this disk yet is told all the same: a reader that
-        // waits for it in vain completes the instance.
+        // State that is not durable yet is reported too. A reader that waits for it in vain
+        // completes the instance.
         ctx.out.send_now(Address::Node(from), Message::Current { key, id, version, value, in_flight });
     }
 
@@ -377,7 +377,7 @@ impl Server {
         if let Some((_, before)) = self.discard.take_if(|(saved, _)| *saved <= barrier) {
             ctx.out.discard(before);
         }
-        // The first write of a life is its number.
+        // The first write after a boot is the boot count.
         self.serving = true;
     }
 

@@ -26,7 +26,7 @@ pub struct Settings {
     pub longest_back_off: Duration,
     /// After how long a proposer repeats a message that was not answered.
     pub repeat: Duration,
-    /// How long a server works on an operation, and a client looks for a server that can.
+    /// The timeout of a server's work on an operation, and of a client's search for a server.
     pub patience: Duration,
     /// The bug planted in this cluster, if any.
     pub bug: Option<PlantedBug>,
@@ -47,8 +47,8 @@ impl Settings {
         }
     }
 
-    /// Reads `prepare_quorum`, `accept_quorum`, `back_off`, `longest_back_off`, `repeat`,
-    /// `patience` and `bug`; what is not given keeps its default.
+    /// Parses `prepare_quorum`, `accept_quorum`, `back_off`, `longest_back_off`, `repeat`,
+    /// `patience` and `bug`. Missing settings keep their defaults.
     pub fn parse(parameters: &Parameters, nodes: usize) -> Result<Self, String> {
         let mut settings = Settings::new(nodes);
         for (name, text) in parameters {

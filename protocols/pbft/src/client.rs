@@ -16,11 +16,11 @@ use crate::keys::Signer;
 use crate::message::{Message, Request};
 use crate::settings::Settings;
 
-/// Low bits of a client's name: which of its operations under way it is. A server remembers one
-/// reply for each name.
+/// The low bits of a client id, which identify one of its concurrent operations. A server caches
+/// one reply per id.
 const SLOT_BITS: u32 = 16;
 
-/// A client of a cluster that serves `S`. Any number of operations up to 65 536 can be under way.
+/// A client of a cluster that serves `S`. Up to 65 536 operations can be in flight.
 #[derive(Clone, Debug)]
 pub struct Client<S> {
     settings: Settings,
@@ -40,7 +40,7 @@ struct PendingOperation {
     only: Option<NodeId>,
     request: Request,
     replies: BTreeMap<NodeId, Bytes>,
-    /// How often all were told.
+    /// How often the request was broadcast.
     asked: u32,
 }
 
@@ -120,7 +120,8 @@ impl<S: Service> Client<S> {
         self.repeat(ctx, slot);
     }
 
-    /// Tells all servers: whoever is not told has no connection to answer over.
+    /// Sends to all servers, because a server can only reply on a connection that the client has
+    /// used.
     fn repeat(&mut self, ctx: &mut Context<'_, Message>, slot: u16) {
         let Some(pending) = self.pending.get(&slot) else { return };
         for node in NodeId::all(self.settings.nodes) {
@@ -151,8 +152,8 @@ impl<S: Service> Client<S> {
         let said_by = |reply: &Bytes| pending.replies.values().filter(|other| *other == reply).count();
         let Some(agreed) = pending.replies.values().find(|reply| said_by(reply) >= needed) else { return };
         let answer: Answer = match (pending.only.map(|node| pending.replies.get(&node)), &pending.what) {
-            // Who asks one server wants to know what that one has. But it may be a liar, who says
-            // nothing or something else.
+            // A client that targets one server wants that server's view. But the server may be
+            // Byzantine, and stay silent or disagree.
             (Some(None), _) if pending.asked <= MAX_TARGETED_ATTEMPTS => return,
             (Some(Some(own)), _) if own != agreed && matches!(pending.request.access, Access::Query(_)) => {
                 Completion::fail(ErrorKind::Other).into()

@@ -94,8 +94,8 @@ pub trait Keys: fmt::Debug + Send + Sync {
     fn is_signed(&self, signer: Signer, text: &[u8], signature: &Signature) -> bool;
 }
 
-/// For simulated worlds: a keyed fingerprint, some nanoseconds each. It holds because nobody there
-/// computes with another's key.
+/// A keyed fingerprint that takes a few nanoseconds, for simulation. It is safe there because no
+/// actor uses another's key.
 #[derive(Clone, Copy, Debug)]
 pub struct SimulatedKeys(pub Seed);
 

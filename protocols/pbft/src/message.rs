@@ -11,11 +11,11 @@ use crate::keys::{Digest, Keys, Signature, Signer};
 /// A message.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Message {
-    /// A client asks for an operation. It tells every server.
+    /// A client requests an operation. It is sent to every server.
     Request(Request),
     /// A server has executed it. A client believes f + 1 that say the same.
     Reply {
-        /// The client that asked.
+        /// The requesting client.
         client: u64,
         /// Its operation.
         number: u64,
@@ -24,11 +24,11 @@ pub enum Message {
     },
     /// Phase 1: the primary gives a batch its place in the order.
     PrePrepare(Proposal, Batch),
-    /// Phase 2: "that is what I was told, too."
+    /// Phase 2: the sender received the same proposal.
     Prepare(Vote),
-    /// Phase 3: "2f + 1 of us were told the same."
+    /// Phase 3: the sender has seen 2f + 1 matching prepares.
     Commit(Vote),
-    /// "This is my state after so many batches."
+    /// The digest of the sender's state after a number of batches.
     Checkpoint(Checkpoint),
     /// "The primary does not do its work; this I know of its order."
     ViewChange(Arc<ViewChange>),
@@ -38,7 +38,7 @@ pub enum Message {
     Status(Status),
     /// A batch that is committed, with the proof.
     Committed(Proof, Batch),
-    /// Asks for a batch of which only the digest is known.
+    /// Requests a batch of which only the digest is known.
     Missing {
         /// Its place.
         slot: u64,
@@ -79,7 +79,7 @@ impl Request {
         text
     }
 
-    /// Whether the client named did ask for it.
+    /// Whether the named client signed it.
     pub fn is_signed(&self, keys: &dyn Keys) -> bool {
         let text = Request::text(self.client, self.number, &self.access);
         keys.is_signed(Signer::Client(self.client), &text, &self.signature)
@@ -228,7 +228,7 @@ pub struct Status {
     pub changing: bool,
     /// Up to where it has executed.
     pub executed: u64,
-    /// Whom it asks for what is large.
+    /// The server that should send large items.
     pub helper: NodeId,
 }
 

@@ -41,7 +41,7 @@ impl<S: 'static> ConsensusNode for Replica<S> {
     }
 }
 
-/// Whoever has executed the same has the same state.
+/// Servers that have executed the same batches have the same state.
 #[derive(Clone, Debug, Default, Hash)]
 struct SameState(BTreeMap<u64, (u64, NodeId)>);
 

@@ -10,8 +10,8 @@ use crate::replica::{Ctx, Replica};
 use crate::signed_bytes;
 
 impl<S: StateMachine> Replica<S> {
-    /// Phase 1, the primary's part: what has gathered becomes batches, as long as not too many are
-    /// under way.
+    /// Phase 1 at the primary: turns pending requests into batches, up to the limit of batches in
+    /// flight.
     pub(crate) fn propose(&mut self, ctx: Ctx<'_, '_>) {
         while !self.changing && self.is_primary() && self.next <= self.executed.max(self.base) + self.settings.in_flight
         {
@@ -63,7 +63,7 @@ impl<S: StateMachine> Replica<S> {
         }
     }
 
-    /// Whether clients asked for all of it.
+    /// Whether clients signed all of its requests.
     fn is_asked(&self, batch: &Batch) -> bool {
         batch.requests().is_ok_and(|requests| requests.iter().all(|request| self.is_genuine(request)))
     }
@@ -76,8 +76,8 @@ impl<S: StateMachine> Replica<S> {
 
     /// Phase 2: a proposal whose batch is here is written down and voted for.
     pub(crate) fn consider(&mut self, ctx: Ctx<'_, '_>, slot: u64) {
-        // A batch may come when its view is given up. What others were told then has no vote of
-        // later.
+        // A batch may arrive after its view was abandoned. The view-change message already sent
+        // must not miss a later vote.
         if self.changing {
             return;
         }

@@ -22,9 +22,9 @@ impl ReferenceProtocol for PbftKv {
         Settings::parse(parameters, nodes).map(Self::new)
     }
 
-    /// Impatient servers, checkpoints all the time, a request a batch; and in every other run one
-    /// server lies. Checkpoints come in every run: without any, each new view orders all that ever
-    /// happened again, and such runs would take most of the time.
+    /// Short timeouts, frequent checkpoints, one request per batch, and a Byzantine server in every
+    /// second run. All runs have checkpoints, because each new view would otherwise reorder the
+    /// whole log, and such runs would dominate the time.
     fn knobs(rng: &mut Rng, nodes: usize) -> Parameters {
         let timeout = ["60ms", "150ms", "400ms"][rng.below(3) as usize];
         let every = ["2", "10", "30"][rng.below(3) as usize];

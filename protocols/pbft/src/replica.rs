@@ -19,9 +19,9 @@ use crate::settings::Settings;
 
 pub(crate) type Ctx<'c, 'a> = &'c mut Context<'a, Message>;
 
-/// Looks whether anything has waited too long, and says how far the server is.
+/// Checks for timeouts, and reports the server's progress.
 pub(crate) const TICK: TimerId = TimerId(0);
-/// A server that has nothing to do says so at every so many ticks.
+/// An idle server reports its progress once per this many ticks.
 const IDLE_TICKS: u64 = 8;
 
 /// The view-change timeout grows to at most 16 times its initial value. Slower networks need a
@@ -80,8 +80,8 @@ pub struct Replica<S> {
     discards: VecDeque<(Barrier, u64)>,
     /// Votes of phase 3 that count here once they are on disk: what is executed must survive.
     pub(crate) own_commits: VecDeque<(Barrier, Vote)>,
-    /// How often something that it heard was news: votes of a few hundred places are too many to be
-    /// looked at for each lie.
+    /// Counts the messages that changed its state. Hashing the votes of hundreds of slots for each
+    /// tampered message would be too slow.
     pub(crate) learned: u64,
     halted: bool,
     events: Vec<Event>,
@@ -316,8 +316,8 @@ impl<S: StateMachine> Replica<S> {
         }
     }
 
-    /// A client asks. What was executed is answered again; the rest waits for the primary, of whom
-    /// that is expected in time.
+    /// Handles a client's request. An executed one gets its cached reply. Any other waits for the
+    /// primary, under the view timeout.
     fn on_request(&mut self, ctx: Ctx<'_, '_>, connection: u32, request: Request) {
         if !self.is_genuine(&request) {
             return;
@@ -341,8 +341,8 @@ impl<S: StateMachine> Replica<S> {
         self.queue.push_back(client);
     }
 
-    /// Whether its client asked for it. Checking a signature costs more than all else, and most
-    /// requests come twice: from the client, and in a batch.
+    /// Whether its client signed it. Verification dominates the cost, and most requests arrive
+    /// twice: from the client and in a batch.
     pub(crate) fn is_genuine(&self, request: &Request) -> bool {
         let is_known = self.waiting.get(&request.client).is_some_and(|waiting| waiting.request == *request);
         is_known || request.is_signed(&*self.settings.keys)
@@ -376,7 +376,7 @@ impl<S: StateMachine> Replica<S> {
             self.executed += 1;
             self.attempts = 0;
             self.events.push(Event::Executed(self.executed, digest.short()));
-            // Whoever voted for it has read it.
+            // The servers that voted for it have decoded it.
             for request in batch.requests().unwrap_or_default() {
                 self.execute_request(ctx, &request);
             }
@@ -423,7 +423,7 @@ impl<S: StateMachine> Replica<S> {
         node.index() < self.settings.nodes && self.settings.keys.is_signed(Signer::Node(node), text, signature)
     }
 
-    /// Tells all others, once everything written so far is durable.
+    /// Broadcasts a message once all writes so far are durable.
     pub(crate) fn tell(&self, ctx: Ctx<'_, '_>, message: &Message) {
         for node in NodeId::all(self.settings.nodes).filter(|node| *node != self.me) {
             match self.settings.has(PlantedBug::VotesNotSaved) {
@@ -456,10 +456,9 @@ impl<S: StateMachine> Replica<S> {
         self.next_record += 1;
     }
 
-    /// Writes down the view, and what it has taken from earlier ones: up to where the order is
-    /// settled, and the batches that are proposed again, of which some may not be here yet. After a
-    /// restart the primary must not give their places to others, and nobody may take another batch
-    /// for them from a primary that lies.
+    /// Logs the view and what it inherits: up to where the order is settled, and the re-proposed
+    /// batches, some of which may not have arrived. After a restart, the primary must not reassign
+    /// their slots, and no server may accept a different batch for them from a Byzantine primary.
     pub(crate) fn record_view(&self, ctx: Ctx<'_, '_>, again: &[Proposal]) {
         let mut bytes = Vec::new();
         put(&mut bytes, &[self.view, u64::from(self.changing), self.next, self.base]);
@@ -489,7 +488,7 @@ impl<S: StateMachine> Replica<S> {
     }
 }
 
-/// What oracles and tests look at.
+/// Accessors for oracles and tests.
 impl<S> Replica<S> {
     /// What the last step did.
     pub fn events(&self) -> &[Event] {

@@ -27,13 +27,13 @@ pub struct Settings {
     pub repeat: Duration,
     /// Most bytes of requests in a batch.
     pub batch_bytes: usize,
-    /// Most batches under way.
+    /// The maximum number of batches in flight.
     pub in_flight: u64,
-    /// After so many batches a checkpoint is taken.
+    /// The number of batches between checkpoints.
     pub checkpoint_every: u64,
     /// The cryptography.
     pub keys: Arc<dyn Keys>,
-    /// A server that lies from its start on, and how: for hunts.
+    /// A server that is Byzantine from the start, and its modes. Seed searches use this.
     pub liar: Option<(NodeId, ByzantineModes)>,
     /// The bug planted in this cluster, if any.
     pub bug: Option<PlantedBug>,
@@ -73,7 +73,7 @@ impl Settings {
         self.bug == Some(bug)
     }
 
-    /// How many servers may lie: f, where there are 3f + 1.
+    /// The number of Byzantine servers tolerated: f, of 3f + 1.
     pub fn liars(&self) -> usize {
         self.nodes.saturating_sub(1) / 3
     }

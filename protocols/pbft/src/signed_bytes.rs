@@ -64,7 +64,7 @@ pub fn new_view(view: u64, changes: &[Arc<ViewChange>]) -> Vec<u8> {
     text
 }
 
-/// A view as a whole, for whoever must not forget one of its parts.
+/// The bytes of a whole new-view message, covering all its parts.
 pub fn of(new: &NewView) -> Vec<u8> {
     new_view(new.view, &new.changes)
 }

@@ -12,7 +12,7 @@ use crate::replica::{Ctx, Replica};
 const MAX_CATCH_UP_BATCHES: usize = 16;
 
 impl<S: StateMachine> Replica<S> {
-    /// Says how far it is; what is large it asks of one other, of another each time.
+    /// Reports its progress. Large items are requested from one server, a different one each time.
     pub(crate) fn broadcast_status(&self, ctx: Ctx<'_, '_>, turn: u64) {
         let nodes = self.settings.nodes as u64;
         let others = nodes.saturating_sub(1).max(1);

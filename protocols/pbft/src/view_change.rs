@@ -15,7 +15,7 @@ use crate::replica::{Ctx, Replica};
 use crate::signed_bytes;
 
 impl<S: StateMachine> Replica<S> {
-    /// Wants this view to begin, and tells all others what it knows of the order.
+    /// Requests this view, and broadcasts what it has prepared.
     pub(crate) fn start_view_change(&mut self, ctx: Ctx<'_, '_>, view: u64) {
         (self.view, self.changing) = (view, true);
         self.changing_since = ctx.now.monotonic;
@@ -75,15 +75,15 @@ impl<S: StateMachine> Replica<S> {
         self.begin_view(ctx);
     }
 
-    /// Somebody who waits for a view that has begun is told how.
+    /// Sends the new-view message to a server that still waits for it.
     pub(crate) fn send_view(&self, ctx: Ctx<'_, '_>, to: NodeId) {
         if let Some(begun) = self.begun.as_ref().filter(|begun| !self.changing && begun.view == self.view) {
             ctx.out.send(Address::Node(to), Message::NewView(Arc::clone(begun)));
         }
     }
 
-    /// One of f + 1 is honest: who hears so many want later views does not wait for its own
-    /// patience to end.
+    /// One of any f + 1 servers is honest, so once that many request later views, join them without
+    /// waiting for the timeout.
     fn join(&mut self, ctx: Ctx<'_, '_>) {
         let later: Vec<(u64, NodeSet)> = (self.changes.range(self.view + 1..))
             .map(|(view, changes)| {
@@ -113,8 +113,8 @@ impl<S: StateMachine> Replica<S> {
             && change.prepared.iter().all(|proof| is_later(proof) && self.is_prepared(proof))
     }
 
-    /// Whether a quorum was told the same at this place: the primary proposed it, and the others
-    /// voted.
+    /// Whether the proof shows a quorum for one proposal: the primary's pre-prepare and the others'
+    /// prepares.
     fn is_prepared(&self, proof: &Proof) -> bool {
         let Proof { proposal, votes } = proof;
         let primary = self.settings.primary(proposal.view);

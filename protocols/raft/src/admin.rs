@@ -34,7 +34,7 @@ pub(crate) struct LeadershipTransfer {
     pub target: NodeId,
     operator: Option<AdminRequester>,
     until: Time,
-    /// The target was told to campaign.
+    /// The target has been sent `TimeoutNow`.
     told: bool,
 }
 
@@ -81,9 +81,9 @@ impl<S: StateMachine> Replica<S> {
         self.drive_change(ctx);
     }
 
-    /// Takes the next step of a change once the last one is committed. A joint step is left by
-    /// whoever leads when it is committed, also if that is not the leader which was asked: nobody
-    /// would be, twice over, for a cluster that stays between two memberships.
+    /// Takes the next step of a change once the last one is committed. Any leader leaves a
+    /// committed joint configuration, even if it did not start the change; otherwise the cluster
+    /// could stay joint for ever.
     #[inline]
     pub(crate) fn drive_change(&mut self, ctx: Ctx) {
         if let Role::Leader(leader) = &self.role
@@ -122,7 +122,7 @@ impl<S: StateMachine> Replica<S> {
         }
     }
 
-    /// The members are what was asked for. A leader that is not among them has nothing more to do.
+    /// The requested membership is in place. A leader that is not a member has nothing more to do.
     fn finish_change(&mut self, ctx: Ctx, change: MembershipChange) {
         let Role::Leader(leader) = &mut self.role else { return };
         leader.change = None;
@@ -148,7 +148,7 @@ impl<S: StateMachine> Replica<S> {
         let before = self.log.members().all();
         let Role::Leader(leader) = &mut self.role else { return };
         for node in members.all().without(before).iter() {
-            // Whatever is still under way from when the server was a member before is of another
+            // Messages still in flight from the server's earlier membership belong to another
             // session.
             let progress = &mut leader.progress[node.index()];
             *progress = Progress::new(self.log.last_index() + 1, ctx.now.monotonic, progress.session + 1);
@@ -183,8 +183,8 @@ impl<S: StateMachine> Replica<S> {
         self.drive_transfer(ctx);
     }
 
-    /// Tells the target to campaign once it has the whole log, which no longer grows. Goes on as
-    /// before if that takes an election timeout: the target may be dead.
+    /// Tells the target to campaign once it has the whole log, which no longer grows. After an
+    /// election timeout the transfer is abandoned, because the target may be down.
     #[inline]
     pub(crate) fn drive_transfer(&mut self, ctx: Ctx) {
         if let Role::Leader(leader) = &self.role
@@ -204,14 +204,14 @@ impl<S: StateMachine> Replica<S> {
             self.transferring = false;
             ctx.out.mark(Mark::TransferExpired);
             ctx.out.label(format!("stays leader at term {}", self.term));
-            // The target may have been told, and campaign yet.
+            // The target may have received the request, and may still campaign.
             if let Some(AdminRequester { client, id }) = operator {
                 answer(ctx, client, id, Answer::LeaderChanged);
             }
         } else if !transfer.told && leader.progress[transfer.target.index()].matched >= last_index {
             transfer.told = true;
-            // A follower told to campaign pays no heed to whom it heard: the promise that leases
-            // rest on is void for the rest of the term.
+            // A follower that is told to campaign ignores stickiness, so leases are unsafe for the
+            // rest of the term.
             leader.lease_void = true;
             let target = transfer.target;
             // At once: what the target needs is on its own disk.
@@ -219,7 +219,7 @@ impl<S: StateMachine> Replica<S> {
         }
     }
 
-    /// The leader asks for an election that this node wins if it can.
+    /// The leader tells this node to start an election immediately.
     pub(crate) fn on_timeout_now(&mut self, ctx: Ctx, from: NodeId) {
         if !self.is_leader() && self.leader == Some(from) && self.log.members().is_voter(self.me) {
             self.campaign(ctx, true);
@@ -238,7 +238,7 @@ impl<S: StateMachine> Replica<S> {
     }
 }
 
-/// What becomes of operators when a leader loses its office: to whom, as far as is known.
+/// Replies to pending admin operations when a leader is deposed, naming its successor if known.
 pub(crate) fn dismiss_operators(ctx: Ctx, leader: &LeaderState, heir: Option<NodeId>) {
     if let Some(MembershipChange { operator: AdminRequester { client, id }, .. }) = leader.change {
         answer(ctx, client, id, Answer::LeaderChanged);

@@ -30,11 +30,11 @@ const SLOT_BITS: u32 = 16;
 const MIN_BACKOFF: Duration = Duration::from_millis(5);
 /// Longest pause: a fraction of an election.
 const MAX_BACKOFF: Duration = Duration::from_millis(80);
-/// Redirects that are followed at once. Two nodes that each think the other leads must not be asked
-/// in a tight circle.
+/// The number of redirects that are followed without backoff. Two nodes that each name the other as
+/// leader must not cause a tight loop.
 const QUICK_HOPS: u32 = 3;
 
-/// A client of a cluster that serves `S`. Any number of operations up to 65 536 can be under way.
+/// A client of a cluster that serves `S`. Up to 65 536 operations can be in flight.
 #[derive(Clone, Debug)]
 pub struct Client<S> {
     settings: Settings,
@@ -43,10 +43,10 @@ pub struct Client<S> {
     /// Attempts so far. Starts at random, so that a node which gives this client's number to
     /// another does not confuse them.
     attempts: u64,
-    /// Operations under way; their place is part of the ids of their attempts.
+    /// The pending operations. An operation's index is part of the ids of its attempts.
     slots: Vec<Option<PendingOperation>>,
     free: Vec<u16>,
-    /// What came of what was submitted.
+    /// The results of submitted commands and queries.
     submitted: Vec<SubmitResult>,
     service: PhantomData<fn() -> S>,
 }
@@ -61,9 +61,9 @@ struct PendingOperation {
     what: OperationKind,
     target: Target,
     invoked: Time,
-    /// The id of the attempt under way; 0 while pausing.
+    /// The id of the current attempt, or 0 during backoff.
     id: u64,
-    /// Whom the present or last attempt asks.
+    /// The target of the current or last attempt.
     node: NodeId,
     hops: u32,
 }
@@ -148,14 +148,14 @@ impl<S: Service> Client<S> {
         self.leader
     }
 
-    /// Sends a command or question of the service to whoever leads, for a client that is more than
-    /// this one: the token must be none of an operation under way. What comes of it is in
-    /// [`take_submitted`](Self::take_submitted) after some later step.
+    /// Sends a command or query to the leader, for clients that are built on this one. The token
+    /// must not belong to a pending operation. The result appears in
+    /// [`take_submitted`](Self::take_submitted) after a later step.
     pub fn submit(&mut self, ctx: &mut Context<'_, Message>, token: Token, access: Access) {
         self.on_invoke(ctx, token, OperationKind::Access(access), Target::Leader);
     }
 
-    /// What came of what was submitted, since the last call.
+    /// The results of submissions since the last call.
     pub fn take_submitted(&mut self) -> Vec<SubmitResult> {
         std::mem::take(&mut self.submitted)
     }
@@ -226,8 +226,8 @@ impl<S: Service> Client<S> {
         }
     }
 
-    /// Follows the hint at once a few times; then, or without a hint, looks at the next node after
-    /// a pause.
+    /// Follows the first few redirects immediately. After that, or without a hint, it tries the
+    /// next node after a backoff.
     fn on_not_leader(&mut self, ctx: &mut Context<'_, Message>, slot: usize, hint: Option<NodeId>) {
         let Some(pending) = &self.slots[slot] else { return };
         let asked = pending.node;
@@ -272,8 +272,7 @@ impl<S: Service> Client<S> {
         }
     }
 
-    /// The node that was asked did not answer in time: it may be paused or cut off, so look
-    /// elsewhere the next time.
+    /// The node did not respond in time. It may be paused or partitioned, so try another one next.
     fn on_abandon(&mut self, ctx: &mut Context<'_, Message>, token: Token) {
         let is_it = |pending: &Option<PendingOperation>| pending.as_ref().is_some_and(|pending| pending.token == token);
         let Some(slot) = self.slots.iter().position(is_it) else { return };
@@ -282,8 +281,7 @@ impl<S: Service> Client<S> {
         }
     }
 
-    /// The attempt came to nothing: try the node after the one that was asked, or whoever is
-    /// thought to lead by then.
+    /// The attempt had no effect. Tries the next node, or the leader if one is known by then.
     fn go_elsewhere(&mut self, ctx: &mut Context<'_, Message>, slot: usize, why: ErrorKind) {
         let Some(pending) = &self.slots[slot] else { return };
         let asked = pending.node;
@@ -292,7 +290,7 @@ impl<S: Service> Client<S> {
         self.pause(ctx, slot, node, why);
     }
 
-    /// Asks `node` after a pause, unless the operation must not go on.
+    /// Retries at `node` after a backoff, unless the operation must end.
     fn pause(&mut self, ctx: &mut Context<'_, Message>, slot: usize, node: NodeId, why: ErrorKind) {
         let patience = self.settings.patience;
         let Some(pending) = &mut self.slots[slot] else { return };
@@ -357,7 +355,7 @@ impl<S: Service> Client<S> {
         (slot < 1 << SLOT_BITS).then(|| self.slots.push(None)).map(|()| slot)
     }
 
-    /// Whoever was thought to lead may not: the next operation goes to the next node.
+    /// The presumed leader may not be one, so the next operation goes to the next node.
     fn doubt(&mut self, node: NodeId) {
         if self.leader == node {
             self.leader = self.after(node);

@@ -16,9 +16,8 @@ use crate::replica::{Ctx, HEARTBEAT, LeaderState, Replica, Role};
 type LogEnd = (u64, u64);
 
 impl<S: StateMachine> Replica<S> {
-    /// No leader was heard for long: ask whether a campaign would be won before starting one, so
-    /// that a node which was cut off does not come back with a high term and depose a leader that
-    /// works (dissertation §9.6).
+    /// The election timeout expired. Runs a pre-vote first, so that a partitioned node does not
+    /// return with a high term and depose a working leader (dissertation §9.6).
     pub(crate) fn ask_for_pre_votes(&mut self, ctx: Ctx) {
         if let Role::Candidate { .. } = self.role {
             ctx.out.mark(Mark::SplitVote);
@@ -40,16 +39,16 @@ impl<S: StateMachine> Replica<S> {
         self.say_to_all(ctx, Message::PreVote { term: self.term + 1, last_index, last_term });
     }
 
-    /// Whether this node counts, or did before a change that may not be committed. Who led the
-    /// change and left with it may be the only one that has it, and then nobody else can be elected
-    /// by the old members (dissertation §4.2.2). Its own vote does not count.
+    /// Whether this node is a voter, or was one before a change that may be uncommitted. A leader
+    /// that removed itself may be the only one with that entry, and the old members could then
+    /// elect no other (dissertation §4.2.2). Its own vote does not count.
     fn may_stand(&self) -> bool {
         let since = self.log.members_since();
         self.log.members().is_voter(self.me)
             || (since > self.commit && self.log.members_at(since - 1).is_voter(self.me))
     }
 
-    /// Would this node vote for `from` in `term`? The answer binds nobody.
+    /// Replies whether this node would vote for `from` in `term`. The reply is not binding.
     pub(crate) fn on_pre_vote(&mut self, ctx: Ctx, from: NodeId, term: u64, end: LogEnd) {
         let granted = term > self.term && !self.hears_a_leader(ctx) && self.is_up_to_date(end);
         let term = if granted { term } else { self.term };
@@ -58,7 +57,7 @@ impl<S: StateMachine> Replica<S> {
 
     pub(crate) fn on_pre_vote_reply(&mut self, ctx: Ctx, from: NodeId, term: u64, granted: bool) {
         if !granted {
-            // Somebody is in a later term: catch up, or no campaign of ours can ever be won.
+            // Another node is in a later term. Adopt it, or no campaign of this node can succeed.
             if term > self.term {
                 self.follow(ctx, term);
             }
@@ -77,8 +76,9 @@ impl<S: StateMachine> Replica<S> {
         }
     }
 
-    /// Starts an election (paper §5.2): a new term, a vote for itself, and a request to everybody
-    /// else, which leaves when both are durable. `asked`: by the leader, who hands its office over.
+    /// Starts an election (paper §5.2): a new term, a vote for itself, and vote requests that are
+    /// sent once both are durable. `asked` means that the leader requested it for a leadership
+    /// transfer.
     pub(crate) fn campaign(&mut self, ctx: Ctx, asked: bool) {
         if asked {
             ctx.out.mark(Mark::TransferTaken);
@@ -94,9 +94,9 @@ impl<S: StateMachine> Replica<S> {
         self.say_to_all(ctx, Message::Vote { term: self.term, last_index, last_term, asked });
     }
 
-    /// One vote per term, first come first served (paper §5.2), and only for a log that is as
-    /// up-to-date (§5.4.1): a majority that votes then includes somebody with every committed
-    /// entry, so the winner has them all.
+    /// Grants one vote per term, first come first served (paper §5.2), and only for a log that is
+    /// at least as up-to-date (§5.4.1). Any majority includes a server with every committed entry,
+    /// so the winner has them all.
     pub(crate) fn on_vote(&mut self, ctx: Ctx, from: NodeId, end: LogEnd) {
         let free = self.vote.is_none_or(|vote| vote == from) && !self.is_leader();
         let granted = free && self.is_up_to_date(end);
@@ -124,7 +124,7 @@ impl<S: StateMachine> Replica<S> {
         }
     }
 
-    /// Takes office if a majority voted for this node. Its own vote counts from when it is durable.
+    /// Becomes leader if a majority voted for this node. Its own vote counts once it is durable.
     pub(crate) fn count_votes(&mut self, ctx: Ctx) {
         if let Role::Candidate { votes, .. } = &self.role
             && self.log.members().has_quorum(*votes)
@@ -164,8 +164,8 @@ impl<S: StateMachine> Replica<S> {
         self.append(ctx, 0, [(EntryKind::Noop, &[][..])].into_iter());
     }
 
-    /// A leader that has not heard from a quorum for an election timeout steps down: others may
-    /// have elected another, and its clients should look for it (dissertation §6.2).
+    /// A leader that has not heard from a quorum for an election timeout steps down, because
+    /// another may have been elected and its clients should look for it (dissertation §6.2).
     pub(crate) fn has_lost_quorum(&self, ctx: Ctx) -> bool {
         let Role::Leader(leader) = &self.role else { return false };
         let timeout = *self.settings.election_timeout.start();

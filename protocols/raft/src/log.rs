@@ -186,8 +186,8 @@ impl Log {
 
     /// Where the batch is that holds the entry at `index`.
     ///
-    /// No batch is empty, so it is not further from the end than the entry is; and mostly, as what
-    /// is asked for is at the end, or each of the entries behind it came alone, just as far.
+    /// No batch is empty, so the batch is no further from the end than the entry is. It is usually
+    /// exactly that far, because lookups are near the end or later entries arrived singly.
     #[inline]
     fn place(&self, index: u64) -> Option<usize> {
         if index <= self.base || index > self.last.0 {
@@ -237,7 +237,7 @@ impl Log {
         self.bytes
     }
 
-    /// How often entries were removed from the end in this life.
+    /// How often the log was truncated since the last boot.
     #[inline]
     pub fn truncations(&self) -> u64 {
         self.truncations

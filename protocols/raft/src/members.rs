@@ -13,8 +13,8 @@ use base::{NodeId, NodeSet};
 pub struct Members {
     /// Who votes and is counted.
     pub voters: NodeSet,
-    /// Who voted before a change that is under way, and still has to agree to everything. Empty but
-    /// for a joint step.
+    /// The voters of the old configuration, whose majority is still required. It is empty outside a
+    /// joint configuration.
     pub outgoing: NodeSet,
     /// Who gets the log and is not counted.
     pub learners: NodeSet,
@@ -29,7 +29,7 @@ impl Members {
         Members { voters, ..Members::default() }
     }
 
-    /// Whether a change of several voters is under way.
+    /// Whether this is a joint configuration.
     pub fn is_joint(&self) -> bool {
         !self.outgoing.is_empty()
     }

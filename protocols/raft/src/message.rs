@@ -15,7 +15,7 @@ use crate::log::Entry;
 /// A message. `term` is the sender's term, except in pre-votes (see there).
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub enum Message {
-    /// A client asks for an operation.
+    /// A client requests an operation.
     Request {
         /// Names the attempt; the reply carries it. Never used for two attempts.
         id: u64,
@@ -24,11 +24,11 @@ pub enum Message {
         /// The command or question.
         access: Access,
     },
-    /// An operator asks for something.
+    /// An admin request.
     Admin {
         /// Names the attempt, as in a request.
         id: u64,
-        /// What is asked.
+        /// The requested action.
         action: AdminAction,
     },
     /// The answer to a request.
@@ -49,7 +49,7 @@ pub enum Message {
     },
     /// The answer to a pre-vote.
     PreVoteReply {
-        /// The term asked about if granted, the voter's own if not.
+        /// The requested term if the vote is granted, and the voter's own term otherwise.
         term: u64,
         /// Whether the voter would vote.
         granted: bool,
@@ -62,8 +62,7 @@ pub enum Message {
         last_index: u64,
         /// Term of the candidate's last entry.
         last_term: u64,
-        /// The leader asked for this election, so nobody needs to be protected from it
-        /// (dissertation §3.10).
+        /// The leader requested this election, so stickiness does not apply (dissertation §3.10).
         asked: bool,
     },
     /// The answer to a vote request.
@@ -140,13 +139,13 @@ pub enum Message {
         /// Where the next chunk belongs.
         offset: u64,
     },
-    /// "Campaign at once": the leader hands its office over (dissertation §3.10).
+    /// Tells the target of a leadership transfer to campaign immediately (dissertation §3.10).
     TimeoutNow {
         /// The leader's term.
         term: u64,
     },
-    /// A sign of life from the leader, and the question "do you still follow me?" of a read round
-    /// (dissertation §6.4).
+    /// The leader's heartbeat, which also confirms its leadership for a read round (dissertation
+    /// §6.4).
     Heartbeat {
         /// The leader's term.
         term: u64,
@@ -162,7 +161,7 @@ pub enum Message {
         /// The heartbeat's context.
         context: u64,
     },
-    /// A follower asks at which index it may read.
+    /// A follower requests the index at which it may read.
     ReadIndex {
         /// The follower's term: a leader of another term does not answer.
         term: u64,
@@ -187,13 +186,13 @@ pub enum Answer {
     Done(Bytes),
     /// It did not happen: this node does not lead. Perhaps that one does.
     NotLeader(Option<NodeId>),
-    /// It did not happen: too much is under way.
+    /// It did not happen, because too many requests are in flight.
     Overloaded,
     /// It did not happen: this node cannot serve now.
     Unavailable,
-    /// It may happen: the node lost its office with the entry in its log.
+    /// It may still happen: the leader was deposed with the entry in its log.
     LeaderChanged,
-    /// It did not happen: it makes no sense, or something of its kind is under way.
+    /// It did not happen, because it is invalid or another of its kind is in progress.
     Refused,
 }
 
@@ -491,8 +490,8 @@ fn read_append(reader: &mut Reader<'_>) -> Result<Message, DecodeError> {
         *number = reader.number()?;
     }
     let [term, prev_index, prev_term, commit, session, count] = numbers;
-    // An entry takes at least its length and a record header: a larger count is a lie that must not
-    // cost memory.
+    // An entry takes at least its length and a record header. A larger count is invalid and must
+    // not allocate memory.
     if count > reader.left() as u64 / (1 + crate::log::RECORD_HEADER as u64) {
         return Err(DecodeError(format!("append of {count} entries in {} bytes", reader.left())));
     }

@@ -30,8 +30,8 @@ pub fn all<S: StateMachine>(nodes: usize) -> Vec<Box<dyn Oracle<Replica<S>>>> {
     vec![Box::new(OnChange { seen: vec![AspectSnapshot::default(); nodes], oracles, broken: "" })]
 }
 
-/// What an oracle looks at, as bits: it has nothing new to say while none of it changes at a
-/// server.
+/// The parts of a server's state that an oracle depends on, as bits. Its result cannot change
+/// unless one of them does.
 type Aspects = u8;
 
 /// Term, vote, whether it leads, whether it stopped.
@@ -49,14 +49,13 @@ const MEMBERS: Aspects = 16;
 const PROGRESS: Aspects = 32;
 const EVERYTHING: Aspects = u8::MAX;
 
-/// An oracle, and what it looks at.
+/// An oracle and the aspects that it depends on.
 type Watcher<S> = (Aspects, Box<dyn Oracle<Replica<S>>>);
 
 /// Runs an oracle only if an aspect that it depends on has changed. Half of all steps (heartbeats,
 /// their replies, timer resets) change none, and most others change one.
 struct OnChange<S> {
-    /// By node, what it looked like after its last step. Says nothing that the server's own state
-    /// does not.
+    /// Each node's aspects after its last step. They are derived from the server's own state.
     seen: Vec<AspectSnapshot>,
     oracles: Vec<Watcher<S>>,
     /// The property that was broken last.
@@ -66,7 +65,7 @@ struct OnChange<S> {
 /// Enough of a server's state to detect which aspects have changed.
 #[derive(Clone, Copy, Debug, Default)]
 struct AspectSnapshot {
-    /// Whether the server was looked at in this life.
+    /// Whether the server has been checked since its last boot.
     fresh: bool,
     term: u64,
     vote: Option<NodeId>,
@@ -84,7 +83,7 @@ struct AspectSnapshot {
 }
 
 impl AspectSnapshot {
-    /// Looks again, and says what is different.
+    /// Updates the snapshot, and returns the aspects that changed.
     #[inline]
     fn look_at<S: StateMachine>(&mut self, server: &Replica<S>) -> Aspects {
         let (log, progress) = (server.log(), server.progress());

@@ -10,7 +10,7 @@ pub enum ReplicationMode {
     /// It is not known where its log and the leader's agree: one append at a time, the next when
     /// something was heard.
     Probe {
-        /// An append is under way.
+        /// An append is in flight.
         paused: bool,
     },
     /// The logs agree: appends are sent ahead of their answers, as far as the window allows.
@@ -21,7 +21,7 @@ pub enum ReplicationMode {
         index: u64,
         /// Where the next chunk begins.
         offset: u64,
-        /// A chunk is under way.
+        /// A chunk is in flight.
         paused: bool,
     },
 }
@@ -53,7 +53,7 @@ pub struct Progress {
     pub told_commit: u64,
     /// `matched` at the last heartbeat, to notice appends that got lost.
     pub matched_before: u64,
-    /// Appends under way: last index and size in bytes of each.
+    /// The last index and the size in bytes of each append in flight.
     in_flight: VecDeque<(u64, usize)>,
     in_flight_bytes: usize,
 }
@@ -77,7 +77,7 @@ impl Progress {
         }
     }
 
-    /// Whether an append may be sent now, with at most `messages` and about `bytes` under way.
+    /// Whether an append may be sent now, with at most `messages` and about `bytes` in flight.
     pub fn has_room(&self, messages: usize, bytes: usize) -> bool {
         match self.sending {
             ReplicationMode::Probe { paused } => !paused,
@@ -145,8 +145,8 @@ impl Progress {
         }
     }
 
-    /// Whether appends are under way that no answer has come for since the last heartbeat. To be
-    /// asked once a heartbeat.
+    /// Whether appends are in flight and none was acknowledged since the last heartbeat. Call it
+    /// once per heartbeat.
     pub fn is_stalled(&mut self) -> bool {
         let before = std::mem::replace(&mut self.matched_before, self.matched);
         before == self.matched && !self.in_flight.is_empty()

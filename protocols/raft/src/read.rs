@@ -56,7 +56,7 @@ struct ReadRound {
 }
 
 impl ReadRounds {
-    /// The latest round: heartbeats ask about it.
+    /// The latest round, which heartbeats carry.
     pub fn context(&self) -> u64 {
         self.context
     }
@@ -72,7 +72,7 @@ impl ReadRounds {
         }
     }
 
-    /// Begins the next round, whoever waits for it.
+    /// Starts the next round, whether or not a read waits for it.
     fn next(&mut self, now: Time) {
         self.context += 1;
         self.beats.push_back((self.context, now));
@@ -107,8 +107,8 @@ impl ReadRounds {
 /// The reads that a follower serves itself.
 #[derive(Clone, Debug, Hash)]
 pub(crate) struct FollowerReads {
-    /// Numbers the questions to the leader. Starts at random, so that an answer to an earlier life
-    /// of this node is not taken for one to this.
+    /// Numbers the ReadIndex requests. It starts at a random value, so that a reply from before a
+    /// restart is not mistaken for a current one.
     context: u64,
     gathered: Vec<PendingRead>,
     /// Sent to the leader, in order.
@@ -156,7 +156,7 @@ impl FollowerReads {
 
 /// The leader's part.
 impl<S: StateMachine> Replica<S> {
-    /// A client asks a question.
+    /// Handles a read.
     pub(crate) fn on_read(&mut self, ctx: Ctx, reader: Reader, here: bool) {
         let Reader::Client { client, id, question } = reader else { return };
         let limit = self.settings.reads;
@@ -172,7 +172,7 @@ impl<S: StateMachine> Replica<S> {
         }
     }
 
-    /// A follower asks at which index it may read.
+    /// A follower requests the index at which it may read.
     pub(crate) fn on_read_index(&mut self, node: NodeId, context: u64) {
         let limit = self.settings.reads;
         if let Role::Leader(leader) = &mut self.role
@@ -206,7 +206,7 @@ impl<S: StateMachine> Replica<S> {
         self.confirm_rounds(ctx);
     }
 
-    /// With leases, every round of heartbeats asks the question of a read round.
+    /// With leases, every heartbeat starts a read round.
     pub(crate) fn begin_beat(&mut self, ctx: Ctx) {
         if let Role::Leader(leader) = &mut self.role
             && self.settings.lease().is_some()
@@ -215,9 +215,9 @@ impl<S: StateMachine> Replica<S> {
         }
     }
 
-    /// Whether nobody else can have been elected yet (dissertation §6.4.1): a quorum answered a
-    /// heartbeat that left so short a while ago that each of them still refuses to elect another,
-    /// whichever clock runs faster. Not if somebody was told to campaign in spite of it.
+    /// Whether no other leader can have been elected yet (dissertation §6.4.1). That holds if a
+    /// quorum acknowledged a heartbeat so recently that, despite clock drift, each of them still
+    /// refuses to vote, and no node was told to campaign.
     fn holds_lease(&self, ctx: Ctx) -> bool {
         let Role::Leader(leader) = &self.role else { return false };
         let Some(lease) = self.settings.lease() else { return false };
@@ -283,8 +283,8 @@ impl<S: StateMachine> Replica<S> {
 
 /// The follower's part.
 impl<S: StateMachine> Replica<S> {
-    /// Asks the leader for an index for the questions that came, and gives up those that waited too
-    /// long.
+    /// Requests a read index from the leader for the new reads, and fails those that have timed
+    /// out.
     pub(crate) fn request_read_index(&mut self, ctx: Ctx) {
         if !self.questions.is_busy() {
             return;
@@ -336,7 +336,7 @@ impl<S: StateMachine> Replica<S> {
         }
     }
 
-    /// Refuses every question that waits: the leader that was asked is no longer followed.
+    /// Rejects all waiting reads, because this node no longer follows the leader that it asked.
     pub(crate) fn drop_reads(&mut self, ctx: Ctx) {
         if !self.questions.is_busy() {
             return;

@@ -62,7 +62,7 @@ pub struct Replica<S> {
     /// heartbeat, so that the deadline only moves later and the timer need not be set again for
     /// each.
     timeout: Duration,
-    /// When the node will look for another leader.
+    /// When the election timeout expires.
     deadline: Time,
     /// Entries up to here are committed.
     pub(crate) commit: u64,
@@ -76,7 +76,7 @@ pub struct Replica<S> {
     proposed_bytes: usize,
     /// Reads that this node serves itself although it does not lead.
     pub(crate) questions: FollowerReads,
-    /// The office is being handed over, whoever has it: a planted bug.
+    /// A leadership transfer is pending, regardless of the role. Only a planted bug uses this.
     pub(crate) transferring: bool,
     /// The disk failed and the node went on: a planted bug.
     pub(crate) disk_ignored: bool,
@@ -89,7 +89,7 @@ pub struct Replica<S> {
 #[derive(Clone, Debug, Hash)]
 pub(crate) enum Role {
     Follower,
-    /// Asks whether it would be elected (dissertation §9.6).
+    /// Runs a pre-vote (dissertation §9.6).
     PreCandidate {
         votes: NodeSet,
     },
@@ -106,7 +106,7 @@ pub(crate) enum Role {
 pub(crate) struct LeaderState {
     /// By node; a leader's own says what its disk has.
     pub progress: Vec<Progress>,
-    /// Own writes under way: the barrier, and the last index before it.
+    /// Its own unsynced writes, each as a barrier and the last index before it.
     pub unsynced: VecDeque<(Barrier, u64)>,
     /// Clients that wait for an entry, in order of its index.
     pub waiters: VecDeque<Waiter>,
@@ -117,7 +117,7 @@ pub(crate) struct LeaderState {
     pub rounds: ReadRounds,
     pub change: Option<MembershipChange>,
     pub transfer: Option<LeadershipTransfer>,
-    /// Somebody was told to campaign in spite of this leader.
+    /// A node was told to campaign, so leases are unsafe.
     pub lease_void: bool,
     /// Heartbeats so far.
     pub ticks: u64,
@@ -339,7 +339,8 @@ impl<S: StateMachine> Replica<S> {
         self.on_current_term(ctx, from, message);
     }
 
-    /// Somebody is behind: tell it the term, so that a deposed leader steps down (paper §5.1).
+    /// The sender is in an old term. Reply with the current one, so that a deposed leader steps
+    /// down (paper §5.1).
     fn on_old_term(&mut self, ctx: Ctx, from: NodeId, message: &Message) {
         let term = self.term;
         match *message {
@@ -410,7 +411,7 @@ impl<S: StateMachine> Replica<S> {
             return answer(ctx, proposal.client, proposal.id, Answer::NotLeader(self.leader));
         };
         if leader.transfer.is_some() || self.transferring {
-            // The log must stand still for its heir to have all of it.
+            // The log must not grow, so that the transfer target can catch up.
             return answer(ctx, proposal.client, proposal.id, Answer::Unavailable);
         }
         let entries = self.log.last_index() - self.commit + self.proposals.len() as u64;
@@ -528,8 +529,8 @@ impl<S: StateMachine> Replica<S> {
         }
     }
 
-    /// A leader of this term was heard. False if that is this node: then somebody is lying, or a
-    /// bug is planted.
+    /// Handles contact from this term's leader. Returns false if this node is the leader, which
+    /// means a Byzantine sender or a planted bug.
     fn hear(&mut self, ctx: Ctx, from: NodeId) -> bool {
         match self.role {
             Role::Leader(_) => return false,
@@ -622,7 +623,7 @@ impl<S: StateMachine> Replica<S> {
     }
 }
 
-/// What oracles and tests look at.
+/// Accessors for oracles and tests.
 impl<S> Replica<S> {
     /// The settings of the cluster.
     pub fn settings(&self) -> &Settings {
@@ -693,14 +694,14 @@ impl<S> Replica<S> {
     }
 }
 
-/// Answers a client at once. What is told is either committed, hence durable at a quorum, or
-/// changed nothing: there is nothing for this node's own disk to wait for.
+/// Replies to a client immediately. The result is either committed, and thus durable at a quorum,
+/// or changed nothing, so it need not wait for this node's disk.
 pub(crate) fn answer(ctx: Ctx, client: u32, id: u64, answer: Answer) {
     ctx.out.send_now(Address::Client(client), Message::Reply { id, answer });
 }
 
-/// Tells the clients of a deposed leader what is known: an entry may yet be committed by the next
-/// leader, a question that was not answered changed nothing.
+/// Replies to the clients of a deposed leader. An entry may still be committed by the next leader,
+/// and an unanswered read changed nothing.
 fn dismiss(ctx: Ctx, leader: LeaderState) {
     for Waiter { client, id, .. } in leader.waiters {
         answer(ctx, client, id, Answer::LeaderChanged);

@@ -16,8 +16,8 @@ use crate::replica::{Ctx, Replica, Role};
 /// The leader's state of the replicated clock.
 #[derive(Clone, Copy, Debug, Default, Hash)]
 pub(crate) struct ReplicatedClock {
-    /// A time of the state machine, and when it was that by this server's clock; unknown before the
-    /// leader tells the time first.
+    /// A replicated time and the local time that it corresponds to. It is unknown until the leader
+    /// first proposes the time.
     since: Option<(Time, Time)>,
     /// What the leader proposed last.
     told: Option<Time>,
@@ -52,8 +52,8 @@ impl<S: StateMachine> Replica<S> {
         self.append(ctx, command.len(), [(EntryKind::Command, &command[..])].into_iter());
     }
 
-    /// The same where no command comes, if something is due at some time. While the office is
-    /// handed over the log stands still.
+    /// The same without a client command, if a deadline is pending. Nothing is proposed during a
+    /// leadership transfer.
     #[inline]
     pub(crate) fn propose_awaited_time(&mut self, ctx: Ctx) {
         let hands_over = matches!(&self.role, Role::Leader(leader) if leader.transfer.is_some());

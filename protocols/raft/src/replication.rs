@@ -71,8 +71,8 @@ impl<S: StateMachine> Replica<S> {
         }
     }
 
-    /// Lets every follower hear that the leader is there, and asks whether it still is one in the
-    /// latest read round. At once: nothing that it says has to be on this node's disk.
+    /// Sends heartbeats with the latest read round to all followers. They promise nothing, so they
+    /// do not wait for the disk.
     pub(crate) fn send_heartbeats(&mut self, ctx: Ctx) {
         let me = self.me;
         for node in self.log.members().all().iter().filter(|&node| node != me) {
@@ -159,7 +159,7 @@ impl<S: StateMachine> Replica<S> {
         let (last_index, goes_back) = (self.log.last_index(), self.settings.has(PlantedBug::MatchGoesBack));
         let Some(peer) = self.peer(from, session) else { return self.note_old_session(ctx) };
         peer.heard = ctx.now.monotonic;
-        // Nobody has more of this term's log than its leader.
+        // No follower has more of this term's log than its leader.
         let index = index.min(last_index);
         peer.accepted(index);
         if goes_back {
@@ -210,7 +210,7 @@ impl<S: StateMachine> Replica<S> {
         peer.probe(agree + 1, false);
     }
 
-    /// A channel broke, and what was under way on it may be gone.
+    /// A channel broke, and the messages in flight on it may be lost.
     pub(crate) fn on_lost(&mut self, peer: NodeId) {
         if let Role::Leader(leader) = &mut self.role
             && let Some(progress) = leader.progress.get_mut(peer.index())
@@ -421,8 +421,9 @@ impl<S: StateMachine> Replica<S> {
         }
     }
 
-    /// The leader overrules an entry that this node holds for committed. It cannot be, so a node
-    /// must not go on; one with a planted bug does, for the bench to see what comes of it.
+    /// The leader overwrites an entry that this node considers committed. That is impossible, so
+    /// the node halts. With a planted bug it continues, so that the checkers can see the
+    /// consequences.
     fn uncommit(&mut self, ctx: Ctx, index: u64) {
         if self.settings.bug.is_none() {
             return self.halt(ctx, format!("committed entry {index} is overruled at term {}", self.term));
@@ -438,7 +439,7 @@ impl<S: StateMachine> Replica<S> {
     }
 }
 
-/// Tells listeners what happened, if this server leads; the leader of that time did, otherwise.
+/// Pushes events to their listeners if this server leads. Otherwise the leader at the time did.
 #[inline]
 fn push_events(ctx: Ctx, role: &Role, events: Vec<Event>) {
     let Role::Leader(leader) = role else { return };
@@ -449,8 +450,8 @@ fn push_events(ctx: Ctx, role: &Role, events: Vec<Event>) {
     }
 }
 
-/// What a planted bug answers to the entry of this index: what it read when the entry came, unless
-/// others have written since to what this one writes to. What it only read, nobody looks at again.
+/// A planted bug's reply for the entry at this index: what it read when the entry arrived, unless
+/// its write set was written since. Its read set is not validated.
 fn take_foreseen(role: &mut Role, state: &impl StateMachine, index: u64, command: &[u8]) -> Option<Bytes> {
     let Role::Leader(leader) = role else { return None };
     let (written, answer) = leader.foreseen.remove(&index)?;

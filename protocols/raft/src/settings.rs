@@ -19,14 +19,14 @@ pub struct Settings {
     pub nodes: usize,
     /// How often a leader lets its followers hear from it.
     pub heartbeat: Duration,
-    /// A follower that hears from no leader for a random time of this range asks for votes. The
-    /// paper asks for broadcast time ≪ election timeout ≪ time between failures (§5.6).
+    /// A follower that hears from no leader for a random time in this range starts an election. The
+    /// paper requires broadcast time ≪ election timeout ≪ time between failures (§5.6).
     pub election_timeout: RangeInclusive<Duration>,
     /// Most bytes of entries in one append message (one larger entry travels alone).
     pub append_bytes: usize,
-    /// Most append messages under way to one follower.
+    /// The maximum number of append messages in flight to one follower.
     pub in_flight: usize,
-    /// Most bytes of entries under way to one follower.
+    /// The maximum bytes of entries in flight to one follower.
     pub in_flight_bytes: usize,
     /// A leader with this many uncommitted entries refuses further commands as overloaded.
     pub uncommitted: usize,
@@ -34,12 +34,12 @@ pub struct Settings {
     pub uncommitted_bytes: usize,
     /// A replica with this many unanswered reads refuses further ones as overloaded.
     pub reads: usize,
-    /// How many of the servers are members at the first start: the first so many, or all. The
-    /// others wait to be made members.
+    /// How many servers, from the first, are initial members; `None` means all. The others wait to
+    /// be added.
     pub members: Option<usize>,
-    /// After so many applied entries a snapshot is taken.
+    /// The number of applied entries between snapshots.
     pub snapshot_entries: u64,
-    /// So many entries that a snapshot has stay in the log, for followers that are only a little
+    /// How many entries covered by a snapshot stay in the log, for followers that are slightly
     /// behind.
     pub snapshot_keep: u64,
     /// Bytes of a snapshot in one message.
@@ -47,8 +47,7 @@ pub struct Settings {
     /// How much faster one server's clock may run than another's, as a share (0.1 is ten percent),
     /// for a leader to answer reads in trust of its lease; `None`: it never does.
     pub lease_drift: Option<f64>,
-    /// How long a client looks for a leader before it gives up an operation that was never
-    /// executed.
+    /// How long a client looks for a leader before it fails an operation that was never executed.
     pub patience: Duration,
     /// The bug planted in this cluster, if any.
     pub bug: Option<PlantedBug>,
@@ -80,10 +79,10 @@ impl Settings {
         }
     }
 
-    /// Reads `heartbeat`, `election_timeout` (`150ms..300ms`), `append_bytes`, `in_flight`,
+    /// Parses `heartbeat`, `election_timeout` (`150ms..300ms`), `append_bytes`, `in_flight`,
     /// `in_flight_bytes`, `uncommitted`, `uncommitted_bytes`, `reads`, `members`,
-    /// `snapshot_entries`, `snapshot_keep`, `chunk_bytes`, `lease_drift`, `patience` and `bug`;
-    /// what is not given keeps its default.
+    /// `snapshot_entries`, `snapshot_keep`, `chunk_bytes`, `lease_drift`, `patience` and `bug`.
+    /// Missing settings keep their defaults.
     pub fn parse(parameters: &Parameters, nodes: usize) -> Result<Self, String> {
         let mut settings = Settings::new(nodes);
         for (name, text) in parameters {
@@ -92,9 +91,9 @@ impl Settings {
         settings.checked()
     }
 
-    /// How long a leader may trust that nobody else was elected, counted from when it asked those
-    /// who answered; `None`: not at all. They elect nobody for the shortest election timeout by
-    /// their clocks; the leader's may be slower by the drift.
+    /// The length of a leader's lease, counted from when it sent the heartbeat, or `None` without
+    /// leases. Followers refuse to vote for the shortest election timeout by their clocks, and the
+    /// leader's clock may be slower by the drift.
     pub fn lease(&self) -> Option<Duration> {
         let planted = [PlantedBug::LeaseOutlivesTransfer, PlantedBug::LeaseByTicks].iter().any(|bug| self.has(*bug));
         let drift = self.lease_drift.or(planted.then_some(0.1))?;

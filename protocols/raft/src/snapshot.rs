@@ -28,7 +28,7 @@ pub(crate) const SNAPSHOT: &str = "snapshot";
 /// Bytes before the state: index, term, members.
 const SNAPSHOT_HEADER_BYTES: usize = 16 + MEMBERS_BYTES;
 
-/// The state machine after entry `index`, and what the log would have told beside it.
+/// The state machine after entry `index`, with that entry's term and the membership.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Snapshot {
     /// The last entry in it.
@@ -262,9 +262,8 @@ impl<S: StateMachine> Replica<S> {
     pub(crate) fn on_snapshot_reply(&mut self, ctx: Ctx, from: NodeId, session: u64, index: u64, at: u64) {
         let Some(peer) = self.peer(from, session) else { return };
         peer.heard = ctx.now.monotonic;
-        // A reply that comes twice, or late, asks for the chunk that is on its way. If that were
-        // sent again, its reply would come twice too: with a snapshot of many chunks the copies
-        // would go on multiplying.
+        // A duplicate or late reply requests the chunk that is already in flight. Resending it
+        // would duplicate its reply too, and the copies would multiply over a long snapshot.
         if let ReplicationMode::Snapshot { index: sending, offset, paused } = &mut peer.sending
             && *sending == index
             && *offset != at
@@ -300,7 +299,7 @@ impl<S: StateMachine> Replica<S> {
         }
         let offset = incoming.bytes.len() as u64;
         if offset < size {
-            // At once: what is only in memory may be asked for again.
+            // Sent immediately, because a chunk that is only in memory can be requested again.
             ctx.out.mark(Mark::SnapshotInChunks);
             let reply = Message::SnapshotReply { term: self.term, session, index, offset };
             return ctx.out.send_now(Address::Node(from), reply);

@@ -27,7 +27,7 @@ pub struct Chord {
     pub(crate) me: NodeId,
     pub(crate) settings: Arc<Settings>,
     pub(crate) circle: Arc<Circle>,
-    /// Who is before this member, as far as it was told.
+    /// This member's predecessor, as far as it knows.
     pub(crate) before: Option<NodeId>,
     /// Rounds since `before` last said so.
     silent: u32,
@@ -36,16 +36,16 @@ pub struct Chord {
     pub(crate) after: Vec<NodeId>,
     /// Short cuts: who is at 1/2, 1/4, 1/8, ... of the circle from here.
     pub(crate) fingers: Vec<Option<NodeId>>,
-    /// The exchange that is under way.
+    /// The exchange in flight.
     question: Option<StabilizeRequest>,
     exchange: u64,
-    /// What is looked up, by its id.
+    /// The pending lookups, by id.
     pub(crate) lookups: BTreeMap<u64, Lookup>,
-    /// Names questions. Starts at random, so that no answer to an earlier life is taken for one to
-    /// this.
+    /// Numbers the requests. It starts at a random value, so that a reply from before a restart is
+    /// not mistaken for a current one.
     pub(crate) questions: u64,
     rounds: u64,
-    /// How many coordinators it has looked up, and over how many hops.
+    /// The number of coordinator lookups, and their total hops.
     pub(crate) found: u64,
     pub(crate) hops: u64,
     /// Whom this member has just taken for dead.
@@ -57,12 +57,12 @@ struct StabilizeRequest {
     id: u64,
     whom: NodeId,
     tries: u32,
-    /// Somebody who may be a better successor, and must prove that it is alive.
+    /// The target may be a better successor, and must prove that it is alive.
     newcomer: bool,
 }
 
 impl Chord {
-    /// A member that knows nobody yet.
+    /// A member that knows no others yet.
     pub fn new(me: NodeId, settings: Arc<Settings>, circle: Arc<Circle>, questions: u64) -> Self {
         Chord {
             me,
@@ -113,7 +113,7 @@ impl Chord {
         self.rounds
     }
 
-    /// Names the latest exchange with a successor, or with somebody who may be one.
+    /// Identifies the latest exchange with a successor or a candidate for one.
     pub fn exchange(&self) -> u64 {
         self.exchange
     }
@@ -123,7 +123,7 @@ impl Chord {
         self.suspected
     }
 
-    /// Looks after the successor, once a period.
+    /// Runs one round of stabilisation.
     pub(crate) fn round(&mut self, ctx: Ctx<'_, '_>) {
         self.rounds += 1;
         self.silent += 1;
@@ -145,7 +145,7 @@ impl Chord {
         self.search(ctx);
     }
 
-    /// Asks the successor; who has none asks whoever thinks that this member is its successor.
+    /// Asks the successor. A member without one asks its predecessor.
     fn look_after(&mut self, ctx: Ctx<'_, '_>) {
         if let Some(whom) = self.after.first().copied() {
             self.ask(ctx, whom, false);
@@ -185,8 +185,8 @@ impl Chord {
         }
     }
 
-    /// Whoever has just come up is no member yet: a member that followed it would lose the
-    /// successors that it knows.
+    /// A node that has just booted is not a member yet. A member that adopted it would lose its
+    /// known successors.
     pub(crate) fn on_ask(&mut self, ctx: Ctx<'_, '_>, from: NodeId, id: u64, alone: bool) {
         if self.after.is_empty() && !alone {
             return;
@@ -195,8 +195,7 @@ impl Chord {
         ctx.out.send_now(Address::Node(from), Message::Tell { id, before, after });
     }
 
-    /// The successor, or somebody who may be a better one, has answered: its successors are this
-    /// member's too.
+    /// The successor or a candidate has replied. Its successors become this member's too.
     pub(crate) fn on_tell(
         &mut self,
         ctx: Ctx<'_, '_>,
@@ -210,7 +209,7 @@ impl Chord {
         }
         let between = before.filter(|other| self.circle.is_between(self.me, *other, from) && *other != self.me);
         if self.after.is_empty() {
-            // Who joins must not skip a member: it goes on until nobody stands before its
+            // A joining node must not skip a member, so it continues until no node lies before its
             // successor.
             if let Some(better) = between {
                 return self.ask(ctx, better, true);
@@ -250,8 +249,8 @@ impl Chord {
         }
     }
 
-    /// Asks the others in turn who comes after this member: the way into the ring, and from one
-    /// ring into another, which a partition has left. The protocol of 2001 has the first only.
+    /// Asks the other nodes in turn for this member's successor. This joins the ring, and also
+    /// merges the rings that a partition left. The 2001 protocol does only the former.
     fn search(&mut self, ctx: Ctx<'_, '_>) {
         let others = self.circle.nodes() as u64 - 1;
         let is_due = self.rounds.is_multiple_of(MERGE_CHECK_ROUNDS) && !self.settings.has(PlantedBug::NeverMerges);
@@ -266,7 +265,7 @@ impl Chord {
         ctx.out.send_now(Address::Node(whom), find);
     }
 
-    /// Somebody says that `node` comes after this member.
+    /// Considers a report that `node` follows this member.
     pub(crate) fn consider(&mut self, ctx: Ctx<'_, '_>, node: NodeId) {
         let is_better = match self.after.first() {
             None => node != self.me,

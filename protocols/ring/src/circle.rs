@@ -11,12 +11,12 @@ const KEY_SALT: u64 = 0x6b65_7973;
 pub struct Circle {
     /// By node.
     places: Vec<u64>,
-    /// Clockwise, and once more, so that whoever follows a place is a slice.
+    /// The nodes in clockwise order, twice, so that the successors of any position form a slice.
     order: Vec<NodeId>,
 }
 
 impl Circle {
-    /// The circle of so many nodes: consistent hashing with one point each.
+    /// The ring of `nodes` nodes: consistent hashing with one point each.
     pub fn new(nodes: usize) -> Self {
         let members: Vec<Member> = (0..nodes as u64).map(Member::new).collect();
         let ring = Ring::new(hashing::Settings { points: 1, ..hashing::Settings::default() }, &members);
@@ -51,14 +51,14 @@ impl Circle {
         &self.order[first..first + count.min(nodes)]
     }
 
-    /// Whether who comes from `from` clockwise meets `node` before `to`. The whole circle lies
-    /// between a node and itself.
+    /// Whether `node` lies strictly between `from` and `to`, clockwise. From a node to itself is
+    /// the whole ring.
     pub fn is_between(&self, from: NodeId, node: NodeId, to: NodeId) -> bool {
         node != to && reaches(self.place(from), self.place(node), self.place(to))
     }
 }
 
-/// Whether `place` lies behind `from`, clockwise, and not behind `to`.
+/// Whether `place` is in the clockwise interval (`from`, `to`].
 pub fn reaches(from: u64, place: u64, to: u64) -> bool {
     place.wrapping_sub(from).wrapping_sub(1) <= to.wrapping_sub(from).wrapping_sub(1)
 }

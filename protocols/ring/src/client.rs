@@ -26,11 +26,12 @@ const MIN_BACKOFF: Duration = Duration::from_millis(5);
 /// The longest delay between retries.
 const MAX_BACKOFF: Duration = Duration::from_millis(80);
 
-/// A client of a cluster. Any number of operations can be under way.
+/// A client of a cluster. Any number of operations can be in flight.
 #[derive(Clone, Debug)]
 pub struct Client {
     settings: Arc<Settings>,
-    /// Whom it asks for keys of which it knows nothing: the same server until that one fails.
+    /// The default target for keys without a known coordinator. It changes only when that server
+    /// fails.
     home: NodeId,
     /// Who keeps a key, as the ring has said.
     guide: BTreeMap<u32, NodeId>,
@@ -47,9 +48,9 @@ struct PendingOperation {
     request: Request,
     target: Target,
     invoked: Time,
-    /// The attempt under way; `None` while pausing.
+    /// The current attempt, or `None` during backoff.
     attempt: Option<u64>,
-    /// Whom the present or next attempt asks.
+    /// The target of the current or next attempt.
     node: NodeId,
     /// Whether that one is to do it itself.
     here: bool,
@@ -119,8 +120,8 @@ impl Client {
         self.complete(ctx, token, completion);
     }
 
-    /// Asks whom the ring has named. That one does it, even if the ring was wrong: it is not sent
-    /// from one to the next for ever.
+    /// Follows a redirect. The named server coordinates even if the lookup was wrong, so redirects
+    /// cannot loop.
     fn follow(&mut self, ctx: Ctx<'_, '_>, token: Token, node: NodeId) {
         let Some(pending) = self.pending.get_mut(&token) else { return };
         if let Some(attempt) = pending.attempt.take() {
@@ -151,16 +152,16 @@ impl Client {
         }
     }
 
-    /// The server did not answer in time: it may be paused or cut off, so look elsewhere the next
-    /// time.
+    /// The server did not respond in time. It may be paused or partitioned, so try another one
+    /// next.
     fn on_abandon(&mut self, ctx: Ctx<'_, '_>, token: Token) {
         if let Some(pending) = self.release(ctx, token) {
             self.avoid(pending.node);
         }
     }
 
-    /// The attempt came to nothing: asks the next server after a pause, unless the operation must
-    /// not go on.
+    /// The attempt had no effect. Retries at the next server after a backoff, unless the operation
+    /// must end.
     fn go_elsewhere(&mut self, ctx: Ctx<'_, '_>, token: Token, why: ErrorKind) {
         let (nodes, patience) = (self.settings.nodes, self.settings.patience);
         let Some(pending) = self.pending.get_mut(&token) else { return };

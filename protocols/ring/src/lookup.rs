@@ -10,7 +10,7 @@ use crate::marks::Mark;
 use crate::message::Message;
 use crate::server::Ctx;
 
-/// Something that is looked up.
+/// A pending lookup.
 #[derive(Clone, Copy, Debug)]
 pub struct Lookup {
     pub(crate) purpose: LookupPurpose,
@@ -37,15 +37,15 @@ enum Hop {
 }
 
 impl Chord {
-    /// Remembers what is looked up, and returns the question's id.
+    /// Registers a lookup, and returns its id.
     pub(crate) fn begin_lookup(&mut self, ctx: Ctx<'_, '_>, purpose: LookupPurpose) -> u64 {
         self.questions += 1;
         self.lookups.insert(self.questions, Lookup { purpose, asked: ctx.now.monotonic });
         self.questions
     }
 
-    /// Looks a place up; the answer comes as [`Message::Found`], or at once if this member knows
-    /// it.
+    /// Looks up a position. The result arrives as [`Message::Found`], or immediately if this member
+    /// knows it.
     pub(crate) fn find(
         &mut self,
         ctx: Ctx<'_, '_>,
@@ -64,8 +64,8 @@ impl Chord {
         }
     }
 
-    /// The next hop, leaving out one node: who asks for the place right behind its own wants to
-    /// know who else is there.
+    /// The next hop, ignoring one node. A member that looks up the position after its own wants to
+    /// find another node.
     fn hop(&self, place: u64, careful: bool, without: Option<NodeId>) -> Hop {
         let mine = self.circle.place(self.me);
         let mut after = self.after.iter().copied().filter(|node| Some(*node) != without);
@@ -110,7 +110,7 @@ impl Chord {
         (usize::BITS - self.circle.nodes().leading_zeros()) as usize + 2
     }
 
-    /// Takes what was looked up; a question for a coordinator is left to the store.
+    /// Handles the result of a lookup. Coordinator lookups are left to the store.
     pub(crate) fn on_found(&mut self, ctx: Ctx<'_, '_>, id: u64, node: NodeId, hops: u32) -> Option<u64> {
         let lookup = self.lookups.remove(&id)?;
         match lookup.purpose {
@@ -131,8 +131,8 @@ impl Chord {
         self.fingers[finger] = Some(node).filter(|node| *node != self.me);
     }
 
-    /// Renews one short cut, once a round; and forgets questions that nobody answered. Those for a
-    /// short cut say that the way to it is broken.
+    /// Refreshes one finger per round, and drops unanswered lookups. An unanswered finger lookup
+    /// means that its route is broken.
     pub(crate) fn renew(&mut self, ctx: Ctx<'_, '_>) {
         let patience = self.settings.period * self.settings.tries;
         let now = ctx.now.monotonic;
@@ -147,7 +147,7 @@ impl Chord {
                 *finger = None;
             }
         }
-        // Shorter ones than the way to the last successor lead to somebody who is known.
+        // Fingers shorter than the distance to the last successor lead to a known node.
         let levels = self.levels();
         if self.circle.nodes() <= self.settings.successors + 1 {
             return;
@@ -159,7 +159,7 @@ impl Chord {
         }
     }
 
-    /// Looks up who can coordinate an operation; for the second time along the successors.
+    /// Looks up a coordinator for an operation. The second attempt follows successors only.
     pub(crate) fn coordinator(&mut self, ctx: Ctx<'_, '_>, task: u64, place: u64, again: bool) -> Option<NodeId> {
         if again {
             ctx.out.mark(Mark::LongWay);

@@ -10,13 +10,13 @@ use crate::version_vector::{VersionVector, Versions, number};
 /// A message. `id` names a question; its answer carries the same.
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub enum Message {
-    /// A client asks for an operation.
+    /// A client requests an operation.
     Request {
         /// The attempt. Never used for two.
         id: u64,
         /// What to do.
         request: Request,
-        /// Whether this server is to do it, whoever keeps the key.
+        /// Whether this server must coordinate it, even if it is not a replica of the key.
         here: bool,
     },
     /// The answer to a request.
@@ -30,7 +30,7 @@ pub enum Message {
     Ask {
         /// The question.
         id: u64,
-        /// Whether the asker has no successor. Whoever has none itself answers nobody else.
+        /// Whether the sender has no successor. A member without one replies only to such senders.
         alone: bool,
     },
     /// The answer.
@@ -44,7 +44,7 @@ pub enum Message {
     },
     /// "I think that I am before you."
     Notify,
-    /// "Who is the first at this place or behind it?", handed on until somebody knows.
+    /// Looks up the first node at or after this position. It is forwarded until a member knows.
     Find {
         /// The question.
         id: u64,
@@ -140,7 +140,7 @@ pub enum Answer {
 }
 
 impl Message {
-    /// Whether it names only nodes that there are: a liar may name others.
+    /// Whether it names only existing nodes. A Byzantine sender may name others.
     pub(crate) fn is_sound(&self, nodes: usize) -> bool {
         let exists = |node: &NodeId| node.index() < nodes;
         match self {

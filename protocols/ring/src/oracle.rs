@@ -30,11 +30,11 @@ pub fn all(settings: &Settings, circle: &Arc<Circle>) -> Vec<Box<dyn Oracle<Serv
 /// Zave's invariant: every member has a successor that is alive, and more members than anybody's
 /// list is long are skipped by no list.
 ///
-/// It holds where Chord's assumptions do: failures are told from silence, and fewer members fail at
-/// once than a list is long. So a crash may break it, also of somebody who has just answered; and
-/// for a while after a member has taken a living one for dead, as in a partition, everybody may. No
-/// other step may leave a member without a successor. The second half is asked for when all has
-/// been well for a while: who joins within one side of a partition skips the other side.
+/// It holds under Chord's assumptions: failure detection is accurate, and fewer members fail at
+/// once than a successor list is long. A crash may therefore break it, as may any step for a while
+/// after a live member was considered dead, as in a partition. No other step may leave a member
+/// without a successor. The second half is checked only after a period without faults, because a
+/// node that joins during a partition skips the other side.
 #[derive(Clone, Debug)]
 pub struct ChordInvariant {
     circle: Arc<Circle>,
@@ -55,7 +55,7 @@ pub struct ChordInvariant {
 const PARTITION_GRACE: Duration = Duration::from_secs(5);
 
 impl ChordInvariant {
-    /// For a ring in which everybody knows so many successors.
+    /// The oracle for a ring with these settings.
     pub fn new(settings: &Settings, circle: &Arc<Circle>) -> Self {
         let base = settings.successors + 1;
         let (members, exchanges) = (vec![None; settings.nodes], vec![(0, Time::ZERO); settings.nodes]);
@@ -84,9 +84,9 @@ impl ChordInvariant {
         self.members().find(|node| !self.after(*node).iter().any(|next| self.up[next.index()]))
     }
 
-    /// How many members are skipped by nobody's list.
+    /// The number of members that no successor list skips.
     fn principals(&self) -> usize {
-        // Two neighbours in a list skip whoever stands between them.
+        // Two neighbours in a list skip every node between them.
         let skips = |of: NodeId, member: NodeId| {
             let mut last = of;
             self.after(of).iter().any(|next| {
@@ -175,7 +175,7 @@ impl Oracle<Server> for DropsDeadSuccessors {
         }
         let known = self.since[node.index()].filter(|(dead, _)| *dead == successor);
         let (_, first) = *self.since[node.index()].insert(known.unwrap_or((successor, rounds)));
-        // A question may be under way to somebody else first, who does not answer either.
+        // A request to another unresponsive node may be in flight first.
         match rounds - first > 2 * (self.tries + 2) {
             true => Err(format!("{node} has asked {successor}, which is dead, for {} rounds", rounds - first)),
             false => Ok(()),
@@ -239,7 +239,7 @@ impl Oracle<Server> for OneRing {
 /// When all has been well for a while, all replicas of a key have the same.
 #[derive(Clone, Debug, Default)]
 struct ReplicasAgree {
-    /// When the servers are being looked at, and what the first replica of each key has.
+    /// When the servers are being checked, and the versions of each key's first replica.
     at: Time,
     seen: BTreeMap<u32, (NodeId, u64)>,
 }

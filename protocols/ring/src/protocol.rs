@@ -45,8 +45,8 @@ impl Protocol for RingKv {
         Client::new(self.settings.clone(), ctx)
     }
 
-    /// A replica that forgot what it had acknowledged may be the one that a later read asks: no
-    /// disk may be emptied.
+    /// A replica that forgot an acknowledged write may be the one that a later read queries, so no
+    /// disk may be wiped.
     fn survives(&self) -> FaultTolerance {
         let Settings { n, r, w, .. } = *self.settings;
         FaultTolerance { lost: n - r.max(w), wiped: 0, ..FaultTolerance::default() }

@@ -18,10 +18,10 @@ use crate::server::{Ctx, Server};
 use crate::settings::Repair;
 use crate::version_vector::{Version, VersionVector, Versions};
 
-/// An operation under way.
+/// A pending operation.
 #[derive(Clone, Debug)]
 pub struct QuorumOperation {
-    /// Whom to answer, and the attempt; nobody any more once it is answered.
+    /// The client and the attempt to reply to. It is `None` after the reply.
     asker: Option<(u32, u64)>,
     request: Request,
     began: Time,
@@ -31,16 +31,16 @@ pub struct QuorumOperation {
 
 #[derive(Clone, Debug)]
 enum QuorumPhase {
-    /// The ring is asked who keeps the key.
+    /// The key's replicas are being looked up.
     Find,
-    /// Replicas are asked what they have.
+    /// The replicas are being queried for their versions.
     Look { seen: BTreeMap<NodeId, Versions> },
     /// Replicas are to have this.
     Keep { versions: Versions, kept: BTreeSet<NodeId>, needed: usize, answer: Answer },
 }
 
 impl Server {
-    /// A client asks for an operation.
+    /// A client requests an operation.
     pub(crate) fn on_request(&mut self, ctx: Ctx<'_, '_>, client: u32, attempt: u64, request: Request, here: bool) {
         let refuse = |answer| Message::Reply { id: attempt, answer };
         if !self.serving {
@@ -68,7 +68,7 @@ impl Server {
         }
     }
 
-    /// The ring has named whoever keeps the key.
+    /// The lookup has found the key's coordinator.
     pub(crate) fn refer(&mut self, ctx: Ctx<'_, '_>, id: u64, node: NodeId) {
         if !self.tasks.get(&id).is_some_and(|task| matches!(task.phase, QuorumPhase::Find)) {
             return; // it was named before
@@ -101,7 +101,7 @@ impl Server {
         self.ask_replicas(ctx, id, false);
     }
 
-    /// Asks those that have not answered: the replicas, and with `more` whoever stands in for them.
+    /// Contacts the replicas that have not responded, and with `more` also their stand-ins.
     fn ask_replicas(&mut self, ctx: Ctx<'_, '_>, id: u64, more: bool) {
         let Some(task) = self.tasks.get(&id) else { return };
         let (key, settings) = (task.request.key, &self.chord.settings);
@@ -129,7 +129,7 @@ impl Server {
         messages.into_iter().for_each(|(node, message)| self.say_now(ctx, node, message));
     }
 
-    /// A replica has told what it has.
+    /// A replica has reported its versions.
     pub(crate) fn on_seen(&mut self, ctx: Ctx<'_, '_>, from: NodeId, id: u64, versions: Versions) {
         let Some(task) = self.tasks.get_mut(&id) else { return };
         let QuorumPhase::Look { seen } = &mut task.phase else { return };
@@ -197,7 +197,7 @@ impl Server {
         self.conclude(ctx, id);
     }
 
-    /// Somebody has a version on disk.
+    /// A node has stored a version durably.
     pub(crate) fn on_kept(&mut self, ctx: Ctx<'_, '_>, from: NodeId, id: u64) {
         let Some(QuorumOperation { phase: QuorumPhase::Keep { kept, .. }, .. }) = self.tasks.get_mut(&id) else {
             return;
@@ -268,7 +268,7 @@ impl Server {
         }
     }
 
-    /// Tells the client, once.
+    /// Replies to the client, once.
     fn answer(&mut self, ctx: Ctx<'_, '_>, id: u64, answer: Answer) {
         if let Some((client, attempt)) = self.tasks.get_mut(&id).and_then(|task| task.asker.take()) {
             // What it says is on the disks of those that have said so.

@@ -20,8 +20,8 @@ impl ReferenceProtocol for RingKv {
         Settings::parse(parameters, nodes).map(Self::new)
     }
 
-    /// Quorums of unequal size that meet, a ring that is quick or slow to take somebody for dead,
-    /// and members that know one successor only, so that one wrong one is enough.
+    /// Varies overlapping quorum sizes and the speed of failure detection, with successor lists of
+    /// length one, so that a single wrong successor is enough.
     fn knobs(rng: &mut Rng, nodes: usize) -> Parameters {
         let n = nodes.min(3) as u64;
         let w = if rng.chance(0.3) { rng.within(n / 2 + 1..=n) } else { n / 2 + 1 };

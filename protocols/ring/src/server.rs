@@ -20,14 +20,14 @@ use crate::version_vector::Versions;
 
 /// The blob that counts the server's boots.
 const BOOT_COUNT: &str = "life";
-/// The timers: of the ring, of operations under way, of replicas that compare themselves.
+/// The timers for stabilisation, for pending operations, and for anti-entropy.
 pub(crate) const ROUND: TimerId = TimerId(0);
 pub(crate) const TICK: TimerId = TimerId(1);
 pub(crate) const COMPARE: TimerId = TimerId(2);
-/// So many keys are compared at a time, and so many are handed over.
+/// How many keys are compared or handed off at a time.
 const KEYS_PER_BATCH: usize = 256;
 
-/// Tasks are numbered from 1: nobody waits for the answer.
+/// Tasks are numbered from 1, so 0 means that no task waits for the reply.
 const NO_TASK: u64 = 0;
 
 /// What a step may use.
@@ -42,9 +42,9 @@ pub struct Server {
     pub(crate) tasks: BTreeMap<u64, QuorumOperation>,
     /// How often the server has come up.
     life: u64,
-    /// Numbers its versions. The upper half is its life, so that no number comes twice.
+    /// Numbers its versions. The upper half is its boot count, so no number repeats.
     pub(crate) count: u64,
-    /// Its life is on the disk: it may make versions.
+    /// Its boot count is durable, so it may create versions.
     pub(crate) serving: bool,
     /// What it says to itself, and what must be durable before it hears it.
     own: VecDeque<(Barrier, Message)>,
@@ -139,8 +139,8 @@ impl Server {
             Ok((store, life)) => (store, life, None),
             Err(malformed) => (Store::default(), 0, Some(malformed)),
         };
-        // Who lost its disk has forgotten how often it has come up: a life so far from the others
-        // is a new one.
+        // A wiped server has lost its boot count, so pick a random one far beyond any earlier
+        // value.
         let life = if disk.replaced { 1 << 30 | ctx.rng.below(1 << 30) } else { life + 1 };
         let compare = settings.compare;
         let mut server = Server {
@@ -232,7 +232,7 @@ impl Server {
         ctx.out.set_timer(ROUND, self.chord.settings.period);
     }
 
-    /// Looks at operations again after a while, as long as there are some.
+    /// Checks pending operations periodically, as long as there are any.
     pub(crate) fn tick(&mut self, ctx: Ctx<'_, '_>) {
         if !self.ticking && !self.tasks.is_empty() {
             self.ticking = true;
@@ -276,8 +276,8 @@ impl Server {
         homes.contains(&self.chord.me) && homes.contains(&peer)
     }
 
-    /// Another replica has told what it has: it gets whatever is different here, and answers with
-    /// what it has in turn.
+    /// Another replica has sent its hashes. It gets the versions that differ here, and replies with
+    /// its own.
     fn on_compare(&mut self, ctx: Ctx<'_, '_>, from: NodeId, first: u32, last: u32, sums: &[(u32, u64)]) {
         let theirs: BTreeMap<u32, u64> = sums.iter().copied().collect();
         let mut differ: Vec<(u32, Versions)> = Vec::new();

@@ -28,7 +28,7 @@ pub struct Settings {
     pub nodes: usize,
     /// N: how many servers keep each key.
     pub n: usize,
-    /// R: how many of them a read asks; a write asks as many before it writes.
+    /// R: how many of them a read queries. A write queries as many before it writes.
     pub r: usize,
     /// W: how many of them must have a new version before its write is acknowledged.
     pub w: usize,
@@ -38,15 +38,15 @@ pub struct Settings {
     pub repair: Repair,
     /// How many successors a member of the ring knows.
     pub successors: usize,
-    /// How often a member looks after its successor.
+    /// The interval between stabilisation rounds.
     pub period: Duration,
-    /// After how many unanswered questions somebody is taken for dead.
+    /// After how many unanswered requests a node is considered dead.
     pub tries: u32,
     /// After how long a message to a replica is repeated.
     pub repeat: Duration,
-    /// After how long somebody else stands in for a replica, with sloppy quorums.
+    /// With sloppy quorums, after how long another node stands in for a replica.
     pub slow: Duration,
-    /// How long a coordinator works on an operation, and a client looks for a server that can.
+    /// The timeout of a coordinator's work on an operation, and of a client's search for a server.
     pub patience: Duration,
     /// How often replicas compare what they have, and hand over what they keep for others.
     pub compare: Duration,
@@ -127,7 +127,7 @@ impl Settings {
         Ok(())
     }
 
-    /// Whoever chooses N alone gets majorities of it.
+    /// If only N is set, R and W default to majorities of it.
     fn checked(mut self, given: &Parameters) -> Result<Self, String> {
         let Settings { nodes, n, .. } = self;
         if nodes == 0 || nodes > MAX_NODES {

@@ -13,7 +13,7 @@ use crate::version_vector::Versions;
 
 /// The blob that holds all cells as of the last compaction of the log.
 const CELLS: &str = "cells";
-/// The log is compacted when it has so many records, and so many for each key.
+/// The log is compacted when it has this many records in all, and this many per key.
 const COMPACTION_THRESHOLD: (u64, u64) = (8_192, 8);
 
 /// What a server has of a key.
@@ -99,8 +99,8 @@ impl Store {
         changed
     }
 
-    /// `home` has what this server kept for it. That it need not be told again is not worth a write
-    /// of its own.
+    /// `home` has received the hinted versions. This is not logged, since resending them is
+    /// harmless.
     pub(crate) fn settle(&mut self, key: u32, home: NodeId) {
         if let Some(cell) = self.cells.get_mut(&key) {
             cell.owed.retain(|owed| *owed != home);

@@ -66,7 +66,7 @@ impl VersionVector {
 }
 
 impl fmt::Display for VersionVector {
-    /// `n1:3 n4:1`, without the lives that count in the upper half.
+    /// `n1:3 n4:1`, without the boot counts in the upper halves.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let entries: Vec<String> = self.0.iter().map(|(node, count)| format!("{node}:{}", *count as u32)).collect();
         f.write_str(&entries.join(" "))
@@ -82,8 +82,8 @@ pub struct Version {
     pub value: Bytes,
 }
 
-/// What somebody has of a key: versions of which none has seen another (siblings). One, as a rule;
-/// none before the first write.
+/// The concurrent versions (siblings) of a key. There is usually one, and none before the first
+/// write.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Versions(Vec<Version>);
 

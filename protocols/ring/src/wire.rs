@@ -89,7 +89,7 @@ impl Message {
     }
 }
 
-/// A node that may be missing, as a number: 0 is nobody.
+/// An optional node as a number, where 0 means none.
 fn optional(node: Option<NodeId>) -> u64 {
     node.map_or(0, |node| u64::from(node.0) + 1)
 }

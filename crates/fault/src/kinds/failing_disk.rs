@@ -26,8 +26,8 @@ pub static FAILING_DISK: FaultKind = FaultKind {
 pub struct FailingDisk;
 
 impl FaultEffect for FailingDisk {
-    /// A full disk is the nearest that a rule can say. Worlds in which disks can fail ask
-    /// [`fails_disks`](FaultEffect::fails_disks) first.
+    /// A full disk is the closest that a machine rule can express. Backends that can fail disks
+    /// check [`fails_disks`](FaultEffect::fails_disks) first.
     fn actions(&self, context: &mut FaultContext<'_>) -> Vec<FaultAction> {
         context.machine_actions(MachineRule { full: true, ..MachineRule::CLEAR })
     }

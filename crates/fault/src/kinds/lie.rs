@@ -12,7 +12,7 @@ use crate::action::FaultAction;
 use crate::fault::{FaultContext, FaultEffect};
 use crate::registry::{FaultKind, Requirement};
 
-/// What the targets say is changed on its way out.
+/// The targets' outgoing messages are tampered with.
 pub static LIE: FaultKind = FaultKind {
     name: "lie",
     about: "the node is Byzantine towards other nodes and clients until the fault ends; for the reference protocols, simulated or as real processes",
@@ -42,7 +42,7 @@ fn random_modes(rng: &mut Rng) -> ByzantineModes {
 /// Makes the targets Byzantine.
 #[derive(Clone, Copy, Debug)]
 pub struct Byzantine {
-    /// In which ways they lie.
+    /// The ways in which they misbehave.
     pub how: ByzantineModes,
 }
 
@@ -63,8 +63,8 @@ impl Byzantine {
 }
 
 impl FaultEffect for Byzantine {
-    /// Nothing that a testbed does to a process: worlds in which nodes can lie ask
-    /// [`lies`](FaultEffect::lies). That the node goes on names which nodes it affects.
+    /// This fault does nothing to a process. Backends that support it call
+    /// [`lies`](FaultEffect::lies), and the `Resume` actions only name the affected nodes.
     fn actions(&self, context: &mut FaultContext<'_>) -> Vec<FaultAction> {
         context.targets.iter().map(|node| FaultAction::Resume(*node)).collect()
     }

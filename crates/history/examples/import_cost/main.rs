@@ -98,7 +98,7 @@ fn report(what: &str, bytes: usize, operations: u64, reading: f64, columns: f64)
     );
 }
 
-/// The least CPU-seconds of three, and what came of the last.
+/// The lowest CPU time of three runs, and the result of the last.
 fn best<T>(work: impl Fn() -> T) -> (f64, T) {
     let mut least = f64::MAX;
     let mut last = None;

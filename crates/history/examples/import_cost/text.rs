@@ -33,8 +33,8 @@ impl WorkloadKind {
 
 const PROCESSES: u64 = 20;
 
-/// A valid history of so many operations as Jepsen writes it, an event per line, in EDN or (`json`)
-/// JSON. Twenty processes; an operation takes effect when it completes.
+/// A valid history in Jepsen's format, one event per line, in EDN or JSON. It has twenty processes,
+/// and each operation takes effect when it completes.
 pub fn jepsen(kind: WorkloadKind, operations: u64, json: bool) -> String {
     let mut writer = Writer { rng: Rng::new(Seed(1).derive("text")), json, out: String::new(), events: 0, clock: 0 };
     let mut object = Object { kind, operations, ..Object::default_of(kind) };

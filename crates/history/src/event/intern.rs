@@ -62,7 +62,8 @@ impl<'a> Interner<'a> {
         &self.values
     }
 
-    /// The values by their numbers, as text. Those that would look alike are spelled: `1`, `"1"`.
+    /// The values as text, indexed by their numbers. Values that would look alike are quoted: `1`,
+    /// `"1"`.
     pub fn names(&self) -> Vec<String> {
         let mut names: Vec<String> = self.values.iter().map(|value| value.to_string()).collect();
         if self.values.iter().all(|value| value.integer().is_some()) {

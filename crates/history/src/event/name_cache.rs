@@ -15,7 +15,7 @@ impl<W, T> Default for NameCache<W, T> {
 }
 
 impl<W: Copy + PartialEq, T: Copy> NameCache<W, T> {
-    /// What the word means; `None` if `find`, which looks it up, does not know it.
+    /// The meaning of the name, or `None` if `find` does not know it.
     #[inline]
     pub(crate) fn of(&mut self, word: W, find: impl FnOnce() -> Option<T>) -> Option<T> {
         if let Some((_, meaning)) = self.0.iter().find(|(known, _)| *known == word) {

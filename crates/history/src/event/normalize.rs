@@ -93,7 +93,7 @@ impl Events {
 struct ProcessProgress {
     /// Its last row.
     last: usize,
-    /// The invocation that is under way.
+    /// The pending invocation.
     open: Option<usize>,
     /// Whether it is within a drain that is recorded as dequeues.
     drains: bool,

@@ -16,7 +16,7 @@ const ACKNOWLEDGEMENTS: [&str; 5] = ["", "ok", "true", "done", "success"];
 /// What the second part of a micro-operation and its value are.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum MicroOpShape {
-    /// The value is what was asked: `[:append key value]`.
+    /// The value is the argument: `[:append key value]`.
     Write,
     /// The value is what came back: `[:r key value]`.
     Read,

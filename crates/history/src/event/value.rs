@@ -306,9 +306,9 @@ fn is_literal(name: &str) -> bool {
 /// A value of an event: nil, an integer, a name (keyword or symbol), a text, a sequence (vector,
 /// list or set), a map.
 ///
-/// Numbers that are no integers and `true` and `false` are names. A JSON history gives the same
-/// values as its EDN twin, but that names are texts; [`Value::word`] and [`Value::same`] do not
-/// tell these apart.
+/// Non-integer numbers, `true` and `false` are names. A JSON history gives the same values as its
+/// EDN equivalent, except that names are strings; [`Value::word`] and [`Value::same`] treat both
+/// alike.
 #[derive(Clone, Copy)]
 pub struct Value<'a> {
     arena: &'a Arena,
@@ -436,7 +436,8 @@ impl<'a> Value<'a> {
         both(NIL)
     }
 
-    /// Whether this may be what came back for `asked`: the same, where `asked` is not nil.
+    /// Whether this can be the completion value for the invocation value `asked`. They must be
+    /// equal wherever `asked` is not nil.
     pub(super) fn answers(self, asked: Value<'_>) -> bool {
         if asked.is_nil() || self.same(asked) {
             return true;

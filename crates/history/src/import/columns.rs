@@ -95,7 +95,7 @@ fn logged(line: &str) -> Option<(usize, Source)> {
     kind(behind_process(event).1).map(|_| (line.len() - event.len(), source))
 }
 
-/// Whether the line looks like an event of a table, rather than like more of an error.
+/// Whether the line looks like an event, rather than the continuation of an error.
 pub(super) fn is_like_event(line: &str) -> bool {
     let line = &*unquoted(line);
     let (_, behind) = behind_process(line);

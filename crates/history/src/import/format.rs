@@ -88,7 +88,8 @@ impl Format {
         }
     }
 
-    /// The format of these (decompressed) bytes, by how they begin; else what was looked for.
+    /// Detects the format from the start of the decompressed bytes. The error says what was
+    /// expected.
     pub fn recognise(bytes: &[u8]) -> Result<Format, String> {
         if segment::looks_like_one(bytes) {
             return Ok(Format::Records);

@@ -45,7 +45,7 @@ impl Header {
         is_header.then_some(Header { names, separator })
     }
 
-    /// Whether the rows look as they do without a header.
+    /// Whether the columns are the default ones.
     pub(super) fn is_usual(&self) -> bool {
         self.names.len() <= DEFAULT_COLUMNS.len()
             && self.names.iter().zip(DEFAULT_COLUMNS).all(|(name, usual)| name == usual)

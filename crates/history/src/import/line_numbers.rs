@@ -6,8 +6,8 @@ use std::io::Read;
 use super::{Format, Import, compressed};
 
 impl Import {
-    /// The lines, from 1, in which these bytes of the text are, in the same order. Empty where the
-    /// file has no lines that tell events apart, or cannot be read again.
+    /// The 1-based line numbers of these byte offsets, in the same order. The result is empty if
+    /// the format is not line-based or the file cannot be read again.
     pub fn lines(&self, places: &[usize]) -> Vec<usize> {
         if matches!(self.format, Format::DbcopBincode | Format::Records) {
             return Vec::new();

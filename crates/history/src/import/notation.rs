@@ -81,7 +81,7 @@ pub(crate) enum Notation {
     Json,
 }
 
-/// A scalar where a scalar is looked for.
+/// A scalar value.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum Scalar<'a> {
     Nil,
@@ -104,8 +104,8 @@ const MAX_DEPTH: usize = 64;
 pub(crate) struct Scanner<'a> {
     text: &'a str,
     pub at: usize,
-    /// Whether the end of the text was looked at: if more of it is to come, what was read there may
-    /// be only a part.
+    /// Whether the scanner reached the end of the text. If more input follows, the last token may
+    /// be incomplete.
     pub starved: bool,
     notation: Notation,
     classes: &'static [u8; 256],

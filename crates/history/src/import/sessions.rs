@@ -50,7 +50,7 @@ impl Atom {
 pub(super) struct SessionBuilder {
     events: Events,
     transaction: Symbol,
-    /// Those of the transaction under way.
+    /// The operations of the current transaction.
     pub operations: Vec<Operation>,
     /// Where reads found 0, and under which key.
     zeros_read: Vec<(ArenaPos, Atom)>,
@@ -92,7 +92,7 @@ impl SessionBuilder {
         }
     }
 
-    /// All events, where 0 is the initial value of keys to which nobody wrote it.
+    /// Returns all events, treating 0 as the initial value of keys to which it was never written.
     pub(super) fn finish_with_zeros(mut self) -> Events {
         for (mark, key) in self.zeros_read {
             if !self.zeros_written.contains(&key) {

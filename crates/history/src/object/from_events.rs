@@ -36,7 +36,7 @@ pub fn from_events(events: &Events) -> Result<Objects, EventError> {
         list.clear();
         let mut call = reader.call(&pair, &mut list)?;
         call.invoked = times[pair.invoked as usize];
-        // What happened, nobody knows when, had happened at the end.
+        // An operation that took effect at an unknown time has done so by the end.
         call.completed = times.get(pair.completed as usize).copied().unwrap_or(NEVER - 1);
         if matches!(call.action, ObjectAction::Read | ObjectAction::Log) && is_final(&pair) {
             history.settled = Some(history.settled.unwrap_or(NEVER).min(call.invoked));
@@ -69,7 +69,7 @@ fn logs_named_by_digits(events: &Events) -> BTreeMap<i64, Value<'_>> {
     named
 }
 
-/// Whether the source says that this was asked when all was quiet.
+/// Whether the source marks this as a final operation, made after all faults were healed.
 fn is_final(pair: &EventPair<'_>) -> bool {
     let extra = pair.invoke.extra();
     !extra.is_nil() && extra.get("phase").and_then(|phase| phase.word()) == Some(Phase::Final.name())

@@ -41,7 +41,7 @@ impl Builder {
         Builder { made, ..Builder::default() }
     }
 
-    /// Nothing yet, with room for so many transactions.
+    /// An empty builder with capacity for `transactions`.
     pub(super) fn with_room(timed: bool, transactions: usize) -> Builder {
         let mut builder = Builder::new(timed);
         builder.small.last = vec![NONE; transactions * 4 + 1024];

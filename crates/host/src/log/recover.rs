@@ -68,7 +68,7 @@ impl Replay {
         self.base + self.log.len() as u64
     }
 
-    /// What a boot is told.
+    /// The state that is passed to the actor at boot.
     pub fn recovered(&mut self) -> RecoveredState {
         let (first_index, log) = (self.first, std::mem::take(&mut self.log).into());
         RecoveredState { first_index, log, blobs: self.blobs.clone(), ..RecoveredState::default() }

@@ -24,7 +24,7 @@ impl Outbox {
         wire::put_frame(&mut self.bytes, kind, payload);
     }
 
-    /// Adds the message of a liar.
+    /// Appends a message from a Byzantine node.
     pub fn push_lied(&mut self, message: &[u8]) {
         wire::put_lied(&mut self.bytes, message);
     }

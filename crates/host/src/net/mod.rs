@@ -51,7 +51,7 @@ impl Default for Limits {
 pub(crate) enum NetEvent {
     /// For the actor.
     Input(Input<Bytes>),
-    /// A client asks for an observation.
+    /// A client requests the node's status.
     Probe(Address),
     /// The stop, or the end of standard input.
     Stop,
@@ -190,7 +190,7 @@ impl Net {
         self.queue(to, message.len(), |outbox| outbox.push(FrameKind::Message, message));
     }
 
-    /// Queues the message of a liar, or what is none.
+    /// Queues a Byzantine message, which may be undecodable.
     pub fn send_lied(&mut self, to: Address, message: &[u8]) {
         self.queue(to, message.len(), |outbox| outbox.push_lied(message));
     }

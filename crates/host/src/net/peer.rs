@@ -52,7 +52,7 @@ enum PeerState {
     Up {
         socket: OwnedFd,
         since: Time,
-        /// Whether epoll tells when the socket takes more.
+        /// Whether epoll is watching for the socket to become writable.
         blocked: bool,
     },
 }
@@ -168,8 +168,8 @@ impl Peer {
     /// The dial came to an end: says hello if it went well.
     fn greet(&self, socket: &OwnedFd, epoll: &OwnedFd, token: EpollToken) -> io::Result<()> {
         sockopt::socket_error(socket)??;
-        // A dial to a port of the ephemeral range where nobody listens can, by chance, meet itself,
-        // and would then keep the port from the node that it belongs to.
+        // Connecting to a closed port in the ephemeral range can by chance connect the socket to
+        // itself, which would block the port for the node that owns it.
         if Some(rustix::net::getsockname(socket)?) == rustix::net::getpeername(socket)? {
             return Err(io::ErrorKind::ConnectionRefused.into());
         }

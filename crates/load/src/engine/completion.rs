@@ -83,7 +83,7 @@ impl<W: Transport> ActiveStage<'_, '_, W> {
 
     pub(super) fn never_sent(&mut self, index: u64, due: Time, now: Time) {
         let request = self.generator.as_mut().expect("a load has a generator").request(index);
-        // Nobody asked it: the record carries an id that no process has.
+        // No process sent it, so the record gets an id that no process has.
         let process = ProcessId(u32::MAX);
         let claim = Claim { process, node: NodeId(0), request, due, sent: now, phase: self.phase };
         if let Some(recorder) = &mut self.engine.recorder {
@@ -98,7 +98,7 @@ impl<W: Transport> ActiveStage<'_, '_, W> {
         self.engine.network.abandon(group, now, token)
     }
 
-    /// Gives up on everything that is queued or under way.
+    /// Abandons every operation that is queued or in flight.
     pub(super) fn abandon_all(&mut self, now: Time) -> io::Result<()> {
         self.source.stop(now);
         while let Some((index, due)) = self.source.give_up(Time::MAX) {

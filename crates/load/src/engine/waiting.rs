@@ -27,7 +27,7 @@ const MAX_READ_DELAY: Duration = Duration::from_millis(1);
 const MIN_SLEEP: Duration = Duration::from_micros(5);
 
 impl<W: Transport> ActiveStage<'_, '_, W> {
-    /// When something is to be done even if nobody answers.
+    /// When the engine must wake up even if no response arrives.
     pub(super) fn next_wake(&mut self, now: Time) -> Time {
         let engine = &mut *self.engine;
         let end = Some(self.source.end()).filter(|&end| end > now);
@@ -56,8 +56,8 @@ impl<W: Transport> ActiveStage<'_, '_, W> {
         W::REAL && is_near && self.source.next() == Some(wake) && self.engine.network.can_leave_unread(now)
     }
 
-    /// Sleeps until the next arrival and sends it; only then looks for answers, whose times are
-    /// known.
+    /// Sleeps until the next arrival and sends it. Only then does it read responses, which the
+    /// kernel has timestamped.
     fn sleep_through(&mut self, now: Time, wake: Time) -> io::Result<usize> {
         let spin = self.engine.spin;
         let sleep = wake.since(now).saturating_sub(spin);

@@ -36,7 +36,7 @@ pub(super) const RAFT: Invariants = &[
 /// A server's status before and after a step.
 pub(super) struct ServerStep<'a> {
     pub node: NodeId,
-    /// After the step before, in this life.
+    /// The status after the previous step, unless the server has restarted since.
     pub before: Option<ReplicaStatus>,
     pub now: ReplicaStatus,
     /// The first index of its log that is new.
@@ -45,7 +45,7 @@ pub(super) struct ServerStep<'a> {
 }
 
 impl ServerStep<'_> {
-    /// Whether it has just come into office.
+    /// Whether the server has just become leader.
     fn is_elected(&self) -> bool {
         self.now.leads && !self.led_before()
     }
@@ -130,7 +130,8 @@ impl ClusterRecord {
         }
         known.base = base;
         known.terms.truncate((last + 1).saturating_sub(first) as usize);
-        // Logs with an entry of the same index and term are the same up to there: the end tells.
+        // Logs that agree on an entry's index and term are equal up to it, so comparing the ends
+        // suffices.
         while let Some(term) = known.terms.back()
             && server.entry(base + known.terms.len() as u64).is_none_or(|entry| entry.term != *term)
         {
@@ -152,9 +153,9 @@ impl ClusterRecord {
         self.nodes[look.node.index()].is_alive = true;
     }
 
-    /// It lost its memory, and keeps its disk. An office that it may have forgotten never was, nor
-    /// entries that nobody else has and its disk may have lost: the only voter of a cluster is
-    /// elected before its disk knows.
+    /// The server restarted with its disk. Forgets any leadership that it may not have persisted,
+    /// and entries that only it had and its disk may have lost: a cluster's only voter is elected
+    /// before its disk has synced.
     pub(super) fn forget_life(&mut self, node: NodeId) {
         let ServerRecord { base, status, .. } = self.nodes[node.index()];
         self.nodes[node.index()].is_alive = false;
@@ -227,8 +228,8 @@ fn same_voters(memory: &mut ClusterRecord, look: &ServerStep<'_>) -> Result<(), 
     }
 }
 
-/// Within a life term, commit index and applied index do not go back; and what is applied is
-/// committed.
+/// Between restarts, the term, the commit index and the applied index never decrease, and only
+/// committed entries are applied.
 fn monotone(_: &mut ClusterRecord, look: &ServerStep<'_>) -> Result<(), String> {
     let (node, now, before) = (look.node, look.now, look.before.unwrap_or_default());
     let applied = [before, now].map(|status| status.applied.unwrap_or(0));
@@ -322,8 +323,8 @@ fn one_change_at_a_time(memory: &mut ClusterRecord, look: &ServerStep<'_>) -> Re
     }
 }
 
-/// Who asks for votes has applied every change of voters that it knows to be committed: else it
-/// counts the votes of others than decide.
+/// A candidate has applied every membership change that it knows to be committed. Otherwise it
+/// would count the votes of the wrong servers.
 fn knows_its_voters(_: &mut ClusterRecord, look: &ServerStep<'_>) -> Result<(), String> {
     let Some(applied) = look.now.applied.filter(|_| look.now.campaigns) else { return Ok(()) };
     if look.before.is_some_and(|before| before.campaigns && before.term == look.now.term) {

@@ -39,7 +39,7 @@ pub struct ReplicaStatus {
     pub term: u64,
     /// Whether it leads in that term.
     pub leads: bool,
-    /// Whether it asks for votes.
+    /// Whether it is a candidate.
     pub campaigns: bool,
     /// Whom it has voted for in that term.
     pub vote: Option<NodeId>,
@@ -131,16 +131,16 @@ fn fingerprint(entry: LogEntry) -> u64 {
     Fingerprint::of(&(entry.term, entry.value))
 }
 
-/// The contract of consensus, and what every library with leaders promises beside it: election
-/// safety, leader completeness, equal states and equal voters after equal entries, nothing that
-/// goes back, and that whoever is a voter catches up when all is well again.
+/// The oracles for any leader-based library: the properties of consensus, election safety, leader
+/// completeness, equal states and voters after equal entries, monotonicity, and that every voter
+/// catches up after the faults end.
 pub fn oracles<S: LogReplica + 'static>(nodes: usize) -> Vec<Box<dyn Oracle<S>>> {
     with_contract(nodes, &[invariants::LEADER_BASED])
 }
 
-/// The same, and the rules by which Raft keeps these promises (Ongaro & Ousterhout 2014, figures 2
-/// and 3). Whoever breaks a rule does no harm until further things go wrong in one certain order;
-/// so the rules themselves are watched.
+/// [`oracles`], plus the rules by which Raft achieves those properties (Ongaro & Ousterhout 2014,
+/// figures 2 and 3). A broken rule does harm only after a specific sequence of further faults, so
+/// the rules are checked directly.
 pub fn raft_oracles<S: LogReplica + 'static>(nodes: usize) -> Vec<Box<dyn Oracle<S>>> {
     with_contract(nodes, &[invariants::LEADER_BASED, invariants::RAFT])
 }

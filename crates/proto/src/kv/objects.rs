@@ -9,7 +9,7 @@ use super::cells::{CellAccess, Cells};
 
 /// An operation on an object.
 pub(super) struct Call<'a> {
-    /// The object's name and the part of it that is asked: how the keys of its cells begin.
+    /// The object's name and key, which form the prefix of its cells' keys.
     pub(super) place: [Datum; 2],
     pub(super) function: Function,
     pub(super) value: &'a Datum,
@@ -33,7 +33,7 @@ const OBJECTS: &[(&str, Serve)] = &[
     ("ids", ids),
 ];
 
-/// Does what is asked of the object of this name.
+/// Executes a call on the object of this name.
 pub(super) fn serve(cells: &mut CellAccess<'_>, object: &str, call: &Call<'_>) -> Result<Datum, Rejection> {
     let (_, serve) = OBJECTS.iter().find(|(name, _)| *name == object).ok_or(Rejection)?;
     serve(cells, call)
@@ -203,9 +203,9 @@ fn guarded_file(cells: &mut CellAccess<'_>, call: &Call<'_>) -> Result<Datum, Re
     }
 }
 
-/// Append-only logs: `["send", log, value]` answers `["send", log, [offset, value]]`;
-/// `["poll", {log: offset}]` answers `["poll", {log: [[offset, value], ...]}]` with what stands
-/// from there on. `commit` keeps how far a consumer has come, `read` tells it.
+/// Append-only logs. `["send", log, value]` returns `["send", log, [offset, value]]`, and `["poll",
+/// {log: offset}]` returns `["poll", {log: [[offset, value], ...]}]` from that offset on. `commit`
+/// stores a consumer's position, and `read` returns it.
 fn log(cells: &mut CellAccess<'_>, call: &Call<'_>) -> Result<Datum, Rejection> {
     const MAX_POLL_ITEMS: usize = 16;
     let entries =
@@ -251,8 +251,8 @@ fn log(cells: &mut CellAccess<'_>, call: &Call<'_>) -> Result<Datum, Rejection> 
 /// The initial balance of every account.
 const INITIAL_BALANCE: i64 = 10;
 
-/// `transfer` moves money unless the account would be overdrawn; `read` of a list of accounts tells
-/// what each holds.
+/// `transfer` moves money unless it would overdraw the account. `read` returns the balances of a
+/// list of accounts.
 fn bank(cells: &mut CellAccess<'_>, call: &Call<'_>) -> Result<Datum, Rejection> {
     let balance = |cells: &CellAccess<'_>, account: &Datum| {
         cells.get(&call.part(account.clone())).and_then(Datum::integer).unwrap_or(INITIAL_BALANCE)

@@ -18,8 +18,8 @@ use crate::event::ParticipantId;
 
 /// The participants of a protocol within a [`Scope`], to be [searched](super::search).
 ///
-/// Properties: the protocol's [oracles](proto::Oracle) after every step, with all they remember;
-/// and that the clients' operations are linearizable, if the scope asks for that.
+/// The properties are the protocol's [oracles](proto::Oracle), checked after every step with their
+/// own state, and linearizability of the clients' operations if the scope requests it.
 pub struct Cluster {
     pub(super) players: Box<dyn DynParticipants>,
     pub(super) scope: Scope,
@@ -39,8 +39,8 @@ pub struct ClusterState {
     /// The sum of the parts' hashes, each mixed with its place: changes with a part, not with the
     /// whole.
     sum: u64,
-    /// History, the oracles' memory, what may still go wrong, the participants, and the messages
-    /// under way.
+    /// The history, the oracles' state, the fault budget, the participants, and the messages in
+    /// flight.
     pub(super) words: Box<[u32]>,
     /// What led here, to the one who met this state first.
     pub(super) arrival: Option<LastStep>,
@@ -121,7 +121,7 @@ impl Scratch {
 }
 
 impl Cluster {
-    /// The servers of `protocol` and clients that ask what `scope` says.
+    /// The servers of `protocol`, and clients that run the operations of `scope`.
     ///
     /// # Errors
     /// When participants cannot be copied or say nothing of their state
@@ -148,7 +148,7 @@ impl Cluster {
         Ok(Cluster { players: Box::new(troupe), scope, histories: Interner::new(), unchecked })
     }
 
-    /// Oracles that are not asked, because they cannot be copied along.
+    /// The oracles that are skipped because they cannot be copied.
     pub fn unchecked(&self) -> &[&'static str] {
         &self.unchecked
     }
@@ -269,7 +269,7 @@ impl Cluster {
 
     // What comes of it.
 
-    /// The state after `step`; `None` if nothing came of it, or it leads out of the scope.
+    /// The state after `step`, or `None` if the step has no effect or leaves the scope.
     fn after(&self, scratch: &mut Scratch, state: &ClusterState, step: ClusterStep) -> Option<ClusterState> {
         let mut next = StateBuilder { cluster: self, scratch, sum: state.sum, words: state.words.to_vec() };
         match step {
@@ -369,7 +369,7 @@ impl Model for Cluster {
 }
 
 impl Cluster {
-    /// The number of a history, which is judged when it is new.
+    /// Interns a history, and checks it if it is new.
     fn judge(&self, history: History) -> u32 {
         let hash = Fingerprint::of(&history);
         self.histories.number(hash, || {
@@ -388,8 +388,8 @@ struct StateBuilder<'a> {
 }
 
 impl StateBuilder<'_> {
-    /// Something happens to a participant. `Some(false)`: nothing came of it. `None`: it leads out
-    /// of the scope.
+    /// Applies an event to a participant. `Some(false)` means that it had no effect, and `None`
+    /// that it leaves the scope.
     fn happens(&mut self, who: usize, cue: ActorEvent) -> Option<bool> {
         let cluster = self.cluster;
         let local = self.words[LOCALS + who];
@@ -414,7 +414,7 @@ impl StateBuilder<'_> {
         Some(true)
     }
 
-    /// What a cue uses up.
+    /// Charges an event to the fault budget.
     fn pay(&mut self, who: usize, cue: ActorEvent) {
         let cluster = self.cluster;
         let mut left = FaultBudget::of(self.words[LEFT]);
@@ -502,7 +502,7 @@ impl StateBuilder<'_> {
         (0..LOCALS + self.cluster.people()).fold(0, |sum: u64, place| sum.wrapping_add(self.share(place)))
     }
 
-    // The messages under way: sorted by hash, or by link and then in the order of sending.
+    // The messages in flight, sorted by hash, or by link and then in sending order.
 
     fn first_mail(&self) -> usize {
         LOCALS + self.cluster.people()

@@ -17,7 +17,7 @@ pub(super) struct Environment<M> {
     pub who: u8,
     /// Counts boots.
     pub life: u32,
-    /// The clock of this life.
+    /// The time since the last boot.
     pub now: Time,
     /// When each timer that is set is due.
     pub timers: BTreeMap<TimerId, Time>,
@@ -35,7 +35,7 @@ pub(super) struct Environment<M> {
 pub(super) struct StepEffects<M> {
     pub sent: Vec<(Address, M)>,
     pub completed: Vec<(u32, Completion)>,
-    /// Lines for the story.
+    /// Lines for the transcript.
     pub labels: Vec<String>,
 }
 
@@ -61,7 +61,7 @@ impl<M: Message> Environment<M> {
         }
     }
 
-    /// Begins the next life: what `boot` makes of what the disk kept.
+    /// Boots the participant from the contents of its disk.
     pub(super) fn boot<A>(
         &mut self,
         effects: &mut StepEffects<M>,
@@ -119,8 +119,8 @@ impl<M: Message> Environment<M> {
         *self = Environment { life: self.life, kept: disk, halted: self.halted, ..Environment::new(self.who) };
     }
 
-    /// Every life draws from a stream of its own, and every step of it from the stream's start:
-    /// what is drawn are spans, and a timer may fire at any time.
+    /// Each boot has its own random stream, and each step restarts it. That loses nothing: actors
+    /// draw timeouts, and a timer may fire at any time anyway.
     fn rng(&self) -> Rng {
         Seed(u64::from(self.who)).nth(u64::from(self.life)).rng()
     }

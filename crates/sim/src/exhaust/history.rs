@@ -42,7 +42,7 @@ impl History {
         History { clients: vec![Vec::new(); clients] }
     }
 
-    /// The next operation of a client that has none under way, if it has one left.
+    /// The next operation of an idle client, if it has one left.
     pub(super) fn next(&self, client: usize, asks: &[(Request, Target)]) -> Option<u32> {
         let entries = &self.clients[client];
         let idle = entries.last().is_none_or(|entry| entry.end != OperationStatus::Open);
@@ -71,9 +71,8 @@ impl History {
         }
     }
 
-    /// Whether some order of the operations, each at a moment between its begin and its end,
-    /// explains every result (Herlihy & Wing, 1990). Keys are judged one by one, which the property
-    /// allows.
+    /// Whether the history is linearizable (Herlihy & Wing, 1990). The property is local, so each
+    /// key is checked separately.
     pub(super) fn is_linearizable(&self, asks: &[Vec<(Request, Target)>]) -> bool {
         let keys: BTreeSet<u32> = asks.iter().flatten().map(|(request, _)| request.key).collect();
         keys.into_iter().all(|key| KeyHistory::new(self, asks, key).is_solvable())

@@ -35,7 +35,7 @@ pub trait Model: Sync {
     /// others must not.
     fn fingerprint(&self, state: &Self::State) -> u64;
 
-    /// The property that is broken in `state`, if one is. Asked once for each state.
+    /// The property that `state` violates, if any. It is called once per state.
     fn check(&self, state: &Self::State) -> Option<PropertyViolation>;
 
     /// Names of the situations that some state should reach, at most 64.
@@ -92,11 +92,11 @@ pub struct Limits {
     /// Breadth first: of steps that do not touch each other, not every order is tried
     /// ([`Model::expand_reduced`]). The states are the same, and fewer are generated again.
     pub reduce: bool,
-    /// States after so many steps are not expanded.
+    /// States at this depth are not expanded.
     pub depth: Option<u32>,
-    /// The search stops when it has seen so many states.
+    /// The search stops after this many states.
     pub states: u64,
-    /// The search stops when fingerprints and frontier occupy so many bytes.
+    /// The search stops when fingerprints and frontier occupy this many bytes.
     pub bytes: u64,
 }
 

@@ -22,20 +22,20 @@ pub(super) enum ActorEvent {
     Deliver(u32),
     /// A timer fires.
     Timer(TimerId),
-    /// A client is asked for its n-th operation.
+    /// A client invokes its n-th operation.
     Invoke(u32),
-    /// A client is told to give its n-th operation up.
+    /// A client abandons its n-th operation.
     Abandon(u32),
     /// What was written is durable.
     Sync,
-    /// A server loses its memory; so many of its unsynced writes stay.
+    /// A server crashes, and this many of its unsynced writes survive.
     Crash(u8),
     /// A server comes up.
     Restart,
 }
 
 impl ActorEvent {
-    /// The cue as a word: equal words are equal cues.
+    /// The event packed into a word. Equal words mean equal events.
     pub(super) fn word(self) -> u64 {
         let (tag, number) = match self {
             ActorEvent::Deliver(mail) => (0, mail),
@@ -59,7 +59,7 @@ pub(super) struct Transition {
     pub sent: Box<[u32]>,
     /// Operations that it completed.
     pub completed: Box<[(u32, history::Completion)]>,
-    /// Whether anything came of it at all.
+    /// Whether the event had any effect.
     pub is_something: bool,
 }
 
@@ -169,7 +169,7 @@ where
         })
     }
 
-    /// What comes of a cue, before it is kept.
+    /// Computes the result of an event, before it is interned.
     fn perform(
         &self,
         who: usize,
@@ -257,7 +257,7 @@ where
         ParticipantId(who as u16).address(self.scope.servers)
     }
 
-    /// The number of a message, if there is somebody whom it is for.
+    /// Interns a message, if its recipient exists.
     fn post(&self, from: usize, to: Address, message: P::Message) -> Option<u32> {
         let to = ParticipantId::at(to, self.scope.servers).index();
         (to < self.scope.servers + self.scope.clients.len()).then(|| {

@@ -24,15 +24,15 @@ impl Cluster {
             && self.oracles_agree(scratch, state, happening, arrival)
     }
 
-    /// Whether neither had a part in the other. Clients share the history of what was asked and
-    /// answered, in its order.
+    /// Whether the two events are independent. Clients are not independent of each other, because
+    /// they share the history.
     fn is_apart(&self, ParticipantEvent { who, cue }: ParticipantEvent, arrival: LastStep) -> bool {
         let from = |cue| match cue {
             ActorEvent::Deliver(mail) => Some(self.players.header(mail).from),
             _ => None,
         };
         let sent_by_the_other = from(cue) == Some(arrival.who as u8);
-        // Where only so many messages may be under way, the arrival of one makes room for the next.
+        // With a limit on messages in flight, one delivery enables the next send.
         let makes_room = self.scope.in_flight.is_some() && from(arrival.cue) == Some(who as u8);
         who < self.scope.servers && !sent_by_the_other && !makes_room
     }

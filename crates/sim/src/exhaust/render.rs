@@ -7,7 +7,7 @@ use super::cluster::{Cluster, ClusterState, ClusterStep, ParticipantEvent};
 use super::history::{History, OperationStatus};
 use super::participants::ActorEvent;
 
-/// A step, and what came of it.
+/// Renders a step and its effects.
 pub(super) fn step(cluster: &Cluster, before: &ClusterState, step: ClusterStep, after: &ClusterState) -> Vec<String> {
     let ClusterStep::Cue(ParticipantEvent { who, cue }) = step else {
         let ClusterStep::Lose(place) = step else { return Vec::new() };

@@ -11,9 +11,9 @@ use proto::Target;
 pub struct Scope {
     /// Number of servers.
     pub servers: usize,
-    /// What each client asks, one operation after the other.
+    /// The operations of each client, in order.
     pub clients: Vec<Vec<(Request, Target)>>,
-    /// When a client asks.
+    /// When a client invokes its operations.
     pub invocations: Invocations,
     /// How messages travel.
     pub network: Network,
@@ -29,8 +29,8 @@ pub struct Scope {
     pub abandons: u8,
     /// Servers may not go beyond this epoch (term, ballot, view: [`proto::Observation::epoch`]).
     pub epoch: Option<u64>,
-    /// How many messages one participant may have under way to another; more are lost. `None`: any
-    /// number.
+    /// How many messages one participant may have in flight to another. Further ones are lost.
+    /// `None` means no limit.
     pub in_flight: Option<u8>,
     /// What is longer ago than this is "long ago", whatever it was. Longer than every timeout of
     /// the protocol.
@@ -59,7 +59,7 @@ impl Scope {
     }
 }
 
-/// When a client asks its next operation.
+/// When a client invokes its next operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Invocations {
     /// At any time: asking is a step of its own.

@@ -40,7 +40,7 @@ struct Search<'a, M: Model> {
     unique: AtomicU64,
     generated: AtomicU64,
     depth: AtomicU32,
-    /// Something lies beyond the limit of depth.
+    /// Set if a state beyond the depth limit exists.
     cut: AtomicU32,
     /// Bytes of the frontier.
     frontier: AtomicU64,
@@ -125,7 +125,7 @@ impl<'a, M: Model> Search<'a, M> {
         }
     }
 
-    /// Executes the path to a broken state again, to tell it.
+    /// Executes the path to a violating state again, to render it.
     fn counterexample(&self, fingerprint: u64) -> Option<Counterexample> {
         let path = self.store.path(fingerprint.max(1));
         let print = |state: &M::State| self.model.fingerprint(state).max(1);
@@ -172,7 +172,7 @@ impl<'s, 'a, M: Model> Worker<'s, 'a, M> {
         }
     }
 
-    /// Finds the successors of a state, unless it lies at the limit.
+    /// Computes the successors of a state, unless it is at the depth limit.
     fn expand(&mut self, (fingerprint, level, state): &Item<M::State>) {
         let search = self.search;
         let mut successors = std::mem::take(&mut self.successors);
@@ -381,8 +381,8 @@ fn wait_for_work<M: Model>(
                 idle.fetch_sub(1, Ordering::SeqCst);
                 return Some(stack);
             }
-            // Whoever works may still share: only when all wait, under the lock, is there nothing
-            // left.
+            // A busy worker may still share work. The search is over only when all workers wait,
+            // under the lock.
             if idle.load(Ordering::SeqCst) == threads || search.is_over() {
                 return None;
             }

@@ -31,7 +31,7 @@ pub(super) struct Shard {
 pub(super) enum InsertOutcome {
     /// It is new.
     New,
-    /// It was there, reached in more steps (only if asked).
+    /// It was already present at a greater depth. This is reported only on request.
     Nearer,
     /// It was there.
     Seen,
@@ -102,8 +102,8 @@ impl Shard {
         InsertOutcome::Seen
     }
 
-    /// Looks at where these fingerprints will be sought: loads that do not depend on each other
-    /// overlap, and the processor waits for memory once a group, not once a fingerprint.
+    /// Prefetches the slots of these fingerprints. The independent loads overlap, so the CPU waits
+    /// for memory once per group instead of once per fingerprint.
     pub(super) fn warm(&self, fingerprints: &mut dyn Iterator<Item = u64>) {
         let read = fingerprints.fold(0, |sum: u64, fingerprint| sum ^ self.slots[self.home(fingerprint)].0);
         std::hint::black_box(read);

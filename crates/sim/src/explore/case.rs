@@ -25,8 +25,8 @@ pub struct Scope {
     pub nodes: Vec<usize>,
     /// How long faults strike, in simulated time.
     pub storm: Duration,
-    /// How long after it a server may take to do a write, in simulated time; zero does not ask for
-    /// progress.
+    /// How long a server may take to perform a write after the faults, in simulated time. Zero
+    /// disables the progress check.
     pub calm: Duration,
     /// Settings of the protocol that are the same in every case: the planted bug, say.
     pub parameters: Parameters,
@@ -59,7 +59,7 @@ pub struct Case {
     pub clients: usize,
     /// How long a client thinks in between, at most.
     pub think: Duration,
-    /// Keys that they ask for.
+    /// The number of keys that they use.
     pub keys: u32,
     /// Least and most latency.
     pub latency: (Duration, Duration),
@@ -83,10 +83,10 @@ pub struct Case {
     pub forks: Vec<Fork>,
     /// How long.
     pub storm: Duration,
-    /// How long a server may then take to do a write; zero does not ask for progress.
+    /// How long a server may then take to perform a write. Zero disables the progress check.
     pub calm: Duration,
-    /// How long each of two operators waits between two actions, at least; zero: nobody asks for
-    /// any.
+    /// The minimum pause between two operations of each of two admin clients. Zero disables admin
+    /// operations.
     #[serde(default)]
     pub operator: Duration,
 }
@@ -159,10 +159,10 @@ impl Case {
         scope.level.limit(case.with_operator(rng, specimen))
     }
 
-    /// Sets a scene, now and then. In some of these little is asked, so that what one client begins
-    /// is not overtaken by others; in some much happens within a short time, so that the scene is
-    /// not over before. A scene that leads somewhere does so soon: where runs need not be whole,
-    /// most are short, and there are more of them.
+    /// Sometimes adds a trigger combination. Some of these cases have little load, so that one
+    /// client's operation is not overtaken by others; some have bursts, so that the load arrives
+    /// while the faults last. A combination that exposes a bug does so early, so where runs may be
+    /// cut short, most are, and more of them fit.
     fn staged(mut self, rng: &mut Rng, scope: &Scope) -> Case {
         let Faults::Drawn(mix) = &mut self.faults else { return self };
         if !stage(rng, mix) {
@@ -184,12 +184,12 @@ impl Case {
         self
     }
 
-    /// Now and then somebody changes the cluster meanwhile, if the protocol has such a thing.
-    /// Servers are not lost for good then: of few members each may be needed.
+    /// Sometimes adds admin operations, if the protocol has them. Servers are then never lost
+    /// permanently, because a small configuration may need each one.
     fn with_operator(mut self, rng: &mut Rng, specimen: &dyn SearchSubject) -> Case {
         let wanted = matches!(&self.faults, Faults::Drawn(mix) if mix.triggers.iter().any(|t| t.what == TriggerEffect::Administer));
         if (rng.chance(0.5) || wanted) && !specimen.actions(rng, self.nodes, 1).is_empty() {
-            // Who is asked at a certain moment must find somebody who has time.
+            // A triggered operation needs an idle client.
             self.operator = if wanted {
                 pick(rng, &[ms(50), ms(800), ms(5_000), ms(5_000)])
             } else {
@@ -202,7 +202,7 @@ impl Case {
         self
     }
 
-    /// What each of so many operators asks for while the storm lasts: things of the same kinds.
+    /// The operations of each admin client during the fault phase. All draw from the same kinds.
     pub(super) fn actions(&self, specimen: &dyn SearchSubject, operators: usize) -> Vec<Vec<(AdminAction, Target)>> {
         let mut rng = Seed(self.seed).derive("operator").rng();
         let actions = specimen.actions(&mut rng, self.nodes, operators * MAX_ADMIN_ACTIONS);
@@ -249,9 +249,8 @@ impl Case {
         }
     }
 
-    /// The operation of this index: a mix of reads, writes of new values and compare-and-sets that
-    /// often match, asked of any server or of whoever leads. How much of each is a matter of the
-    /// seed.
+    /// The operation of this index. The seed determines the mix of reads, writes of unique values
+    /// and compare-and-sets that often match, and whether they go to any server or to the leader.
     pub(super) fn operation(seed: u64, nodes: usize, keys: u32, index: u64) -> (Request, Target) {
         let mut rng = Rng::new(Seed(seed).nth(index));
         let mix = &mut Seed(seed).derive("load").rng();

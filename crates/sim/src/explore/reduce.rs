@@ -29,10 +29,11 @@ const MIN_SUFFIX_STEPS: usize = 64;
 const MAX_STEPS_FOR_PAIRS: usize = 80;
 
 impl Shrinker<'_> {
-    /// The steps of the case that matter; then, with what is left to spend, those of other runs
-    /// under the same conditions, if one of these is told in fewer. None if no steps fail.
+    /// Reduces the case to its essential steps. With the remaining budget, it tries other runs
+    /// under the same conditions for a shorter result. Returns `None` if no list of steps fails.
     pub(super) fn shortest_counterexample(&mut self, case: &Case) -> Result<Option<Case>, String> {
-        // Steps speak of registers. Clients who ask for anything else are left out, if that goes.
+        // Steps can express only register operations. Other clients are dropped if the run still
+        // fails.
         let alone;
         let case = match self.specimen.dialogue(case) {
             None => case,
@@ -108,8 +109,8 @@ impl Shrinker<'_> {
         Ok(Some(steps))
     }
 
-    /// The last steps alone, or with as many of the first, in which somebody comes into office: as
-    /// few as fail. What lies between is seldom why.
+    /// Tries only the last steps, alone or with as many of the first ones, in which a leader is
+    /// elected. The middle of a run is rarely the cause.
     fn only_the_ends(&mut self, best: &mut Case) -> Result<(), String> {
         let mut size = MIN_SUFFIX_STEPS;
         while 2 * size < stages(best).len() {
@@ -155,7 +156,7 @@ impl Shrinker<'_> {
         Ok(())
     }
 
-    /// Time passes only while somebody waits for a timer.
+    /// Lets time pass only while a timer is awaited.
     fn hasten(&mut self, best: &mut Case) -> Result<(), String> {
         let hasten = |steps: &mut Steps| {
             steps.tick = Duration::from_micros(100);
@@ -164,7 +165,7 @@ impl Shrinker<'_> {
         self.try_steps(best, hasten).map(drop)
     }
 
-    /// Clients ask the server that will do it, instead of looking for it.
+    /// Makes clients send directly to the server that performs the operation.
     fn ask_directly(&mut self, best: &mut Case) -> Result<(), String> {
         let mut place = 0;
         while self.left > 0 && place < stages(best).len() {

@@ -32,8 +32,7 @@ pub trait SearchSubject {
         Parameters::new()
     }
 
-    /// At most so many things that an operator of such a cluster may ask for, one after another;
-    /// none if the protocol has no such things.
+    /// At most `most` admin operations to run in sequence, or none if the protocol has none.
     fn actions(&self, _rng: &mut Rng, _nodes: usize, _most: usize) -> Vec<(AdminAction, Target)> {
         Vec::new()
     }
@@ -43,14 +42,13 @@ pub trait SearchSubject {
         &[]
     }
 
-    /// Whether servers may lag behind each other: then what is asked last is asked of all of them,
-    /// when all has been well for a while, and in [`Phase::Final`]; what clients read before says
-    /// nothing.
+    /// Whether servers may lag behind each other. If so, the final operations go to every server
+    /// after a period without faults, in [`Phase::Final`], and earlier reads are not checked.
     fn lags(&self) -> bool {
         false
     }
 
-    /// What clients ask in such a run, if it is more than registers.
+    /// The generator of client operations, if the run uses objects other than registers.
     fn dialogue(&self, _case: &Case) -> Option<Box<dyn OperationGenerator>> {
         None
     }
@@ -64,7 +62,7 @@ pub trait SearchSubject {
     /// thousand may stay undecided.
     fn judge(&self, history: &[Operation]) -> HistoryVerdict;
 
-    /// The same with the patience that such a history needs.
+    /// The same, with a larger budget for histories that were undecided.
     fn judge_patiently(&self, history: &[Operation]) -> HistoryVerdict {
         self.judge(history)
     }
@@ -77,7 +75,7 @@ pub enum HistoryVerdict {
     Holds,
     /// It does not allow it, and why.
     Broken(Finding),
-    /// Nobody knows: to decide it would take too long.
+    /// Undecided, because the check would take too long.
     Undecided,
 }
 
@@ -96,18 +94,18 @@ pub struct Run {
     pub messages: u64,
     /// Simulated time that went by.
     pub simulated: Duration,
-    /// Operations that clients asked for.
+    /// The number of client operations.
     pub operations: usize,
     /// The trace hash.
     pub hash: u64,
     /// What went wrong.
     pub finding: Option<Finding>,
-    /// What clients saw, if nothing went wrong and nobody knows whether they may see that.
+    /// The history, if nothing failed and its check was undecided.
     pub undecided: Option<Vec<Operation>>,
-    /// What the storm did, with its instants (ns).
+    /// The injected faults, with their times in nanoseconds.
     pub acts: Vec<(u64, SimFault)>,
-    /// The story, if it was asked for: as [`condense`](crate::story()) tells it, unless all of it was
-    /// wanted ([`Transcript::Full`]).
+    /// The transcript, if one was requested. It is shortened by [`condense`](crate::condense())
+    /// unless the level is [`Transcript::Full`].
     pub story: Vec<TranscriptLine>,
     /// The steps that were taken, if the case consists of steps.
     pub steps: Vec<StepTrace>,
@@ -124,7 +122,7 @@ pub struct RunStats {
     pub events: u64,
     /// Messages that were sent.
     pub messages: u64,
-    /// Operations that clients asked for.
+    /// The number of client operations.
     pub operations: usize,
     /// Simulated time that went by.
     pub simulated: Duration,
@@ -163,8 +161,8 @@ impl Run {
 }
 
 impl Case {
-    /// Runs the case: a storm, then calm and a demand for progress, then judgement on what clients
-    /// saw.
+    /// Runs the case: a phase with faults, a phase without that must make progress, and a check of
+    /// the history.
     ///
     /// # Errors
     /// What is wrong with its parameters.
@@ -214,7 +212,7 @@ impl Case {
         self.endure(world, &self.forks, specimen)
     }
 
-    /// Everybody begins to ask, and faults to strike.
+    /// Starts the clients and the faults.
     fn begin(&self, world: &mut World, specimen: &dyn SearchSubject) {
         let (seed, nodes, keys) = (self.seed, self.nodes, self.keys);
         let operation = move |index| Case::operation(seed, nodes, keys, index);
@@ -261,12 +259,12 @@ impl Case {
         Ok(())
     }
 
-    /// With servers, clocks and network well again and nobody else asking, every server must do a
-    /// write within the time. More cannot be demanded of all protocols: rivals may keep each other
-    /// from it (Fischer, Lynch & Paterson 1985).
+    /// With all faults healed and no other load, every server must perform a write within the time
+    /// limit. No more can be required of every protocol, because competing proposers can block each
+    /// other (Fischer, Lynch & Paterson 1985).
     pub(super) fn probe_every_server(&self, world: &mut World) -> Result<(), Failure> {
         remove_faults(world)?;
-        // A server that lost what it promised to keep stays down: nobody can ask it for anything.
+        // A server that lost durable data stays down, and is skipped.
         for node in NodeId::all(self.nodes).filter(|node| world.is_up(*node)).collect::<Vec<_>>() {
             let (client, end) = (world.add_client(), world.now() + self.calm);
             let mut value = u64::from(client) << 32;
@@ -286,8 +284,8 @@ impl Case {
         Ok(world.rest()?)
     }
 
-    /// What a dialogue wants to know at the end, of whoever leads, or of everybody. What stays
-    /// without an answer ends it: then too many servers are gone.
+    /// Runs the generator's final operations, at the leader or at every server. It stops at one
+    /// that gets no response, since too many servers are then gone.
     fn ask_last(&self, world: &mut World, lags: bool) -> Result<(), Violation> {
         let last = world.last_of_dialogue();
         if last.is_empty() {
@@ -321,7 +319,7 @@ impl Case {
     }
 }
 
-/// Servers, clocks and network are well again, and nobody asks.
+/// Heals all servers, clocks and links, and stops the load.
 fn remove_faults(world: &mut World) -> Result<(), Violation> {
     let ms = Duration::from_millis;
     world.calm();

@@ -18,7 +18,7 @@ pub struct SearchResult {
     pub events: u64,
     /// Simulated time in them.
     pub simulated: Duration,
-    /// Those of which nobody knows whether clients saw what they may see.
+    /// The runs whose history check was undecided.
     pub undecided: u64,
     /// Edges between abstract states that servers went over.
     pub edges: usize,
@@ -28,8 +28,8 @@ pub struct SearchResult {
     pub found: Option<(Case, Finding)>,
 }
 
-/// Runs one case after another, those where the runs before it saw something rare among them, until
-/// one fails or `goes_on` says no. The same arguments give the same hunt.
+/// Runs cases, favouring rare states that earlier runs reached, until one fails or `goes_on`
+/// returns false. The same arguments give the same search.
 ///
 /// # Errors
 /// What is wrong with the settings of the protocol.

@@ -23,7 +23,7 @@ use crate::trace::Transcript;
 pub struct ShrinkResult {
     /// The case.
     pub case: Case,
-    /// Its run, with the story.
+    /// Its run, with the transcript.
     pub run: Run,
     /// Runs that it took to find it.
     pub tries: u32,
@@ -35,9 +35,9 @@ const SHORT_ENOUGH: Duration = Duration::from_millis(300);
 /// Seeds that are tried for each simpler condition.
 const SEEDS: u64 = 4;
 
-/// Shrinks a case that fails with `finding`, within about so many events of further runs, or until
-/// somebody wants an end. The result fails by the same oracle or model, and is the case itself if
-/// nothing smaller does.
+/// Shrinks a case that fails with `finding`, until the budget of simulated events is used up or
+/// `stop` returns true. The result fails the same oracle or model. It is the original case if no
+/// smaller one fails.
 ///
 /// # Errors
 /// What is wrong with the case's parameters.
@@ -69,7 +69,7 @@ pub fn shrink(
 pub(super) struct Shrinker<'a> {
     pub(super) by: &'a str,
     pub(super) specimen: &'a dyn SearchSubject,
-    /// Whether somebody wants an end.
+    /// Returns true when shrinking should stop.
     stop: &'a dyn Fn() -> bool,
     /// Events that may still be spent.
     pub(super) left: u64,
@@ -216,7 +216,8 @@ fn is_endless(by: &str) -> bool {
     by == PROGRESS || by == "livelock"
 }
 
-/// What a run cost, in events of an ordinary one: steps are looked up one by one.
+/// The cost of a run, in events of an ordinary run. Replaying steps is slower, because each is
+/// looked up.
 fn cost(case: &Case, run: &Run) -> u64 {
     match &case.faults {
         Faults::Steps(steps) => 100 + 2 * steps.stages.len() as u64 + if case.calm.is_zero() { 0 } else { run.events },
@@ -262,7 +263,7 @@ fn edit(case: &mut Case, change: impl FnOnce(&mut FaultMix)) {
 /// A fault and what undoes it.
 type Fault = Vec<(u64, SimFault)>;
 
-/// Acts by fault: each with its relief, so that they are deleted together.
+/// Groups each fault with the action that heals it, so that both are deleted together.
 fn pairs(acts: &[(u64, SimFault)]) -> Vec<Fault> {
     let mut faults: Vec<Fault> = Vec::new();
     for (at, act) in acts {

@@ -38,15 +38,15 @@ pub struct StepTrace {
     pub at: u64,
     /// For a message: its name, from whom, to whom, by place; and its kind.
     pub message: Option<(u64, u16, u16, &'static str)>,
-    /// What it is in words, if that was asked for.
+    /// Its transcript lines, if a transcript was requested.
     pub lines: Vec<TranscriptLine>,
     /// Clients whose operation it completed.
     pub completed: Vec<u32>,
 }
 
 impl Case {
-    /// The same run as the steps of its participants. The case then has no faults and no load of
-    /// its own, and asks for progress only if that is said anew.
+    /// The same run as explicit steps. The resulting case has no faults or load of its own, and no
+    /// progress check unless one is set again.
     ///
     /// # Errors
     /// What is wrong with its parameters.
@@ -131,7 +131,7 @@ impl Steps {
         clients.max().unwrap_or(0)
     }
 
-    /// The clients that are asked for something.
+    /// The clients that invoke an operation.
     pub(super) fn asked(&self) -> BTreeSet<u32> {
         let asked = self.stages.iter().filter_map(|stage| match stage.step {
             Step::Invoke(client, _) | Step::Administer(client, ..) => Some(client),

@@ -98,8 +98,8 @@ const EPOCH_EFFECTS: &[TriggerEffect] = &[
     TriggerEffect::Administer,
 ];
 
-/// None in a third of the cases, a few in the others: each pair of a moment and a blow is rare, so
-/// that the few can do what others would prevent.
+/// Draws no triggers in a third of the cases, and a few in the others. Each pair of event and
+/// effect is rare, so that the few can reach what the others would prevent.
 pub(super) fn draw_triggers(rng: &mut Rng) -> Vec<Trigger> {
     let count = pick(rng, &[0, 0, 1, 1, 2, 2, 3, 4]);
     (0..count).map(|_| draw_trigger(rng)).collect()
@@ -134,29 +134,29 @@ const CONCURRENT_EFFECTS: &[TriggerEffect] = &[
 
 /// Triggers that are drawn together. Each is rare, so independent draws would never combine them.
 const TRIGGER_COMBINATIONS: &[&[(TriggerEvent, TriggerEffect)]] = &[
-    // Whoever comes into office stands alone or with a few others, and is asked for something
-    // before it has heard from them.
+    // A new leader is left alone or with a few others, and gets a request before it has heard from
+    // them.
     &[(TriggerEvent::Alone, TriggerEffect::Regroup), (TriggerEvent::Alone, TriggerEffect::Ask)],
-    // One who comes into office is cut off with what it has begun; the next one has some of the
-    // others, and the first has the rest.
+    // A new leader is partitioned right after it is elected. The next leader gets some of the other
+    // servers, and the first gets the rest.
     &[(TriggerEvent::Alone, TriggerEffect::Schism), (TriggerEvent::Alone, TriggerEffect::Administer)],
     &[(TriggerEvent::Alone, TriggerEffect::Schism), (TriggerEvent::Alone, TriggerEffect::Administer)],
-    // Whoever is in office goes on hearing of the past.
+    // The leader keeps receiving old messages.
     &[(TriggerEvent::Alone, TriggerEffect::Usurp)],
-    // What is seldom said is said, and whoever said it hears no more.
+    // A server sends a rare message, and then receives nothing more.
     &[(TriggerEvent::Said, TriggerEffect::Isolate)],
     // Who says something dies of it, and is back at once; what it meant to write down then is not.
     &[(TriggerEvent::Said, TriggerEffect::Crash)],
-    // The same, while several ask at the same instant.
+    // The same, while several clients send at the same instant.
     &[(TriggerEvent::Said, TriggerEffect::Crash), (TriggerEvent::Timer, TriggerEffect::Tie)],
     // Who says something dies in the middle of the sentence.
     &[(TriggerEvent::Said, TriggerEffect::Choke)],
-    // Writes take long, and whoever made them dies in the middle of a sentence.
+    // Writes are slow, and their server crashes partway through sending.
     &[(TriggerEvent::Said, TriggerEffect::SlowDisk), (TriggerEvent::Said, TriggerEffect::Choke)],
 ];
 
-/// A scene that is known to lead somewhere, or two blows at one moment: a stage is set, and
-/// something happens on it.
+/// A combination that is known to expose bugs, or two effects on one event: one prepares the
+/// situation and the other exploits it.
 fn draw_combination(rng: &mut Rng) -> Vec<Trigger> {
     let place = rng.below(TRIGGER_COMBINATIONS.len() as u64 + 1) as usize;
     let known = TRIGGER_COMBINATIONS.get(place).map(|scene| scene.to_vec());
@@ -175,8 +175,8 @@ fn draw_combination(rng: &mut Rng) -> Vec<Trigger> {
         [ISOLATING_EFFECTS, CONCURRENT_EFFECTS].map(|blows| (when, pick(rng, blows))).to_vec()
     });
     let (chance, role) = (pick(rng, &[0.3, 1.0, 1.0]), pick(rng, ROLES));
-    // Of what is not an office: seldom what happens all the time, or now and then one look of
-    // eight.
+    // For events other than elections: fire mostly on rare signatures, or sometimes on one
+    // signature in eight.
     let (rare, one) = (rng.chance(0.6), rng.within(1..=8) as u8);
     let trigger = |(when, what)| {
         let (mut delay, lasts) = (pick(rng, DELAYS), draw_span(rng, what));
@@ -212,7 +212,7 @@ const fn ms(millis: u64) -> Duration {
 
 fn draw_trigger(rng: &mut Rng) -> Trigger {
     let (when, blows) = pick(rng, EFFECTS_BY_EVENT);
-    // The commoner the moment, the rarer the blow.
+    // The more common the event, the lower the probability.
     let chances: &[f64] = match when {
         TriggerEvent::Step | TriggerEvent::Heard | TriggerEvent::Said => &[0.002, 0.01, 0.03],
         TriggerEvent::Wrote | TriggerEvent::Synced | TriggerEvent::Turned => &[0.01, 0.05, 0.2],
@@ -242,7 +242,7 @@ const ROLES: &[u8] = &[0, 2, 3, 3, 3];
 
 const DELAYS: &[Duration] = &[ms(0), ms(2), ms(20), ms(100)];
 
-/// How long what befalls a server lasts.
+/// How long an effect lasts.
 fn draw_span(rng: &mut Rng, what: TriggerEffect) -> (Duration, Duration) {
     if what == TriggerEffect::Schism {
         // Long enough for an election on either side.

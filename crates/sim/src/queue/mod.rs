@@ -177,7 +177,7 @@ impl Queue {
         }
     }
 
-    /// Whether a page with many events has begun since this was last asked.
+    /// Whether a page with many events has begun since the last call.
     #[inline]
     pub(crate) fn dawns(&mut self) -> bool {
         self.crowd.as_mut().is_some_and(|(wheels, _)| wheels.dawns())

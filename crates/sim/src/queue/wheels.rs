@@ -16,8 +16,8 @@ use base::Time;
 
 use crate::event::{PackedEvent, ParticipantId};
 
-/// Length of a page: 2^11 ns, about 2 us. With 40 000 messages under way for 10 ms at most, some 16
-/// arrive on a page.
+/// The length of a page: 2^11 ns, about 2 us. With 40 000 messages in flight for at most 10 ms,
+/// about 16 arrive per page.
 const PAGE: u32 = 11;
 /// Slots of a wheel: 2^7, one word of bits.
 const SLOTS: u32 = 7;
@@ -25,14 +25,14 @@ const WHEELS: usize = 3;
 
 /// A slot of 128 pages with at most this many events is treated as one page.
 const MAX_UNSPREAD_EVENTS: usize = 8;
-/// From so many events on, a page is worth preparing for.
+/// A page with at least this many events is worth prefetching for.
 const BUSY_PAGE_EVENTS: usize = 6;
 
 /// An event and its place in the order. 16 bytes: four of them are in a line of the cache.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Entry {
-    /// The low half of the time, then the tie. What is compared lies within 2^18 ns, so that the
-    /// high half is the same.
+    /// The low half of the time, then the tie-breaker. Compared entries are within 2^18 ns, so
+    /// their high halves are equal.
     key: u64,
     event: PackedEvent,
 }
@@ -124,7 +124,7 @@ impl TimerWheels {
         Time(near & (u64::MAX << 32) | entry.key >> 32)
     }
 
-    /// Whether a page with many events has begun since this was last asked.
+    /// Whether a page with many events has begun since the last call.
     #[inline]
     pub(super) fn dawns(&mut self) -> bool {
         std::mem::take(&mut self.dawned)
@@ -177,7 +177,7 @@ impl TimerWheels {
         self.dawned = self.now.len() >= BUSY_PAGE_EVENTS;
     }
 
-    /// Takes what lies far out and has come near, and puts today in order.
+    /// Moves far events that have come into range to the wheels, and sorts the current page.
     fn take_far(&mut self) {
         while self.far.peek().is_some_and(|Reverse((at, _))| at.0 >> PAGE <= self.today) {
             self.now.extend(self.far.pop().map(|Reverse((_, entry))| entry));

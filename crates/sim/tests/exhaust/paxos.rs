@@ -192,7 +192,7 @@ impl Client {
     }
 }
 
-/// A cluster of so many servers.
+/// A cluster of raft-rs servers.
 pub struct Paxos {
     pub servers: u16,
 }

@@ -83,8 +83,8 @@ impl Nodes {
         found
     }
 
-    /// Whose process it is by itself. What belonged to nobody when it was last looked at still
-    /// does, except in a session of a node.
+    /// The node that a process belongs to directly. A process that had no owner at the last scan
+    /// still has none, unless it is in a node's session.
     fn owner(&self, process: &Process) -> Option<NodeId> {
         let of_session = self.slots.iter().find(|(_, slot)| slot.child.id() == process.session);
         if let Some((node, _)) = of_session {

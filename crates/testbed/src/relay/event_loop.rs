@@ -65,11 +65,11 @@ struct Connection {
 struct Side {
     /// `None`: not dialled yet.
     socket: Option<TcpStream>,
-    /// What epoll was told to watch.
+    /// The events that are registered with epoll.
     interest: EventFlags,
     /// Will send nothing more.
     ended: Option<CloseReason>,
-    /// Was told that the other side will send nothing more.
+    /// This side has been notified that the other side will send nothing more.
     told: bool,
 }
 
@@ -169,7 +169,7 @@ impl EventLoop {
                 RelayCommand::Stop => return std::ops::ControlFlow::Break(()),
                 RelayCommand::Rules { rules, reset, done } => {
                     self.set_rules(&rules, reset, now);
-                    // Nobody waiting is no reason to stop.
+                    // It does not matter if the receiver is gone.
                     let _ = done.send(());
                 }
             }
@@ -319,7 +319,7 @@ impl Connection {
         let outcome = self.sides[DOWN].socket.as_ref().map(sockopt::socket_error);
         match outcome {
             Some(Ok(Ok(()))) => self.state = ConnectionState::Open,
-            // Nobody listens: to the dialler, a connection that breaks at once.
+            // Nothing is listening, so the caller sees a connection that is reset immediately.
             _ => self.reset(),
         }
     }
@@ -364,8 +364,8 @@ impl Connection {
         }
     }
 
-    /// Tells the other side that `source` has ended, once everything it sent is written. Through a
-    /// cut no such news passes.
+    /// Propagates the close of `source` to the other side, once all its data is written. A
+    /// partition blocks this.
     fn pass_on_ending(&mut self, source: usize, links: &LinkStates) {
         let flow = &self.flows[source];
         let Some(ending) = self.sides[source].ended else { return };
@@ -401,7 +401,7 @@ impl Connection {
         self.state = ConnectionState::Over;
     }
 
-    /// Tells epoll what this side waits for now, if that has changed.
+    /// Updates this side's epoll registration if its interest has changed.
     fn watch(&mut self, side: usize, epoll: &OwnedFd) {
         let dialling = side == DOWN && self.state == ConnectionState::Dialling;
         let mut wanted = EventFlags::empty();

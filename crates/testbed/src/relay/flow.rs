@@ -153,7 +153,7 @@ impl Flow {
         self.ready -= bytes;
     }
 
-    /// Forgets everything: there is nobody to write to.
+    /// Discards all buffered data, because the receiver is gone.
     pub fn discard(&mut self) {
         self.queue.clear();
         self.parcels.clear();

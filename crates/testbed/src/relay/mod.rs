@@ -178,7 +178,7 @@ fn gone() -> Error {
     Error::State("the relay thread is gone".to_string())
 }
 
-/// The listener lives as long as the relay, so an ephemeral port will do.
+/// The listener lasts as long as the relay, so an ephemeral port will do.
 fn listen() -> io::Result<TcpListener> {
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
     listener.set_nonblocking(true)?;

@@ -8,11 +8,11 @@ use std::path::{Path, PathBuf};
 
 use crate::{HOME, Program};
 
-/// From where to where: the run's folder is [`HOME`], and `/tmp` and `/dev/shm` lie in the node's
-/// own.
+/// The bind mounts as (source, target). The run's folder becomes [`HOME`], and `/tmp` and
+/// `/dev/shm` are inside the node's own folder.
 ///
-/// A program may itself lie below `/tmp`, with all that it needs. The folders there that its
-/// command or its environment names are in its own `/tmp`, too.
+/// A program may itself be installed below `/tmp`. The folders there that its command or
+/// environment names are therefore bound into its private `/tmp`.
 pub fn binds(
     folder: &Path,
     host: &str,
@@ -36,8 +36,8 @@ pub fn binds(
     Ok(binds)
 }
 
-/// The folders directly below this one that a command names. `None` if it names the folder itself
-/// or a file in it: others may lie beside that.
+/// The direct subfolders of this folder that a command names. `None` if it names the folder itself
+/// or a file in it, since it may then need that file's siblings.
 fn named_below(program: &Program, inherited: &[String], folder: &str) -> Option<BTreeSet<String>> {
     let path = std::env::var("PATH").unwrap_or_default();
     let paths = [&program.program, &program.dir].map(|path| path.to_string_lossy().into_owned());

@@ -14,7 +14,7 @@ pub struct Checkpoints {
     marks: Vec<Checkpoint>,
     step: i64,
     next: i64,
-    /// The first reason to doubt that the run repeats: when, and on which node.
+    /// The first sign of nondeterminism, with its time and node.
     pub doubt: Option<(Time, usize, Nondeterminism)>,
 }
 

@@ -81,7 +81,7 @@ std::arch::global_asm!(
     "assize_any_call:", // for calls that the tracer lets a program make
     "syscall",
     "int3",
-    // In place of gettimeofday(rdi: struct timeval *, rsi: a time zone, which nobody asks for).
+    // Replaces gettimeofday(rdi: struct timeval *, rsi: a time zone, which is ignored).
     ".globl assize_day_code",
     ".hidden assize_day_code",
     "assize_day_code:",
@@ -147,7 +147,7 @@ pub struct Clock {
 }
 
 impl Clock {
-    /// A clock for so many nodes. Programs started later find it under [`DESCRIPTOR`].
+    /// A clock for `nodes` nodes. Programs started later find it under [`DESCRIPTOR`].
     pub fn new(nodes: usize) -> io::Result<Clock> {
         let size = (2 + nodes) * SIZE;
         let file = rustix::fs::memfd_create("clock", rustix::fs::MemfdFlags::CLOEXEC)?;

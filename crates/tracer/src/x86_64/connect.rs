@@ -18,8 +18,8 @@ use super::world::World;
 use crate::{Event, address};
 
 impl World {
-    /// connect() to another node: the socket calls where nobody answers until we have asked there.
-    /// True if the call was answered.
+    /// Handles connect() to another node. The socket is pointed at a black hole until the tracer
+    /// has reached that node. Returns true if the system call was handled.
     pub(crate) fn dial(&mut self, thread: usize, fd: i32, at: u64, length: u64) -> bool {
         let (tid, process, from) = self.who(thread);
         let Some(there) = read_address(tid, at, length) else { return false };
@@ -126,7 +126,7 @@ impl World {
                 if let Some(thread) =
                     self.find(tid).filter(|thread| self.threads[*thread].state == ThreadState::Connect)
                 {
-                    // Who waits is told what became of it, and the socket does not tell it again.
+                    // A waiting caller gets the result now, so the socket must not report it again.
                     let refused = other.is_none() && sockopt::socket_error(&caller).is_ok();
                     let why = if self.traffic.unanswered.remove(&inode) { libc::ETIMEDOUT } else { libc::ECONNREFUSED };
                     self.finish(thread, if refused { -i64::from(why) } else { 0 });
@@ -138,8 +138,8 @@ impl World {
         }
     }
 
-    /// `getsockopt` of `SO_ERROR`: a call that nobody answered has timed out. The kernel took it
-    /// for refused, because we made it call where nobody listens.
+    /// Handles `getsockopt` of `SO_ERROR` for a connection attempt that timed out. The kernel would
+    /// report it as refused, because the tracer pointed it at a closed port.
     pub(crate) fn tell_error(&mut self, place: usize, registers: &Registers) -> io::Result<()> {
         let (tid, process, _) = self.who(place);
         let socket = kernel::grab(process, registers.rdi as i32).and_then(|socket| rustix::fs::fstat(socket).ok());
@@ -150,8 +150,8 @@ impl World {
         Ok(())
     }
 
-    /// Connects a program's socket to one of ours with the address that it called; or to where
-    /// nobody listens.
+    /// Connects a program's socket to a tracer socket with the requested address, or to a closed
+    /// port.
     pub(super) fn connect_here(
         &mut self,
         caller: &OwnedFd,

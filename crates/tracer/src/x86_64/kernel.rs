@@ -159,7 +159,7 @@ pub fn write_words(tid: i32, address: u64, words: &[i64]) -> bool {
     write(tid, address, &bytes)
 }
 
-/// Waits for a thread to stop or end; with `now`, only looks.
+/// Waits for a thread to stop or exit. With `now`, it only polls.
 pub fn wait(tid: i32, now: bool) -> WaitResult {
     let mut status = 0;
     let options = libc::__WALL | if now { libc::WNOHANG } else { 0 };
@@ -172,7 +172,7 @@ pub fn wait(tid: i32, now: bool) -> WaitResult {
     }
 }
 
-/// Sends a signal; false if there is nobody.
+/// Sends a signal. Returns false if the process does not exist.
 pub fn signal(pid: i32, signal: i32) -> bool {
     // SAFETY: takes numbers only.
     unsafe { libc::kill(pid, signal) == 0 }

@@ -62,8 +62,8 @@ pub(crate) struct Flow {
     pub(super) stuck: i64,
     /// How long its sender tries.
     pub(super) patience: i64,
-    /// When its sender has asked in vain whether the other side is still there, and gives an idle
-    /// connection up; 0: never.
+    /// When the sender's keepalive probes run out and it closes the idle connection, or 0 for
+    /// never.
     pub silent: i64,
 }
 
@@ -103,7 +103,7 @@ pub(crate) struct ConnectAttempt {
     pub(super) caller: Caller,
     pub(super) from: usize,
     pub(super) to: usize,
-    /// Our socket on the other side, once somebody has answered there.
+    /// The tracer's socket on the other node, once the connection was accepted there.
     pub(super) other: Option<OwnedFd>,
     pub(super) answered: bool,
     pub(super) tries: u32,
@@ -143,8 +143,8 @@ pub(crate) struct Traffic {
     pub(super) inboxes: Vec<ClientEndpoint>,
     pub(super) epoll: OwnedFd,
     pub(super) scratch: Vec<u8>,
-    /// Sockets, by inode, whose calls nobody answered, and that have not been asked what became of
-    /// them.
+    /// The inodes of sockets whose connection attempt timed out, and whose error has not been read
+    /// yet.
     pub(super) unanswered: BTreeSet<u64>,
     /// Bytes handed on.
     pub moved: u64,
@@ -224,7 +224,7 @@ impl World {
         self.traffic.links[from * self.nodes.len() + to].counts
     }
 
-    /// Calls a node, for the bench. An [`Event`] says what came of it.
+    /// Opens a client connection to a node. An [`Event`] reports the result.
     pub fn call(&mut self, to: SocketAddrV4) -> ConnectionId {
         let line = ConnectionId(self.traffic.inboxes.len() as u32);
         self.traffic.inboxes.push(ClientEndpoint::default());
@@ -251,7 +251,8 @@ impl World {
         line
     }
 
-    /// A connection of the bench to a socket of ours: the standard input and output of a program.
+    /// Makes a client connection out of a tracer socket, which is a program's standard input and
+    /// output.
     pub(crate) fn adopt(&mut self, socket: OwnedFd, node: usize) -> io::Result<ConnectionId> {
         let line = ConnectionId(self.traffic.inboxes.len() as u32);
         self.traffic.inboxes.push(ClientEndpoint::default());
@@ -259,7 +260,7 @@ impl World {
         Ok(line)
     }
 
-    /// Writes on a connection of the bench. False if it is over.
+    /// Writes to a client connection. Returns false if it is closed.
     pub fn say(&mut self, line: ConnectionId, bytes: &[u8]) -> bool {
         let inbox = &self.traffic.inboxes[line.0 as usize];
         let Some(wire) = inbox.wire.filter(|_| !inbox.broken) else { return false };
@@ -268,8 +269,8 @@ impl World {
         true
     }
 
-    /// Reads what has come on a connection of the bench. `None`: nothing now; `Some(0)`: the other
-    /// side has ended it.
+    /// Reads from a client connection. `None` means no data yet, and `Some(0)` that the peer has
+    /// closed it.
     ///
     /// # Errors
     /// If it broke.
@@ -289,14 +290,14 @@ impl World {
         }
     }
 
-    /// Whether the other side has ended a connection of the bench, or it broke. What came before
-    /// can still be read.
+    /// Whether the peer has closed a client connection, or it broke. Earlier data can still be
+    /// read.
     pub fn is_over(&self, line: ConnectionId) -> bool {
         let inbox = &self.traffic.inboxes[line.0 as usize];
         inbox.ended || inbox.broken
     }
 
-    /// Ends a connection of the bench.
+    /// Closes a client connection.
     pub fn drop_line(&mut self, line: ConnectionId) {
         let inbox = &mut self.traffic.inboxes[line.0 as usize];
         (inbox.closed, inbox.bytes) = (true, VecDeque::new());
@@ -495,7 +496,7 @@ impl World {
             self.give_up(wire, side);
             return None;
         }
-        // Three later pieces that arrive tell the sender that one is missing, without waiting.
+        // Fast retransmit: three later segments signal the loss without a timeout.
         let noticed = first_time && !cut && flow.queue.len() > 3;
         let pause = if noticed { round_trip } else { flow.resend };
         let at = (now + pause).min(flow.stuck + patience);

@@ -24,7 +24,7 @@ pub(super) const MAX_PREEMPTION_NS: u64 = 1_000_000;
 pub(super) const SYSCALL_COST_NS: i64 = 1_000;
 
 impl World {
-    /// Lets time pass until then, or until something concerns the bench.
+    /// Advances time until `until`, or until there is an event for the caller.
     ///
     /// # Errors
     /// If a program can neither go on nor be ended.
@@ -47,8 +47,8 @@ impl World {
         Ok(())
     }
 
-    /// Ends the waits whose time has come, and says who is next; if nobody, when the next wait
-    /// ends.
+    /// Ends the waits that have timed out, and returns the next thread to run. If there is none, it
+    /// returns when the next wait ends.
     pub(super) fn choose(&mut self, mut soon: i64) -> (Option<usize>, i64) {
         // Who has been waiting for a descriptor may come between those who go on, too.
         while self.options.shuffle && self.look_again().is_some() {}
@@ -85,7 +85,7 @@ impl World {
             }
         }
         self.picks += 1;
-        // Those who wait for descriptors get their look now and then, however busy the others are.
+        // Threads that wait for descriptors are polled periodically, however busy the others are.
         let next = if self.picks.is_multiple_of(32) { self.look_again().or(next) } else { next };
         (next, soon)
     }
@@ -110,7 +110,8 @@ impl World {
         self.finish(place, result);
     }
 
-    /// Somebody who waits for descriptors, on a node where something has happened since.
+    /// A thread that waits for descriptors on a node where something has happened since its last
+    /// poll.
     pub(super) fn look_again(&mut self) -> Option<usize> {
         for place in 0..self.threads.len() {
             let thread = &self.threads[place];
@@ -213,7 +214,7 @@ impl World {
                         _ => StopReason::Gone,
                     });
                 }
-                // What it waits for may be on its way from somebody whom the kernel has woken.
+                // What it waits for may come from a thread that the kernel has woken.
                 Some('S') if beats % 200 >= 2 && (beats > 1000 || !self.a_native_runs()) => {
                     return Ok(StopReason::Asleep);
                 }
@@ -243,8 +244,8 @@ impl World {
         }
     }
 
-    /// Whether somebody runs beside the thread whose turn it is, because the kernel has woken them:
-    /// who writes to a pipe, when it has room again.
+    /// Whether the kernel has woken a thread besides the scheduled one, such as a writer to a pipe
+    /// that has space again.
     fn a_native_runs(&self) -> bool {
         let waits_for_child = |tid: i32| self.threads.iter().any(|thread| thread.lender == tid);
         let runs = |tid: i32| matches!(state_of(tid), Some('R' | 'D')) && !waits_for_child(tid);

@@ -16,7 +16,7 @@ pub enum SetupStep {
     Process,
     /// To be its tracer.
     Trace,
-    /// To look into its memory and at its open files.
+    /// Reading its memory and its open files.
     Look,
     /// Mounts, a host name and shared memory of its own.
     Separate,

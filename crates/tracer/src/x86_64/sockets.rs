@@ -11,7 +11,7 @@ use rustix::net::{self, AddressFamily, SocketFlags, SocketType, sockopt};
 
 use super::kernel;
 
-/// The node that has this address, of so many.
+/// The node that has this address.
 pub(crate) fn node_at(address: Ipv4Addr, nodes: usize) -> Option<usize> {
     let [10, 0, 0, last] = address.octets() else { return None };
     usize::from(last).checked_sub(1).filter(|node| *node < nodes)

@@ -15,7 +15,7 @@ use super::setup_error::SetupStep;
 use super::{filter, kernel};
 use crate::Program;
 
-/// The user that programs see themselves as, whoever started us.
+/// The user id that programs see, whichever user runs assize.
 const USER: u32 = 1000;
 
 /// Takes this process into a user namespace, where it may make networks and mounts without being
@@ -35,7 +35,7 @@ pub fn become_ordinary() -> io::Result<()> {
         .map_err(|error| SetupStep::Identity.refused(error))
 }
 
-/// What the files that say who and where one is tell the programs of a world.
+/// Writes the files that describe users and hosts to the programs.
 pub fn describe_machine(folder: &Path, names: &[(String, String)]) -> io::Result<()> {
     let hosts: String = names.iter().map(|(address, name)| format!("{address} {name}\n")).collect();
     std::fs::write(folder.join("hosts"), format!("127.0.0.1 localhost\n{hosts}"))?;

@@ -149,7 +149,7 @@ impl World {
                 let signal = if registers.orig_rax as i64 == libc::SYS_tgkill { rdx } else { rsi } as i32;
                 let to = if registers.orig_rax as i64 == libc::SYS_tgkill { rsi as i32 } else { fd };
                 self.signalled(node, to, 0, signal);
-                // It is sent before anybody else looks for it.
+                // Deliver the signal before another thread checks for it.
                 self.threads[place].left = self.threads[place].left.max(1);
             }
             libc::SYS_signalfd | libc::SYS_signalfd4 => self.nodes[node].reads_signals = true,

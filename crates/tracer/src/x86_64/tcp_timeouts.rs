@@ -20,8 +20,7 @@ use super::world::World;
 pub struct SocketTimeouts {
     /// `TCP_USER_TIMEOUT`, in nanoseconds; 0: not set.
     pub timeout: i64,
-    /// If it asks whether the other side is there: after so long without a word, then every so
-    /// often, so many times.
+    /// The keepalive settings, if enabled: idle time, probe interval and probe count.
     pub asks: Option<(i64, i64, i64)>,
 }
 
@@ -49,9 +48,9 @@ impl SocketTimeouts {
     /// was heard at `last`.
     fn silent(&self, last: i64, now: i64) -> Option<i64> {
         let (idle, every, most) = self.asks.filter(|(idle, every, _)| *idle > 0 && *every > 0)?;
-        // What it asked until now was answered.
+        // All probes so far were answered.
         let heard = last + (now - last).max(0) / idle * idle;
-        // With a timeout of its own it does not count questions, but asks once at least.
+        // With a user timeout, the probe count is ignored, but at least one probe is sent.
         let asked = if self.timeout > 0 { ((self.timeout - idle + every - 1) / every).max(1) } else { most };
         Some(heard + idle + asked * every)
     }
@@ -68,8 +67,8 @@ impl World {
             .map_or_else(SocketTimeouts::default, |socket| SocketTimeouts::of(&socket))
     }
 
-    /// The program's socket that is connected to one of ours. Whoever called or accepted: it is
-    /// found by its addresses, which is slow and seldom needed.
+    /// The program's socket that is connected to a tracer socket. It is found by its addresses,
+    /// which is slow but rarely needed.
     fn socket_opposite(&self, node: usize, ours: &OwnedFd) -> Option<OwnedFd> {
         let (here, there) = (local_address(ours)?, remote_address(ours)?);
         let mut processes: Vec<i32> = self

@@ -44,9 +44,9 @@ pub struct Thread {
     /// The process that it belongs to, and the process that started that.
     pub process: i32,
     pub parent: i32,
-    /// Its process as a descriptor, for looks at what that has open.
+    /// A pidfd of its process, for inspecting its open files.
     pub opened: Option<Rc<OwnedFd>>,
-    /// Who waits in vfork() until this one begins a program or ends; 0: nobody.
+    /// The thread that waits in vfork() until this one execs or exits, or 0.
     pub lender: i32,
     pub node: usize,
     /// Which program of the world it came from.
@@ -66,16 +66,15 @@ pub struct Thread {
     pub again: bool,
     /// How many calls it may make until others have their turn.
     pub left: u32,
-    /// How often in a row it has looked for something in vain without wanting to wait.
+    /// The number of consecutive non-blocking polls that found nothing.
     pub looks: u32,
     /// Its place among those that can go on: the lowest is next.
     pub turn: u64,
     /// Until when it lets others go on.
     pub rests: i64,
-    /// How active its node was when it last looked.
+    /// Its node's activity counter at its last poll.
     pub seen: u64,
-    /// How many signals had been sent to its node when it last looked for them itself and none was
-    /// there.
+    /// Its node's signal count when it last checked for signals and found none.
     pub signals: u64,
     /// The time that its calls have taken.
     pub used: i64,

@@ -53,7 +53,7 @@ impl World {
         if after != 0 {
             let at = match flags & libc::TFD_TIMER_ABSTIME {
                 0 => now + self.clock.span(node, after),
-                // Nobody says which clock it counts by; wall clocks show more by far.
+                // The timer's clock is unknown, but wall-clock values are far larger.
                 _ => self.moment(node, after, after > SECOND * 1_000_000_000),
             };
             self.put_timer(place, Some(fd), at.max(now), self.clock.span(node, every));

@@ -73,11 +73,11 @@ pub struct UndoLog {
     files: BTreeMap<FileId, Rc<File>>,
     /// How many bytes the changes hold.
     bytes: usize,
-    /// Syncs under way, by thread, and the first change that each does not cover.
+    /// The syncs in progress, by thread, and the first change that each does not cover.
     syncs: BTreeMap<i32, (SyncScope, u64)>,
 }
 
-/// Linux writes back of its own accord what has been dirty for 30 s, and looks every 5 s.
+/// Linux writes back data that has been dirty for 30 s, and checks every 5 s.
 const WRITEBACK_AGE_NS: i64 = 35_000_000_000;
 /// Linux also writes back under memory pressure. The log does so at this many bytes or files.
 const MAX_DIRTY_BYTES: usize = 256 << 20;
@@ -94,14 +94,13 @@ impl UndoLog {
         DiskChange { number: self.next, at: 0, belongs, what }
     }
 
-    /// Somebody is about to write so many bytes there. `path` leads to the file; without an offset,
-    /// they come at its end.
+    /// Call before a write. `path` leads to the file. Without an offset, the write appends.
     pub fn before_write(&mut self, path: &Path, offset: Option<u64>, length: u64) -> Option<DiskChange> {
         let (file, id, size) = self.open(path)?;
         self.keep_content(file, id, size, (offset.unwrap_or(size), length), false)
     }
 
-    /// Somebody is about to cut or extend a file, or to empty a part of it.
+    /// Call before a file is truncated or extended, or a hole is punched into it.
     pub fn before_resize(&mut self, path: &Path, from: u64, length: u64) -> Option<DiskChange> {
         let (file, id, size) = self.open(path)?;
         self.keep_content(file, id, size, (from, length), true)
@@ -130,13 +129,13 @@ impl UndoLog {
         Some((file, id, found.len()))
     }
 
-    /// Somebody is about to make a file, a folder or a link by this name.
+    /// Call before a file, folder or link of this name is created.
     pub fn before_making(&mut self, path: PathBuf) -> Option<DiskChange> {
         let new = std::fs::symlink_metadata(&path).is_err();
         new.then(|| self.change(ChangeKind::Made(path), Vec::new()))
     }
 
-    /// Somebody is about to remove this.
+    /// Call before this path is removed.
     pub fn before_removing(&mut self, path: PathBuf) -> Option<DiskChange> {
         let folder = std::fs::symlink_metadata(&path).ok()?.is_dir();
         let change =
@@ -147,7 +146,7 @@ impl UndoLog {
         }
     }
 
-    /// Somebody is about to rename something, and may replace something else.
+    /// Call before a rename, which may replace an existing file.
     pub fn before_moving(&mut self, from: PathBuf, to: PathBuf) -> Option<DiskChange> {
         std::fs::symlink_metadata(&from).ok()?;
         let replaced = std::fs::symlink_metadata(&to).is_ok_and(|found| !found.is_dir());
@@ -249,7 +248,7 @@ impl UndoLog {
         *self = blank;
     }
 
-    /// Power is lost. Nobody may use the disk any more.
+    /// Simulates the power cut. No process may be using the disk.
     pub fn cut_power(&mut self, rng: &mut Rng) -> PowerCutStats {
         let changes = std::mem::take(&mut self.changes);
         let survive = survivors(&changes, rng);

@@ -37,7 +37,7 @@ enum Readiness {
     Ready,
     /// It would wait, at most so long.
     Waits(i64),
-    /// Only the program itself can tell.
+    /// Only the program itself can find out.
     Unknown,
 }
 
@@ -75,9 +75,9 @@ impl World {
         !matches!(self.look(place, &registers), Readiness::Waits(_))
     }
 
-    /// Whether only the thread itself can see what it waits for. Signals that it reads from a
-    /// descriptor show themselves to nobody else, and a look of ours would even take them from its
-    /// list; but where none has been sent, none is there.
+    /// Whether only the thread itself can poll what it waits for. A signalfd shows its signals only
+    /// to the owner, and polling it from the tracer would consume them. If no signal has been sent,
+    /// the answer is known anyway.
     pub(crate) fn looks_itself(&self, place: usize, call: i64) -> bool {
         let thread = &self.threads[place];
         let node = &self.nodes[thread.node];
@@ -134,7 +134,7 @@ impl World {
         }
     }
 
-    /// poll(): one look at each descriptor.
+    /// poll(): checks each descriptor once.
     fn look_at_list(&self, place: usize, at: u64, count: u64, limit: i64) -> Readiness {
         let tid = self.threads[place].tid;
         if count > 16 {

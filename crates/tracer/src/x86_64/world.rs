@@ -53,10 +53,9 @@ pub(crate) struct Node {
     pub void: BlackHole,
     pub(super) next_port: u16,
     pub paused: bool,
-    /// Grows with everything that happens on it: who looked in vain looks again only then.
+    /// Counts the activity on the node. A blocked thread is polled again only after it has changed.
     pub active: u64,
-    /// A program there reads signals from a descriptor, which shows each process its own: only the
-    /// program itself can look.
+    /// A program on this node uses a signalfd, which only that program can poll.
     pub reads_signals: bool,
     /// How many signals were sent there.
     pub signals: u64,
@@ -97,7 +96,7 @@ pub struct World {
     pub(super) inherited: Option<BTreeMap<OsString, OsString>>,
     pub(crate) effort: TracerStats,
     pub(crate) trail: Checkpoints,
-    /// Whether somebody wants it to end.
+    /// Returns true when the run should stop.
     pub(super) stop: Box<dyn Fn() -> bool>,
     pub(super) turns: u64,
     pub(super) picks: u64,
@@ -175,7 +174,7 @@ impl World {
         Time((self.clock.now() - MONOTONIC_START) as u64)
     }
 
-    /// The place of the bench.
+    /// The index of the node of assize's clients.
     pub fn bench(&self) -> usize {
         self.options.nodes
     }
@@ -185,23 +184,23 @@ impl World {
         TracerStats { bytes: self.traffic.moved, ..self.effort }
     }
 
-    /// What every node had done by so many moments: how far apart these are, in nanoseconds, and a
-    /// mark for each at which anything had happened. Two runs with the same marks are the same.
+    /// The checkpoint interval in nanoseconds, and a checkpoint for each interval in which anything
+    /// happened. Two runs with equal checkpoints are identical.
     pub fn marks(&self) -> (u64, &[Checkpoint]) {
         self.trail.marks()
     }
 
-    /// The first reason to doubt that the run repeats: when, on which node, and what.
+    /// The first sign of nondeterminism: its time, its node and its cause.
     pub fn doubt(&self) -> Option<(Time, usize, Nondeterminism)> {
         self.trail.doubt
     }
 
-    /// What concerns the bench, in order.
+    /// The next event for the caller.
     pub fn take_event(&mut self) -> Option<Event> {
         self.events.pop_front()
     }
 
-    /// The lines that programs wrote since this was last asked.
+    /// The lines that programs have written since the last call.
     pub fn take_said(&mut self) -> Vec<LogLine> {
         std::mem::take(&mut self.said)
     }

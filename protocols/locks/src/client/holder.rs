@@ -13,7 +13,8 @@ pub(super) struct Holder {
     pub(super) session: u64,
     /// Whether a server has confirmed it.
     pub(super) is_open: bool,
-    /// Until when it certainly lives, by the client's clock. After that it is in jeopardy.
+    /// Until when the session is certainly alive, by the client's clock. After that it is in
+    /// jeopardy.
     pub(super) sure_until: Time,
     /// By key.
     pub(super) held: BTreeMap<u32, HeldLock>,
@@ -26,11 +27,12 @@ pub(super) struct Holder {
 #[derive(Clone, Debug, Hash)]
 pub(super) struct HeldLock {
     pub(super) token: u64,
-    /// What the file holds, if the holder has read or written it: nobody else can write meanwhile.
+    /// The cached content of the file, if the holder has read or written it. No other process can
+    /// write it meanwhile.
     pub(super) known: Option<u64>,
 }
 
-/// An operation under way.
+/// A pending operation.
 #[derive(Clone, Debug, Hash)]
 pub(super) struct PendingOperation {
     /// Its name at the runtime.
@@ -51,13 +53,13 @@ pub(super) enum LockAction {
     Wait(u64),
     /// Gives up waiting.
     Leave,
-    /// Was given the lock, with this token, and perhaps told what the file holds.
+    /// It was granted the lock with this token, and possibly the file's content.
     Got(u64, Option<u64>),
     Release,
     Write {
         token: u64,
         value: u64,
-        /// The process has seen that it holds the lock, and will not look again.
+        /// The process has checked that it holds the lock, and will not check again.
         is_checked: bool,
     },
     Read {

@@ -90,7 +90,7 @@ impl Client {
                 if !*is_checked && !is_sure {
                     return NextStep::Rest;
                 }
-                // The worst moment: between the look at the lease and the write.
+                // The worst moment to pause: between checking the lease and writing.
                 if !std::mem::replace(is_checked, true) && falls_still() {
                     return NextStep::Rest;
                 }
@@ -150,7 +150,7 @@ impl Client {
             }
             (LockAction::Read { .. }, reply) => {
                 let answer = super::read(Ok(reply.clone()));
-                // Nobody else has written since the server looked, if the lock is still held.
+                // If the lock is still held, no other process has written since the server's read.
                 if let (Some(held), true) = (holder.held.get_mut(&key), now < holder.sure_until) {
                     held.known = if let Reply::Content(content) = &reply { Some(number(content)) } else { Some(NIL) };
                 }
@@ -161,8 +161,8 @@ impl Client {
         self.advance(ctx, name);
     }
 
-    /// A command was not done, or nobody knows. Who does not know what came of it goes on as
-    /// another process.
+    /// A command failed, or its outcome is unknown. After an unknown outcome, the process continues
+    /// under a new id.
     fn on_refusal(&mut self, ctx: Ctx, name: &str, completion: Completion) {
         let doing = self.holders.get(name).and_then(|holder| holder.doing.as_ref());
         let is_open = self.holders.get(name).is_some_and(|holder| holder.is_open);
@@ -200,7 +200,7 @@ impl Client {
         waits
     }
 
-    /// The process has the lock, if it still lives to see it: it may stand still just now.
+    /// Grants the lock to the process, which may be paused at the moment.
     fn give(&mut self, ctx: Ctx, name: &str, token: u64, known: Option<u64>) {
         let Some(holder) = self.holders.get_mut(name) else { return };
         if !holder.is_open {
@@ -213,7 +213,7 @@ impl Client {
         holder.doing.iter_mut().for_each(|doing| doing.deed = LockAction::Got(token, known));
     }
 
-    /// The session lives for a lease from some time after `asked`.
+    /// The session is alive for one lease from some time after `asked`.
     pub(super) fn confirm(&mut self, ctx: Ctx, name: &str, asked: Time) {
         let (trust, now) = (self.settings.trust(), ctx.now.monotonic);
         let Some(holder) = self.holders.get_mut(name) else { return };
@@ -223,7 +223,7 @@ impl Client {
         holder.sure_until = holder.sure_until.max(asked + trust);
     }
 
-    /// At every beat: whoever has been in jeopardy for too long gives up.
+    /// Runs at every KeepAlive interval. A process that has been in jeopardy for too long gives up.
     pub(super) fn look_after(&mut self, ctx: Ctx, name: &str) {
         let (now, grace) = (ctx.now.monotonic, self.settings.grace);
         let Some(Holder { is_open: true, sure_until, still_until: None, .. }) = self.holders.get(name) else {

@@ -11,16 +11,15 @@ use super::{Digest, Keys, Signature, Signer};
 
 /// SHA-256 and Ed25519.
 ///
-/// A bench has no key ceremony: every key is computed from one secret that all participants know.
-/// So these signatures cost what signatures cost, and hold against servers that lie with what they
-/// have; they keep no stranger out.
+/// There is no key distribution: every key is derived from one secret that all participants know.
+/// The signatures have a realistic cost and resist the injected Byzantine faults, but they do not
+/// keep attackers out.
 pub struct Ed25519 {
     secret: u64,
     /// Keys that were needed: making one costs as much as signing.
     pairs: Mutex<BTreeMap<Signer, Arc<Ed25519KeyPair>>>,
-    /// Digests of what was found to be signed. When a primary is replaced, thousands of votes are
-    /// shown again, several times a second, and most of them were checked when they were given: to
-    /// look here costs a hundredth.
+    /// The digests of verified signatures. A view change repeats thousands of votes several times a
+    /// second, most of them already verified, and a lookup costs a hundredth of a verification.
     found: Mutex<HashSet<Digest>>,
 }
 

@@ -91,7 +91,7 @@ impl<S: StateMachine> Oracle<Replica<S>> for OneVotePerTerm {
     }
 }
 
-/// Within a life, term, commit index and applied index do not decrease.
+/// Between restarts, the term, the commit index and the applied index never decrease.
 #[derive(Clone, Debug, Hash)]
 struct Monotone(Vec<Option<[u64; 3]>>);
 

@@ -24,14 +24,14 @@ pub(super) fn oracles<S: StateMachine>(nodes: usize) -> Vec<Watcher<S>> {
 /// its index, and nothing that is not committed.
 #[derive(Clone, Debug, Hash)]
 struct StateMachineSafety {
-    /// Digests of the state by the index of the last entry applied: of the last so many, since
-    /// servers that are further behind get a snapshot anyway.
+    /// State digests by last applied index. Only recent ones are kept, because servers that lag
+    /// further get a snapshot.
     digests: VecDeque<Option<u64>>,
     /// Index of the first in `digests`.
     first: u64,
-    /// By node: up to where its state was looked at, and the index of its latest snapshot.
+    /// For each node, the last index whose state was checked, and the index of its latest snapshot.
     seen: Vec<(u64, u64)>,
-    /// Digests of snapshots whose index nobody had applied when they were taken.
+    /// The digests of snapshots whose index no server had applied yet.
     ahead: BTreeMap<u64, u64>,
     /// The property that was broken last.
     broken: &'static str,
@@ -50,7 +50,7 @@ impl<S: StateMachine> Oracle<Replica<S>> for StateMachineSafety {
 
     fn after_step(&mut self, _at: Time, node: NodeId, server: &Replica<S>) -> Result<(), String> {
         let applied = self.look_at_state(node, server);
-        // A snapshot is judged first: what is wrong with it is why the state is.
+        // Check the snapshot first, because a wrong snapshot explains a wrong state.
         self.look_at_snapshot(node, server).inspect_err(|_| self.broken = "snapshot-state")?;
         if applied {
             return Ok(());
@@ -70,8 +70,7 @@ impl StateMachineSafety {
         *self.digests.get(index.checked_sub(self.first)? as usize)?
     }
 
-    /// Looks at a server's state, and says whether it is what is known of its index, if it is new
-    /// and anything is known.
+    /// Compares a server's new state with the known digest for its index, if there is one.
     fn look_at_state<S: StateMachine>(&mut self, node: NodeId, server: &Replica<S>) -> bool {
         let index = server.applied();
         if std::mem::replace(&mut self.seen[node.index()].0, index) == index || index < self.first {
@@ -91,7 +90,7 @@ impl StateMachineSafety {
         known == digest
     }
 
-    /// Looks at a server's latest snapshot, if it is new.
+    /// Checks a server's latest snapshot, if it is new.
     fn look_at_snapshot<S: StateMachine>(&mut self, node: NodeId, server: &Replica<S>) -> Result<(), String> {
         let Some(snapshot) = server.snapshot() else { return Ok(()) };
         let (index, commit) = (snapshot.index, server.commit());
