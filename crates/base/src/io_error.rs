@@ -9,8 +9,8 @@ use std::path::Path;
 pub fn explain(error: &io::Error) -> String {
     let mut text = error.to_string();
     // One that was explained before is no longer the system's own.
-    if let Some(way_out) = error.raw_os_error().and_then(|number| hint(number, error.kind())) {
-        let _ = write!(text, "; {way_out}");
+    if let Some(advice) = error.raw_os_error().and_then(|number| hint(number, error.kind())) {
+        let _ = write!(text, "; {advice}");
     }
     text
 }
@@ -53,7 +53,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_error_names_its_file_and_the_way_out_once() {
+    fn an_error_names_its_file_and_the_hint_once() {
         let full = || io::Error::from_raw_os_error(28);
         let named = at(Path::new("runs/a"), full());
         assert_eq!(named.kind(), ErrorKind::StorageFull);

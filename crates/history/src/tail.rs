@@ -133,7 +133,7 @@ impl Tail {
         self.read_completions(newest)?;
         drop(closed);
         if let Some(newest) = newest {
-            self.tell(newest, told)?;
+            self.emit(newest, told)?;
         }
         let oldest = self.open.iter().map(|place| place.segment).min().unwrap_or(self.segment);
         self.maps.retain(|segment, _| *segment >= oldest.min(self.segment));
@@ -198,17 +198,17 @@ impl Tail {
 
     /// Yields all invocations, and the completions before the newest one. At equal times,
     /// invocations come first.
-    fn tell(&mut self, newest: Time, told: &mut dyn FnMut(TailEvent, Datum)) -> io::Result<()> {
+    fn emit(&mut self, newest: Time, told: &mut dyn FnMut(TailEvent, Datum)) -> io::Result<()> {
         while let Some((place, operation, body)) = self.claims.pop_front() {
-            self.tell_ended(operation.sent, told)?;
+            self.emit_ended(operation.sent, told)?;
             let Operation { process, request, sent: at, .. } = operation;
             told(TailEvent::Invoked { slot: place.slot, process, request, at }, self.body(body)?);
         }
-        self.tell_ended(newest, told)
+        self.emit_ended(newest, told)
     }
 
     /// Yields the completions before an instant.
-    fn tell_ended(&mut self, before: Time, told: &mut dyn FnMut(TailEvent, Datum)) -> io::Result<()> {
+    fn emit_ended(&mut self, before: Time, told: &mut dyn FnMut(TailEvent, Datum)) -> io::Result<()> {
         while let Some(&Reverse((at, slot))) = self.ended.peek()
             && at < before
         {

@@ -71,7 +71,7 @@ impl Node {
         B: FnOnce(NodeId, RecoveredState, &mut Context<'_, Bytes>) -> HostedActor,
     {
         self.now = self.read_clocks();
-        self.tell_of_recovery(&opened);
+        self.log_recovery(&opened);
         let mut out = Out::new();
         let me = self.options.me;
         let mut actor = boot(me, opened.recovered, &mut Context { now: self.now, rng: &mut self.rng, out: &mut out });
@@ -80,12 +80,12 @@ impl Node {
         loop {
             self.end_round(&mut arrivals);
             if let Some(reason) = self.halted.take() {
-                self.tell(&format!("halt: {reason}"));
+                self.log_line(&format!("halt: {reason}"));
                 return Err(HostError::Halted(reason));
             }
             self.wait(&mut arrivals)?;
             if !self.round(&mut actor, &mut out, &mut arrivals)? {
-                self.tell("stopped");
+                self.log_line("stopped");
                 return Ok(());
             }
         }
@@ -163,7 +163,7 @@ impl Node {
             Err(error) => {
                 self.step(actor, out, Input::DiskFailed { error: error.clone() });
                 self.net.flush(self.now.monotonic, &mut Vec::new());
-                self.tell(&format!("disk failed: {error}"));
+                self.log_line(&format!("disk failed: {error}"));
                 Err(HostError::Disk(error))
             }
         }
@@ -199,7 +199,7 @@ impl Node {
                 Output::Append { records, barrier } => self.disk.append(&records, barrier),
                 Output::SetTimer { timer, after } => self.timers.set(timer, self.now.monotonic + after),
                 Output::CancelTimer(timer) => self.timers.cancel(timer),
-                Output::Label(text) => self.tell(&text),
+                Output::Label(text) => self.log_line(&text),
                 Output::Halt(reason) => self.halted = Some(reason),
                 // A server completes no operations, and real nodes ignore service times and
                 // coverage marks.
@@ -256,22 +256,22 @@ impl Node {
         }
     }
 
-    fn tell_of_recovery(&mut self, opened: &LogRecovery) {
+    fn log_recovery(&mut self, opened: &LogRecovery) {
         let disk = &opened.recovered;
         let what = if disk.is_empty() {
             "boot: empty disk".into()
         } else {
             format!("boot: {} records from index {}, {} blobs", disk.log.len(), disk.first_index, disk.blobs.len())
         };
-        self.tell(&what);
+        self.log_line(&what);
         if opened.torn_bytes > 0 {
-            self.tell(&format!("cut a torn tail of {} bytes", opened.torn_bytes));
+            self.log_line(&format!("cut a torn tail of {} bytes", opened.torn_bytes));
         }
     }
 
     /// Writes a line to the node's log. Errors are ignored, because they do not justify stopping
     /// the node.
-    fn tell(&mut self, label: &str) {
+    fn log_line(&mut self, label: &str) {
         let unix_ms = self.now.wall.nanos() / 1_000_000;
         let line = format!("{:.6} {unix_ms} {label}\n", self.now.monotonic.seconds());
         let _ = self.options.story.write_all(line.as_bytes());

@@ -170,16 +170,16 @@ mod tests {
 
     /// What becomes of a hundred broadcasts to four servers and a client.
     fn told(lies: ByzantineModes) -> Vec<Output<Bytes>> {
-        let mut liar = ByzantineNode::new(lies, Seed(1));
+        let mut byzantine_node = ByzantineNode::new(lies, Seed(1));
         let mut all = Vec::new();
         for turn in 0..100u8 {
             let mut out = Out::new();
             NodeId::all(4).for_each(|node| out.send(Address::Node(node), Bytes::from(vec![turn; 8])));
             out.send(Address::Client(0), Bytes::from(vec![turn; 8]));
-            liar.twist(&HonestServer, &mut out);
+            byzantine_node.twist(&HonestServer, &mut out);
             all.extend(out.drain());
         }
-        assert_eq!(liar.told() == 0, lies.is_empty());
+        assert_eq!(byzantine_node.told() == 0, lies.is_empty());
         all
     }
 
@@ -188,7 +188,7 @@ mod tests {
     }
 
     #[test]
-    fn a_liar_lies_as_it_is_told_to() {
+    fn a_byzantine_node_uses_only_its_modes() {
         let is_client = |to| matches!(to, Address::Client(_));
         assert!(told(ByzantineModes::NONE).iter().all(|output| matches!(output, Output::Send { .. })));
         let split = told(ByzantineModes::NONE.with(ByzantineMode::Equivocate));

@@ -212,7 +212,7 @@ mod tests {
 
     /// What the oracles say when n1 proposes 7 for slot 1 and decides `first`, and then n2 decides
     /// `second`.
-    fn judged(first: &[(Instance, u64)], second: &[(Instance, u64)]) -> Vec<String> {
+    fn check_steps(first: &[(Instance, u64)], second: &[(Instance, u64)]) -> Vec<String> {
         let mut oracles = oracles::<ScriptedNode>(2);
         let n1 = ScriptedNode { proposed: vec![((1, 0), 7), ((1, 0), 8)], decided: first.to_vec() };
         let n2 = ScriptedNode { decided: second.to_vec(), ..ScriptedNode::default() };
@@ -227,9 +227,9 @@ mod tests {
 
     #[test]
     fn each_clause_of_the_contract_has_its_oracle() {
-        assert_eq!(judged(&[((1, 0), 7)], &[((1, 0), 7)]), [""; 0]);
-        assert_eq!(judged(&[((1, 0), 7)], &[((1, 0), 8)]), ["n1 and n2 decided slot 1 differently"]);
-        assert_eq!(judged(&[], &[((1, 0), 9)]), ["n2 decided slot 1 by a value that nobody proposed"]);
-        assert_eq!(judged(&[((1, 0), 7), ((1, 0), 7)], &[]), ["n1 decided slot 1 twice"]);
+        assert_eq!(check_steps(&[((1, 0), 7)], &[((1, 0), 7)]), [""; 0]);
+        assert_eq!(check_steps(&[((1, 0), 7)], &[((1, 0), 8)]), ["n1 and n2 decided slot 1 differently"]);
+        assert_eq!(check_steps(&[], &[((1, 0), 9)]), ["n2 decided slot 1 by a value that nobody proposed"]);
+        assert_eq!(check_steps(&[((1, 0), 7), ((1, 0), 7)], &[]), ["n1 decided slot 1 twice"]);
     }
 }

@@ -83,7 +83,7 @@ pub(crate) trait DynActors {
     /// `more`: further inputs are waiting.
     fn deliver(&mut self, core: &mut SimCore, from: ParticipantId, to: ParticipantId, mail: u32, more: bool);
     /// Hands one input to a participant that is up. `more`: further inputs are waiting for it.
-    fn step(&mut self, core: &mut SimCore, who: ParticipantId, cue: ActorEvent, more: bool);
+    fn step(&mut self, core: &mut SimCore, who: ParticipantId, actor_event: ActorEvent, more: bool);
     /// Whether anybody cares that a server's writes are durable.
     fn heeds_disk(&self, core: &SimCore, who: ParticipantId) -> bool;
     /// A server loses its memory.
@@ -150,26 +150,26 @@ struct ActorSlot<A: Actor> {
     written: Barrier,
     rng: Rng,
     /// Set while it is Byzantine.
-    liar: Option<Box<ByzantineNode<A::Message>>>,
+    byzantine_node: Option<Box<ByzantineNode<A::Message>>>,
     /// How many messages it tampered with in earlier Byzantine periods.
     told: u64,
 }
 
 impl<A: Actor> ActorSlot<A> {
     fn empty() -> Self {
-        ActorSlot { actor: None, written: Barrier::NONE, rng: Rng::new(Seed(0)), liar: None, told: 0 }
+        ActorSlot { actor: None, written: Barrier::NONE, rng: Rng::new(Seed(0)), byzantine_node: None, told: 0 }
     }
 
-    fn lie(&mut self, liar: Option<Box<ByzantineNode<A::Message>>>) {
-        let before = std::mem::replace(&mut self.liar, liar);
-        self.told += before.map_or(0, |liar| liar.told());
+    fn lie(&mut self, byzantine_node: Option<Box<ByzantineNode<A::Message>>>) {
+        let before = std::mem::replace(&mut self.byzantine_node, byzantine_node);
+        self.told += before.map_or(0, |byzantine_node| byzantine_node.told());
     }
 
     /// Tampers with the outputs if the actor is Byzantine.
     #[inline]
     fn twist(&mut self, out: &mut Out<A::Message>) {
-        if let (Some(liar), Some(actor)) = (&mut self.liar, &self.actor) {
-            liar.twist(actor, out);
+        if let (Some(byzantine_node), Some(actor)) = (&mut self.byzantine_node, &self.actor) {
+            byzantine_node.twist(actor, out);
         }
     }
 
@@ -218,7 +218,7 @@ impl<A: Actor> ActorSlot<A> {
             None => None,
         };
         let ActorSlot { written, told, .. } = *self;
-        Some(ActorSlot { actor, written, rng: self.rng.clone(), liar: self.liar.clone(), told })
+        Some(ActorSlot { actor, written, rng: self.rng.clone(), byzantine_node: self.byzantine_node.clone(), told })
     }
 }
 
@@ -242,8 +242,8 @@ impl<P: Protocol> Actors<P> {
     }
 
     #[inline]
-    fn input(&mut self, core: &mut SimCore, cue: ActorEvent) -> Input<P::Message> {
-        match cue {
+    fn input(&mut self, core: &mut SimCore, actor_event: ActorEvent) -> Input<P::Message> {
+        match actor_event {
             ActorEvent::Lost { peer, unsent } => Input::Lost { peer: core.address(peer), unsent },
             ActorEvent::Timer(timer) => Input::Timer(timer),
             ActorEvent::Durable(barrier) => Input::Durable(barrier),
@@ -274,11 +274,11 @@ impl<P: Protocol> Actors<P> {
     ) {
         match who.index().checked_sub(self.servers.len()) {
             None => {
-                let seat = &mut self.servers[who.index()];
-                if let Err(panic) = seat.perform(&mut self.out, core.clocks(who), input, !more) {
+                let actor_slot = &mut self.servers[who.index()];
+                if let Err(panic) = actor_slot.perform(&mut self.out, core.clocks(who), input, !more) {
                     return self.panicked(core, who, handed, &panic);
                 }
-                seat.twist(&mut self.out);
+                actor_slot.twist(&mut self.out);
                 let writes = flush(&mut self.out, &mut self.mail, core, who);
                 self.after_server_step(core, who, kind, writes);
             }
@@ -311,12 +311,12 @@ impl<P: Protocol> Actors<P> {
         let (acted, writes) = match heard {
             Ok(heard) => heard,
             Err(panic) => {
-                core.rumours.believe();
+                core.tampered.believe();
                 return self.panicked(core, who, handed, &panic);
             }
         };
         if acted {
-            core.rumours.believe();
+            core.tampered.believe();
         }
         if who.index() < self.servers.len() {
             self.after_server_step(core, who, kind, writes);
@@ -354,7 +354,7 @@ impl<P: Protocol> Actors<P> {
             }
         }
         if core.trace.tells(Transcript::Story) {
-            tell_role(core, who, actor.observe());
+            log_role(core, who, actor.observe());
         }
         if core.watches() {
             core.watch(who, ObservedStep { input, features: actor.features(), writes }, || actor.standing());
@@ -364,37 +364,37 @@ impl<P: Protocol> Actors<P> {
 
 impl<P: Protocol> DynActors for Actors<P> {
     fn boot(&mut self, core: &mut SimCore, who: ParticipantId, disk: RecoveredState) {
-        let seat = &mut self.servers[who.index()];
-        seat.rng = core.begin_life(who).rng();
+        let actor_slot = &mut self.servers[who.index()];
+        actor_slot.rng = core.begin_life(who).rng();
         self.out.resume(Barrier::NONE);
-        let mut ctx = Context { now: core.clocks(who), rng: &mut seat.rng, out: &mut self.out };
+        let mut ctx = Context { now: core.clocks(who), rng: &mut actor_slot.rng, out: &mut self.out };
         match catch(|| self.protocol.boot(NodeId(who.0), disk, &mut ctx)) {
-            Ok(actor) => seat.actor = Some(actor),
+            Ok(actor) => actor_slot.actor = Some(actor),
             Err(panic) => return self.panicked(core, who, InputSummary::Boot, &panic),
         }
-        seat.written = self.out.barrier();
+        actor_slot.written = self.out.barrier();
         let writes = flush(&mut self.out, &mut self.mail, core, who);
         if let Some((_, lies)) = self.protocol.liars().into_iter().find(|(node, _)| *node == NodeId(who.0)) {
-            let seed = Seed(seat.rng.next_u64());
-            seat.lie(Some(Box::new(ByzantineNode::new(lies, seed))));
+            let seed = Seed(actor_slot.rng.next_u64());
+            actor_slot.lie(Some(Box::new(ByzantineNode::new(lies, seed))));
         }
         self.after_server_step(core, who, BOOT, writes);
     }
 
     fn add_client(&mut self, core: &mut SimCore, who: ParticipantId) {
-        let mut seat = ActorSlot::empty();
-        seat.rng = core.begin_life(who).rng();
+        let mut actor_slot = ActorSlot::empty();
+        actor_slot.rng = core.begin_life(who).rng();
         self.out.resume(Barrier::NONE);
-        let mut ctx = Context { now: core.clocks(who), rng: &mut seat.rng, out: &mut self.out };
-        seat.actor = Some(self.protocol.client(&mut ctx));
-        seat.written = self.out.barrier();
+        let mut ctx = Context { now: core.clocks(who), rng: &mut actor_slot.rng, out: &mut self.out };
+        actor_slot.actor = Some(self.protocol.client(&mut ctx));
+        actor_slot.written = self.out.barrier();
         flush(&mut self.out, &mut self.mail, core, who);
-        self.clients.push(seat);
+        self.clients.push(actor_slot);
     }
 
     fn deliver(&mut self, core: &mut SimCore, from: ParticipantId, to: ParticipantId, mail: u32, more: bool) {
         let kind = if core.watches() { core.links.words.number(self.kind(mail)) as u32 | MESSAGE } else { BOOT };
-        let is_lie = core.rumours.is_any() && core.rumours.arrive(self.mail.number(mail));
+        let is_lie = core.tampered.is_any() && core.tampered.arrive(self.mail.number(mail));
         let message = self.mail.remove(mail);
         if core.options.hash_messages {
             core.trace.word(Fingerprint::of(&message));
@@ -407,14 +407,14 @@ impl<P: Protocol> DynActors for Actors<P> {
         self.take(core, to, handed, input, kind, more);
     }
 
-    fn step(&mut self, core: &mut SimCore, who: ParticipantId, cue: ActorEvent, more: bool) {
-        let kind = if core.watches() { cue.kind() } else { BOOT };
-        let input = self.input(core, cue);
-        self.take(core, who, InputSummary::Cue(cue), input, kind, more);
+    fn step(&mut self, core: &mut SimCore, who: ParticipantId, actor_event: ActorEvent, more: bool) {
+        let kind = if core.watches() { actor_event.kind() } else { BOOT };
+        let input = self.input(core, actor_event);
+        self.take(core, who, InputSummary::Cue(actor_event), input, kind, more);
     }
 
     fn heeds_disk(&self, core: &SimCore, who: ParticipantId) -> bool {
-        let server = self.servers.get(who.index()).and_then(|seat| seat.actor.as_ref());
+        let server = self.servers.get(who.index()).and_then(|actor_slot| actor_slot.actor.as_ref());
         core.watches() || server.is_none_or(Actor::heeds_disk)
     }
 
@@ -431,8 +431,10 @@ impl<P: Protocol> DynActors for Actors<P> {
     }
 
     fn lies(&self, who: ParticipantId) -> (ByzantineModes, u64) {
-        let ActorSlot { liar, told, .. } = &self.servers[who.index()];
-        liar.as_ref().map_or((ByzantineModes::NONE, *told), |liar| (liar.lies(), told + liar.told()))
+        let ActorSlot { byzantine_node, told, .. } = &self.servers[who.index()];
+        byzantine_node.as_ref().map_or((ByzantineModes::NONE, *told), |byzantine_node| {
+            (byzantine_node.lies(), told + byzantine_node.told())
+        })
     }
 
     fn free(&mut self, mail: u32) {
@@ -467,7 +469,7 @@ impl<P: Protocol> DynActors for Actors<P> {
     }
 
     fn copy_all(&self) -> Option<Box<dyn DynActors>> {
-        let troupe: Actors<P> = Actors {
+        let typed_actors: Actors<P> = Actors {
             protocol: Arc::clone(&self.protocol),
             servers: self.servers.iter().map(ActorSlot::copy).collect::<Option<_>>()?,
             clients: self.clients.iter().map(ActorSlot::copy).collect::<Option<_>>()?,
@@ -475,7 +477,7 @@ impl<P: Protocol> DynActors for Actors<P> {
             mail: self.mail.clone(),
             oracles: self.oracles.iter().map(|oracle| oracle.fork()).collect::<Option<_>>()?,
         };
-        Some(Box::new(troupe))
+        Some(Box::new(typed_actors))
     }
 
     fn observe(&self, node: NodeId) -> Option<Observation> {
@@ -487,8 +489,8 @@ impl<P: Protocol> DynActors for Actors<P> {
     }
 
     fn look_at_rest(&mut self, core: &mut SimCore) {
-        for (node, seat) in NodeId::all(self.servers.len()).zip(&self.servers) {
-            let Some(actor) = &seat.actor else { continue };
+        for (node, actor_slot) in NodeId::all(self.servers.len()).zip(&self.servers) {
+            let Some(actor) = &actor_slot.actor else { continue };
             for oracle in &mut self.oracles {
                 if let Err(sentence) = oracle.at_rest(core.now, node, actor) {
                     core.violate(PROGRESS, ParticipantId(node.0), sentence);
@@ -501,8 +503,8 @@ impl<P: Protocol> DynActors for Actors<P> {
         // Loads that do not depend on each other overlap: the processor waits for memory once a
         // page, not once a message.
         let touch = |(_, to, mail): (ParticipantId, ParticipantId, u32)| {
-            let seat = self.servers.get(to.index()).map_or(0, |seat| seat.written.0);
-            core.touch(to) ^ seat ^ u64::from(self.mail.get(mail).is_some())
+            let actor_slot = self.servers.get(to.index()).map_or(0, |actor_slot| actor_slot.written.0);
+            core.touch(to) ^ actor_slot ^ u64::from(self.mail.get(mail).is_some())
         };
         std::hint::black_box(core.queue.arrivals().fold(0, |sum, arrival| sum ^ touch(arrival)));
     }
@@ -532,15 +534,15 @@ fn perform_all<M: Message>(out: &mut Out<M>, mail: &mut Slab<M>, core: &mut SimC
         match output {
             Output::Send { to, message, after } => send(mail, core, who, to, message, after),
             Output::Lie { to, message, after } => {
-                core.rumours.spread(mail.next_number());
+                core.tampered.spread(mail.next_number());
                 send(mail, core, who, to, message, after);
             }
             Output::Noise { to, .. } => {
                 let to = ParticipantId::at(to, core.servers);
-                core.tell_dropped(who, to, "noise", "no message");
+                core.log_dropped(who, to, "noise", "no message");
             }
             Output::Complete { token, completion, after } => {
-                if after <= core.people[who.index()].durable {
+                if after <= core.participants[who.index()].durable {
                     core.complete(token, completion);
                 } else {
                     core.wait(who, DeferredOutput::Complete { after, token, completion });
@@ -549,18 +551,18 @@ fn perform_all<M: Message>(out: &mut Out<M>, mail: &mut Slab<M>, core: &mut SimC
             Output::Answer { token, answer, after } => {
                 let Answer { completion, body } = *answer;
                 core.operations.note_answer(token, body);
-                if after <= core.people[who.index()].durable {
+                if after <= core.participants[who.index()].durable {
                     core.complete(token, completion);
                 } else {
                     core.wait(who, DeferredOutput::Complete { after, token, completion });
                 }
             }
             Output::Write { write, .. } => {
-                core.people[who.index()].disk.write(write);
+                core.participants[who.index()].disk.write(write);
                 writes += 1;
             }
             Output::Append { records, .. } => {
-                let disk = &mut core.people[who.index()].disk;
+                let disk = &mut core.participants[who.index()].disk;
                 records.iter().for_each(|record| disk.write(DiskWrite::Append(record.clone())));
                 writes += records.len() as u32;
             }
@@ -589,7 +591,7 @@ fn send<M: Message>(
     after: Barrier,
 ) {
     let to = ParticipantId::at(to, core.servers);
-    if to.index() >= core.people.len() {
+    if to.index() >= core.participants.len() {
         return lose(message, core, from, to, "nobody there");
     }
     if core.options.codec_share > 0.0 {
@@ -600,7 +602,7 @@ fn send<M: Message>(
     }
     let kind = message.kind();
     let slot = mail.insert(message);
-    if after > core.people[from.index()].durable {
+    if after > core.participants[from.index()].durable {
         return core.wait(from, DeferredOutput::Send { after, to, kind, mail: slot });
     }
     if core.links.keeps(&core.options.network, &mut core.choices, from, to)
@@ -623,7 +625,7 @@ fn send<M: Message>(
 fn lose<M: Message>(message: M, core: &mut SimCore, from: ParticipantId, to: ParticipantId, why: &str) {
     if core.trace.tells(Transcript::Story) {
         let told = describe(&message, core.trace.tells(Transcript::Full));
-        core.tell_dropped(from, to, &told, why);
+        core.log_dropped(from, to, &told, why);
     }
 }
 
@@ -665,8 +667,8 @@ fn tell(core: &mut SimCore, who: ParticipantId, text: &str) {
 
 /// Logs a change of role, so that protocols need no label for it.
 #[cold]
-fn tell_role(core: &mut SimCore, who: ParticipantId, seen: Observation) {
-    let before = std::mem::replace(&mut core.people[who.index()].seen, seen.clone());
+fn log_role(core: &mut SimCore, who: ParticipantId, seen: Observation) {
+    let before = std::mem::replace(&mut core.participants[who.index()].seen, seen.clone());
     if before.role != seen.role && !seen.role.is_empty() {
         let from = if before.role.is_empty() { "boots as" } else { before.role };
         let arrow = if before.role.is_empty() { " " } else { " → " };

@@ -48,19 +48,19 @@ impl World {
             let what = if lies.is_empty() { "is honest again".into() } else { format!("lies: {lies}") };
             self.tell(format!("{node} {what}"));
             let seed = self.core.options.seed.derive("lies").nth(node.0.into()).nth(self.core.now.nanos());
-            self.cast.lie(ParticipantId(node.0), lies, seed);
+            self.dyn_actors.lie(ParticipantId(node.0), lies, seed);
         }
     }
 
     /// A server's current Byzantine modes.
     pub fn lies(&self, node: NodeId) -> ByzantineModes {
-        self.cast.lies(ParticipantId(node.0)).0
+        self.dyn_actors.lies(ParticipantId(node.0)).0
     }
 
     /// How many messages were tampered with so far, and how many of those changed the state or the
     /// outputs of a server or client.
     pub fn lies_so_far(&self) -> (u64, u64) {
-        let told = NodeId::all(self.core.servers).map(|node| self.cast.lies(ParticipantId(node.0)).1).sum();
-        (told, self.core.rumours.believed)
+        let told = NodeId::all(self.core.servers).map(|node| self.dyn_actors.lies(ParticipantId(node.0)).1).sum();
+        (told, self.core.tampered.believed)
     }
 }

@@ -92,7 +92,7 @@ mod tests {
     }
 
     #[test]
-    fn a_long_story_loses_its_middle() {
+    fn a_long_transcript_loses_its_middle() {
         let texts: Vec<String> = (0..1000).map(|number| format!("line {number}")).collect();
         let texts: Vec<&str> = texts.iter().map(String::as_str).collect();
         let told = condense(lines(&texts));

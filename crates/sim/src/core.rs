@@ -217,18 +217,18 @@ pub(crate) struct SimCore {
     pub(crate) queue: Queue,
     pub(crate) choices: Choices,
     pub(crate) links: Links,
-    pub(crate) people: Vec<Participant>,
+    pub(crate) participants: Vec<Participant>,
     pub(crate) operations: Operations,
     pub(crate) trace: Trace,
     pub(crate) storm: FaultScheduler,
-    pub(crate) rumours: TamperedMessages,
+    pub(crate) tampered: TamperedMessages,
     pub(crate) violation: Option<Violation>,
     pub(crate) messages: u64,
     /// How many bytes messages have had so far, if they are weighed.
     pub(crate) bytes: Option<u64>,
     /// How many more messages and timers may occur before the next livelock check, and when the
     /// count began.
-    toil: (u32, Time),
+    livelock_budget: (u32, Time),
     /// Returns true when the caller's time budget is used up.
     pub(crate) is_late: Option<Arc<dyn Fn() -> bool + Send + Sync>>,
     /// Whether an actor has requested to halt in this step.
@@ -246,22 +246,22 @@ impl SimCore {
             queue: Queue::new(ties),
             choices,
             links: Links::new(servers),
-            people: Vec::new(),
+            participants: Vec::new(),
             operations: Operations::default(),
             trace: Trace::new(options.transcript, options.coverage),
             storm: FaultScheduler::default(),
-            rumours: TamperedMessages::default(),
+            tampered: TamperedMessages::default(),
             violation: None,
             messages: 0,
             bytes: None,
-            toil: (options.livelock.0, Time::ZERO),
+            livelock_budget: (options.livelock.0, Time::ZERO),
             is_late: None,
             halting: false,
             names_processes: false,
             options,
         };
         for _ in 0..servers {
-            let who = core.add_person();
+            let who = core.add_participant();
             let clock = core.draw_clock();
             core.set_clock(who, clock);
         }
@@ -277,29 +277,29 @@ impl SimCore {
     }
 
     /// Makes room for one more participant. It is down.
-    pub(crate) fn add_person(&mut self) -> ParticipantId {
-        self.people.push(Participant::default());
-        self.links.make_room(self.people.len());
-        ParticipantId(self.people.len() as u16 - 1)
+    pub(crate) fn add_participant(&mut self) -> ParticipantId {
+        self.participants.push(Participant::default());
+        self.links.make_room(self.participants.len());
+        ParticipantId(self.participants.len() as u16 - 1)
     }
 
     /// Starts the clocks of a booting participant, and returns the seed of its random stream.
     pub(crate) fn begin_life(&mut self, who: ParticipantId) -> Seed {
-        let person = &mut self.people[who.index()];
-        person.up = true;
-        person.life += 1;
-        person.booted = self.now;
-        person.ahead_at_boot = person.ahead(self.now);
-        person.durable = Barrier::NONE;
-        person.halted = None;
+        let participant = &mut self.participants[who.index()];
+        participant.up = true;
+        participant.life += 1;
+        participant.booted = self.now;
+        participant.ahead_at_boot = participant.ahead(self.now);
+        participant.durable = Barrier::NONE;
+        participant.halted = None;
         Seed(u64::from(self.choices.choose(Stream::boot(who.0), u32::MAX)))
     }
 
     /// Whether a participant can take an input now.
     #[inline]
     pub(crate) fn is_ready(&self, who: ParticipantId) -> bool {
-        let person = &self.people[who.index()];
-        person.up && !person.paused && person.busy_until <= self.now
+        let participant = &self.participants[who.index()];
+        participant.up && !participant.paused && participant.busy_until <= self.now
     }
 
     pub(crate) fn address(&self, who: ParticipantId) -> Address {
@@ -317,12 +317,12 @@ impl SimCore {
     /// What the clocks of a participant show.
     #[inline]
     pub(crate) fn clocks(&self, who: ParticipantId) -> Now {
-        let person = &self.people[who.index()];
-        let ahead = person.ahead(self.now);
-        let since_boot = Time(self.now.0 - person.booted.0);
+        let participant = &self.participants[who.index()];
+        let ahead = participant.ahead(self.now);
+        let since_boot = Time(self.now.0 - participant.booted.0);
         Now {
-            monotonic: Time(since_boot.0.saturating_add_signed(ahead - person.ahead_at_boot)),
-            wall: Time(self.now.0.saturating_add_signed(ahead + person.clock.wall_offset_ns)),
+            monotonic: Time(since_boot.0.saturating_add_signed(ahead - participant.ahead_at_boot)),
+            wall: Time(self.now.0.saturating_add_signed(ahead + participant.clock.wall_offset_ns)),
         }
     }
 
@@ -330,15 +330,15 @@ impl SimCore {
     /// where it is.
     pub(crate) fn set_clock(&mut self, who: ParticipantId, clock: Clock) {
         let now = self.now;
-        let person = &mut self.people[who.index()];
-        person.ahead_then = person.ahead(now);
-        (person.clock, person.clock_set) = (clock, now);
+        let participant = &mut self.participants[who.index()];
+        participant.ahead_then = participant.ahead(now);
+        (participant.clock, participant.clock_set) = (clock, now);
     }
 
     /// Prefetches the state needed to deliver to a participant and to send its replies.
     #[inline]
     pub(crate) fn touch(&self, who: ParticipantId) -> u64 {
-        self.people[who.index()].busy_until.0 ^ self.choices.touch(Stream::network(who.0))
+        self.participants[who.index()].busy_until.0 ^ self.choices.touch(Stream::network(who.0))
     }
 
     // The outputs of actors.
@@ -353,14 +353,14 @@ impl SimCore {
         mail: u32,
     ) -> SendOutcome {
         self.messages += 1;
-        self.toil(from);
+        self.livelock_budget(from);
         if self.storm.has_triggers() {
             self.links.note_kind(from, kind);
             if self.says(from, to, kind) {
                 return SendOutcome::Dropped("cut short");
             }
         }
-        let leaves = self.now.max(self.people[from.index()].busy_until);
+        let leaves = self.now.max(self.participants[from.index()].busy_until);
         match self.links.fate(&self.options.network, &mut self.choices, from, to, kind, leaves) {
             Delivery::Arrives(at) => {
                 self.leaves(from, to);
@@ -379,17 +379,17 @@ impl SimCore {
 
     /// Counts what keeps a run going.
     #[inline]
-    fn toil(&mut self, who: ParticipantId) {
-        self.toil.0 = self.toil.0.wrapping_sub(1);
-        if self.toil.0 == 0 {
-            self.look_at_toil(who);
+    fn livelock_budget(&mut self, who: ParticipantId) {
+        self.livelock_budget.0 = self.livelock_budget.0.wrapping_sub(1);
+        if self.livelock_budget.0 == 0 {
+            self.check_livelock(who);
         }
     }
 
     #[cold]
-    fn look_at_toil(&mut self, who: ParticipantId) {
-        let ((most, span), took) = (self.options.livelock, self.now.since(self.toil.1));
-        self.toil = (most, self.now);
+    fn check_livelock(&mut self, who: ParticipantId) {
+        let ((most, span), took) = (self.options.livelock, self.now.since(self.livelock_budget.1));
+        self.livelock_budget = (most, self.now);
         self.end_if_late(who);
         if most > 0 && took < span {
             let took = base::units::show_duration(took);
@@ -416,7 +416,7 @@ impl SimCore {
     /// Holds an answer until its barrier: behind those of the same barrier, and before those of
     /// later ones.
     pub(crate) fn wait(&mut self, who: ParticipantId, answer: DeferredOutput) {
-        let waiting = &mut self.people[who.index()].waiting;
+        let waiting = &mut self.participants[who.index()].waiting;
         if waiting.back().is_none_or(|last| last.after() <= answer.after()) {
             return waiting.push_back(answer);
         }
@@ -426,15 +426,15 @@ impl SimCore {
 
     /// The next answer whose barrier has come.
     pub(crate) fn next_released(&mut self, who: ParticipantId) -> Option<DeferredOutput> {
-        let person = &mut self.people[who.index()];
+        let participant = &mut self.participants[who.index()];
         // They are in order of barriers: the first is the next.
-        if person.waiting.front()?.after() <= person.durable { person.waiting.pop_front() } else { None }
+        if participant.waiting.front()?.after() <= participant.durable { participant.waiting.pop_front() } else { None }
     }
 
     /// Starts a sync of a step's writes, unless one is in progress.
     pub(crate) fn sync(&mut self, who: ParticipantId) {
-        let person = &mut self.people[who.index()];
-        if !person.disk.start_sync() {
+        let participant = &mut self.participants[who.index()];
+        if !participant.disk.start_sync() {
             return;
         }
         let is_client = who.index() >= self.servers;
@@ -442,24 +442,24 @@ impl SimCore {
             self.now // a client has no disk: its writes are durable at once
         } else {
             let took = self.options.disk.sync_time(&mut self.choices, Stream::disk(who.0));
-            self.now + took * person.disk.slowness()
+            self.now + took * participant.disk.slowness()
         };
-        self.queue.push(ends, Event::Synced { who, life: person.life });
+        self.queue.push(ends, Event::Synced { who, life: participant.life });
         if !is_client {
             self.moment_of_sync(who, ends);
         }
     }
 
     pub(crate) fn set_timer(&mut self, who: ParticipantId, timer: TimerId, after: Duration) {
-        self.toil(who);
-        let person = &mut self.people[who.index()];
-        let drift = person.clock.drift_ppm;
+        self.livelock_budget(who);
+        let participant = &mut self.participants[who.index()];
+        let drift = participant.clock.drift_ppm;
         let after = match drift {
             0 => after,
             _ => Duration::from_nanos((after.as_nanos() * 1_000_000 / (1_000_000 + i128::from(drift)) as u128) as u64),
         };
         let due = self.now + after;
-        let state = find(&mut person.timers, timer);
+        let state = find(&mut participant.timers, timer);
         state.due = Some(due);
         if state.queued.is_none_or(|queued| queued > due) {
             state.queued = Some(due);
@@ -469,13 +469,13 @@ impl SimCore {
 
     /// When a timer will fire, if it is set.
     pub(crate) fn timer_due(&self, who: ParticipantId, timer: TimerId) -> Option<Time> {
-        self.people.get(who.index())?.timers.iter().find(|state| state.timer == timer)?.due
+        self.participants.get(who.index())?.timers.iter().find(|state| state.timer == timer)?.due
     }
 
     /// Queues anew what timers are set, in a world whose queue was emptied.
     pub(crate) fn queue_timers(&mut self, who: ParticipantId) {
-        for place in 0..self.people[who.index()].timers.len() {
-            let state = &mut self.people[who.index()].timers[place];
+        for place in 0..self.participants[who.index()].timers.len() {
+            let state = &mut self.participants[who.index()].timers[place];
             let due = state.due.map(|due| due.max(self.now));
             (state.due, state.queued) = (due, due);
             let timer = state.timer;
@@ -485,20 +485,20 @@ impl SimCore {
 
     /// Lets a timer that is set fire no sooner than then.
     pub(crate) fn delay_timer(&mut self, who: ParticipantId, timer: TimerId, until: Time) {
-        let state = find(&mut self.people[who.index()].timers, timer);
+        let state = find(&mut self.participants[who.index()].timers, timer);
         if state.due.is_some_and(|due| due < until) {
             state.due = Some(until);
         }
     }
 
     pub(crate) fn cancel_timer(&mut self, who: ParticipantId, timer: TimerId) {
-        find(&mut self.people[who.index()].timers, timer).due = None;
+        find(&mut self.participants[who.index()].timers, timer).due = None;
     }
 
     /// Whether a timer whose event has come is to fire. If it was moved, its event is queued again.
     #[inline]
     pub(crate) fn timer_fires(&mut self, who: ParticipantId, timer: TimerId, queued: Time) -> bool {
-        let state = find(&mut self.people[who.index()].timers, timer);
+        let state = find(&mut self.participants[who.index()].timers, timer);
         if state.queued != Some(queued) {
             return false; // the timer was moved earlier, or belonged to an earlier life
         }
@@ -517,7 +517,7 @@ impl SimCore {
     /// The time of a timer has come: it fires, unless a fault lets it tie with another server's.
     fn fires_now(&mut self, who: ParticipantId, timer: TimerId) -> bool {
         let until = if self.storm.has_triggers() && who.index() < self.servers { self.tie(who, timer) } else { None };
-        let state = find(&mut self.people[who.index()].timers, timer);
+        let state = find(&mut self.participants[who.index()].timers, timer);
         state.due = until;
         let Some(until) = until else { return true };
         state.queued = Some(until);
@@ -529,16 +529,16 @@ impl SimCore {
     /// Whether a timer whose event waited (pause, service time) is to fire now that its participant
     /// is back.
     pub(crate) fn late_timer_fires(&mut self, who: ParticipantId, timer: TimerId) -> bool {
-        match find(&mut self.people[who.index()].timers, timer).queued {
+        match find(&mut self.participants[who.index()].timers, timer).queued {
             Some(queued) if queued <= self.now => self.timer_fires(who, timer, queued),
             _ => false, // it was set anew in the meantime, and has an event of its own
         }
     }
 
     pub(crate) fn busy(&mut self, who: ParticipantId, span: Duration) {
-        let person = &mut self.people[who.index()];
-        person.busy_until = self.now.max(person.busy_until) + span;
-        self.queue.push(person.busy_until, Event::Wake { who });
+        let participant = &mut self.participants[who.index()];
+        participant.busy_until = self.now.max(participant.busy_until) + span;
+        self.queue.push(participant.busy_until, Event::Wake { who });
     }
 
     /// Ends an operation; a driven client goes on thinking. An operation that is over already stays
@@ -558,32 +558,32 @@ impl SimCore {
 
     /// An actor cannot go on. The world stops its node when the step is over.
     pub(crate) fn halt(&mut self, who: ParticipantId, reason: String) {
-        self.people[who.index()].halted = Some(reason);
+        self.participants[who.index()].halted = Some(reason);
         self.halting = true;
     }
 
     // Faults of participants.
 
     /// Power is lost: memory, timers and what waited are gone; the disk keeps what it must and what
-    /// the choices say. Messages that only the dead knew are given back to `cast`.
-    pub(crate) fn crash(&mut self, who: ParticipantId, cast: &mut dyn DynActors) {
-        let person = &mut self.people[who.index()];
-        let unsynced = person.disk.unsynced();
-        let lost = person.disk.crash(self.options.disk.unsynced, &mut self.choices, Stream::disk(who.0));
-        person.up = false;
-        person.paused = false;
-        person.busy_until = Time::ZERO;
-        person.seen = Observation::default();
-        person.looks = LastObservation::default();
-        person.timers.clear();
-        for answer in person.waiting.drain(..) {
+    /// the choices say. Messages that only the dead knew are given back to `dyn_actors`.
+    pub(crate) fn crash(&mut self, who: ParticipantId, dyn_actors: &mut dyn DynActors) {
+        let participant = &mut self.participants[who.index()];
+        let unsynced = participant.disk.unsynced();
+        let lost = participant.disk.crash(self.options.disk.unsynced, &mut self.choices, Stream::disk(who.0));
+        participant.up = false;
+        participant.paused = false;
+        participant.busy_until = Time::ZERO;
+        participant.seen = Observation::default();
+        participant.looks = LastObservation::default();
+        participant.timers.clear();
+        for answer in participant.waiting.drain(..) {
             if let DeferredOutput::Send { mail, .. } = answer {
-                cast.free(mail);
+                dyn_actors.free(mail);
             }
         }
-        for event in person.held.drain(..) {
+        for event in participant.held.drain(..) {
             if let Event::Deliver { mail, .. } = event {
-                cast.free(mail);
+                dyn_actors.free(mail);
             }
         }
         self.break_connections(who);
@@ -602,7 +602,7 @@ impl SimCore {
         if !self.options.connections {
             return;
         }
-        for peer in (0..self.people.len() as u16).map(ParticipantId).filter(|peer| *peer != who) {
+        for peer in (0..self.participants.len() as u16).map(ParticipantId).filter(|peer| *peer != who) {
             let open = self.links.set_open(peer, who, false) | self.links.set_open(who, peer, false);
             if open && !self.links.is_cut(who, peer) {
                 self.notify_lost(peer, who, false);

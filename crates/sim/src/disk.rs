@@ -301,44 +301,44 @@ mod tests {
 
     use super::*;
 
-    fn append(platter: &mut DiskState, text: &'static str) {
-        platter.write(DiskWrite::Append(Bytes::from_static(text.as_bytes())));
+    fn append(disk_state: &mut DiskState, text: &'static str) {
+        disk_state.write(DiskWrite::Append(Bytes::from_static(text.as_bytes())));
     }
 
-    fn recovered(platter: &DiskState) -> RecoveredState {
-        platter.recovered().expect("nothing is rotten")
+    fn recovered(disk_state: &DiskState) -> RecoveredState {
+        disk_state.recovered().expect("nothing is rotten")
     }
 
     /// A disk that has synced these records and a blob.
     fn synced(records: &[&'static str]) -> DiskState {
-        let mut platter = DiskState::default();
-        records.iter().for_each(|text| append(&mut platter, text));
-        platter.write(DiskWrite::Put { name: "vote".into(), bytes: Bytes::from_static(b"n1") });
-        platter.start_sync();
-        platter.finish_sync().expect("a healthy disk");
-        platter
+        let mut disk_state = DiskState::default();
+        records.iter().for_each(|text| append(&mut disk_state, text));
+        disk_state.write(DiskWrite::Put { name: "vote".into(), bytes: Bytes::from_static(b"n1") });
+        disk_state.start_sync();
+        disk_state.finish_sync().expect("a healthy disk");
+        disk_state
     }
 
     #[test]
     fn a_sync_covers_what_was_written_before_it_began() {
-        let mut platter = DiskState::default();
-        append(&mut platter, "a");
-        assert!(platter.start_sync());
-        append(&mut platter, "b");
-        assert!(!platter.start_sync(), "one sync at a time");
-        assert_eq!(platter.finish_sync(), Ok(Barrier(1)));
-        platter.crash(CrashRetention::Lost, &mut Choices::new(Seed(0), false), Stream::disk(0));
-        assert_eq!(recovered(&platter).log, vec![Bytes::from_static(b"a")]);
+        let mut disk_state = DiskState::default();
+        append(&mut disk_state, "a");
+        assert!(disk_state.start_sync());
+        append(&mut disk_state, "b");
+        assert!(!disk_state.start_sync(), "one sync at a time");
+        assert_eq!(disk_state.finish_sync(), Ok(Barrier(1)));
+        disk_state.crash(CrashRetention::Lost, &mut Choices::new(Seed(0), false), Stream::disk(0));
+        assert_eq!(recovered(&disk_state).log, vec![Bytes::from_static(b"a")]);
     }
 
     #[test]
     fn a_crash_leaves_every_prefix_by_some_seed() {
         let mut seen = BTreeSet::new();
         for seed in 0..50 {
-            let mut platter = DiskState::default();
-            ["a", "b", "c"].into_iter().for_each(|text| append(&mut platter, text));
-            let lost = platter.crash(CrashRetention::Prefix, &mut Choices::new(Seed(seed), false), Stream::disk(0));
-            let log = recovered(&platter).log;
+            let mut disk_state = DiskState::default();
+            ["a", "b", "c"].into_iter().for_each(|text| append(&mut disk_state, text));
+            let lost = disk_state.crash(CrashRetention::Prefix, &mut Choices::new(Seed(seed), false), Stream::disk(0));
+            let log = recovered(&disk_state).log;
             assert_eq!(log.len() + lost, 3);
             assert_eq!(log, [b"a", b"b", b"c"][..log.len()].iter().map(|b| Bytes::from_static(*b)).collect::<Vec<_>>());
             seen.insert(log.len());
@@ -348,14 +348,14 @@ mod tests {
 
     #[test]
     fn truncate_and_discard_keep_indices() {
-        let mut platter = DiskState::default();
-        ["0", "1", "2", "3"].into_iter().for_each(|text| append(&mut platter, text));
-        platter.write(DiskWrite::Discard { before: 2 });
-        platter.write(DiskWrite::Truncate { from: 3 });
-        platter.write(DiskWrite::Put { name: "term".into(), bytes: Bytes::from_static(b"7") });
-        platter.start_sync();
-        assert_eq!(platter.finish_sync(), Ok(Barrier(7)));
-        let disk = recovered(&platter);
+        let mut disk_state = DiskState::default();
+        ["0", "1", "2", "3"].into_iter().for_each(|text| append(&mut disk_state, text));
+        disk_state.write(DiskWrite::Discard { before: 2 });
+        disk_state.write(DiskWrite::Truncate { from: 3 });
+        disk_state.write(DiskWrite::Put { name: "term".into(), bytes: Bytes::from_static(b"7") });
+        disk_state.start_sync();
+        assert_eq!(disk_state.finish_sync(), Ok(Barrier(7)));
+        let disk = recovered(&disk_state);
         assert_eq!((disk.first_index, disk.log), (2, vec![Bytes::from_static(b"2")]));
         assert_eq!(disk.blobs["term"], Bytes::from_static(b"7"));
     }
@@ -364,12 +364,12 @@ mod tests {
     fn a_cache_in_disorder_keeps_any_blob_and_a_prefix_of_the_log() {
         let mut seen = BTreeSet::new();
         for seed in 0..200 {
-            let mut platter = DiskState::default();
-            append(&mut platter, "a");
-            platter.write(DiskWrite::Put { name: "vote".into(), bytes: Bytes::from_static(b"n1") });
-            append(&mut platter, "b");
-            let lost = platter.crash(CrashRetention::Any, &mut Choices::new(Seed(seed), false), Stream::disk(0));
-            let disk = recovered(&platter);
+            let mut disk_state = DiskState::default();
+            append(&mut disk_state, "a");
+            disk_state.write(DiskWrite::Put { name: "vote".into(), bytes: Bytes::from_static(b"n1") });
+            append(&mut disk_state, "b");
+            let lost = disk_state.crash(CrashRetention::Any, &mut Choices::new(Seed(seed), false), Stream::disk(0));
+            let disk = recovered(&disk_state);
             assert_eq!(disk.log.len() + disk.blobs.len() + lost, 3);
             assert_eq!(
                 disk.log,
@@ -383,39 +383,39 @@ mod tests {
     #[test]
     fn after_a_failed_sync_nothing_is_durable_in_this_life() {
         for full in [false, true] {
-            let mut platter = synced(&["a"]);
-            append(&mut platter, "b");
+            let mut disk_state = synced(&["a"]);
+            append(&mut disk_state, "b");
             if full {
-                _ = platter.set_full(true)
+                _ = disk_state.set_full(true)
             } else {
-                platter.fail_next()
+                disk_state.fail_next()
             }
-            assert!(platter.start_sync());
-            assert_eq!(platter.finish_sync(), Err(()));
-            assert_eq!(platter.error(), if full { "no space left on device" } else { "input/output error" });
-            append(&mut platter, "c");
-            assert!(!platter.start_sync());
-            platter.crash(CrashRetention::Lost, &mut Choices::new(Seed(0), false), Stream::disk(0));
-            assert_eq!(recovered(&platter).log, vec![Bytes::from_static(b"a")]);
-            append(&mut platter, "d");
-            assert!(platter.start_sync());
-            assert_eq!(platter.finish_sync().is_err(), full, "a full disk stays full");
+            assert!(disk_state.start_sync());
+            assert_eq!(disk_state.finish_sync(), Err(()));
+            assert_eq!(disk_state.error(), if full { "no space left on device" } else { "input/output error" });
+            append(&mut disk_state, "c");
+            assert!(!disk_state.start_sync());
+            disk_state.crash(CrashRetention::Lost, &mut Choices::new(Seed(0), false), Stream::disk(0));
+            assert_eq!(recovered(&disk_state).log, vec![Bytes::from_static(b"a")]);
+            append(&mut disk_state, "d");
+            assert!(disk_state.start_sync());
+            assert_eq!(disk_state.finish_sync().is_err(), full, "a full disk stays full");
         }
     }
 
     #[test]
     fn rot_of_what_was_synced_is_found_at_the_next_boot_unless_it_is_gone_by_then() {
-        let mut platter = synced(&["a", "b"]);
-        assert_eq!(platter.rot(1), Some("record 1".into()));
-        assert_eq!(platter.recovered(), Err("record 1 of its log fails its checksum".into()));
-        platter.write(DiskWrite::Truncate { from: 1 });
-        platter.start_sync();
-        platter.finish_sync().expect("rot does not hinder writes");
-        assert_eq!(recovered(&platter).log.len(), 1);
-        assert_eq!(platter.rot(1), Some("blob `vote`".into()));
-        assert!(platter.recovered().is_err() && platter.is_rotten());
-        platter.wipe();
-        assert!(recovered(&platter).is_empty() && recovered(&platter).replaced);
-        assert_eq!(platter.rot(3), None, "there is nothing");
+        let mut disk_state = synced(&["a", "b"]);
+        assert_eq!(disk_state.rot(1), Some("record 1".into()));
+        assert_eq!(disk_state.recovered(), Err("record 1 of its log fails its checksum".into()));
+        disk_state.write(DiskWrite::Truncate { from: 1 });
+        disk_state.start_sync();
+        disk_state.finish_sync().expect("rot does not hinder writes");
+        assert_eq!(recovered(&disk_state).log.len(), 1);
+        assert_eq!(disk_state.rot(1), Some("blob `vote`".into()));
+        assert!(disk_state.recovered().is_err() && disk_state.is_rotten());
+        disk_state.wipe();
+        assert!(recovered(&disk_state).is_empty() && recovered(&disk_state).replaced);
+        assert_eq!(disk_state.rot(3), None, "there is nothing");
     }
 }

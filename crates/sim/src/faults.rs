@@ -175,7 +175,7 @@ pub(crate) struct FaultScheduler {
     /// Counts fault phases. Events queued by an earlier phase are ignored.
     round: u32,
     /// What undoes each fault so far.
-    pub(crate) reliefs: Vec<SimFault>,
+    pub(crate) heals: Vec<SimFault>,
     /// What was done so far, and when.
     pub(crate) done: Vec<(Time, SimFault)>,
     /// The faults of a fault script.
@@ -341,7 +341,7 @@ impl World {
         let storm = &mut self.core.storm;
         (storm.mix, storm.round) = (None, storm.round + 1);
         storm.triggers.clear();
-        storm.reliefs.clear();
+        storm.heals.clear();
         storm.usurped = StaleServerPlan::default();
         storm.parted = TriggeredPartition::default();
         storm.script.clear();
@@ -350,7 +350,7 @@ impl World {
             self.release_held(ParticipantId(node.0));
             self.perform(SimFault::Drift(node.0, 0));
             self.slow_disk(node, 1);
-            self.core.people[node.index()].disk.spare_next();
+            self.core.participants[node.index()].disk.spare_next();
             self.perform(SimFault::FreeDisk(node.0));
             self.resume(node);
             self.perform(SimFault::Restart(node.0));
@@ -358,7 +358,7 @@ impl World {
     }
 
     /// Lets other faults strike from now on. Those in force end when they would have.
-    pub(crate) fn change_storm(&mut self, mut mix: FaultMix) {
+    pub(crate) fn change_fault_mix(&mut self, mut mix: FaultMix) {
         mix.set_trigger_after_write(self.core.options.disk.sync.1);
         self.core.storm.triggers = std::mem::take(&mut mix.triggers);
         let Some(before) = self.core.storm.mix.replace(mix) else { return };
@@ -383,30 +383,30 @@ impl World {
             return;
         }
         let strike = self.choose_strike(KINDS[usize::from(kind)]);
-        if let Some((act, relief)) = strike.filter(|(act, _)| self.permits(act)) {
+        if let Some((act, heal_index)) = strike.filter(|(act, _)| self.permits(act)) {
             self.act(act);
-            relief.into_iter().for_each(|relief| self.schedule_relief(relief, KINDS[usize::from(kind)]));
+            heal_index.into_iter().for_each(|heal_index| self.schedule_heal(heal_index, KINDS[usize::from(kind)]));
         }
         self.schedule_strike(kind);
     }
 
-    fn schedule_relief(&mut self, relief: SimFault, kind: RandomFaultKind) {
+    fn schedule_heal(&mut self, heal_index: SimFault, kind: RandomFaultKind) {
         let Some(mix) = &self.core.storm.mix else { return };
-        self.relieve(relief, mix.of(kind).1);
+        self.relieve(heal_index, mix.of(kind).1);
     }
 
     /// Ends a fault when it has lasted.
-    pub(crate) fn relieve(&mut self, relief: SimFault, (least, most): (Duration, Duration)) {
+    pub(crate) fn relieve(&mut self, heal_index: SimFault, (least, most): (Duration, Duration)) {
         let lasts = between(&mut self.core.choices, Stream::FAULTS, least.as_nanos() as u64, most.as_nanos() as u64);
-        let (fault, round) = (self.core.storm.reliefs.len() as u32, self.core.storm.round);
-        self.core.storm.reliefs.push(relief);
+        let (fault, round) = (self.core.storm.heals.len() as u32, self.core.storm.round);
+        self.core.storm.heals.push(heal_index);
         self.core.queue.push(self.core.now + Duration::from_nanos(lasts), Event::Relent { fault, round });
     }
 
     /// Undoes one fault.
     pub(crate) fn relent(&mut self, fault: u32, round: u32) {
         if self.core.storm.round == round {
-            self.act(self.core.storm.reliefs[fault as usize].clone());
+            self.act(self.core.storm.heals[fault as usize].clone());
         }
     }
 
@@ -503,7 +503,7 @@ impl World {
 }
 
 impl SimCore {
-    pub(crate) fn tell_dropped(&mut self, from: ParticipantId, to: ParticipantId, told: &str, why: &str) {
+    pub(crate) fn log_dropped(&mut self, from: ParticipantId, to: ParticipantId, told: &str, why: &str) {
         if self.trace.tells(Transcript::Story) {
             let text = format!("{} ⇥ {}  {told}  ({why})", self.name(from), self.name(to));
             self.trace.say(self.now, text);

@@ -159,9 +159,9 @@ impl Links {
 
     /// Makes room for this many participants, and keeps the rules. Capacity doubles, so adding one
     /// at a time is cheap.
-    pub(crate) fn make_room(&mut self, people: usize) {
-        if people > self.width {
-            self.width = people.max(2 * self.width);
+    pub(crate) fn make_room(&mut self, participants: usize) {
+        if participants > self.width {
+            self.width = participants.max(2 * self.width);
             self.by_link.resize(self.width);
             self.last.resize(self.width);
             self.connections.resize(self.width);

@@ -33,7 +33,7 @@ pub(crate) struct Operations {
     processes: u32,
     source: Option<Source>,
     /// The generator that driven clients use instead, for objects other than registers.
-    talk: Option<ActiveGenerator>,
+    generator_state: Option<ActiveGenerator>,
     asked: u64,
     /// The finished operations, if the caller collects them.
     ended: Option<VecDeque<Token>>,
@@ -179,7 +179,7 @@ impl Operations {
             state.ok_sent = Some(sent);
         }
         if let Some(ActiveGenerator { dialogue, .. }) =
-            self.talk.as_ref().filter(|_| self.clients[client as usize].driven)
+            self.generator_state.as_ref().filter(|_| self.clients[client as usize].driven)
             && let (Some(asked), Some(answer)) = (self.beyond(token), self.answer(token))
         {
             dialogue.borrow_mut().heard(client, asked, &answer);
@@ -211,22 +211,22 @@ impl Operations {
     }
 
     /// Makes these clients run the operations of a generator, one at a time each.
-    pub(crate) fn converse(&mut self, clients: &[u32], think: (Duration, Duration), talk: ActiveGenerator) {
+    pub(crate) fn converse(&mut self, clients: &[u32], think: (Duration, Duration), generator_state: ActiveGenerator) {
         clients.iter().for_each(|client| self.clients[*client as usize].driven = true);
-        (self.think, self.talk) = (think, Some(talk));
+        (self.think, self.generator_state) = (think, Some(generator_state));
     }
 
     /// The dialogue of the driven clients, if they have one.
-    pub(crate) fn talk(&self) -> Option<&ActiveGenerator> {
-        self.talk.as_ref()
+    pub(crate) fn generator_state(&self) -> Option<&ActiveGenerator> {
+        self.generator_state.as_ref()
     }
 
     /// The next operation of the dialogue, for this client.
     pub(crate) fn next_invocation(&mut self, client: u32) -> Option<(Invocation, Target)> {
-        let talk = self.talk.as_ref().filter(|talk| !talk.is_over)?;
+        let generator_state = self.generator_state.as_ref().filter(|generator_state| !generator_state.is_over)?;
         let index = self.asked;
         self.asked += 1;
-        Some((talk.dialogue.borrow_mut().next(index, client), (talk.targets)(index)))
+        Some((generator_state.dialogue.borrow_mut().next(index, client), (generator_state.targets)(index)))
     }
 
     /// The operations on objects other than registers, in order of invocation. Pending ones are
@@ -297,7 +297,7 @@ impl Operations {
     /// Stops all driven clients from invoking more operations.
     pub(crate) fn stop(&mut self) {
         self.source = None;
-        self.talk.iter_mut().for_each(|talk| talk.is_over = true);
+        self.generator_state.iter_mut().for_each(|generator_state| generator_state.is_over = true);
         self.operators.clear();
     }
 
@@ -306,7 +306,8 @@ impl Operations {
         if let Some(operator) = self.operators.iter().find(|operator| operator.client == client) {
             return Some(operator.think);
         }
-        let goes_on = self.source.is_some() || self.talk.as_ref().is_some_and(|talk| !talk.is_over);
+        let goes_on = self.source.is_some()
+            || self.generator_state.as_ref().is_some_and(|generator_state| !generator_state.is_over);
         (goes_on && self.clients[client as usize].driven).then_some(self.think)
     }
 

@@ -174,7 +174,7 @@ impl World {
         match act {
             SimFault::Crash(node) => self.crash(NodeId(node)),
             SimFault::Restart(node) => {
-                self.core.people[usize::from(node)].disk.spare_next();
+                self.core.participants[usize::from(node)].disk.spare_next();
                 self.restart(NodeId(node));
             }
             SimFault::CrashBetween(node, kept) => self.crash_between(NodeId(node), kept),
@@ -201,7 +201,7 @@ impl World {
             SimFault::Jump(node, nanos) => self.jump(NodeId(node), nanos),
             SimFault::SlowDisk(node, times) => self.slow_disk(NodeId(node), times),
             SimFault::FailDisk(node) => {
-                self.core.people[usize::from(node)].disk.fail_next();
+                self.core.participants[usize::from(node)].disk.fail_next();
                 self.tell(format!("the next sync of {} will fail", NodeId(node)));
             }
             SimFault::FillDisk(node) => self.fill_disk(NodeId(node), true),
@@ -218,7 +218,7 @@ impl World {
     }
 
     fn crash_between(&mut self, node: NodeId, kept: u32) {
-        let disk = &mut self.core.people[node.index()].disk;
+        let disk = &mut self.core.participants[node.index()].disk;
         disk.persist(disk.unsynced().min(kept as usize));
         let usual = std::mem::replace(&mut self.core.options.disk.unsynced, CrashRetention::Lost);
         self.crash(node);
@@ -274,7 +274,7 @@ impl World {
     }
 
     pub(crate) fn set_drift(&mut self, node: NodeId, drift_ppm: i32) {
-        let clock = self.core.people[node.index()].clock;
+        let clock = self.core.participants[node.index()].clock;
         if clock.drift_ppm != drift_ppm {
             self.set_clock(node, Clock { drift_ppm, ..clock });
             self.tell(format!("the clock of {node} runs {} % fast", drift_ppm / 10_000));
@@ -282,7 +282,7 @@ impl World {
     }
 
     fn jump(&mut self, node: NodeId, nanos: i64) {
-        let clock = self.core.people[node.index()].clock;
+        let clock = self.core.participants[node.index()].clock;
         self.set_clock(node, Clock { wall_offset_ns: clock.wall_offset_ns.saturating_add(nanos), ..clock });
         let way = if nanos < 0 { "back" } else { "ahead" };
         let span = base::units::show_duration(Duration::from_nanos(nanos.unsigned_abs()));
@@ -290,7 +290,7 @@ impl World {
     }
 
     pub(crate) fn slow_disk(&mut self, node: NodeId, times: u32) {
-        let disk = &mut self.core.people[node.index()].disk;
+        let disk = &mut self.core.participants[node.index()].disk;
         if disk.set_slowness(times) {
             let text = if times <= 1 { "is as fast as usual".into() } else { format!("is {times} times slower") };
             self.tell(format!("the disk of {node} {text}"));
@@ -298,7 +298,7 @@ impl World {
     }
 
     pub(crate) fn fill_disk(&mut self, node: NodeId, full: bool) {
-        if !self.core.people[node.index()].disk.set_full(full) {
+        if !self.core.participants[node.index()].disk.set_full(full) {
             return;
         }
         self.tell(format!("the disk of {node} {}", if full { "is full" } else { "has room again" }));
@@ -308,7 +308,7 @@ impl World {
     }
 
     fn rot(&mut self, node: NodeId, place: u32) {
-        if let Some(what) = self.core.people[node.index()].disk.rot(place) {
+        if let Some(what) = self.core.participants[node.index()].disk.rot(place) {
             self.tell(format!("on the disk of {node}, {what} goes bad"));
         }
     }
@@ -316,7 +316,7 @@ impl World {
     fn replace(&mut self, node: NodeId) {
         self.crash(node);
         self.tell(format!("a new machine takes the place of {node}"));
-        self.core.people[node.index()].disk.wipe();
+        self.core.participants[node.index()].disk.wipe();
         self.set_clock(node, Clock::default());
         self.restart(node);
     }
@@ -324,7 +324,7 @@ impl World {
     /// Brings an old message once more, as if a switch had kept it.
     fn replay_message(&mut self, which: u32) {
         let Some((from, to, mail)) = self.core.links.remembered(which) else { return };
-        let copy = self.cast.copy(mail);
+        let copy = self.dyn_actors.copy(mail);
         self.core.queue.push(self.core.now, Event::Deliver { from, to, mail: copy });
         self.core.leaves(from, to);
         self.tell(format!("an old message of {} to {} comes again", self.core.name(from), self.core.name(to)));
@@ -335,7 +335,7 @@ impl World {
     /// start a server with less than it promised to keep. Only another disk helps
     /// ([`SimFault::Replace`]), if the protocol can live with that ([`proto::Survives`]).
     pub fn is_lost(&self, node: NodeId) -> bool {
-        self.core.people[node.index()].disk.is_rotten()
+        self.core.participants[node.index()].disk.is_rotten()
     }
 }
 
@@ -343,14 +343,14 @@ impl World {
 impl World {
     /// So much drift, or the most that the protocol must bear.
     pub(crate) fn bearable_drift(&self, ppm: i32) -> i32 {
-        ppm.min(i32::try_from(self.cast.survives().drift_ppm).unwrap_or(i32::MAX))
+        ppm.min(i32::try_from(self.dyn_actors.survives().drift_ppm).unwrap_or(i32::MAX))
     }
 
     /// Whether a fault stays within what the protocol claims to tolerate. Every server that ever
     /// lost durable data counts, even if it has caught up since, because that cannot be seen from
     /// outside.
     pub fn permits(&self, act: &SimFault) -> bool {
-        let survives = self.cast.survives();
+        let survives = self.dyn_actors.survives();
         let damaged = |node: u16, also: fn(&SimFault) -> bool| {
             let mut nodes: Vec<u16> =
                 self.core.storm.done.iter().filter(|(_, act)| also(act)).filter_map(|(_, act)| act.server()).collect();
@@ -373,7 +373,7 @@ impl World {
     }
 }
 
-/// Links as a story tells them: both directions of a link once, as `n1 - n2`.
+/// Formats links for a transcript. A link cut both ways appears once, as `n1 - n2`.
 fn show_links(links: &[(u16, u16)]) -> String {
     let show = |&(from, to): &(u16, u16)| match links.contains(&(to, from)) {
         true if from < to => Some(format!("{} - {}", NodeId(from), NodeId(to))),

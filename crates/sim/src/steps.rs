@@ -172,7 +172,7 @@ impl World {
         let Some(stages) = &mut self.log.stages else { return };
         let id = stages.len() as u32 + 1;
         stages.push(TimedStep { id, at, step, more });
-        self.cast.number_messages(first_message(id));
+        self.dyn_actors.number_messages(first_message(id));
     }
 
     /// Records an operation that a client is about to invoke.
@@ -239,16 +239,16 @@ impl StepReplay {
         (0..clients).for_each(|_| _ = world.add_client());
         world.log.played = true;
         let (sent, fresh) = (BTreeMap::new(), BTreeMap::new());
-        let mut puppet =
+        let mut replayer =
             StepReplay { world, sent, fresh, loose, tick, more: false, lost: Vec::new(), slow: slow.to_vec() };
-        puppet.gather();
-        puppet.world.take_transcript(); // that everybody boots
-        puppet
+        replayer.gather();
+        replayer.world.take_transcript(); // that everybody boots
+        replayer
     }
 
     /// Takes a step, if it can be taken, and says whether it could.
     pub(crate) fn take(&mut self, stage: &TimedStep) -> bool {
-        self.world.cast.number_messages(first_message(stage.id));
+        self.world.dyn_actors.number_messages(first_message(stage.id));
         self.world.core.now = (self.world.core.now + self.tick).max(Time(stage.at));
         self.more = stage.more;
         let taken = self.try_take(&stage.step);
@@ -268,7 +268,11 @@ impl StepReplay {
             Step::Timer(who, timer) => self.fire(ParticipantId(*who), TimerId(*timer)),
             Step::Sync(who, told) => self.sync(ParticipantId(*who), *told),
             Step::Told(who) => {
-                let waits = world.core.people.get_mut(usize::from(*who)).and_then(|person| person.held.pop_front());
+                let waits = world
+                    .core
+                    .participants
+                    .get_mut(usize::from(*who))
+                    .and_then(|participant| participant.held.pop_front());
                 waits.map(|news| world.handle(news, self.more)).is_some()
             }
             Step::Lost(who, peer, unsent) => self.lose(ParticipantId(*who), ParticipantId(*peer), *unsent),
@@ -292,7 +296,7 @@ impl StepReplay {
         if !self.loose {
             return sent.map(|_| message);
         }
-        let exact = sent.filter(|&&(a, b, mail)| (a, b) == (from, to) && self.world.cast.kind(mail) == kind);
+        let exact = sent.filter(|&&(a, b, mail)| (a, b) == (from, to) && self.world.dyn_actors.kind(mail) == kind);
         let fresh: &BTreeMap<(u16, u16, &str), BTreeSet<u64>> = &self.fresh;
         let first = || fresh.get(&(from.0, to.0, kind)).and_then(|names| names.first()).copied();
         exact.map(|_| message).or_else(first)
@@ -302,10 +306,10 @@ impl StepReplay {
         let Some(&(from, to, mail)) = self.sent.get(&message) else { return false };
         self.forget_fresh(message);
         let world = &mut self.world;
-        let mail = world.cast.copy(mail);
+        let mail = world.dyn_actors.copy(mail);
         let event = Event::Deliver { from, to, mail };
         world.core.trace.event(world.core.now, event.words());
-        if world.core.people[to.index()].up {
+        if world.core.participants[to.index()].up {
             world.handle(event, self.more)
         } else {
             world.put_off(to, event)
@@ -315,37 +319,37 @@ impl StepReplay {
 
     fn forget_fresh(&mut self, message: u64) {
         let Some(&(from, to, mail)) = self.sent.get(&message) else { return };
-        if let Some(names) = self.fresh.get_mut(&(from.0, to.0, self.world.cast.kind(mail))) {
+        if let Some(names) = self.fresh.get_mut(&(from.0, to.0, self.world.dyn_actors.kind(mail))) {
             names.remove(&message);
         }
     }
 
     fn fire(&mut self, who: ParticipantId, timer: TimerId) -> bool {
         let core = &mut self.world.core;
-        let Some(due) = core.timer_due(who, timer).filter(|_| core.people[who.index()].up) else { return false };
+        let Some(due) = core.timer_due(who, timer).filter(|_| core.participants[who.index()].up) else { return false };
         core.now = core.now.max(due);
         core.cancel_timer(who, timer);
         core.trace.event(core.now, Event::Timer { who, timer }.words());
-        let name = if who.index() < core.servers { self.world.cast.timer(timer) } else { timer.0.to_string() };
-        self.world.tell_step(who, &format!("timer {name} fires"));
+        let name = if who.index() < core.servers { self.world.dyn_actors.timer(timer) } else { timer.0.to_string() };
+        self.world.log_step(who, &format!("timer {name} fires"));
         self.world.fire(who, timer, self.more);
         true
     }
 
     fn sync(&mut self, who: ParticipantId, told: bool) -> bool {
-        let Some(person) = self.world.core.people.get_mut(who.index()) else { return false };
-        if !person.up || !person.disk.is_syncing() {
+        let Some(participant) = self.world.core.participants.get_mut(who.index()) else { return false };
+        if !participant.up || !participant.disk.is_syncing() {
             return false;
         }
-        let life = person.life;
-        person.paused = !told;
+        let life = participant.life;
+        participant.paused = !told;
         self.world.core.trace.event(self.world.core.now, Event::Synced { who, life }.words());
         if self.slow.contains(&who.0) {
             let news = if told { "its disk has synced" } else { "its disk has synced, and it does not know" };
-            self.world.tell_step(who, news);
+            self.world.log_step(who, news);
         }
         self.world.synced(who, life);
-        self.world.core.people[who.index()].paused = false;
+        self.world.core.participants[who.index()].paused = false;
         true
     }
 
@@ -360,10 +364,10 @@ impl StepReplay {
                 self.sent.remove(name);
             }
         }
-        let up = self.world.core.people[who.index()].up;
+        let up = self.world.core.participants[who.index()].up;
         if up {
             let peer_name = self.world.core.name(peer);
-            self.world.tell_step(who, &format!("its connection to {peer_name} is lost"));
+            self.world.log_step(who, &format!("its connection to {peer_name} is lost"));
             self.world.handle(Event::Lost { who, peer, unsent }, self.more);
         }
         up
@@ -403,7 +407,7 @@ impl StepReplay {
             match event.unpack() {
                 Event::Deliver { from, to, mail } => {
                     self.world.core.links.arrives(from, to); // nothing is under way that must arrive
-                    let (name, kind) = (self.world.cast.number_of(mail), self.world.cast.kind(mail));
+                    let (name, kind) = (self.world.dyn_actors.number_of(mail), self.world.dyn_actors.kind(mail));
                     self.sent.insert(name, (from, to, mail));
                     self.fresh.entry((from.0, to.0, kind)).or_default().insert(name);
                 }
@@ -419,7 +423,7 @@ impl StepReplay {
         let Step::Deliver(message, from, to, kind) = step else { return None };
         let name = self.find(*message, ParticipantId(*from), ParticipantId(*to), kind)?;
         let &(from, to, mail) = self.sent.get(&name)?;
-        Some((name, from.0, to.0, self.world.cast.kind(mail)))
+        Some((name, from.0, to.0, self.world.dyn_actors.kind(mail)))
     }
 
     /// Returns the world, which runs normally from here: due timers fire, disks sync, and pending
@@ -428,10 +432,10 @@ impl StepReplay {
         let StepReplay { mut world, .. } = self;
         world.log.played = false;
         let now = world.core.now;
-        for who in (0..world.core.people.len() as u16).map(ParticipantId) {
+        for who in (0..world.core.participants.len() as u16).map(ParticipantId) {
             world.core.queue_timers(who);
-            let person = &world.core.people[who.index()];
-            let (life, syncs) = (person.life, person.up && person.disk.is_syncing());
+            let participant = &world.core.participants[who.index()];
+            let (life, syncs) = (participant.life, participant.up && participant.disk.is_syncing());
             if syncs {
                 world.core.queue.push(now, Event::Synced { who, life });
             }
@@ -446,7 +450,7 @@ impl StepReplay {
     /// The clients with a pending operation.
     pub(crate) fn waiting(&self) -> Vec<u32> {
         let servers = self.world.servers();
-        let clients = 0..(self.world.core.people.len() - servers) as u32;
+        let clients = 0..(self.world.core.participants.len() - servers) as u32;
         clients.filter(|client| self.world.is_waiting(*client)).collect()
     }
 }
@@ -455,14 +459,14 @@ impl World {
     /// Whether an act changes nothing.
     fn is_in_vain(&self, act: &SimFault, node: NodeId) -> bool {
         match act {
-            SimFault::Restart(_) => self.is_up(node) && !self.core.people[node.index()].disk.is_about_to_fail(),
+            SimFault::Restart(_) => self.is_up(node) && !self.core.participants[node.index()].disk.is_about_to_fail(),
             SimFault::Crash(_) | SimFault::CrashBetween(..) => !self.is_up(node),
             _ => false,
         }
     }
 
     /// What is peculiar to steps.
-    fn tell_step(&mut self, who: ParticipantId, what: &str) {
+    fn log_step(&mut self, who: ParticipantId, what: &str) {
         if self.core.trace.tells(Transcript::Kinds) {
             self.tell(format!("{}: {what}", self.core.name(who)));
         }
@@ -470,6 +474,6 @@ impl World {
 
     /// The step that a message's arrival is.
     pub(crate) fn delivery(&self, from: ParticipantId, to: ParticipantId, mail: u32) -> Step {
-        Step::Deliver(self.cast.number_of(mail), from.0, to.0, self.cast.kind(mail).into())
+        Step::Deliver(self.dyn_actors.number_of(mail), from.0, to.0, self.dyn_actors.kind(mail).into())
     }
 }

@@ -148,7 +148,7 @@ pub(crate) struct TriggeredPartition {
     /// The links that were cut.
     links: Pairs,
     /// The index of the scheduled action that heals them.
-    relief: usize,
+    heal_index: usize,
     /// Who was cut off alone, and awaits a rival.
     alone: Option<u16>,
 }
@@ -199,7 +199,7 @@ impl SimCore {
         seen: ObservedStep,
         standing: impl FnOnce() -> (&'static str, u64),
     ) {
-        let looks = &mut self.people[who.index()].looks;
+        let looks = &mut self.participants[who.index()].looks;
         let before = std::mem::replace(&mut looks.features, seen.features);
         let edge = mix(mix(u64::from(seen.input), before), seen.features);
         if self.options.coverage {
@@ -227,7 +227,7 @@ impl SimCore {
     }
 
     fn look_for_epoch(&mut self, who: ParticipantId, now: (&'static str, u64)) {
-        let looks = &mut self.people[who.index()].looks;
+        let looks = &mut self.participants[who.index()].looks;
         let (role, epoch) = std::mem::replace(&mut looks.standing, now);
         let same_role = is_same(role, now.0);
         if !same_role || epoch != now.1 {
@@ -238,7 +238,7 @@ impl SimCore {
             self.moment(who, TriggerEvent::Epoch, mix(word(role), word(now.0)));
         }
         let like = |other: &&Participant| is_same(other.looks.standing.0, now.0) && other.looks.standing.1 >= now.1;
-        if !same_role && self.people[..self.servers].iter().filter(like).count() == 1 {
+        if !same_role && self.participants[..self.servers].iter().filter(like).count() == 1 {
             self.moment(who, TriggerEvent::Alone, word(now.0));
         }
     }
@@ -246,7 +246,7 @@ impl SimCore {
     /// A number for who has which role, in the latest epoch or an earlier one, whichever servers
     /// they are.
     fn shape(&self) -> u64 {
-        let servers = &self.people[..self.servers];
+        let servers = &self.participants[..self.servers];
         let latest = servers.iter().map(|server| server.looks.standing.1).max().unwrap_or(0);
         let of_one = |server: &Participant| {
             let (role, epoch) = server.looks.standing;
@@ -316,8 +316,9 @@ impl SimCore {
         let index = self.storm.triggers().iter().position(|trigger| trigger.when == TriggerEvent::Timer)?;
         let within = self.storm.triggers()[index].lasts.1;
         self.pull(index, TriggerEvent::Timer, u64::from(timer.0))?;
-        let others =
-            (0..self.servers as u16).map(ParticipantId).filter(|other| *other != who && self.people[other.index()].up);
+        let others = (0..self.servers as u16)
+            .map(ParticipantId)
+            .filter(|other| *other != who && self.participants[other.index()].up);
         let dues: Vec<Time> = others.filter_map(|other| self.timer_due(other, timer)).collect();
         let later = dues.into_iter().filter(|due| *due > self.now && *due <= self.now + within);
         let later: Vec<Time> = later.collect();
@@ -340,10 +341,10 @@ impl World {
             TriggerEffect::Schism => return self.schism(who.0, lasts),
             _ => {}
         }
-        for (act, relief) in self.blow(who, what) {
+        for (act, heal_index) in self.expand_effect(who, what) {
             if self.permits(&act) {
                 self.act(act);
-                relief.into_iter().for_each(|relief| self.relieve(relief, lasts));
+                heal_index.into_iter().for_each(|heal_index| self.relieve(heal_index, lasts));
             }
         }
     }
@@ -357,10 +358,10 @@ impl World {
             return;
         }
         if now < begun.cut {
-            begun.plan.for_each(|place| self.core.storm.reliefs[place] = SimFault::Mend(Vec::new()));
+            begun.plan.for_each(|place| self.core.storm.heals[place] = SimFault::Mend(Vec::new()));
             self.act(SimFault::Mend(begun.delayed));
         }
-        let first = self.core.storm.reliefs.len();
+        let first = self.core.storm.heals.len();
         let step = Duration::from_millis(20 << self.core.choices.choose(Stream::FAULTS, 3));
         let steps = 1 + self.core.choices.choose(Stream::FAULTS, 6);
         let others = NodeId::all(self.core.servers).map(|other| other.0).filter(|other| *other != node);
@@ -374,19 +375,19 @@ impl World {
         // It lasts until all delayed messages have arrived.
         let ends = used_to_it + step * steps;
         self.act(SimFault::Drift(node, 0));
-        for (act, relief) in self.outrun(node) {
+        for (act, heal_index) in self.outrun(node) {
             self.relieve(act, (used_to_it, used_to_it));
-            relief.into_iter().for_each(|relief| self.relieve(relief, (ends + least, ends + most)));
+            heal_index.into_iter().for_each(|heal_index| self.relieve(heal_index, (ends + least, ends + most)));
         }
         self.relieve(SimFault::Mend(from.clone()), (ends + least, ends + most));
         self.relieve(SimFault::Mend(to), (ends + least, ends + most));
-        let plan = first..self.core.storm.reliefs.len();
+        let plan = first..self.core.storm.heals.len();
         self.core.storm.usurped =
             StaleServerPlan { plan, delayed: from, cut: now + used_to_it, over: now + ends + most };
     }
 
     /// Translates an effect into faults and the actions that heal them.
-    fn blow(&mut self, who: ParticipantId, what: TriggerEffect) -> Vec<(SimFault, Option<SimFault>)> {
+    fn expand_effect(&mut self, who: ParticipantId, what: TriggerEffect) -> Vec<(SimFault, Option<SimFault>)> {
         let node = who.0;
         match what {
             TriggerEffect::Crash | TriggerEffect::CrashBetween | TriggerEffect::Choke
@@ -399,7 +400,7 @@ impl World {
                 vec![(SimFault::SlowDisk(node, DISK_SLOWDOWN), Some(SimFault::SlowDisk(node, 1)))]
             }
             TriggerEffect::CrashBetween => {
-                let unsynced = self.core.people[who.index()].disk.unsynced() as u32;
+                let unsynced = self.core.participants[who.index()].disk.unsynced() as u32;
                 let kept = self.core.choices.choose(Stream::FAULTS, unsynced + 1);
                 vec![(SimFault::CrashBetween(node, kept), Some(SimFault::Restart(node)))]
             }
@@ -491,12 +492,12 @@ impl World {
         let cut: Pairs = others.flat_map(|b| side.iter().flat_map(move |a| [(*a, b), (b, *a)])).collect();
         let before = std::mem::take(&mut self.core.storm.parted);
         if !before.links.is_empty() {
-            self.core.storm.reliefs[before.relief] = SimFault::Mend(Vec::new());
+            self.core.storm.heals[before.heal_index] = SimFault::Mend(Vec::new());
             self.act(SimFault::Mend(before.links));
         }
         self.act(if severs { SimFault::Sever(cut.clone()) } else { SimFault::Cut(cut.clone()) });
         self.core.storm.parted =
-            TriggeredPartition { links: cut.clone(), relief: self.core.storm.reliefs.len(), alone: None };
+            TriggeredPartition { links: cut.clone(), heal_index: self.core.storm.heals.len(), alone: None };
         self.relieve(SimFault::Mend(cut), lasts);
     }
 

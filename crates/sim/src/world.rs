@@ -30,7 +30,7 @@ const ADMIN_TIMEOUT_FACTOR: u32 = 4;
 /// at the present instant. A run stops at the first [`Violation`] and goes no further.
 pub struct World {
     pub(crate) core: SimCore,
-    pub(crate) cast: Box<dyn DynActors>,
+    pub(crate) dyn_actors: Box<dyn DynActors>,
     pub(crate) log: StepLog,
 }
 
@@ -51,7 +51,7 @@ impl World {
 
     fn with_choices<P: Protocol>(protocol: P, servers: usize, options: Options, choices: Choices) -> World {
         let core = SimCore::new(servers, options, choices);
-        let mut world = World { core, cast: Box::new(Actors::new(protocol, servers)), log: StepLog::default() };
+        let mut world = World { core, dyn_actors: Box::new(Actors::new(protocol, servers)), log: StepLog::default() };
         NodeId::all(servers).for_each(|node| world.restart(node));
         world
     }
@@ -118,9 +118,9 @@ impl World {
     /// Runs until the servers should be quiescent ([`proto::Oracle::rests_after`]), and then lets
     /// the oracles check them. Call it after faults and load have stopped.
     pub fn rest(&mut self) -> Result<(), Violation> {
-        let Some(span) = self.cast.rests_after() else { return Ok(()) };
+        let Some(span) = self.dyn_actors.rests_after() else { return Ok(()) };
         self.run_for(span)?;
-        self.cast.look_at_rest(&mut self.core);
+        self.dyn_actors.look_at_rest(&mut self.core);
         self.check()
     }
 
@@ -139,17 +139,17 @@ impl World {
 
     /// Whether a server is up (a paused one is).
     pub fn is_up(&self, node: NodeId) -> bool {
-        self.core.people[node.index()].up
+        self.core.participants[node.index()].up
     }
 
     /// Whether a server's process stands still.
     pub fn is_paused(&self, node: NodeId) -> bool {
-        self.core.people[node.index()].paused
+        self.core.participants[node.index()].paused
     }
 
     /// What an operator would see of a server; `None` while it is down.
     pub fn observe(&self, node: NodeId) -> Option<Observation> {
-        self.cast.observe(node)
+        self.dyn_actors.observe(node)
     }
 
     /// The epoch in which this server says that it leads, if it does.
@@ -168,20 +168,20 @@ impl World {
 
     /// The actor of a server that is up; `None` also when `P` is not the world's protocol.
     pub fn server<P: Protocol>(&self, node: NodeId) -> Option<&P::Server> {
-        self.cast.as_any().downcast_ref::<Actors<P>>()?.server(node)
+        self.dyn_actors.as_any().downcast_ref::<Actors<P>>()?.server(node)
     }
 
     /// Why a server stopped by itself ([`proto::Output::Halt`]), if it did since its last boot.
     pub fn halted(&self, node: NodeId) -> Option<&str> {
-        self.core.people[node.index()].halted.as_deref()
+        self.core.participants[node.index()].halted.as_deref()
     }
 
     /// Cuts the power of a server. Nothing happens to one that is down.
     pub fn crash(&mut self, node: NodeId) {
         if self.is_up(node) {
             let who = ParticipantId(node.0);
-            self.core.crash(who, &mut *self.cast);
-            self.cast.crash(&self.core, who);
+            self.core.crash(who, &mut *self.dyn_actors);
+            self.dyn_actors.crash(&self.core, who);
         }
     }
 
@@ -191,25 +191,25 @@ impl World {
             return;
         }
         let who = ParticipantId(node.0);
-        if self.core.people[who.index()].life > 0 {
+        if self.core.participants[who.index()].life > 0 {
             self.tell(format!("{node} restarts"));
         }
-        let disk = match self.core.people[who.index()].disk.recovered() {
+        let disk = match self.core.participants[who.index()].disk.recovered() {
             Ok(disk) => disk,
             Err(reason) => {
                 self.tell(format!("{node} cannot boot: {reason}"));
-                self.core.people[who.index()].halted = Some(reason);
+                self.core.participants[who.index()].halted = Some(reason);
                 return;
             }
         };
-        self.cast.boot(&mut self.core, who, disk);
+        self.dyn_actors.boot(&mut self.core, who, disk);
         self.stop_if_halted(who);
     }
 
     /// Empties the disk of a server that is down: the next boot is a first one.
     pub fn wipe(&mut self, node: NodeId) {
         if !self.is_up(node) {
-            self.core.people[node.index()].disk.wipe();
+            self.core.participants[node.index()].disk.wipe();
             self.tell(format!("the disk of {node} is wiped"));
         }
     }
@@ -217,14 +217,14 @@ impl World {
     /// Stops a server's process without its knowledge (SIGSTOP): inputs wait, clocks and disk go
     /// on.
     pub fn pause(&mut self, node: NodeId) {
-        if self.is_up(node) && !std::mem::replace(&mut self.core.people[node.index()].paused, true) {
+        if self.is_up(node) && !std::mem::replace(&mut self.core.participants[node.index()].paused, true) {
             self.tell(format!("{node} is paused"));
         }
     }
 
     /// Lets a paused server go on, with everything that waited.
     pub fn resume(&mut self, node: NodeId) {
-        if std::mem::replace(&mut self.core.people[node.index()].paused, false) {
+        if std::mem::replace(&mut self.core.participants[node.index()].paused, false) {
             self.tell(format!("{node} goes on"));
             self.take_held(ParticipantId(node.0));
         }
@@ -264,7 +264,7 @@ impl World {
     /// its disk has room.
     fn kill(&mut self, node: NodeId) {
         self.crash(node);
-        self.core.people[node.index()].halted = None;
+        self.core.participants[node.index()].halted = None;
     }
 
     /// Brings the clock and the disk of a server into this state. One that stopped because its disk
@@ -279,14 +279,14 @@ impl World {
 
     /// Whether the disk of a server holds nothing.
     pub fn is_empty_disk(&self, node: NodeId) -> bool {
-        self.core.people[node.index()].disk.recovered().is_ok_and(|disk| disk.is_empty())
+        self.core.participants[node.index()].disk.recovered().is_ok_and(|disk| disk.is_empty())
     }
 
     /// In which state the clock and the disk of a server are.
     pub fn machine(&self, node: NodeId) -> MachineRule {
-        let person = &self.core.people[node.index()];
-        let Clock { wall_offset_ns: ahead_ns, drift_ppm } = person.clock;
-        MachineRule { ahead_ns, drift_ppm, slower: person.disk.slowness(), full: person.disk.is_full() }
+        let participant = &self.core.participants[node.index()];
+        let Clock { wall_offset_ns: ahead_ns, drift_ppm } = participant.clock;
+        MachineRule { ahead_ns, drift_ppm, slower: participant.disk.slowness(), full: participant.disk.is_full() }
     }
 
     /// Puts a rule on one direction of a link, in place of the one before; [`LinkRule::CLEAR`]
@@ -340,15 +340,15 @@ impl World {
 
     /// Adds a client, and gives its number.
     pub fn add_client(&mut self) -> u32 {
-        let who = self.core.add_person();
-        self.cast.add_client(&mut self.core, who);
+        let who = self.core.add_participant();
+        self.dyn_actors.add_client(&mut self.core, who);
         self.core.operations.add_client()
     }
 
     /// Invokes an operation at a client. Returns `None` if the client is busy or does not exist.
     pub fn invoke(&mut self, client: u32, request: Request, target: Target) -> Option<Token> {
         let who = ParticipantId::at(Address::Client(client), self.core.servers);
-        if who.index() >= self.core.people.len() || self.core.operations.is_open(client) {
+        if who.index() >= self.core.participants.len() || self.core.operations.is_open(client) {
             return None;
         }
         let token = self.core.operations.claim(client, request, target, self.core.now);
@@ -359,13 +359,13 @@ impl World {
         let deadline = self.core.now + self.core.options.operation_timeout;
         self.core.queue.push(deadline, Event::Deadline { operation: token.0 });
         self.note_invocation(client, &request, target);
-        self.cast.step(&mut self.core, who, ActorEvent::Invoke(token), false);
+        self.dyn_actors.step(&mut self.core, who, ActorEvent::Invoke(token), false);
         Some(token)
     }
 
     /// The same for an operation on any object.
     pub fn invoke_any(&mut self, client: u32, invocation: &Invocation, target: Target) -> Option<Token> {
-        if client as usize >= self.core.people.len() - self.core.servers || self.core.operations.is_open(client) {
+        if client as usize >= self.core.participants.len() - self.core.servers || self.core.operations.is_open(client) {
             return None;
         }
         self.core.operations.claim_beyond(invocation);
@@ -381,7 +381,7 @@ impl World {
     /// exist.
     pub fn administer(&mut self, client: u32, action: AdminAction, target: Target) -> Option<Token> {
         let who = ParticipantId::at(Address::Client(client), self.core.servers);
-        if who.index() >= self.core.people.len() || self.core.operations.is_open(client) {
+        if who.index() >= self.core.participants.len() || self.core.operations.is_open(client) {
             return None;
         }
         let token = self.core.operations.claim_action(client, action, target, self.core.now);
@@ -392,7 +392,7 @@ impl World {
         let deadline = self.core.now + self.core.options.operation_timeout * ADMIN_TIMEOUT_FACTOR;
         self.core.queue.push(deadline, Event::Deadline { operation: token.0 });
         self.note_action(client, action, target);
-        self.cast.step(&mut self.core, who, ActorEvent::Invoke(token), false);
+        self.dyn_actors.step(&mut self.core, who, ActorEvent::Invoke(token), false);
         Some(token)
     }
 
@@ -452,15 +452,18 @@ impl World {
         targets: impl Fn(u64) -> Target + 'static,
     ) {
         let clients: Vec<u32> = (0..clients).map(|_| self.add_client()).collect();
-        let talk =
+        let generator_state =
             ActiveGenerator { dialogue: Rc::new(RefCell::new(dialogue)), targets: Rc::new(targets), is_over: false };
-        self.core.operations.converse(&clients, think, talk);
+        self.core.operations.converse(&clients, think, generator_state);
         clients.iter().for_each(|&client| self.core.queue.push(self.core.now, Event::Think { client }));
     }
 
     /// The final operations of the driven clients' generator, if they have one.
     pub fn last_of_dialogue(&self) -> Vec<Invocation> {
-        self.core.operations.talk().map_or(Vec::new(), |talk| talk.dialogue.borrow().last())
+        self.core
+            .operations
+            .generator_state()
+            .map_or(Vec::new(), |generator_state| generator_state.dialogue.borrow().last())
     }
 
     /// The operations on objects other than registers, in order of invocation. Pending ones are
@@ -539,7 +542,7 @@ impl World {
 
     /// The number of messages that are in flight or wait for a disk.
     pub fn messages_under_way(&self) -> usize {
-        self.cast.mail() - self.core.links.memories()
+        self.dyn_actors.mail() - self.core.links.memories()
     }
 
     /// The transcript lines since the last call.
@@ -567,10 +570,10 @@ impl World {
     /// oracle cannot be copied ([`proto::Actor::fork`], [`proto::Oracle::fork`]), or clients have a
     /// [`OperationGenerator`].
     pub fn copy(&self) -> Option<World> {
-        if self.core.operations.talk().is_some() {
+        if self.core.operations.generator_state().is_some() {
             return None;
         }
-        Some(World { core: self.core.clone(), cast: self.cast.copy_all()?, log: self.log.clone() })
+        Some(World { core: self.core.clone(), dyn_actors: self.dyn_actors.copy_all()?, log: self.log.clone() })
     }
 
     /// The decisions so far. Empty streams unless the world records ([`Options::record`]) or
@@ -587,7 +590,7 @@ impl World {
         let Some((at, packed)) = self.core.queue.pop_until(end) else { return false };
         self.core.now = at;
         if self.core.queue.dawns() {
-            self.cast.warm(&self.core);
+            self.dyn_actors.warm(&self.core);
             self.core.end_if_late(ParticipantId(0));
         }
         match packed.as_delivery() {
@@ -609,8 +612,8 @@ impl World {
             self.core.links.arrives(from, to);
         }
         if !self.core.storm.severed.is_empty() && self.core.storm.severed.contains(&(from.0, to.0)) {
-            self.tell_message(from, to, mail, "  (lost)");
-            return self.cast.free(mail);
+            self.log_message(from, to, mail, "  (lost)");
+            return self.dyn_actors.free(mail);
         }
         if self.core.is_ready(to) { self.deliver(from, to, mail, false) } else { self.put_off(to, event) }
     }
@@ -627,20 +630,20 @@ impl World {
 
     /// Whether a fault keeps a message that has come.
     fn is_held_back(&self, from: ParticipantId, mail: u32) -> bool {
-        let kind = self.cast.kind(mail);
+        let kind = self.dyn_actors.kind(mail);
         self.core.storm.holds.iter().any(|(sender, held)| *sender == from && held == kind)
     }
 
     /// An input for someone who cannot take it now: it waits, or is lost on the dead.
     #[inline(never)]
     pub(crate) fn put_off(&mut self, who: ParticipantId, event: Event) {
-        if self.core.people[who.index()].up {
-            return self.core.people[who.index()].held.push_back(event);
+        if self.core.participants[who.index()].up {
+            return self.core.participants[who.index()].held.push_back(event);
         }
         if let Event::Deliver { from, to, mail } = event {
             self.note(|world| world.delivery(from, to, mail));
-            self.tell_message(from, to, mail, "  (down)");
-            self.cast.free(mail);
+            self.log_message(from, to, mail, "  (down)");
+            self.dyn_actors.free(mail);
             self.core.refuse(from, to);
         }
     }
@@ -653,10 +656,10 @@ impl World {
             self.core.links.set_open(from, to, true);
         }
         if self.core.trace.tells(Transcript::Kinds) {
-            self.tell_message(from, to, mail, "");
+            self.log_message(from, to, mail, "");
         }
         self.note(|world| world.delivery(from, to, mail));
-        self.cast.deliver(&mut self.core, from, to, mail, more);
+        self.dyn_actors.deliver(&mut self.core, from, to, mail, more);
         if self.core.halting {
             self.stop_if_halted(to);
         }
@@ -672,21 +675,21 @@ impl World {
                 }
             }
             Event::Synced { who, life } => self.synced(who, life),
-            Event::Durable { who, barrier, life } if self.core.people[who.index()].life == life => {
+            Event::Durable { who, barrier, life } if self.core.participants[who.index()].life == life => {
                 self.note_durable(who, barrier);
-                self.cue(who, ActorEvent::Durable(barrier), more);
+                self.actor_event(who, ActorEvent::Durable(barrier), more);
             }
-            Event::DiskFailed { who, life } if self.core.people[who.index()].life == life => {
-                let error = self.core.people[who.index()].disk.error();
+            Event::DiskFailed { who, life } if self.core.participants[who.index()].life == life => {
+                let error = self.core.participants[who.index()].disk.error();
                 self.tell(format!("{}: disk failed: {error}", self.core.name(who)));
-                self.cue(who, ActorEvent::DiskFailed(error), more);
+                self.actor_event(who, ActorEvent::DiskFailed(error), more);
             }
             Event::Durable { .. } | Event::DiskFailed { .. } => {}
             Event::Lost { who, peer, unsent } => {
                 // What was sent since the connection broke went over the next one, and may arrive.
                 let unsent = unsent && self.core.links.is_unused(who, peer);
                 self.note(|_| Step::Lost(who.0, peer.0, unsent));
-                self.cue(who, ActorEvent::Lost { peer, unsent }, more);
+                self.actor_event(who, ActorEvent::Lost { peer, unsent }, more);
             }
             Event::Wake { who } => self.take_held(who),
             Event::Deadline { operation } => self.deadline(Token(operation)),
@@ -701,15 +704,15 @@ impl World {
 
     #[inline]
     pub(crate) fn fire(&mut self, who: ParticipantId, timer: proto::TimerId, more: bool) {
-        self.tell_fully(who, || format!("timer {}", timer.0));
+        self.log_fully(who, || format!("timer {}", timer.0));
         self.log.more = more;
         self.note(|_| Step::Timer(who.0, timer.0));
-        self.cue(who, ActorEvent::Timer(timer), more);
+        self.actor_event(who, ActorEvent::Timer(timer), more);
     }
 
     #[inline]
-    fn cue(&mut self, who: ParticipantId, cue: ActorEvent, more: bool) {
-        self.cast.step(&mut self.core, who, cue, more);
+    fn actor_event(&mut self, who: ParticipantId, actor_event: ActorEvent, more: bool) {
+        self.dyn_actors.step(&mut self.core, who, actor_event, more);
         if self.core.halting {
             self.stop_if_halted(who);
         }
@@ -718,7 +721,7 @@ impl World {
     #[cold]
     fn stop_if_halted(&mut self, who: ParticipantId) {
         if std::mem::take(&mut self.core.halting) && who.index() < self.core.servers {
-            let reason = self.core.people[who.index()].halted.as_deref().unwrap_or_default();
+            let reason = self.core.participants[who.index()].halted.as_deref().unwrap_or_default();
             let text = format!("{} stops: {reason}", self.core.name(who));
             self.tell(text);
             if !self.log.played {
@@ -729,20 +732,20 @@ impl World {
 
     /// The disk goes on while its node's process is paused; only the news waits.
     pub(crate) fn synced(&mut self, who: ParticipantId, life: u32) {
-        let person = &self.core.people[who.index()];
-        if person.life != life || !person.up {
+        let participant = &self.core.participants[who.index()];
+        if participant.life != life || !participant.up {
             return;
         }
         self.log.more = false;
         self.note(|world| Step::Sync(who.0, world.core.is_ready(who)));
-        let person = &mut self.core.people[who.index()];
-        let outcome = person.disk.finish_sync();
+        let participant = &mut self.core.participants[who.index()];
+        let outcome = participant.disk.finish_sync();
         self.core.sync(who);
         match outcome {
             Ok(barrier) if self.core.is_ready(who) => {
                 self.note_durable(who, barrier);
-                if self.cast.heeds_disk(&self.core, who) {
-                    self.cue(who, ActorEvent::Durable(barrier), false);
+                if self.dyn_actors.heeds_disk(&self.core, who) {
+                    self.actor_event(who, ActorEvent::Durable(barrier), false);
                 }
             }
             Ok(barrier) => self.put_off(who, Event::Durable { who, barrier, life }),
@@ -753,8 +756,8 @@ impl World {
 
     /// What waited for the disk goes out.
     fn note_durable(&mut self, who: ParticipantId, barrier: Barrier) {
-        self.tell_fully(who, || format!("durable up to write {}", barrier.0));
-        self.core.people[who.index()].durable = barrier;
+        self.log_fully(who, || format!("durable up to write {}", barrier.0));
+        self.core.participants[who.index()].durable = barrier;
         self.release(who);
     }
 
@@ -766,15 +769,15 @@ impl World {
                 DeferredOutput::Send { to, kind, mail, .. } => match self.post(who, to, kind, mail) {
                     SendOutcome::Sent => {}
                     SendOutcome::Twice(at) => {
-                        let mail = self.cast.copy(mail);
+                        let mail = self.dyn_actors.copy(mail);
                         self.core.queue.push(at, Event::Deliver { from: who, to, mail });
                     }
                     SendOutcome::Dropped(why) => {
                         if self.core.trace.tells(Transcript::Story) {
-                            let told = self.cast.describe(mail, self.core.trace.tells(Transcript::Full));
-                            self.core.tell_dropped(who, to, &told, why);
+                            let told = self.dyn_actors.describe(mail, self.core.trace.tells(Transcript::Full));
+                            self.core.log_dropped(who, to, &told, why);
                         }
-                        self.cast.free(mail);
+                        self.dyn_actors.free(mail);
                     }
                 },
             }
@@ -785,9 +788,9 @@ impl World {
     /// keeps from being sent was never said.
     fn post(&mut self, from: ParticipantId, to: ParticipantId, kind: &'static str, mail: u32) -> SendOutcome {
         if self.core.links.keeps(&self.core.options.network, &mut self.core.choices, from, to) {
-            let copy = self.cast.copy(mail);
+            let copy = self.dyn_actors.copy(mail);
             if let Some(forgotten) = self.core.links.memorise(from, to, copy) {
-                self.cast.free(forgotten);
+                self.dyn_actors.free(forgotten);
             }
         }
         self.core.post(from, to, kind, mail)
@@ -797,9 +800,9 @@ impl World {
     /// nothing waits.
     fn take_held(&mut self, who: ParticipantId) {
         while self.core.is_ready(who)
-            && let Some(event) = self.core.people[who.index()].held.pop_front()
+            && let Some(event) = self.core.participants[who.index()].held.pop_front()
         {
-            let more = !self.core.people[who.index()].held.is_empty();
+            let more = !self.core.participants[who.index()].held.is_empty();
             // The timer's event was queued for an earlier instant, so use that one.
             match event {
                 Event::Timer { who, timer } => self.late_timer(who, timer, more),
@@ -823,7 +826,7 @@ impl World {
         let who = ParticipantId::at(Address::Client(client), self.core.servers);
         self.note(|_| Step::GiveUp(client));
         self.core.complete(token, Completion::info(ErrorKind::Timeout));
-        self.cue(who, ActorEvent::Abandon(token), false);
+        self.actor_event(who, ActorEvent::Abandon(token), false);
     }
 
     fn think(&mut self, client: u32) {
@@ -846,7 +849,7 @@ impl World {
         }
     }
 
-    fn tell_fully(&mut self, who: ParticipantId, text: impl FnOnce() -> String) {
+    fn log_fully(&mut self, who: ParticipantId, text: impl FnOnce() -> String) {
         if self.core.trace.tells(Transcript::Full) {
             let text = format!("{}: {}", self.core.name(who), text());
             self.core.trace.say(self.core.now, text);
@@ -854,9 +857,9 @@ impl World {
     }
 
     #[cold]
-    fn tell_message(&mut self, from: ParticipantId, to: ParticipantId, mail: u32, note: &str) {
+    fn log_message(&mut self, from: ParticipantId, to: ParticipantId, mail: u32, note: &str) {
         if self.core.trace.tells(Transcript::Story) {
-            let told = self.cast.describe(mail, self.core.trace.tells(Transcript::Full));
+            let told = self.dyn_actors.describe(mail, self.core.trace.tells(Transcript::Full));
             let (from, to) = (self.core.name(from), self.core.name(to));
             let arrow = if note.is_empty() { "→" } else { "⇥" };
             self.tell(format!("{from} {arrow} {to}  {told}{note}"));

@@ -106,7 +106,7 @@ fn a_state_file_that_cannot_be_read_is_reported_and_kept() {
     assert!(stage.state_file("broken").exists());
 }
 
-/// Not a test of its own: the bench that the others kill.
+/// Not a test of its own: the assize process that the others kill.
 #[test]
 fn victim_bench() {
     let Some(registry) = std::env::var_os(REGISTRY) else { return };

@@ -233,7 +233,7 @@ fn a_bench_that_is_killed_at_any_moment_leaves_nothing_after_the_sweep() {
     assert_eq!(left.len(), 1, "only the lock: {left:?}");
 }
 
-/// Not a test of its own: the bench that is killed.
+/// Not a test of its own: the assize process that is killed.
 #[test]
 fn victim_bench() {
     let Some(registry) = std::env::var_os(REGISTRY) else { return };

@@ -43,26 +43,26 @@ fn command() -> Result<bool, String> {
         None => Ok(usual),
     };
     let (seconds, seed) = (number("--seconds", 60)? as f64, number("--seed", 1)?);
-    let hunted = search_seeds(&RaftRsSubject, &Scope::default(), seed, &mut |_| cpu_seconds() < seconds)?;
+    let totals = search_seeds(&RaftRsSubject, &Scope::default(), seed, &mut |_| cpu_seconds() < seconds)?;
     if arguments.iter().any(|word| word == "--json") {
-        let found = hunted.found.as_ref().map(|(_, finding)| json!({ "by": finding.by, "sentence": finding.sentence }));
+        let found = totals.found.as_ref().map(|(_, finding)| json!({ "by": finding.by, "sentence": finding.sentence }));
         println!(
             "{}",
-            json!({ "runs": hunted.runs, "events": hunted.events, "cpu_seconds": cpu_seconds(), "found": found })
+            json!({ "runs": totals.runs, "events": totals.events, "cpu_seconds": cpu_seconds(), "found": found })
         );
         return Ok(found.is_none());
     }
     println!(
         "{} runs and {} futures, {} events, {:.0} simulated seconds, {} edges, {} undecided, in {:.1} CPU-seconds",
-        hunted.runs,
-        hunted.futures,
-        hunted.events,
-        hunted.simulated.as_secs_f64(),
-        hunted.edges,
-        hunted.undecided,
+        totals.runs,
+        totals.futures,
+        totals.events,
+        totals.simulated.as_secs_f64(),
+        totals.edges,
+        totals.undecided,
         cpu_seconds(),
     );
-    let Some((case, finding)) = hunted.found else {
+    let Some((case, finding)) = totals.found else {
         println!("VALID · nothing was found");
         return Ok(true);
     };

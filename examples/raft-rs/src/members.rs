@@ -66,7 +66,7 @@ impl LogReplica for Server {
             commit: raft.raft_log.committed,
             applied: Some(self.applied),
             durable: Some(self.node.store().durable()),
-            may_forget_term: self.office > self.durable,
+            may_forget_term: self.leadership > self.durable,
             state: Some(proto::StateMachine::digest(&self.store)),
             voters: Some(self.voters),
         }

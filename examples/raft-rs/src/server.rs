@@ -44,7 +44,7 @@ pub struct Server {
     unsynced: VecDeque<(u64, Barrier)>,
     pub(crate) durable: Barrier,
     /// The write of its present term and vote.
-    pub(crate) office: Barrier,
+    pub(crate) leadership: Barrier,
     /// What is committed and not yet applied.
     committed: VecDeque<Entry>,
     /// Entries up to this one are in the store.
@@ -149,7 +149,7 @@ impl Server {
             ticked: ctx.now.monotonic,
             unsynced: VecDeque::new(),
             durable: Barrier::NONE,
-            office: Barrier::NONE,
+            leadership: Barrier::NONE,
             committed: VecDeque::new(),
             applied,
             store,
@@ -308,7 +308,7 @@ impl Server {
             self.set_timeout();
             if self.node.has_ready() {
                 self.take_ready(ctx);
-                self.tell_synced();
+                self.notify_synced();
             } else if self.settings.apply_within.is_zero() && !self.committed.is_empty() {
                 self.apply(ctx);
             } else {
@@ -336,16 +336,16 @@ impl Server {
         self.node.mut_store().append(ctx.out, ready.entries());
         if let Some(state) = ready.hs() {
             let before = self.node.store().state();
-            let changes_office = (before.term, before.vote) != (state.term, state.vote);
+            let changes_leadership = (before.term, before.vote) != (state.term, state.vote);
             self.node.mut_store().save_state(ctx.out, state);
-            self.office = if changes_office { ctx.out.barrier() } else { self.office };
+            self.leadership = if changes_leadership { ctx.out.barrier() } else { self.leadership };
         }
         // A leader's messages need nothing on its disk except its term and vote, which matters for
         // a sole voter that is elected immediately.
         for message in ready.take_messages() {
             self.note_snapshot(ctx.now.monotonic, &message);
             let to = Address::Node(node_of(message.to));
-            ctx.out.send_after(self.office, to, Message::Raft(Box::new(message)));
+            ctx.out.send_after(self.leadership, to, Message::Raft(Box::new(message)));
         }
         for message in ready.take_persisted_messages() {
             ctx.out.send(Address::Node(node_of(message.to)), Message::Raft(Box::new(message)));
@@ -385,11 +385,11 @@ impl Server {
     fn synced(&mut self, ctx: Ctx<'_, '_>, barrier: Barrier) {
         self.durable = barrier;
         self.node.mut_store().synced(ctx.out, barrier);
-        self.tell_synced();
+        self.notify_synced();
     }
 
     /// Tells the library which of its writes are durable.
-    fn tell_synced(&mut self) {
+    fn notify_synced(&mut self) {
         while let Some((number, _)) = self.unsynced.front().filter(|(_, write)| *write <= self.durable) {
             self.node.on_persist_ready(*number);
             self.unsynced.pop_front();

@@ -8,10 +8,10 @@ use sim::Transcript;
 use sim::explore::{Case, Scope, search_seeds};
 
 #[test]
-fn a_short_hunt_finds_nothing() {
-    let hunted =
-        search_seeds(&RaftRsSubject, &Scope::default(), 1, &mut |hunted| hunted.runs < 100).expect("right settings");
-    assert_eq!((hunted.found, hunted.undecided), (None, 0));
+fn a_short_search_finds_nothing() {
+    let totals =
+        search_seeds(&RaftRsSubject, &Scope::default(), 1, &mut |totals| totals.runs < 100).expect("right settings");
+    assert_eq!((totals.found, totals.undecided), (None, 0));
 }
 
 /// raft-rs draws its election timeouts from a generator of the thread. They are replaced, or two

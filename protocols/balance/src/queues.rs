@@ -61,17 +61,17 @@ impl Queues {
     /// Lets them work under a rule. The first tenth of the requests is not counted: the queues are
     /// still empty then.
     pub fn run(&self, rule: Rule) -> QueueResults {
-        let mut office = ServerPool::new(self, rule);
+        let mut pool = ServerPool::new(self, rule);
         let mut watched = None;
-        while office.waited.times.len() < self.requests {
-            let now = office.step();
-            if office.came >= office.early && now.since(*watched.get_or_insert(now)) < self.watched {
-                let lengths = office.queues.iter().map(|queue| queue.len() as u32).collect();
-                office.waited.course.push((now, lengths));
+        while pool.waited.times.len() < self.requests {
+            let now = pool.step();
+            if pool.came >= pool.early && now.since(*watched.get_or_insert(now)) < self.watched {
+                let lengths = pool.queues.iter().map(|queue| queue.len() as u32).collect();
+                pool.waited.course.push((now, lengths));
             }
         }
-        office.waited.times.sort_unstable();
-        office.waited
+        pool.waited.times.sort_unstable();
+        pool.waited
     }
 
     /// Whether a server got more than it can do: its queue grows for ever, and all times depend on

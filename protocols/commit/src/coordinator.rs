@@ -169,19 +169,23 @@ impl Server {
                         self.reach.asked(node, self.now);
                     }
                     let steps = works.get(&node).cloned().unwrap_or_default();
-                    self.tell_now(ctx, node, Message::Prepare { id, work: Work { age, oldest, participants, steps } });
+                    self.send_immediately(
+                        ctx,
+                        node,
+                        Message::Prepare { id, work: Work { age, oldest, participants, steps } },
+                    );
                 }
-                CoordinatorPhase::PreCommitting => self.tell(ctx, node, Message::PreCommit { id, at }),
+                CoordinatorPhase::PreCommitting => self.send_durably(ctx, node, Message::PreCommit { id, at }),
                 CoordinatorPhase::Proposing => {
                     let (ballot, decision) = (Ballot::default(), Decision::Commit(at));
-                    self.tell(ctx, node, Message::Accept { id, ballot, decision, oldest });
+                    self.send_durably(ctx, node, Message::Accept { id, ballot, decision, oldest });
                 }
-                CoordinatorPhase::Doubtful => self.tell_now(ctx, node, Message::Inquire { id }),
+                CoordinatorPhase::Doubtful => self.send_immediately(ctx, node, Message::Inquire { id }),
                 CoordinatorPhase::Telling => {
                     let message = Message::Decided { id, decision: Decision::Commit(at) };
                     match self.has(PlantedBug::DecisionNotDurable) {
-                        true => self.tell_now(ctx, node, message),
-                        false => self.tell(ctx, node, message),
+                        true => self.send_immediately(ctx, node, message),
+                        false => self.send_durably(ctx, node, message),
                     }
                 }
             }
@@ -297,7 +301,7 @@ impl Server {
     /// Aborts this attempt and begins another, which is as old.
     fn try_again(&mut self, ctx: Ctx<'_, '_>, id: TxnId) {
         let Some(mut task) = self.tasks.remove(&id) else { return };
-        self.tell_abort(ctx, id, task.participants);
+        self.send_abort(ctx, id, task.participants);
         if self.now.since(task.began) >= self.settings.patience {
             self.tasks.insert(id, task);
             return self.give_up(ctx, id, Answer::Unavailable);
@@ -310,15 +314,15 @@ impl Server {
     /// Nothing happened, and nothing will.
     fn give_up(&mut self, ctx: Ctx<'_, '_>, id: TxnId, answer: Answer) {
         if let Some(task) = self.tasks.get(&id) {
-            self.tell_abort(ctx, id, task.participants);
+            self.send_abort(ctx, id, task.participants);
         }
         self.finish(ctx, id, |_| answer);
     }
 
     /// Aborts are presumed, so they are neither logged nor acknowledged.
-    fn tell_abort(&mut self, ctx: Ctx<'_, '_>, id: TxnId, participants: NodeSet) {
+    fn send_abort(&mut self, ctx: Ctx<'_, '_>, id: TxnId, participants: NodeSet) {
         for node in participants.iter() {
-            self.tell_now(ctx, node, Message::Decided { id, decision: Decision::Abort });
+            self.send_immediately(ctx, node, Message::Decided { id, decision: Decision::Abort });
         }
     }
 
@@ -350,15 +354,15 @@ impl Server {
         let Some(task) = self.tasks.get(&id) else { return false };
         match task.phase {
             CoordinatorPhase::Voting if self.has(PlantedBug::RecoveryAbortsActive) => {
-                self.tell_now(ctx, from, Message::Decided { id, decision: Decision::Abort });
+                self.send_immediately(ctx, from, Message::Decided { id, decision: Decision::Abort });
             }
             CoordinatorPhase::Voting | CoordinatorPhase::PreCommitting | CoordinatorPhase::Proposing => {
-                self.tell_now(ctx, from, Message::Wait { id })
+                self.send_immediately(ctx, from, Message::Wait { id })
             }
             CoordinatorPhase::Doubtful => {}
             CoordinatorPhase::Telling => {
                 let decision = Decision::Commit(task.at);
-                self.tell(ctx, from, Message::Decided { id, decision });
+                self.send_durably(ctx, from, Message::Decided { id, decision });
             }
         }
         true

@@ -170,27 +170,27 @@ impl Server {
     }
 
     /// Records from which the state can be made again.
-    fn for_all_records(&self, tell: &mut dyn FnMut(&Record)) {
+    fn for_all_records(&self, send_durably: &mut dyn FnMut(&Record)) {
         for (key, (value, at)) in &self.store.cells {
-            tell(&Record::Cell { key: key.clone(), value: value.clone(), at: *at });
+            send_durably(&Record::Cell { key: key.clone(), value: value.clone(), at: *at });
         }
         for (node, sequence) in &self.fates.oldest {
-            tell(&Record::Oldest { node: *node, sequence: *sequence });
+            send_durably(&Record::Oldest { node: *node, sequence: *sequence });
         }
         for (id, decision) in &self.fates.known {
-            tell(&Record::Decided { id: *id, decision: *decision });
+            send_durably(&Record::Decided { id: *id, decision: *decision });
         }
         for (id, part) in self.parts.iter().filter(|(_, part)| part.stage != ParticipantPhase::Waiting) {
-            tell(&Record::Prepared { id: *id, work: part.work.clone(), at: part.at });
+            send_durably(&Record::Prepared { id: *id, work: part.work.clone(), at: part.at });
             if let ParticipantPhase::PreCommitted(at) = part.stage {
-                tell(&Record::PreCommitted { id: *id, at });
+                send_durably(&Record::PreCommitted { id: *id, at });
             }
         }
         for (id, task) in self.tasks.iter().filter(|_| !self.has(PlantedBug::CheckpointForgets)) {
-            task.record(*id).iter().for_each(&mut *tell);
+            task.record(*id).iter().for_each(&mut *send_durably);
         }
         for (id, instance) in &self.instances {
-            tell(&Record::Accepted { id: *id, instance: *instance });
+            send_durably(&Record::Accepted { id: *id, instance: *instance });
         }
     }
 

@@ -74,7 +74,7 @@ impl Server {
             return ctx.out.mark(Mark::Late);
         }
         match self.fates.get(id) {
-            Some(Decision::Abort) => return self.tell(ctx, from, Message::No { id, precondition: false }),
+            Some(Decision::Abort) => return self.send_durably(ctx, from, Message::No { id, precondition: false }),
             Some(Decision::Commit(_)) => return,
             None => {}
         }
@@ -84,7 +84,7 @@ impl Server {
                 return self.vote(ctx, id);
             }
             self.wound(ctx, id);
-            return self.tell_now(ctx, from, Message::Wait { id });
+            return self.send_immediately(ctx, from, Message::Wait { id });
         }
         let (rank, part) = ParticipantTxn::new(id, work, self.now);
         self.locks.claim(rank, &part.keys);
@@ -111,7 +111,7 @@ impl Server {
     fn wound(&mut self, ctx: Ctx<'_, '_>, id: TxnId) {
         let Some(part) = self.parts.get(&id) else { return };
         for younger in self.locks.younger_holders((part.work.age, id), &part.keys) {
-            self.tell_now(ctx, younger.node, Message::Wound { id: younger });
+            self.send_immediately(ctx, younger.node, Message::Wound { id: younger });
         }
     }
 
@@ -146,7 +146,7 @@ impl Server {
     fn vote(&mut self, ctx: Ctx<'_, '_>, id: TxnId) {
         if let Some(part) = self.parts.get(&id) {
             let (at, reads) = (part.at, part.effect.reads.clone().into());
-            self.tell(ctx, id.node, Message::Yes { id, at, reads });
+            self.send_durably(ctx, id.node, Message::Yes { id, at, reads });
         }
     }
 
@@ -154,7 +154,9 @@ impl Server {
     pub(crate) fn decide(&mut self, ctx: Ctx<'_, '_>, id: TxnId, decision: Decision) {
         let Some(part) = self.parts.get(&id) else {
             match (self.fates.get(id), decision) {
-                (Some(Decision::Commit(_)), Decision::Commit(_)) => self.tell(ctx, id.node, Message::Done { id }),
+                (Some(Decision::Commit(_)), Decision::Commit(_)) => {
+                    self.send_durably(ctx, id.node, Message::Done { id })
+                }
                 (None, Decision::Abort) => self.fates.insert(id, decision),
                 _ => {}
             }
@@ -169,7 +171,7 @@ impl Server {
         }
         self.settle(id, decision);
         if decision.is_commit() {
-            self.tell(ctx, id.node, Message::Done { id });
+            self.send_durably(ctx, id.node, Message::Done { id });
         }
     }
 
@@ -214,7 +216,7 @@ impl Server {
                 continue;
             }
             ctx.out.mark(Mark::InDoubt);
-            self.tell_now(ctx, id.node, Message::Inquire { id });
+            self.send_immediately(ctx, id.node, Message::Inquire { id });
             if quiet >= silence {
                 self.do_without_coordinator(ctx, id);
             }
@@ -239,7 +241,7 @@ impl Server {
             self.append(ctx, &Record::Decided { id, decision: Decision::Abort });
         }
         self.settle(id, Decision::Abort);
-        self.tell(ctx, id.node, Message::No { id, precondition });
+        self.send_durably(ctx, id.node, Message::No { id, precondition });
     }
 
     /// Cooperative termination: another participant may know the outcome, or may not have voted. If
@@ -248,7 +250,7 @@ impl Server {
         let Some(part) = self.parts.get(&id) else { return };
         let others = part.work.participants.without([self.me, id.node].into_iter().collect());
         for other in others.iter() {
-            self.tell_now(ctx, other, Message::Inquire { id });
+            self.send_immediately(ctx, other, Message::Inquire { id });
         }
         if self.settings.is_replicated() {
             self.take_over(ctx, id);
@@ -274,7 +276,7 @@ impl Server {
             self.append(ctx, &Record::Decided { id, decision });
             self.settle(id, decision);
         }
-        self.tell(ctx, from, Message::Decided { id, decision });
+        self.send_durably(ctx, from, Message::Decided { id, decision });
     }
 
     /// The coordinator is up, or a participant that still waits for locks is, which is all that the

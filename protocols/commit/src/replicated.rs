@@ -80,24 +80,24 @@ impl Server {
         self.rounds.insert(id, round);
         for acceptor in self.settings.acceptors(id).iter() {
             // The ballot must not be reused after a restart, so it waits for the disk.
-            self.tell(ctx, acceptor, Message::Recover { id, ballot });
+            self.send_durably(ctx, acceptor, Message::Recover { id, ballot });
         }
     }
 
     pub(crate) fn on_recover(&mut self, ctx: Ctx<'_, '_>, from: NodeId, id: TxnId, ballot: Ballot) {
         if self.fates.is_past(id) {
-            return self.tell(ctx, from, Message::Decided { id, decision: Decision::Abort });
+            return self.send_durably(ctx, from, Message::Decided { id, decision: Decision::Abort });
         }
         let place = self.place_of(id, ballot);
         let instance = self.instances.entry(place).or_default();
         if ballot < instance.promised {
             let promised = instance.promised;
-            return self.tell(ctx, from, Message::Refused { id, promised });
+            return self.send_durably(ctx, from, Message::Refused { id, promised });
         }
         instance.promised = ballot;
         let instance = *instance;
         self.append(ctx, &Record::Accepted { id: place, instance });
-        self.tell(ctx, from, Message::Promise { id, ballot, accepted: instance.accepted });
+        self.send_durably(ctx, from, Message::Promise { id, ballot, accepted: instance.accepted });
     }
 
     pub(crate) fn on_promise(
@@ -122,7 +122,7 @@ impl Server {
         round.proposal = Some(decision);
         ctx.out.mark(if decision.is_commit() { Mark::CommitTakenOver } else { Mark::TakenOver });
         for acceptor in self.settings.acceptors(id).iter() {
-            self.tell_now(ctx, acceptor, Message::Accept { id, ballot, decision, oldest: 0 });
+            self.send_immediately(ctx, acceptor, Message::Accept { id, ballot, decision, oldest: 0 });
         }
     }
 
@@ -146,7 +146,7 @@ impl Server {
         if std::mem::replace(instance, new) != new {
             self.append(ctx, &Record::Accepted { id: place, instance: new });
         }
-        self.tell(ctx, from, Message::Accepted { id, ballot });
+        self.send_durably(ctx, from, Message::Accepted { id, ballot });
     }
 
     pub(crate) fn on_accepted(&mut self, ctx: Ctx<'_, '_>, from: NodeId, id: TxnId, ballot: Ballot) {

@@ -333,7 +333,7 @@ impl Server {
     }
 
     /// Says something that relies on what was written so far: it leaves when that is durable.
-    pub(crate) fn tell(&mut self, ctx: Ctx<'_, '_>, to: NodeId, message: Message) {
+    pub(crate) fn send_durably(&mut self, ctx: Ctx<'_, '_>, to: NodeId, message: Message) {
         if to == self.me {
             self.own.push_back((ctx.out.barrier(), message));
         } else {
@@ -342,7 +342,7 @@ impl Server {
     }
 
     /// Sends a message that promises nothing: a question, or an abort, which is presumed anyway.
-    pub(crate) fn tell_now(&mut self, ctx: Ctx<'_, '_>, to: NodeId, message: Message) {
+    pub(crate) fn send_immediately(&mut self, ctx: Ctx<'_, '_>, to: NodeId, message: Message) {
         if to == self.me {
             self.own_now.push_back(message);
         } else {

@@ -43,7 +43,7 @@ impl Server {
         }
         let termination = Termination { since: self.now, stages: BTreeMap::new(), uninformed: None };
         self.terminations.insert(id, termination);
-        others.iter().for_each(|other| self.tell_now(ctx, other, Message::Collect { id }));
+        others.iter().for_each(|other| self.send_immediately(ctx, other, Message::Collect { id }));
     }
 
     /// Another participant considers the coordinator dead, and asks for this one's state.
@@ -56,7 +56,7 @@ impl Server {
             }
             _ => return self.on_inquire(ctx, from, id),
         };
-        self.tell(ctx, from, Message::Stage { id, pre_committed });
+        self.send_durably(ctx, from, Message::Stage { id, pre_committed });
     }
 
     pub(crate) fn on_stage(&mut self, ctx: Ctx<'_, '_>, from: NodeId, id: TxnId, pre_committed: Option<u64>) {
@@ -96,14 +96,14 @@ impl Server {
         self.terminations
             .entry(id)
             .and_modify(|termination| (termination.since, termination.uninformed) = (self.now, Some(uninformed)));
-        uninformed.iter().for_each(|node| self.tell(ctx, node, Message::PreCommit { id, at }));
+        uninformed.iter().for_each(|node| self.send_durably(ctx, node, Message::PreCommit { id, at }));
     }
 
     /// All voted yes. A participant that knows this commits, whichever servers crash.
     pub(crate) fn on_pre_commit(&mut self, ctx: Ctx<'_, '_>, from: NodeId, id: TxnId, at: u64) {
         let Some(part) = self.parts.get_mut(&id) else {
             if let Some(decision) = self.fates.get(id) {
-                self.tell(ctx, from, Message::Decided { id, decision });
+                self.send_durably(ctx, from, Message::Decided { id, decision });
             }
             return;
         };
@@ -111,7 +111,7 @@ impl Server {
             (part.stage, part.heard) = (ParticipantPhase::PreCommitted(at), self.now);
             self.append(ctx, &Record::PreCommitted { id, at });
         }
-        self.tell(ctx, from, Message::PreCommitted { id });
+        self.send_durably(ctx, from, Message::PreCommitted { id });
     }
 
     pub(crate) fn on_pre_committed(&mut self, ctx: Ctx<'_, '_>, from: NodeId, id: TxnId) {
@@ -164,7 +164,7 @@ impl Server {
         }
         self.decide(ctx, id, decision);
         for other in all.without(NodeSet::only(self.me)).iter() {
-            self.tell(ctx, other, Message::Decided { id, decision });
+            self.send_durably(ctx, other, Message::Decided { id, decision });
         }
     }
 }

@@ -60,7 +60,7 @@ impl Server {
             let known = self.view.get(node);
             // A member that was only just discovered reports its own status.
             if *said > known && self.learn(ctx, node, *said) && known != MemberStatus::UNKNOWN {
-                self.tell_of(ctx, node);
+                self.queue_update(ctx, node);
             }
             knows_more |= self.view.get(node) != *said;
         }

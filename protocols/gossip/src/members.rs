@@ -24,7 +24,7 @@ impl Server {
         let is_news = self.view.get(self.me) != own;
         self.change(self.me, own);
         if is_news {
-            self.tell_of(ctx, self.me);
+            self.queue_update(ctx, self.me);
         }
     }
 
@@ -35,7 +35,7 @@ impl Server {
     /// Something is said of a member. It goes on to others if it is new.
     pub(crate) fn hear(&mut self, ctx: Ctx<'_, '_>, News { node, standing, accusers }: News) {
         if self.learn(ctx, node, standing) {
-            self.tell_of(ctx, node);
+            self.queue_update(ctx, node);
         }
         if self.view.get(node) == standing && standing.is(Condition::Suspect) {
             self.accuse(ctx, node, &accusers);
@@ -92,12 +92,12 @@ impl Server {
                 ctx.out.mark(Mark::Seconded);
             }
             self.watch_suspects(ctx);
-            self.tell_of(ctx, node);
+            self.queue_update(ctx, node);
         }
     }
 
     /// Queues an update about a member for dissemination.
-    pub(crate) fn tell_of(&mut self, ctx: Ctx<'_, '_>, node: NodeId) {
+    pub(crate) fn queue_update(&mut self, ctx: Ctx<'_, '_>, node: NodeId) {
         self.news.add(node, self.settings.times(self.view.members()));
         self.gossip_on(ctx);
     }

@@ -47,7 +47,7 @@ pub struct Client {
     listener: u64,
     /// By the names that processes give themselves.
     holders: BTreeMap<String, Holder>,
-    errands: BTreeMap<Token, CommandPurpose>,
+    purposes: BTreeMap<Token, CommandPurpose>,
     /// Errands so far.
     sent: u32,
     /// The pending KeepAlive, and when it was sent.
@@ -86,14 +86,14 @@ impl Actor for Client {
             Input::Abandon(token) if self.forget(ctx, token) => {}
             input => self.raft.step(ctx, input),
         }
-        for (errand, reply) in self.raft.take_submitted() {
-            self.on_reply(ctx, errand, reply);
+        for (purpose, reply) in self.raft.take_submitted() {
+            self.on_reply(ctx, purpose, reply);
         }
     }
 
     fn fingerprint(&self, mut state: &mut dyn Hasher) -> bool {
-        let Client { settings: _, raft, listener, holders, errands, sent, beat, is_beating } = self;
-        (listener, holders, errands, sent, beat, is_beating).hash(&mut state);
+        let Client { settings: _, raft, listener, holders, purposes, sent, beat, is_beating } = self;
+        (listener, holders, purposes, sent, beat, is_beating).hash(&mut state);
         raft.fingerprint(state)
     }
 
@@ -114,9 +114,9 @@ impl Client {
     /// A client without processes.
     pub fn new(settings: Settings, ctx: Ctx) -> Self {
         let raft = raft::Client::new(settings.raft.clone(), ctx);
-        let (holders, errands) = Default::default();
+        let (holders, purposes) = Default::default();
         let listener = ctx.rng.next_u64();
-        Client { settings, raft, listener, holders, errands, sent: 0, beat: None, is_beating: false }
+        Client { settings, raft, listener, holders, purposes, sent: 0, beat: None, is_beating: false }
     }
 
     /// Handles a process's operation. The invocation identifies the process, by its name or by its
@@ -124,7 +124,7 @@ impl Client {
     fn on_ask(&mut self, ctx: Ctx, token: Token, asked: &Invocation) {
         let (key, value) = (asked.request.key, asked.value());
         let sequencer = |value: &Datum| value.integer().and_then(|token| u64::try_from(token).ok());
-        let (name, deed) = match asked.request.function {
+        let (name, lock_action) = match asked.request.function {
             Function::Acquire => {
                 let (name, mode) = match value.items() {
                     [name, mode] if mode.text() == Some("shared") => (name.text(), Mode::Shared),
@@ -155,7 +155,7 @@ impl Client {
         if holder.doing.is_some() {
             return ctx.out.complete(token, Completion::fail(ErrorKind::Overloaded));
         }
-        holder.doing = Some(PendingOperation { token, key, since: ctx.now.monotonic, deed, errand: None });
+        holder.doing = Some(PendingOperation { token, key, since: ctx.now.monotonic, lock_action, purpose: None });
         if !std::mem::replace(&mut self.is_beating, true) {
             ctx.out.set_timer(KEEP_ALIVE_TIMER, self.settings.beat());
         }
@@ -172,17 +172,17 @@ impl Client {
         self.submit(ctx, CommandPurpose::Reader(token), Access::Query(Query::Read(path_of(key)).encode()));
     }
 
-    fn submit(&mut self, ctx: Ctx, errand: CommandPurpose, access: Access) -> Token {
+    fn submit(&mut self, ctx: Ctx, purpose: CommandPurpose, access: Access) -> Token {
         self.sent = (self.sent + 1) % FIRST_COMMAND_TOKEN;
         let token = Token(FIRST_COMMAND_TOKEN + self.sent);
-        self.errands.insert(token, errand);
+        self.purposes.insert(token, purpose);
         self.raft.submit(ctx, token, access);
         token
     }
 
     fn on_reply(&mut self, ctx: Ctx, token: Token, reply: Result<Bytes, Completion>) {
         let reply = reply.and_then(|reply| Reply::decode(&reply).map_err(|_| Completion::info(ErrorKind::Malformed)));
-        match self.errands.remove(&token) {
+        match self.purposes.remove(&token) {
             Some(CommandPurpose::Of(name)) => self.on_reply_to(ctx, &name, token, reply),
             Some(CommandPurpose::Reader(token)) => ctx.out.answer(token, read(reply)),
             Some(CommandPurpose::KeepAlive(sessions)) => self.on_alive(ctx, token, &sessions, reply),
@@ -195,20 +195,20 @@ impl Client {
     fn forget(&mut self, ctx: Ctx, token: Token) -> bool {
         let has = |holder: &Holder| holder.doing.as_ref().is_some_and(|doing| doing.token == token);
         if let Some(name) = self.holders.iter().find(|(_, holder)| has(holder)).map(|(name, _)| name.clone()) {
-            let errand = self.holders.remove(&name).and_then(|holder| holder.doing?.errand);
-            if let Some((errand, _)) = errand {
-                self.abandon(ctx, errand);
+            let purpose = self.holders.remove(&name).and_then(|holder| holder.doing?.purpose);
+            if let Some((purpose, _)) = purpose {
+                self.abandon(ctx, purpose);
             }
             return true;
         }
-        let reads = |errand: &CommandPurpose| matches!(errand, CommandPurpose::Reader(reader) if *reader == token);
-        let read = self.errands.iter().find(|(_, errand)| reads(errand)).map(|(token, _)| *token);
-        read.inspect(|errand| self.abandon(ctx, *errand)).is_some()
+        let reads = |purpose: &CommandPurpose| matches!(purpose, CommandPurpose::Reader(reader) if *reader == token);
+        let read = self.purposes.iter().find(|(_, purpose)| reads(purpose)).map(|(token, _)| *token);
+        read.inspect(|purpose| self.abandon(ctx, *purpose)).is_some()
     }
 
-    fn abandon(&mut self, ctx: Ctx, errand: Token) {
-        self.errands.remove(&errand);
-        self.raft.step(ctx, Input::Abandon(errand));
+    fn abandon(&mut self, ctx: Ctx, purpose: Token) {
+        self.purposes.remove(&purpose);
+        self.raft.step(ctx, Input::Abandon(purpose));
     }
 
     /// Sends a KeepAlive, wakes paused processes, and times out those that waited too long.
@@ -220,9 +220,9 @@ impl Client {
         }
         ctx.out.set_timer(KEEP_ALIVE_TIMER, self.settings.beat());
         let is_lost = |since: Time| now.since(since) >= self.settings.beat() * 2;
-        if let Some((errand, _)) = self.beat.filter(|(_, since)| is_lost(*since)) {
+        if let Some((purpose, _)) = self.beat.filter(|(_, since)| is_lost(*since)) {
             self.beat = None;
-            self.abandon(ctx, errand);
+            self.abandon(ctx, purpose);
         }
         for holder in self.holders.values_mut() {
             holder.still_until = holder.still_until.filter(|until| now < *until);
@@ -241,15 +241,15 @@ impl Client {
         let sessions: Vec<u64> = self.holders.values().filter(speaks).map(|holder| holder.session).collect();
         if !sessions.is_empty() {
             let command = Command::KeepAlive { listener: self.listener, sessions: sessions.clone() };
-            let errand = self.submit(ctx, CommandPurpose::KeepAlive(sessions), Access::Command(command.encode()));
-            self.beat = Some((errand, ctx.now.monotonic));
+            let purpose = self.submit(ctx, CommandPurpose::KeepAlive(sessions), Access::Command(command.encode()));
+            self.beat = Some((purpose, ctx.now.monotonic));
         }
     }
 
     /// A server confirms which sessions are alive. Each lasts one lease from its renewal, which was
     /// after the client sent the KeepAlive.
-    fn on_alive(&mut self, ctx: Ctx, errand: Token, asked: &[u64], reply: Result<Reply, Completion>) {
-        let Some((_, since)) = self.beat.take_if(|(beat, _)| *beat == errand) else { return };
+    fn on_alive(&mut self, ctx: Ctx, purpose: Token, asked: &[u64], reply: Result<Reply, Completion>) {
+        let Some((_, since)) = self.beat.take_if(|(beat, _)| *beat == purpose) else { return };
         let Ok(Reply::Alive(alive, locks)) = reply else { return };
         for session in asked {
             let Some(name) = self.name_of(*session) else { continue };

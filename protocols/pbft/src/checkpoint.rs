@@ -68,7 +68,7 @@ impl<S: StateMachine> Replica<S> {
         self.own_states.insert(slot, state);
         let signature = self.sign(&signed_bytes::checkpoint(slot, &digest));
         let checkpoint = Checkpoint { slot, digest, node: self.me, signature };
-        self.tell(ctx, &Message::Checkpoint(checkpoint.clone()));
+        self.broadcast(ctx, &Message::Checkpoint(checkpoint.clone()));
         self.on_checkpoint(ctx, checkpoint);
     }
 

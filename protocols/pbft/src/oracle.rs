@@ -18,19 +18,19 @@ pub fn all<S: StateMachine + Sync>(nodes: usize) -> Vec<Box<dyn Oracle<Replica<S
 
 /// A place in the order is an instance.
 impl<S: 'static> ConsensusNode for Replica<S> {
-    fn proposed(&self, _cursor: u64, tell: &mut dyn FnMut(Instance, u64)) -> u64 {
+    fn proposed(&self, _cursor: u64, broadcast: &mut dyn FnMut(Instance, u64)) -> u64 {
         for event in self.events() {
             if let Event::Proposed(slot, digest) = event {
-                tell((*slot, 0), *digest);
+                broadcast((*slot, 0), *digest);
             }
         }
         0
     }
 
-    fn decided(&self, _cursor: u64, tell: &mut dyn FnMut(Instance, u64)) -> u64 {
+    fn decided(&self, _cursor: u64, broadcast: &mut dyn FnMut(Instance, u64)) -> u64 {
         for event in self.events() {
             if let Event::Executed(slot, digest) = event {
-                tell((*slot, 0), *digest);
+                broadcast((*slot, 0), *digest);
             }
         }
         0

@@ -24,7 +24,7 @@ impl<S: StateMachine> Replica<S> {
             kept.batches.insert(digest, batch.clone());
             kept.proposal = Some(proposal.clone());
             self.consider(ctx, slot);
-            self.tell(ctx, &Message::PrePrepare(proposal, batch));
+            self.broadcast(ctx, &Message::PrePrepare(proposal, batch));
         }
     }
 
@@ -90,7 +90,7 @@ impl<S: StateMachine> Replica<S> {
         if !self.is_primary() {
             let vote = self.vote(2, &proposal);
             self.slots.entry(slot).or_default().prepares.insert(self.me, vote.clone());
-            self.tell(ctx, &Message::Prepare(vote));
+            self.broadcast(ctx, &Message::Prepare(vote));
         }
         self.count(ctx, slot);
     }
@@ -179,7 +179,7 @@ impl<S: StateMachine> Replica<S> {
             known.prepared = Some(proof.clone());
             self.record_prepared(ctx, &proof);
             let vote = self.vote(3, &proof.proposal);
-            self.tell(ctx, &Message::Commit(vote.clone()));
+            self.broadcast(ctx, &Message::Commit(vote.clone()));
             self.own_commits.push_back((ctx.out.barrier(), vote));
             if self.settings.has(PlantedBug::VotesNotSaved) {
                 self.count_own(ctx, ctx.out.barrier());
@@ -208,7 +208,7 @@ impl<S: StateMachine> Replica<S> {
                 self.consider(ctx, slot);
             } else {
                 ctx.out.mark(Mark::BodyMissing);
-                self.tell(ctx, &Message::Missing { slot, digest });
+                self.broadcast(ctx, &Message::Missing { slot, digest });
             }
         }
     }

@@ -424,7 +424,7 @@ impl<S: StateMachine> Replica<S> {
     }
 
     /// Broadcasts a message once all writes so far are durable.
-    pub(crate) fn tell(&self, ctx: Ctx<'_, '_>, message: &Message) {
+    pub(crate) fn broadcast(&self, ctx: Ctx<'_, '_>, message: &Message) {
         for node in NodeId::all(self.settings.nodes).filter(|node| *node != self.me) {
             match self.settings.has(PlantedBug::VotesNotSaved) {
                 true => ctx.out.send_now(Address::Node(node), message.clone()),

@@ -18,7 +18,7 @@ impl<S: StateMachine> Replica<S> {
         let others = nodes.saturating_sub(1).max(1);
         let helper = NodeId(((u64::from(self.me.0) + 1 + turn % others) % nodes) as u16);
         let Replica { view, changing, executed, .. } = *self;
-        self.tell(ctx, &Message::Status(Status { view, changing, executed, helper }));
+        self.broadcast(ctx, &Message::Status(Status { view, changing, executed, helper }));
     }
 
     pub(crate) fn on_status(&mut self, ctx: Ctx<'_, '_>, from: NodeId, status: Status) {

@@ -27,7 +27,7 @@ impl<S: StateMachine> Replica<S> {
         let signature = self.sign(&signed_bytes::view_change(view, node, &stable, &prepared));
         let change = Arc::new(ViewChange { view, stable, prepared, node, signature });
         self.changes.entry(view).or_default().insert(node, Arc::clone(&change));
-        self.tell(ctx, &Message::ViewChange(change));
+        self.broadcast(ctx, &Message::ViewChange(change));
         self.begin_view(ctx);
     }
 
@@ -46,7 +46,7 @@ impl<S: StateMachine> Replica<S> {
     /// The wish may have been lost.
     pub(crate) fn resend_view_change(&mut self, ctx: Ctx<'_, '_>) {
         match self.changes.get(&self.view).and_then(|changes| changes.get(&self.me)).cloned() {
-            Some(change) => self.tell(ctx, &Message::ViewChange(change)),
+            Some(change) => self.broadcast(ctx, &Message::ViewChange(change)),
             // After a restart: what it knew is on disk, and says the same.
             None => {
                 self.attempts = self.attempts.saturating_sub(1);
@@ -155,7 +155,7 @@ impl<S: StateMachine> Replica<S> {
         let new = Arc::new(NewView { view, changes, proposals, signature });
         ctx.out.label(format!("begins view {view}"));
         self.enter(ctx, Arc::clone(&new));
-        self.tell(ctx, &Message::NewView(new));
+        self.broadcast(ctx, &Message::NewView(new));
     }
 
     /// What follows from what a quorum knows: up to where the order is settled, and what is

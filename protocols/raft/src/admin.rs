@@ -239,12 +239,12 @@ impl<S: StateMachine> Replica<S> {
 }
 
 /// Replies to pending admin operations when a leader is deposed, naming its successor if known.
-pub(crate) fn dismiss_operators(ctx: Ctx, leader: &LeaderState, heir: Option<NodeId>) {
+pub(crate) fn dismiss_operators(ctx: Ctx, leader: &LeaderState, successor: Option<NodeId>) {
     if let Some(MembershipChange { operator: AdminRequester { client, id }, .. }) = leader.change {
         answer(ctx, client, id, Answer::LeaderChanged);
     }
     if let Some(LeadershipTransfer { target, operator: Some(AdminRequester { client, id }), .. }) = leader.transfer {
-        let handed_over = heir == Some(target);
+        let handed_over = successor == Some(target);
         let told = if handed_over { Answer::Done(Default::default()) } else { Answer::LeaderChanged };
         answer(ctx, client, id, told);
     }

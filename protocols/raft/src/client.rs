@@ -220,7 +220,7 @@ impl<S: Service> Client<S> {
             Answer::Overloaded => self.complete(ctx, slot, Completion::fail(ErrorKind::Overloaded)),
             Answer::Unavailable => self.go_elsewhere(ctx, slot, ErrorKind::Unavailable),
             Answer::LeaderChanged => {
-                self.doubt(from);
+                self.distrust(from);
                 self.complete(ctx, slot, Completion::info(ErrorKind::LeaderChanged));
             }
         }
@@ -247,7 +247,7 @@ impl<S: Service> Client<S> {
     }
 
     fn on_lost(&mut self, ctx: &mut Context<'_, Message>, node: NodeId, unsent: bool) {
-        self.doubt(node);
+        self.distrust(node);
         for slot in 0..self.slots.len() {
             let Some(pending) = &self.slots[slot] else { continue };
             if pending.id == 0 || pending.node != node {
@@ -277,7 +277,7 @@ impl<S: Service> Client<S> {
         let is_it = |pending: &Option<PendingOperation>| pending.as_ref().is_some_and(|pending| pending.token == token);
         let Some(slot) = self.slots.iter().position(is_it) else { return };
         if let Some(pending) = self.release(ctx, slot) {
-            self.doubt(pending.node);
+            self.distrust(pending.node);
         }
     }
 
@@ -285,7 +285,7 @@ impl<S: Service> Client<S> {
     fn go_elsewhere(&mut self, ctx: &mut Context<'_, Message>, slot: usize, why: ErrorKind) {
         let Some(pending) = &self.slots[slot] else { return };
         let asked = pending.node;
-        self.doubt(asked);
+        self.distrust(asked);
         let node = if self.leader == asked { self.after(asked) } else { self.leader };
         self.pause(ctx, slot, node, why);
     }
@@ -356,7 +356,7 @@ impl<S: Service> Client<S> {
     }
 
     /// The presumed leader may not be one, so the next operation goes to the next node.
-    fn doubt(&mut self, node: NodeId) {
+    fn distrust(&mut self, node: NodeId) {
         if self.leader == node {
             self.leader = self.after(node);
         }

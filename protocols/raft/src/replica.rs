@@ -507,8 +507,8 @@ impl<S: StateMachine> Replica<S> {
         self.follow_after(ctx, term, None);
     }
 
-    /// The same, because `heir` has a later term.
-    fn follow_after(&mut self, ctx: Ctx, term: u64, heir: Option<NodeId>) {
+    /// The same, because `successor` has a later term.
+    fn follow_after(&mut self, ctx: Ctx, term: u64, successor: Option<NodeId>) {
         if term > self.term {
             self.term = term;
             self.vote = None;
@@ -523,7 +523,7 @@ impl<S: StateMachine> Replica<S> {
                 ctx.out.label(format!("stepped down at term {term}"));
                 ctx.out.cancel_timer(HEARTBEAT);
                 self.restart_election_timer(ctx);
-                dismiss_operators(ctx, &leader, heir);
+                dismiss_operators(ctx, &leader, successor);
                 dismiss(ctx, *leader);
             }
         }

@@ -569,7 +569,7 @@ fn a_client_that_finds_no_leader_says_that_nothing_happened() {
 }
 
 #[test]
-fn a_leader_that_lost_its_office_leaves_the_operation_open() {
+fn a_deposed_leader_leaves_the_operation_open() {
     let mut c1 = client();
     let id = invoke(&mut c1, 1, Request::write(1, 10), N1);
     c1.told.clear();

@@ -144,7 +144,7 @@ fn a_batch_larger_than_a_segment_gets_one_of_its_own() {
 }
 
 /// A log of one segment with some batches, as bytes, and the models after each batch.
-fn specimen(seed: u64) -> (Vec<u8>, Vec<Model>) {
+fn sample_log(seed: u64) -> (Vec<u8>, Vec<Model>) {
     let dir = scratch();
     let (mut log, _) = Log::open(dir.path(), SMALL).unwrap();
     let states = grow(&mut log, &mut Seed(seed).rng(), Model::default(), |log, n| n > 0 && log.offset > 1200);
@@ -169,7 +169,7 @@ fn place_of(states: &[Model], recovered: &RecoveredState) -> Option<usize> {
     states.iter().rposition(|model| model.recovered() == *recovered)
 }
 
-/// Where the batches end that [`specimen`] committed: offset after the checkpoint, and after each
+/// Where the batches end that [`sample_log`] committed: offset after the checkpoint, and after each
 /// batch.
 fn ends(bytes: &[u8]) -> Vec<usize> {
     let salt = SegmentHeader::decode(bytes).unwrap().salt;
@@ -184,7 +184,7 @@ fn ends(bytes: &[u8]) -> Vec<usize> {
 
 #[test]
 fn every_truncation_point_recovers_to_a_prefix() {
-    let (bytes, states) = specimen(1);
+    let (bytes, states) = sample_log(1);
     let ends = ends(&bytes);
     assert_eq!(ends.len(), states.len());
     for keep in 0..ends[ends.len() - 1] + 16 {
@@ -204,7 +204,7 @@ fn every_truncation_point_recovers_to_a_prefix() {
 
 #[test]
 fn a_flipped_byte_is_reported_and_in_the_last_batch_cut() {
-    let (bytes, states) = specimen(2);
+    let (bytes, states) = sample_log(2);
     let ends = ends(&bytes);
     let last = ends[ends.len() - 2];
     for at in 0..bytes.len() {
@@ -228,7 +228,7 @@ fn a_flipped_byte_is_reported_and_in_the_last_batch_cut() {
 
 #[test]
 fn sectors_of_the_last_batch_written_in_any_order_are_cut() {
-    let (bytes, states) = specimen(3);
+    let (bytes, states) = sample_log(3);
     let ends = ends(&bytes);
     let (start, end) = (ends[ends.len() - 2], ends[ends.len() - 1]);
     for hole in (start..end).step_by(8) {

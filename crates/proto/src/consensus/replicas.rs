@@ -254,7 +254,7 @@ mod tests {
     }
 
     /// What is said of these steps, and by which clause.
-    fn judged(steps: &[(NodeId, &ScriptedReplica)]) -> Vec<String> {
+    fn check_steps(steps: &[(NodeId, &ScriptedReplica)]) -> Vec<String> {
         let mut oracles = raft_oracles::<ScriptedReplica>(3);
         let mut said = Vec::new();
         for (node, server) in steps {
@@ -272,20 +272,20 @@ mod tests {
         let follower =
             ScriptedReplica { status: ReplicaStatus { term: 2, ..ReplicaStatus::default() }, ..first.clone() };
         let commits = with(&first, |status| status.commit = 2);
-        assert_eq!(judged(&[(N1, &first), (N2, &follower), (N1, &commits)]), [""; 0]);
+        assert_eq!(check_steps(&[(N1, &first), (N2, &follower), (N1, &commits)]), [""; 0]);
     }
 
     #[test]
     fn each_clause_is_told_by_its_name() {
         let first = leader(2, &[2]);
-        let said = judged(&[(N1, &first), (N2, &first)]);
+        let said = check_steps(&[(N1, &first), (N2, &first)]);
         assert_eq!(said, ["election-safety: n1 and n2 both lead in term 2"]);
 
         let commits = with(&first, |status| status.commit = 1);
-        let said = judged(&[(N1, &first), (N1, &commits)]);
+        let said = check_steps(&[(N1, &first), (N1, &commits)]);
         let quorum = "committed-on-quorum: n1 committed entry 1 of term 2, which only n1 would keep in a crash; the voters are n1 n2 n3";
         assert_eq!(said, [quorum]);
-        let said = judged(&[
+        let said = check_steps(&[
             (N1, &first),
             (N2, &ScriptedReplica { log: vec![2], ..ScriptedReplica::default() }),
             (N1, &commits),
@@ -298,13 +298,13 @@ mod tests {
 
         let older = leader(4, &[2, 4]);
         let follower = ScriptedReplica { log: vec![2], ..ScriptedReplica::default() };
-        let said = judged(&[(N2, &follower), (N1, &older), (N1, &with(&older, |status| status.commit = 1))]);
+        let said = check_steps(&[(N2, &follower), (N1, &older), (N1, &with(&older, |status| status.commit = 1))]);
         assert_eq!(said[1..], ["commits-own-term: n1 leads in term 4 and commits entry 1, which is of term 2"]);
 
-        let said = judged(&[(N1, &leader(3, &[3, 3]))]);
+        let said = check_steps(&[(N1, &leader(3, &[3, 3]))]);
         assert_eq!(said, ["one-change-at-a-time: n1 leads with 2 uncommitted changes of voters in its log"]);
 
-        let said = judged(&[
+        let said = check_steps(&[
             (N1, &ScriptedReplica { matched: 5, ..first.clone() }),
             (N1, &ScriptedReplica { matched: 4, ..first.clone() }),
         ]);

@@ -50,7 +50,7 @@ pub struct ClusterState {
 #[derive(Clone, Copy)]
 pub(super) struct LastStep {
     pub(super) who: u16,
-    pub(super) cue: ActorEvent,
+    pub(super) actor_event: ActorEvent,
     pub(super) local: u32,
     pub(super) memory: u32,
 }
@@ -73,7 +73,7 @@ pub enum ClusterStep {
 #[derive(Clone, Copy, Debug)]
 pub struct ParticipantEvent {
     pub(super) who: usize,
-    pub(super) cue: ActorEvent,
+    pub(super) actor_event: ActorEvent,
 }
 
 /// How many faults of each kind remain, as the bytes of one word.
@@ -108,15 +108,22 @@ const MAX_CACHED_TRANSITIONS: usize = 1 << 16;
 
 impl Scratch {
     /// The oracles' memory after something happened to a participant.
-    pub(super) fn remember(&mut self, cluster: &Cluster, memory: u32, who: usize, local: u32, cue: ActorEvent) -> u32 {
+    pub(super) fn remember(
+        &mut self,
+        cluster: &Cluster,
+        memory: u32,
+        who: usize,
+        local: u32,
+        actor_event: ActorEvent,
+    ) -> u32 {
         if who >= cluster.scope.servers {
             return memory;
         }
         if self.memories.len() >= MAX_CACHED_TRANSITIONS {
             self.memories.clear();
         }
-        let key = mix(cue.word(), u64::from(memory) << 32 | u64::from(local));
-        *self.memories.entry(key).or_insert_with(|| cluster.players.remember(memory, who, local, cue))
+        let key = mix(actor_event.word(), u64::from(memory) << 32 | u64::from(local));
+        *self.memories.entry(key).or_insert_with(|| cluster.players.remember(memory, who, local, actor_event))
     }
 }
 
@@ -136,16 +143,16 @@ impl Cluster {
         if scope.servers + scope.clients.len() > 64 || scope.clients.iter().map(Vec::len).sum::<usize>() > 64 {
             return Err("a scope of more than 64 participants or operations".into());
         }
-        let (troupe, unchecked) = Participants::new(protocol, scope.clone());
+        let (typed_actors, unchecked) = Participants::new(protocol, scope.clone());
         for who in 0..scope.servers + scope.clients.len() {
-            let up = troupe.step(who, troupe.unborn(who), ActorEvent::Restart).next;
-            let facts = troupe.facts(up);
-            if !facts.halted && (!facts.up || !troupe.suits(up)) {
+            let up = typed_actors.step(who, typed_actors.unborn(who), ActorEvent::Restart).next;
+            let facts = typed_actors.facts(up);
+            if !facts.halted && (!facts.up || !typed_actors.suits(up)) {
                 let who = ParticipantId(who as u16).address(scope.servers);
                 return Err(format!("{who} does not expose its state: its actor lacks `fork` or `fingerprint`"));
             }
         }
-        Ok(Cluster { players: Box::new(troupe), scope, histories: Interner::new(), unchecked })
+        Ok(Cluster { players: Box::new(typed_actors), scope, histories: Interner::new(), unchecked })
     }
 
     /// The oracles that are skipped because they cannot be copied.
@@ -210,7 +217,7 @@ impl Cluster {
                 found(ClusterStep::Lose(place as u32));
             }
             if self.facts(state, to).up {
-                found(ClusterStep::Cue(ParticipantEvent { who: to, cue: ActorEvent::Deliver(number) }));
+                found(ClusterStep::Cue(ParticipantEvent { who: to, actor_event: ActorEvent::Deliver(number) }));
             }
         }
     }
@@ -223,7 +230,7 @@ impl Cluster {
         for who in 0..self.people() {
             let timers = self.facts(state, who).timers.iter();
             timers.for_each(|timer: &TimerId| {
-                found(ClusterStep::Cue(ParticipantEvent { who, cue: ActorEvent::Timer(*timer) }))
+                found(ClusterStep::Cue(ParticipantEvent { who, actor_event: ActorEvent::Timer(*timer) }))
             });
         }
     }
@@ -233,12 +240,12 @@ impl Cluster {
         for (client, asks) in self.scope.clients.iter().enumerate() {
             let who = self.scope.servers + client;
             if let Some(operation) = history.next(client, asks) {
-                found(ClusterStep::Cue(ParticipantEvent { who, cue: ActorEvent::Invoke(operation) }));
+                found(ClusterStep::Cue(ParticipantEvent { who, actor_event: ActorEvent::Invoke(operation) }));
             }
             let open = history.clients[client].last().is_some_and(|entry| entry.end == OperationStatus::Open);
             if left.abandons > 0 && open {
                 let operation = history.clients[client].len() as u32 - 1;
-                found(ClusterStep::Cue(ParticipantEvent { who, cue: ActorEvent::Abandon(operation) }));
+                found(ClusterStep::Cue(ParticipantEvent { who, actor_event: ActorEvent::Abandon(operation) }));
             }
         }
     }
@@ -247,7 +254,7 @@ impl Cluster {
         let left = FaultBudget::of(state.words[LEFT]);
         for who in 0..self.scope.servers {
             let facts = self.facts(state, who);
-            let mut happens = |cue| found(ClusterStep::Cue(ParticipantEvent { who, cue }));
+            let mut happens = |actor_event| found(ClusterStep::Cue(ParticipantEvent { who, actor_event }));
             if !facts.up && !facts.halted {
                 happens(ActorEvent::Restart);
             }
@@ -274,16 +281,16 @@ impl Cluster {
         let mut next = StateBuilder { cluster: self, scratch, sum: state.sum, words: state.words.to_vec() };
         match step {
             ClusterStep::Lose(place) => _ = next.take_mail(place as usize),
-            ClusterStep::Cue(ParticipantEvent { who, cue }) => {
-                if !next.happens(who, cue)? {
+            ClusterStep::Cue(ParticipantEvent { who, actor_event }) => {
+                if !next.happens(who, actor_event)? {
                     return None;
                 }
             }
         }
         let mut after = next.finish();
-        if let ClusterStep::Cue(ParticipantEvent { who, cue }) = step {
+        if let ClusterStep::Cue(ParticipantEvent { who, actor_event }) = step {
             let (local, memory) = (self.local(state, who), state.words[MEMORY]);
-            after.arrival = Some(LastStep { who: who as u16, cue, local, memory });
+            after.arrival = Some(LastStep { who: who as u16, actor_event, local, memory });
         }
         Some(after)
     }
@@ -390,21 +397,21 @@ struct StateBuilder<'a> {
 impl StateBuilder<'_> {
     /// Applies an event to a participant. `Some(false)` means that it had no effect, and `None`
     /// that it leaves the scope.
-    fn happens(&mut self, who: usize, cue: ActorEvent) -> Option<bool> {
+    fn happens(&mut self, who: usize, actor_event: ActorEvent) -> Option<bool> {
         let cluster = self.cluster;
         let local = self.words[LOCALS + who];
-        let change = self.change(who, local, cue);
+        let change = self.change(who, local, actor_event);
         let ordered = cluster.scope.network.is_ordered();
-        let counts = matches!(cue, ActorEvent::Invoke(_) | ActorEvent::Abandon(_) | ActorEvent::Crash(_));
-        let consumes = ordered && matches!(cue, ActorEvent::Deliver(_));
+        let counts = matches!(actor_event, ActorEvent::Invoke(_) | ActorEvent::Abandon(_) | ActorEvent::Crash(_));
+        let consumes = ordered && matches!(actor_event, ActorEvent::Deliver(_));
         if !(change.is_something || counts || consumes) {
             return Some(false); // a message that is ignored might as well arrive later
         }
         if cluster.scope.epoch.is_some_and(|most| cluster.players.facts(change.next).epoch > most) {
             return None;
         }
-        self.pay(who, cue);
-        let memory = self.scratch.remember(cluster, self.words[MEMORY], who, local, cue);
+        self.pay(who, actor_event);
+        let memory = self.scratch.remember(cluster, self.words[MEMORY], who, local, actor_event);
         self.put(MEMORY, memory);
         self.put(LOCALS + who, change.next);
         change.sent.iter().for_each(|mail| self.send(*mail));
@@ -415,10 +422,10 @@ impl StateBuilder<'_> {
     }
 
     /// Charges an event to the fault budget.
-    fn pay(&mut self, who: usize, cue: ActorEvent) {
+    fn pay(&mut self, who: usize, actor_event: ActorEvent) {
         let cluster = self.cluster;
         let mut left = FaultBudget::of(self.words[LEFT]);
-        match cue {
+        match actor_event {
             ActorEvent::Deliver(mail) if cluster.scope.network != Network::Repeating => {
                 let place = self.mail().iter().position(|other| *other == mail);
                 place.into_iter().for_each(|place| _ = self.take_mail(place));
@@ -466,13 +473,13 @@ impl StateBuilder<'_> {
         self.put(HISTORY, after);
     }
 
-    fn change(&mut self, who: usize, local: u32, cue: ActorEvent) -> Arc<Transition> {
+    fn change(&mut self, who: usize, local: u32, actor_event: ActorEvent) -> Arc<Transition> {
         let changes = &mut self.scratch.changes;
         if changes.len() >= MAX_CACHED_TRANSITIONS {
             changes.clear();
         }
-        let key = mix(cue.word(), u64::from(local));
-        changes.entry(key).or_insert_with(|| Arc::new(self.cluster.players.step(who, local, cue))).clone()
+        let key = mix(actor_event.word(), u64::from(local));
+        changes.entry(key).or_insert_with(|| Arc::new(self.cluster.players.step(who, local, actor_event))).clone()
     }
 
     // The words and their sum.

@@ -88,17 +88,17 @@ pub(super) struct MessageInfo {
 pub(super) trait DynParticipants: Send + Sync {
     /// The participant `who` before it first came up.
     fn unborn(&self, who: usize) -> u32;
-    fn step(&self, who: usize, local: u32, cue: ActorEvent) -> Transition;
+    fn step(&self, who: usize, local: u32, actor_event: ActorEvent) -> Transition;
     fn facts(&self, local: u32) -> &ParticipantInfo;
     fn header(&self, mail: u32) -> MessageInfo;
     /// The oracles before anything happened.
     fn innocence(&self) -> u32;
     /// What the oracles remember after this step of a server, if they remembered `memory` before.
-    fn remember(&self, memory: u32, who: usize, local: u32, cue: ActorEvent) -> u32;
+    fn remember(&self, memory: u32, who: usize, local: u32, actor_event: ActorEvent) -> u32;
     /// The hash of a memory, and what broke on the way.
     fn memory(&self, memory: u32) -> (u64, Option<&PropertyViolation>);
     /// A step in words.
-    fn tell(&self, who: usize, local: u32, cue: ActorEvent) -> Vec<String>;
+    fn tell(&self, who: usize, local: u32, actor_event: ActorEvent) -> Vec<String>;
     /// A message in words.
     fn describe(&self, mail: u32) -> String;
     /// How many participants, messages and memories are kept.
@@ -174,12 +174,12 @@ where
         &self,
         who: usize,
         local: u32,
-        cue: ActorEvent,
+        actor_event: ActorEvent,
         watch: Watch<'_, P::Server>,
     ) -> (LocalState<P>, StepEffects<P::Message>) {
         let mut local = self.locals.get(local).0.copy();
         let mut effects = StepEffects::default();
-        match cue {
+        match actor_event {
             ActorEvent::Restart => self.boot(who, &mut local, &mut effects, watch),
             ActorEvent::Crash(kept) => {
                 local.body.crash(usize::from(kept));
@@ -191,7 +191,7 @@ where
                 input.into_iter().for_each(|input| local.step(input, &mut effects, watch));
             }
             _ => {
-                let input = self.input(who, &mut local.body, cue);
+                let input = self.input(who, &mut local.body, actor_event);
                 input.into_iter().for_each(|input| local.step(input, &mut effects, watch));
             }
         }
@@ -237,8 +237,13 @@ where
         }
     }
 
-    fn input(&self, who: usize, body: &mut Environment<P::Message>, cue: ActorEvent) -> Option<Input<P::Message>> {
-        Some(match cue {
+    fn input(
+        &self,
+        who: usize,
+        body: &mut Environment<P::Message>,
+        actor_event: ActorEvent,
+    ) -> Option<Input<P::Message>> {
+        Some(match actor_event {
             ActorEvent::Deliver(mail) => {
                 let (header, message) = self.mail.get(mail);
                 Input::Message { from: self.address(usize::from(header.from)), message: message.clone() }
@@ -278,8 +283,8 @@ where
         self.keep(LocalState { role: None, body: Environment::new(who as u8) })
     }
 
-    fn step(&self, who: usize, local: u32, cue: ActorEvent) -> Transition {
-        let (after, effects) = self.perform(who, local, cue, &mut |_| {});
+    fn step(&self, who: usize, local: u32, actor_event: ActorEvent) -> Transition {
+        let (after, effects) = self.perform(who, local, actor_event, &mut |_| {});
         let next = self.keep(after);
         let sent: Box<[u32]> =
             effects.sent.into_iter().filter_map(|(to, message)| self.post(who, to, message)).collect();
@@ -300,14 +305,14 @@ where
         self.innocence
     }
 
-    fn remember(&self, memory: u32, who: usize, local: u32, cue: ActorEvent) -> u32 {
+    fn remember(&self, memory: u32, who: usize, local: u32, actor_event: ActorEvent) -> u32 {
         let before = self.memories.get(memory);
         if who >= self.scope.servers || before.oracles.is_empty() {
             return memory;
         }
         let mut oracles: Vec<_> = before.oracles.iter().filter_map(|oracle| oracle.fork()).collect();
         let (node, mut broken) = (NodeId(who as u16), before.broken.clone());
-        self.perform(who, local, cue, &mut |server| match server {
+        self.perform(who, local, actor_event, &mut |server| match server {
             None => oracles.iter_mut().for_each(|oracle| oracle.after_crash(Time::ZERO, node)),
             Some(server) => {
                 for oracle in &mut oracles {
@@ -329,9 +334,9 @@ where
         (*hash, broken.as_ref())
     }
 
-    fn tell(&self, who: usize, local: u32, cue: ActorEvent) -> Vec<String> {
+    fn tell(&self, who: usize, local: u32, actor_event: ActorEvent) -> Vec<String> {
         let before = self.locals.get(local).0.role_name();
-        let (after, effects) = self.perform(who, local, cue, &mut |_| {});
+        let (after, effects) = self.perform(who, local, actor_event, &mut |_| {});
         let address = self.address(who);
         let mut lines: Vec<String> = effects.labels.iter().map(|label| format!("{address}: {label}")).collect();
         match (before, after.role_name()) {

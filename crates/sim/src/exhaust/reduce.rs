@@ -26,14 +26,14 @@ impl Cluster {
 
     /// Whether the two events are independent. Clients are not independent of each other, because
     /// they share the history.
-    fn is_apart(&self, ParticipantEvent { who, cue }: ParticipantEvent, arrival: LastStep) -> bool {
-        let from = |cue| match cue {
+    fn is_apart(&self, ParticipantEvent { who, actor_event }: ParticipantEvent, arrival: LastStep) -> bool {
+        let from = |actor_event| match actor_event {
             ActorEvent::Deliver(mail) => Some(self.players.header(mail).from),
             _ => None,
         };
-        let sent_by_the_other = from(cue) == Some(arrival.who as u8);
+        let sent_by_the_other = from(actor_event) == Some(arrival.who as u8);
         // With a limit on messages in flight, one delivery enables the next send.
-        let makes_room = self.scope.in_flight.is_some() && from(arrival.cue) == Some(who as u8);
+        let makes_room = self.scope.in_flight.is_some() && from(arrival.actor_event) == Some(who as u8);
         who < self.scope.servers && !sent_by_the_other && !makes_room
     }
 
@@ -45,10 +45,10 @@ impl Cluster {
         step: ParticipantEvent,
         arrival: LastStep,
     ) -> bool {
-        let LastStep { who, cue, local, memory } = arrival;
+        let LastStep { who, actor_event, local, memory } = arrival;
         let mine = self.local(state, step.who);
-        let first = scratch.remember(self, memory, step.who, mine, step.cue);
-        let swapped = scratch.remember(self, first, usize::from(who), local, cue);
-        swapped == scratch.remember(self, state.words[MEMORY], step.who, mine, step.cue)
+        let first = scratch.remember(self, memory, step.who, mine, step.actor_event);
+        let swapped = scratch.remember(self, first, usize::from(who), local, actor_event);
+        swapped == scratch.remember(self, state.words[MEMORY], step.who, mine, step.actor_event)
     }
 }

@@ -9,12 +9,12 @@ use super::participants::ActorEvent;
 
 /// Renders a step and its effects.
 pub(super) fn step(cluster: &Cluster, before: &ClusterState, step: ClusterStep, after: &ClusterState) -> Vec<String> {
-    let ClusterStep::Cue(ParticipantEvent { who, cue }) = step else {
+    let ClusterStep::Cue(ParticipantEvent { who, actor_event }) = step else {
         let ClusterStep::Lose(place) = step else { return Vec::new() };
         return vec![format!("{}  (lost)", cluster.players.describe(cluster.mail_at(before, place)))];
     };
     let address = cluster.address(who);
-    let first = match cue {
+    let first = match actor_event {
         ActorEvent::Deliver(mail) => cluster.players.describe(mail),
         ActorEvent::Timer(timer) => format!("{address}: timer {} fires", timer.0),
         ActorEvent::Invoke(operation) => format!("{address} asks {}", request(cluster, who, operation)),
@@ -24,7 +24,7 @@ pub(super) fn step(cluster: &Cluster, before: &ClusterState, step: ClusterStep, 
         ActorEvent::Restart => format!("{address} restarts"),
     };
     let mut lines = vec![first];
-    lines.extend(cluster.players.tell(who, cluster.local(before, who), cue));
+    lines.extend(cluster.players.tell(who, cluster.local(before, who), actor_event));
     if let Some(client) = who.checked_sub(cluster.scope.servers) {
         lines.extend(ends(cluster, client, cluster.history(before), cluster.history(after)));
     }

@@ -128,11 +128,11 @@ fn ms(millis: u64) -> Duration {
 impl Case {
     /// The case of a seed. Kinds of fault are left out by the toss of a coin each; how rough the
     /// rest is varies over more than an order of magnitude.
-    pub fn draw(seed: u64, scope: &Scope, specimen: &dyn SearchSubject) -> Case {
+    pub fn draw(seed: u64, scope: &Scope, subject: &dyn SearchSubject) -> Case {
         let mut rng = Seed(seed).nth(0xca5e).rng();
         let rng = &mut rng;
         let nodes = pick(rng, &scope.nodes);
-        let mut parameters = specimen.knobs(rng, nodes);
+        let mut parameters = subject.knobs(rng, nodes);
         parameters.extend(scope.parameters.clone());
         let Network { latency, tail, loss, duplicate, late, .. } = draw_network(rng);
         let case = Case {
@@ -156,7 +156,7 @@ impl Case {
             operator: Duration::ZERO,
         };
         let case = if scope.level >= Level::Triggers { case.staged(rng, scope) } else { case };
-        scope.level.limit(case.with_operator(rng, specimen))
+        scope.level.limit(case.with_operator(rng, subject))
     }
 
     /// Sometimes adds a trigger combination. Some of these cases have little load, so that one
@@ -186,9 +186,9 @@ impl Case {
 
     /// Sometimes adds admin operations, if the protocol has them. Servers are then never lost
     /// permanently, because a small configuration may need each one.
-    fn with_operator(mut self, rng: &mut Rng, specimen: &dyn SearchSubject) -> Case {
+    fn with_operator(mut self, rng: &mut Rng, subject: &dyn SearchSubject) -> Case {
         let wanted = matches!(&self.faults, Faults::Drawn(mix) if mix.triggers.iter().any(|t| t.what == TriggerEffect::Administer));
-        if (rng.chance(0.5) || wanted) && !specimen.actions(rng, self.nodes, 1).is_empty() {
+        if (rng.chance(0.5) || wanted) && !subject.actions(rng, self.nodes, 1).is_empty() {
             // A triggered operation needs an idle client.
             self.operator = if wanted {
                 pick(rng, &[ms(50), ms(800), ms(5_000), ms(5_000)])
@@ -203,9 +203,9 @@ impl Case {
     }
 
     /// The operations of each admin client during the fault phase. All draw from the same kinds.
-    pub(super) fn actions(&self, specimen: &dyn SearchSubject, operators: usize) -> Vec<Vec<(AdminAction, Target)>> {
+    pub(super) fn actions(&self, subject: &dyn SearchSubject, operators: usize) -> Vec<Vec<(AdminAction, Target)>> {
         let mut rng = Seed(self.seed).derive("operator").rng();
-        let actions = specimen.actions(&mut rng, self.nodes, operators * MAX_ADMIN_ACTIONS);
+        let actions = subject.actions(&mut rng, self.nodes, operators * MAX_ADMIN_ACTIONS);
         actions.chunks(MAX_ADMIN_ACTIONS).map(<[_]>::to_vec).collect()
     }
 

@@ -63,12 +63,12 @@ impl Job {
     ///
     /// # Errors
     /// What is wrong with the case's parameters.
-    pub fn run(&self, specimen: &dyn SearchSubject) -> Result<Vec<JobResult>, String> {
+    pub fn run(&self, subject: &dyn SearchSubject) -> Result<Vec<JobResult>, String> {
         if self.futures.is_empty() {
-            let run = self.case.run(specimen, Transcript::Off)?;
+            let run = self.case.run(subject, Transcript::Off)?;
             return Ok(vec![JobResult { case: self.case.clone(), figures: run.figures(), run, whole: true }]);
         }
-        let runs = self.case.run_futures(&self.futures, specimen)?;
+        let runs = self.case.run_futures(&self.futures, subject)?;
         let done = |(case, (run, figures)): (&Case, (Run, RunStats))| JobResult {
             case: case.clone(),
             run,
@@ -96,14 +96,14 @@ impl EdgeStats {
 
 impl Guide {
     /// What to run for a seed: a case that is drawn, or futures of a rare state.
-    pub fn job(&mut self, seed: u64, scope: &Scope, specimen: &dyn SearchSubject) -> Job {
+    pub fn job(&mut self, seed: u64, scope: &Scope, subject: &dyn SearchSubject) -> Job {
         let rng = &mut Seed(seed).nth(0xf0_4c).rng();
         let turn = scope.level == Level::Guided && self.spent.1 < self.spent.0;
         // Now and then a new run all the same: what comes in one round must not be all of one kind.
         let rare = if turn && rng.chance(0.8) { self.choose(rng) } else { None };
         match rare {
             Some((case, at)) => Job { futures: futures(&case, at, scope, rng), case },
-            None => Job { case: Case::draw(seed, scope, specimen), futures: Vec::new() },
+            None => Job { case: Case::draw(seed, scope, subject), futures: Vec::new() },
         }
     }
 

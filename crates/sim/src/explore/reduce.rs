@@ -35,7 +35,7 @@ impl Shrinker<'_> {
         // Steps can express only register operations. Other clients are dropped if the run still
         // fails.
         let alone;
-        let case = match self.specimen.dialogue(case) {
+        let case = match self.subject.dialogue(case) {
             None => case,
             Some(_) => {
                 let Some(found) = self.without_clients(case)? else { return Ok(None) };
@@ -82,7 +82,7 @@ impl Shrinker<'_> {
 
     /// Turns the case into the steps that matter.
     fn reduce_to_steps(&mut self, case: &Case) -> Result<Option<Case>, String> {
-        let mut steps = case.in_steps(self.specimen)?;
+        let mut steps = case.in_steps(self.subject)?;
         if self.by == PROGRESS {
             // Whatever the steps have led to, nothing comes of it in another calm.
             steps.calm = case.calm;

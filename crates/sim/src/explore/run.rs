@@ -166,14 +166,14 @@ impl Case {
     ///
     /// # Errors
     /// What is wrong with its parameters.
-    pub fn run(&self, specimen: &dyn SearchSubject, transcript: Transcript) -> Result<Run, String> {
+    pub fn run(&self, subject: &dyn SearchSubject, transcript: Transcript) -> Result<Run, String> {
         if let Faults::Steps(steps) = &self.faults {
-            return self.run_steps(steps, specimen, transcript);
+            return self.run_steps(steps, subject, transcript);
         }
-        let mut world = specimen.world(self, Options { transcript, ..self.options() })?;
+        let mut world = subject.world(self, Options { transcript, ..self.options() })?;
         world.name_processes();
-        let finding = self.go(&mut world, specimen);
-        Ok(checked(world, finding, specimen))
+        let finding = self.go(&mut world, subject);
+        Ok(checked(world, finding, subject))
     }
 
     /// Runs cases that have this case's past, and each its own last fork at the same instant: the
@@ -182,12 +182,12 @@ impl Case {
     ///
     /// # Errors
     /// What is wrong with its parameters.
-    pub fn run_futures(&self, futures: &[Case], specimen: &dyn SearchSubject) -> Result<Vec<(Run, RunStats)>, String> {
+    pub fn run_futures(&self, futures: &[Case], subject: &dyn SearchSubject) -> Result<Vec<(Run, RunStats)>, String> {
         let Some(at) = futures.first().and_then(|future| future.forks.last()).map(|fork| fork.at) else {
             return Ok(Vec::new());
         };
-        let mut world = specimen.world(self, self.options())?;
-        self.begin(&mut world, specimen);
+        let mut world = subject.world(self, self.options())?;
+        self.begin(&mut world, subject);
         let past = self.branch(&mut world, &self.forks).and_then(|()| reach(&mut world, at));
         let shared = Run::of(&world).figures();
         let mut runs = Vec::with_capacity(futures.len());
@@ -195,10 +195,10 @@ impl Case {
             let (run, shared) = match world.copy().filter(|_| past.is_ok()) {
                 Some(mut world) => {
                     let fork = future.forks.len() - 1;
-                    let finding = future.endure(&mut world, &future.forks[fork..], specimen);
-                    (checked(world, finding, specimen), if runs.is_empty() { RunStats::default() } else { shared })
+                    let finding = future.endure(&mut world, &future.forks[fork..], subject);
+                    (checked(world, finding, subject), if runs.is_empty() { RunStats::default() } else { shared })
                 }
-                None => (future.run(specimen, Transcript::Off)?, RunStats::default()),
+                None => (future.run(subject, Transcript::Off)?, RunStats::default()),
             };
             let figures = run.figures().minus(shared);
             runs.push((run, figures));
@@ -207,23 +207,23 @@ impl Case {
     }
 
     /// Load and both phases, without judgement on what clients saw.
-    pub(super) fn go(&self, world: &mut World, specimen: &dyn SearchSubject) -> Option<Finding> {
-        self.begin(world, specimen);
-        self.endure(world, &self.forks, specimen)
+    pub(super) fn go(&self, world: &mut World, subject: &dyn SearchSubject) -> Option<Finding> {
+        self.begin(world, subject);
+        self.endure(world, &self.forks, subject)
     }
 
     /// Starts the clients and the faults.
-    fn begin(&self, world: &mut World, specimen: &dyn SearchSubject) {
+    fn begin(&self, world: &mut World, subject: &dyn SearchSubject) {
         let (seed, nodes, keys) = (self.seed, self.nodes, self.keys);
         let operation = move |index| Case::operation(seed, nodes, keys, index);
         let think = (Duration::ZERO, self.think);
-        match specimen.dialogue(self) {
+        match subject.dialogue(self) {
             Some(dialogue) => world.converse(self.clients, think, dialogue, move |index| operation(index).1),
             None => world.drive(self.clients, think, move |index| Some(operation(index))),
         }
         if !self.operator.is_zero() {
             // Two of them, who know nothing of each other.
-            for actions in self.actions(specimen, 2) {
+            for actions in self.actions(subject, 2) {
                 world.operate((self.operator, self.operator * 3), actions);
             }
         }
@@ -236,13 +236,13 @@ impl Case {
 
     /// Both phases, from before these forks on. What they break is found by oracles, or by an
     /// operation that waits in vain.
-    fn endure(&self, world: &mut World, forks: &[Fork], specimen: &dyn SearchSubject) -> Option<Finding> {
+    fn endure(&self, world: &mut World, forks: &[Fork], subject: &dyn SearchSubject) -> Option<Finding> {
         let storm = self.branch(world, forks).and_then(|()| reach(world, self.storm.as_nanos() as u64));
         let outcome = storm.map_err(Failure::from).and_then(|()| match self.calm.is_zero() {
             true => Ok(()),
             false => self.probe_every_server(world),
         });
-        broken_by(outcome.and_then(|()| Ok(self.ask_last(world, specimen.lags())?)))
+        broken_by(outcome.and_then(|()| Ok(self.ask_last(world, subject.lags())?)))
     }
 
     /// Takes another future from each fork on.
@@ -252,7 +252,7 @@ impl Case {
             world.fork(fork.salt);
             if fork.anew && matches!(self.faults, Faults::Drawn(_)) {
                 let (mix, network) = self.anew(fork.salt);
-                world.change_storm(mix);
+                world.change_fault_mix(mix);
                 *world.network_mut() = network;
             }
         }
@@ -364,8 +364,8 @@ fn reach(world: &mut World, at: u64) -> Result<(), Violation> {
 }
 
 /// A run that is over, with judgement on what clients saw.
-pub(super) fn checked(mut world: World, finding: Option<Finding>, specimen: &dyn SearchSubject) -> Run {
-    let (finding, undecided) = check_history(&world, finding, specimen);
+pub(super) fn checked(mut world: World, finding: Option<Finding>, subject: &dyn SearchSubject) -> Run {
+    let (finding, undecided) = check_history(&world, finding, subject);
     let lines = world.take_transcript();
     let story = if world.core.trace.tells(Transcript::Full) { lines } else { condense(lines) };
     Run { finding, undecided, story, ..Run::of(&world) }
@@ -376,13 +376,13 @@ pub(super) fn checked(mut world: World, finding: Option<Finding>, specimen: &dyn
 fn check_history(
     world: &World,
     finding: Option<Finding>,
-    specimen: &dyn SearchSubject,
+    subject: &dyn SearchSubject,
 ) -> (Option<Finding>, Option<Vec<Operation>>) {
     if finding.is_some() {
         return (finding, None);
     }
     let (history, exchanges) = (world.history(), world.exchanges());
-    let judgement = if exchanges.is_empty() { specimen.judge(&history) } else { specimen.judge_exchanges(&exchanges) };
+    let judgement = if exchanges.is_empty() { subject.judge(&history) } else { subject.judge_exchanges(&exchanges) };
     match judgement {
         HistoryVerdict::Holds => (None, None),
         HistoryVerdict::Broken(finding) => (Some(finding), None),

@@ -34,21 +34,21 @@ pub struct SearchResult {
 /// # Errors
 /// What is wrong with the settings of the protocol.
 pub fn search_seeds(
-    specimen: &dyn SearchSubject,
+    subject: &dyn SearchSubject,
     scope: &Scope,
     first_seed: u64,
     goes_on: &mut dyn FnMut(&SearchResult) -> bool,
 ) -> Result<SearchResult, String> {
-    let (mut hunted, mut guide, mut seed) = (SearchResult::default(), Guide::default(), first_seed);
-    while hunted.found.is_none() && goes_on(&hunted) {
-        for done in guide.job(seed, scope, specimen).run(specimen)? {
+    let (mut search_result, mut guide, mut seed) = (SearchResult::default(), Guide::default(), first_seed);
+    while search_result.found.is_none() && goes_on(&search_result) {
+        for done in guide.job(seed, scope, subject).run(subject)? {
             guide.learn(&done);
-            hunted.add(done);
+            search_result.add(done);
         }
-        hunted.edges = guide.edges();
+        search_result.edges = guide.edges();
         seed = seed.wrapping_add(1);
     }
-    Ok(hunted)
+    Ok(search_result)
 }
 
 impl SearchResult {

@@ -44,14 +44,14 @@ const SEEDS: u64 = 4;
 pub fn shrink(
     case: &Case,
     finding: &Finding,
-    specimen: &dyn SearchSubject,
+    subject: &dyn SearchSubject,
     events: u64,
     stop: &dyn Fn() -> bool,
 ) -> Result<ShrinkResult, String> {
     // Conditions are only the way to fewer steps: most of the time is for these.
-    let mut shrinker = Shrinker { by: &finding.by, specimen, stop, left: events / 2, longest: u64::MAX, tries: 0 };
+    let mut shrinker = Shrinker { by: &finding.by, subject, stop, left: events / 2, longest: u64::MAX, tries: 0 };
     let mut best = case.clone();
-    shrinker.longest = case.run(specimen, Transcript::Off)?.events;
+    shrinker.longest = case.run(subject, Transcript::Off)?.events;
     shrinker.sooner(&mut best)?;
     shrinker.simplify(&mut best)?;
     shrinker.left += if stop() { 0 } else { events / 2 };
@@ -62,13 +62,13 @@ pub fn shrink(
             shrinker.delete_faults(&mut best)?;
         }
     }
-    let run = best.run(specimen, Transcript::Kinds)?;
+    let run = best.run(subject, Transcript::Kinds)?;
     Ok(ShrinkResult { case: best, run, tries: shrinker.tries })
 }
 
 pub(super) struct Shrinker<'a> {
     pub(super) by: &'a str,
-    pub(super) specimen: &'a dyn SearchSubject,
+    pub(super) subject: &'a dyn SearchSubject,
     /// Returns true when shrinking should stop.
     stop: &'a dyn Fn() -> bool,
     /// Events that may still be spent.
@@ -87,7 +87,7 @@ impl Shrinker<'_> {
             self.left = 0;
             return Ok(None);
         }
-        let Ok(run) = case.run(self.specimen, Transcript::Off) else { return Ok(None) };
+        let Ok(run) = case.run(self.subject, Transcript::Off) else { return Ok(None) };
         self.left = self.left.saturating_sub(cost(case, &run));
         self.tries += 1;
         let same = run.finding.as_ref().is_some_and(|finding| finding.by == self.by);
@@ -103,7 +103,7 @@ impl Shrinker<'_> {
         }
         let enough = self.left / 2;
         self.cut_short(best)?;
-        let mut fails_at = best.run(self.specimen, Transcript::Off)?.simulated.min(best.storm);
+        let mut fails_at = best.run(self.subject, Transcript::Off)?.simulated.min(best.storm);
         while fails_at > SHORT_ENOUGH {
             // What struck when it failed may be what a fork brought.
             let conditions =

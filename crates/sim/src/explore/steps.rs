@@ -50,10 +50,10 @@ impl Case {
     ///
     /// # Errors
     /// What is wrong with its parameters.
-    pub(crate) fn in_steps(&self, specimen: &dyn SearchSubject) -> Result<Case, String> {
-        let mut world = specimen.world(self, Options { record: true, ..self.options() })?;
+    pub(crate) fn in_steps(&self, subject: &dyn SearchSubject) -> Result<Case, String> {
+        let mut world = subject.world(self, Options { record: true, ..self.options() })?;
         world.log_steps();
-        self.go(&mut world, specimen);
+        self.go(&mut world, subject);
         let stages = world.take_steps();
         let slow = (0..self.nodes as u16).collect();
         Ok(Case {
@@ -68,29 +68,29 @@ impl Case {
     pub(super) fn run_steps(
         &self,
         steps: &Steps,
-        specimen: &dyn SearchSubject,
+        subject: &dyn SearchSubject,
         transcript: Transcript,
     ) -> Result<Run, String> {
-        let mut world = specimen.world(self, self.still(transcript))?;
+        let mut world = subject.world(self, self.still(transcript))?;
         world.name_processes();
-        let mut puppet = StepReplay::new(world, steps.clients(), &steps.slow, steps.loose, steps.tick);
+        let mut replayer = StepReplay::new(world, steps.clients(), &steps.slow, steps.loose, steps.tick);
         let mut taken = Vec::new();
         for stage in &steps.stages {
-            let message = puppet.message(&stage.step);
-            let waiting = if transcript == Transcript::Off { Vec::new() } else { puppet.waiting() };
-            if puppet.take(stage) {
-                let completed = waiting.into_iter().filter(|client| !puppet.world.is_waiting(*client)).collect();
-                let (at, lines) = (puppet.world.now().0, puppet.world.take_transcript());
+            let message = replayer.message(&stage.step);
+            let waiting = if transcript == Transcript::Off { Vec::new() } else { replayer.waiting() };
+            if replayer.take(stage) {
+                let completed = waiting.into_iter().filter(|client| !replayer.world.is_waiting(*client)).collect();
+                let (at, lines) = (replayer.world.now().0, replayer.world.take_transcript());
                 taken.push(StepTrace { stage: stage.clone(), at, message, lines, completed });
             }
-            if puppet.world.violation().is_some() {
+            if replayer.world.violation().is_some() {
                 break;
             }
         }
         let mut lines: Vec<TranscriptLine> = taken.iter().flat_map(|told| told.lines.clone()).collect();
-        let (world, finding) = match broken(&puppet.world) {
+        let (world, finding) = match broken(&replayer.world) {
             None if !self.calm.is_zero() => {
-                let mut world = puppet.release();
+                let mut world = replayer.release();
                 if transcript < Transcript::Full {
                     // Who leads and what clients hear says why nothing comes of it, and messages
                     // would be thousands.
@@ -100,10 +100,10 @@ impl Case {
                 lines.extend(world.take_transcript());
                 (world, finding)
             }
-            finding => (puppet.world, finding),
+            finding => (replayer.world, finding),
         };
         let story = if transcript == Transcript::Full { lines } else { condense(lines) };
-        Ok(Run { story, steps: taken, ..checked(world, finding, specimen) })
+        Ok(Run { story, steps: taken, ..checked(world, finding, subject) })
     }
 
     /// A world in which nothing happens by itself.

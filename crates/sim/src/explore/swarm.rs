@@ -159,8 +159,8 @@ const TRIGGER_COMBINATIONS: &[&[(TriggerEvent, TriggerEffect)]] = &[
 /// situation and the other exploits it.
 fn draw_combination(rng: &mut Rng) -> Vec<Trigger> {
     let place = rng.below(TRIGGER_COMBINATIONS.len() as u64 + 1) as usize;
-    let known = TRIGGER_COMBINATIONS.get(place).map(|scene| scene.to_vec());
-    let scene = known.unwrap_or_else(|| {
+    let known = TRIGGER_COMBINATIONS.get(place).map(|combination| combination.to_vec());
+    let combination = known.unwrap_or_else(|| {
         let when = pick(
             rng,
             &[
@@ -172,7 +172,7 @@ fn draw_combination(rng: &mut Rng) -> Vec<Trigger> {
                 TriggerEvent::Turned,
             ],
         );
-        [ISOLATING_EFFECTS, CONCURRENT_EFFECTS].map(|blows| (when, pick(rng, blows))).to_vec()
+        [ISOLATING_EFFECTS, CONCURRENT_EFFECTS].map(|trigger_effects| (when, pick(rng, trigger_effects))).to_vec()
     });
     let (chance, role) = (pick(rng, &[0.3, 1.0, 1.0]), pick(rng, ROLES));
     // For events other than elections: fire mostly on rare signatures, or sometimes on one
@@ -191,7 +191,7 @@ fn draw_combination(rng: &mut Rng) -> Vec<Trigger> {
         };
         Trigger { when, focus, rare, what, chance, delay, lasts }
     };
-    scene.into_iter().map(trigger).collect()
+    combination.into_iter().map(trigger).collect()
 }
 
 /// Sets a scene, now and then; mostly nothing else goes wrong then.
@@ -211,7 +211,7 @@ const fn ms(millis: u64) -> Duration {
 }
 
 fn draw_trigger(rng: &mut Rng) -> Trigger {
-    let (when, blows) = pick(rng, EFFECTS_BY_EVENT);
+    let (when, trigger_effects) = pick(rng, EFFECTS_BY_EVENT);
     // The more common the event, the lower the probability.
     let chances: &[f64] = match when {
         TriggerEvent::Step | TriggerEvent::Heard | TriggerEvent::Said => &[0.002, 0.01, 0.03],
@@ -219,7 +219,7 @@ fn draw_trigger(rng: &mut Rng) -> Trigger {
         TriggerEvent::WroteMore | TriggerEvent::Epoch | TriggerEvent::Timer => &[0.05, 0.2, 0.6],
         TriggerEvent::Alone => &[0.2, 0.6, 1.0],
     };
-    let what = pick(rng, blows);
+    let what = pick(rng, trigger_effects);
     let lasts = draw_span(rng, what);
     let all_alike = matches!(when, TriggerEvent::Timer | TriggerEvent::Synced);
     let (focus, rare) = match rng.below(4) {

@@ -55,10 +55,11 @@ fn a_panic_takes_down_its_server_alone_if_the_run_goes_on() {
 }
 
 #[test]
-fn a_panic_is_hunted_and_shrunk_like_any_finding() {
+fn a_panic_is_found_and_shrunk_like_any_finding() {
     let scope = Scope { nodes: vec![2], calm: ms(0), storm: ms(500), ..Scope::default() };
-    let hunted = search_seeds(&Counters, &scope, 1, &mut |hunted| hunted.runs < 20).expect("it runs");
-    let (case, Finding { by, sentence }) = hunted.found.expect("somebody panics");
+    let search_result =
+        search_seeds(&Counters, &scope, 1, &mut |search_result| search_result.runs < 20).expect("it runs");
+    let (case, Finding { by, sentence }) = search_result.found.expect("somebody panics");
     assert_eq!(by, "panic");
     let shrunk = shrink(&case, &Finding { by, sentence }, &Counters, 200_000, &|| false).expect("it runs");
     assert!(shrunk.run.finding.is_some_and(|finding| finding.by == "panic"), "it fails in the same way");

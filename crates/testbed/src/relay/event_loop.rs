@@ -338,8 +338,8 @@ impl Connection {
         let writable = source == DOWN || self.state == ConnectionState::Open;
         let link = flow.link;
         let (rule, rng, tally) = (&links.rules[link], &mut links.rngs[link], &links.tallies[link]);
-        let mut judge = LinkPolicy { framing: links.framing, rule, rng, tally, now };
-        let sorted = flow.sort(read, &mut judge, |bytes| if writable { to.write(bytes) } else { 0 });
+        let mut policy = LinkPolicy { framing: links.framing, rule, rng, tally, now };
+        let sorted = flow.sort(read, &mut policy, |bytes| if writable { to.write(bytes) } else { 0 });
         if sorted.is_err() {
             self.reset();
         }

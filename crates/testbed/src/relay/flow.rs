@@ -89,7 +89,7 @@ impl Flow {
     pub fn sort(
         &mut self,
         read: usize,
-        judge: &mut LinkPolicy<'_>,
+        policy: &mut LinkPolicy<'_>,
         mut write: impl FnMut(&[u8]) -> usize,
     ) -> Result<(), ProtocolError> {
         self.filled += read;
@@ -97,17 +97,17 @@ impl Flow {
         let (mut begin, mut at) = (0, 0);
         // input[begin..at] are whole frames that may go at once.
         let outcome = loop {
-            let size = match self.next_size(&input[at..self.filled], judge.framing) {
+            let size = match self.next_size(&input[at..self.filled], policy.framing) {
                 Ok(Some(size)) => size,
                 Ok(None) => break Ok(()),
                 Err(gibberish) => break Err(gibberish),
             };
-            if self.passes(judge) {
+            if self.passes(policy) {
                 at += size;
                 continue;
             }
             self.offer(&input[begin..at], &mut write);
-            self.divert(&input[at..at + size], judge);
+            self.divert(&input[at..at + size], policy);
             at += size;
             begin = at;
         };
@@ -179,30 +179,30 @@ impl Flow {
     }
 
     /// Whether the frame may go at once: the usual case, decided without a random number.
-    fn passes(&self, judge: &LinkPolicy<'_>) -> bool {
-        let passes = self.parcels.is_empty() && judge.rule.is_clear();
+    fn passes(&self, policy: &LinkPolicy<'_>) -> bool {
+        let passes = self.parcels.is_empty() && policy.rule.is_clear();
         if passes {
-            add(&judge.tally.forwarded, 1);
+            add(&policy.tally.forwarded, 1);
         }
         passes
     }
 
     /// Queues, delays, holds or drops one frame.
-    fn divert(&mut self, frame: &[u8], judge: &mut LinkPolicy<'_>) {
-        let droppable = judge.framing == Framing::Frames && frame.get(4) != Some(&(FrameKind::Hello as u8));
-        let rule = if droppable { *judge.rule } else { LinkRule { cut: false, loss: 0.0, ..*judge.rule } };
-        match rule.fate(judge.rng) {
+    fn divert(&mut self, frame: &[u8], policy: &mut LinkPolicy<'_>) {
+        let droppable = policy.framing == Framing::Frames && frame.get(4) != Some(&(FrameKind::Hello as u8));
+        let rule = if droppable { *policy.rule } else { LinkRule { cut: false, loss: 0.0, ..*policy.rule } };
+        match rule.fate(policy.rng) {
             Delivery::Drop => {
-                add(&judge.tally.dropped, 1);
-                add(&judge.tally.dropped_bytes, frame.len() as u64);
+                add(&policy.tally.dropped, 1);
+                add(&policy.tally.dropped_bytes, frame.len() as u64);
             }
-            _ if judge.rule.cut => {
-                add(&judge.tally.held, 1);
+            _ if policy.rule.cut => {
+                add(&policy.tally.held, 1);
                 self.enqueue(frame, Release::WhenOpen);
             }
             Delivery::Deliver { after } => {
-                add(&judge.tally.delayed, u64::from(!after.is_zero()));
-                self.not_before = self.not_before.max(judge.now + after.as_nanos() as u64);
+                add(&policy.tally.delayed, u64::from(!after.is_zero()));
+                self.not_before = self.not_before.max(policy.now + after.as_nanos() as u64);
                 self.enqueue(frame, Release::At(self.not_before));
             }
         }
@@ -270,9 +270,9 @@ mod tests {
                 let part = rest.len().min(space.len());
                 space[..part].copy_from_slice(&rest[..part]);
                 let tally = &self.tally;
-                let mut judge = LinkPolicy { framing: self.framing, rule: &rule, rng: &mut self.rng, tally, now };
+                let mut policy = LinkPolicy { framing: self.framing, rule: &rule, rng: &mut self.rng, tally, now };
                 let (out, room) = (&mut self.out, self.room);
-                self.flow.sort(part, &mut judge, |bytes| {
+                self.flow.sort(part, &mut policy, |bytes| {
                     let taken = bytes.len().min(room);
                     out.extend_from_slice(&bytes[..taken]);
                     taken

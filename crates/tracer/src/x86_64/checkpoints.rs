@@ -83,12 +83,12 @@ mod tests {
 
     #[test]
     fn however_long_it_is_it_has_some_thousand_marks() {
-        let mut trail = Checkpoints::new(2);
+        let mut checkpoint_log = Checkpoints::new(2);
         for at in 1..100_000 {
-            trail.note(0, at, 0);
-            trail.pass(MONOTONIC_START + at as i64 * MIN_INTERVAL_NS + 7);
+            checkpoint_log.note(0, at, 0);
+            checkpoint_log.pass(MONOTONIC_START + at as i64 * MIN_INTERVAL_NS + 7);
         }
-        let (step, marks) = trail.marks();
+        let (step, marks) = checkpoint_log.marks();
         assert_eq!(step, 32_000_000);
         assert!((2000..MAX_CHECKPOINTS).contains(&marks.len()), "{}", marks.len());
         assert!(marks.iter().all(|mark| mark.at.0.is_multiple_of(step)) && marks.is_sorted_by_key(|mark| mark.at));

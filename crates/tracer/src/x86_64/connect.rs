@@ -43,7 +43,7 @@ impl World {
         let Some(to) = node_at(*there.ip(), self.nodes.len()).filter(|to| *to != from) else { return false };
         let Ok(flags) = rustix::fs::fcntl_getfl(&socket) else { return false };
         let _ = rustix::io::ioctl_fionbio(&socket, true);
-        let limit = self.clock.now() + SocketTimeouts::of(&socket).patience().min(CONNECT_TIMEOUT_NS);
+        let limit = self.clock.now() + SocketTimeouts::of(&socket).give_up_after().min(CONNECT_TIMEOUT_NS);
         let begun = connect(&socket, self.nodes[from].void.address);
         let _ = rustix::fs::fcntl_setfl(&socket, flags);
         let inode = rustix::fs::fstat(&socket).map_or(0, |found| found.st_ino);
@@ -140,7 +140,7 @@ impl World {
 
     /// Handles `getsockopt` of `SO_ERROR` for a connection attempt that timed out. The kernel would
     /// report it as refused, because the tracer pointed it at a closed port.
-    pub(crate) fn tell_error(&mut self, place: usize, registers: &Registers) -> io::Result<()> {
+    pub(crate) fn report_connect_error(&mut self, place: usize, registers: &Registers) -> io::Result<()> {
         let (tid, process, _) = self.who(place);
         let socket = kernel::grab(process, registers.rdi as i32).and_then(|socket| rustix::fs::fstat(socket).ok());
         let unanswered = socket.is_some_and(|socket| self.traffic.unanswered.remove(&socket.st_ino));

@@ -61,7 +61,7 @@ pub(crate) struct Flow {
     pub(super) resend: i64,
     pub(super) stuck: i64,
     /// How long its sender tries.
-    pub(super) patience: i64,
+    pub(super) give_up_after: i64,
     /// When the sender's keepalive probes run out and it closes the idle connection, or 0 for
     /// never.
     pub silent: i64,
@@ -264,7 +264,7 @@ impl World {
     pub fn say(&mut self, line: ConnectionId, bytes: &[u8]) -> bool {
         let inbox = &self.traffic.inboxes[line.0 as usize];
         let Some(wire) = inbox.wire.filter(|_| !inbox.broken) else { return false };
-        self.trail.note_bytes(self.bench(), bytes);
+        self.checkpoint_log.note_bytes(self.bench(), bytes);
         self.hold(wire, 0, Segment::Bytes(bytes.to_vec()));
         true
     }
@@ -350,7 +350,7 @@ impl World {
                     if length > 65536 {
                         self.nodes[node].active += 1; // it may have waited for room
                     }
-                    self.trail.note_bytes(node, &scratch[..length]);
+                    self.checkpoint_log.note_bytes(node, &scratch[..length]);
                     Segment::Bytes(scratch[..length].to_vec())
                 }
                 Err(_) => Segment::Reset,
@@ -408,7 +408,7 @@ impl World {
                 counts.delayed += u64::from(late);
             }
             self.nodes[to].active += 1;
-            self.trail.note(to, wire as u64, now);
+            self.checkpoint_log.note(to, wire as u64, now);
             match self.hand_over(wire, side) {
                 DeliveryResult::Whole => {}
                 DeliveryResult::NoRoom => {
@@ -483,23 +483,24 @@ impl World {
     pub(super) fn send_again(&mut self, wire: usize, side: usize, now: i64) -> Option<i64> {
         let TcpConnection { nodes, flows, .. } = self.traffic.wires[wire].as_ref()?;
         let (from, to, first_time) = (nodes[side], nodes[1 - side], flows[side].resend == 0);
-        let patience = if first_time { self.socket_timeouts(wire, side).patience() } else { flows[side].patience };
+        let give_up_after =
+            if first_time { self.socket_timeouts(wire, side).give_up_after() } else { flows[side].give_up_after };
         let cut = self.is_cut(from, to);
         let delays = self.link(from, to).rule.delay + self.link(to, from).rule.delay;
         let round_trip = (2 * self.options.latency.1 + delays).as_nanos() as i64;
         let TcpConnection { flows, .. } = self.traffic.wires[wire].as_mut()?;
         let flow = &mut flows[side];
         if first_time {
-            (flow.resend, flow.stuck, flow.patience) = (MIN_RTO_NS, now, patience);
+            (flow.resend, flow.stuck, flow.give_up_after) = (MIN_RTO_NS, now, give_up_after);
         }
-        if now - flow.stuck >= patience {
+        if now - flow.stuck >= give_up_after {
             self.give_up(wire, side);
             return None;
         }
         // Fast retransmit: three later segments signal the loss without a timeout.
         let noticed = first_time && !cut && flow.queue.len() > 3;
         let pause = if noticed { round_trip } else { flow.resend };
-        let at = (now + pause).min(flow.stuck + patience);
+        let at = (now + pause).min(flow.stuck + give_up_after);
         if !noticed {
             flow.resend = (2 * flow.resend).min(MAX_RTO_NS);
         }

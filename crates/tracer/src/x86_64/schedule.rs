@@ -31,7 +31,7 @@ impl World {
     pub fn run_until(&mut self, until: Time) -> io::Result<()> {
         let until = i64::try_from(until.0).unwrap_or(NEVER).saturating_add(MONOTONIC_START);
         while self.events.is_empty() && self.clock.now() < until && !(self.stop)() {
-            self.trail.pass(self.clock.now());
+            self.checkpoint_log.pass(self.clock.now());
             let soon = self.flow().min(self.ring()).min(until);
             let (next, soon) = self.choose(soon);
             if let Some(thread) = next.or_else(|| self.look_again()) {
@@ -185,7 +185,7 @@ impl World {
                 self.threads[place].state = ThreadState::Native;
                 self.natives += 1;
                 self.effort.native += 1;
-                self.trail.doubt(self.threads[place].node, Nondeterminism::Slept, self.clock.now());
+                self.checkpoint_log.doubt(self.threads[place].node, Nondeterminism::Slept, self.clock.now());
             }
             StopReason::Gone => self.gone(place, None),
         }
@@ -228,12 +228,12 @@ impl World {
             }
             // Two seconds without a call, then a fifth each time. On a busy machine it may have had
             // less of the processor, and is let be.
-            let patience = if self.threads[place].forced > 0 { 20 } else { 200 };
-            if beats % patience == 0 && computing_time(tid) - computed > patience * 3 / 4 {
+            let give_up_after = if self.threads[place].forced > 0 { 20 } else { 200 };
+            if beats % give_up_after == 0 && computing_time(tid) - computed > give_up_after * 3 / 4 {
                 kernel::interrupt(tid);
                 self.threads[place].forced += 1;
                 self.effort.forced += 1;
-                self.trail.doubt(self.threads[place].node, Nondeterminism::Computed, self.clock.now());
+                self.checkpoint_log.doubt(self.threads[place].node, Nondeterminism::Computed, self.clock.now());
             }
             if beats > 6000 {
                 let node = name(self.threads[place].node, self.options.nodes);

@@ -31,7 +31,7 @@ impl World {
         let Some(registers) = kernel::registers(tid) else { return Ok(()) };
         let Registers { rdi, rsi, rdx, r10, r8, .. } = registers;
         let fd = rdi as i32;
-        self.trail.note(node, registers.orig_rax, self.clock.now());
+        self.checkpoint_log.note(node, registers.orig_rax, self.clock.now());
         match registers.orig_rax as i64 {
             libc::SYS_clock_gettime => {
                 let value = self.read_clock(place, rdi as i32);
@@ -109,7 +109,7 @@ impl World {
                 self.answer(place, length as i64);
             }
             libc::SYS_getsockopt if (rsi as i32, rdx as i32) == (libc::SOL_SOCKET, libc::SO_ERROR) => {
-                return self.tell_error(place, &registers);
+                return self.report_connect_error(place, &registers);
             }
             libc::SYS_getsockopt => {}
             libc::SYS_connect => _ = self.dial(place, fd, rsi, rdx),

@@ -40,7 +40,7 @@ impl SocketTimeouts {
     }
 
     /// How long it waits for what it has sent to arrive.
-    pub fn patience(&self) -> i64 {
+    pub fn give_up_after(&self) -> i64 {
         if self.timeout > 0 { self.timeout } else { RETRANSMIT_TIMEOUT_NS }
     }
 
@@ -100,11 +100,12 @@ impl World {
             if !self.traffic.wires[place].as_ref().is_some_and(between) {
                 continue;
             }
-            let habits = [0, 1].map(|side| self.socket_timeouts(place, side));
+            let timeouts = [0, 1].map(|side| self.socket_timeouts(place, side));
             let Some(TcpConnection { ends, flows, .. }) = &mut self.traffic.wires[place] else { continue };
             let last = flows[0].last.max(flows[1].last).min(now);
             for side in 0..2 {
-                let silent = habits[side].silent(last, now).filter(|_| cut || matches!(ends[1 - side], Endpoint::Gone));
+                let silent =
+                    timeouts[side].silent(last, now).filter(|_| cut || matches!(ends[1 - side], Endpoint::Gone));
                 flows[side].silent = silent.unwrap_or(0);
             }
         }

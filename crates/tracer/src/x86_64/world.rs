@@ -95,14 +95,14 @@ pub struct World {
     /// Our environment, if programs start as [children](World::start_as_children).
     pub(super) inherited: Option<BTreeMap<OsString, OsString>>,
     pub(crate) effort: TracerStats,
-    pub(crate) trail: Checkpoints,
+    pub(crate) checkpoint_log: Checkpoints,
     /// Returns true when the run should stop.
     pub(super) stop: Box<dyn Fn() -> bool>,
     pub(super) turns: u64,
     pub(super) picks: u64,
     /// The cores that this thread could use before.
     pub(super) cores: CpuSet,
-    pub(super) _metronome: WatchdogTimer,
+    pub(super) _watchdog: WatchdogTimer,
 }
 
 /// Addresses differ only in their last byte, and the clients need one too.
@@ -152,12 +152,12 @@ impl World {
             natives: 0,
             inherited: None,
             effort: TracerStats::default(),
-            trail: Checkpoints::new(places),
+            checkpoint_log: Checkpoints::new(places),
             stop: Box::new(|| false),
             turns: 0,
             picks: 0,
             cores,
-            _metronome: WatchdogTimer::start()?,
+            _watchdog: WatchdogTimer::start()?,
             options,
         })
     }
@@ -187,12 +187,12 @@ impl World {
     /// The checkpoint interval in nanoseconds, and a checkpoint for each interval in which anything
     /// happened. Two runs with equal checkpoints are identical.
     pub fn marks(&self) -> (u64, &[Checkpoint]) {
-        self.trail.marks()
+        self.checkpoint_log.marks()
     }
 
     /// The first sign of nondeterminism: its time, its node and its cause.
     pub fn doubt(&self) -> Option<(Time, usize, Nondeterminism)> {
-        self.trail.doubt
+        self.checkpoint_log.doubt
     }
 
     /// The next event for the caller.

@@ -39,9 +39,9 @@ pub(super) struct PendingOperation {
     pub(super) token: Token,
     pub(super) key: u32,
     pub(super) since: Time,
-    pub(super) deed: LockAction,
+    pub(super) lock_action: LockAction,
     /// The command that it waits for, and when that left.
-    pub(super) errand: Option<(Token, Time)>,
+    pub(super) purpose: Option<(Token, Time)>,
 }
 
 /// What a process is doing. Each step waits for the previous one.

@@ -29,9 +29,9 @@ impl Client {
         match self.next_step(ctx, name) {
             NextStep::Rest => {}
             NextStep::Send(access) => {
-                let errand = self.submit(ctx, CommandPurpose::Of(name.into()), access);
+                let purpose = self.submit(ctx, CommandPurpose::Of(name.into()), access);
                 let doing = self.holders.get_mut(name).and_then(|holder| holder.doing.as_mut());
-                doing.into_iter().for_each(|doing| doing.errand = Some((errand, ctx.now.monotonic)));
+                doing.into_iter().for_each(|doing| doing.purpose = Some((purpose, ctx.now.monotonic)));
             }
             NextStep::End(completion) => self.end(ctx, name, completion),
         }
@@ -43,7 +43,7 @@ impl Client {
             return NextStep::Rest;
         };
         let is_sure = now < holder.sure_until || settings.has(PlantedBug::DeafHolder) && holder.is_open;
-        let Some(PendingOperation { key, since, deed, errand: None, .. }) = &mut holder.doing else {
+        let Some(PendingOperation { key, since, lock_action, purpose: None, .. }) = &mut holder.doing else {
             return NextStep::Rest;
         };
         let (key, session) = (*key, holder.session);
@@ -56,7 +56,7 @@ impl Client {
             }
             still
         };
-        match deed {
+        match lock_action {
             LockAction::Acquire(_) if !holder.is_open => {
                 let planted = settings.bug.map_or(0, PlantedBug::bit);
                 command(Command::Open { session, listener, lease: settings.lease, planted })
@@ -68,7 +68,7 @@ impl Client {
             LockAction::Wait(_) if now.since(*since) < settings.wait => NextStep::Rest,
             LockAction::Wait(_) | LockAction::Leave => {
                 ctx.out.mark(Mark::LeftQueue.number());
-                *deed = LockAction::Leave;
+                *lock_action = LockAction::Leave;
                 command(Command::Release { session, path: path_of(key) })
             }
             LockAction::Got(token, known) => {
@@ -115,17 +115,23 @@ impl Client {
     }
 
     /// A command of a process was answered.
-    pub(super) fn on_reply_to(&mut self, ctx: Ctx, name: &str, errand: proto::Token, reply: Result<Reply, Completion>) {
+    pub(super) fn on_reply_to(
+        &mut self,
+        ctx: Ctx,
+        name: &str,
+        purpose: proto::Token,
+        reply: Result<Reply, Completion>,
+    ) {
         let now = ctx.now.monotonic;
         let Some(holder) = self.holders.get_mut(name) else { return };
         let Some(doing) = &mut holder.doing else { return };
-        let Some((_, sent)) = doing.errand.take_if(|(own, _)| *own == errand) else { return };
+        let Some((_, sent)) = doing.purpose.take_if(|(own, _)| *own == purpose) else { return };
         let reply = match reply {
             Ok(reply) => reply,
             Err(completion) => return self.on_refusal(ctx, name, completion),
         };
         let key = doing.key;
-        match (&mut doing.deed, reply) {
+        match (&mut doing.lock_action, reply) {
             (LockAction::Acquire(_), Reply::Done) => {
                 holder.is_open = true;
                 self.confirm(ctx, name, sent);
@@ -133,7 +139,7 @@ impl Client {
             (LockAction::Acquire(_), Reply::Granted(token, content)) => {
                 self.give(ctx, name, token, Some(number(&content)))
             }
-            (deed @ LockAction::Acquire(_), Reply::Waiting(after)) => *deed = LockAction::Wait(after),
+            (lock_action @ LockAction::Acquire(_), Reply::Waiting(after)) => *lock_action = LockAction::Wait(after),
             // Between two operations of the process the session had ended. It has nothing to lose,
             // and begins another.
             (LockAction::Acquire(_), Reply::NoSession) => holder.begin_anew(ctx.rng.next_u64()),
@@ -166,7 +172,7 @@ impl Client {
     fn on_refusal(&mut self, ctx: Ctx, name: &str, completion: Completion) {
         let doing = self.holders.get(name).and_then(|holder| holder.doing.as_ref());
         let is_open = self.holders.get(name).is_some_and(|holder| holder.is_open);
-        let completion = match doing.map(|doing| &doing.deed) {
+        let completion = match doing.map(|doing| &doing.lock_action) {
             // Without a session nothing was taken, and who leaves the queue does not have the lock,
             // whatever the server thinks.
             Some(LockAction::Acquire(_)) if !is_open => Completion::fail(completion.error),
@@ -192,8 +198,8 @@ impl Client {
     /// not wait for it.
     pub(super) fn was_given(&mut self, ctx: Ctx, name: &str, path: &str, token: u64, known: Option<u64>) -> bool {
         let doing = self.holders.get(name).and_then(|holder| holder.doing.as_ref());
-        let is_next = |deed: &LockAction| matches!(deed, LockAction::Wait(after) if token > *after);
-        let waits = doing.is_some_and(|doing| is_next(&doing.deed) && path_of(doing.key) == path);
+        let is_next = |lock_action: &LockAction| matches!(lock_action, LockAction::Wait(after) if token > *after);
+        let waits = doing.is_some_and(|doing| is_next(&doing.lock_action) && path_of(doing.key) == path);
         if waits {
             self.give(ctx, name, token, known);
         }
@@ -210,7 +216,7 @@ impl Client {
             ctx.out.mark(Mark::Stalled.number());
             holder.still_until = Some(ctx.now.monotonic + self.settings.stall);
         }
-        holder.doing.iter_mut().for_each(|doing| doing.deed = LockAction::Got(token, known));
+        holder.doing.iter_mut().for_each(|doing| doing.lock_action = LockAction::Got(token, known));
     }
 
     /// The session is alive for one lease from some time after `asked`.
@@ -246,8 +252,8 @@ impl Client {
         let Some(holder) = self.holders.get_mut(name) else { return };
         holder.begin_anew(session);
         match &holder.doing {
-            Some(PendingOperation { errand: None, deed: LockAction::Acquire(_), .. }) | None => {}
-            Some(PendingOperation { errand: None, .. }) => self.end(ctx, name, LOST),
+            Some(PendingOperation { purpose: None, lock_action: LockAction::Acquire(_), .. }) | None => {}
+            Some(PendingOperation { purpose: None, .. }) => self.end(ctx, name, LOST),
             Some(_) => {}
         }
     }

@@ -20,7 +20,7 @@ struct SearchConditions {
 }
 
 /// What suits most bugs: rough faults, rivals for a single key, and crashes near writes.
-fn hunt(bug: PlantedBug) -> SearchConditions {
+fn conditions(bug: PlantedBug) -> SearchConditions {
     let rough = SearchConditions {
         settings: Settings { bug: Some(bug), ..Settings::new(3) },
         faults: FaultMix { crash_after_write: 0.01, ..FaultMix::rough() },
@@ -89,7 +89,7 @@ fn hunt(bug: PlantedBug) -> SearchConditions {
 
 /// What caught the bug with this seed: the name of an oracle or a model.
 fn catch(bug: PlantedBug, seed: u64) -> Option<String> {
-    let SearchConditions { settings, faults, network, sync, keys, clients } = hunt(bug);
+    let SearchConditions { settings, faults, network, sync, keys, clients } = conditions(bug);
     let mut options = Options { network, ..lossy(seed) };
     options.disk.sync = sync;
     let nodes = settings.nodes;

@@ -68,7 +68,7 @@ fn small_scopes_find_these_bugs() {
     }
 }
 
-/// The shortest story there is.
+/// The shortest counterexample.
 #[test]
 fn a_counterexample_is_told_step_by_step() {
     let scope = Scope::new(3, vec![vec![write(1, 0)], vec![write(2, 1)]]);

@@ -18,7 +18,7 @@ struct SearchConditions {
 }
 
 /// What suits most bugs: rough faults, impatient servers, and messages that come late.
-fn hunt(bug: PlantedBug) -> SearchConditions {
+fn conditions(bug: PlantedBug) -> SearchConditions {
     let rough = SearchConditions {
         settings: Settings { bug: Some(bug), view_timeout: ms(40), ..settings(4) },
         faults: FaultMix { crash_after_write: 0.01, ..FaultMix::rough() },
@@ -48,7 +48,7 @@ fn hunt(bug: PlantedBug) -> SearchConditions {
 
 /// What caught the bug with this seed: the name of an oracle or a model.
 fn catch(bug: PlantedBug, seed: u64) -> Option<String> {
-    let SearchConditions { settings, faults, network, sync } = hunt(bug);
+    let SearchConditions { settings, faults, network, sync } = conditions(bug);
     let mut options = Options { network, ..lossy(seed) };
     options.disk.sync = sync;
     let nodes = settings.nodes;

@@ -28,7 +28,7 @@ fn run(seed: u64, lies: ByzantineModes) -> u64 {
 
 /// `SEEDS=20` does twenty times as many.
 #[test]
-fn one_liar_among_four_breaks_nothing() {
+fn one_byzantine_server_among_four_breaks_nothing() {
     let times: u64 = std::env::var("SEEDS").ok().and_then(|text| text.parse().ok()).unwrap_or(1);
     let alone = ByzantineMode::ALL.map(|lie| ByzantineModes::NONE.with(lie));
     for lies in alone.into_iter().chain([ByzantineModes::ALL]) {

@@ -32,7 +32,7 @@ struct SearchConditions {
 }
 
 /// What suits most bugs: rough faults, and crashes near writes.
-fn hunt(bug: PlantedBug) -> SearchConditions {
+fn conditions(bug: PlantedBug) -> SearchConditions {
     let rough = SearchConditions {
         settings: settings(3, Some(bug)),
         faults: FaultMix { crash_after_write: 0.01, ..FaultMix::rough() },
@@ -191,7 +191,8 @@ fn catch(bug: PlantedBug, seed: u64) -> Option<String> {
 
 /// The same where it would be hunted, with another bug planted, or none.
 fn catch_with(bug: PlantedBug, planted: Option<PlantedBug>, seed: u64) -> Option<String> {
-    let SearchConditions { settings, faults, network, sync, cut_off, clients, think, operator, progress } = hunt(bug);
+    let SearchConditions { settings, faults, network, sync, cut_off, clients, think, operator, progress } =
+        conditions(bug);
     let mut options = Options { network, ..lossy(seed) };
     options.disk.sync = sync;
     let nodes = settings.nodes;
@@ -284,7 +285,7 @@ fn every_planted_bug_is_caught_by_what_the_registry_says() {
     all_caught(of_registers, PlantedBug::about, seeds, catch);
 }
 
-/// What clients must ask more than registers to see: `crates/run/tests/hunt.rs` catches these.
+/// Bugs that only show on objects other than registers. The tests of `run` catch these.
 const NON_REGISTER_BUGS: &[PlantedBug] = &[PlantedBug::WriteSkew, PlantedBug::LostElement];
 
 #[test]
