@@ -8,11 +8,11 @@ use std::fmt;
 pub enum ByzantineMode {
     /// It sends half of its peers a different message than the rest.
     Equivocate,
-    /// It says what it cannot know, or speaks for another.
+    /// It forges statements, or impersonates another node.
     Forge,
-    /// It says again what was true once.
+    /// It replays old messages.
     Replay,
-    /// It says nothing to some.
+    /// It withholds messages from some nodes.
     Withhold,
     /// Its messages are damaged.
     Corrupt,

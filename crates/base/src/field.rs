@@ -5,15 +5,15 @@
 pub struct Field {
     /// Its name.
     pub key: &'static str,
-    /// What is wanted: `duration`, `rate`, `` `open` or `closed` ``.
+    /// The expected type: `duration`, `rate`, `` `open` or `closed` ``.
     pub kind: &'static str,
-    /// What happens when it is not set: the default as TOML, or words such as `required` or `none`.
+    /// The default as TOML, or a word such as `required` or `none`.
     pub default: &'static str,
-    /// What it does: one sentence.
+    /// A description in one sentence.
     pub about: &'static str,
 }
 
-/// A setting, as a row: its name, what is wanted, the default, what it does.
+/// Builds a [`Field`] from its key, type, default and description.
 pub const fn field(key: &'static str, kind: &'static str, default: &'static str, about: &'static str) -> Field {
     Field { key, kind, default, about }
 }

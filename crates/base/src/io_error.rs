@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 use std::io::{self, ErrorKind};
 use std::path::Path;
 
-/// The error and what to do about it, where that is known.
+/// The error's text, with a hint if one is known.
 pub fn explain(error: &io::Error) -> String {
     let mut text = error.to_string();
     // One that was explained before is no longer the system's own.
@@ -15,7 +15,7 @@ pub fn explain(error: &io::Error) -> String {
     text
 }
 
-/// The same error with its file and what to do in its text.
+/// The same error, with the path and a hint added to its text.
 pub fn at(path: &Path, error: io::Error) -> io::Error {
     io::Error::new(error.kind(), format!("`{}`: {}", path.display(), explain(&error)))
 }

@@ -58,36 +58,36 @@ impl<K: Hash + Eq, V> StableMap<K, V> {
         self.0.is_empty()
     }
 
-    /// What stands for `key`.
+    /// The value of `key`.
     #[inline]
     pub fn get(&self, key: &K) -> Option<&V> {
         self.0.get(key)
     }
 
-    /// Whether something stands for `key`.
+    /// Whether `key` has a value.
     #[inline]
     pub fn contains(&self, key: &K) -> bool {
         self.0.contains_key(key)
     }
 
-    /// Puts `value` for `key`, and returns what stood there.
+    /// Sets the value of `key`, and returns the previous one.
     #[inline]
     pub fn insert(&mut self, key: K, value: V) -> Option<V> {
         self.0.insert(key, value)
     }
 
-    /// Takes out what stands for `key`.
+    /// Removes and returns the value of `key`.
     pub fn remove(&mut self, key: &K) -> Option<V> {
         self.0.remove(key)
     }
 
-    /// What stands for `key`; `value` from now on if nothing did.
+    /// The value of `key`, after inserting `value` if there is none.
     #[inline]
     pub fn get_or_insert(&mut self, key: K, value: V) -> &mut V {
         self.0.entry(key).or_insert(value)
     }
 
-    /// What stands for `key`; the default from now on if nothing did.
+    /// The value of `key`, after inserting the default if there is none.
     #[inline]
     pub fn entry(&mut self, key: K) -> &mut V
     where
@@ -103,8 +103,8 @@ impl<K: Hash + Eq, V> StableMap<K, V> {
 }
 
 impl<K: Hash, V: Hash> StableMap<K, V> {
-    /// How many entries there are, and the sum of their fingerprints: what a table hashes as. Those
-    /// of disjoint tables add up.
+    /// The number of entries and the sum of their fingerprints, which are the map's hash. Those of
+    /// disjoint maps add up.
     pub fn sum(&self) -> (usize, u64) {
         let sum = self.0.iter().fold(0u64, |sum, entry| sum.wrapping_add(Fingerprint::of(&entry)));
         (self.0.len(), sum)

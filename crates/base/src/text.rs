@@ -2,7 +2,8 @@
 
 use std::io;
 
-/// UTF-8, or what Windows saves instead: UTF-16, with or without its mark, or one byte a character.
+/// Decodes UTF-8, or what Windows saves instead: UTF-16 with or without a byte order mark, or one
+/// byte per character.
 ///
 /// # Errors
 /// That it is no text.

@@ -29,10 +29,10 @@ pub enum ObjectKind {
     Lock,
 }
 
-/// What a large history of an object is made of.
+/// The parameters of a large history of an object.
 #[derive(Clone, Copy, Debug)]
 pub struct LargeObject {
-    /// Of what.
+    /// The kind of object.
     pub kind: ObjectKind,
     /// Operations.
     pub operations: u64,

@@ -14,7 +14,7 @@ pub struct Snapshots {
     pub keys: u64,
     /// Lists, each given up after 32 appends; or registers, each read before it is written.
     pub lists: bool,
-    /// Commits that a snapshot is old, at most.
+    /// The maximum age of a snapshot, in commits.
     pub stale: u64,
     /// Keys of which every read sees the last version: 1 none, 2 every other one. What is left
     /// holds no snapshot, but commits are still in one order.

@@ -4,8 +4,8 @@ use base::{Rng, Seed, Time};
 use history::Outcome;
 use history::txn::{Builder, Transactions};
 
-/// What large histories of transactions are made of: four micro-operations each, half of them
-/// reads, twenty processes; strict serializable.
+/// The parameters of a large strict serializable history: twenty processes, and four
+/// micro-operations per transaction, half of them reads.
 #[derive(Clone, Copy, Debug)]
 pub struct LargeTxn {
     /// Transactions.

@@ -48,13 +48,13 @@ unsafe impl GlobalAlloc for CountingAllocator {
     }
 }
 
-/// What some work took: CPU time of the thread, so that other programs on the machine count little,
-/// and memory beside what was there.
+/// The resources that some work used: the thread's CPU time, which other programs hardly affect,
+/// and the additional memory.
 #[derive(Clone, Copy, Debug)]
 pub struct Usage {
     /// Seconds of CPU.
     pub cpu: f64,
-    /// Most bytes allocated at a time; beside what was there before.
+    /// The peak of additionally allocated bytes.
     pub peak: usize,
 }
 

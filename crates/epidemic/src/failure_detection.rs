@@ -13,7 +13,7 @@ use sim::{Violation, World};
 use super::observer::{MemberEvent, WatchedWorld};
 use super::quiet;
 
-/// How long members go on before anything happens, in periods.
+/// The warm-up before anything happens, in protocol periods.
 const WARMUP_PERIODS: u32 = 5;
 /// The longest that an experiment waits, in protocol periods.
 const MAX_PERIODS: u32 = 300;

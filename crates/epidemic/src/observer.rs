@@ -9,16 +9,16 @@ use gossip::{Condition, Event, Gossip, Server, Settings};
 use proto::{Context, Oracle, Protocol, RecoveredState};
 use sim::{Options, World};
 
-/// What a member did.
+/// An event at a member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum MemberEvent {
-    /// Heard something new from this one.
+    /// It learned something new from this member.
     Heard(NodeId),
     /// Found that this one does not answer.
     Accused(NodeId),
     /// Holds this one for dead.
     Dead(NodeId),
-    /// The same, and is the first to say so for all that it knows.
+    /// The same, and it is the first to declare that, as far as it knows.
     Buried(NodeId),
 }
 
@@ -46,7 +46,7 @@ impl EventLog {
 pub struct WatchedWorld {
     /// Where they live.
     pub world: World,
-    /// What they did.
+    /// The members' events.
     pub notes: EventLog,
     /// How often a member probes another.
     pub period: Duration,

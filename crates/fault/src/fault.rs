@@ -17,7 +17,7 @@ pub struct Fault {
     pub kind: &'static FaultKind,
     /// The kind with its options.
     pub action: Arc<dyn FaultEffect>,
-    /// Whom it strikes.
+    /// The nodes that it affects.
     pub target: Selector,
 }
 
@@ -43,8 +43,8 @@ pub trait FaultEffect: fmt::Debug + fmt::Display + Send + Sync {
         false
     }
 
-    /// Whether the disks of the machines that it changes fail, in place of what the rules in its
-    /// changes say.
+    /// Whether the affected nodes' disks return errors, instead of following the machine rules in
+    /// its actions.
     fn fails_disks(&self) -> bool {
         false
     }
@@ -60,9 +60,9 @@ pub trait FaultEffect: fmt::Debug + fmt::Display + Send + Sync {
 pub struct FaultContext<'a> {
     /// The system as it is now.
     pub cluster: &'a ClusterView,
-    /// Whom the fault strikes, in ascending order.
+    /// The affected nodes, in ascending order.
     pub targets: &'a [NodeId],
-    /// Chance, for what the options leave open.
+    /// Randomness, for choices that the options leave open.
     pub rng: &'a mut Rng,
 }
 

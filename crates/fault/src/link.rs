@@ -4,7 +4,7 @@ use base::{Rng, units};
 use std::fmt;
 use std::time::Duration;
 
-/// What happens to messages on one directed link.
+/// The faults of one directed link.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct LinkRule {
     /// Nothing arrives.
@@ -46,7 +46,7 @@ impl LinkRule {
         !self.cut && self.loss <= 0.0 && self.delay.is_zero() && self.jitter.is_zero()
     }
 
-    /// Decides about one message. Draws from `rng` only what the rule leaves to chance.
+    /// Decides the delivery of one message. It draws from `rng` only if the rule is random.
     #[inline]
     pub fn fate(&self, rng: &mut Rng) -> Delivery {
         if self.cut || (self.loss > 0.0 && rng.chance(self.loss)) {

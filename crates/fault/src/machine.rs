@@ -26,8 +26,7 @@ impl MachineRule {
         *self == MachineRule::CLEAR
     }
 
-    /// Both at once, as for two faults that overlap: what clocks are wrong by adds up, slowness
-    /// multiplies.
+    /// Combines the rules of two overlapping faults. Clock errors add up, and slowdowns multiply.
     pub fn and(self, other: MachineRule) -> MachineRule {
         MachineRule {
             ahead_ns: self.ahead_ns.saturating_add(other.ahead_ns),

@@ -32,15 +32,15 @@ pub static FAULTS: &[&FaultKind] = &[
 pub struct FaultKind {
     /// Its name in plans.
     pub name: &'static str,
-    /// What it is, in one sentence.
+    /// A description in one sentence.
     pub about: &'static str,
-    /// What it does to the system.
+    /// Its effect on the system.
     pub effect: &'static str,
     /// Which anomaly it may reveal.
     pub reveals: &'static str,
-    /// What proves that it bit.
+    /// The evidence that it took effect.
     pub evidence: &'static str,
-    /// What a testbed must be able to do.
+    /// The capabilities that a testbed needs for it.
     pub needs: &'static [Requirement],
     /// Its settings beside `at`, `lasts`, `kind` and `target`.
     pub options: &'static [Field],
@@ -58,7 +58,7 @@ pub enum Requirement {
     ProcessControl,
     /// It can set a [`crate::LinkRule`] on each directed link between nodes.
     LinkRules,
-    /// It can set what the clocks of a node show.
+    /// It can set a node's clocks.
     Clock,
     /// It can slow, fill and empty the disk of a node.
     Disk,

@@ -22,9 +22,9 @@ pub struct Injection {
     pub at: Duration,
     /// How long it lasts.
     pub lasts: Duration,
-    /// What goes wrong.
+    /// The fault.
     pub fault: Fault,
-    /// Decides what the fault leaves to chance.
+    /// The seed for the fault's random choices.
     pub seed: Seed,
 }
 
@@ -56,7 +56,7 @@ pub struct Schedule {
 }
 
 impl Schedule {
-    /// Reads the section `[faults]`. What is wrong is reported to the table.
+    /// Reads the `[faults]` section. Errors are reported to the table.
     ///
     /// `load` is the length of the load phase and `nodes` their number. Every fault ends before the
     /// load phase does.
@@ -97,13 +97,13 @@ impl Schedule {
             fault,
             seed: seed.nth(u64::from(id)),
         });
-        // Numbers and seeds stay: what is left out changes nothing of the others.
+        // Ids and seeds are kept, so omitting a fault does not affect the others.
         let only: Option<Vec<u64>> = faults.get("only");
         let injections = numbered.filter(|it| only.as_ref().is_none_or(|only| only.contains(&u64::from(it.id))));
         Schedule { injections: injections.collect() }
     }
 
-    /// What a testbed must be able to do for all of them.
+    /// The capabilities that a testbed needs for all of them.
     pub fn needs(&self) -> BTreeSet<Requirement> {
         self.injections.iter().flat_map(|injection| injection.fault.kind.needs).copied().collect()
     }
@@ -324,7 +324,7 @@ fn seconds(min: u64, max: u64) -> DurationRange {
     DurationRange { min: Duration::from_secs(min), max: Duration::from_secs(max) }
 }
 
-/// What the section `[faults]` takes, for the reference pages.
+/// The documentation of the `[faults]` section, for the reference pages.
 pub fn reference() -> Vec<Section> {
     let mut sections = vec![FAULTS_SECTION, AT_SECTION];
     sections.extend(FAULTS.iter().map(|kind| options("faults.at[]", "kind", kind)));

@@ -74,7 +74,7 @@ impl Selector {
         }
     }
 
-    /// The most nodes it can mean in a cluster of `count`.
+    /// The maximum number of nodes that it selects in a cluster of `count`.
     pub fn most(self, count: usize) -> usize {
         match self {
             Selector::Leader | Selector::Follower | Selector::Random | Selector::Node(_) => 1,

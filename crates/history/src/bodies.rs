@@ -35,7 +35,7 @@ impl BodyWriter {
         BodyWriter { path: dir.join(file_name(writer)), file: None, length: 0, bytes: Vec::new() }
     }
 
-    /// Writes it; where it stands from now on.
+    /// Writes a body, and returns its offset.
     pub(crate) fn put(&mut self, body: &Datum) -> io::Result<u64> {
         self.bytes.clear();
         write!(self.bytes, "\0\0\0\0{}", body.recorded())?;
@@ -64,7 +64,7 @@ impl BodyTail {
         BodyTail { path: dir.join(file_name(writer)), file: None }
     }
 
-    /// The body at this place, which a record names: so it is whole.
+    /// The body at this offset. A record points to it, so it is complete.
     pub(crate) fn get(&mut self, place: u64) -> io::Result<Datum> {
         let file = match &mut self.file {
             Some(file) => file,
@@ -97,7 +97,7 @@ impl Bodies {
         }
     }
 
-    /// The JSON at this place.
+    /// The JSON text at this offset.
     pub(crate) fn get(&self, place: u64) -> Result<&str, OpenError> {
         let text = || {
             let rest = self.bytes.get(usize::try_from(place).ok()?..)?;
@@ -107,7 +107,7 @@ impl Bodies {
         text().ok_or_else(|| self.malformed(place, "a record points to a value here, but there is none"))
     }
 
-    /// Something wrong with the body at this place.
+    /// An error about the body at this offset.
     pub(crate) fn malformed(&self, place: u64, message: impl Into<String>) -> OpenError {
         OpenError::Malformed { path: self.path.clone(), line: 0, column: place as usize, message: message.into() }
     }

@@ -15,7 +15,7 @@ pub enum Datum {
     Nil,
     /// A whole number.
     Integer(i64),
-    /// What stands for itself: `true`, `1.5`.
+    /// A literal, such as `true` or `1.5`.
     Word(Arc<str>),
     /// A text.
     Text(Arc<str>),
@@ -75,7 +75,7 @@ impl Datum {
         if let Datum::Map(pairs) = self { pairs } else { &[] }
     }
 
-    /// What an object has under this name.
+    /// The value of an object's field.
     pub fn get(&self, name: &str) -> Option<&Datum> {
         self.pairs().iter().find(|(key, _)| key.text() == Some(name)).map(|(_, value)| value)
     }

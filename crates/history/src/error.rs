@@ -13,10 +13,10 @@ pub enum OpenError {
     Io {
         /// Which file.
         path: PathBuf,
-        /// What the system said.
+        /// The operating system's error.
         source: io::Error,
     },
-    /// The file is not what it should be.
+    /// The file is malformed.
     Malformed {
         /// Which file.
         path: PathBuf,
@@ -24,7 +24,7 @@ pub enum OpenError {
         line: usize,
         /// Column in bytes, from 1; in a file of records the byte offset.
         column: usize,
-        /// What was expected, and what is there.
+        /// What was expected, and what was found.
         message: String,
     },
     /// The input does not look like a history.
@@ -93,7 +93,7 @@ pub struct TextError {
     pub line: usize,
     /// Column in bytes, from 1.
     pub column: usize,
-    /// What was expected, and what is there.
+    /// What was expected, and what was found.
     pub message: String,
 }
 

@@ -92,13 +92,13 @@ pub struct Event<'a> {
 }
 
 impl<'a> Event<'a> {
-    /// Who; `None` where the history names no processes.
+    /// The process, or `None` if the history names no processes.
     #[inline]
     pub fn process(self) -> Option<u32> {
         (self.row.process != NO_PROCESS).then_some(self.row.process)
     }
 
-    /// What it says.
+    /// Its content.
     #[inline]
     pub fn kind(self) -> EventKind {
         self.row.kind
@@ -118,14 +118,14 @@ impl<'a> Event<'a> {
         known.of(self.row.function, || find(self.function()))
     }
 
-    /// The key, where it stands beside the value; else nil. (A tuple `[key value]` is in the
-    /// value.)
+    /// The key if it is a separate field, and nil otherwise. A tuple `[key value]` is part of the
+    /// value.
     #[inline]
     pub fn key(self) -> Value<'a> {
         self.arena.value(self.row.key)
     }
 
-    /// The argument, or what came back.
+    /// The argument or the result.
     #[inline]
     pub fn value(self) -> Value<'a> {
         self.arena.value(self.row.value)
@@ -144,7 +144,8 @@ impl<'a> Event<'a> {
         self.arena.value(self.row.extra)
     }
 
-    /// When, ns since some instant, if the history says so. Ranks are what counts.
+    /// The time in nanoseconds since some instant, if the history has times. The checkers use ranks
+    /// instead.
     #[inline]
     pub fn time(self) -> Option<u64> {
         (self.row.time != NO_TIME).then_some(self.row.time)
@@ -163,7 +164,7 @@ impl<'a> Event<'a> {
     }
 }
 
-/// What functions mean.
+/// A cache of the meanings of function names.
 pub(crate) type Functions<T> = NameCache<Symbol, T>;
 
 /// An invocation and its completion.
@@ -205,7 +206,7 @@ impl<'a> EventPair<'a> {
         }
     }
 
-    /// Why it is not `ok`; nil if the history does not say.
+    /// The reason why it is not `ok`, or nil if none is given.
     pub fn error(&self) -> Value<'a> {
         self.complete.map_or(self.invoke.error(), |event| event.error())
     }
@@ -214,9 +215,9 @@ impl<'a> EventPair<'a> {
 /// An error in an event, with its byte offset in the text.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct EventError {
-    /// The byte where it stands.
+    /// Its byte offset in the text.
     pub at: usize,
-    /// What was expected, and what is there.
+    /// What was expected, and what was found.
     pub message: String,
 }
 
@@ -276,8 +277,7 @@ impl Row {
 pub struct Events {
     /// Whether the order of the events is an order in real time.
     pub real_time: bool,
-    /// The tool whose format this is, if the isolation levels that it knows keep the order of
-    /// sessions, all of them.
+    /// The tool that this format belongs to, if all of its isolation levels include session order.
     pub levels_with_sessions: Option<&'static str>,
     /// Whether keys have a field of their own, so that a value `[1 2]` is never a key and its
     /// value.
@@ -328,7 +328,7 @@ impl Events {
         labels::name_of(self.processes.all(), process)
     }
 
-    /// What the file calls its processes, and whether it says times and nodes.
+    /// The file's process names, and whether it has times and nodes.
     pub(crate) fn labels(&self) -> Labels {
         Labels {
             processes: self.processes.all().to_vec(),
@@ -346,7 +346,7 @@ impl Events {
         self.arena.has(text)
     }
 
-    /// What each says, and when.
+    /// The kind and the time of each event.
     pub(crate) fn kinds_and_times(&self) -> impl Iterator<Item = (EventKind, Option<u64>)> + '_ {
         self.rows.iter().map(|row| (row.kind, (row.time != NO_TIME).then_some(row.time)))
     }
@@ -383,8 +383,8 @@ impl Events {
         }
     }
 
-    /// Leaves out the operation at this byte; if its completion stands there, only that. `false`:
-    /// nothing is there.
+    /// Drops the operation at this byte offset, or only its completion if that is what is there.
+    /// Returns false if there is no event.
     pub(crate) fn skip(&mut self, at: usize) -> bool {
         let places = (0..self.rows.len()).filter(|place| self.rows[*place].at <= at);
         let Some(place) = places.max_by_key(|place| self.rows[*place].at) else { return false };

@@ -17,21 +17,21 @@ use crate::segment::{self, ClockDomain, Header};
 /// All operations of a run, as the checkers read them, in order of invocation.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct History {
-    /// What the system saw.
+    /// The operations that were sent.
     pub operations: Columns,
-    /// What was still queued in the client at its deadline: no part of what is checked, but of what
-    /// is measured.
+    /// The operations that timed out while still queued in the client. They are measured, but not
+    /// checked.
     pub never_sent: Columns,
     /// The names of keys in an imported history whose keys are not numbers, by key. Empty: a key is
     /// its number.
     pub key_names: Vec<String>,
-    /// Where it came from.
+    /// The source of the history.
     pub origin: Origin,
-    /// What its source calls processes and values, and what that does not say.
+    /// The source's names for processes and values, and which information it lacks.
     pub labels: Labels,
 }
 
-/// Where a history came from.
+/// The source of a history.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum Origin {
     /// Made in memory.
@@ -60,7 +60,8 @@ impl History {
         Ok(read(path.as_ref(), &mut SkippedErrors::new(false))?.0)
     }
 
-    /// The same, but what is malformed in a text is skipped: how often, and the first mistake.
+    /// The same, but malformed text is skipped. Also returns the number of errors and the first
+    /// one.
     pub fn open_lenient(path: impl AsRef<Path>) -> Result<(History, Option<(usize, OpenError)>), OpenError> {
         let mut problems = SkippedErrors::new(true);
         let (history, format) = read(path.as_ref(), &mut problems)?;
@@ -98,8 +99,8 @@ impl History {
         self.labels.process_name(process.0)
     }
 
-    /// The value as people wrote it: `nil`, `3`, `abc`; a text is in quotes where it could be
-    /// mistaken for a number, or for several words.
+    /// The value as it was written: `nil`, `3`, `abc`. A string is quoted if it could be mistaken
+    /// for a number or for several words.
     pub fn value_name(&self, value: u64) -> Cow<'_, str> {
         let word = value.checked_sub(FIRST_WORD).and_then(|place| self.labels.values.get(place as usize));
         match word {
@@ -109,14 +110,14 @@ impl History {
         }
     }
 
-    /// Whether the source says when operations began and ended. Without, `sent` and `done` only put
-    /// them in order.
+    /// Whether the source has invocation and completion times. If not, `sent` and `done` only give
+    /// the order.
     pub fn has_times(&self) -> bool {
         self.labels.has_times()
     }
 
-    /// Whether it is known which operation of another process came first. Without, `sent` and
-    /// `done` mean something within a process only.
+    /// Whether the order of operations across processes is known. If not, `sent` and `done` are
+    /// only comparable within a process.
     pub fn has_real_time(&self) -> bool {
         self.labels.has_real_time()
     }
@@ -193,7 +194,7 @@ columns! {
     done: u64 = |op| if op.completion.outcome == Outcome::Info { u64::MAX } else { op.done.0 };
     /// The new value of a mutation.
     argument: u64 = |op| op.request.argument;
-    /// What a cas wanted to find.
+    /// The value that a cas expected.
     expected: u64 = |op| op.request.expected;
     /// The value read.
     result: u64 = |op| op.completion.result;

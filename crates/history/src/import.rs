@@ -46,20 +46,20 @@ pub use format::Format;
 pub struct ImportOptions {
     /// The format, if it is not to be recognised.
     pub format: Option<Format>,
-    /// Skip and count what is malformed, instead of stopping there.
+    /// Skips and counts malformed events, instead of stopping at the first.
     pub lenient: bool,
 }
 
 /// A history that was read.
 #[derive(Debug)]
 pub struct Import {
-    /// What it says.
+    /// Its content.
     pub events: Events,
     /// How it is written.
     pub format: Format,
     /// How many mistakes were let pass.
     pub skipped: usize,
-    /// The first of them, with its place.
+    /// The first of them, with its position.
     pub first_skipped: Option<OpenError>,
     path: PathBuf,
 }
@@ -105,7 +105,8 @@ pub fn holds_events(path: &Path) -> Result<bool, OpenError> {
 }
 
 impl Import {
-    /// The error of an event that means nothing, with its place in the file. Reads the file again.
+    /// Converts an invalid event's error to one with its position in the file. It reads the file
+    /// again.
     pub fn malformed(&self, wrong: EventError) -> OpenError {
         malformed(&self.path, self.format, wrong)
     }
@@ -156,8 +157,8 @@ pub(crate) fn read_events(
     Ok(events)
 }
 
-/// Skips operations of registers and transactions that say something else than the others: a value
-/// without its key, a micro-operation of two parts.
+/// Skips register operations and transactions whose shape differs from the rest, such as a value
+/// without its key or a micro-operation with two parts.
 fn skip_what_means_nothing(events: &mut Events, problems: &mut SkippedErrors) {
     let only = |known: &[&str]| events.functions().all(|name| known.contains(&name));
     let others = ["send", "poll", "read", "write"].iter().any(|name| events.mention(name));

@@ -14,7 +14,7 @@ use crate::txn::{INITIAL, MicroOpKind, Transactions, UNREAD};
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct InitialValue {
     value: u64,
-    /// What stands for nothing.
+    /// The number that represents nil.
     nothing: u64,
 }
 

@@ -29,7 +29,8 @@ impl Invocation {
         Invocation { object, request: Request { function, key, argument, expected: NIL, size }, body }
     }
 
-    /// Whether its request says all: it is a register's, and its argument is a number.
+    /// Whether the request alone describes it, because it is on a register and has a numeric
+    /// argument.
     #[inline]
     pub fn is_plain(&self) -> bool {
         self.body.is_nil() && (std::ptr::eq(self.object, REGISTER) || self.object == REGISTER)
@@ -56,8 +57,8 @@ impl From<Request> for Invocation {
 pub struct Answer {
     /// The outcome, and the result if it is a natural number.
     pub completion: Completion,
-    /// The result, if it is anything else. Of what is not `ok`, the reason in words, if there is
-    /// more to say than the kind of error.
+    /// The result, if it is not a number. For an outcome other than `ok`, it may hold an error
+    /// message.
     pub body: Datum,
 }
 
@@ -68,7 +69,7 @@ impl Answer {
         Answer { completion: Completion::ok(result), body }
     }
 
-    /// What it returned.
+    /// The returned value.
     pub fn value(&self) -> Datum {
         if self.body.is_nil() { join(self.completion.result) } else { self.body.clone() }
     }

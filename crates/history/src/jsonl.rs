@@ -73,7 +73,7 @@ fn or_null(number: u64) -> String {
     if number == u64::MAX { "null".to_string() } else { number.to_string() }
 }
 
-/// Reads what [`export`] writes, and what others write in its fields.
+/// Parses the output of [`export`], and other tools' files with the same fields.
 pub fn parse(text: &str) -> Result<History, TextError> {
     let registers = || -> Result<History, ReadError> {
         if let Some(history) = read(Window::open(text.as_bytes(), CHUNK_BYTES)?, &mut SkippedErrors::new(false))? {

@@ -17,7 +17,7 @@ pub struct Labels {
     /// The texts of register values that are no natural numbers; the first is that of
     /// [`FIRST_WORD`].
     pub(crate) values: Vec<String>,
-    /// What registers hold at first, where that is not nothing.
+    /// The initial value of registers, if it is not nil.
     pub(crate) initial: Option<String>,
     pub(crate) lacks_times: bool,
     /// Only the order within each process is known.
@@ -34,14 +34,13 @@ impl Labels {
         name_of(&self.processes, process)
     }
 
-    /// Whether the source says when each operation began and ended. Without, times only put
-    /// operations in order.
+    /// Whether the source has invocation and completion times. If not, times only give the order.
     pub fn has_times(&self) -> bool {
         !self.lacks_times
     }
 
-    /// Whether it is known which operation of another process came first. Without, times mean
-    /// something within a process only.
+    /// Whether the order of operations across processes is known. If not, times are only comparable
+    /// within a process.
     pub fn has_real_time(&self) -> bool {
         !self.lacks_order
     }
@@ -115,7 +114,7 @@ impl ProcessNames {
     }
 }
 
-/// What the process is called: its name among these, else its number.
+/// The process's name, or else its number.
 pub(crate) fn name_of(names: &[String], process: u32) -> Cow<'_, str> {
     let named = FIRST_NAMED.checked_sub(process).and_then(|place| names.get(place as usize));
     named.map_or_else(|| process.to_string().into(), |name| name.as_str().into())

@@ -90,7 +90,7 @@ actions! {
     /// learned their committed offsets, `result` is the number of logs, and pairs of (log, offset)
     /// follow them.
     Assign = "assign";
-    /// Says how far a consumer has come: the list is of pairs (log, next offset).
+    /// Commits a consumer's position. The list holds pairs of (log, next offset).
     Commit = "commit";
     /// Reports that `argument` leads in the term `result`, or [`NOTHING`] if no leader is known.
     Inspect = "inspect";
@@ -128,7 +128,7 @@ pub struct Call {
     pub outcome: Outcome,
     /// With which argument; [`NOTHING`] if none.
     pub argument: i64,
-    /// What came back; [`NOTHING`] if nothing.
+    /// The result, or [`NOTHING`].
     pub result: i64,
     /// The list in the result or in the argument.
     pub list: Span,
@@ -174,13 +174,13 @@ pub struct Objects {
     pub calls: Vec<Call>,
     /// The elements of all lists.
     pub elements: Vec<i64>,
-    /// What values are called that are no integers: the first is `NOTHING + 1`.
+    /// The names of non-integer values. The first has the number `NOTHING + 1`.
     pub names: Vec<String>,
-    /// What keys are called; the others by their number.
+    /// The names of keys. Keys without one are shown by number.
     pub keys: Vec<String>,
-    /// What the source calls processes, and whether it says times.
+    /// The source's process names, and whether it has times.
     pub labels: Labels,
-    /// When the final reads began, if the source says which they are.
+    /// When the final reads began, if the source marks them.
     pub settled: Option<u64>,
 }
 
@@ -224,8 +224,7 @@ impl Objects {
         self.labels.process_name(process)
     }
 
-    /// Whether the history says when operations began and ended. Without, their times only put them
-    /// in order.
+    /// Whether the history has invocation and completion times. If not, times only give the order.
     pub fn has_times(&self) -> bool {
         self.labels.has_times()
     }
@@ -240,7 +239,7 @@ impl Objects {
         self.calls.is_empty()
     }
 
-    /// A part of the history: the operations at these places, with all lists.
+    /// The operations at these indices, with all lists.
     pub fn part(&self, places: &[u32]) -> Objects {
         let (names, keys, labels) = (self.names.clone(), self.keys.clone(), self.labels.clone());
         let mut part = Objects { names, keys, labels, settled: self.settled, ..Objects::default() };

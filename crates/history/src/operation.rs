@@ -10,8 +10,8 @@ pub const NIL: u64 = u64::MAX;
 
 macro_rules! functions {
     ($($(#[doc = $doc:literal])+ $variant:ident = $code:literal, $name:literal, $effect:ident;)+) => {
-        /// What an operation does to its object. The codes are part of the record format: never
-        /// reuse one.
+        /// The function that an operation calls, Jepsen's `:f`. The codes are part of the record
+        /// format: never reuse one.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
         #[repr(u8)]
         #[non_exhaustive]
@@ -51,7 +51,7 @@ functions! {
     Add = 4, "add", changes;
     /// Takes an element out of a set.
     Remove = 5, "remove", changes;
-    /// Says whether an element is in a set.
+    /// Tests whether an element is in a set.
     Contains = 6, "contains", asks;
     /// Puts a value at the end of a queue.
     Enqueue = 7, "enqueue", changes;
@@ -67,7 +67,7 @@ functions! {
     Acquire = 12, "acquire", changes;
     /// Gives a lock back.
     Release = 13, "release", changes;
-    /// Moves money: the body says `from`, `to` and `amount`.
+    /// Moves money. The body has `from`, `to` and `amount`.
     Transfer = 14, "transfer", changes;
     /// Requests a unique id.
     Generate = 15, "generate", changes;
@@ -75,7 +75,7 @@ functions! {
     Send = 16, "send", changes;
     /// Reads logs from an offset on.
     Poll = 17, "poll", asks;
-    /// Says how far a consumer has come in its logs.
+    /// Commits a consumer's position in its logs.
     Commit = 18, "commit", changes;
     /// A read-only step of a scenario. The body holds the request, the expected response and its
     /// meaning.
@@ -176,7 +176,7 @@ error_kinds! {
     Precondition = 6, "precondition-failed";
     /// The answer could not be understood.
     Malformed = 7, "malformed";
-    /// The node said that it cannot serve now (no quorum, shutting down).
+    /// The node replied that it cannot serve now (no quorum, shutting down).
     Unavailable = 8, "unavailable";
     /// The leader was deposed after it accepted the operation. The entry may still be committed.
     LeaderChanged = 9, "leader-changed";
@@ -188,7 +188,7 @@ error_kinds! {
     Other = 12, "other";
     /// The system undid the operation because it was in the way of another one.
     Conflict = 13, "conflict";
-    /// It happened, and the answer is not what the plan expects. The outcome is `ok`.
+    /// It took effect, but the response is not what the plan expects. The outcome is `ok`.
     Unexpected = 14, "unexpected-answer";
 }
 
@@ -213,7 +213,7 @@ impl fmt::Display for ErrorKind {
 /// The fixed-size part of an invocation. It is the same for every system that serves the object.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Request {
-    /// What to do.
+    /// The operation.
     pub function: Function,
     /// To which key, counted densely from 0.
     pub key: u32,

@@ -163,7 +163,7 @@ unsafe fn write_marked_completion(place: *mut u8, done: Time, completion: &Compl
     }
 }
 
-/// Reads one record. `None`: nothing was written here. `Err`: what cannot be.
+/// Reads one record. Returns `None` if it is empty, and an error if it is invalid.
 pub fn read(bytes: &[u8; SIZE]) -> Result<Option<Operation>, String> {
     let status = bytes[63] & 0x0F;
     let status = *Status::ALL.get(usize::from(status)).ok_or_else(|| format!("status code {status}"))?;

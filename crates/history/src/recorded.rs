@@ -107,7 +107,7 @@ impl EventsBuilder {
             Outcome::Info => (EventKind::Info, Some(completion.error)),
         };
         let answered = match places.answered {
-            // What did not certainly happen has no answer: it is the reason.
+            // An outcome other than `ok` has no result, so its body is the error message.
             Some(_) if kind != EventKind::Ok => asked,
             Some(place) => self.text(bodies, place)?,
             // An update without a result repeats its argument, as in Jepsen.

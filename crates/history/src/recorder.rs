@@ -56,7 +56,7 @@ pub struct Recorder {
     thread: Option<JoinHandle<()>>,
     stalls: u64,
     failure: Option<io::Error>,
-    /// Keeps tails away from what is cut off at the end.
+    /// Keeps tails from reading the part that is truncated at the end.
     gate: Arc<CloseGuard>,
     dir: PathBuf,
     writer: u16,
@@ -110,8 +110,7 @@ impl Recorder {
         })
     }
 
-    /// Reads what is recorded while it is recorded, from another thread. It costs this recorder
-    /// nothing.
+    /// A reader for following the records from another thread. It costs this recorder nothing.
     pub fn tail(&self) -> Tail {
         Tail::new(&self.dir, self.writer, Arc::clone(&self.gate))
     }
@@ -126,7 +125,8 @@ impl Recorder {
         })
     }
 
-    /// The same of an operation whose argument is no number: `body`. Nil if it is one.
+    /// The same for an operation with a non-numeric argument, `body`. A numeric argument has a nil
+    /// body.
     #[inline]
     pub fn claim_with(&mut self, claim: &Claim, body: &Datum) -> Slot {
         if body.is_nil() { self.claim(claim) } else { self.claim_body(claim, body) }
@@ -141,7 +141,8 @@ impl Recorder {
         })
     }
 
-    /// Where it stands; `None`, and the recorder has failed, if it cannot be written.
+    /// Writes a body and returns its offset. If that fails, it returns `None` and the recorder has
+    /// failed.
     fn put_body(&mut self, body: &Datum) -> Option<u64> {
         let put = self.bodies.put(body).map_err(|error| {
             self.failure.get_or_insert(error);

@@ -11,7 +11,7 @@ impl Datum {
         Datum::map(self.pairs().iter().cloned().chain([(Datum::Nil, redacted)]))
     }
 
-    /// What the history keeps of this value.
+    /// The form of this value that the history records.
     pub fn recorded(&self) -> &Datum {
         match self.pairs().last() {
             Some((Datum::Nil, redacted)) => redacted,

@@ -220,7 +220,7 @@ impl<'a> RegisterBuilder<'a> {
     }
 }
 
-/// What only a history of ours says of an operation.
+/// Adds the fields that only assize's own histories have.
 fn add(extra: Value<'_>, operation: &mut Operation) {
     let natural = |name: &str| extra.get(name).and_then(Value::integer).and_then(|n| u64::try_from(n).ok());
     let text = |name: &str| extra.get(name).and_then(Value::word).unwrap_or("");

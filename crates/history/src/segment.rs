@@ -61,9 +61,9 @@ impl Default for ClockDomain {
 pub struct Header {
     /// Which writer's.
     pub writer: u16,
-    /// Its place among the writer's segments, from 0.
+    /// Its index among the writer's segments, from 0.
     pub segment: u32,
-    /// Whose times.
+    /// The clock that its times come from.
     pub clock: ClockDomain,
 }
 

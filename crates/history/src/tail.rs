@@ -32,7 +32,7 @@ pub enum TailEvent {
         slot: u32,
         /// The invoking process.
         process: ProcessId,
-        /// What.
+        /// The decision.
         request: Request,
         /// When.
         at: Time,

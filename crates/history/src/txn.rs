@@ -35,7 +35,7 @@ pub const INITIAL: u32 = u32::MAX - 1;
 /// The completion rank of a transaction that never completed.
 pub const NEVER: u32 = u32::MAX;
 
-/// What a micro-operation does.
+/// The function of a micro-operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[repr(u8)]
 pub enum MicroOpKind {
@@ -60,7 +60,7 @@ impl MicroOpKind {
 /// One step of a transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct MicroOp {
-    /// What it does.
+    /// The event that fires the trigger.
     pub kind: MicroOpKind,
     /// To which key.
     pub key: u32,
@@ -76,10 +76,10 @@ pub struct MicroOp {
 pub struct Transactions {
     /// The process of each; one transaction at a time.
     pub process: Vec<u32>,
-    /// The place of its invocation among all invocations and completions. At the same instant,
-    /// invocations come first: transactions that touch are concurrent.
+    /// The rank of its invocation among all invocations and completions. At equal times invocations
+    /// come first, so transactions that touch are concurrent.
     pub invoked: Vec<u32>,
-    /// The place of its completion; [`NEVER`] unless the outcome is known.
+    /// The rank of its completion, or [`NEVER`] if the outcome is unknown.
     pub completed: Vec<u32>,
     /// Invocation times, for people.
     pub sent: Vec<Time>,
@@ -103,10 +103,10 @@ pub struct Transactions {
     pub texts: std::collections::BTreeMap<u32, String>,
     /// Whether intervals were recorded. Without, only the order within a process is known.
     pub timed: bool,
-    /// Whether some events named no process: then each transaction stands for itself in `process`,
-    /// and order within one is not known.
+    /// Whether some events had no process. Each transaction then has its own `process`, and session
+    /// order is unknown.
     pub anonymous: bool,
-    /// What the source calls processes, and whether it says times.
+    /// The source's process names, and whether it has times.
     pub labels: Labels,
     /// Which transactions of a larger history these are; empty if they are all of it.
     pub numbers: Vec<u32>,
@@ -130,9 +130,9 @@ impl Transactions {
         self.process = (0..self.len() as u32).collect();
     }
 
-    /// What the source calls a number of the column `process`: `3`, `reader`. (That column counts
-    /// sessions: a process that goes on after an unknown outcome has another number, and the same
-    /// name.)
+    /// The source's name for a number in the `process` column, such as `3` or `reader`. That column
+    /// counts sessions: a process that continues after an unknown outcome gets a new number and
+    /// keeps its name.
     pub fn process_name(&self, process: u32) -> Cow<'_, str> {
         self.labels.process_name(process)
     }
@@ -169,7 +169,7 @@ impl Transactions {
         (self.keys.len(), self.version_key.len())
     }
 
-    /// A version's value in words.
+    /// A version's value as text.
     pub fn value(&self, version: u32) -> String {
         match version {
             UNREAD => "?".into(),
@@ -178,7 +178,7 @@ impl Transactions {
         }
     }
 
-    /// A micro-operation in words: `append x 1`, `read x [1 2]`, `write x 3`, `read x nil`.
+    /// A micro-operation as text: `append x 1`, `read x [1 2]`, `write x 3`, `read x nil`.
     pub fn show(&self, op: &MicroOp) -> String {
         let key = &self.keys[op.key as usize];
         match op.kind {
@@ -190,7 +190,7 @@ impl Transactions {
         }
     }
 
-    /// A list in words, its middle left out if it is long.
+    /// A list as text. The middle of a long one is omitted.
     pub fn show_list(&self, list: &[u32]) -> String {
         let mut words: Vec<String> = list.iter().map(|version| self.value(*version)).collect();
         if words.len() > 12 {

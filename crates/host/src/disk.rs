@@ -26,9 +26,8 @@ const MAX_UNSYNCED_BYTES: usize = 64 << 20;
 pub enum Disk {
     /// Each group of writes is synced at once.
     Durable,
-    /// Writes stay in the memory of the process and are written and synced only this often;
-    /// barriers wait for it. What a kill finds in memory is lost, as a power cut would lose it,
-    /// without being root.
+    /// Writes stay in the process's memory, and are written and synced only at this interval.
+    /// Barriers wait for that. A kill loses the rest, like a power cut, without needing root.
     Volatile {
         /// The time between syncs.
         sync_every: Duration,
@@ -131,8 +130,7 @@ impl DiskWriter {
         self.sync_at
     }
 
-    /// The barrier up to which all is durable, if that is news. The error is what the disk said; it
-    /// does not go away.
+    /// The durable barrier, if it has advanced. A disk error is permanent.
     pub fn poll(&mut self) -> Result<Option<Barrier>, String> {
         let durable = Barrier(self.shared.durable.load(Ordering::Acquire));
         if durable == Barrier(u64::MAX) {

@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 pub struct NodeStatus {
     /// The node: `n1`.
     pub node: String,
-    /// Its role in the protocol's words: `leader`.
+    /// The protocol's name for its role, such as `leader`.
     pub role: String,
     /// The epoch in which it has the role.
     pub epoch: u64,

@@ -25,12 +25,12 @@ pub struct Options {
     pub listen: SocketAddr,
     /// Where it dials each node, itself included; possibly a relay of the testbed.
     pub peers: Vec<SocketAddr>,
-    /// A number that all nodes of the cluster share and no other cluster on the machine has: a node
-    /// whose peer is gone must not take a stranger that has got the peer's port for it.
+    /// A number that identifies the cluster on this machine. It keeps a node from mistaking another
+    /// cluster's node, which has taken over a port, for its peer.
     pub cluster: u64,
     /// Where its log is. Made if missing; one node at a time.
     pub dir: PathBuf,
-    /// What becomes of its writes.
+    /// How its writes are made durable.
     pub disk: Disk,
     /// How its log is laid out.
     pub log: LogOptions,
@@ -41,7 +41,7 @@ pub struct Options {
     /// Whether the end of standard input stops it: a way to die with a parent that holds the other
     /// end of a pipe.
     pub stop_on_stdin_eof: bool,
-    /// What else stops it; without one, only an error does.
+    /// An optional stop condition. Without one, only an error stops the node.
     pub stop: Option<Stop>,
     /// Where the node writes its log lines: `seconds-since-start unix-ms label ...`.
     pub story: Box<dyn io::Write>,
@@ -74,7 +74,7 @@ pub enum HostError {
     Listen {
         /// Where.
         addr: SocketAddr,
-        /// What the operating system said.
+        /// The operating system's error.
         error: io::Error,
     },
     /// Another process has its directory.
@@ -90,17 +90,17 @@ pub enum HostError {
     Halted(String),
     /// The operating system refused something else.
     Os {
-        /// What was tried.
+        /// The failed operation.
         doing: &'static str,
-        /// What it said.
+        /// The operating system's error.
         error: io::Error,
     },
 }
 
 /// Runs a node until it is stopped (`Ok`) or cannot go on. Blocks.
 ///
-/// Everything that was acknowledged is durable whenever and however this ends. A node that is
-/// stopped also keeps the rest of what it wrote, on a volatile disk too: only a kill loses.
+/// Everything that was acknowledged is durable, however the node ends. A graceful stop also keeps
+/// its other writes, even on a volatile disk; only a kill loses them.
 pub fn serve<B>(options: Options, boot: B) -> Result<(), HostError>
 where
     B: FnOnce(NodeId, RecoveredState, &mut Context<'_, Bytes>) -> Box<dyn Actor<Message = Bytes>>,
@@ -125,7 +125,7 @@ where
 }
 
 impl HostError {
-    /// Whether the same start can succeed later: what it lacks is held by another process.
+    /// Whether a retry can succeed, because the missing resource is held by another process.
     pub fn is_transient(&self) -> bool {
         match self {
             HostError::Listen { error, .. } => error.kind() == io::ErrorKind::AddrInUse,

@@ -4,7 +4,7 @@ use std::io;
 use std::os::fd::{AsFd, BorrowedFd};
 use std::os::unix::net::UnixStream;
 
-/// What a node watches: it stops when its [`Stopper`] is dropped, or a signal comes.
+/// A stop condition for a node: its [`Stopper`] is dropped, or a signal arrives.
 #[derive(Debug)]
 pub struct Stop {
     watched: UnixStream,

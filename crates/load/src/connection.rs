@@ -11,14 +11,14 @@ pub(crate) struct Connection<End> {
     pub(crate) state: ConnectionState<End>,
     /// Distinguishes the events of this end from those of its predecessors.
     pub(crate) generation: u32,
-    /// What waits to be written: the bytes from `written` on.
+    /// The write buffer. The bytes from `written` on are unsent.
     outgoing: Vec<u8>,
     written: usize,
-    /// What was read and not yet consumed.
+    /// The bytes that were read and not yet consumed.
     pub(crate) incoming: Vec<u8>,
     /// Whether a byte has left since the connection was last down.
     pub(crate) left: bool,
-    /// Whether a byte has left of what was last written.
+    /// Whether any byte of the last write was sent.
     pub(crate) last_left: bool,
     /// Whether the other side has ended the connection in order.
     pub(crate) orderly: bool,
@@ -59,7 +59,7 @@ impl<End> Connection<End> {
         }
     }
 
-    /// Adds bytes to what waits to be written.
+    /// Appends bytes to the write buffer.
     pub(crate) fn push(&mut self, bytes: &[u8]) {
         self.last_left &= !self.outgoing.is_empty();
         self.outgoing.extend_from_slice(bytes);
@@ -85,7 +85,7 @@ impl<End> Connection<End> {
         Liveness::Broken
     }
 
-    /// Writes what waits, as far as there is room for it.
+    /// Writes as much of the buffer as the transport accepts.
     pub(crate) fn flush(&mut self, wires: &mut impl Transport<End = End>) -> Liveness {
         let ConnectionState::Up(end) = &self.state else { return Liveness::Alive };
         while self.written < self.outgoing.len() {

@@ -29,9 +29,9 @@ mod waiting;
 /// Drives clients over connections, on the thread that calls [`run`](Engine::run): over the
 /// kernel's sockets, or over other [`Transport`].
 ///
-/// Catch-up policy: an operation that is due while every process is busy is queued and sent as soon
-/// as one is free, in order, up to its timeout; then it was never sent. A generator that was late
-/// sends at once what it owes.
+/// Catch-up policy: an operation that is due while all processes are busy is queued, and sent in
+/// order as soon as one is free. If its timeout expires first, it is recorded as never sent. A
+/// generator that fell behind sends all overdue operations immediately.
 pub struct Engine<W: Transport = Sockets> {
     network: Network<W>,
     processes: Processes,
@@ -224,13 +224,13 @@ struct ActiveStage<'e, 's, W: Transport> {
     drain: Duration,
     report: StageReport,
     window: TickWindow,
-    /// What is read now cannot have been readable before.
+    /// Data that is read now cannot have arrived before this time.
     readable_since: Time,
     /// When it last woke up.
     awake_since: Time,
 }
 
-/// What happened since the last tick.
+/// The statistics since the last tick.
 struct TickWindow {
     since: Time,
     asked: u64,
@@ -318,7 +318,7 @@ impl<'e, 's, W: Transport> ActiveStage<'e, 's, W> {
         self.ask_all(now)
     }
 
-    /// Sends what is due and can be sent, then lets the bytes leave together.
+    /// Sends all due operations that have a free process, then flushes their bytes together.
     fn ask_all(&mut self, now: Time) -> io::Result<()> {
         let due = self.source.admit(now);
         self.asked(due);

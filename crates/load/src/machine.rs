@@ -34,7 +34,7 @@ impl SchedulerStats {
         SchedulerStats { cpu, run_queue, slices: numbers.next().unwrap_or(0), stolen: stolen() }
     }
 
-    /// What happened since `earlier`.
+    /// The difference since `earlier`.
     pub(crate) fn since(self, earlier: SchedulerStats) -> SchedulerStats {
         SchedulerStats {
             cpu: self.cpu.saturating_sub(earlier.cpu),
@@ -44,8 +44,8 @@ impl SchedulerStats {
         }
     }
 
-    /// The same of two threads at the same time: what was stolen, was stolen from the whole
-    /// machine.
+    /// Combines the statistics of two concurrent threads. Steal time is per machine, so it is not
+    /// added.
     pub(crate) fn beside(self, other: SchedulerStats) -> SchedulerStats {
         SchedulerStats {
             cpu: self.cpu + other.cpu,

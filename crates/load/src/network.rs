@@ -21,7 +21,7 @@ mod deferred_reads;
 pub(crate) struct ClientCompletion {
     pub(crate) token: Token,
     pub(crate) answer: Answer,
-    /// When the answer came, if the kernel noted it; else read after the read call that brought it.
+    /// When the response arrived: the kernel's timestamp, or else the time after the read call.
     pub(crate) done: Time,
     /// Whether the kernel noted it: then it does not matter how long the answer lay unread.
     pub(crate) is_noted: bool,
@@ -49,8 +49,7 @@ pub(crate) struct Network<W: Transport> {
     /// By group, then by node.
     connections: Vec<Connection<W::End>>,
     timers: Timers<Timer>,
-    /// What the last client that was called wants done. Invariant: empty between calls of the
-    /// engine.
+    /// The effects of the last client call. Invariant: it is empty between calls of the engine.
     effects: Effects,
     /// Connections that were given something to write.
     dirty: Vec<u32>,
@@ -60,7 +59,7 @@ pub(crate) struct Network<W: Transport> {
     /// What the last wait found ready.
     ready: Vec<Readiness>,
     scratch: Box<[u8]>,
-    /// Whether it is wanted to be noted when bytes come, and whether it was when bytes last came.
+    /// Whether receive timestamps are requested, and whether the last read had one.
     notes_arrivals: bool,
     is_noted: bool,
     /// Until when answers should be read at once.
@@ -134,7 +133,7 @@ impl<W: Transport> Network<W> {
         self.carry_out(group, now)
     }
 
-    /// Does what the client of `group` wants done; bytes leave at the next
+    /// Performs the effects of the client of `group`. Bytes are sent at the next
     /// [`settle`](Network::settle).
     pub(crate) fn carry_out(&mut self, group: u32, now: Time) -> io::Result<()> {
         let mut wishes = std::mem::take(&mut self.effects);

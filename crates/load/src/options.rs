@@ -31,7 +31,7 @@ pub struct EngineOptions {
     pub connect_timeout: Duration,
     /// Which node gets an operation first.
     pub target: TargetPolicy,
-    /// Balances the load over the nodes, which are taken for equal, in place of `target`.
+    /// Balances the load over equivalent nodes, instead of using `target`.
     pub balance: Option<Rule>,
     /// Whether a client may try another node when the first one redirects it or is unreachable.
     pub redirects: bool,
@@ -43,7 +43,7 @@ pub struct EngineOptions {
     pub warm: bool,
     /// Decides the random choices of `target`.
     pub seed: Seed,
-    /// Programs to speak to, in place of the endpoints: each connection is one of them.
+    /// Client programs to use instead of the endpoints. Each connection is one program.
     pub programs: Option<Programs>,
 }
 

@@ -68,7 +68,7 @@ impl Programs {
         Ok(ours)
     }
 
-    /// One of them has answered: what ends from now on has at least begun.
+    /// Notes that a program has responded, so later exits are not startup failures.
     pub(crate) fn answered(&mut self) {
         self.answered = true;
     }

@@ -39,7 +39,7 @@ impl OutcomeCounts {
         kinds.filter(|&(kind, count)| kind != ErrorKind::None && count > 0)
     }
 
-    /// Adds what others counted.
+    /// Adds another set of counts.
     pub fn merge(&mut self, other: &OutcomeCounts) {
         self.ok += other.ok;
         self.fail += other.fail;
@@ -78,13 +78,13 @@ pub struct Tick {
     pub at: Time,
     /// Since the stage began.
     pub elapsed: Duration,
-    /// Since the last tick: what the four figures below are about.
+    /// The time since the last tick, which the four figures below cover.
     pub window: Duration,
     /// Operations that became due, per second. In a closed loop: that were sent.
     pub asked_per_s: f64,
     /// Operations answered per second.
     pub achieved_per_s: f64,
-    /// Median latency of what ended in the window; `None` if nothing did.
+    /// The median latency of the operations that ended in the window, if any did.
     pub p50: Option<Latency>,
     /// 99th percentile of the same.
     pub p99: Option<Latency>,
@@ -129,12 +129,12 @@ pub struct StageReport {
     /// the time since the last poll, or since waking up. The delay between a response and the
     /// wake-up of a sleeping engine cannot be measured.
     pub read_lag: Histogram,
-    /// Most operations that waited for a process at once.
+    /// The maximum number of operations that waited for a process at once.
     pub most_queued: usize,
     /// The outcome of each entry of a list, or `None` if it was not sent or got no response. It is
     /// empty for a load.
     pub answers: Vec<Option<Completion>>,
-    /// What the machine did to the engine's thread.
+    /// The scheduling statistics of the engine's thread.
     pub machine: SchedulerStats,
 }
 

@@ -32,7 +32,7 @@ pub struct Settings {
     pub threads: usize,
 }
 
-/// What the `[client]` section takes: for the reference pages.
+/// The documentation of the `[client]` section, for the reference pages.
 pub const CLIENT: Section = Section {
     path: "client",
     when: None,

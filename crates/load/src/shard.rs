@@ -4,7 +4,7 @@
 /// The part of one engine: every `of`-th operation and process, from `first` on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Shard {
-    /// Its place among the engines. Invariant: `first < of`.
+    /// Its index among the engines. Invariant: `first < of`.
     pub first: u32,
     /// How many engines there are.
     pub of: u32,
@@ -14,7 +14,7 @@ impl Shard {
     /// Everything, for an engine on its own.
     pub const WHOLE: Shard = Shard { first: 0, of: 1 };
 
-    /// The `place`-th number that is its own.
+    /// The `place`-th number of this shard.
     pub fn nth(self, place: u64) -> u64 {
         place * u64::from(self.of) + u64::from(self.first)
     }

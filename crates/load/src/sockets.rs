@@ -37,7 +37,7 @@ pub struct Sockets {
     /// retransmission, which is as far away as the partition was long.
     silence: Duration,
     tls: Option<Tls>,
-    /// Whether the kernel notes when bytes come.
+    /// Whether receive timestamps are on.
     notes_arrivals: bool,
     receive_clock: ReceiveClock,
     arrived: Option<Time>,
@@ -77,7 +77,7 @@ impl Sockets {
         })
     }
 
-    /// The same over TLS, if it says how.
+    /// The same over TLS, if `tls` is given.
     #[must_use]
     pub fn secured(self, tls: Option<Tls>) -> Sockets {
         Sockets { tls, ..self }

@@ -26,7 +26,7 @@ pub struct NextOperation {
     pub process: u32,
     /// When it should have been sent.
     pub ready: Time,
-    /// What it is.
+    /// The operation's origin.
     pub what: OperationOrigin,
 }
 
@@ -39,11 +39,11 @@ pub enum OperationOrigin {
     Again(u64),
     /// An entry of the list.
     Listed {
-        /// Its place there.
+        /// Its index in the list.
         place: u32,
         /// The requested action.
         request: Request,
-        /// Of whom.
+        /// The member.
         target: Target,
     },
 }
@@ -99,7 +99,7 @@ pub struct ClosedLoop {
 struct LoadBounds {
     start: Time,
     end: Time,
-    /// Most operations of this engine.
+    /// The maximum number of operations of this engine.
     most: u64,
     base: u64,
     shard: Shard,
@@ -188,7 +188,8 @@ impl<'a> Source<'a> {
         Source::of_shard(work, start, base, processes, Shard::WHOLE)
     }
 
-    /// The same for one of several engines: `processes` are its own, all else is said of the whole.
+    /// The same for one of several engines. `processes` counts its own, and everything else
+    /// describes the whole load.
     ///
     /// # Errors
     /// As [`of`](Source::of).
@@ -297,7 +298,7 @@ impl Source<'_> {
         if let Source::List(list) = self { list.listed.len() } else { 0 }
     }
 
-    /// A process has been answered, and says what it does now.
+    /// A process has its response, and reports what it does next.
     pub fn rests(&mut self, process: u32, now: Time, rest: Rest) {
         match (rest.then, self.pauses()) {
             (Some(index), Some(pauses)) => pauses.add(now + rest.pause, process, index),
@@ -310,7 +311,7 @@ impl Source<'_> {
         self.pauses().map(std::mem::take).unwrap_or_default()
     }
 
-    /// Lets the users of the stage before go on with their scenarios.
+    /// Lets the users of the previous stage continue their scenarios.
     pub(crate) fn resume(&mut self, paused: Pauses, start: Time) {
         let busy: BTreeSet<u32> = paused.iter().map(|(_, process, _)| process).collect();
         match self {

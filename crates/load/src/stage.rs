@@ -25,7 +25,8 @@ pub enum Work<'a> {
     Load {
         /// When.
         profile: &'a Profile,
-        /// What. Indices go on over all stages of an engine, so that values stay unique.
+        /// The workload's generator. Indices continue across all stages of an engine, so that
+        /// values stay unique.
         generator: &'a mut dyn Generator,
         /// Until when.
         limit: Limit,

@@ -51,8 +51,8 @@ fn nanos(seconds: i64, nanos: i64) -> i64 {
     seconds * 1_000_000_000 + nanos
 }
 
-/// Has the kernel note when packets come for this socket, or not any more. One that does not know
-/// how just goes on.
+/// Turns receive timestamps on or off for this socket. A socket that does not support them is left
+/// as it is.
 pub(crate) fn note_arrivals(socket: &OwnedFd, wanted: bool) {
     let value = libc::c_int::from(wanted);
     let size = size_of_val(&value) as libc::socklen_t;
@@ -65,7 +65,8 @@ pub(crate) fn note_arrivals(socket: &OwnedFd, wanted: bool) {
 /// Room for one timestamp, aligned as control messages are.
 type ControlBuffer = [u64; 8];
 
-/// Reads once, as `recv` does; and when the last of the bytes came, if the kernel has noted it.
+/// Reads once, like `recv`, and also returns the kernel's timestamp of the last byte if there is
+/// one.
 pub(crate) fn receive(
     socket: &OwnedFd,
     buffer: &mut [u8],

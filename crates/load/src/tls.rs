@@ -76,7 +76,7 @@ impl Tls {
         Ok(Tls { config: Arc::new(builder.with_no_client_auth()), names })
     }
 
-    /// Shakes hands with a node once, to say what is wrong before anything depends on it.
+    /// Performs one handshake with a node, to report errors before the load starts.
     ///
     /// # Errors
     /// Why it does not answer, or is not believed.

@@ -14,8 +14,8 @@ pub trait Transport {
     /// One end of a connection; dropping it closes the connection.
     type End;
 
-    /// Whether time passes by itself: only then does it matter how punctual the thread is, and what
-    /// the machine does to it.
+    /// Whether this is real time. Only then do the thread's priority and scheduling statistics
+    /// matter.
     const REAL: bool;
 
     /// The run's clock. A virtual one moves only in [`wait`](Transport::wait).
@@ -58,8 +58,8 @@ pub trait Transport {
     /// returns them. The engine sets all connections alike.
     fn note_arrivals(&mut self, _end: &Self::End, _wanted: bool) {}
 
-    /// When the last of the bytes came that [`receive`](Transport::receive) has just read, if that was
-    /// noted.
+    /// The receive timestamp of the last byte that [`receive`](Transport::receive) has just read,
+    /// if there is one.
     fn arrived(&self) -> Option<Time> {
         None
     }
@@ -87,12 +87,12 @@ pub enum DialResult<End> {
 /// A connection that is ready for I/O.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Readiness {
-    /// What the end was dialled with.
+    /// The `data` that was passed to `dial`.
     pub data: u64,
     /// Bytes can be read.
     pub readable: bool,
     /// Bytes can be written.
     pub writable: bool,
-    /// The other side is gone, or has ended what it writes; what it wrote before can still be read.
+    /// The peer has closed the connection or its writing half. Earlier data can still be read.
     pub gone: bool,
 }

@@ -251,7 +251,7 @@ fn threads_that_would_have_nothing_to_do_are_refused() {
     let work = Work::Load { profile: &profile, generator: &mut Writes, limit: Limit::Operations(1) };
     let stage = Stage { phase: Phase::Load, work, drain: ms(100) };
     let refused = team(3).unwrap().run(stage, &Control::new(), |_| {}).unwrap_err();
-    assert!(refused.to_string().contains("cannot be asked by several threads"), "{refused}");
+    assert!(refused.to_string().contains("cannot be split across threads"), "{refused}");
 }
 
 #[test]
@@ -261,7 +261,7 @@ fn too_few_connections_are_refused_and_too_many_processes() {
     let error = Engine::new(few, None, Instant::now()).err().expect("8 processes, 3 connections, 2 on each");
     assert_eq!(
         error.to_string(),
-        "8 processes need at least 4 connections: this client has at most 2 under way on one"
+        "8 processes need at least 4 connections: this client allows at most 2 in flight per connection"
     );
     let mut engine = Engine::new(options(&[nowhere()], 8, 2), None, Instant::now()).unwrap();
     let work = Work::Load { profile: &Profile::closed(9), generator: &mut Writes, limit: Limit::Operations(1) };

@@ -18,7 +18,7 @@ struct BlockCache {
     /// Unused mappings, oldest first, as addresses and sizes in huge pages. Empty slots come last
     /// and have size 0.
     blocks: [(usize, usize); MAX_BLOCKS],
-    /// Most bytes of them all.
+    /// The size limit of the cache in bytes.
     most: usize,
 }
 
@@ -34,7 +34,7 @@ pub(super) fn keep(most: usize) {
 
 /// A block of this size, in whole huge pages, with anything in it; null if none as large is kept.
 pub(super) fn take(size: usize) -> *mut u8 {
-    // Who finds another thread here need not wait: the kernel has more.
+    // If another thread holds the lock, do not wait: the kernel can supply a block.
     CACHE.try_lock().map_or(null_mut(), |mut kept| kept.take(size))
 }
 

@@ -17,13 +17,13 @@ use crate::out::{Barrier, Out};
 /// inputs and the same random stream it must do the same, so it iterates only over ordered
 /// collections and reads no clock but `ctx.now`.
 pub trait Actor: 'static {
-    /// A message between actors: plain data that can be cloned, hashed, encoded and decoded.
+    /// The type of the messages that it sends and receives.
     type Message: Message;
 
     /// Takes one input and answers into `ctx.out`.
     fn step(&mut self, ctx: &mut Context<'_, Self::Message>, input: Input<Self::Message>);
 
-    /// What an operator would see from outside: role, epoch, gauges.
+    /// The actor's externally visible status: role, epoch and gauges.
     fn observe(&self) -> Observation {
         Observation::default()
     }
@@ -42,8 +42,8 @@ pub trait Actor: 'static {
         true
     }
 
-    /// A small number that stands for the abstract state, for coverage: role, what is pending, not
-    /// counters or times.
+    /// A small number that summarizes the abstract state, for coverage guidance. It should reflect
+    /// the role and pending work, but no counters or times.
     fn features(&self) -> u64 {
         0
     }
@@ -51,9 +51,9 @@ pub trait Actor: 'static {
     /// Hashes everything that the actor's future behaviour depends on into `state`, and returns
     /// true. The model checker needs this to distinguish states.
     ///
-    /// A derived `Hash` will do. What only describes the past (statistics, what the last step did)
-    /// should be left out, or states that are the same count as many. Times and barriers are hashed
-    /// as they are; the search makes them relative.
+    /// A derived `Hash` will do. Leave out fields that only describe the past, such as statistics,
+    /// or equivalent states will count as distinct. Hash times and barriers as they are; the model
+    /// checker makes them relative.
     fn fingerprint(&self, _state: &mut dyn Hasher) -> bool {
         false
     }
@@ -86,8 +86,7 @@ pub trait Actor: 'static {
     }
 }
 
-/// What participants say to each other: plain data that can be copied, hashed, put on a wire and
-/// read back.
+/// A message between actors: plain data that can be cloned, hashed, encoded and decoded.
 pub trait Message: Clone + fmt::Debug + Hash + Send + 'static {
     /// Appends the encoding to `buffer`.
     fn encode(&self, buffer: &mut Vec<u8>);
@@ -191,9 +190,9 @@ pub struct Context<'a, M> {
 pub enum Input<M> {
     /// A message arrived.
     Message {
-        /// Who sent it, as the channel claims.
+        /// The sender, according to the channel.
         from: Address,
-        /// What it says.
+        /// Its content.
         message: M,
     },
     /// The channel to `peer` broke. Messages in flight may or may not arrive.
@@ -209,29 +208,30 @@ pub enum Input<M> {
     /// Every write up to this barrier is durable. It is delivered at least for the last barrier of
     /// a batch, if [`Actor::heeds_disk`] is true.
     Durable(Barrier),
-    /// The disk refused a write: nothing after the last `Durable` may be counted on. Most actors
-    /// should stop serving.
+    /// A write has failed, so nothing after the last `Durable` is reliable. Most actors should stop
+    /// serving.
     DiskFailed {
-        /// What the disk said.
+        /// The disk's error message.
         error: String,
     },
-    /// The inputs that were waiting are handled: the moment to send what was gathered (batching).
+    /// All waiting inputs have been handled. This is the moment to send what was batched.
     BatchEnd,
     /// Invokes an operation at a client. The client must `complete` it exactly once, unless it is
     /// abandoned first.
     Invoke {
         /// Names the operation in `complete`.
         token: Token,
-        /// What to do.
+        /// The operation.
         request: Request,
         /// The node to send it to.
         target: Target,
     },
-    /// The same of an operation on another object than a register, or whose argument is no number.
+    /// Like `Invoke`, for an operation on an object other than a register, or with a non-numeric
+    /// argument.
     Ask {
         /// Names the operation in `answer` or `complete`.
         token: Token,
-        /// What to do.
+        /// The operation.
         invocation: Box<Invocation>,
         /// The node to send it to.
         target: Target,
@@ -241,7 +241,7 @@ pub enum Input<M> {
     Administer {
         /// Names the action in `complete`.
         token: Token,
-        /// What to do.
+        /// The operation.
         action: AdminAction,
         /// The node to send it to.
         target: Target,
@@ -253,9 +253,9 @@ pub enum Input<M> {
     /// A message from a Byzantine node. Only [`EncodedActor`](crate::EncodedActor) receives this
     /// input; the actor inside sees an ordinary message.
     Lied {
-        /// Who sent it.
+        /// The sender.
         from: Address,
-        /// What it says.
+        /// Its content.
         message: M,
     },
 }
@@ -294,7 +294,8 @@ impl RecoveredState {
 /// The externally visible status of an actor.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Observation {
-    /// Its role in the protocol's words: `leader`, `follower`, `acceptor`. Empty if it has none.
+    /// The protocol's name for its role, such as `leader`, `follower` or `acceptor`. It is empty if
+    /// there are no roles.
     pub role: &'static str,
     /// The epoch in which it has the role: term, ballot, view. A run begins when every server with
     /// a role has an epoch above 0 ([`serves`]).

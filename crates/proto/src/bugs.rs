@@ -58,7 +58,7 @@ macro_rules! bugs {
                 }
             }
 
-            /// What the registry says of it.
+            /// Its entry in the registry.
             pub fn about(self) -> &'static $crate::Bug {
                 &BUGS[self as usize]
             }

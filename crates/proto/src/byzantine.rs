@@ -41,7 +41,7 @@ impl<M: Message> ByzantineNode<M> {
         self.told
     }
 
-    /// Changes what `server` is about to say.
+    /// Tampers with the messages that `server` is about to send.
     pub fn twist<A: Actor<Message = M>>(&mut self, server: &A, out: &mut Out<M>) {
         // Recipients of the same honest message get the same forged one.
         let seed = self.rng.next_u64();
@@ -124,7 +124,7 @@ fn is_other_half(to: Address) -> bool {
     matches!(to, Address::Node(NodeId(node)) if node % 2 == 1)
 }
 
-/// A message of the same kind that says something else, unless that takes too long to find.
+/// A different valid message of the same kind, if one is found quickly.
 fn garble<M: Message>(honest: &M, rng: &mut Rng) -> Option<M> {
     let mut bytes = Vec::new();
     honest.encode(&mut bytes);
@@ -134,7 +134,7 @@ fn garble<M: Message>(honest: &M, rng: &mut Rng) -> Option<M> {
     })
 }
 
-/// The message with some of its bits changed on the way, whatever comes out.
+/// The encoded message with some bits flipped. It may no longer decode.
 fn damage<M: Message>(honest: &M, rng: &mut Rng) -> Tampering<M> {
     let mut bytes = Vec::new();
     honest.encode(&mut bytes);

@@ -19,15 +19,15 @@ use crate::wire::{self, Frame, FrameKind};
 
 /// Speaks to a system on behalf of one or more logical processes.
 ///
-/// For every [`invoke`](Client::invoke) it completes the token exactly once, unless the token is
-/// abandoned before. A node is named by its place among the endpoints. The engine dials a node when
-/// the client first writes to it, and again after a loss when the client writes again.
+/// It completes the token of every [`invoke`](Client::invoke) exactly once, unless the token is
+/// abandoned first. Nodes are identified by their index among the endpoints. The engine connects to
+/// a node when the client first writes to it, and reconnects on the next write after a loss.
 pub trait Client: Send {
     /// Starts an operation.
     fn invoke(&mut self, now: Time, token: Token, request: &Request, target: Target, effects: &mut Effects);
 
-    /// Starts an operation of any object. What is a request alone goes to
-    /// [`invoke`](Client::invoke); a client that knows nothing else refuses the rest.
+    /// Starts an operation on any object. By default, a plain request goes to
+    /// [`invoke`](Client::invoke), and anything else fails.
     fn ask(&mut self, now: Time, token: Token, invocation: &Invocation, target: Target, effects: &mut Effects) {
         if invocation.is_plain() {
             self.invoke(now, token, &invocation.request, target, effects);
@@ -46,8 +46,8 @@ pub trait Client: Send {
     /// connection.
     fn abandon(&mut self, token: Token, effects: &mut Effects);
 
-    /// Bytes came from `node`. Returns how many were consumed; the rest is offered again with what
-    /// comes next.
+    /// Handles bytes from `node`, and returns how many were consumed. The rest is offered again
+    /// with the next bytes.
     fn receive(&mut self, now: Time, node: NodeId, bytes: &[u8], effects: &mut Effects) -> usize;
 
     /// The connection to `node` broke or could not be made. `unsent`: no byte written since it was
@@ -74,11 +74,11 @@ pub trait Client: Send {
 pub struct ConnectionEnd<'a> {
     /// No byte written since the connection was last down has left.
     pub unsent: bool,
-    /// No byte of what was last written has left; earlier bytes may have.
+    /// No byte of the last write was sent. Earlier bytes may have been.
     pub last_unsent: bool,
-    /// The other side ended it in order (TCP FIN): what came before is all that it wanted to say.
+    /// The peer closed it cleanly (TCP FIN), so all its data has arrived.
     pub orderly: bool,
-    /// What was received and not consumed.
+    /// The bytes that were received and not consumed.
     pub rest: &'a [u8],
 }
 
@@ -88,7 +88,7 @@ pub struct ConnectionEnd<'a> {
 pub enum Effect {
     /// Write these bytes of [`Effects::bytes`] to a node; dial it first if need be.
     Write {
-        /// Whom to.
+        /// The recipient.
         node: NodeId,
         /// Start in the shared buffer.
         start: usize,
@@ -117,7 +117,7 @@ pub struct Effects {
 }
 
 impl Effects {
-    /// Writes what `fill` appends to the buffer to `node`.
+    /// Writes to `node` the bytes that `fill` appends to the buffer.
     pub fn write(&mut self, node: NodeId, fill: impl FnOnce(&mut Vec<u8>)) {
         let start = self.bytes.len();
         fill(&mut self.bytes);

@@ -34,7 +34,7 @@ pub trait ConsensusNode {
     /// Reports each decision that the server has made or learned since the last call.
     fn decided(&self, cursor: u64, tell: &mut dyn FnMut(Instance, u64)) -> u64;
 
-    /// An instance in words: `entry 5`, `version 2 of key 7`.
+    /// Names an instance for messages: `entry 5`, `version 2 of key 7`.
     fn show(instance: Instance) -> String;
 }
 
@@ -59,7 +59,7 @@ struct ConsensusOracle {
 struct InstanceState {
     /// The value that was proposed first.
     proposed: Option<u64>,
-    /// What was decided first, and by whom.
+    /// The first decided value, and the server that decided it.
     decided: Option<(u64, NodeId)>,
 }
 
@@ -229,7 +229,7 @@ mod tests {
     fn each_clause_of_the_contract_has_its_oracle() {
         assert_eq!(check_steps(&[((1, 0), 7)], &[((1, 0), 7)]), [""; 0]);
         assert_eq!(check_steps(&[((1, 0), 7)], &[((1, 0), 8)]), ["n1 and n2 decided slot 1 differently"]);
-        assert_eq!(check_steps(&[], &[((1, 0), 9)]), ["n2 decided slot 1 by a value that nobody proposed"]);
+        assert_eq!(check_steps(&[], &[((1, 0), 9)]), ["n2 decided slot 1 with a value that nobody proposed"]);
         assert_eq!(check_steps(&[((1, 0), 7), ((1, 0), 7)], &[]), ["n1 decided slot 1 twice"]);
     }
 }

@@ -24,7 +24,7 @@ pub struct EncodedActor<A: Actor> {
 }
 
 impl<A: Actor> EncodedActor<A> {
-    /// Boots an actor with `boot`, translating what it says on the way up.
+    /// Boots an actor with `boot`, and encodes the messages that it sends meanwhile.
     pub fn boot(ctx: &mut Context<'_, Bytes>, boot: impl FnOnce(&mut Context<'_, A::Message>) -> A) -> Self {
         let mut out = Out::new();
         let actor = boot(&mut Context { now: ctx.now, rng: ctx.rng, out: &mut out });

@@ -28,7 +28,7 @@ pub struct Kv {
     /// The sum of the fingerprints: kept as the store changes, because a simulated world compares
     /// it after every command.
     digest: u64,
-    /// What other objects hold.
+    /// The data of all other objects.
     cells: Cells,
 }
 
@@ -63,7 +63,7 @@ const VALUE: u8 = 1;
 const MISSING: u8 = 2;
 const CONFLICT: u8 = 3;
 const INVALID: u8 = 4;
-/// What another object answers follows.
+/// The reply of another object follows.
 const ANSWER: u8 = 5;
 
 /// In a snapshot, the key before the cells of the other objects: no register has it.
@@ -256,7 +256,7 @@ fn call(mut cells: CellAccess<'_>, command: &[u8]) -> Bytes {
     }
 }
 
-/// Whether it changes nothing: then it is a question, and needs no place in the log.
+/// Whether it changes nothing, so that it can be a query that bypasses the log.
 fn is_read_only(invocation: &Invocation) -> bool {
     let reads = |step: &Datum| matches!(step.items().first().and_then(Datum::text), Some("r" | "poll"));
     match invocation.request.function {

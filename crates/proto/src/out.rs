@@ -60,29 +60,29 @@ pub enum DiskWrite {
 pub enum Output<M> {
     /// Deliver a message, not before `after` is durable.
     Send {
-        /// Whom to.
+        /// The recipient.
         to: Address,
-        /// What.
+        /// The decision.
         message: M,
-        /// What must be durable first.
+        /// The barrier that must be durable first.
         after: Barrier,
     },
     /// The same of a lie ([`ByzantineNode`](crate::ByzantineNode)): runtimes count whether anybody acts on it.
     Lie {
-        /// Whom to.
+        /// The recipient.
         to: Address,
-        /// What.
+        /// The decision.
         message: M,
-        /// What must be durable first.
+        /// The barrier that must be durable first.
         after: Barrier,
     },
     /// The same of bytes that are no message.
     Noise {
-        /// Whom to.
+        /// The recipient.
         to: Address,
-        /// What.
+        /// The decision.
         bytes: Bytes,
-        /// What must be durable first.
+        /// The barrier that must be durable first.
         after: Barrier,
     },
     /// Complete an operation (clients), not before `after` is durable.
@@ -91,7 +91,7 @@ pub enum Output<M> {
         token: Token,
         /// The resulting value.
         completion: Completion,
-        /// What must be durable first.
+        /// The barrier that must be durable first.
         after: Barrier,
     },
     /// The same with an answer that is no number.
@@ -100,12 +100,12 @@ pub enum Output<M> {
         token: Token,
         /// The resulting value.
         answer: Box<Answer>,
-        /// What must be durable first.
+        /// The barrier that must be durable first.
         after: Barrier,
     },
     /// Write to the disk.
     Write {
-        /// What.
+        /// The decision.
         write: DiskWrite,
         /// The barrier that this write completes.
         barrier: Barrier,
@@ -113,7 +113,7 @@ pub enum Output<M> {
     /// Add records at the end of the log: as many writes as there are records, and the disk may
     /// lose some of them.
     Append {
-        /// What.
+        /// The decision.
         records: Records,
         /// The barrier that the last of them completes.
         barrier: Barrier,
@@ -134,8 +134,8 @@ pub enum Output<M> {
     Label(Cow<'static, str>),
     /// The actor takes a rare path: its number in the protocol's registry of marks.
     Mark(u8),
-    /// The actor cannot go on (its disk failed, its state is corrupt). The runtime stops the node
-    /// and says why.
+    /// The actor cannot continue, because its disk failed or its state is corrupt. The runtime
+    /// stops the node and reports the reason.
     Halt(String),
 }
 
@@ -154,8 +154,8 @@ impl<M> Out<M> {
         Out { outputs: Vec::new(), written: 0 }
     }
 
-    /// Goes on for an actor whose last write was this one: lets actors take turns with one list,
-    /// which stays in the cache.
+    /// Continues for an actor whose last write was `last`. This lets actors share one buffer, which
+    /// stays in the cache.
     #[inline]
     pub fn resume(&mut self, last: Barrier) {
         self.written = last.0;
@@ -168,8 +168,8 @@ impl<M> Out<M> {
         self.push(|| Output::Send { to, message, after });
     }
 
-    /// Sends a message at once, whatever the disk still does: heartbeats, a leader's entries while
-    /// its own disk writes. The visible exception: every use must say why it is safe.
+    /// Sends a message without waiting for the disk, such as a heartbeat or a leader's new entries.
+    /// This is the exception, so each use should explain why it is safe.
     #[inline]
     pub fn send_now(&mut self, to: Address, message: M) {
         self.push(|| Output::Send { to, message, after: Barrier::NONE });
@@ -225,7 +225,7 @@ impl<M> Out<M> {
         self.write(DiskWrite::Put { name: name.into(), bytes })
     }
 
-    /// The barrier of the last write: what a send would wait for now.
+    /// The barrier of the last write, which a `send` would now wait for.
     #[inline]
     pub fn barrier(&self) -> Barrier {
         Barrier(self.written)
@@ -241,7 +241,7 @@ impl<M> Out<M> {
         self.outputs.push(Output::CancelTimer(timer));
     }
 
-    /// Says that the step took this long.
+    /// Reports that the step took this long.
     pub fn busy(&mut self, span: Duration) {
         self.outputs.push(Output::Busy(span));
     }
@@ -251,12 +251,12 @@ impl<M> Out<M> {
         self.outputs.push(Output::Label(text.into()));
     }
 
-    /// Says that the actor takes a rare path ([`marks!`](crate::marks)).
+    /// Reports that the actor took a rare path ([`marks!`](crate::marks)).
     pub fn mark(&mut self, mark: impl Into<u8>) {
         self.outputs.push(Output::Mark(mark.into()));
     }
 
-    /// Stops the node and says why.
+    /// Stops the node with a reason.
     pub fn halt(&mut self, reason: impl Into<String>) {
         self.outputs.push(Output::Halt(reason.into()));
     }
@@ -298,7 +298,7 @@ impl<M> Out<M> {
         }));
     }
 
-    /// Passes every answer through `change`, which puts into the list what is to be there instead.
+    /// Passes every output to `change`, which pushes its replacements.
     pub(crate) fn replace(&mut self, mut change: impl FnMut(Output<M>, &mut Vec<Output<M>>)) {
         let before = std::mem::take(&mut self.outputs);
         before.into_iter().for_each(|output| change(output, &mut self.outputs));

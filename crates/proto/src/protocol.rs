@@ -15,26 +15,27 @@ use crate::actor::{Actor, Context, Message, RecoveredState, TimerId};
 /// reference protocol, create a crate under `protocols/` with a type that implements this trait,
 /// and add one line to the registry of systems.
 pub trait Protocol: Send + Sync + 'static {
-    /// What the participants say to each other.
+    /// The messages between participants.
     type Message: Message;
     /// A server. A protocol with several kinds of servers makes this an enum.
     type Server: Actor<Message = Self::Message>;
     /// A client: turns operations into messages and answers into completions.
     type Client: Actor<Message = Self::Message> + Send;
 
-    /// Starts or restarts a server with what its disk kept. The only way to come up.
+    /// Starts or restarts a server from the contents of its disk. This is the only way to create
+    /// one.
     fn boot(&self, me: NodeId, disk: RecoveredState, ctx: &mut Context<'_, Self::Message>) -> Self::Server;
 
     /// Starts a client. Clients have no disk.
     fn client(&self, ctx: &mut Context<'_, Self::Message>) -> Self::Client;
 
-    /// What its cluster promises to survive, beyond what every protocol must.
+    /// The faults that it tolerates beyond those that every protocol must.
     fn survives(&self) -> FaultTolerance {
         FaultTolerance::default()
     }
 
-    /// The same cluster for a simulated world, where what only costs time can be cheaper:
-    /// signatures.
+    /// A variant of this cluster for simulation, in which costly operations such as signatures may
+    /// be cheaper.
     #[must_use]
     fn simulated(self) -> Self
     where
@@ -66,15 +67,15 @@ pub trait Protocol: Send + Sync + 'static {
     }
 }
 
-/// What a protocol promises to survive, beyond what every protocol must: crashes that keep what was
-/// synced, pauses, partitions, lost and late messages. A world keeps random faults within it, so
-/// that a correct protocol raises no alarm; scripts may go beyond.
+/// The faults that a protocol tolerates beyond those that every protocol must (crashes that keep
+/// synced data, pauses, partitions, lost and late messages). The simulator keeps random faults
+/// within these limits, so that a correct protocol raises no false alarm. Scripts may exceed them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FaultTolerance {
     /// How many servers may be gone for good while the others still make progress.
     pub lost: usize,
-    /// How many of these may come back under their old name with an empty disk: wiped, or another
-    /// machine. A protocol that counts promises must not count those of a server that forgot them.
+    /// How many of these may return under their old name with an empty disk. A protocol that counts
+    /// promises must not count those of a server that has forgotten them.
     pub wiped: usize,
     /// How much faster or slower than true time clocks may run, in millionths: finite if safety
     /// depends on clocks (leases).
@@ -85,7 +86,7 @@ pub struct FaultTolerance {
 }
 
 impl Default for FaultTolerance {
-    /// No server may be lost; clocks may do what they like, and old messages may come again.
+    /// No server may be lost. Clocks may be arbitrarily wrong, and old messages may be replayed.
     fn default() -> Self {
         FaultTolerance { lost: 0, wiped: 0, drift_ppm: u32::MAX, replays: true }
     }
@@ -103,8 +104,8 @@ pub trait Oracle<S>: Send + Sync {
     /// `node` lost its memory (and keeps its disk).
     fn after_crash(&mut self, _at: Time, _node: NodeId) {}
 
-    /// How long after the last fault and the last question [`at_rest`](Self::at_rest) must hold;
-    /// `None` if it says nothing.
+    /// How long after the last fault and operation [`at_rest`](Self::at_rest) must hold, or `None`
+    /// if it checks nothing.
     fn rests_after(&self) -> Option<Duration> {
         None
     }
@@ -120,7 +121,7 @@ pub trait Oracle<S>: Send + Sync {
         None
     }
 
-    /// Hashes what it remembers. Needed where [`fork`](Self::fork) is offered.
+    /// Hashes its state. It is required if [`fork`](Self::fork) is implemented.
     fn fingerprint(&self, _state: &mut dyn Hasher) {}
 }
 

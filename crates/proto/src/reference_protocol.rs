@@ -16,7 +16,7 @@ use crate::protocol::{Parameters, Protocol};
 pub trait ReferenceProtocol: Protocol<Message: Sync, Server: Send + Sync, Client: Sync> + Sized {
     /// Its name: the system's `kind` in plans, and `assize node NAME`.
     const NAME: &'static str;
-    /// What it is, in one sentence.
+    /// A description in one sentence.
     const ABOUT: &'static str;
     /// The protocol's name for the leader's role, or empty if it has no leader.
     const LEADER: &'static str = "";

@@ -6,12 +6,13 @@ use std::time::Duration;
 use base::{Bytes, Time};
 use history::{Answer, Completion, Invocation, Request};
 
-/// What a consensus protocol replicates: a deterministic function from commands to replies.
+/// The state that a consensus protocol replicates: a deterministic function from commands to
+/// replies.
 pub trait StateMachine: Clone + Default + Send + 'static {
     /// Executes a command that changes the state, and replies.
     ///
-    /// What it keeps of the command it copies: bytes that were shared would keep alive the whole
-    /// batch that they came in.
+    /// It must copy whatever it keeps of the command, because shared bytes would keep their whole
+    /// batch alive.
     fn apply(&mut self, command: &[u8]) -> Bytes;
 
     /// Answers a question that does not change the state.
@@ -20,20 +21,19 @@ pub trait StateMachine: Clone + Default + Send + 'static {
     /// The whole state as bytes.
     fn snapshot(&self) -> Bytes;
 
-    /// The state that [`snapshot`](Self::snapshot) made, or what is wrong with the bytes.
+    /// Decodes the output of [`snapshot`](Self::snapshot).
     fn restore(snapshot: &Bytes) -> Result<Self, crate::DecodeError>;
 
     /// A hash of the state: equal states have equal digests, on every machine.
     fn digest(&self) -> u64;
 
-    /// For a planted bug: what a transaction would answer if it were done now, changing nothing;
-    /// before it, a digest of what it would write over. `None` for any other command.
+    /// For a planted bug: a digest of the values that a transaction would overwrite, and its reply
+    /// if it ran now. It changes nothing, and returns `None` for other commands.
     fn foresee(&self, _command: &[u8]) -> Option<(u64, Bytes)> {
         None
     }
 
-    /// For a planted bug: what a leader had taken out of queues ahead of time, to hand it out from
-    /// its memory, is gone with it.
+    /// For a planted bug: drops the queue elements that a former leader had prefetched.
     fn lose_prefetched(&mut self) {}
 
     /// How exactly it wants to know how much time has passed, for leases and time-outs; `None`: not
@@ -81,9 +81,9 @@ pub trait StateMachine: Clone + Default + Send + 'static {
 /// A notification that a client receives without a request.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Event {
-    /// Whom: see [`StateMachine::listener`].
+    /// The recipient. See [`StateMachine::listener`].
     pub listener: u64,
-    /// What.
+    /// The decision.
     pub body: Bytes,
 }
 
@@ -102,7 +102,7 @@ pub trait Service: StateMachine {
     /// The command or question that does `request`.
     fn access(request: &Request) -> Access;
 
-    /// What the reply to `request` means.
+    /// Interprets the reply to `request`.
     fn completion(request: &Request, reply: &Bytes) -> Completion;
 
     /// The same of an operation of any shape; `None` if the service has no such operation.
@@ -110,7 +110,7 @@ pub trait Service: StateMachine {
         invocation.is_plain().then(|| Self::access(&invocation.request))
     }
 
-    /// What the reply to it means.
+    /// Interprets the reply to `invocation`.
     fn answer(invocation: &Invocation, reply: &Bytes) -> Answer {
         Self::completion(&invocation.request, reply).into()
     }

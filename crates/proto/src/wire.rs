@@ -18,11 +18,11 @@ pub const MAX_FRAME: usize = 64 << 20;
 /// Bytes of a frame before its payload.
 pub const HEADER: usize = 5;
 
-/// What a frame carries.
+/// The kind of a frame's payload.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(u8)]
 pub enum FrameKind {
-    /// Who dialled: see [`Hello`].
+    /// Identifies the side that connected. See [`Hello`].
     Hello = 1,
     /// A message of the protocol.
     Message = 2,

@@ -98,7 +98,7 @@ pub(crate) trait DynActors {
     fn copy(&mut self, mail: u32) -> u32;
     /// Numbers messages from here on.
     fn number_messages(&mut self, first: u64);
-    /// What a server's timer is called.
+    /// The name of a server's timer.
     fn timer(&self, timer: TimerId) -> String;
     /// The number of a message; copies have that of the first.
     fn number_of(&self, mail: u32) -> u64;
@@ -108,7 +108,7 @@ pub(crate) trait DynActors {
     fn describe(&self, mail: u32, full: bool) -> String;
     /// A copy of everything, or `None` if some actor or oracle cannot be copied.
     fn copy_all(&self) -> Option<Box<dyn DynActors>>;
-    /// What an operator would see of a server.
+    /// A server's externally visible status.
     fn observe(&self, node: NodeId) -> Option<Observation>;
     /// How long after the last fault and operation the oracles want to check the quiescent servers.
     fn rests_after(&self) -> Option<Duration>;
@@ -116,7 +116,7 @@ pub(crate) trait DynActors {
     fn look_at_rest(&mut self, core: &mut SimCore);
     /// Prefetches the next messages to be delivered, and their recipients.
     fn warm(&self, core: &SimCore);
-    /// What the protocol promises to survive.
+    /// The faults that the protocol tolerates.
     fn survives(&self) -> FaultTolerance;
     /// Messages that are kept.
     fn mail(&self) -> usize;

@@ -12,11 +12,11 @@ use base::{Rng, Seed};
 pub(crate) struct Stream(u32);
 
 impl Stream {
-    /// What the fault driver does.
+    /// The stream of the fault scheduler.
     pub(crate) const FAULTS: Stream = Stream(0);
     /// How simultaneous events are ordered.
     pub(crate) const TIES: Stream = Stream(1);
-    /// What the clients' driver does.
+    /// The stream of the load generator.
     pub(crate) const LOAD: Stream = Stream(2);
 
     const FIXED: u32 = 3;
@@ -69,7 +69,7 @@ impl Recording {
         bytes
     }
 
-    /// Reads what [`to_bytes`](Self::to_bytes) made. Bytes that end early are an error.
+    /// Decodes the output of [`to_bytes`](Self::to_bytes). Truncated input is an error.
     pub fn from_bytes(bytes: &[u8]) -> Result<Self, String> {
         let mut rest = bytes;
         let seed = Seed(take(&mut rest)?);
@@ -102,9 +102,9 @@ pub(crate) struct Choices {
 #[repr(align(64))]
 struct StreamState {
     rng: Rng,
-    /// What was decided, if that is recorded.
+    /// The decisions so far, if they are being recorded.
     written: Vec<u32>,
-    /// What is to be decided, from the first decision on.
+    /// The decisions to replay, from the first one on.
     replay: Option<Box<Replay>>,
 }
 
@@ -122,7 +122,7 @@ impl Choices {
         Choices { seed: recording.seed, tapes: Vec::new(), recording: true, replay: Some(recording) }
     }
 
-    /// What was decided so far.
+    /// The decisions so far.
     pub(crate) fn recording(&self) -> Recording {
         Recording { seed: self.seed, streams: self.tapes.iter().map(|tape| tape.written.clone()).collect() }
     }

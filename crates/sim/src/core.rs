@@ -29,7 +29,7 @@ use crate::world::World;
 /// The behaviour of a simulated world in the absence of faults.
 #[derive(Clone, Debug)]
 pub struct Options {
-    /// What the run is repeated from.
+    /// The seed that determines the run.
     pub seed: Seed,
     /// The network.
     pub network: Network,
@@ -51,15 +51,15 @@ pub struct Options {
     pub hash_messages: bool,
     /// Whether decisions are written down, so that the run can be replayed from them.
     pub record: bool,
-    /// Whether what servers went through is noted, for [`World::coverage`](crate::World::coverage).
+    /// Whether to collect [`World::coverage`](crate::World::coverage).
     pub coverage: bool,
     /// The transcript's level of detail.
     pub transcript: Transcript,
     /// This many messages and timers within this time count as a livelock, which is a violation:
     /// the run would never end, and its messages would fill the memory. Zero disables the check.
     pub livelock: (u32, Duration),
-    /// Whether the first violation stops the run. If not, it is kept and the run goes on, to see
-    /// what clients see of it.
+    /// Whether the first violation stops the run. If not, it is kept and the run continues, to show
+    /// its effect on clients.
     pub stop_at_violation: bool,
     /// The protocol's name for the leader's role, or empty if it has no leader.
     pub leader: &'static str,
@@ -96,9 +96,9 @@ pub struct Violation {
     pub at: Time,
     /// The server whose step broke it.
     pub node: NodeId,
-    /// What happened, in one sentence.
+    /// A description in one sentence.
     pub sentence: String,
-    /// What the run is repeated from.
+    /// The seed that determines the run.
     pub seed: Seed,
 }
 
@@ -124,9 +124,9 @@ pub struct Clock {
 /// bounds.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Clocks {
-    /// How far wall clocks are ahead, at most.
+    /// The maximum offset of wall clocks.
     pub ahead: Duration,
-    /// How much faster or slower clocks run, at most, in millionths.
+    /// The maximum drift of clocks, in parts per million.
     pub drift_ppm: u32,
 }
 
@@ -151,7 +151,7 @@ pub(crate) struct Participant {
     /// When `clock` was set.
     clock_set: Time,
     timers: Vec<TimerState>,
-    /// What arrived while it could not take it.
+    /// The events that arrived while it could not handle them.
     pub(crate) held: VecDeque<Event>,
     pub(crate) waiting: VecDeque<DeferredOutput>,
     pub(crate) disk: DiskState,
@@ -198,7 +198,7 @@ struct TimerState {
     queued: Option<Time>,
 }
 
-/// What the network did with a message.
+/// The result of sending a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum SendOutcome {
     /// It is in the queue.
@@ -314,7 +314,7 @@ impl SimCore {
         }
     }
 
-    /// What the clocks of a participant show.
+    /// The readings of a participant's clocks.
     #[inline]
     pub(crate) fn clocks(&self, who: ParticipantId) -> Now {
         let participant = &self.participants[who.index()];

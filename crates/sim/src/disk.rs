@@ -24,7 +24,7 @@ use crate::choices::{Choices, Stream};
 pub struct Disk {
     /// How long a sync takes: uniform between the two.
     pub sync: (Duration, Duration),
-    /// What a crash leaves of the writes that were not synced.
+    /// Which unsynced writes survive a crash.
     pub unsynced: CrashRetention,
 }
 
@@ -179,7 +179,7 @@ impl DiskState {
         };
     }
 
-    /// What a boot finds.
+    /// The state that a boot recovers.
     ///
     /// # Errors
     /// What had been durable and fails its checksum.
@@ -275,7 +275,7 @@ impl DiskState {
         }
     }
 
-    /// What is written over or thrown away is not missed.
+    /// Corruption of data that is overwritten or discarded no longer matters.
     fn bury(&mut self, write: &DiskWrite) {
         let (records, blobs) = &mut self.health.rotten;
         match write {

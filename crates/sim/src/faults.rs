@@ -56,7 +56,7 @@ pub struct FaultMix {
     pub crash_after_write: f64,
     /// The faults that are triggered by what servers do.
     pub triggers: Vec<Trigger>,
-    /// Most nodes that are down at once.
+    /// The maximum number of nodes that are down at once.
     pub most_down: usize,
 }
 
@@ -174,9 +174,9 @@ pub(crate) struct FaultScheduler {
     triggers: Vec<Trigger>,
     /// Counts fault phases. Events queued by an earlier phase are ignored.
     round: u32,
-    /// What undoes each fault so far.
+    /// The action that heals each fault so far.
     pub(crate) heals: Vec<SimFault>,
-    /// What was done so far, and when.
+    /// The faults so far, with their times.
     pub(crate) done: Vec<(Time, SimFault)>,
     /// The faults of a fault script.
     script: Vec<SimFault>,
@@ -190,7 +190,7 @@ pub(crate) struct FaultScheduler {
     pub(crate) severed: Pairs,
     /// How the servers last fell apart ([`TriggerEffect::Regroup`], [`TriggerEffect::Schism`]).
     pub(crate) parted: TriggeredPartition,
-    /// Who cannot say anything more at this instant.
+    /// A server whose remaining messages at this instant are dropped.
     pub(crate) choked: Option<(ParticipantId, Time)>,
     /// How often each event signature occurred, indexed by its hash.
     looks: Vec<u32>,
@@ -210,7 +210,7 @@ impl FaultScheduler {
         !self.triggers.is_empty()
     }
 
-    /// What is set on what servers do.
+    /// The active triggers.
     #[inline]
     pub(crate) fn triggers(&self) -> &[Trigger] {
         &self.triggers
@@ -251,7 +251,7 @@ impl FaultScheduler {
 /// A run in two phases: faults for a while, then no faults and a check for progress.
 #[derive(Clone, Debug)]
 pub struct TwoPhaseRun {
-    /// What strikes in the first phase.
+    /// The faults of the first phase.
     pub faults: FaultMix,
     /// How long it lasts.
     pub storm: Duration,
@@ -271,7 +271,7 @@ pub enum Failure {
         clients: Vec<u32>,
         /// How long they waited.
         waited: Duration,
-        /// What the run is repeated from.
+        /// The seed that determines the run.
         seed: Seed,
     },
 }

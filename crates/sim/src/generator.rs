@@ -23,11 +23,11 @@ pub trait OperationGenerator {
 /// An operation on any object, with its result.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Exchange {
-    /// By whom, when, and how it ended.
+    /// Its process, times and outcome.
     pub operation: Operation,
     /// The invocation.
     pub asked: Invocation,
-    /// What was answered.
+    /// The response.
     pub answer: Answer,
 }
 

@@ -17,7 +17,7 @@ use crate::trigger::{StrInterner, focus_of, is_same};
 /// than TCP, which would drop them with the connection.
 #[derive(Clone, Debug)]
 pub struct Network {
-    /// The least and most time that a message takes; uniform between the two.
+    /// The minimum and maximum latency. The distribution is uniform.
     pub latency: (Duration, Duration),
     /// The share of messages that take longer, and up to how long.
     pub tail: (f64, Duration),
@@ -31,7 +31,7 @@ pub struct Network {
     /// The share of messages between servers that the network remembers, to bring one again much
     /// later ([`SimFault::Replay`](crate::SimFault::Replay)).
     pub remembered: f64,
-    /// Where participants are, if not all in one place.
+    /// The regions of the participants, if there are several.
     pub regions: Option<Regions>,
     /// Which messages between servers come late, beside those of the tail.
     pub late: Option<SlowMessageKinds>,
@@ -45,7 +45,7 @@ pub struct SlowMessageKinds {
     pub focus: u8,
     /// The share of them.
     pub share: f64,
-    /// How much later, at most.
+    /// The maximum extra delay.
     pub most: Duration,
 }
 
@@ -95,7 +95,7 @@ impl Default for Network {
     }
 }
 
-/// What becomes of a message.
+/// Whether and when a message is delivered.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Delivery {
     /// It arrives then.

@@ -70,7 +70,7 @@ pub struct ClusterSpec {
     pub nodes: usize,
     /// How the world behaves.
     pub options: Options,
-    /// What the command says beyond that, for the protocol.
+    /// The command's other arguments, which are protocol settings.
     pub parameters: Parameters,
 }
 

@@ -30,11 +30,11 @@ pub enum SimFault {
     Crash(u16),
     /// A server loses power, and exactly this many of its first unsynced writes survive.
     CrashBetween(u16, u32),
-    /// It boots with what its disk kept.
+    /// A crashed server boots from its disk.
     Restart(u16),
     /// Its process stops.
     Pause(u16),
-    /// And goes on.
+    /// A paused server resumes.
     Resume(u16),
     /// Links carry nothing.
     Cut(Pairs),
@@ -44,14 +44,14 @@ pub enum SimFault {
     Delay(Pairs, Duration, Duration),
     /// Links lose this many messages per million.
     Lose(Pairs, u32),
-    /// Links do again what they should.
+    /// Heals links.
     Mend(Pairs),
     /// An old message arrives again: one of those that the network remembers
     /// ([`Network::remembered`](crate::Network::remembered)), counted round.
     Replay(u32),
-    /// What a server says is held back by the network, of one kind of messages.
+    /// The network holds back a server's messages of one kind.
     Hold(u16, String),
-    /// What was held back of it comes.
+    /// A server's held-back messages are delivered.
     Release(u16),
     /// A timer of a server fires late: not before this instant (ns).
     Late(u16, u32, u64),
@@ -73,7 +73,7 @@ pub enum SimFault {
     Rot(u16, u32),
     /// A server loses power, and its disk everything.
     Wipe(u16),
-    /// A new machine with an empty disk takes the place and address of a server and boots.
+    /// A server is replaced by a new machine with an empty disk, which boots.
     Replace(u16),
     /// An idle driven client sends its next operation to this server.
     Ask(u16),
@@ -141,7 +141,7 @@ impl SimFault {
         }
     }
 
-    /// Whether this ends what `fault` began.
+    /// Whether this action heals `fault`.
     pub fn undoes(&self, fault: &SimFault) -> bool {
         match (self, fault) {
             (
@@ -245,7 +245,7 @@ impl World {
         self.core.storm.holds.push((from, kind));
     }
 
-    /// What was held back of a server arrives now.
+    /// Delivers a server's held-back messages now.
     pub(crate) fn release_held(&mut self, from: ParticipantId) {
         if !self.core.storm.holds.iter().any(|(other, _)| *other == from) {
             return;

@@ -29,8 +29,8 @@ use crate::world::World;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Step {
-    /// A message arrives: the number of the step that sent it times 65536, plus its place; from
-    /// whom, to whom, and its kind.
+    /// A message is delivered. The fields are its id (the sending step's number times 65536, plus
+    /// its index), its sender, its recipient and its kind.
     Deliver(u64, u16, u16, Cow<'static, str>),
     /// A timer fires: whose, and which.
     Timer(u16, u32),
@@ -58,7 +58,7 @@ pub struct TimedStep {
     pub id: u32,
     /// Not before this instant (ns).
     pub at: u64,
-    /// What happens.
+    /// The step itself.
     pub step: Step,
     /// Whether the participant knows that more inputs are waiting, so that its batch does not end
     /// with this one.
@@ -217,9 +217,9 @@ struct LostConnection {
 /// The state of a world that executes only the given steps.
 pub(crate) struct StepReplay {
     pub(crate) world: World,
-    /// What was sent, by name; it may arrive any number of times.
+    /// The sent messages, by id. Each may be delivered any number of times.
     sent: BTreeMap<u64, (ParticipantId, ParticipantId, u32)>,
-    /// What has never arrived: from whom, to whom, of which kind.
+    /// The messages that were never delivered, by sender, recipient and kind.
     fresh: BTreeMap<(u16, u16, &'static str), BTreeSet<u64>>,
     /// Whether any message like the one that a step names will do.
     loose: bool,
@@ -227,7 +227,7 @@ pub(crate) struct StepReplay {
     tick: Duration,
     /// Whether the batch goes on after the present step.
     more: bool,
-    /// Who has yet to hear of which lost connection.
+    /// The pending notifications of lost connections.
     lost: Vec<LostConnection>,
     /// Servers whose disks take their time; all others' are done at once.
     slow: Vec<u16>,
@@ -465,7 +465,7 @@ impl World {
         }
     }
 
-    /// What is peculiar to steps.
+    /// Logs the events that occur only in step replay.
     fn log_step(&mut self, who: ParticipantId, what: &str) {
         if self.core.trace.tells(Transcript::Kinds) {
             self.tell(format!("{}: {what}", self.core.name(who)));

@@ -44,7 +44,7 @@ pub enum Transcript {
 pub struct TranscriptLine {
     /// When, in simulated time.
     pub at: Time,
-    /// What happened.
+    /// The line's text.
     pub text: String,
 }
 

@@ -27,7 +27,7 @@ use crate::world::World;
 /// A fault that hits a server when it does something specific.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Trigger {
-    /// What it does.
+    /// The event that fires the trigger.
     pub when: TriggerEvent,
     /// Restricts the trigger to one of eight groups of event signatures (the role taken, the
     /// message received, ...), numbered from 1 in order of first appearance. 0 means all.
@@ -65,11 +65,11 @@ pub enum TriggerEvent {
     Alone,
     /// A timer of it is about to fire.
     Timer,
-    /// It took any input; what counts is what that did to it.
+    /// It handled any input. The signature is the input's effect on it.
     Step,
-    /// It took any input; what counts is the kind of input.
+    /// It handled any input. The signature is the kind of input.
     Heard,
-    /// It sends a message to another server; what counts is the kind of message.
+    /// It sends a message to another server. The signature is the kind of message.
     Said,
 }
 
@@ -81,8 +81,7 @@ pub enum TriggerEffect {
     Crash,
     /// It crashes, and of its unsynced writes just the first ones reach the disk.
     CrashBetween,
-    /// It crashes in the middle of what it says: that message, and what it would have said in the
-    /// same step after it, goes nowhere.
+    /// It crashes while sending. That message and the later ones of the same step are lost.
     Choke,
     /// Its disk is slow.
     SlowDisk,
@@ -98,13 +97,12 @@ pub enum TriggerEffect {
     /// server, the cluster is split between the two, each with some of the others. Messages in
     /// flight between the sides are lost.
     Schism,
-    /// It is cut off in what it says, while what is said to it takes long.
+    /// Its outgoing messages are lost, and its incoming ones are delayed.
     Deafen,
     /// The clocks of all others run fast.
     Outrun,
-    /// What is said to it comes later and later; when it has got used to that, what it says is
-    /// lost, and the clocks of all others run fast: it goes on hearing of the past, while the
-    /// others go on without it.
+    /// Its incoming messages are increasingly delayed. Then its outgoing messages are lost and all
+    /// other clocks run fast, so it keeps receiving stale messages while the others move on.
     Usurp,
     /// Another server crashes.
     CrashOther,
@@ -120,7 +118,7 @@ pub enum TriggerEffect {
     Ask,
     /// An idle admin client sends it an operation now.
     Administer,
-    /// What it says is held back, of one kind of messages.
+    /// Its messages of one kind are held back.
     Hold,
     /// Whatever is held back comes.
     Release,
@@ -149,7 +147,7 @@ pub(crate) struct TriggeredPartition {
     links: Pairs,
     /// The index of the scheduled action that heals them.
     heal_index: usize,
-    /// Who was cut off alone, and awaits a rival.
+    /// The server that was isolated, and waits for a rival to be elected.
     alone: Option<u16>,
 }
 

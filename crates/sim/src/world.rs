@@ -42,9 +42,9 @@ impl World {
         World::with_choices(protocol, servers, options, choices)
     }
 
-    /// The world of a recording. Given the same protocol, options and calls it repeats the recorded
-    /// run; after the recording's end, or when the calls differ, it goes on with choices from the
-    /// recording's seed.
+    /// The world of a recording. With the same protocol, options and calls, it repeats the recorded
+    /// run. After the recording ends, or if the calls differ, it draws choices from the recording's
+    /// seed.
     pub fn replay<P: Protocol>(protocol: P, servers: usize, options: Options, recording: Recording) -> World {
         World::with_choices(protocol, servers, options, Choices::replay(recording))
     }
@@ -78,8 +78,8 @@ impl World {
         self.run_to(self.core.now + span)
     }
 
-    /// Lets time pass until `condition` holds (checked after each event), at most for `within`.
-    /// Says whether it held.
+    /// Runs until `condition` holds (checked after each event), for at most `within`. Returns
+    /// whether it held.
     pub fn run_until(
         &mut self,
         within: Duration,
@@ -124,8 +124,7 @@ impl World {
         self.check()
     }
 
-    /// The first broken promise, if one was: what stopped the run, unless that is not wanted
-    /// ([`Options::stop_at_violation`]).
+    /// The first violation, if any. It stops the run unless [`Options::stop_at_violation`] is off.
     pub fn violation(&self) -> Option<&Violation> {
         self.core.violation.as_ref()
     }
@@ -142,23 +141,23 @@ impl World {
         self.core.participants[node.index()].up
     }
 
-    /// Whether a server's process stands still.
+    /// Whether a server is paused.
     pub fn is_paused(&self, node: NodeId) -> bool {
         self.core.participants[node.index()].paused
     }
 
-    /// What an operator would see of a server; `None` while it is down.
+    /// A server's externally visible status, or `None` while it is down.
     pub fn observe(&self, node: NodeId) -> Option<Observation> {
         self.dyn_actors.observe(node)
     }
 
-    /// The epoch in which this server says that it leads, if it does.
+    /// The epoch in which this server claims to lead, if it does.
     pub fn leads(&self, node: NodeId) -> Option<u64> {
         let role = Some(self.core.options.leader).filter(|role| !role.is_empty())?;
         self.observe(node).filter(|seen| seen.role == role).map(|seen| seen.epoch)
     }
 
-    /// The first server that says that it leads, with the highest epoch if several do.
+    /// The server that claims to lead in the highest epoch, or the first of several.
     pub fn leader(&self) -> Option<NodeId> {
         NodeId::all(self.core.servers)
             .filter_map(|node| Some((self.leads(node)?, node)))
@@ -185,7 +184,7 @@ impl World {
         }
     }
 
-    /// Boots a server that is down, with what its disk kept.
+    /// Boots a crashed server from its disk.
     pub fn restart(&mut self, node: NodeId) {
         if self.is_up(node) {
             return;
@@ -477,7 +476,7 @@ impl World {
         self.core.operations.stop();
     }
 
-    /// Says which part of the run operations belong to from now on. It begins with [`Phase::Load`].
+    /// Sets the phase of subsequent operations. The initial phase is [`Phase::Load`].
     pub fn set_phase(&mut self, phase: Phase) {
         self.core.operations.set_phase(phase);
     }
@@ -497,7 +496,7 @@ impl World {
         self.core.operations.admin_history()
     }
 
-    // What happened.
+    // The line's text.
 
     /// Hash of everything that happened: equal for equal runs, and almost surely different for
     /// others.
@@ -566,8 +565,8 @@ impl World {
         self.core.choices.reseed(salt);
     }
 
-    /// A copy of this world as it stands, which goes on as this one would. `None` if an actor or an
-    /// oracle cannot be copied ([`proto::Actor::fork`], [`proto::Oracle::fork`]), or clients have a
+    /// A copy of this world that continues identically. It is `None` if an actor or an oracle
+    /// cannot be copied ([`proto::Actor::fork`], [`proto::Oracle::fork`]), or if clients use an
     /// [`OperationGenerator`].
     pub fn copy(&self) -> Option<World> {
         if self.core.operations.generator_state().is_some() {
@@ -754,7 +753,7 @@ impl World {
         }
     }
 
-    /// What waited for the disk goes out.
+    /// Releases the outputs that waited for the disk.
     fn note_durable(&mut self, who: ParticipantId, barrier: Barrier) {
         self.log_fully(who, || format!("durable up to write {}", barrier.0));
         self.core.participants[who.index()].durable = barrier;

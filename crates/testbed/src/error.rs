@@ -21,7 +21,7 @@ pub enum Error {
     },
     /// The process lacks a privilege.
     Privilege {
-        /// What was refused.
+        /// The refused operation.
         what: String,
         /// How to get it.
         way_out: &'static str,
@@ -38,7 +38,7 @@ pub enum Error {
     State(String),
     /// The operating system refused.
     Io {
-        /// What was being done.
+        /// The operation that failed.
         what: String,
         /// Its answer.
         source: io::Error,
@@ -55,7 +55,7 @@ impl Error {
         matches!(self, Error::MissingProgram { .. } | Error::Privilege { .. } | Error::Unsupported { .. })
     }
 
-    /// What to do about it, if that is known: a command, a privilege or a setting.
+    /// A hint, if one is known: a command, a privilege or a setting.
     pub fn way_out(&self) -> Option<String> {
         match self {
             Error::MissingProgram { package, .. } => package.as_deref().map(install_as_root),

@@ -24,7 +24,7 @@ pub struct Loopback {
     options: LoopbackOptions,
     nodes: Nodes,
     links: Option<RelayedLinks>,
-    /// What would bring faults on links into reach, where there is no relay.
+    /// The hint for enabling link faults when there is no relay.
     way_in: Option<String>,
 }
 
@@ -33,8 +33,7 @@ pub struct Loopback {
 pub struct LoopbackOptions {
     /// Decides over loss and jitter.
     pub seed: Seed,
-    /// What the relays may cut between; `None`: nodes dial each other directly, and no link can be
-    /// broken.
+    /// The framing of the relays. With `None`, nodes connect directly and links cannot be broken.
     pub relay: Option<Framing>,
 }
 

@@ -46,7 +46,7 @@ pub struct Namespaces {
     rules: BTreeMap<(NodeId, NodeId), (LinkRule, LinkCounters)>,
     /// Nodes that have a table of ours at the moment.
     filtered: BTreeSet<NodeId>,
-    /// What tables that are gone had counted.
+    /// The counts of tables that have been removed.
     past: Counters,
     /// Everything counted, at the last reading. A link without a rule counts nothing, so for such a
     /// link it is exact.
@@ -96,7 +96,7 @@ impl Namespaces {
         })
     }
 
-    /// What to do to have nodes in network namespaces.
+    /// The hint for running nodes in network namespaces.
     pub fn way_in() -> String {
         match Self::check().err().and_then(|error| error.way_out()) {
             None => "run it in network namespaces: `--set testbed=namespaces`".to_string(),

@@ -107,8 +107,7 @@ impl Registry {
         }
     }
 
-    /// Undoes what dead owners left behind; touches nothing of living ones. Returns what it did,
-    /// run by run.
+    /// Cleans up after dead owners, and leaves live ones alone. Returns a report per run.
     pub fn sweep(&self) -> Result<Vec<SweepReport>> {
         let mut swept = sweep_dir(&self.dir)?;
         for dir in self.also.iter().filter(|dir| dir.is_dir()) {
@@ -154,7 +153,7 @@ pub struct Guard {
 }
 
 impl Guard {
-    /// What testbeds record their changes with.
+    /// The handle with which testbeds record their changes.
     pub fn tag(&self) -> RunTag {
         self.tag.clone()
     }

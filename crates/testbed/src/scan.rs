@@ -12,7 +12,7 @@ use serde::Serialize;
 pub struct Finding {
     /// Line number, from 1.
     pub line: u64,
-    /// What it means.
+    /// The kind of crash.
     pub kind: FindingKind,
     /// The line, cut to a readable length.
     pub text: String,
@@ -20,7 +20,7 @@ pub struct Finding {
     pub context: Vec<String>,
 }
 
-/// What a line of a log means.
+/// The kind of crash that a log line indicates.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum FindingKind {
@@ -77,7 +77,7 @@ pub fn count_lines(path: &Path) -> io::Result<u64> {
     }
 }
 
-/// Whether the end of a log speaks of a full disk, in the words of the system.
+/// Whether the end of a log contains the operating system's message for a full disk.
 pub fn tells_of_full_disk(path: &Path) -> bool {
     let tail = File::open(path).and_then(|mut file| {
         let start = file.metadata()?.len().saturating_sub(MAX_LINE_BYTES);

@@ -22,7 +22,7 @@ pub trait Testbed: Send {
     /// `loopback` or `namespaces`.
     fn name(&self) -> &'static str;
 
-    /// What this testbed can break, and why not what it cannot.
+    /// The faults that this testbed supports, and the reason for each that it does not.
     fn capabilities(&self) -> Vec<Capability>;
 
     /// The processes of the nodes. Testbeds differ in how these are connected, not in how they are
@@ -67,7 +67,7 @@ pub trait Testbed: Send {
     /// and ignore it.
     fn heal_links(&mut self, reset: bool) -> Result<Vec<Evidence>>;
 
-    /// What passed over each directed link since the start, in order of (from, to).
+    /// The traffic on each directed link since the start, in order of (from, to).
     fn link_counters(&self) -> Result<Vec<(NodeId, NodeId, LinkCounters)>>;
 
     /// Whether any process of the node exists, paused or not.
@@ -87,7 +87,7 @@ pub trait Testbed: Send {
         self.nodes().cpu(node)
     }
 
-    /// What each node takes of its machine that runs, paused or not.
+    /// The resource usage of each running or paused node.
     fn footprints(&mut self) -> Vec<Footprint> {
         self.nodes().footprints()
     }
@@ -147,7 +147,7 @@ pub struct LinkChange {
     pub from: NodeId,
     /// Where it goes.
     pub to: NodeId,
-    /// What becomes of it.
+    /// The link's new rule.
     pub rule: LinkRule,
 }
 

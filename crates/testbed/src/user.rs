@@ -36,12 +36,12 @@ impl User {
         })
     }
 
-    /// What it is called.
+    /// The user's name.
     pub fn name(&self) -> &str {
         &self.name
     }
 
-    /// Gives it a folder, but not what is in it.
+    /// Makes the user the owner of a folder, but not of its contents.
     pub fn give(&self, folder: &Path) -> io::Result<()> {
         std::os::unix::fs::chown(folder, Some(self.uid.as_raw()), Some(self.gid.as_raw()))
     }
@@ -84,7 +84,7 @@ pub fn is_root() -> bool {
     rustix::process::geteuid().is_root()
 }
 
-/// What a tool says, if it succeeds.
+/// A tool's output, if it succeeds.
 fn tell(tool: &str, arguments: &[&str]) -> Option<String> {
     let output = Command::new(tool).args(arguments).stdin(Stdio::null()).output().ok()?;
     output.status.success().then(|| String::from_utf8_lossy(&output.stdout).into_owned())

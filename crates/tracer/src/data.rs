@@ -20,7 +20,8 @@ pub struct Options {
     pub latency: (Duration, Duration),
     /// How long a sync of the disk takes.
     pub sync: (Duration, Duration),
-    /// Whether threads take turns, or the seed says who is next, after any call.
+    /// Whether the seed picks the next thread after every system call, instead of round-robin
+    /// scheduling.
     pub shuffle: bool,
     /// The minimum duration of a sleep. Runtimes that poll every few microseconds would otherwise
     /// dominate the cost.
@@ -153,7 +154,7 @@ pub struct TracerStats {
     pub bytes: u64,
 }
 
-/// What a power cut did to a disk.
+/// The changes that a power cut undid on a disk.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct PowerCutStats {
     /// Writes that were undone.

@@ -23,7 +23,7 @@ pub struct Queues {
     pub requests: usize,
     /// How long the course of the queues is that is kept.
     pub watched: Duration,
-    /// Decides when requests come, from whom, and how long they take.
+    /// The seed for arrivals, clients and service times.
     pub seed: Seed,
 }
 
@@ -169,7 +169,7 @@ impl<'q> ServerPool<'q> {
 }
 
 impl QueueResults {
-    /// How long all but this part of the requests took at most.
+    /// The latency that only the given fraction of requests exceeded.
     pub fn percentile(&self, part: f64) -> Duration {
         let place = (part * self.times.len() as f64).ceil() as usize;
         self.times.get(place.saturating_sub(1)).copied().unwrap_or_default()

@@ -22,8 +22,8 @@ pub fn percentile(rule: Rule, servers: usize, load: f64, part: f64) -> Option<f6
     }
 }
 
-/// What no rule can beat, because a request that has been given to a server stays there: one common
-/// queue for all servers (M/M/n).
+/// The lower bound for all rules: one shared queue for all servers (M/M/n). No rule reaches it,
+/// because an assigned request stays with its server.
 pub fn common_queue(servers: usize, load: f64, part: f64) -> f64 {
     let waits = must_wait(servers, load);
     let spare = servers as f64 * (1.0 - load);

@@ -51,7 +51,7 @@ pub(crate) enum Record {
     Ready { id: TxnId, participants: NodeSet, at: u64 },
     /// Every participant has done it.
     Ended { id: TxnId },
-    /// What one of several coordinators has promised and accepted.
+    /// The promise and the accepted value of a replicated coordinator.
     Accepted { id: TxnId, instance: Instance },
     /// A value.
     Cell { key: Key, value: Value, at: u64 },

@@ -25,7 +25,7 @@ pub enum Message {
         /// The answer.
         answer: Answer,
     },
-    /// Phase 1: "do your part of this, and say whether it can be committed".
+    /// Phase 1: asks a participant to execute its part and vote.
     Prepare {
         /// The transaction.
         id: TxnId,
@@ -69,7 +69,7 @@ pub enum Message {
     Decided {
         /// The transaction.
         id: TxnId,
-        /// What.
+        /// The decision.
         decision: Decision,
     },
     /// "It is done here, and will not be forgotten."
@@ -154,23 +154,23 @@ pub struct Ballot {
     pub life: u64,
 }
 
-/// What a participant has to do for a transaction.
+/// A participant's part of a transaction.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Work {
-    /// Who is served first where transactions conflict.
+    /// Its priority in conflicts.
     pub age: Age,
     /// All earlier transactions of the coordinator have finished, and can be forgotten.
     pub oldest: u64,
-    /// All who take part.
+    /// All participants.
     pub participants: NodeSet,
-    /// What is to be done here.
+    /// This participant's steps.
     pub steps: Steps,
 }
 
-/// What a server answers to a client.
+/// A server's reply to a client.
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub enum Answer {
-    /// It happened, and this was read, by the place of the step.
+    /// It committed, with these values read, by step index.
     Done(Arc<[(u16, Value)]>),
     /// A compare-and-set found another value, or an account holds too little: nothing happened.
     Precondition,

@@ -34,7 +34,7 @@ struct AtomicCommitment {
 struct TxnRecord {
     /// By participant, the logical time of its last vote.
     votes: BTreeMap<NodeId, u64>,
-    /// What was decided first, and by whom.
+    /// The first decided value, and the server that decided it.
     decided: Option<(Decision, NodeId)>,
 }
 

@@ -30,7 +30,7 @@ impl CommitKv {
         Settings::parse(parameters, nodes).map(Self::new)
     }
 
-    /// What was chosen.
+    /// The cluster's settings.
     pub fn settings(&self) -> &Settings {
         &self.settings
     }

@@ -91,7 +91,7 @@ pub(crate) struct TxnCounters {
     pub(crate) blocked: Duration,
 }
 
-/// What a step did that atomic commitment is about.
+/// An event of a step that the oracles check.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Event {
     /// The server votes yes. The vote is sent only once it is durable, and a crash before that
@@ -108,7 +108,7 @@ pub enum Event {
         id: TxnId,
         /// How.
         decision: Decision,
-        /// All who take part.
+        /// All participants.
         participants: NodeSet,
     },
 }
@@ -203,7 +203,7 @@ impl Actor for Server {
 }
 
 impl Server {
-    /// Starts or restarts with what the disk kept.
+    /// Starts or restarts from the contents of the disk.
     pub fn boot(me: NodeId, settings: Settings, disk: RecoveredState, ctx: &mut Context<'_, Message>) -> Self {
         let mut server = Server {
             me,
@@ -240,7 +240,7 @@ impl Server {
         server
     }
 
-    /// What the last step did.
+    /// The events of the last step.
     pub fn events(&self) -> &[Event] {
         &self.events
     }

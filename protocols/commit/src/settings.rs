@@ -18,7 +18,7 @@ pub enum Commitment {
     ThreePhase,
 }
 
-/// What can be chosen about a cluster. Every server and client of it has the same.
+/// The settings of a cluster, shared by all its servers and clients.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Settings {
     /// Number of servers.
@@ -31,7 +31,7 @@ pub struct Settings {
     pub copies: usize,
     /// How long to wait before resending an unanswered message.
     pub repeat: Duration,
-    /// Who has said nothing for so long is taken for dead.
+    /// A server that is silent for this long is considered dead.
     pub silence: Duration,
     /// The timeout of a coordinator that waits for votes, and of a client that looks for a server.
     pub patience: Duration,
@@ -42,7 +42,7 @@ pub struct Settings {
 }
 
 impl Settings {
-    /// What a cluster of `nodes` gets if nothing is chosen.
+    /// The default settings for a cluster of `nodes`.
     pub fn new(nodes: usize) -> Self {
         Settings {
             nodes,
@@ -57,7 +57,7 @@ impl Settings {
         }
     }
 
-    /// Reads settings as text; what is not given keeps its default.
+    /// Parses settings. Missing ones keep their defaults.
     ///
     /// # Errors
     /// What is wrong, beginning with the setting's name.

@@ -35,13 +35,13 @@ pub enum Object {
 /// A value, and how many bytes it takes on the wire and on disk.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Value {
-    /// What it says.
+    /// Its content.
     pub datum: Datum,
-    /// The size that the workload gives it; what the value itself does not need is padding.
+    /// The size that the workload specifies. The excess is padding.
     pub size: u32,
 }
 
-/// What is done to a key.
+/// An operation on a key.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum KeyOperation {
     /// Returns its value.
@@ -50,7 +50,7 @@ pub enum KeyOperation {
     Write(Value),
     /// Adds an element to its list.
     Append(Datum),
-    /// Sets it if it holds what is expected. If not, the whole transaction is refused.
+    /// Sets the key if it has the expected value. Otherwise the whole transaction is rejected.
     Cas(Datum, Value),
     /// Adds to a balance. If that would be below zero, the whole transaction is refused.
     Move(i64),
@@ -59,13 +59,13 @@ pub enum KeyOperation {
 /// One part of a transaction.
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub struct Step {
-    /// To what.
+    /// The key.
     pub key: Key,
-    /// What is done.
+    /// The operation.
     pub act: KeyOperation,
 }
 
-/// Some steps of a transaction with their places in it. Copies share them.
+/// Some steps of a transaction, with their indices. Clones share them.
 pub type Steps = Arc<[(u16, Step)]>;
 
 impl Key {

@@ -63,7 +63,7 @@ struct IndirectProbe {
 #[derive(Clone, Debug)]
 pub(crate) struct Suspicion {
     since: Time,
-    /// Who found that, each for itself.
+    /// The members that suspect it independently.
     pub accusers: Vec<NodeId>,
     /// Whether this member has been an accuser since its last boot.
     pub is_own: bool,

@@ -9,14 +9,14 @@ use proto::codec::{Reader, put};
 use crate::status::MemberStatus;
 use crate::store::{Branch, Item, ItemId, ItemValue, Object};
 
-/// What is said of a member, and who suspects it.
+/// A membership update: a member's status and its accusers.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct News {
-    /// Of whom.
+    /// The member.
     pub node: NodeId,
-    /// What.
+    /// The decision.
     pub standing: MemberStatus,
-    /// Who found that it does not answer, each for itself.
+    /// The members that suspect it independently.
     pub accusers: Vec<NodeId>,
 }
 
@@ -42,7 +42,7 @@ impl ClientRequest {
     }
 }
 
-/// What a server answers.
+/// A server's reply.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Reply {
     /// It is done; or there is nothing.
@@ -53,7 +53,7 @@ pub enum Reply {
     Elements(Arc<[i64]>),
 }
 
-/// What participants say to each other. News of members go with whatever is said.
+/// A gossip message. Membership updates are piggybacked on every kind.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Message {
     /// A client's request.
@@ -98,7 +98,7 @@ pub enum Message {
         /// The probe that was to be helped.
         number: u64,
     },
-    /// What is new.
+    /// Recent updates.
     Rumours {
         /// Of members.
         news: Vec<News>,
@@ -107,7 +107,7 @@ pub enum Message {
         /// "And what is new with you?"
         asks: bool,
     },
-    /// Digests of what is known.
+    /// Digests for anti-entropy.
     Compare {
         /// Of the view.
         view: Option<u64>,

@@ -22,7 +22,7 @@ impl Gossip {
         Gossip { settings }
     }
 
-    /// What was chosen.
+    /// The cluster's settings.
     pub fn settings(&self) -> &Settings {
         &self.settings
     }

@@ -32,7 +32,7 @@ pub(crate) const ROUND: TimerId = TimerId(4);
 /// All that is known is compared with another.
 pub(crate) const REPAIR: TimerId = TimerId(5);
 
-/// What happened in a step, for [`oracle`](crate::oracle).
+/// An event of a step, for [`oracle`](crate::oracle).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Event {
     /// A member is held for something else.
@@ -46,7 +46,7 @@ pub enum Event {
     },
     /// Another member's value of an item was compared with the own one.
     Merged {
-        /// Of what.
+        /// The kind of object.
         id: ItemId,
         /// Whose value it was.
         by: NodeId,
@@ -138,12 +138,12 @@ impl Server {
         server
     }
 
-    /// What happened in the last step.
+    /// The events of the last step.
     pub fn events(&self) -> &[Event] {
         &self.events
     }
 
-    /// What it knows of all members.
+    /// Its view of all members.
     pub fn view(&self) -> &View {
         &self.view
     }
@@ -153,7 +153,7 @@ impl Server {
         &self.store
     }
 
-    /// What it says of itself.
+    /// Its own status.
     pub fn standing(&self) -> MemberStatus {
         self.view.get(self.me)
     }

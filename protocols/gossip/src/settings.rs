@@ -7,7 +7,7 @@ use proto::Parameters;
 
 use crate::bugs::PlantedBug;
 
-/// Who says what is new: in each round a member turns to others at random.
+/// How updates are exchanged with the random members contacted in each round.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Spread {
     /// Members with updates send them.
@@ -32,7 +32,7 @@ impl Spread {
     }
 }
 
-/// What can be chosen about a cluster. Every server and client of it has the same.
+/// The settings of a cluster, shared by all its servers and clients.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Settings {
     /// Number of nodes that may become members.
@@ -48,7 +48,7 @@ pub struct Settings {
     pub relays: usize,
     /// How many periods a suspect has to object, for each factor of ten in the number of members.
     pub suspicion: u32,
-    /// Whether members mind their own health and what others suspect: Lifeguard.
+    /// Whether Lifeguard's local health score and dynamic suspicion timeout are enabled.
     pub lifeguard: bool,
     /// The length of a round of gossip.
     pub round: Duration,
@@ -74,7 +74,7 @@ pub(crate) const ACCUSERS: usize = 3;
 pub(crate) const LONE_ACCUSER_FACTOR: u32 = 6;
 
 impl Settings {
-    /// What a cluster of `nodes` gets if nothing is chosen.
+    /// The default settings for a cluster of `nodes`.
     pub fn new(nodes: usize) -> Self {
         Settings {
             nodes,
@@ -95,7 +95,7 @@ impl Settings {
         }
     }
 
-    /// Reads settings as text; what is not given keeps its default.
+    /// Parses settings. Missing ones keep their defaults.
     ///
     /// # Errors
     /// What is wrong, beginning with the setting's name.

@@ -15,7 +15,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use base::{Fingerprint, NodeId};
 
-/// What an item belongs to.
+/// The kind of object that an item belongs to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Object {
     /// A counter.
@@ -33,20 +33,20 @@ impl Object {
 /// The name of an item: an object, its number, and a part of it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ItemId {
-    /// Of what kind.
+    /// The kind of object.
     pub object: Object,
     /// Which of its kind.
     pub key: u32,
-    /// The element; of a counter the node, twice, and one more for what was taken away.
+    /// For a set, the element. For a counter, twice the node's index, plus one for decrements.
     pub part: u64,
 }
 
-/// What an item holds: the greater, by rank first, overrides the less.
+/// The value of an item. The greater one wins, comparing ranks first.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ItemValue {
     /// The amount of a counter, the causal length of an element, the version of a register.
     pub rank: u64,
-    /// What a register holds.
+    /// A register's value.
     pub content: u64,
 }
 
@@ -100,7 +100,7 @@ impl Store {
         self.items.range(part(0)..=part(u64::MAX)).map(|(id, value)| (*id, *value))
     }
 
-    /// What the items below a branch sum up to. Equal for equal replicas.
+    /// The sum of the hashes of the items below a branch. It is equal for equal replicas.
     pub fn digest(&self, branch: Branch) -> u64 {
         self.digests.get(&branch).copied().unwrap_or(0)
     }

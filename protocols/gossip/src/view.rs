@@ -21,7 +21,7 @@ impl View {
         View { all: vec![standing; nodes], digest, members: if standing.is_member() { nodes } else { 0 } }
     }
 
-    /// What is known of a node.
+    /// The status of a node.
     pub fn get(&self, node: NodeId) -> MemberStatus {
         self.all.get(node.index()).copied().unwrap_or_default()
     }

@@ -58,7 +58,7 @@ pub struct Client {
 /// What a command was sent for.
 #[derive(Clone, Debug, Hash)]
 enum CommandPurpose {
-    /// For what this process does.
+    /// For this process's operation.
     Of(String),
     /// For a process that reads without a lock.
     Reader(Token),

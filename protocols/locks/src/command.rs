@@ -8,7 +8,7 @@ use base::{Bytes, Time};
 use proto::DecodeError;
 use proto::codec::{Reader, put, put_bytes};
 
-/// Who may hold a lock beside its holder.
+/// Whether a lock is exclusive or shared.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Mode {
     /// No other holder: a write lock.
@@ -17,7 +17,7 @@ pub enum Mode {
     Shared,
 }
 
-/// What must be so for a write to happen.
+/// The precondition of a write.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Condition {
     /// Nothing.
@@ -117,8 +117,8 @@ pub enum Reply {
     /// The session holds the lock with this sequencer. The file has this content, and no other
     /// session will write it.
     Granted(u64, Bytes),
-    /// The session will get the lock in its turn, with a greater sequencer than this. (What comes
-    /// late of an earlier turn has a lesser one.)
+    /// The session is queued, and will get the lock with a higher sequencer than this. A late event
+    /// of an earlier turn has a lower one.
     Waiting(u64),
     /// Which of the sessions still live, and the locks that they hold: session, path and sequencer.
     Alive(Vec<u64>, Vec<(u64, String, u64)>),
@@ -128,8 +128,7 @@ pub enum Reply {
     Missing,
     /// The names in a directory, in order.
     Names(Vec<String>),
-    /// Unasked: a session that waited got the lock of this file, with this sequencer; and what the
-    /// file holds.
+    /// An event: a waiting session got this file's lock, with this sequencer and this content.
     Got(u64, String, u64, Bytes),
     /// An event: a session has expired.
     Ended(u64),

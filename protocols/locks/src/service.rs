@@ -123,7 +123,7 @@ impl LockService {
         }
     }
 
-    /// Answers what changes nothing.
+    /// Executes a query.
     pub fn ask(&self, question: &Query) -> Reply {
         match question {
             Query::Read(path) => match self.nodes.get(path.as_str()).map(|node| &node.content) {

@@ -7,7 +7,7 @@ use proto::Parameters;
 
 use crate::bugs::PlantedBug;
 
-/// What can be chosen about a lock service. Every server and client of it has the same.
+/// The settings of a lock service, shared by all its servers and clients.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Settings {
     /// Of the Raft cluster that holds the state.
@@ -24,18 +24,18 @@ pub struct Settings {
     pub drift: f64,
     /// Whether a holder's writes carry the sequencer of its lock.
     pub fencing: bool,
-    /// The share of a holder's operations before which it stands still, deaf to everything, as a
-    /// process does in a long garbage collection.
+    /// The fraction of a holder's operations before which it pauses completely, as in a long
+    /// garbage collection.
     pub stalls: f64,
-    /// How long it stands still.
+    /// How long it pauses.
     pub stall: Duration,
     /// The bug planted in the service, if any.
     pub bug: Option<PlantedBug>,
 }
 
 impl Settings {
-    /// What a service of `nodes` servers gets if nothing is chosen. Leases are shorter than
-    /// Chubby's 12 s, since trials are.
+    /// The default settings for `nodes` servers. Leases are shorter than Chubby's 12 s, because
+    /// runs are short.
     pub fn new(nodes: usize) -> Self {
         let ms = Duration::from_millis;
         Settings {

@@ -17,11 +17,11 @@ use crate::settings::Settings;
 pub struct Register {
     /// The latest version known to be decided; 0 before the first.
     pub version: u64,
-    /// What was decided there.
+    /// The decided value of that version.
     pub value: Value,
     /// Nothing below this ballot is accepted any more, in any version.
     pub promised: Ballot,
-    /// What was accepted last for the open instance, and at which ballot.
+    /// The last accepted value of the open instance, with its ballot.
     pub accepted: Option<(Ballot, Value)>,
 }
 
@@ -82,7 +82,7 @@ impl Register {
         }
     }
 
-    /// Version `version` is decided and holds `value`. Says whether that was news.
+    /// Learns that `version` is decided with `value`. Returns whether that is new.
     pub fn learn(&mut self, settings: &Settings, version: u64, value: &Value) -> bool {
         if version <= self.version {
             if settings.has(PlantedBug::ForgetsWhenChosen) {
@@ -96,8 +96,8 @@ impl Register {
         true
     }
 
-    /// What was accepted at `ballot` for `version` is decided. Says whether that was news; a server
-    /// that accepted something else, or nothing, will learn it another way.
+    /// Learns that the value accepted at `ballot` for `version` is decided. Returns whether that is
+    /// new. A server that accepted another value or none learns it another way.
     pub fn chosen(&mut self, settings: &Settings, version: u64, ballot: Ballot) -> bool {
         match &self.accepted {
             Some((at, value)) if version == self.version + 1 && *at == ballot => {

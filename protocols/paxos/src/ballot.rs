@@ -43,7 +43,7 @@ impl fmt::Display for Ballot {
 /// whether its own value was chosen.
 pub const AUTHOR_HISTORY_LEN: usize = 8;
 
-/// What a version of a register holds, and how it came about.
+/// The value of a register's version, with its authors.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Value {
     /// The ballot at which it was first proposed: a name for the write that no other write has.
@@ -55,7 +55,7 @@ pub struct Value {
 }
 
 impl Value {
-    /// What comes after `before`.
+    /// The value that succeeds `before`.
     pub fn after(before: &Value, author: Ballot, payload: Bytes) -> Value {
         let mut trail = Vec::with_capacity(AUTHOR_HISTORY_LEN);
         trail.push(before.author);

@@ -16,7 +16,7 @@ pub enum Message {
     Request {
         /// Names the attempt; the reply carries it. Never used for two attempts.
         id: u64,
-        /// What to do.
+        /// The operation.
         request: Request,
     },
     /// The answer to a request.
@@ -75,14 +75,14 @@ pub enum Message {
         /// The promise that stands against it.
         promised: Ballot,
     },
-    /// A prepare or accept came too early: the acceptor does not know what was decided before.
+    /// A prepare or accept came too early, because the acceptor lacks an earlier decision.
     Behind {
         /// The key.
         key: u32,
         /// The ballot that could not be considered.
         ballot: Ballot,
     },
-    /// What was accepted at this ballot is decided.
+    /// The value accepted at this ballot is decided.
     Chosen {
         /// The key.
         key: u32,
@@ -91,7 +91,7 @@ pub enum Message {
         /// The ballot.
         ballot: Ballot,
     },
-    /// This version is decided, and what it holds.
+    /// This version is decided, with this value.
     Decided {
         /// The key.
         key: u32,
@@ -100,7 +100,7 @@ pub enum Message {
         /// What it holds.
         value: Value,
     },
-    /// A read: "what do you know to be decided?"
+    /// A read's request for the latest decided version.
     Query {
         /// The key.
         key: u32,
@@ -124,7 +124,7 @@ pub enum Message {
     },
 }
 
-/// What a server answers to a client.
+/// A server's reply to a client.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Answer {
     /// The write or compare-and-set happened.

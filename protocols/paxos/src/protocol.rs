@@ -27,7 +27,7 @@ impl PaxosRegister {
         Settings::parse(parameters, nodes).map(Self::new)
     }
 
-    /// What was chosen.
+    /// The cluster's settings.
     pub fn settings(&self) -> &Settings {
         &self.settings
     }

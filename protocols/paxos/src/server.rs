@@ -60,7 +60,7 @@ pub struct Server {
     halted: bool,
 }
 
-/// What a step did that the contract of consensus is about.
+/// An event of a step that the consensus oracles check.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Event {
     /// A value was proposed.
@@ -161,7 +161,7 @@ impl Actor for Server {
 }
 
 impl Server {
-    /// Starts or restarts with what the disk kept.
+    /// Starts or restarts from the contents of the disk.
     pub fn boot(me: NodeId, settings: Settings, disk: RecoveredState, ctx: &mut Context<'_, Message>) -> Self {
         let mut server = Server {
             me,
@@ -192,12 +192,12 @@ impl Server {
         server
     }
 
-    /// What the server has of a key as an acceptor and learner.
+    /// The server's acceptor and learner state for a key.
     pub fn register(&self, key: u32) -> Option<&Register> {
         self.keys.get(&key).map(|key| &key.register)
     }
 
-    /// What the last step did.
+    /// The events of the last step.
     pub fn events(&self) -> &[Event] {
         &self.events
     }

@@ -10,7 +10,7 @@ use crate::bugs::PlantedBug;
 /// Largest cluster: sets of acceptors are one 64-bit word.
 pub const MAX_NODES: usize = 64;
 
-/// What can be chosen about a cluster. Every server and client of it has the same.
+/// The settings of a cluster, shared by all its servers and clients.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Settings {
     /// Number of servers.
@@ -33,7 +33,7 @@ pub struct Settings {
 }
 
 impl Settings {
-    /// What a cluster of `nodes` gets if nothing is chosen: majorities.
+    /// The default settings for a cluster of `nodes`, with majority quorums.
     pub fn new(nodes: usize) -> Self {
         Settings {
             nodes,

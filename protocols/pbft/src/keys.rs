@@ -30,7 +30,7 @@ impl fmt::Debug for Digest {
     }
 }
 
-/// Who signs.
+/// The identity of a signer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Signer {
     /// A server.
@@ -39,7 +39,7 @@ pub enum Signer {
     Client(u64),
 }
 
-/// What only its signer can make, and everybody can check.
+/// A digital signature.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Signature(Tag);
 

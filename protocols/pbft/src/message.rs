@@ -13,7 +13,7 @@ use crate::keys::{Digest, Keys, Signature, Signer};
 pub enum Message {
     /// A client requests an operation. It is sent to every server.
     Request(Request),
-    /// A server has executed it. A client believes f + 1 that say the same.
+    /// A server has executed the request. The client needs f + 1 matching replies.
     Reply {
         /// The requesting client.
         client: u64,
@@ -22,7 +22,7 @@ pub enum Message {
         /// What the state machine replied.
         reply: Bytes,
     },
-    /// Phase 1: the primary gives a batch its place in the order.
+    /// Phase 1: the primary assigns a batch to a slot.
     PrePrepare(Proposal, Batch),
     /// Phase 2: the sender received the same proposal.
     Prepare(Vote),
@@ -34,7 +34,7 @@ pub enum Message {
     ViewChange(Arc<ViewChange>),
     /// The next primary begins, and shows why it may.
     NewView(Arc<NewView>),
-    /// How far a server is, so that others send what it lacks.
+    /// A server's progress, so that others send what it lacks.
     Status(Status),
     /// A batch that is committed, with the proof.
     Committed(Proof, Batch),
@@ -63,14 +63,14 @@ pub struct Request {
     pub client: u64,
     /// Counts its operations: each is executed once, however often it is sent.
     pub number: u64,
-    /// What to do.
+    /// The operation.
     pub access: Access,
     /// The client's.
     pub signature: Signature,
 }
 
 impl Request {
-    /// What the client signs.
+    /// The bytes that the client signs.
     pub fn text(client: u64, number: u64, access: &Access) -> Vec<u8> {
         let (kind, bytes) = parts(access);
         let mut text = Vec::with_capacity(bytes.len() + 24);
@@ -133,12 +133,12 @@ impl Batch {
     }
 }
 
-/// "In this view, this batch has this place", signed by the view's primary.
+/// The primary's signed assignment of a batch to a slot in a view.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Proposal {
     /// The view.
     pub view: u64,
-    /// The place in the order.
+    /// The slot.
     pub slot: u64,
     /// The digest of the batch.
     pub digest: Digest,
@@ -151,11 +151,11 @@ pub struct Proposal {
 pub struct Vote {
     /// The view.
     pub view: u64,
-    /// The place in the order.
+    /// The slot.
     pub slot: u64,
     /// The digest of the batch.
     pub digest: Digest,
-    /// Who says so.
+    /// The signing server.
     pub node: NodeId,
     /// Its signature.
     pub signature: Signature,
@@ -168,7 +168,7 @@ pub struct Checkpoint {
     pub slot: u64,
     /// The digest of the state.
     pub digest: Digest,
-    /// Who says so.
+    /// The signing server.
     pub node: NodeId,
     /// Its signature.
     pub signature: Signature,
@@ -177,7 +177,7 @@ pub struct Checkpoint {
 /// Votes of a quorum for one proposal: 2f prepares beside the proposal itself, or 2f + 1 commits.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Proof {
-    /// What they are for.
+    /// The proposal that the votes are for.
     pub proposal: Proposal,
     /// The votes.
     pub votes: Vec<Vote>,
@@ -190,16 +190,16 @@ pub struct ViewChange {
     pub view: u64,
     /// Its last stable checkpoint; empty at the start.
     pub stable: Vec<Checkpoint>,
-    /// Of each later place, the proposal of the latest view that was prepared here.
+    /// For each later slot, the proof of the latest proposal that this server has prepared.
     pub prepared: Vec<Proof>,
-    /// Who it is.
+    /// The sender.
     pub node: NodeId,
     /// Its signature.
     pub signature: Signature,
 }
 
 impl ViewChange {
-    /// The last place of its stable checkpoint.
+    /// The last slot of its stable checkpoint.
     pub fn base(&self) -> u64 {
         self.stable.first().map_or(0, |checkpoint| checkpoint.slot)
     }
@@ -213,7 +213,7 @@ pub struct NewView {
     pub view: u64,
     /// 2f + 1 servers that want it.
     pub changes: Vec<Arc<ViewChange>>,
-    /// What is proposed again: it follows from what they know.
+    /// The re-proposals, which follow from the view-change messages.
     pub proposals: Vec<Proposal>,
     /// The new primary's.
     pub signature: Signature,

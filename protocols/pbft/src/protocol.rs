@@ -30,7 +30,7 @@ impl<S> Pbft<S> {
         Pbft { settings, service: PhantomData }
     }
 
-    /// What was chosen.
+    /// The cluster's settings.
     pub fn settings(&self) -> &Settings {
         &self.settings
     }

@@ -87,7 +87,7 @@ pub struct Replica<S> {
     events: Vec<Event>,
 }
 
-/// What a server knows of one place in the order.
+/// A server's state for one slot.
 #[derive(Clone, Debug, Default, Hash)]
 pub struct Slot {
     /// What the primary of the present view put there.
@@ -112,14 +112,14 @@ pub(crate) struct PendingRequest {
     pub(crate) since: Time,
 }
 
-/// What a step did, for oracles.
+/// An event of a step, for the oracles.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Event {
     /// It took a batch for proposed.
     Proposed(u64, u64),
     /// It executed a batch.
     Executed(u64, u64),
-    /// Its state after that place.
+    /// Its state after that slot.
     State(u64, u64),
 }
 
@@ -208,7 +208,7 @@ impl<S: StateMachine> Actor for Replica<S> {
 }
 
 impl<S: StateMachine> Replica<S> {
-    /// Comes up with what the disk kept.
+    /// Starts or restarts from the contents of the disk.
     pub fn boot(me: NodeId, settings: Settings, disk: RecoveredState, ctx: Ctx<'_, '_>) -> Self {
         let mut replica = Replica {
             me,
@@ -490,7 +490,7 @@ impl<S: StateMachine> Replica<S> {
 
 /// Accessors for oracles and tests.
 impl<S> Replica<S> {
-    /// What the last step did.
+    /// The events of the last step.
     pub fn events(&self) -> &[Event] {
         &self.events
     }

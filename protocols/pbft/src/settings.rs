@@ -13,7 +13,7 @@ use crate::keys::{Ed25519, Keys, SimulatedKeys};
 /// Largest cluster: sets of servers are one 64-bit word.
 pub const MAX_NODES: usize = 64;
 
-/// What can be chosen about a cluster. Every server and client of it has the same.
+/// The settings of a cluster, shared by all its servers and clients.
 #[derive(Clone, Debug)]
 pub struct Settings {
     /// Number of servers.
@@ -21,11 +21,11 @@ pub struct Settings {
     /// How long a request may wait until its server gives up the primary; doubled for each view
     /// that does not begin.
     pub view_timeout: Duration,
-    /// How often a server says how far it is, so that others send what it lacks.
+    /// How often a server reports its progress, so that others send what it lacks.
     pub status: Duration,
     /// After how long a client repeats a request.
     pub repeat: Duration,
-    /// Most bytes of requests in a batch.
+    /// The maximum bytes of requests in a batch.
     pub batch_bytes: usize,
     /// The maximum number of batches in flight.
     pub in_flight: u64,
@@ -40,7 +40,7 @@ pub struct Settings {
 }
 
 impl Settings {
-    /// What a cluster of `nodes` gets if nothing is chosen.
+    /// The default settings for a cluster of `nodes`.
     pub fn new(nodes: usize) -> Self {
         Settings {
             nodes,
@@ -56,7 +56,7 @@ impl Settings {
         }
     }
 
-    /// Reads settings by their names; what is not given keeps its default.
+    /// Parses settings. Missing ones keep their defaults.
     ///
     /// # Errors
     /// What is wrong with them, beginning with the setting's name in backquotes.
@@ -83,12 +83,12 @@ impl Settings {
         (self.nodes + self.liars()) / 2 + 1
     }
 
-    /// Who gives batches their places in a view.
+    /// The primary of a view.
     pub fn primary(&self, view: u64) -> NodeId {
         NodeId((view % self.nodes as u64) as u16)
     }
 
-    /// How far beyond the last stable checkpoint places are given.
+    /// How far past the last stable checkpoint slots may be assigned.
     pub fn window(&self) -> u64 {
         2 * self.checkpoint_every + self.in_flight
     }

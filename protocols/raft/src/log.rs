@@ -12,7 +12,7 @@ use proto::{DecodeError, Records};
 
 use crate::members::Members;
 
-/// What an entry is for.
+/// The kind of a log entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[repr(u8)]
 pub enum EntryKind {
@@ -27,7 +27,7 @@ pub enum EntryKind {
 /// Bytes of a record before the command: `term: u64` (little endian), `kind: u8`.
 pub const RECORD_HEADER: usize = 9;
 
-/// One entry of the log: what its record says.
+/// One decoded log entry.
 ///
 /// Invariant: `record` starts with `term` and a known kind, and members follow where the kind says
 /// so.
@@ -64,7 +64,7 @@ impl<'a> Entry<'a> {
         buffer.extend_from_slice(command);
     }
 
-    /// What the entry is for.
+    /// The entry's kind.
     #[inline]
     pub fn kind(&self) -> EntryKind {
         match self.record[8] {
@@ -90,8 +90,8 @@ impl<'a> Entry<'a> {
 ///
 /// Record `i` of the disk's log (counted from 0) holds entry `i + 1`.
 ///
-/// It also knows who the members are, because the latest entry about them counts from the moment it
-/// is in the log, committed or not, and no longer when it is overwritten (dissertation §4.1).
+/// It also tracks the membership, because the latest configuration entry applies as soon as it is
+/// in the log, committed or not, and stops applying if it is overwritten (dissertation §4.1).
 #[derive(Clone, Debug)]
 pub struct Log {
     /// Entries up to this index are no longer here.
@@ -133,8 +133,8 @@ impl Hash for Log {
 }
 
 impl Log {
-    /// A log without entries that goes on after entry `base` of term `base_term`, where `members`
-    /// count since `since`.
+    /// An empty log that continues after entry `base` of term `base_term`, with `members` in effect
+    /// since `since`.
     pub fn new((base, base_term): (u64, u64), since: u64, members: Members) -> Self {
         let members = vec![(since, members)];
         let last = (base, base_term);
@@ -209,7 +209,7 @@ impl Log {
         low
     }
 
-    /// Who the members are.
+    /// The current members.
     #[inline]
     pub fn members(&self) -> Members {
         self.members.last().expect("never empty").1
@@ -226,7 +226,7 @@ impl Log {
         self.members.iter().filter(|(since, _)| *since > index).count()
     }
 
-    /// Who the members were at `index`, which is not before the first that is known.
+    /// The members at `index`, which must not precede the first known configuration.
     pub fn members_at(&self, index: u64) -> Members {
         let known = self.members.iter().rev().find(|(since, _)| *since <= index);
         known.unwrap_or(&self.members[0]).1
@@ -295,7 +295,7 @@ impl Log {
         self.members.drain(..old);
     }
 
-    /// Forgets everything and goes on after entry `index` of `term`, of whose time `members` are.
+    /// Clears the log and continues after entry `index` of `term`, with these members.
     pub fn reset(&mut self, index: u64, term: u64, members: Members) {
         *self = Log { truncations: self.truncations + 1, ..Log::new((index, term), index, members) };
     }
@@ -308,8 +308,7 @@ impl Log {
     /// The entries from `from` on, up to `limit` bytes but at least one if there is one, and their
     /// size in bytes.
     ///
-    /// What came together goes on together; only a follower that lags behind gets batches put
-    /// together for it.
+    /// Entries stay in their original batches. Only a lagging follower gets newly merged ones.
     pub fn take(&self, from: u64, limit: usize) -> (Records, usize) {
         let Some(place) = self.place(from) else { return (Records::default(), 0) };
         let Batch { first, records } = &self.batches[place];

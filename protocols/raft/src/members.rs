@@ -11,12 +11,12 @@ use base::{NodeId, NodeSet};
 /// The members of a cluster.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Members {
-    /// Who votes and is counted.
+    /// The voters.
     pub voters: NodeSet,
     /// The voters of the old configuration, whose majority is still required. It is empty outside a
     /// joint configuration.
     pub outgoing: NodeSet,
-    /// Who gets the log and is not counted.
+    /// The learners, which receive the log but do not vote.
     pub learners: NodeSet,
 }
 
@@ -34,7 +34,7 @@ impl Members {
         !self.outgoing.is_empty()
     }
 
-    /// Everybody who gets the log.
+    /// All servers that receive the log.
     pub fn all(&self) -> NodeSet {
         self.voters.or(self.outgoing).or(self.learners)
     }

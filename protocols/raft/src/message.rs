@@ -179,7 +179,7 @@ pub enum Message {
     },
 }
 
-/// What a replica answers to a client.
+/// A replica's reply to a client.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Answer {
     /// It happened; the state machine replied this.

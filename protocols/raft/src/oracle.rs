@@ -43,7 +43,7 @@ const LOG: Aspects = 2;
 const COMMIT: Aspects = 4;
 /// What is applied, and the latest snapshot.
 const STATE: Aspects = 8;
-/// Who the members are.
+/// The current members.
 const MEMBERS: Aspects = 16;
 /// What a leader knows of its followers.
 const PROGRESS: Aspects = 32;
@@ -158,14 +158,14 @@ impl<S: StateMachine> Oracle<Replica<S>> for OnChange<S> {
     }
 }
 
-/// An entry of the log is an instance; a leader proposes what it adds to its log.
+/// Each log index is an instance, and a leader proposes the entries that it appends.
 impl<S: StateMachine> ConsensusNode for Replica<S> {
     fn proposed(&self, cursor: u64, tell: &mut dyn FnMut(Instance, u64)) -> u64 {
         let log = self.log();
         if !self.is_leader() {
             return log.last_index();
         }
-        // What a leader finds in its log when it is elected was proposed by others.
+        // The entries already in a new leader's log were proposed by others.
         let from = cursor.min(log.last_index()).max(log.base());
         for index in from + 1..=log.last_index() {
             let own = log.entry(index).filter(|entry| entry.term == self.term());

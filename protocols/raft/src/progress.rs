@@ -15,7 +15,7 @@ pub enum ReplicationMode {
     },
     /// The logs agree: appends are sent ahead of their answers, as far as the window allows.
     Replicate,
-    /// The log no longer has what it needs: a snapshot is sent, a chunk at a time.
+    /// The log no longer has the entries that it needs, so a snapshot is sent in chunks.
     Snapshot {
         /// The last index in the snapshot.
         index: u64,
@@ -26,14 +26,13 @@ pub enum ReplicationMode {
     },
 }
 
-/// What a leader knows of one follower (and, of itself, what is durable).
+/// A leader's replication state for one follower. The leader's own entry tracks what is durable.
 ///
 /// Invariant: `matched < next`.
 #[derive(Clone, Debug, Hash)]
 pub struct Progress {
-    /// Counts how often the node became a member while this leader leads. Replies carry it: what a
-    /// server said before it was removed and perhaps emptied must not count when it is back
-    /// (drmingdrmer/raft-rejoin-bug).
+    /// Counts how often the node was added under this leader. Replies carry it, so that a reply
+    /// from before a removal and a possible wipe is ignored (drmingdrmer/raft-rejoin-bug).
     pub session: u64,
     /// The follower has every entry up to here, durably.
     pub matched: u64,

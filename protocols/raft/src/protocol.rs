@@ -33,7 +33,7 @@ impl<S> Raft<S> {
         Settings::parse(parameters, nodes).map(Self::new)
     }
 
-    /// What was chosen.
+    /// The cluster's settings.
     pub fn settings(&self) -> &Settings {
         &self.settings
     }

@@ -81,7 +81,7 @@ impl ReadRounds {
         }
     }
 
-    /// Everybody who still waits.
+    /// All waiting readers.
     pub fn into_readers(self) -> impl Iterator<Item = Reader> {
         self.open.into_iter().flat_map(|round| round.readers).chain(self.gathered)
     }

@@ -104,7 +104,7 @@ pub(crate) enum Role {
 /// The state that only a leader has.
 #[derive(Clone, Debug, Hash)]
 pub(crate) struct LeaderState {
-    /// By node; a leader's own says what its disk has.
+    /// The progress of each node. The leader's own entry tracks its disk.
     pub progress: Vec<Progress>,
     /// Its own unsynced writes, each as a barrier and the last index before it.
     pub unsynced: VecDeque<(Barrier, u64)>,
@@ -121,9 +121,9 @@ pub(crate) struct LeaderState {
     pub lease_void: bool,
     /// Heartbeats so far.
     pub ticks: u64,
-    /// The voters in the order of what they have, as a planted bug keeps it.
+    /// The voters sorted by match index, which only a planted bug uses.
     pub order: Vec<NodeId>,
-    /// By index, what a planted bug foresaw when the leader got an entry that is not committed yet.
+    /// For a planted bug: the result computed for each uncommitted entry when it arrived.
     pub foreseen: BTreeMap<u64, (u64, Bytes)>,
     pub clock: ReplicatedClock,
     /// By listener of the state machine, the client that wants its events, and the command to which
@@ -231,8 +231,8 @@ impl<S: StateMachine> Actor for Replica<S> {
 }
 
 impl<S: StateMachine> Replica<S> {
-    /// Starts or restarts with what the disk kept. What was committed is not remembered: the leader
-    /// will say.
+    /// Starts or restarts from the contents of the disk. The commit index is not persisted; the
+    /// leader will send it.
     pub fn boot(me: NodeId, settings: Settings, disk: RecoveredState, ctx: &mut Context<'_, Message>) -> Self {
         let mut replica = Replica {
             me,
@@ -635,7 +635,7 @@ impl<S> Replica<S> {
         self.term
     }
 
-    /// Whom the node voted for in its term.
+    /// The candidate that the node voted for in its term.
     pub fn vote(&self) -> Option<NodeId> {
         self.vote
     }
@@ -660,7 +660,7 @@ impl<S> Replica<S> {
         &self.state
     }
 
-    /// Who takes part, as far as this node knows.
+    /// The members, as far as this node knows.
     pub fn members(&self) -> Members {
         self.log.members()
     }
@@ -680,7 +680,7 @@ impl<S> Replica<S> {
         self.disk_failed
     }
 
-    /// What the node knows of each follower, if it leads.
+    /// The progress of each follower, if this node leads.
     pub fn progress(&self) -> Option<&[Progress]> {
         match &self.role {
             Role::Leader(leader) => Some(&leader.progress),

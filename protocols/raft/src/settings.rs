@@ -12,7 +12,7 @@ use crate::bugs::PlantedBug;
 /// Largest cluster: sets of voters are one 64-bit word.
 pub const MAX_NODES: usize = 64;
 
-/// What can be chosen about a cluster. Every replica and client of it has the same.
+/// The settings of a cluster, shared by all its replicas and clients.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Settings {
     /// Number of servers.
@@ -22,7 +22,7 @@ pub struct Settings {
     /// A follower that hears from no leader for a random time in this range starts an election. The
     /// paper requires broadcast time ≪ election timeout ≪ time between failures (§5.6).
     pub election_timeout: RangeInclusive<Duration>,
-    /// Most bytes of entries in one append message (one larger entry travels alone).
+    /// The maximum bytes of entries in one append message. A larger entry is sent alone.
     pub append_bytes: usize,
     /// The maximum number of append messages in flight to one follower.
     pub in_flight: usize,
@@ -54,7 +54,7 @@ pub struct Settings {
 }
 
 impl Settings {
-    /// What a cluster of `nodes` gets if nothing is chosen.
+    /// The default settings for a cluster of `nodes`.
     ///
     /// Ten heartbeats fit into the shortest election timeout, so that a stall of the disk or
     /// scheduler of some tens of milliseconds, common on a shared machine, costs no election.
@@ -105,7 +105,7 @@ impl Settings {
         self.bug == Some(bug)
     }
 
-    /// Who votes at the first start.
+    /// The initial voters.
     pub fn first_voters(&self) -> NodeSet {
         NodeSet::first(self.members.unwrap_or(self.nodes))
     }

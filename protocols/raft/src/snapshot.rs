@@ -35,7 +35,7 @@ pub struct Snapshot {
     pub index: u64,
     /// The term of that entry.
     pub term: u64,
-    /// Who the members were.
+    /// The members at that index.
     pub members: Members,
     /// All of it, as on disk and wire.
     pub blob: Bytes,

@@ -21,7 +21,7 @@ use crate::settings::Settings;
 /// The number of rounds between two checks for another ring.
 const MERGE_CHECK_ROUNDS: u64 = 4;
 
-/// What one member knows of the ring.
+/// One member's view of the ring.
 #[derive(Clone, Debug)]
 pub struct Chord {
     pub(crate) me: NodeId,
@@ -118,7 +118,7 @@ impl Chord {
         self.exchange
     }
 
-    /// Whom it took for dead in the last step.
+    /// The node that it declared dead in the last step.
     pub fn suspected(&self) -> Option<NodeId> {
         self.suspected
     }

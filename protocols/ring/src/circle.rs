@@ -6,7 +6,7 @@ use hashing::{Member, Ring};
 /// Keys have places of their own: key 3 is nowhere near node 3.
 const KEY_SALT: u64 = 0x6b65_7973;
 
-/// The members of a cluster in the order of their places.
+/// The members of a cluster in ring order.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Circle {
     /// By node.
@@ -44,7 +44,7 @@ impl Circle {
         mix(KEY_SALT, u64::from(key))
     }
 
-    /// The first `count` nodes from a place on, clockwise; all if there are fewer.
+    /// The first `count` nodes clockwise from a position, or all if there are fewer.
     pub fn from(&self, place: u64, count: usize) -> &[NodeId] {
         let nodes = self.nodes();
         let first = self.order[..nodes].partition_point(|node| self.place(*node) < place) % nodes;

@@ -14,7 +14,7 @@ pub enum Message {
     Request {
         /// The attempt. Never used for two.
         id: u64,
-        /// What to do.
+        /// The operation.
         request: Request,
         /// Whether this server must coordinate it, even if it is not a replica of the key.
         here: bool,
@@ -26,7 +26,7 @@ pub enum Message {
         /// The answer.
         answer: Answer,
     },
-    /// "Who is before you, and who comes after you?"
+    /// Requests the recipient's predecessor and successors.
     Ask {
         /// The question.
         id: u64,
@@ -57,16 +57,16 @@ pub enum Message {
         /// Along the successors only: slow, and sure.
         careful: bool,
     },
-    /// The answer, straight to who wants to know.
+    /// The result of a lookup, sent directly to its origin.
     Found {
         /// The question.
         id: u64,
-        /// Who it is.
+        /// The sender.
         node: NodeId,
         /// How often the question was handed on.
         hops: u32,
     },
-    /// "What do you have of this key?"
+    /// Requests the recipient's versions of a key.
     Look {
         /// The question.
         id: u64,
@@ -96,8 +96,7 @@ pub enum Message {
         /// The question.
         id: u64,
     },
-    /// Replicas compare themselves: "of the keys from `first` to `last` that we both keep, this is
-    /// what I have".
+    /// Anti-entropy: the sender's hashes of the shared keys from `first` to `last`.
     Compare {
         /// The first key.
         first: u32,
@@ -106,7 +105,7 @@ pub enum Message {
         /// Keys and hashes of their versions, in order.
         sums: Vec<(u32, u64)>,
     },
-    /// What the receiver may lack.
+    /// Versions that the recipient may lack.
     Hand {
         /// The key.
         key: u32,
@@ -122,16 +121,16 @@ pub enum Message {
     },
 }
 
-/// What a server answers to a request.
+/// A server's reply to a request.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Answer {
     /// The write happened.
     Done,
     /// The key holds this; empty if it was never written.
     Holds(Bytes),
-    /// Nothing was done. The ring says that this one keeps the key.
+    /// Nothing was done. The lookup names this node as a replica of the key.
     Elsewhere(NodeId),
-    /// Nothing was written, and nothing can be said: too few replicas answer.
+    /// Nothing was written or read, because too few replicas respond.
     Unavailable,
     /// The write may happen yet.
     Unknown,

@@ -26,7 +26,7 @@ impl RingKv {
         RingKv { circle: Arc::new(Circle::new(settings.nodes)), settings: Arc::new(settings) }
     }
 
-    /// What was chosen.
+    /// The cluster's settings.
     pub fn settings(&self) -> &Settings {
         &self.settings
     }

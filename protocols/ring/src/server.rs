@@ -125,7 +125,7 @@ impl Actor for Server {
 }
 
 impl Server {
-    /// Starts or restarts with what the disk kept.
+    /// Starts or restarts from the contents of the disk.
     pub fn boot(
         me: NodeId,
         settings: Arc<Settings>,
@@ -175,12 +175,12 @@ impl Server {
         server
     }
 
-    /// What it knows of the ring.
+    /// Its view of the ring.
     pub fn chord(&self) -> &Chord {
         &self.chord
     }
 
-    /// What it has.
+    /// Its stored data.
     pub fn store(&self) -> &Store {
         &self.store
     }

@@ -10,7 +10,7 @@ use crate::bugs::PlantedBug;
 /// Largest cluster: nodes have numbers of 16 bits.
 pub const MAX_NODES: usize = 1 << 15;
 
-/// When a read brings replicas up to date that lack what it found.
+/// When a read repairs the replicas that lack its result.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Repair {
     /// Before it answers.
@@ -21,7 +21,7 @@ pub enum Repair {
     Never,
 }
 
-/// What can be chosen about a cluster. Every server and client of it has the same.
+/// The settings of a cluster, shared by all its servers and clients.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Settings {
     /// Number of servers.
@@ -48,14 +48,14 @@ pub struct Settings {
     pub slow: Duration,
     /// The timeout of a coordinator's work on an operation, and of a client's search for a server.
     pub patience: Duration,
-    /// How often replicas compare what they have, and hand over what they keep for others.
+    /// How often replicas run anti-entropy and hinted handoff.
     pub compare: Duration,
     /// The bug planted in this cluster, if any.
     pub bug: Option<PlantedBug>,
 }
 
 impl Settings {
-    /// What a cluster of `nodes` gets if nothing is chosen: three replicas, and majorities of them.
+    /// The default settings for a cluster of `nodes`: three replicas and majority quorums.
     pub fn new(nodes: usize) -> Self {
         let n = nodes.min(3);
         let ms = Duration::from_millis;
@@ -77,8 +77,8 @@ impl Settings {
         }
     }
 
-    /// Reads the settings that [`PARAMETERS`](crate::RingKv) names; what is not given keeps its
-    /// default.
+    /// Parses the settings that [`PARAMETERS`](crate::RingKv) lists. Missing ones keep their
+    /// defaults.
     ///
     /// # Errors
     /// What is wrong, beginning with the setting's name.

@@ -16,7 +16,7 @@ const CELLS: &str = "cells";
 /// The log is compacted when it has this many records in all, and this many per key.
 const COMPACTION_THRESHOLD: (u64, u64) = (8_192, 8);
 
-/// What a server has of a key.
+/// A server's versions and hints for a key.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Cell {
     /// The versions.
@@ -25,7 +25,7 @@ pub struct Cell {
     pub owed: Vec<NodeId>,
 }
 
-/// All cells, and where the log stands.
+/// All cells, and the position of the log.
 #[derive(Clone, Debug, Default)]
 pub struct Store {
     cells: BTreeMap<u32, Cell>,
@@ -37,7 +37,7 @@ pub struct Store {
 }
 
 impl Store {
-    /// What the disk kept.
+    /// Recovers the store from the disk.
     ///
     /// # Errors
     /// If it holds what no server wrote.
@@ -64,7 +64,7 @@ impl Store {
         Ok(())
     }
 
-    /// What there is of a key.
+    /// The versions of a key.
     pub fn versions(&self, key: u32) -> Versions {
         self.cells.get(&key).map_or_else(Versions::default, |cell| cell.versions.clone())
     }

@@ -18,7 +18,7 @@ impl VersionVector {
         VersionVector(vec![(node, count)])
     }
 
-    /// What it knows of a node.
+    /// The counter of a node.
     pub fn get(&self, node: NodeId) -> u64 {
         self.0.binary_search_by_key(&node, |entry| entry.0).map_or(0, |place| self.0[place].1)
     }
@@ -31,7 +31,7 @@ impl VersionVector {
         }
     }
 
-    /// Takes over what another one knows.
+    /// Takes the maximum of each counter.
     pub fn merge(&mut self, other: &VersionVector) {
         other.0.iter().for_each(|(node, count)| self.raise(*node, *count));
     }
@@ -76,7 +76,7 @@ impl fmt::Display for VersionVector {
 /// One version of a key.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Version {
-    /// What went into it.
+    /// Its version vector.
     pub clock: VersionVector,
     /// An eight-byte number and padding.
     pub value: Bytes,
@@ -93,7 +93,7 @@ impl Versions {
         Versions(vec![version])
     }
 
-    /// Takes over what is newer or concurrent. Says whether anything was.
+    /// Adds the newer or concurrent versions. Returns whether anything changed.
     pub fn merge(&mut self, other: &Versions) -> bool {
         let mut changed = false;
         for new in &other.0 {
@@ -110,15 +110,16 @@ impl Versions {
         changed
     }
 
-    /// What all of them have seen: the context of the next write, which replaces them all.
+    /// The merged vector of all versions. It is the context of the next write, which replaces them
+    /// all.
     pub fn clock(&self) -> VersionVector {
         let mut clock = VersionVector::default();
         self.0.iter().for_each(|version| clock.merge(&version.clock));
         clock
     }
 
-    /// The version that readers get. Among siblings the order is arbitrary, the same for everybody,
-    /// and no version comes before what it has seen.
+    /// The version that reads return. Siblings have an arbitrary order that all servers share and
+    /// that respects causality.
     pub fn latest(&self) -> Option<&Version> {
         self.0.last()
     }

@@ -61,9 +61,9 @@ pub enum PartitionShape {
     Isolate,
     /// A minority with the targets in it against the majority: `n1 n4 | n2 n3 n5`.
     Halves,
-    /// Nothing arrives at the targets; what they send arrives.
+    /// The targets receive nothing, but can send.
     OneWayIn,
-    /// Nothing that the targets send arrives; they hear everything.
+    /// The targets can receive, but their messages are dropped.
     OneWayOut,
     /// In a random circle, each node reaches its two neighbours only: every node sees a majority,
     /// no two the same. The targets do not matter. Nothing is cut with three nodes or fewer.

@@ -6,7 +6,7 @@ use crate::registry::{FaultKind, Requirement};
 use std::fmt;
 use std::sync::Arc;
 
-/// `kill -9`, and what the disk had not made durable is gone; a restart when the fault ends.
+/// `kill -9` with the loss of unsynced writes, and a restart when the fault ends.
 pub static POWER_CUT: FaultKind = FaultKind {
     name: "power-cut",
     about: "the node's machine loses power; it is started again, on what its disk had made durable, when the fault ends",

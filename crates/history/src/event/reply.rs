@@ -10,15 +10,15 @@ use super::{Event, Functions, Value};
 /// Functions whose completion repeats the argument. `append` and `increment` may return the state.
 const UPDATES: [&str; 9] = ["write", "cas", "put", "add", "remove", "broadcast", "enqueue", "push", "transfer"];
 
-/// What a client may record in place of the argument.
+/// The values that a client may record instead of repeating the argument.
 const ACKNOWLEDGEMENTS: [&str; 5] = ["", "ok", "true", "done", "success"];
 
-/// What the second part of a micro-operation and its value are.
+/// The meaning of a micro-operation's second part and value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum MicroOpShape {
     /// The value is the argument: `[:append key value]`.
     Write,
-    /// The value is what came back: `[:r key value]`.
+    /// The value is a result: `[:r key value]`.
     Read,
     /// `[:send log value]` is answered by `[:send log [offset value]]`.
     Send,
@@ -41,7 +41,7 @@ fn micro(name: &str) -> Option<MicroOpShape> {
 pub(super) struct ReplyValidator(Functions<MicroOpShape>);
 
 impl ReplyValidator {
-    /// What is wrong with an `ok` completion.
+    /// The mismatch in an `ok` completion, if any.
     #[inline]
     pub(super) fn mistake(&mut self, invocation: Event<'_>, completion: Event<'_>) -> Option<String> {
         let (key, other_key) = (invocation.key(), completion.key());

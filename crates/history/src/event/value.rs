@@ -19,7 +19,7 @@ pub struct Symbol(pub u32);
 pub(crate) struct ArenaPos(u32);
 
 impl ArenaPos {
-    /// Where nil stands in every arena.
+    /// The position of nil in every arena.
     pub(crate) const NIL: ArenaPos = ArenaPos(0);
 }
 
@@ -51,7 +51,7 @@ impl Token {
         self.0 >> 3
     }
 
-    /// How many tokens it takes, with what is inside.
+    /// Its length in tokens, including its contents.
     fn length(self) -> usize {
         match self.tag() {
             SEQUENCE | MAP => self.payload() as usize + 1,
@@ -90,7 +90,7 @@ impl Default for Arena {
 }
 
 impl Arena {
-    /// The place of the next token; `None` when there is no more room (2^32 tokens).
+    /// The position of the next token, or `None` if the arena is full (2^32 tokens).
     #[inline]
     pub(crate) fn mark(&self) -> Option<ArenaPos> {
         u32::try_from(self.tokens.len()).ok().map(ArenaPos)
@@ -101,7 +101,7 @@ impl Arena {
         self.tokens.truncate((mark.0 as usize).max(1));
     }
 
-    /// The value at this place once more.
+    /// Appends a copy of the value at this position.
     pub(crate) fn copy(&mut self, mark: ArenaPos) {
         let from = mark.0 as usize;
         self.tokens.extend_from_within(from..from + self.tokens[from].length());
@@ -368,7 +368,8 @@ impl<'a> Value<'a> {
         self.token().tag() == MAP
     }
 
-    /// What is in a sequence, or the keys and values of a map in turn; nothing for other values.
+    /// The items of a sequence, or the alternating keys and values of a map. It is empty for other
+    /// values.
     #[inline]
     pub fn items(self) -> Items<'a> {
         let rest = if matches!(self.token().tag(), SEQUENCE | MAP) { &self.tokens[1..] } else { &[] };
@@ -500,7 +501,7 @@ impl<'a> Value<'a> {
         format!("{open}{}{close}", items.join(" ")).into()
     }
 
-    /// What it is, for messages: `nil`, the scalar itself, `a sequence`, `a map`.
+    /// A description for messages: `nil`, the scalar itself, `a sequence` or `a map`.
     pub fn describe(self) -> Cow<'static, str> {
         match self.token().tag() {
             NIL => "nil".into(),

@@ -5,7 +5,7 @@ use std::io::{self, BufRead, BufReader, Cursor, Read};
 
 use ruzstd::decoding::{FrameDecoder, StreamingDecoder};
 
-/// The bytes as they are, or what they were compressed from, without a byte-order mark.
+/// Decompresses the input if necessary, and strips a byte order mark.
 pub(super) fn expand<'r>(source: impl Read + 'r) -> io::Result<Box<dyn Read + 'r>> {
     let (start, source) = peek(source)?;
     let text: Box<dyn Read + 'r> = match start {

@@ -141,7 +141,7 @@ fn of_line(first: &str, text: &str) -> Option<Format> {
     }
 }
 
-/// EDN or JSON, and whose.
+/// Distinguishes the EDN and JSON formats.
 fn braces(text: &str) -> Format {
     let inside = text.trim_start_matches(|c: char| c.is_whitespace() || "[{(],".contains(c));
     // Only dbcop has a list of lists at the top: sessions of transactions.

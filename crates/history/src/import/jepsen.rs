@@ -68,7 +68,7 @@ struct Fields {
     value_at: usize,
     key: ArenaPos,
     error: ArenaPos,
-    /// What only we write.
+    /// The fields that only assize writes.
     extra: [Option<Extra>; 4],
 }
 
@@ -162,8 +162,7 @@ impl ChunkParser<'_, '_> {
         }
     }
 
-    /// Whether more text may make good the mistake before which the scanner stands, or is at least
-    /// needed to go on behind it.
+    /// Whether the scanner's error may be due to the chunk's end, so that more text is needed.
     fn may_be_cut(&self) -> bool {
         !self.view.last && (self.scanner.starved || !self.view.text[self.scanner.at..].contains('\n'))
     }

@@ -9,8 +9,8 @@ use super::notation::{Scan, Scanner};
 /// The known key names, and the text that last preceded each value.
 pub(crate) struct KeyCache {
     names: &'static [&'static str],
-    /// What stood behind the value of each key last, up to the next value. Behind those of the
-    /// names: of all other keys, and of the begin of a map.
+    /// For each key, the text that last followed its value, up to the next value. The two extra
+    /// entries are for unknown keys and for the start of a map.
     gaps: [Gap; MAX_KEYS + 2],
 }
 

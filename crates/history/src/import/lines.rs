@@ -45,7 +45,7 @@ struct LinesReader<'a> {
     intervals: Vec<Interval>,
 }
 
-/// What an operation says.
+/// The fields of one operation.
 struct Fields {
     begin: usize,
     process: Option<u32>,
@@ -251,7 +251,7 @@ impl<'a> LinesReader<'a> {
 const NO_TIME: u64 = u64::MAX;
 
 impl Fields {
-    /// Who, and when; `end`: the last byte of the operation.
+    /// The process and the times. `end` is the operation's last byte.
     fn interval(&self, end: usize) -> Result<Interval, EventError> {
         let missing = |name: &str| EventError::new(end, format!("expected `{name}` in the operation"));
         let process = self.process.ok_or_else(|| missing("process"))?;

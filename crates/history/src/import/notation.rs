@@ -89,7 +89,7 @@ pub(crate) enum Scalar<'a> {
     Word(Cow<'a, str>),
 }
 
-/// What a scan gives; the error is boxed, so that what is not one fits into registers.
+/// The result of a scan. The error is boxed, so that the success case fits into registers.
 pub(crate) type Scan<T> = Result<T, Box<EventError>>;
 
 impl From<Box<EventError>> for EventError {

@@ -14,7 +14,7 @@ pub(crate) const CHUNK_BYTES: usize = 256 << 10;
 pub(crate) enum ReadError {
     /// The file cannot be read, or not be decompressed.
     Io(io::Error),
-    /// The text is not what it should be.
+    /// The text is malformed.
     Wrong(EventError),
 }
 
@@ -52,7 +52,7 @@ pub(crate) struct Window<'r> {
     portion: usize,
 }
 
-/// What a reader sees: the text of the window, where it begins, and whether the text ends with it.
+/// A reader's view of the window: its text, its offset, and whether it is the last.
 #[derive(Clone, Copy)]
 pub(crate) struct WindowView<'a> {
     pub text: &'a str,

@@ -104,7 +104,8 @@ impl Builder {
         new_version(&mut self.made, key, value)
     }
 
-    /// A transaction begins. `order` places its invocation among all events, `time` is for people.
+    /// Begins a transaction. `order` is the position of its invocation among all events, and `time`
+    /// is for display.
     pub fn begin(&mut self, process: u32, order: u64, time: Time) {
         self.made.process.push(process);
         self.made.sent.push(time);

@@ -83,13 +83,13 @@ impl Default for LogOptions {
 /// What was recovered when a log was opened.
 #[derive(Clone, Debug, Default)]
 pub struct LogRecovery {
-    /// What the disk kept, for the boot.
+    /// The recovered state, for booting the actor.
     pub recovered: RecoveredState,
     /// Bytes of a batch that a crash tore and that were cut; 0 if the tail was clean.
     pub torn_bytes: u64,
 }
 
-/// What a log has done since it was opened.
+/// A log's counters since it was opened.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct LogCounters {
     /// Syncs that made records durable.
@@ -109,16 +109,16 @@ pub enum LogError {
         file: PathBuf,
         /// Bytes from the start of the file.
         offset: usize,
-        /// What is wrong.
+        /// A description of the corruption.
         what: String,
     },
     /// The operating system refused.
     Io {
         /// Where.
         file: PathBuf,
-        /// What was tried: `write`.
+        /// The failed operation, such as `write`.
         doing: &'static str,
-        /// What it said.
+        /// The operating system's error.
         error: io::Error,
     },
 }
@@ -162,7 +162,7 @@ impl Log {
         self.free()
     }
 
-    /// What was done since the log was opened.
+    /// The counters since the log was opened.
     pub fn counters(&self) -> LogCounters {
         self.counters
     }

@@ -191,7 +191,7 @@ pub(super) fn greeting(me: NodeId, cluster: u64) -> [u8; 11] {
     bytes
 }
 
-/// Nothing is said on this connection but by us: readable means closed or broken.
+/// The peer never sends on this connection, so readable means closed or broken.
 fn still_open(socket: &OwnedFd) -> io::Result<()> {
     let mut nothing = [0; 256];
     match rustix::io::read(socket, &mut nothing) {

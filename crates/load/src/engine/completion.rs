@@ -15,7 +15,7 @@ use crate::report::is_answered;
 use crate::transport::Transport;
 
 impl<W: Transport> ActiveStage<'_, '_, W> {
-    /// Takes in what the clients completed.
+    /// Collects the operations that the clients have completed.
     pub(super) fn collect(&mut self) {
         let mut completed = std::mem::take(&mut self.engine.network.completed);
         for one in completed.drain(..) {

@@ -67,8 +67,7 @@ impl<W: Transport> ActiveStage<'_, '_, W> {
         while !spin.is_zero() && self.engine.network.now() < wake {
             std::hint::spin_loop();
         }
-        // Should an answer come without a note of its time, it may have come at any moment of the
-        // sleep.
+        // A response without a timestamp may have arrived at any moment of the sleep.
         (self.readable_since, self.awake_since) = (now, self.engine.network.now());
         self.ask_all(self.awake_since)?;
         self.engine.network.wait(Duration::ZERO)
@@ -92,7 +91,7 @@ impl<W: Transport> ActiveStage<'_, '_, W> {
     }
 }
 
-/// Whether a wait was one: nothing could be read when it began, or it would have come back at once.
+/// Whether a wait really blocked, which shows that nothing was readable when it began.
 fn was_asleep(from: Time, until: Time) -> bool {
     until.since(from) > Duration::from_micros(10)
 }

@@ -16,7 +16,7 @@ use crate::transport::Transport;
 const EAGER_READ_PERIOD: Duration = Duration::from_secs(1);
 
 impl<W: Transport> Network<W> {
-    /// Has it noted when answers come, or not any more.
+    /// Turns receive timestamps on or off.
     pub(crate) fn note_arrivals(&mut self, wanted: bool) {
         (self.notes_arrivals, self.is_noted) = (wanted, false);
         for link in &self.connections {
@@ -26,8 +26,8 @@ impl<W: Transport> Network<W> {
         }
     }
 
-    /// Whether nothing is lost if answers are read a little later: it is noted when they come, no
-    /// client seems to have more to say to them, and no connection is being made.
+    /// Whether responses can safely be read a little later: they are timestamped, no client seems
+    /// likely to follow up on them, and no connection is being made.
     pub(crate) fn can_leave_unread(&self, now: Time) -> bool {
         self.is_noted && now >= self.prompt_until && !self.timers.any_from(Timer::Connect(0))
     }
@@ -37,7 +37,7 @@ impl<W: Transport> Network<W> {
         self.prompt_until = self.wires.now() + EAGER_READ_PERIOD;
     }
 
-    /// Does what a client wants done that has just heard something.
+    /// Performs the effects of a client that has just received data.
     pub(super) fn react(&mut self, group: u32, now: Time) -> io::Result<()> {
         let has_more = |effect: &Effect| matches!(effect, Effect::Write { .. } | Effect::SetTimer(..));
         if self.effects.effects.iter().any(has_more) {

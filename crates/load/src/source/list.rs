@@ -28,7 +28,7 @@ impl ListEntries<'_> {
         }
     }
 
-    /// The request at this place, and whom it is for.
+    /// The request at this index, and its target.
     pub(super) fn get(&self, place: usize) -> Option<(Request, Target)> {
         match self {
             ListEntries::Requests(all) => all.get(place).copied(),

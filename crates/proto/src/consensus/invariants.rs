@@ -59,7 +59,7 @@ impl ServerStep<'_> {
         self.server.entry(index).map(|entry| entry.term)
     }
 
-    /// The indices after `after` and up to `last` whose entries change who the voters are.
+    /// The indices in (`after`, `last`] whose entries change the voters.
     fn changes(&self, after: u64, last: u64) -> usize {
         let changes = |index| self.server.entry(index).is_some_and(|entry| entry.changes_voters);
         (after.max(self.now.log.0.saturating_sub(1)) + 1..=last).filter(|index| changes(*index)).count()
@@ -70,9 +70,9 @@ impl ServerStep<'_> {
 #[derive(Clone, Debug, Default, Hash)]
 pub(super) struct ClusterRecord {
     nodes: Vec<ServerRecord>,
-    /// By term, who led.
+    /// The leader of each term.
     leaders: StableMap<u64, NodeId>,
-    /// By index and term of an entry: what it holds, and the term of the entry before it.
+    /// By an entry's index and term: its value, and the term of the preceding entry.
     entries: StableMap<(u64, u64), (u64, Option<u64>)>,
     /// By the index that was applied last: digests of states, and voters.
     states: StableMap<u64, u64>,
@@ -143,7 +143,7 @@ impl ClusterRecord {
         new_from
     }
 
-    /// Takes note of what the clauses have seen.
+    /// Records the step that the invariants have just checked.
     pub(super) fn learn(&mut self, look: &ServerStep<'_>) {
         let commit = look.now.commit;
         if commit > self.commit {
@@ -171,7 +171,7 @@ impl ClusterRecord {
         }
     }
 
-    /// When all is well, a voter has what its leader has.
+    /// Without faults, a voter has all of its leader's entries.
     pub(super) fn caught_up(&self, node: NodeId, now: &ReplicaStatus) -> Result<(), String> {
         let leaders = self.nodes.iter().filter(|known| known.is_alive && known.status.leads);
         let Some(leader) = leaders.map(|known| known.status).max_by_key(|status| status.term) else { return Ok(()) };
@@ -195,8 +195,8 @@ fn election_safety(memory: &mut ClusterRecord, look: &ServerStep<'_>) -> Result<
     }
 }
 
-/// Who is elected has every entry that was committed in an earlier term. By log matching, having
-/// the last is having them all.
+/// A new leader has every entry that was committed in an earlier term. By log matching, it suffices
+/// to check the last.
 fn leader_completeness(memory: &mut ClusterRecord, look: &ServerStep<'_>) -> Result<(), String> {
     let Some((index, term, by)) = memory.committed.filter(|_| look.is_elected()) else { return Ok(()) };
     let has = index < look.now.log.0 || look.term_of(index) == Some(term);
@@ -207,8 +207,8 @@ fn leader_completeness(memory: &mut ClusterRecord, look: &ServerStep<'_>) -> Res
     Err(format!("{node} was elected in term {} without entry {index} of term {term}, committed in term {by}", now.term))
 }
 
-/// Who has applied the same entries is in the same state, whether these came one by one or in a
-/// snapshot.
+/// Servers that have applied the same entries have the same state, whether they got them singly or
+/// in a snapshot.
 fn state_machine_safety(memory: &mut ClusterRecord, look: &ServerStep<'_>) -> Result<(), String> {
     let (Some(index), Some(digest)) = (look.now.applied, look.now.state) else { return Ok(()) };
     match *memory.states.get_or_insert(index, digest) {
@@ -217,7 +217,7 @@ fn state_machine_safety(memory: &mut ClusterRecord, look: &ServerStep<'_>) -> Re
     }
 }
 
-/// And so is who decides.
+/// Servers that have applied the same entries have the same voters.
 fn same_voters(memory: &mut ClusterRecord, look: &ServerStep<'_>) -> Result<(), String> {
     let (Some(index), Some(voters)) = (look.now.applied, look.now.voters) else { return Ok(()) };
     match *memory.voters.get_or_insert(index, voters) {
@@ -302,7 +302,7 @@ fn committed_on_quorum(memory: &mut ClusterRecord, look: &ServerStep<'_>) -> Res
     }
     let keeps = |node: &NodeId| memory.nodes[node.index()].keeps(index, term);
     let holders: NodeSet = NodeId::all(memory.nodes.len()).filter(keeps).collect();
-    // A step that commits a change may apply it at once: those who decided are of before.
+    // A step that commits a change may also apply it, so use the voters from before the step.
     let before = look.before.and_then(|before| before.voters);
     if voters.has_quorum(holders) || before.is_some_and(|voters| voters.has_quorum(holders)) {
         return Ok(());
@@ -311,8 +311,8 @@ fn committed_on_quorum(memory: &mut ClusterRecord, look: &ServerStep<'_>) -> Res
     Err(format!("{node} committed entry {index} of term {term}, which {who} in a crash; the voters are {voters}"))
 }
 
-/// A leader has at most one change of voters in its log that is not committed. Which are, another
-/// may know sooner.
+/// A leader's log has at most one uncommitted change of voters. Another server may learn of a
+/// commit first.
 fn one_change_at_a_time(memory: &mut ClusterRecord, look: &ServerStep<'_>) -> Result<(), String> {
     if !look.now.leads {
         return Ok(());
@@ -336,7 +336,8 @@ fn knows_its_voters(_: &mut ClusterRecord, look: &ServerStep<'_>) -> Result<(), 
     }
 }
 
-/// What a leader knows another to have does not shrink while it leads and the voters stay the same.
+/// A leader's match index for a follower never decreases while it leads and the voters stay the
+/// same.
 fn match_monotone(memory: &mut ClusterRecord, look: &ServerStep<'_>) -> Result<(), String> {
     if !look.now.leads {
         return Ok(());

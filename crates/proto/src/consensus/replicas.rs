@@ -17,10 +17,9 @@ use crate::protocol::Oracle;
 
 /// A server of a leader-based replicated log: Raft and its relatives.
 ///
-/// With it come [`oracles`], for every such library, and [`raft_oracles`], for those that follow
-/// Raft.
+/// Implementing it enables [`oracles`], and [`raft_oracles`] for libraries that follow Raft.
 pub trait LogReplica {
-    /// What it would say of itself now.
+    /// Its current status.
     fn status(&self) -> ReplicaStatus;
 
     /// The entry of its log at this index; `None` for one that it does not have, or no longer has.
@@ -41,10 +40,10 @@ pub struct ReplicaStatus {
     pub leads: bool,
     /// Whether it is a candidate.
     pub campaigns: bool,
-    /// Whom it has voted for in that term.
+    /// The candidate that it voted for in that term.
     pub vote: Option<NodeId>,
-    /// The first and the last index of its log. What comes before the first is in a snapshot; an
-    /// empty log ends before it begins.
+    /// The first and the last index of its log. Earlier entries are in a snapshot. An empty log has
+    /// last < first.
     pub log: (u64, u64),
     /// Entries up to this one are committed, as far as it knows.
     pub commit: u64,
@@ -52,20 +51,21 @@ pub struct ReplicaStatus {
     pub applied: Option<u64>,
     /// Entries up to this one survive a crash.
     pub durable: Option<u64>,
-    /// Whether a crash may take it back to an earlier term: then it has said nothing in this one.
+    /// Whether a crash may take it back to an earlier term, because it has not yet sent anything in
+    /// this one.
     pub may_forget_term: bool,
     /// A digest of its state: equal states have equal digests.
     pub state: Option<u64>,
-    /// Whose word counts, as its state has it.
+    /// The voters, according to its applied state.
     pub voters: Option<ReplicaVoters>,
 }
 
 /// The voting servers. A joint configuration needs a majority of each half.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct ReplicaVoters {
-    /// Those who decide, or will.
+    /// The current or future voters.
     pub incoming: NodeSet,
-    /// Those who decided before the joint step; empty outside of one.
+    /// The voters before a joint configuration. It is empty outside one.
     pub outgoing: NodeSet,
 }
 
@@ -96,17 +96,17 @@ impl std::fmt::Display for ReplicaVoters {
 pub struct LogEntry {
     /// The term of the leader that made it.
     pub term: u64,
-    /// A fingerprint of what it holds.
+    /// A fingerprint of its content.
     pub value: u64,
-    /// Whether it changes who the voters are.
+    /// Whether it changes the voters.
     pub changes_voters: bool,
 }
 
-/// An entry of the log is an instance; a leader proposes what it adds to its log.
+/// Each log index is an instance, and a leader proposes the entries that it appends.
 impl<S: LogReplica> ConsensusNode for S {
     fn proposed(&self, cursor: u64, tell: &mut dyn FnMut(Instance, u64)) -> u64 {
         let ReplicaStatus { term, leads, log: (first, last), .. } = self.status();
-        // What a leader finds in its log when it is elected was proposed by others.
+        // The entries already in a new leader's log were proposed by others.
         for index in cursor.min(last).max(first.saturating_sub(1)) + 1..=last {
             let own = self.entry(index).filter(|entry| leads && entry.term == term);
             own.into_iter().for_each(|entry| tell((index, 0), fingerprint(entry)));

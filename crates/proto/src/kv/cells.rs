@@ -92,7 +92,7 @@ impl Cells {
         bytes.extend_from_slice(text.as_bytes());
     }
 
-    /// What [`snapshot`](Self::snapshot) wrote.
+    /// Decodes the output of [`snapshot`](Self::snapshot).
     pub(super) fn restore(bytes: &[u8]) -> Result<Cells, DecodeError> {
         let text = std::str::from_utf8(bytes).map_err(|_| DecodeError("a snapshot's cells are not text".into()))?;
         let mut cells = Cells::default();

@@ -80,8 +80,7 @@ fn transaction(cells: &mut CellAccess<'_>, call: &Call<'_>) -> Result<Datum, Rej
     Ok(Datum::list(answers))
 }
 
-/// The cells that a transaction does something to, by themselves: what is done to them there
-/// changes nothing. `None` if it is no transaction.
+/// A private copy of the cells that a transaction touches, or `None` if it is not a transaction.
 pub(super) fn touched(
     cells: &Cells,
     place: &[Datum; 2],
@@ -124,7 +123,7 @@ fn counter(cells: &mut CellAccess<'_>, call: &Call<'_>) -> Result<Datum, Rejecti
     Ok(Datum::Nil)
 }
 
-/// The elements stand under growing numbers, from the one that the object's own cell names.
+/// Elements have increasing numbers. The object's own cell holds the number of the head.
 fn queue(cells: &mut CellAccess<'_>, call: &Call<'_>) -> Result<Datum, Rejection> {
     let ends = cells.get(&call.whole()).cloned().unwrap_or_else(|| [0i64.into(), 0i64.into()].into());
     let [first, next] = [0, 1].map(|end| ends.items().get(end).and_then(Datum::integer).unwrap_or(0));
@@ -152,8 +151,7 @@ fn queue(cells: &mut CellAccess<'_>, call: &Call<'_>) -> Result<Datum, Rejection
 /// How many elements of a queue a leader with a planted bug fetches at a time.
 const PREFETCH_COUNT: i64 = 16;
 
-/// Every queue goes on behind the elements that had been fetched with the last one that was
-/// dequeued.
+/// Drops from every queue the elements that were prefetched with the last dequeued one.
 pub(super) fn lose_prefetched(cells: &mut CellAccess<'_>) {
     // A queue's own cell holds where it begins and ends; its elements are numbers.
     let all = [Datum::from("queue")].into();
@@ -168,7 +166,7 @@ pub(super) fn lose_prefetched(cells: &mut CellAccess<'_>) {
     }
 }
 
-/// The cell holds whose the lock is, or nothing, and the last fencing token.
+/// The cell holds the lock's owner, if any, and the last fencing token.
 fn lock(cells: &mut CellAccess<'_>, call: &Call<'_>) -> Result<Datum, Rejection> {
     let state = cells.get(&call.whole()).cloned().unwrap_or_default();
     let holder = state.items().first().cloned().unwrap_or_default();

@@ -42,7 +42,7 @@ pub struct ClusterState {
     /// The history, the oracles' state, the fault budget, the participants, and the messages in
     /// flight.
     pub(super) words: Box<[u32]>,
-    /// What led here, to the one who met this state first.
+    /// The step by which this state was first reached.
     pub(super) arrival: Option<LastStep>,
 }
 
@@ -65,7 +65,7 @@ const LOCALS: usize = 3;
 pub enum ClusterStep {
     /// It happens to a participant.
     Cue(ParticipantEvent),
-    /// A message is lost, by its place.
+    /// The message at this index is lost.
     Lose(u32),
 }
 

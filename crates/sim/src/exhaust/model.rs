@@ -7,9 +7,9 @@ use std::fmt;
 pub trait Model: Sync {
     /// A state. Small: the frontier of the search is made of them.
     type State: Send;
-    /// What leads from a state to the next, for the telling.
+    /// A transition between states, kept for rendering counterexamples.
     type Step: Copy + Send;
-    /// What a worker keeps to go faster. Has no influence on results.
+    /// A worker's caches. They do not affect the results.
     type Scratch: Default + Send;
 
     /// Where everything begins.
@@ -62,7 +62,7 @@ pub trait Model: Sync {
 pub struct PropertyViolation {
     /// Its name: `agreement`, `linearizable`.
     pub property: String,
-    /// What is wrong, in one sentence.
+    /// A description in one sentence.
     pub sentence: String,
 }
 
@@ -120,13 +120,13 @@ pub enum StopReason {
     Bytes,
 }
 
-/// What a search found.
+/// The result of a search.
 #[derive(Clone, Debug)]
 pub struct Report {
     /// Different states.
     pub unique: u64,
-    /// States generated, the initial ones and repetitions included. With several threads, what a
-    /// reduction leaves out depends on who came first.
+    /// The number of generated states, including initial ones and duplicates. With several threads,
+    /// the effect of reduction depends on timing.
     pub generated: u64,
     /// Steps to the farthest state (from where it was first seen).
     pub depth: u32,
@@ -157,11 +157,11 @@ impl Report {
 /// A violated property and the steps that lead to it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Counterexample {
-    /// What is broken.
+    /// The violated property.
     pub broken: PropertyViolation,
     /// How many steps lead there.
     pub steps: usize,
-    /// What happened, in words.
+    /// The steps as text.
     pub lines: Vec<String>,
 }
 

@@ -26,7 +26,7 @@ pub(super) enum ActorEvent {
     Invoke(u32),
     /// A client abandons its n-th operation.
     Abandon(u32),
-    /// What was written is durable.
+    /// The participant's writes become durable.
     Sync,
     /// A server crashes, and this many of its unsynced writes survive.
     Crash(u8),
@@ -63,7 +63,7 @@ pub(super) struct Transition {
     pub is_something: bool,
 }
 
-/// What the search has to know of a participant.
+/// The protocol-independent facts about a participant.
 #[derive(Clone, Debug)]
 pub(super) struct ParticipantInfo {
     pub hash: u64,
@@ -76,7 +76,7 @@ pub(super) struct ParticipantInfo {
     pub epoch: u64,
 }
 
-/// What the search has to know of a message.
+/// The protocol-independent facts about a message.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct MessageInfo {
     pub hash: u64,

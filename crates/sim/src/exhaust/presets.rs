@@ -30,8 +30,8 @@ pub fn preset_scopes() -> Vec<(&'static str, Scope)> {
     ]
 }
 
-/// Searches one scope of the [`preset_scopes`] after the other, each within `limits`, until a property is
-/// broken. Says in which, and all the states that were seen; `None` when nothing was found.
+/// Searches each of the [`preset_scopes`] in turn within `limits`, until a property is violated.
+/// Returns that scope and the total number of states, or `None` if nothing was found.
 ///
 /// # Errors
 /// What is wrong with the cluster that `make` makes.

@@ -32,8 +32,8 @@ pub struct Scope {
     /// How many messages one participant may have in flight to another. Further ones are lost.
     /// `None` means no limit.
     pub in_flight: Option<u8>,
-    /// What is longer ago than this is "long ago", whatever it was. Longer than every timeout of
-    /// the protocol.
+    /// Times older than this are all treated as equal. It must exceed every timeout of the
+    /// protocol.
     pub horizon: Duration,
     /// Whether the operations of the clients must be linearizable.
     pub linearizable: bool,
@@ -64,8 +64,8 @@ impl Scope {
 pub enum Invocations {
     /// At any time: asking is a step of its own.
     AnyTime,
-    /// In the step in which the last operation ended. Far fewer states, but what would be seen only
-    /// by an operation that begins late is not seen.
+    /// In the step in which its last operation completed. This gives far fewer states, but misses
+    /// anomalies that need a later invocation.
     AtOnce,
 }
 
@@ -94,7 +94,7 @@ impl Network {
 pub enum Disk {
     /// At the end of the step that makes them.
     Immediate,
-    /// At any time later: a sync is a step of its own, and a crash keeps any prefix of what was not
-    /// synced.
+    /// At any later time. A sync is its own step, and a crash keeps any prefix of the unsynced
+    /// writes.
     Later,
 }

@@ -32,7 +32,7 @@ pub fn search<M: Model>(model: &M, limits: &Limits) -> Report {
     search.report()
 }
 
-/// What the workers of one search share.
+/// The state shared by the workers of one search.
 struct Search<'a, M: Model> {
     model: &'a M,
     limits: &'a Limits,

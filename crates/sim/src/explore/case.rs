@@ -28,7 +28,7 @@ pub struct Scope {
     /// How long a server may take to perform a write after the faults, in simulated time. Zero
     /// disables the progress check.
     pub calm: Duration,
-    /// Settings of the protocol that are the same in every case: the planted bug, say.
+    /// The protocol settings that all cases share, such as the planted bug.
     pub parameters: Parameters,
     /// How clever it is.
     pub level: Level,
@@ -57,11 +57,11 @@ pub struct Case {
     pub parameters: Parameters,
     /// Clients, each with one operation after another.
     pub clients: usize,
-    /// How long a client thinks in between, at most.
+    /// The maximum think time between a client's operations.
     pub think: Duration,
     /// The number of keys that they use.
     pub keys: u32,
-    /// Least and most latency.
+    /// The minimum and maximum latency.
     pub latency: (Duration, Duration),
     /// The share of messages that take longer, and up to how long.
     pub tail: (f64, Duration),
@@ -72,11 +72,11 @@ pub struct Case {
     /// Kinds of messages between servers that come late, if some do.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub late: Option<SlowMessageKinds>,
-    /// Least and most time of a sync.
+    /// The minimum and maximum duration of a sync.
     pub sync: (Duration, Duration),
     /// Whether a crash loses all that was not synced, instead of some of it.
     pub lose_unsynced: bool,
-    /// What strikes.
+    /// The faults.
     pub faults: Faults,
     /// From when on all that is not written down here is drawn anew.
     #[serde(default)]
@@ -107,7 +107,7 @@ pub struct Fork {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Faults {
-    /// At random, as often as this says.
+    /// Random faults at these rates.
     Drawn(Box<FaultMix>),
     /// These things, at these instants (ns).
     Script(Vec<(u64, SimFault)>),

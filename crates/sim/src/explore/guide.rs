@@ -48,11 +48,11 @@ pub struct Job {
 /// The result of one run of a job.
 #[derive(Clone, Debug)]
 pub struct JobResult {
-    /// What was run.
+    /// The case that was run.
     pub case: Case,
-    /// What it showed.
+    /// Its result.
     pub run: Run,
-    /// What it took, less what another run of the job took already.
+    /// Its size, excluding the prefix that it shares with another run of the job.
     pub figures: RunStats,
     /// Whether it is a whole run, and not one more future of another.
     pub whole: bool,
@@ -95,7 +95,7 @@ impl EdgeStats {
 }
 
 impl Guide {
-    /// What to run for a seed: a case that is drawn, or futures of a rare state.
+    /// The job for a seed: a new random case, or continuations of a rare state.
     pub fn job(&mut self, seed: u64, scope: &Scope, subject: &dyn SearchSubject) -> Job {
         let rng = &mut Seed(seed).nth(0xf0_4c).rng();
         let turn = scope.level == Level::Guided && self.spent.1 < self.spent.0;

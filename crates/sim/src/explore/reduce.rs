@@ -306,7 +306,7 @@ fn taken(told: &StepTrace) -> TimedStep {
 /// The kind of a step, its message kind or timer, its sender and its recipient.
 type StepSignature = (u8, Cow<'static, str>, u32, u16, u16);
 
-/// What a step is like, wherever it happens.
+/// A step's signature, without its participant.
 fn everywhere(step: &Step) -> Option<StepSignature> {
     let (sort, kind, timer) = match step {
         Step::Deliver(.., kind) => (0, kind.clone(), 0),
@@ -319,7 +319,7 @@ fn everywhere(step: &Step) -> Option<StepSignature> {
     Some((sort, kind, timer, 0, 0))
 }
 
-/// What it is like, and whose it is.
+/// A step's signature, with its participant.
 fn of_one(step: &Step) -> Option<StepSignature> {
     let (sort, kind, timer, ..) = everywhere(step)?;
     match step {

@@ -98,7 +98,7 @@ pub struct Run {
     pub operations: usize,
     /// The trace hash.
     pub hash: u64,
-    /// What went wrong.
+    /// The failure, if there was one.
     pub finding: Option<Finding>,
     /// The history, if nothing failed and its check was undecided.
     pub undecided: Option<Vec<Operation>>,
@@ -131,14 +131,14 @@ pub struct RunStats {
 /// A failure that a run found.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Finding {
-    /// The oracle or model that says so; `progress` if clients are left without answers.
+    /// The oracle or model that found it, or `progress` if clients got no responses.
     pub by: String,
-    /// What happened, in a sentence.
+    /// A description in one sentence.
     pub sentence: String,
 }
 
 impl Run {
-    /// What it took, from the beginning.
+    /// The size of the whole run.
     pub fn figures(&self) -> RunStats {
         let Run { events, messages, operations, simulated, .. } = *self;
         RunStats { events, messages, operations, simulated }
@@ -339,7 +339,7 @@ impl RunStats {
     }
 }
 
-/// What a phase broke, if anything.
+/// The failure of a phase, if there was one.
 pub(super) fn broken_by(outcome: Result<(), Failure>) -> Option<Finding> {
     match outcome {
         Err(Failure::Unsafe(violation)) => {

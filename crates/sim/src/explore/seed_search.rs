@@ -24,7 +24,7 @@ pub struct SearchResult {
     pub edges: usize,
     /// Rare paths that were taken, a bit for each of [`SearchSubject::marks`].
     pub marks: u64,
-    /// The first case that failed, and what it showed: to be shrunk, and repeated from what it is.
+    /// The first failing case and its finding, from which it can be shrunk and replayed.
     pub found: Option<(Case, Finding)>,
 }
 

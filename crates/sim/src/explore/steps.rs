@@ -23,9 +23,9 @@ pub struct Steps {
     /// Whether any message like the one that a step names will do.
     #[serde(default)]
     pub loose: bool,
-    /// How long a step takes at least, so that what follows it is later.
+    /// The minimum duration of a step, so that the next one has a later time.
     pub tick: Duration,
-    /// What happens, in order.
+    /// The steps, in order.
     pub stages: Vec<TimedStep>,
 }
 
@@ -36,7 +36,7 @@ pub struct StepTrace {
     pub stage: TimedStep,
     /// When it was taken (ns).
     pub at: u64,
-    /// For a message: its name, from whom, to whom, by place; and its kind.
+    /// For a message: its id, the indices of its sender and recipient, and its kind.
     pub message: Option<(u64, u16, u16, &'static str)>,
     /// Its transcript lines, if a transcript was requested.
     pub lines: Vec<TranscriptLine>,

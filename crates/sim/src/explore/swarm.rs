@@ -13,9 +13,9 @@ use crate::trigger::{Trigger, TriggerEffect, TriggerEvent};
 pub enum Level {
     /// Every kind of fault now and then, by the clock, in every run.
     Clock,
-    /// Each run leaves most kinds of fault out, and has conditions of its own.
+    /// Swarm testing: each run has its own conditions, and omits most kinds of faults.
     Swarm,
-    /// Faults placed by what actors do.
+    /// Faults that are triggered by what actors do.
     Triggers,
     /// Runs that begin again in states that few runs have reached.
     #[default]

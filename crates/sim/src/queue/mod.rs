@@ -41,7 +41,7 @@ pub(crate) struct Queue {
     /// What happens from the epoch on and before the horizon. A key is the time since the epoch,
     /// then the tie.
     soon: LadderQueue,
-    /// What happens from the horizon on; the next is the first.
+    /// The events beyond the horizon, earliest first.
     later: VecDeque<FarEvent>,
     epoch: Time,
     horizon: Time,
@@ -127,7 +127,7 @@ impl Queue {
         Some((at, event))
     }
 
-    /// What was to come later comes soon, unless that is after `end`.
+    /// Moves the horizon to the next far events, unless they are after `end`.
     #[inline(never)]
     fn move_horizon(&mut self, end: Time) -> Option<Entry> {
         let first = self.later.front().filter(|first| first.at <= end)?;
@@ -274,6 +274,6 @@ mod tests {
         };
         let orders: std::collections::BTreeSet<_> = (0..1000).map(|seed| order(Ties::Seeded(seed))).collect();
         assert_eq!(orders.len(), 24, "every order of four events is reached by some seed");
-        assert!(order(Ties::Fifo)[0].contains("Who(0)"));
+        assert!(order(Ties::Fifo)[0].contains("ParticipantId(0)"));
     }
 }

@@ -30,7 +30,7 @@ pub struct Footprint {
 }
 
 impl Nodes {
-    /// What each node takes that runs, paused or not.
+    /// The resource usage of each running or paused node.
     pub(crate) fn footprints(&mut self) -> Vec<Footprint> {
         let nodes: Vec<NodeId> = self.slots.keys().copied().collect();
         nodes.into_iter().for_each(|node| self.collect(node));

@@ -200,14 +200,14 @@ impl Clock {
         unsafe { self.place(node, word).write_volatile(value) }
     }
 
-    /// What the monotonic clock of a node shows at this true time.
+    /// The reading of a node's monotonic clock at this true time.
     pub fn shown(&self, node: usize, at: i64) -> i64 {
         let drifted = i128::from(at - self.get(node, SkewField::Since)) * i128::from(self.get(node, SkewField::Drift))
             / 1_000_000;
         at + drifted as i64 + self.get(node, SkewField::Shift)
     }
 
-    /// What its wall clock shows then.
+    /// The reading of its wall clock at this true time.
     pub fn shown_day(&self, node: usize, at: i64) -> i64 {
         self.shown(node, at) + self.get(node, SkewField::Real)
     }

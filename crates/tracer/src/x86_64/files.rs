@@ -33,8 +33,8 @@ const TRANSFERS: &[i64] = &[
 ];
 
 impl World {
-    /// A sync takes its time, which the plan says, and nothing more: what would be lost without it
-    /// is not for the real disk to keep.
+    /// A sync takes the virtual time that the plan sets. It does not reach the real disk, because
+    /// durability is simulated.
     pub(crate) fn sync(&mut self, place: usize, registers: &Registers) {
         if self.fails_sync(place) {
             return;

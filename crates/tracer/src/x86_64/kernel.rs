@@ -49,12 +49,12 @@ pub fn seize(pid: i32) -> io::Result<()> {
     if seized { Ok(()) } else { Err(io::Error::last_os_error()) }
 }
 
-/// Lets a thread go on, with a signal or 0.
+/// Resumes a thread, with a signal or 0.
 pub fn go_on(tid: i32, signal: i32) {
     trace(libc::PTRACE_CONT, tid, 0, signal as usize);
 }
 
-/// Lets a thread go on to its next system call, or to the end of the one it is in.
+/// Resumes a thread until its next system call entry or exit.
 pub fn go_on_to_call(tid: i32, signal: i32) {
     trace(libc::PTRACE_SYSCALL, tid, 0, signal as usize);
 }

@@ -55,8 +55,8 @@ const CWD_FD: u64 = libc::AT_FDCWD as u64;
 const CURRENT_OFFSET: u64 = u64::MAX;
 
 impl World {
-    /// Power is lost on a node: its programs end, and what they had written and not synced is gone,
-    /// or a part of it, as the seed says.
+    /// Cuts a node's power. Its programs are killed, and the seed decides which of their unsynced
+    /// writes are lost.
     pub fn cut_power(&mut self, node: usize) -> PowerCutStats {
         for root in 0..self.roots.len() {
             if self.roots[root].node == node {

@@ -252,8 +252,8 @@ impl World {
         self.natives > 0 && self.threads.iter().any(|thread| thread.state == ThreadState::Native && runs(thread.tid))
     }
 
-    /// Lets them come to rest. How far they got would depend on how busy the machine is, and so
-    /// would what others find.
+    /// Waits until they block. Their progress would otherwise depend on the machine's load, and so
+    /// would what other threads observe.
     fn let_natives_rest(&self) {
         let start = std::time::Instant::now();
         while self.a_native_runs() && start.elapsed() < Duration::from_secs(10) {
@@ -330,8 +330,8 @@ impl World {
         thread.left = thread.left.saturating_sub(1);
     }
 
-    /// Nothing of ours runs: whom has the kernel woken meanwhile? False when all of them really
-    /// sleep.
+    /// No scheduled thread is running. Handles threads that the kernel has woken meanwhile, and
+    /// returns false if all are asleep.
     pub(super) fn settle(&mut self) -> io::Result<bool> {
         for place in 0..self.threads.len() {
             if self.threads[place].state != ThreadState::Native {

@@ -74,7 +74,7 @@ impl std::fmt::Display for SetupError {
 
 impl std::error::Error for SetupError {}
 
-/// Why a world could not be made or a program not be started in it, and what would help.
+/// Explains why a world could not be created or a program not be started, with a hint.
 pub fn setup_hint(error: &io::Error) -> String {
     let refusal = error.get_ref().and_then(|inner| inner.downcast_ref::<SetupError>());
     match refusal {

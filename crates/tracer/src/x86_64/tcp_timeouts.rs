@@ -39,7 +39,7 @@ impl SocketTimeouts {
         }
     }
 
-    /// How long it waits for what it has sent to arrive.
+    /// How long it waits for sent data to be acknowledged.
     pub fn give_up_after(&self) -> i64 {
         if self.timeout > 0 { self.timeout } else { RETRANSMIT_TIMEOUT_NS }
     }

@@ -8,10 +8,10 @@ use super::kernel::{self, Registers};
 /// Never: a wait without a limit.
 pub const NEVER: i64 = i64::MAX;
 
-/// What a thread does.
+/// The scheduling state of a thread.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ThreadState {
-    /// It can go on.
+    /// It is runnable.
     Ready,
     /// It waits on a word of memory.
     Futex { address: u64, value: u32, bits: u32, private: bool },
@@ -24,7 +24,7 @@ pub enum ThreadState {
     /// Its call was made once without a limit and found nothing. It is made again when something
     /// may have changed.
     Poll,
-    /// It stands before its call, which is made when it would not wait.
+    /// It is stopped before a system call, which is made once it would not block.
     Held,
     /// It waits for a connection.
     Connect,

@@ -63,7 +63,7 @@ pub(crate) struct Node {
     /// How often its clocks had been read when the rule came into force.
     pub(super) reads: u64,
     pub(super) starts: u64,
-    /// What its rule has done since it is in force.
+    /// The effects of its current machine rule.
     pub struck: MachineFaultStats,
     /// Whether its disk fails, and how many calls have failed because of that.
     pub disk_fails: bool,
@@ -305,18 +305,17 @@ impl World {
         processes
     }
 
-    /// Lets a node stand still, or go on.
+    /// Pauses or resumes a node.
     pub fn pause(&mut self, node: usize, paused: bool) {
         self.nodes[node].paused = paused;
     }
 
-    /// Whether it stands still.
+    /// Whether it is paused.
     pub fn is_paused(&self, node: usize) -> bool {
         self.nodes[node].paused
     }
 
-    /// Replaces what is wrong with the machine under a node. Returns what the rule before has done,
-    /// if it was one.
+    /// Replaces a node's machine rule. Returns the effects of the previous rule, if there was one.
     pub fn set_machine(&mut self, node: usize, rule: MachineRule) -> Option<MachineFaultStats> {
         let machine = &mut self.nodes[node];
         let before = std::mem::replace(&mut machine.rule, rule);
@@ -329,7 +328,7 @@ impl World {
         (!before.is_clear()).then_some(struck)
     }
 
-    /// Time stands still as soon as this says so, whatever programs do.
+    /// Stops the run as soon as `stop` returns true, whatever the programs do.
     pub fn stop_when(&mut self, stop: impl Fn() -> bool + 'static) {
         self.stop = Box::new(stop);
     }
