@@ -1,6 +1,6 @@
 //! The key-value state machine that the reference protocols replicate. It serves read, write and
 //! compare-and-set, and also transactions, sets, counters, queues, locks, logs and accounts
-//! ([`objects`]).
+//! (`objects`).
 //!
 //! Register commands and replies are small binary records. A value is an eight-byte number followed
 //! by padding, so that a workload can choose the value size while the checker only compares
