@@ -113,7 +113,7 @@ impl Folder {
     }
 
     /// Removes the nodes' data (not their logs).
-    pub(crate) fn remove_data(&self) {
+    pub fn remove_data(&self) {
         let Ok(nodes) = fs::read_dir(self.file("nodes")) else { return };
         for node in nodes.flatten() {
             let _ = fs::remove_dir_all(node.path().join("data"));
@@ -121,7 +121,7 @@ impl Folder {
     }
 
     /// If operations were recorded before a run failed, a hint that they can still be checked.
-    pub(crate) fn salvage(&self) -> Option<String> {
+    pub fn salvage(&self) -> Option<String> {
         let recorded = history::History::open(&self.path).ok().filter(|history| !history.is_empty())?;
         let (count, path) = (recorded.len(), short_path(&self.path));
         Some(format!(
@@ -130,7 +130,7 @@ impl Folder {
     }
 
     /// Marks the run as over by removing `owner`, the file with its process id.
-    pub(crate) fn close(&self) {
+    pub fn close(&self) {
         let _ = fs::remove_file(self.file("owner"));
     }
 }

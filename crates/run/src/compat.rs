@@ -81,7 +81,7 @@ pub fn step_names(folder: &Path) -> Vec<String> {
 }
 
 pub(crate) mod compare_aliases {
-    pub use report::compare::{Comparison, PairedMetric, PlanSummary, RatioEstimate};
+    pub use report::compare::{Comparison, PairedMetric as Figure, PlanSummary as Side, RatioEstimate as Found};
 
     use super::{Path, Plan, Results, RunError};
 
