@@ -1,6 +1,6 @@
-// Helpers that the simulation tests of all protocols share. This is not a module of `testkit`,
-// because it needs `check` and `sim`, whose own tests use `testkit`. A test includes it with
-// `#[path = "../../../../crates/testkit/worlds.rs"]`.
+//! Helpers that the simulation tests of all protocols share. This is not a module of `testkit`,
+//! because it needs `check` and `sim`, whose own tests use `testkit`. A test includes it with
+//! `#[path = "../../../../crates/testkit/worlds.rs"]`.
 
 use std::collections::BTreeMap;
 use std::ops::Range;

@@ -71,8 +71,7 @@ type Map<K, V> = HashMap<K, V, BuildHasherDefault<Fingerprint>>;
 struct KeyWrites {
     /// Whether the run has a final phase.
     phase: bool,
-    /// By key: when the last acknowledged mutation had completed, and the one that was invoked
-    /// last.
+    /// Per key: the latest completion of an acknowledged mutation, and the one invoked last.
     ended: Map<u32, (u64, usize)>,
     written: Map<(u32, u64), ValueWrites>,
 }

@@ -80,8 +80,7 @@ fn check_patterns(history: &History, options: &Options, model: &'static str, ref
     check_model(history, options, model, Decider { decide: &decide })
 }
 
-/// Checks a model and, with [`Options::recheck`], has the verifier confirm the order or the
-/// witness.
+/// Checks a model. With [`Options::recheck`], the verifier confirms the order or the witness.
 fn check_model(history: &History, options: &Options, model: &'static str, decider: Decider<'_>) -> Report {
     if is_linearizable(history, options) {
         return Report::new(model, Verdict::Valid, history.len());

@@ -9,7 +9,7 @@ use history::{Function, History, Outcome};
 pub struct Model {
     /// The name in plans, on the command line and in reports.
     pub name: &'static str,
-    /// What it promises, in a sentence.
+    /// What it guarantees, in a sentence.
     pub summary: &'static str,
     pub(crate) decide: fn(&History, &Options) -> Report,
 }
@@ -108,8 +108,9 @@ fn check_with_initial(history: &History, model: &Model, options: &Options) -> Re
 fn decide(history: &History, model: &Model, options: &Options) -> Report {
     let decide = std::panic::AssertUnwindSafe(|| (model.decide)(history, options));
     let mut report = std::panic::catch_unwind(decide).unwrap_or_else(|panic| {
-        let said = panic.downcast_ref::<String>().map(String::as_str).or(panic.downcast_ref::<&str>().copied());
-        let reason = format!("the checker failed: {} (a bug in assize)", said.unwrap_or("a panic without a message"));
+        let message = panic.downcast_ref::<String>().map(String::as_str).or(panic.downcast_ref::<&str>().copied());
+        let reason =
+            format!("the checker failed: {} (a bug in assize)", message.unwrap_or("a panic without a message"));
         Report::new(model.name, Verdict::unknown(reason), history.len())
     });
     if options.own_run {
@@ -120,16 +121,16 @@ fn decide(history: &History, model: &Model, options: &Options) -> Report {
 
 /// `unknown` if the history is empty, or a function was invoked but never `ok`.
 fn untested(history: &History) -> Verdict {
-    let (mut asked, mut answered) = ([false; 256], [false; 256]);
+    let (mut invoked, mut answered) = ([false; 256], [false; 256]);
     let columns = &history.operations;
     for (function, outcome) in columns.function.iter().zip(&columns.outcome) {
-        asked[*function as usize] = true;
+        invoked[*function as usize] = true;
         answered[*function as usize] |= *outcome == Outcome::Ok;
     }
     if history.is_empty() {
         return Verdict::unknown("there are no operations to check");
     }
     let dead: Vec<&str> =
-        Function::ALL.iter().filter(|f| asked[**f as usize] && !answered[**f as usize]).map(|f| f.name()).collect();
+        Function::ALL.iter().filter(|f| invoked[**f as usize] && !answered[**f as usize]).map(|f| f.name()).collect();
     if dead.is_empty() { Verdict::Valid } else { Verdict::unknown(format!("no {} was ever ok", dead.join(" and no "))) }
 }

@@ -8,8 +8,7 @@
 use super::clocks::{Clocks, Edges, Graph};
 use super::sessions::{INITIAL, NONE};
 
-/// For each key and chain the writes so far, and for each key and *reading* chain how far it has
-/// seen them.
+/// The writes so far per key and chain, and how far each reading chain has seen them.
 pub(super) struct Cursors {
     width: usize,
     /// By key and chain: the first and the last write so far.

@@ -3,6 +3,7 @@
 //! soon as the choices made so far violate the model.
 
 use check_types::Limit;
+use check_types::sort::sort_by_key;
 use history::NIL;
 
 use super::clocks::Reason;
@@ -112,7 +113,7 @@ impl ReadsFromSearch<'_> {
         let Some(observation) = self.sessions.observation(op) else { return Ok(false) };
         let mut writers_of = self.sessions.writers_of(op, observation);
         // What was written before the operation is the likelier choice.
-        writers_of.sort_by_key(|maker| *maker > op);
+        sort_by_key(&mut writers_of, |maker| *maker > op);
         writers_of.extend(shows(observation, NIL).then_some(INITIAL));
         for maker in writers_of {
             let mut next = choice.clone();

@@ -131,8 +131,7 @@ impl Sessions {
         (0..self.len() as u32).rev().filter(fits).collect()
     }
 
-    /// Resolves the ambiguous reads by `from`, and drops the optional operations that are not
-    /// `kept`.
+    /// Resolves ambiguous reads by `from`, and drops optional operations that are not `kept`.
     pub fn settled(&self, from: &[u32], kept: &[bool]) -> Sessions {
         let mut sessions = Sessions { from: from.to_vec(), unsettled: Vec::new(), ..self.clone() };
         if self.optional.iter().any(|op| !kept[*op as usize]) {

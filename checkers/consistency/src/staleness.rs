@@ -13,6 +13,7 @@
 use std::collections::BTreeMap;
 
 use check_report::{Anomaly, AnomalyKind, Report};
+use check_types::sort::sort_by_key;
 use check_types::{Bound, Options, Verdict};
 use history::{Columns, Function, History, NIL, Outcome};
 use verifier::staleness::{contradicts, missed_by, refute};
@@ -20,8 +21,7 @@ use verifier::staleness::{contradicts, missed_by, refute};
 use super::counterexample::plain;
 use crate::model::Model;
 
-/// Bounded staleness, within [`Options::staleness`]. `O(n log n)`; the seconds are exact where
-/// values are unique.
+/// Bounded staleness, within [`Options::staleness`]. `O(n log n)`; exact for unique values.
 pub static BOUNDED_STALENESS: Model = Model {
     name: "bounded-staleness",
     summary: "no read is staler than `max-staleness`, nor behind by more than `max-versions`; without a bound, reports how stale they were",
@@ -210,8 +210,7 @@ pub(super) fn clusters(history: &History) -> Result<BTreeMap<u32, Vec<Cluster>>,
     Ok(keys)
 }
 
-/// Two clusters, neither of which can come before the other when reads may have been invoked
-/// `slack` earlier.
+/// Two clusters that conflict even if reads are invoked `slack` earlier.
 fn conflict(clusters: &[Cluster], slack: u64) -> Option<(usize, usize)> {
     let latest = |c: &Cluster| c.written.max(c.read.saturating_sub(slack));
     // The initial value comes before everything, also before what began at the first instant.
@@ -268,7 +267,7 @@ fn missed(columns: &Columns, key: u32, clusters: &[Cluster], worst: &mut Stalene
     invoked.sort_unstable();
     let mut reads: Vec<usize> =
         (0..columns.len()).filter(|i| of_key(i) && columns.function[*i] == Function::Read).collect();
-    reads.sort_by_key(|&i| columns.sent[i]);
+    sort_by_key(&mut reads, |&i| columns.sent[i]);
     let mut counts = FenwickTree::new(invoked.len());
     let mut completed = writes.into_iter().peekable();
     for read in reads {
@@ -350,8 +349,7 @@ mod tests {
         lies: 0.0,
     };
 
-    /// The verifier accepts the measured bound and rejects one less; for witnesses it is the
-    /// reverse.
+    /// The verifier accepts the measured bound but not one less; for witnesses, the reverse.
     #[test]
     fn a_bound_is_refused_if_and_only_if_it_is_too_small() {
         let (mut rng, mut late, mut far) = (Rng::new(Seed(1)), 0, 0);

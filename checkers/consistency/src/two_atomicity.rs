@@ -12,6 +12,7 @@ use std::collections::BTreeMap;
 
 use check_report::{Anomaly, AnomalyKind, Report};
 use check_search::minimal;
+use check_types::sort::sort_by_key;
 use check_types::{Limit, Options, Verdict};
 use history::{History, NIL, Operation};
 use verifier::two_atomicity::{contradicts, refute};
@@ -22,8 +23,7 @@ use super::staleness::{Cluster, clusters, witness};
 use super::thin_air_read;
 use crate::model::Model;
 
-/// 2-atomicity. Exact where values are unique, else `unknown`; `O(n log n + c n)` where `c` writes
-/// are concurrent.
+/// 2-atomicity of unique values, else `unknown`. `O(n log n + c n)` for `c` concurrent writes.
 pub static TWO_ATOMICITY: Model = Model {
     name: "2-atomicity",
     summary: "a read returns the latest value or the one before it, and writes take effect one after another, in time",
@@ -106,8 +106,7 @@ fn explain_violation(history: &History, key: u32, few: &[Cluster], limit: &Limit
 struct Writes<'a> {
     all: &'a [Cluster],
     gone: Vec<bool>,
-    /// By invocation of the write, by that of the latest read, and by the earliest completion, the
-    /// greatest first.
+    /// Sorted descending by write invocation, latest read invocation and earliest completion.
     by: [Vec<u32>; 3],
     /// All entries before these positions are already placed.
     heads: [usize; 3],
@@ -130,15 +129,14 @@ impl<'a> Writes<'a> {
     fn from_clusters(all: &'a [Cluster], limit: &'a Limit) -> Writes<'a> {
         let by = |instant: &dyn Fn(&Cluster) -> u64| {
             let mut sorted: Vec<u32> = (0..all.len() as u32).collect();
-            sorted.sort_by_key(|&at| std::cmp::Reverse(instant(&all[at as usize])));
+            sort_by_key(&mut sorted, |&at| std::cmp::Reverse(instant(&all[at as usize])));
             sorted
         };
         let by = [by(&|cluster| cluster.written), by(&|cluster| cluster.read), by(&|cluster| cluster.first)];
         Writes { all, gone: vec![false; all.len()], by, heads: [0; 3], limit }
     }
 
-    /// The values in an order that explains all reads, if there is one, and it is found within the
-    /// limit.
+    /// An order of the values that explains all reads, if one is found within the limit.
     fn order(&mut self) -> Option<Vec<u64>> {
         let mut order = Vec::with_capacity(self.all.len());
         while order.len() < self.all.len() {
@@ -157,8 +155,7 @@ impl<'a> Writes<'a> {
         let latest = self.left(WRITTEN, &mut self.heads.clone()).map_or(0, |cluster| cluster.written);
         let left = self.by[FIRST][self.heads[FIRST]..].iter().filter(|at| !self.gone[**at as usize]);
         let mut choices: Vec<u32> = left.copied().take_while(|at| self.all[*at as usize].first >= latest).collect();
-        // All choices are followed equally far, so that a long chain that fails costs no more than
-        // one that ends.
+        // Follow all choices equally far, so that a long failing chain costs no extra time.
         let mut limit = 1;
         while !choices.is_empty() {
             let mut longer = Vec::new();

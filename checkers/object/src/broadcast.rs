@@ -52,8 +52,7 @@ fn check_key(part: KeyHistory<'_>) -> Findings {
     findings
 }
 
-/// The addition of each element: the first that was acknowledged, else the first that may have
-/// happened.
+/// The addition of each element: the first acknowledged one, else the first possible one.
 fn additions(part: KeyHistory<'_>) -> BTreeMap<i64, usize> {
     let mut adds: BTreeMap<i64, usize> = BTreeMap::new();
     for (i, call) in part.happened().filter(|(_, call)| call.action == Action::Add) {

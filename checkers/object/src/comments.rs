@@ -7,6 +7,7 @@
 use std::collections::BTreeMap;
 
 use check_types::Options;
+use check_types::sort::sort_by_key;
 use history::object::{Action, NOTHING, Objects};
 
 use super::{Exactness, Findings, KeyHistory, Object, each_key};
@@ -33,7 +34,7 @@ fn of_key(part: KeyHistory<'_>) -> Findings {
         first.entry(history.calls[i].argument).or_insert(i);
     }
     let mut acknowledged: Vec<usize> = insertions.into_iter().filter(|&i| history.calls[i].is_ok()).collect();
-    acknowledged.sort_by_key(|&i| history.calls[i].completed);
+    sort_by_key(&mut acknowledged, |&i| history.calls[i].completed);
     for (read, call) in part.happened() {
         if call.action != Action::Read || !call.is_ok() {
             continue;

@@ -67,29 +67,30 @@ fn linearizable(history: &Objects, options: &Options) -> Findings {
 }
 
 /// Prefix sums of additions, in time order.
-struct PrefixSums {
+pub struct PrefixSums {
     times: Vec<u64>,
     /// `sums[i]` is the sum of the first `i` additions.
     sums: Vec<i128>,
 }
 
 impl PrefixSums {
-    fn from_additions(mut added: Vec<(u64, i64)>) -> PrefixSums {
-        sort_nearly_sorted(&mut added, |add| *add);
+    /// Sums up additions, given as (time, amount).
+    pub fn from_additions<A: Copy + Into<i128>>(mut added: Vec<(u64, A)>) -> PrefixSums {
+        sort_nearly_sorted(&mut added, |(time, _)| *time);
         let mut sums = vec![0];
         for (i, (_, amount)) in added.iter().enumerate() {
-            sums.push(sums[i] + i128::from(*amount));
+            sums.push(sums[i] + (*amount).into());
         }
         PrefixSums { times: added.into_iter().map(|(time, _)| time).collect(), sums }
     }
 
     /// The sum of the additions before `time`.
-    fn before(&self, time: u64) -> i128 {
+    pub fn before(&self, time: u64) -> i128 {
         self.sums[self.times.partition_point(|&at| at < time)]
     }
 
     /// The sum of the additions up to and including `time`.
-    fn until(&self, time: u64) -> i128 {
+    pub fn until(&self, time: u64) -> i128 {
         self.sums[self.times.partition_point(|&at| at <= time)]
     }
 }

@@ -130,8 +130,7 @@ fn producers_order(part: KeyHistory<'_>, values: &BTreeMap<i64, Value>, findings
     }
 }
 
-/// A value that a producer sent: its enqueue, the delivery that began first and the one that ended
-/// first.
+/// A produced value: its enqueue, its first delivery to begin, and its first to end.
 #[derive(Clone, Copy)]
 struct Sent {
     enqueue: usize,

@@ -70,11 +70,11 @@ fn balances(history: &Objects, accounts: &[i64]) -> String {
     let of_one = |account: &[i64]| format!("{}: {}", history.show(account[0]), history.show(account[1]));
     let known = accounts.chunks_exact(2).map(|account| account[1]).filter(|balance| *balance != NOTHING);
     let total: i128 = known.map(i128::from).sum();
-    let mut told: Vec<String> = accounts.chunks_exact(2).take(MAX_ELEMENTS_SHOWN).map(of_one).collect();
+    let mut text: Vec<String> = accounts.chunks_exact(2).take(MAX_ELEMENTS_SHOWN).map(of_one).collect();
     if accounts.len() > 2 * MAX_ELEMENTS_SHOWN {
-        told.push("...".into());
+        text.push("...".into());
     }
-    format!("{total} in all ({})", told.join(", "))
+    format!("{total} in all ({})", text.join(", "))
 }
 
 const MAX_ELEMENTS_SHOWN: usize = 12;

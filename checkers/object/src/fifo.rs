@@ -14,6 +14,7 @@
 use std::collections::BTreeMap;
 
 use check_search::{BestFirstQueue, Budget, Interner, Interval, Map, SearchResult};
+use check_types::sort::sort_by_key;
 use history::object::{Action, NOTHING};
 
 use super::cut::Cut;
@@ -104,7 +105,7 @@ impl FifoProblem {
         let (mut pending, mut unknown_takes) = (Vec::<Vec<(u64, u32)>>::new(), Vec::new());
         let mut names: BTreeMap<i64, u32> = BTreeMap::new();
         let mut order: Vec<u32> = (0..operations.len() as u32).collect();
-        order.sort_by_key(|&i| operations[i as usize].invoked);
+        sort_by_key(&mut order, |&i| operations[i as usize].invoked);
         for i in order {
             let op = &operations[i as usize];
             let seen = op.answer.as_ref().and_then(|answer| answer.first()).copied();
@@ -135,8 +136,7 @@ struct FifoConfig {
     enqueues: Cut,
     dequeues: Cut,
     empties: Cut,
-    /// The pending enqueues used per value, as an id in [`FifoSearch::used`]; the pending dequeues
-    /// used.
+    /// The pending enqueues used, as an id in [`FifoSearch::used`]; the pending dequeues used.
     used: u32,
     pended: u32,
     took: u32,
@@ -322,8 +322,7 @@ impl FifoSearch<'_> {
         }
         invoked.extend(pending.iter().flatten().chain(unknown_takes).map(|(at, operation)| (*operation, *at)));
         let at = |operation: u32| invoked.get(&operation).copied().unwrap_or(0);
-        // The instants of the last enqueue and of the last dequeue, and the place of the last
-        // letter.
+        // The instants of the last enqueue and dequeue, and the position of the last letter.
         let (mut enqueued, mut dequeued, mut place) = (0, 0, 0u32);
         let mut placed: Vec<(u64, u32, u8, u32)> = Vec::new();
         for step in steps.into_iter().rev() {

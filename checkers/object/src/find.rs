@@ -30,8 +30,7 @@ impl<'a> KeyHistory<'a> {
     }
 }
 
-/// An order that proves a history linearizable. `None`: none was found, within the budget of
-/// `options`.
+/// A linearization order; `None` if none was found within the budget of `options`.
 pub fn order(history: &Objects, first: &ObjectState, options: &Options) -> Option<Vec<u32>> {
     let mut found = KeyOrders::without_search(history, first);
     found.search_others(options)?;
@@ -43,8 +42,8 @@ pub fn proves(history: &Objects, first: &ObjectState) -> Option<bool> {
     if matches!(first, ObjectState::Queue(_)) {
         return Some(queue::proves(history));
     }
-    if let (ObjectState::Counter(_), Ok(doubt)) = (first, counters(history)) {
-        return Some(doubt.is_none());
+    if let (ObjectState::Counter(_), Ok(flaw)) = (first, counters(history)) {
+        return Some(flaw.is_none());
     }
     let found = KeyOrders::without_search(history, first);
     let known = found.orders.iter().filter(|order| order.is_some()).count();
@@ -57,18 +56,18 @@ pub fn recheck(history: &Objects, first: &ObjectState, options: &Options) -> Opt
     if matches!(first, ObjectState::Queue(_)) {
         return queue::refute(history);
     }
-    if let (ObjectState::Counter(_), Ok(doubt)) = (first, counters(history)) {
-        return doubt;
+    if let (ObjectState::Counter(_), Ok(flaw)) = (first, counters(history)) {
+        return flaw;
     }
-    let doubt = KeyOrders::without_search(history, first).settle(options)?;
-    options.limit.exceeded().is_none().then_some(doubt.why)
+    let flaw = KeyOrders::without_search(history, first).settle(options)?;
+    options.limit.exceeded().is_none().then_some(flaw.why)
 }
 
 /// Why an order of increments does not prove the counters. `Err`: not all increments are by one.
 fn counters(history: &Objects) -> Result<Option<String>, ()> {
     for places in by_key(history, false).iter().filter(|places| !places.is_empty()) {
-        if let Some(doubt) = counter::refute(KeyHistory { history, places })? {
-            return Ok(Some(doubt));
+        if let Some(flaw) = counter::refute(KeyHistory { history, places })? {
+            return Ok(Some(flaw));
         }
     }
     Ok(None)
@@ -110,16 +109,16 @@ impl<'a> KeyOrders<'a> {
         let mut searched_before = None;
         loop {
             let known = |key: u32| self.orders.get(self.place(key)).is_some_and(Option::is_some);
-            let doubt = replay::refute_some(self.history, self.first, &self.whole(), known)?;
-            let place = self.place(self.history.calls.get(doubt.operation as usize).map_or(0, |call| call.key));
+            let flaw = replay::refute_some(self.history, self.first, &self.whole(), known)?;
+            let place = self.place(self.history.calls.get(flaw.operation as usize).map_or(0, |call| call.key));
             // The keys that were replayed before it hold.
             if searched_before.replace(place).is_some_and(|before| before >= place) {
-                return Some(doubt);
+                return Some(flaw);
             }
             let Some(order) =
                 searched(KeyHistory { history: self.history, places: &self.keys[place] }, self.first, options)
             else {
-                return Some(doubt);
+                return Some(flaw);
             };
             self.orders[place] = Some(order);
         }

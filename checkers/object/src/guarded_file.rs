@@ -13,6 +13,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use check_report::words::client;
 use check_types::Options;
+use check_types::sort::sort_by_key;
 use history::object::{Action, Call, NOTHING, Objects};
 
 use super::{Exactness, Findings, KeyHistory, Object, each_key};
@@ -64,8 +65,7 @@ fn check_key(part: KeyHistory<'_>) -> Findings {
     findings
 }
 
-/// The accepted writes by value, positioned by token and then by invocation. `None`: their order is
-/// unknown.
+/// The accepted writes by value, ordered by token and invocation. `None`: the order is unknown.
 fn writes_in_order<'a>(
     part: KeyHistory<'a>,
     calls: &[(usize, &'a Call)],
@@ -75,7 +75,7 @@ fn writes_in_order<'a>(
     let read: BTreeSet<i64> = reads.iter().map(|(_, call)| call.result).collect();
     let is_taken = |call: &Call| call.action == Action::Write && (call.is_ok() || read.contains(&call.argument));
     let mut writes: Vec<(usize, &Call)> = calls.iter().copied().filter(|(_, call)| is_taken(call)).collect();
-    writes.sort_by_key(|(_, call)| (call.result, call.invoked));
+    sort_by_key(&mut writes, |(_, call)| (call.result, call.invoked));
     let at_once =
         |pair: &&[(usize, &Call)]| pair[0].1.result == pair[1].1.result && pair[0].1.completed > pair[1].1.invoked;
     let unordered = writes.windows(2).find(at_once).map(|pair| pair[0].1.result);
@@ -113,7 +113,7 @@ fn given_twice(part: KeyHistory<'_>, acquires: &[Placed<'_>], findings: &mut Fin
 
 /// The first pair that violates real time: the earliest operation invoked after a later one ended.
 fn contradiction(mut all: Vec<Placed<'_>>) -> Option<(Placed<'_>, Placed<'_>)> {
-    all.sort_by_key(|placed| std::cmp::Reverse(placed.place));
+    sort_by_key(&mut all, |placed| std::cmp::Reverse(placed.place));
     let (mut found, mut first): (Option<(Placed<'_>, Placed<'_>)>, Option<Placed<'_>>) = (None, None);
     for same in all.chunk_by(|a, b| a.place == b.place) {
         for &placed in same {

@@ -67,7 +67,7 @@ pub enum Exactness {
 pub struct Object {
     /// The name in plans, on the command line and in reports.
     pub name: &'static str,
-    /// What it promises, in a sentence.
+    /// What it guarantees, in a sentence.
     pub summary: &'static str,
     /// What its verdict means.
     pub exactness: Exactness,
@@ -214,8 +214,8 @@ pub fn show(
     }
     let mut findings = decide();
     if shown.is_some() && findings.is_clean() && options.limit.exceeded().is_none() {
-        let doubt = prove::recheck(history, workload, settings, options);
-        doubt.into_iter().for_each(|doubt| findings.undecided(format!("{doubt} {BUG}")));
+        let flaw = prove::recheck(history, workload, settings, options);
+        flaw.into_iter().for_each(|flaw| findings.undecided(format!("{flaw} {BUG}")));
     }
     findings
 }

@@ -173,8 +173,7 @@ struct Holds {
 }
 
 impl Holds {
-    /// The holds of all processes. `None`: a process is not sequential, or does what no lock
-    /// allows.
+    /// The holds of all processes. `None`: a process is not sequential, or misuses the lock.
     fn gather(part: KeyHistory<'_>, rule: LockRule) -> Option<Vec<Hold>> {
         let mut holds =
             Holds { all: Vec::new(), open: Vec::new(), processes: Vec::new(), values: Values::new(part.places.len()) };

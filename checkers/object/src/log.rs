@@ -114,8 +114,7 @@ fn values(history: &Objects, records: &[Record], findings: &mut Findings) {
     }
 }
 
-/// Per process, sends and polls of a log go forward, and polls skip nothing that is known to be
-/// there.
+/// Checks that each process's sends and polls move forward, and that polls skip nothing.
 fn positions(
     history: &Objects,
     records: &[Record],

@@ -20,8 +20,7 @@ pub static MULTI_REGISTER: Object = Object {
     decide: |history, options| decide(history, options, None),
 };
 
-/// Decides whether the transactions are strictly serializable; `initial`: what every register holds
-/// at first.
+/// Checks strict serializability. `initial` is the initial value of every register.
 pub fn decide(history: &Objects, options: &Options, initial: Option<i64>) -> Findings {
     let transactions = MultiRegisterHistory::new(history);
     let model = MultiRegisterModel { count: transactions.keys.len(), initial };

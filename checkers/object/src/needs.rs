@@ -5,8 +5,7 @@ use std::collections::BTreeSet;
 
 use check_search::minimal;
 
-/// The total number of operations searched for one witness; beyond it, the witness may not be
-/// minimal.
+/// The total number of operations searched while shrinking one witness.
 const MAX_SHRINK_WORK: usize = 1_000_000;
 
 /// Returns the ascending indices of a smaller violation. `needs[i]` lists the operations that must

@@ -6,6 +6,7 @@ use std::thread;
 
 use check_types::Options;
 use check_types::prefetch::prefetch;
+use check_types::sort::sort_by_key;
 use history::object::{Call, Objects};
 
 use super::Findings;
@@ -129,7 +130,7 @@ impl KeyIndex {
 
     fn sorted(keys: &[u32]) -> KeyIndex {
         let mut places: Vec<u32> = (0..keys.len() as u32).collect();
-        places.sort_unstable_by_key(|&i| (keys[i as usize], i));
+        sort_by_key(&mut places, |&i| (keys[i as usize], i));
         let mut starts = vec![0];
         for (at, pair) in places.windows(2).enumerate() {
             if keys[pair[0] as usize] != keys[pair[1] as usize] {

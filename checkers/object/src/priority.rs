@@ -13,6 +13,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use check_search::{Budget, Interval, SearchResult};
+use check_types::sort::sort_by_key;
 use history::object::{Action, NOTHING};
 
 use super::search::ObjectCall;
@@ -38,8 +39,7 @@ pub(super) fn search(operations: &[Op], budget: &Budget) -> Option<SearchResult>
         if outcome.is_ok() && sweep.needs.len() == known {
             return Some(SearchResult::Order(sweep.order()));
         }
-        // The first pass fails only on dequeued values, and nothing can be repaired without unknown
-        // dequeues.
+        // Pass 0 fails only on dequeued values, and repairs need unknown dequeues.
         if unique && (problem.unknown_takes.is_empty() || pass == 0 && outcome.is_err()) {
             return Some(SearchResult::None);
         }
@@ -89,7 +89,7 @@ impl PriorityProblem {
                 _ => return None,
             }
         }
-        problem.unknown_takes.sort_by_key(|taker| taker.invoked);
+        sort_by_key(&mut problem.unknown_takes, |taker| taker.invoked);
         Some(problem)
     }
 }
@@ -147,7 +147,7 @@ impl Sweep {
     fn new(problem: &PriorityProblem, needs: Vec<Need>) -> Option<Sweep> {
         let mut sweep = Sweep { needs, ..Sweep::default() };
         let mut order: Vec<usize> = (0..sweep.needs.len()).collect();
-        order.sort_by_key(|&need| sweep.needs[need].by);
+        sort_by_key(&mut order, |&need| sweep.needs[need].by);
         for (i, need) in order.into_iter().enumerate() {
             let Need { value, from, by } = sweep.needs[need];
             let taker = problem.unknown_takes.get(i).filter(|taker| taker.invoked <= by)?;

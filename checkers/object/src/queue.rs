@@ -78,8 +78,7 @@ struct Queue<'a> {
 }
 
 impl<'a> Queue<'a> {
-    /// Pairs enqueues with dequeues. `None`: a value was enqueued twice, or something else was done
-    /// to the queue.
+    /// Pairs enqueues with dequeues. `None`: a value repeats, or there are other operations.
     fn gather(part: KeyHistory<'a>) -> Option<Self> {
         let mut queue =
             Queue { part, items: Vec::new(), pending: Vec::new(), empties: Vec::new(), findings: Findings::default() };

@@ -30,8 +30,8 @@ where
     let (mut findings, mut witness) = (Findings::default(), Vec::new());
     match &found {
         Linearization::Order(order) => {
-            let doubt = options.recheck.then(|| verifier::object::refute_order(model, &intervals, order)).flatten();
-            doubt.into_iter().for_each(|doubt| findings.undecided(format!("{doubt} {BUG}")));
+            let flaw = options.recheck.then(|| verifier::object::refute_order(model, &intervals, order)).flatten();
+            flaw.into_iter().for_each(|flaw| findings.undecided(format!("{flaw} {BUG}")));
             if options.certificate {
                 findings.certify(part.key, order.iter().map(|i| places[*i as usize] as u32));
             }

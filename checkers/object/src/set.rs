@@ -9,6 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use base::Time;
 use check_types::Options;
+use check_types::sort::sort_by_key;
 use history::object::{Action, NOTHING, Objects};
 
 use super::element::each_element;
@@ -86,7 +87,7 @@ impl Chain {
                 _ => return None,
             }
         }
-        chain.reads.sort_by_key(|&i| (elements(history, i).len(), history.calls[i].invoked));
+        sort_by_key(&mut chain.reads, |&i| (elements(history, i).len(), history.calls[i].invoked));
         Some(chain)
     }
 

@@ -12,6 +12,7 @@ mod spans;
 use std::collections::{BTreeMap, BTreeSet};
 
 use check_search::{Budget, Interval, SearchResult};
+use check_types::sort::sort_by_key;
 use history::object::{Action, NOTHING};
 
 use self::nest::{Value, nest};
@@ -23,8 +24,7 @@ type Op = Interval<ObjectCall, Vec<i64>>;
 pub(super) fn search(operations: &[Op], budget: &Budget) -> Option<SearchResult> {
     let problem = StackProblem::from_operations(operations)?;
     if let Some(popped) = problem.unique_pairs() {
-        // Dropping all operations on a value preserves linearizability; unpopped values may be
-        // gone.
+        // Dropping a value's operations preserves linearizability; unpopped values may be gone.
         let Some(known) = popped else { return Some(SearchResult::None) };
         let Some(order) = problem.order(&known, problem.unknown_takes.is_empty()) else {
             return Some(SearchResult::None);
@@ -82,10 +82,10 @@ impl StackProblem {
             list.push(TimedOperation { invoked: op.invoked, returned, value, operation });
         }
         for list in [&mut problem.pushes, &mut problem.pops, &mut problem.empties] {
-            list.sort_by_key(|done| done.returned);
+            sort_by_key(list, |done| done.returned);
         }
         for list in problem.pending.iter_mut().chain([&mut problem.unknown_takes]) {
-            list.sort_by_key(|done| done.invoked);
+            sort_by_key(list, |done| done.invoked);
         }
         Some(problem)
     }
@@ -112,7 +112,7 @@ impl StackProblem {
         let left = self.pushes.iter().filter(|push| !taken.contains(&push.operation));
         let mut must: Vec<(u64, TimedOperation)> =
             left.filter_map(|push| Some((self.deadline(*push, &pairs)?, *push))).collect();
-        must.sort_by_key(|(deadline, push)| (*deadline, push.operation));
+        sort_by_key(&mut must, |(deadline, push)| (*deadline, push.operation));
         let mut unknown_takes = self.unknown_takes.iter();
         for (deadline, push) in must {
             let taker = unknown_takes.next().filter(|taker| taker.invoked <= deadline)?;

@@ -6,6 +6,7 @@
 
 use check_search::minimal;
 use check_types::Options;
+use check_types::sort::sort_by_key;
 use history::object::Objects;
 
 use super::{Findings, Object, Violation};
@@ -46,7 +47,7 @@ fn nearest(history: &Objects, found: &Violation, most: usize) -> Vec<u32> {
     let distance = |i: u32| found.witness.iter().map(|own| own.abs_diff(i)).min().unwrap_or(i);
     let mut near: Vec<u32> =
         (0..history.len() as u32).filter(|&i| keys.contains(&history.calls[i as usize].key)).collect();
-    near.sort_by_key(|&i| distance(i));
+    sort_by_key(&mut near, |&i| distance(i));
     near.truncate(most.max(found.witness.len()));
     near.reverse();
     near

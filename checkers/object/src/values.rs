@@ -16,7 +16,7 @@ pub(crate) struct Values {
 }
 
 impl Values {
-    /// For about so many operations.
+    /// Sized for about this many operations.
     pub(crate) fn new(operations: usize) -> Values {
         let (small, room) = (Vec::with_capacity(operations + 64), operations * 2 + 64);
         Values { small, room, others: HashMap::default(), count: 0 }

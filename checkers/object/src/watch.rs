@@ -69,8 +69,8 @@ fn check_key(part: KeyHistory<'_>) -> Findings {
 fn logs(part: KeyHistory<'_>) -> BTreeMap<u32, Vec<Notification>> {
     let mut logs: BTreeMap<u32, Vec<Notification>> = BTreeMap::new();
     for (i, call) in part.happened().filter(|(_, call)| call.action == Action::Watch && call.is_ok()) {
-        let told = part.history.list(call).iter().map(|&value| (value, i));
-        logs.entry(call.process).or_default().extend(told);
+        let received = part.history.list(call).iter().map(|&value| (value, i));
+        logs.entry(call.process).or_default().extend(received);
     }
     logs
 }
@@ -86,12 +86,12 @@ fn phantoms(part: KeyHistory<'_>, logs: &BTreeMap<u32, Vec<Notification>>, findi
         return;
     }
     for &(value, i) in logs.values().flatten() {
-        let told = &part.history.calls[i];
+        let received = &part.history.calls[i];
         match written.get(&value) {
             None => {
                 findings.add("phantom value", part.name(), format!("{value} was received, but nobody wrote it"), [i])
             }
-            Some(&write) if told.completed < part.history.calls[write].invoked => {
+            Some(&write) if received.completed < part.history.calls[write].invoked => {
                 let because = format!("{value} was received before anybody began to write it");
                 findings.add("value from the future", part.name(), because, [i, write]);
             }

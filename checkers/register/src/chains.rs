@@ -40,8 +40,7 @@ impl ShardChecker<'_> {
         next
     }
 
-    /// A compare-and-set with unknown outcome whose value was seen took effect, so it saw its
-    /// input.
+    /// An unknown compare-and-set whose value was seen took effect, so it saw its input.
     fn propagate_seen(&mut self) {
         for id in 0..self.clusters.all.len() {
             let mut cluster = self.clusters.all[id];

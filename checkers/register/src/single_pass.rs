@@ -426,8 +426,7 @@ mod tests {
 
     use super::*;
 
-    /// A random history, possibly with its values in descending order, and whether the pass proves
-    /// it.
+    /// A random history, perhaps with descending values, and whether the pass proves it.
     fn random(rng: &mut Rng, mix: Mix) -> (Vec<history::Operation>, bool) {
         let mut operations = random_history(rng, mix);
         if rng.chance(0.3) {

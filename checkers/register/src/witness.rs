@@ -11,7 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use check_report::{Anomaly, AnomalyKind, explain, picture};
 use check_search::minimal;
 use check_types::BUG;
-use check_types::sort::sort_nearly_sorted;
+use check_types::sort::{sort_by_key, sort_nearly_sorted};
 use history::{Columns, Function, History, NIL, Outcome};
 
 use crate::exact::{self, Op, SearchOutcome, Step};
@@ -158,7 +158,7 @@ impl WitnessShrinker {
         let read = |op: &Op| op.step.needs().filter(|_| op.step.sets().is_none());
         let read: BTreeSet<u64> = chosen.iter().filter_map(read).collect();
         chosen.extend(read.into_iter().flat_map(|value| self.writers_of(value)));
-        chosen.sort_unstable_by_key(|op| op.index);
+        sort_by_key(&mut chosen, |op| op.index);
         chosen.dedup_by_key(|op| op.index);
         chosen
     }

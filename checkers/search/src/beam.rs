@@ -9,12 +9,12 @@
 
 use std::cmp::Reverse;
 
+use super::Budget;
 use super::cursor::Cursor;
 use super::priority_queue::BestFirstQueue;
 use super::search::Events;
 use super::seen::Seen;
 use super::space::{Config, Space};
-use super::{Budget, SequentialModel};
 
 /// The initial width of the beam. It doubles each time the beam dies at the same return.
 const INITIAL_WIDTH: usize = 16;
@@ -33,8 +33,8 @@ const GC_THRESHOLD: usize = 1 << 22;
 
 /// Searches for an order from `starts`, which explain all returns before `level`. The space is at
 /// `level` before and after. `Err` holds the level that was reached.
-pub(super) fn beam<M: SequentialModel>(
-    space: &mut Space<'_, M>,
+pub(super) fn beam(
+    space: &mut Space<'_>,
     events: &Events,
     level: usize,
     starts: &mut [Config],
@@ -67,7 +67,7 @@ struct Beam {
 }
 
 impl Beam {
-    fn run<M: SequentialModel>(&mut self, walk: &mut Cursor<'_, '_, M>, budget: &Budget) -> Result<Vec<u32>, usize> {
+    fn run(&mut self, walk: &mut Cursor<'_, '_>, budget: &Budget) -> Result<Vec<u32>, usize> {
         let (mut ends, mut furthest) = (0, walk.level);
         while let Some((_, operation)) = walk.events.returned(walk.level) {
             if walk.level > furthest {
@@ -96,7 +96,7 @@ impl Beam {
     }
 
     /// Restarts at least `returns` returns earlier, twice as wide.
-    fn restart_wider<M: SequentialModel>(&mut self, walk: &mut Cursor<'_, '_, M>, returns: usize) {
+    fn restart_wider(&mut self, walk: &mut Cursor<'_, '_>, returns: usize) {
         let before = self.saved.partition_point(|(level, _)| level + returns <= walk.level).max(1);
         self.saved.truncate(before);
         let (level, configs) = &self.saved[before - 1];
@@ -107,7 +107,7 @@ impl Beam {
 
     /// The best configurations in which the returning `operation` has taken effect. Empty when the
     /// budget or memory runs out.
-    fn complete<M: SequentialModel>(&mut self, space: &mut Space<'_, M>, operation: u32, budget: &Budget) {
+    fn complete(&mut self, space: &mut Space<'_>, operation: u32, budget: &Budget) {
         let bit = space.bit(operation);
         let mut heap = BestFirstQueue::default();
         for config in self.configs.drain(..) {
@@ -142,7 +142,7 @@ impl Beam {
         self.visits_left > 0 && self.seen.room(&budget.limit).is_ok() && budget.limit.exceeded().is_none()
     }
 
-    fn collect_garbage<M: SequentialModel>(&mut self, space: &mut Space<'_, M>) {
+    fn collect_garbage(&mut self, space: &mut Space<'_>) {
         if space.trail.len() < self.sweep_at {
             return;
         }
@@ -157,7 +157,7 @@ impl Beam {
 }
 
 /// A configuration that used less to explain the same returns ranks higher.
-fn rank<M: SequentialModel>(space: &Space<'_, M>, config: &Config) -> Reverse<isize> {
+fn rank(space: &Space<'_>, config: &Config) -> Reverse<isize> {
     let early = (config.mask & !space.slots.reads).count_ones() as isize;
     let explained = (config.mask & space.slots.reads).count_ones() as isize;
     Reverse(early - explained + (space.total_used(config) * PENDING_COST) as isize)

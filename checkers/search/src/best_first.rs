@@ -3,12 +3,12 @@
 //! A configuration is promising if it explains many returns with few operations linearized early
 //! and very few pending ones. All others wait in a heap. If the heap runs empty, no order exists.
 
+use super::Budget;
 use super::cursor::Cursor;
 use super::priority_queue::BestFirstQueue;
 use super::search::Events;
 use super::seen::Seen;
 use super::space::{Config, Space};
-use super::{Budget, SequentialModel};
 
 /// The result of a best-first search. A level is the index of a return.
 pub(super) enum BestFirstResult {
@@ -27,8 +27,8 @@ const USED: i64 = 8;
 
 /// Searches from `starts`, which explain all returns before `level`. The space is at `level` before
 /// and after.
-pub(super) fn best_first<M: SequentialModel>(
-    space: &mut Space<'_, M>,
+pub(super) fn best_first(
+    space: &mut Space<'_>,
     events: &Events,
     level: usize,
     starts: &[Config],
@@ -43,14 +43,14 @@ pub(super) fn best_first<M: SequentialModel>(
     outcome
 }
 
-struct BestFirstSearch<'s, 'a, M: SequentialModel> {
-    walk: Cursor<'s, 'a, M>,
+struct BestFirstSearch<'s, 'a> {
+    walk: Cursor<'s, 'a>,
     /// Configurations, each with the level of the return that it explains next.
     heap: BestFirstQueue<(i64, u32), (u32, Config)>,
     seen: Seen,
 }
 
-impl<M: SequentialModel> BestFirstSearch<'_, '_, M> {
+impl BestFirstSearch<'_, '_> {
     fn run(&mut self, mut visits_left: usize, budget: &Budget) -> BestFirstResult {
         while let Some((level, config)) = self.heap.pop() {
             let reached = self.walk.reached;
@@ -108,7 +108,7 @@ impl<M: SequentialModel> BestFirstSearch<'_, '_, M> {
 /// The maximum number of states, steps and used vectors that one search may intern.
 const MAX_INTERNED: usize = 1 << 21;
 
-fn rank<M: SequentialModel>(space: &Space<'_, M>, level: usize, config: &Config, reads: u128) -> (i64, u32) {
+fn rank(space: &Space<'_>, level: usize, config: &Config, reads: u128) -> (i64, u32) {
     let early = i64::from((config.mask & !reads).count_ones());
     (level as i64 * RETURN - early * EARLY - space.total_used(config) as i64 * USED, level as u32)
 }

@@ -1,12 +1,11 @@
 //! A cursor that moves the search space forwards and backwards over the returns of a history.
 
-use super::SequentialModel;
 use super::search::Events;
 use super::space::Space;
 
 /// The space and its position. A level is the index of a return.
-pub(super) struct Cursor<'s, 'a, M: SequentialModel> {
-    pub(super) space: &'s mut Space<'a, M>,
+pub(super) struct Cursor<'s, 'a> {
+    pub(super) space: &'s mut Space<'a>,
     pub(super) events: &'s Events,
     pub(super) level: usize,
     /// The slots of the operations that returned, from level `start` on.
@@ -18,9 +17,9 @@ pub(super) struct Cursor<'s, 'a, M: SequentialModel> {
     pub(super) overfull: bool,
 }
 
-impl<'s, 'a, M: SequentialModel> Cursor<'s, 'a, M> {
+impl<'s, 'a> Cursor<'s, 'a> {
     /// The space must be at `level`.
-    pub(super) fn new(space: &'s mut Space<'a, M>, events: &'s Events, level: usize) -> Self {
+    pub(super) fn new(space: &'s mut Space<'a>, events: &'s Events, level: usize) -> Self {
         Cursor { space, events, level, slots: Vec::new(), start: level, reached: level, overfull: false }
     }
 

@@ -2,9 +2,9 @@
 
 use check_types::Limit;
 
+use super::Budget;
 use super::seen::{Seen, Slots};
 use super::space::{Config, Space};
-use super::{Budget, SequentialModel};
 
 /// The step log and the interned states are garbage-collected when they reach this size.
 const GC_THRESHOLD: usize = 1 << 20;
@@ -27,7 +27,7 @@ pub(super) enum FrontierStop {
 }
 
 impl<'a> Frontier<'a> {
-    pub(super) fn new<M: SequentialModel>(space: &mut Space<'_, M>, budget: &'a Budget) -> Self {
+    pub(super) fn new(space: &mut Space<'_>, budget: &'a Budget) -> Self {
         Frontier {
             configs: vec![space.start()],
             seen: Seen::default(),
@@ -50,9 +50,9 @@ impl<'a> Frontier<'a> {
     }
 
     /// Every configuration in which `operation`, which now returns, has taken effect.
-    pub(super) fn complete<M: SequentialModel>(
+    pub(super) fn complete(
         &mut self,
-        space: &mut Space<'_, M>,
+        space: &mut Space<'_>,
         operation: u32,
         mut visits_left: usize,
     ) -> Result<(), FrontierStop> {
@@ -102,7 +102,7 @@ impl<'a> Frontier<'a> {
     }
 
     /// Keeps the undominated `configs` and clears `bit`, whose slot is now free.
-    fn undominated<M: SequentialModel>(&mut self, space: &Space<'_, M>, mut configs: Vec<Config>, bit: u128) {
+    fn undominated(&mut self, space: &Space<'_>, mut configs: Vec<Config>, bit: u128) {
         let mut slots = space.slots;
         slots.reads &= !bit;
         slots.overwrites &= !bit;
@@ -113,7 +113,7 @@ impl<'a> Frontier<'a> {
     }
 
     /// Frees what no configuration needs, so that memory does not grow with the history.
-    fn collect_garbage<M: SequentialModel>(&mut self, space: &mut Space<'_, M>) {
+    fn collect_garbage(&mut self, space: &mut Space<'_>) {
         if space.trail.len() >= self.sweep_at {
             space.forget_steps(&mut self.configs);
             self.sweep_at = GC_THRESHOLD.max(space.trail.len() * 2);
@@ -124,7 +124,7 @@ impl<'a> Frontier<'a> {
     }
 }
 
-fn put<M: SequentialModel>(space: &Space<'_, M>, waiting: &mut Vec<Vec<Config>>, config: Config) {
+fn put(space: &Space<'_>, waiting: &mut Vec<Vec<Config>>, config: Config) {
     let used = space.total_used(&config);
     if waiting.len() <= used {
         waiting.resize_with(used + 1, Vec::new);

@@ -9,6 +9,7 @@ mod cursor;
 mod delta_debug;
 mod frontier;
 mod kinds;
+mod machine;
 mod priority_queue;
 mod search;
 mod seen;

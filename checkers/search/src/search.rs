@@ -24,6 +24,7 @@ use super::beam::beam;
 use super::best_first::{BestFirstResult, best_first};
 use super::frontier::{Frontier, FrontierStop};
 use super::kinds::{FREE, Kinds};
+use super::machine::{Machine, ModelMachine};
 use super::space::Space;
 use super::{Budget, Interval, IntervalOf, SearchResult, SequentialModel};
 
@@ -94,11 +95,14 @@ pub(super) fn linearize_with_threshold<M: SequentialModel>(
     per_return: usize,
 ) -> Linearization {
     let kinds = Kinds::from_operations(model, operations);
-    let events = Events::from_operations(operations, &kinds);
-    let mut space = Space::new(model, operations, &kinds);
+    search(&mut ModelMachine::new(model, operations), &kinds, budget, per_return)
+}
+
+fn search(machine: &mut dyn Machine, kinds: &Kinds, budget: &Budget, per_return: usize) -> Linearization {
+    let events = Events::new(machine, kinds);
+    let mut space = Space::new(machine, kinds);
     let mut frontier = Frontier::new(&mut space, budget);
-    // The last quiescent instant, the next return, and where best-first search is next worth
-    // trying.
+    // The last quiescent instant, the next return, and when to try best-first search again.
     let (mut from, mut level, mut best_first_from) = (0, 0, 0);
     let too_many = |at| Linearization::Undecided { from: 0, at, reason: "more than 128 operations are open at once" };
     if let Err(at) = events.enter(&mut space, 0) {
@@ -148,8 +152,7 @@ pub(super) fn linearize_with_threshold<M: SequentialModel>(
 /// Enough for every return of an easy history, and few enough to recognise a hard one soon.
 const MAX_CONFIGS_PER_RETURN: usize = 100;
 
-/// Invocations and returns in time. At one instant invocations come first: operations that touch
-/// are concurrent.
+/// Invocations and returns in time order. At the same instant, invocations come first.
 pub(super) struct Events {
     all: Vec<(u64, bool, u32)>,
     /// The indices of the returns. A *level* is an index into this vector.
@@ -157,11 +160,12 @@ pub(super) struct Events {
 }
 
 impl Events {
-    pub(super) fn from_operations<C, A>(operations: &[Interval<C, A>], kinds: &Kinds) -> Events {
-        let mut all: Vec<(u64, bool, u32)> = Vec::with_capacity(operations.len() * 2);
-        for (i, op) in operations.iter().enumerate().filter(|(i, _)| kinds.of[*i] != FREE) {
-            all.push((op.invoked, false, i as u32));
-            all.extend(op.completed.map(|completed| (completed, true, i as u32)));
+    pub(super) fn new(machine: &dyn Machine, kinds: &Kinds) -> Events {
+        let mut all: Vec<(u64, bool, u32)> = Vec::with_capacity(kinds.of.len() * 2);
+        for i in (0..kinds.of.len() as u32).filter(|&i| kinds.of[i as usize] != FREE) {
+            let (invoked, completed) = machine.interval(i);
+            all.push((invoked, false, i));
+            all.extend(completed.map(|completed| (completed, true, i)));
         }
         all.sort_unstable();
         let returns = (0..all.len() as u32).filter(|&at| all[at as usize].1).collect();
@@ -185,7 +189,7 @@ impl Events {
     }
 
     /// Applies the invocations before the return at `level`. `Err`: too many operations are open.
-    pub(super) fn enter<M: SequentialModel>(&self, space: &mut Space<'_, M>, level: usize) -> Result<(), u64> {
+    pub(super) fn enter(&self, space: &mut Space<'_>, level: usize) -> Result<(), u64> {
         let mut result = Ok(());
         for &(at, _, operation) in self.invocations(level) {
             if !space.invoke(operation) {
@@ -196,7 +200,7 @@ impl Events {
     }
 
     /// Undoes [`Events::enter`].
-    pub(super) fn leave<M: SequentialModel>(&self, space: &mut Space<'_, M>, level: usize) {
+    pub(super) fn leave(&self, space: &mut Space<'_>, level: usize) {
         self.invocations(level).iter().rev().for_each(|&(.., operation)| space.uninvoke(operation));
     }
 }

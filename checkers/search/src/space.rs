@@ -2,8 +2,8 @@
 //! can be moved forwards and backwards.
 
 use super::kinds::{FREE, Interner, Kinds, Map};
+use super::machine::Machine;
 use super::seen::Slots;
-use super::{Interval, IntervalOf, SequentialModel};
 
 /// The maximum number of concurrently open operations, not counting pending ones.
 const SLOTS: usize = 128;
@@ -32,9 +32,8 @@ pub(super) struct OpenOperation {
 }
 
 /// The open and pending operations at one moment, and all states and steps found so far.
-pub(super) struct Space<'a, M: SequentialModel> {
-    model: &'a M,
-    operations: &'a [IntervalOf<M>],
+pub(super) struct Space<'a> {
+    machine: &'a mut dyn Machine,
     kinds: &'a Kinds,
     open: Vec<OpenOperation>,
     free: u128,
@@ -42,24 +41,21 @@ pub(super) struct Space<'a, M: SequentialModel> {
     /// The kinds with invoked pending operations, and their counts. Indexed like a used vector.
     pending: Vec<(u32, u16)>,
     pending_at: Map<u32, u32>,
-    pub(super) states: Interner<M::State>,
     steps: Map<(u32, u32), Option<u32>>,
     pub(super) used: Interner<Vec<u16>>,
     pub(super) trail: Vec<(u32, u32)>,
 }
 
-impl<'a, M: SequentialModel> Space<'a, M> {
-    pub(super) fn new(model: &'a M, operations: &'a [IntervalOf<M>], kinds: &'a Kinds) -> Self {
+impl<'a> Space<'a> {
+    pub(super) fn new(machine: &'a mut dyn Machine, kinds: &'a Kinds) -> Self {
         Space {
-            model,
-            operations,
+            machine,
             kinds,
             open: Vec::new(),
             free: u128::MAX,
             slots: Slots::default(),
             pending: Vec::new(),
             pending_at: Map::default(),
-            states: Interner::default(),
             steps: Map::default(),
             used: Interner::default(),
             trail: vec![(0, FREE)],
@@ -68,7 +64,7 @@ impl<'a, M: SequentialModel> Space<'a, M> {
 
     /// The configuration before the first operation.
     pub(super) fn start(&mut self) -> Config {
-        let (state, used) = (self.states.place(self.model.initial()), self.used.place(Vec::new()));
+        let (state, used) = (self.machine.initial(), self.used.place(Vec::new()));
         Config { mask: 0, hidden: 0, state, used, trail: 0 }
     }
 
@@ -79,13 +75,13 @@ impl<'a, M: SequentialModel> Space<'a, M> {
 
     /// How many states, steps and used vectors are in memory.
     pub(super) fn names(&self) -> usize {
-        self.steps.len() + self.states.all.len() + self.used.all.len()
+        self.steps.len() + self.machine.states() + self.used.all.len()
     }
 
     /// Moves past an invocation. Returns false if too many operations are open.
     pub(super) fn invoke(&mut self, operation: u32) -> bool {
         let kind = self.kinds.of[operation as usize];
-        let Some(completed) = self.operations[operation as usize].completed else {
+        let Some(completed) = self.machine.interval(operation).1 else {
             let place = *self.pending_at.entry(kind).or_insert_with(|| {
                 self.pending.push((kind, 0));
                 self.pending.len() as u32 - 1
@@ -104,7 +100,7 @@ impl<'a, M: SequentialModel> Space<'a, M> {
     /// Moves back before an invocation.
     pub(super) fn uninvoke(&mut self, operation: u32) {
         let kind = self.kinds.of[operation as usize];
-        if self.operations[operation as usize].completed.is_some() {
+        if self.machine.interval(operation).1.is_some() {
             self.close(operation);
         } else if let Some(place) = self.pending_at.get(&kind) {
             let invoked = &mut self.pending[*place as usize].1;
@@ -125,7 +121,7 @@ impl<'a, M: SequentialModel> Space<'a, M> {
 
     /// Moves back before a return.
     pub(super) fn reopen(&mut self, operation: u32, slot: u8) {
-        let Interval { completed, .. } = self.operations[operation as usize];
+        let (_, completed) = self.machine.interval(operation);
         let kind = self.kinds.of[operation as usize];
         self.put(OpenOperation { kind, completed: completed.unwrap_or(u64::MAX), operation, slot });
     }
@@ -175,7 +171,7 @@ impl<'a, M: SequentialModel> Space<'a, M> {
     /// Produces one new configuration for each kind of operation that fits.
     pub(super) fn branch(&mut self, config: Config, mut each: impl FnMut(&Self, Config)) {
         let mut tried = FREE;
-        let mut asked: Vec<(u32, u32)> = Vec::new();
+        let mut reached: Vec<(u32, u32)> = Vec::new();
         for i in 0..self.open.len() {
             let open = self.open[i];
             let taken = config.mask & (1 << open.slot) != 0;
@@ -184,7 +180,7 @@ impl<'a, M: SequentialModel> Space<'a, M> {
             }
             tried = open.kind;
             if let Some(state) = self.step(config.state, open.kind) {
-                asked.push((self.kinds.inputs[open.kind as usize], state));
+                reached.push((self.kinds.inputs[open.kind as usize], state));
                 let config = self.take(config, open, state);
                 each(self, config);
             }
@@ -197,7 +193,7 @@ impl<'a, M: SequentialModel> Space<'a, M> {
             }
             let inputs = self.kinds.inputs[kind as usize];
             // A pending operation is useless if it changes nothing, or only what an open one would.
-            let needed = |state: &u32| *state != config.state && !asked.contains(&(inputs, *state));
+            let needed = |state: &u32| *state != config.state && !reached.contains(&(inputs, *state));
             if let Some(state) = self.step(config.state, kind).filter(needed) {
                 let config = self.use_pending(config, place, kind, used, state);
                 each(self, config);
@@ -232,9 +228,7 @@ impl<'a, M: SequentialModel> Space<'a, M> {
         if let Some(known) = self.steps.get(&(state, kind)) {
             return *known;
         }
-        let op = &self.operations[self.kinds.example[kind as usize] as usize];
-        let next = self.model.step(&self.states.all[state as usize], &op.call, op.answer.as_ref());
-        let next = next.map(|next| self.states.place(next));
+        let next = self.machine.step(state, self.kinds.example[kind as usize]);
         self.steps.insert((state, kind), next);
         next
     }
@@ -242,12 +236,12 @@ impl<'a, M: SequentialModel> Space<'a, M> {
     /// Frees the interned values that these configurations do not need.
     pub(super) fn forget_names(&mut self, configs: &mut [Config]) {
         self.steps.clear();
-        let (mut states, mut used) = (Interner::default(), Interner::default());
+        self.machine.retain(configs);
+        let mut used = Interner::default();
         for config in configs {
-            config.state = states.place(self.states.all[config.state as usize].clone());
             config.used = used.place(self.used.all[config.used as usize].clone());
         }
-        (self.states, self.used) = (states, used);
+        self.used = used;
     }
 
     /// Frees the steps that these configurations did not take.

@@ -202,8 +202,9 @@ fn best_first_search_agrees_with_the_frontier() {
 /// Runs the beam search alone.
 fn beam_search<M: SequentialModel>(model: &M, operations: &[IntervalOf<M>]) -> Result<Vec<u32>, usize> {
     let kinds = Kinds::from_operations(model, operations);
-    let events = Events::from_operations(operations, &kinds);
-    let mut space = Space::new(model, operations, &kinds);
+    let mut machine = machine::ModelMachine::new(model, operations);
+    let events = Events::new(&machine, &kinds);
+    let mut space = Space::new(&mut machine, &kinds);
     let mut starts = [space.start()];
     events.enter(&mut space, 0).expect("few are open");
     beam(&mut space, &events, 0, &mut starts, &Budget::from(1_000_000))

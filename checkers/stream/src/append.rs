@@ -307,8 +307,7 @@ impl AppendStream {
         seen
     }
 
-    /// When a transaction had certainly happened: its own end, or that of a read of what it
-    /// appended.
+    /// The rank by which a transaction took effect: its completion, or that of a reader.
     fn certain(&self, rank: u64, seen: &HashMap<Element, u64, BuildHasherDefault<Fingerprint>>) -> u64 {
         let kept = &self.kept[&rank];
         match kept.ended {

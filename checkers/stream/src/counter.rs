@@ -17,7 +17,7 @@ pub(super) struct Counter {
     /// The sum of the acknowledged increments.
     added: i64,
     /// The sum of the invoked increments that have not failed.
-    asked: i64,
+    attempted: i64,
     /// Earlier reads as (rank of completion, lower bound implied now); both ascend.
     floors: Vec<(u64, i64)>,
     /// Reads that a failure can still contradict, as (rank of completion, slack); both ascend.
@@ -28,7 +28,7 @@ pub(super) struct Counter {
 
 impl Counter {
     pub(super) fn new() -> Counter {
-        Counter { added: 0, asked: 0, floors: vec![(0, 0)], reads: Vec::new(), other: false }
+        Counter { added: 0, attempted: 0, floors: vec![(0, 0)], reads: Vec::new(), other: false }
     }
 
     fn see(&mut self, value: i64, floor: i64, now: u64) -> Result<(), StopReason> {
@@ -38,9 +38,9 @@ impl Counter {
                 format!("{value} was read, and {floor} had been there before"),
             ));
         }
-        let slack = self.asked - value;
+        let slack = self.attempted - value;
         if slack < 0 {
-            let because = format!("{value} was read, and at most {} can have been added by then", self.asked);
+            let because = format!("{value} was read, and at most {} can have been added by then", self.attempted);
             return Err(StopReason::Broken("counter too high", because));
         }
         if value > self.floor() {
@@ -50,7 +50,7 @@ impl Counter {
         while self.reads.last().is_some_and(|(_, earlier)| *earlier >= slack) {
             self.reads.pop();
         }
-        if slack < self.asked - self.added {
+        if slack < self.attempted - self.added {
             self.reads.push((now, slack));
         }
         Ok(())
@@ -75,7 +75,7 @@ impl Counter {
 
     /// An increment that was invoked at `invoked` did not happen.
     fn fail(&mut self, amount: i64, invoked: u64) -> Result<(), StopReason> {
-        self.asked -= amount;
+        self.attempted -= amount;
         let from = self.reads.partition_point(|(ended, _)| *ended < invoked);
         self.reads[from..].iter_mut().for_each(|(_, slack)| *slack -= amount);
         if self.reads[from..].iter().any(|(_, slack)| *slack < 0) {
@@ -89,13 +89,13 @@ impl Counter {
 }
 
 impl KeyChecker for Counter {
-    fn begin(&mut self, asked: &OpenCall, _now: u64) -> Result<i64, StopReason> {
-        match asked.action {
+    fn begin(&mut self, open_call: &OpenCall, _now: u64) -> Result<i64, StopReason> {
+        match open_call.action {
             Action::Read => Ok(self.floor()),
-            Action::Add if asked.argument >= 0 => {
-                self.other |= asked.argument != 1;
-                let sum = self.asked.checked_add(asked.argument);
-                self.asked = sum.ok_or_else(|| StopReason::Undecided("it leaves the numbers".to_string()))?;
+            Action::Add if open_call.argument >= 0 => {
+                self.other |= open_call.argument != 1;
+                let sum = self.attempted.checked_add(open_call.argument);
+                self.attempted = sum.ok_or_else(|| StopReason::Undecided("it leaves the numbers".to_string()))?;
                 Ok(0)
             }
             Action::Add => Err(StopReason::Undecided("it is decremented".to_string())),
@@ -103,16 +103,16 @@ impl KeyChecker for Counter {
         }
     }
 
-    fn end(&mut self, asked: &OpenCall, answer: &Reply<'_>, span: Span) -> Result<(), StopReason> {
-        match (asked.action, answer.outcome) {
-            (Action::Add, history::Outcome::Fail) => self.fail(asked.argument, span.invoked),
+    fn end(&mut self, open_call: &OpenCall, answer: &Reply<'_>, span: Span) -> Result<(), StopReason> {
+        match (open_call.action, answer.outcome) {
+            (Action::Add, history::Outcome::Fail) => self.fail(open_call.argument, span.invoked),
             (Action::Add, history::Outcome::Ok) => {
-                self.add(asked.argument, span.invoked);
+                self.add(open_call.argument, span.invoked);
                 self.other |= answer.result != NOTHING;
                 Ok(())
             }
             (Action::Read, history::Outcome::Ok) if answer.result != NOTHING => {
-                self.see(answer.result, asked.note, span.now)
+                self.see(answer.result, open_call.note, span.now)
             }
             _ => Ok(()),
         }

@@ -9,9 +9,9 @@ use super::{Alarm, AppendStream, ObjectStream, Progress, RegisterStream, Step, T
 pub struct OnlineChecker(Object);
 
 enum Object {
-    RegisterStream(RegisterStream),
-    ObjectStream(ObjectStream),
-    AppendStream(AppendStream),
+    Registers(RegisterStream),
+    Calls(ObjectStream),
+    Appends(AppendStream),
 }
 
 /// The workloads with an online linearizability checker, and their [`ObjectStream::names`].
@@ -27,14 +27,12 @@ impl OnlineChecker {
     pub fn for_workload(workload: &str, model: &str) -> Option<OnlineChecker> {
         match (workload, model) {
             ("register" | "cas-register", "linearizable") => {
-                Some(OnlineChecker(Object::RegisterStream(RegisterStream::new())))
+                Some(OnlineChecker(Object::Registers(RegisterStream::new())))
             }
-            ("list-append", "strict-serializable") => {
-                Some(OnlineChecker(Object::AppendStream(AppendStream::default())))
-            }
+            ("list-append", "strict-serializable") => Some(OnlineChecker(Object::Appends(AppendStream::default()))),
             (_, "linearizable") => {
                 let (_, name) = CALLS.iter().find(|(of, _)| *of == workload)?;
-                ObjectStream::for_object(name).map(Object::ObjectStream).map(OnlineChecker)
+                ObjectStream::for_object(name).map(Object::Calls).map(OnlineChecker)
             }
             _ => None,
         }
@@ -43,12 +41,12 @@ impl OnlineChecker {
     /// Invokes an operation; `body` is its argument if that is not a number.
     pub fn invoke(&mut self, process: u32, request: &Request, body: &Datum) -> Ticket {
         match &mut self.0 {
-            Object::RegisterStream(registers) => registers.invoke(process, request),
-            Object::AppendStream(appends) => {
+            Object::Registers(registers) => registers.invoke(process, request),
+            Object::Appends(appends) => {
                 let steps: Vec<Step> = body.items().iter().filter_map(step).collect();
                 appends.invoke(process, &steps)
             }
-            Object::ObjectStream(calls) => {
+            Object::Calls(calls) => {
                 let argument = i64::try_from(request.argument).unwrap_or(object::NOTHING);
                 calls.invoke(process, request.key, action(request.function), argument)
             }
@@ -59,13 +57,13 @@ impl OnlineChecker {
     /// the first violation of its object.
     pub fn complete(&mut self, ticket: Ticket, completion: &Completion, body: &Datum, at: u64) -> Option<Alarm> {
         match &mut self.0 {
-            Object::RegisterStream(registers) => registers.complete(ticket, completion, at),
-            Object::AppendStream(appends) => {
+            Object::Registers(registers) => registers.complete(ticket, completion, at),
+            Object::Appends(appends) => {
                 let lists: Vec<Vec<i64>> = body.items().iter().filter_map(read).collect();
                 let lists: Vec<&[i64]> = lists.iter().map(Vec::as_slice).collect();
                 appends.complete(ticket, completion.outcome, &lists, at)
             }
-            Object::ObjectStream(calls) => {
+            Object::Calls(calls) => {
                 let result = i64::try_from(completion.result).unwrap_or(object::NOTHING);
                 calls.complete(ticket, completion.outcome, result, &integers(body), at)
             }
@@ -75,9 +73,9 @@ impl OnlineChecker {
     /// What is known so far.
     pub fn progress(&self) -> &Progress {
         match &self.0 {
-            Object::RegisterStream(registers) => registers.progress(),
-            Object::ObjectStream(calls) => calls.progress(),
-            Object::AppendStream(appends) => appends.progress(),
+            Object::Registers(registers) => registers.progress(),
+            Object::Calls(calls) => calls.progress(),
+            Object::Appends(appends) => appends.progress(),
         }
     }
 }
@@ -148,7 +146,7 @@ mod tests {
         assert_eq!(lists.complete(ticket, &Completion::ok(history::NIL), &append, 1), None);
         let ticket = lists.invoke(1, &Request::read(0), &steps(r#"[["r",0,null]]"#));
         lists.complete(ticket, &Completion::ok(history::NIL), &steps(r#"[["r",0,[]]]"#), 2);
-        let Object::AppendStream(appends) = &mut lists.0 else { panic!("lists") };
+        let Object::Appends(appends) = &mut lists.0 else { panic!("lists") };
         assert!(appends.finish().is_some(), "the append is lost");
         assert_eq!(feed(of("list-append", "strict-serializable"), &[(Txn, "[]", "[]")]).1, Verdict::Valid);
     }

@@ -16,7 +16,7 @@ pub(super) enum Kind {
     Owned { most: u32 },
     /// Its holder releases it, and each has a greater token.
     Fenced,
-    /// So many permits may be held.
+    /// A semaphore with this many permits.
     Semaphore { permits: u32 },
 }
 

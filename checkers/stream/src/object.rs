@@ -37,8 +37,7 @@ pub(super) trait KeyChecker: Send {
     /// An operation completes.
     fn end(&mut self, open_call: &OpenCall, answer: &Reply<'_>, span: Span) -> Result<(), StopReason>;
 
-    /// Everything that will end from now on was invoked after `watermark`, except for what has an
-    /// unknown outcome.
+    /// Every future completion with a known outcome was invoked after `watermark`.
     fn settle(&mut self, watermark: u64) -> Result<(), StopReason>;
 
     /// Why this object will not be decided, even if no contradiction comes.
@@ -96,8 +95,7 @@ const OBJECTS: &[(&str, Constructor)] = &[
 ];
 
 impl ObjectStream {
-    /// The checker of the object with this name in `check::OBJECTS`; `None` if it has no online
-    /// one.
+    /// The online checker of the object with this name in `check::OBJECTS`, if it has one.
     pub fn for_object(name: &str) -> Option<ObjectStream> {
         let (_, make) = OBJECTS.iter().find(|(known, _)| *known == name)?;
         let (index, open, progress) = (HashMap::default(), OpenOperations::new(), Progress::default());

@@ -52,8 +52,7 @@ impl<T> OpenOperations<T> {
         Ticket(place)
     }
 
-    /// Removes an operation and returns it with its invocation rank. `None` if it has already
-    /// ended.
+    /// Removes an operation and returns it with its invocation rank, unless it has ended.
     pub(super) fn end(&mut self, ticket: Ticket) -> Option<(T, u64)> {
         let slot = self.slots.get_mut(ticket.0 as usize)?;
         let held = slot.held.take()?;

@@ -131,8 +131,7 @@ impl Queue {
 }
 
 impl Occupancy {
-    /// Advances to the watermark. Returns the first empty dequeue during which the queue was never
-    /// empty.
+    /// Advances to the watermark. Returns the first empty dequeue that overlaps no gap.
     fn advance(&mut self, watermark: u64) -> Option<u64> {
         let mut wrong = None;
         while let Some(Reverse((rank, change))) =

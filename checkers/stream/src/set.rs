@@ -236,8 +236,7 @@ impl WholeReads {
         Ok(())
     }
 
-    /// Inserts a read into the chain. It must be a prefix of the groups, plus a part of the next
-    /// one.
+    /// Inserts a read, which must be a prefix of the groups plus a part of the next one.
     fn fit(&mut self, elements: &mut BTreeMap<i64, Element>, seen: &[i64]) -> Result<(), StopReason> {
         let mut counts = vec![0; self.groups.len()];
         let mut fresh = 0;

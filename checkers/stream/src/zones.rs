@@ -114,8 +114,7 @@ impl Zones {
         self.settled.but(f) > f && self.list.first().is_none_or(|first| f < first.f)
     }
 
-    /// Whether all other zones that were seen are certainly before this one. False if that is not
-    /// known any more.
+    /// Whether all other zones certainly precede this one. False if that was forgotten.
     pub(super) fn is_last(&self, f: u64) -> bool {
         let Ok(index) = self.list.binary_search_by_key(&f, |zone| zone.f) else { return false };
         let others = self.list.iter().rev().map(|zone| zone.f).chain([self.last_settled]);

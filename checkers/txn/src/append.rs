@@ -59,8 +59,7 @@ struct View {
 struct ListAnalysis<'a> {
     transactions: &'a Transactions,
     versions: Vec<Version>,
-    /// The longest read of each key: where it begins in the elements, how long it is, and who read
-    /// it.
+    /// The longest read of each key: its start in the elements, its length and its reader.
     longest: Vec<(u32, u32, u32)>,
     /// The last live writer in the longest read of each key.
     last: Vec<u32>,
@@ -122,7 +121,7 @@ impl<'a> ListAnalysis<'a> {
         self.views.iter_mut().for_each(|view| view.transaction = NONE);
     }
 
-    /// What the transaction at hand knows about a key.
+    /// What the current transaction knows about a key.
     fn view(&mut self, transaction: u32, key: u32) -> &mut View {
         let view = &mut self.views[key as usize];
         if view.transaction != transaction {
@@ -466,8 +465,7 @@ impl<'a> ListAnalysis<'a> {
         });
     }
 
-    /// Appends that nobody read come after the longest read and its readers, in an order that is
-    /// not known.
+    /// Unread appends follow the longest read and its readers, in an unknown order.
     fn order_unread(&mut self) {
         let unread = std::mem::take(&mut self.unread);
         self.tail_readers.sort_unstable();

@@ -74,8 +74,7 @@ pub fn cycles(transactions: &Transactions, live: &[bool], placed: &[bool], edges
     cycles
 }
 
-/// A shortest cycle of any kind that a bounded search finds, among edges inside strongly connected
-/// components.
+/// A short cycle of any kind among these edges, by a bounded search.
 pub fn shortest_cycle(count: usize, edges: Vec<Edge>) -> Option<Vec<Edge>> {
     let part = CycleGraph::from_edges(count, count, edges);
     [EdgeKind::Ww, EdgeKind::Wr].into_iter().find_map(|needs| part.shortest_with(needs))
@@ -169,8 +168,7 @@ impl Core {
                 Err(OutOfBudget) => cycles.undecided.push((Class::GSingle, variant)),
             }
         }
-        // Where read skew exists, a long fork beside it changes no level; it is looked for where
-        // there is none.
+        // A long fork changes no verdict if there is read skew, so it is searched only without.
         if !known(cycles, Class::GSingle) {
             self.search_class(&graph, Class::GNonadjacent, variant, &automaton(Class::GNonadjacent), cycles);
         }
@@ -239,17 +237,17 @@ impl Core {
     fn collapse(&self, cycle: &[Edge]) -> Vec<Edge> {
         let count = self.transactions.len() as u32;
         let begin = cycle.iter().position(|edge| edge.from < count).unwrap_or(0);
-        let mut told: Vec<Edge> = Vec::new();
+        let mut collapsed: Vec<Edge> = Vec::new();
         let mut left = None;
         for edge in cycle[begin..].iter().chain(&cycle[..begin]) {
             let from = left.take().unwrap_or(edge.from);
             if edge.to >= count {
                 left = Some(from);
             } else {
-                told.push(edge.between(self.transactions[from as usize], self.transactions[edge.to as usize]));
+                collapsed.push(edge.between(self.transactions[from as usize], self.transactions[edge.to as usize]));
             }
         }
-        told
+        collapsed
     }
 }
 
@@ -258,8 +256,7 @@ fn adjacent_rw(cycle: &[Edge]) -> bool {
     cycle.len() > 1 && (0..cycle.len()).any(|at| rw(at) && rw(at + 1))
 }
 
-/// Which walks belong to a class: states, the steps between them, and the kind of edge that must
-/// occur.
+/// The automaton of a class: its states, its transitions, and the edge kind that must occur.
 struct Automaton {
     states: u32,
     step: fn(u32, EdgeKind) -> Option<u32>,
@@ -325,8 +322,7 @@ impl CycleGraph {
         edge.from >= self.instants && matches!(edge.kind(), EdgeKind::Rt | EdgeKind::So)
     }
 
-    /// The cost of a witness: its edges between transactions (a run of instants is one), then its
-    /// keys.
+    /// The cost of a witness: its edges (a run of instants counts once), then its keys.
     fn cost(&self, cycle: &[Edge]) -> (u32, usize) {
         let mut keys: Vec<u32> = cycle
             .iter()
@@ -343,8 +339,7 @@ impl CycleGraph {
         self.shortest(&Automaton { states: 1, step: |_, _| Some(0), needs })
     }
 
-    /// The shortest closed walk of a class that a bounded search finds; `None` only if there is
-    /// none.
+    /// A short closed walk of a class, by a bounded search; `None` only if there is none.
     fn shortest(&self, automaton: &Automaton) -> Option<Vec<Edge>> {
         let states = automaton.states;
         let product: Vec<(u32, u32)> = (self.edges.iter())
@@ -451,8 +446,7 @@ impl PathSearch {
         PathSearch { reached: vec![Reached::default(); nodes], run: 0, spent: 0, queue: VecDeque::new() }
     }
 
-    /// The edges of a shortest path in the product graph; with the edge that closes it, shorter
-    /// than `limit`.
+    /// A shortest path in the product graph that closes a cycle shorter than `limit`.
     fn path(
         &mut self,
         part: &CycleGraph,

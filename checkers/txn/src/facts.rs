@@ -17,8 +17,7 @@ pub struct Facts {
     pub ambiguous: Option<String>,
     /// Set if the version order is unknown and must be searched.
     pub unordered: Option<String>,
-    /// Key and writer of versions that nobody read; sorted, each once. Those of a key have no known
-    /// order.
+    /// The unread versions as (key, writer), sorted and distinct. Their order is unknown.
     pub unread: Vec<(u32, u32)>,
 }
 

@@ -175,7 +175,7 @@ pub fn components_of(count: usize, edges: &[Edge]) -> Vec<u32> {
     components(&Adjacency::new(count, edges.iter().map(|edge| (edge.from, edge.to))))
 }
 
-/// Nodes in an order that keeps every edge; those behind a cycle are left out.
+/// Nodes in an order that keeps every edge; those after a cycle are left out.
 pub fn topological(count: usize, edges: &[Edge]) -> Vec<u32> {
     let (first, to) = successors(count, edges);
     let mut waits = vec![0u32; count];

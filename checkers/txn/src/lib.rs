@@ -38,6 +38,7 @@ mod witness;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use check_types::sort::sort_by_key;
 use history::txn::{Kind, Transactions};
 
 pub use check_types::{Class, TxnAnomaly, Variant};
@@ -58,8 +59,7 @@ use witness::Witnesses;
 pub struct TxnReport {
     /// Every level and whether it holds, as in [`LEVELS`].
     pub levels: Vec<(&'static Level, Verdict)>,
-    /// The anomalies found, worst first: a witness of each cycle's class, the first few of the
-    /// others.
+    /// The anomalies, worst first: one per class of cycle, and the first few of other classes.
     pub anomalies: Vec<TxnAnomaly>,
     /// The number of anomalies of each name. Cycles count as one.
     pub counts: BTreeMap<String, usize>,
@@ -154,8 +154,7 @@ impl TxnReport {
         let flaw = self.order.as_ref().and_then(|order| verifier::transaction::refute_order(transactions, order));
         if let Some(flaw) = flaw {
             self.order = None;
-            // An order that leaves some versions open proves nothing, and nothing was concluded
-            // from it.
+            // An order that leaves some versions open proves nothing, and no verdict uses it.
             let timed = self.verdict("strict-serializable") == Verdict::Valid;
             let concluded = timed || self.verdict("strong-session-serializable") == Verdict::Valid;
             let valid = self.levels.iter_mut().filter(|(_, verdict)| concluded && *verdict == Verdict::Valid);
@@ -277,7 +276,7 @@ fn order_unread(facts: &mut Facts, placed: &[u32], components: &[(u32, u32)]) {
     components.iter().for_each(|(t, component)| rank[*t as usize] = u64::MAX - u64::from(*component));
     for group in facts.unread.chunk_by(|a, b| a.0 == b.0).filter(|group| group.len() > 1) {
         let mut group = group.to_vec();
-        group.sort_by_key(|(_, writer)| rank[*writer as usize]);
+        sort_by_key(&mut group, |(_, writer)| rank[*writer as usize]);
         let next = |pair: &[(u32, u32)]| Edge::new(EdgeKind::Ww, pair[0].1, pair[1].1, pair[0].0);
         facts.edges.extend(group.windows(2).map(next));
     }
@@ -417,7 +416,7 @@ fn ordered(transactions: &Transactions, facts: &Facts) -> Result<Vec<u32>, Vec<u
 
 fn report(transactions: &Transactions, facts: Facts, undecided: Undecided, order: Option<Vec<u32>>) -> TxnReport {
     let mut anomalies = facts.direct;
-    anomalies.sort_by_key(|anomaly| (anomaly.class, anomaly.variant));
+    sort_by_key(&mut anomalies, |anomaly| (anomaly.class as u8, anomaly.variant as u8));
     let broken: Vec<(Class, Variant)> = facts.counts.keys().copied().collect();
     let decide = |level: &'static Level| {
         if broken.iter().any(|(class, variant)| level.forbids(*class, *variant)) {

@@ -9,8 +9,8 @@ use history::txn::{INITIAL, Kind, Micro, Transactions, UNREAD};
 /// Why one version of a key precedes the other. Linear in the history, so pass a small one.
 pub fn reason(transactions: &Transactions, edge: &Edge) -> String {
     let order = VersionOrder::new(transactions, edge);
-    let told = order.by_replacement().or_else(|| order.by_list()).or_else(|| order.by_reader());
-    told.unwrap_or_else(|| {
+    let text = order.by_replacement().or_else(|| order.by_list()).or_else(|| order.by_reader());
+    text.unwrap_or_else(|| {
         let (from, to) = (transactions.name(edge.from), transactions.name(edge.to));
         format!("{} had the version of {from} before that of {to}", order.key)
     })

@@ -58,9 +58,9 @@ pub fn prove(transactions: &Transactions, (wanted, broken): (Classes, Classes), 
     let mut proven = Proofs::default();
     for (class, rule) in GOALS {
         for variant in Variant::ALL.into_iter().rev() {
-            let question = class_bit(class, variant);
-            if wanted & question & !proven.absent != 0 {
-                let goal = Goal { question, rule: fitting(rule, broken), keep: variant, broken };
+            let target = class_bit(class, variant);
+            if wanted & target & !proven.absent != 0 {
+                let goal = Goal { target, rule: fitting(rule, broken), keep: variant, broken };
                 pursue(transactions, &goal, inputs, &mut proven);
             }
         }
@@ -70,7 +70,7 @@ pub fn prove(transactions: &Transactions, (wanted, broken): (Classes, Classes), 
 
 /// An anomaly to exclude, the rule to try, and the anomalies that an order must not exclude.
 struct Goal {
-    question: Classes,
+    target: Classes,
     rule: Rule,
     keep: Variant,
     broken: Classes,
@@ -80,7 +80,7 @@ fn pursue(transactions: &Transactions, goal: &Goal, inputs: &ProofInputs, proven
     let (rule, keep) = (goal.rule, goal.keep);
     let fits = |rule, keep| {
         let shown = excluded(rule, keep);
-        shown & goal.question != 0 && shown & goal.broken == 0
+        shown & goal.target != 0 && shown & goal.broken == 0
     };
     let found = inputs.stock.iter().find(|commits| fits(commits.rule, commits.keep)).cloned();
     let own = || {

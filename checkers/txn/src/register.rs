@@ -336,8 +336,7 @@ impl Links {
         }
     }
 
-    /// Who certainly wrote to the key after this version: those who replaced it, and everyone after
-    /// the initial one.
+    /// The writers that certainly follow a version: its replacers, or all after the initial one.
     fn replaced(&self, version: u32, key: u32) -> impl Iterator<Item = u32> {
         let link = |at: u32| self.chain.get(at as usize).copied();
         let found = std::iter::successors(link(self.head[self.slot(version, key)]), move |(_, next)| link(*next));

@@ -59,8 +59,7 @@ struct Slot {
     length: u32,
     /// The transaction that the following are about.
     transaction: u32,
-    /// How many writes it has made, the first one's place among the micro-operations, and the last
-    /// version.
+    /// Its number of writes, the index of the first one, and its last version.
     own: u32,
     first: u32,
     last: u32,
@@ -202,8 +201,7 @@ impl<'a> ScheduleStore<'a> {
         self.need(op.key, list.last().copied().unwrap_or(initial))
     }
 
-    /// A read of a version that others had made: the first of the key in its transaction, or the
-    /// same again.
+    /// Records a read of another transaction's version. Repeated reads must agree.
     fn need(&mut self, key: u32, version: u32) -> Option<u32> {
         let slot = &mut self.slots[key as usize];
         if slot.base != NONE {
@@ -217,8 +215,7 @@ impl<'a> ScheduleStore<'a> {
         Some(version)
     }
 
-    /// Whether a transaction happened; `None` if it wrote to a register after a read that is not
-    /// known.
+    /// Whether a transaction took effect; `None` if it wrote a register after an unknown read.
     fn is_live(&self, t: u32) -> Option<bool> {
         match self.transactions.outcome[t as usize] {
             Outcome::Ok => Some(true),
@@ -339,8 +336,7 @@ impl<'a> ScheduleStore<'a> {
         })
     }
 
-    /// Whether a further append of a transaction does not follow its last one, or was not read
-    /// although that was.
+    /// Whether an append does not follow its transaction's previous one, which was read.
     fn strays(&self, op: &Micro, previous: u32) -> bool {
         let before = self.nodes[op.value as usize].before;
         before != previous && (before != NONE || self.nodes[previous as usize].before != NONE)

@@ -57,7 +57,7 @@ pub enum Solution {
 /// The budget of the solver.
 #[derive(Clone, Debug, Default)]
 pub struct Effort {
-    /// Steps of one search: edges and literals looked at, some nanoseconds each.
+    /// Steps of one search: edges and literals visited, some nanoseconds each.
     pub steps: u64,
     /// Cancels the search.
     pub limit: Limit,
@@ -76,8 +76,7 @@ pub struct SolveResults {
     pub commits: Vec<Commits>,
 }
 
-/// Decides the forms that `levels` need, strongest first, so that one order settles weaker ones
-/// too.
+/// Decides the forms that `levels` need, strongest first: an order settles weaker ones too.
 pub fn decide(transactions: &Transactions, data: &Data, levels: &[&'static Level], effort: &Effort) -> SolveResults {
     let mut decided = SolveResults::default();
     let mut valid: Vec<(Form, Variant)> = Vec::new();

@@ -7,6 +7,7 @@
 //! - G-monotonic: a cycle with one anti-dependency: a read missed what an earlier one depended on.
 //! - G-MSR: any cycle, with ww edges between commits only: the reads fit no monotonic snapshots.
 
+use check_types::sort::sort_by_key;
 use check_types::{Class, Edge, EdgeKind, Variant};
 use history::txn::{Kind, Micro, Transactions};
 
@@ -56,12 +57,12 @@ pub fn commits(transactions: &Transactions, live: &[bool], edges: &[Edge]) -> Op
     if sorted.len() < nodes {
         return None;
     }
-    let mut rank = vec![0; live.len()];
+    let mut rank = vec![0u32; live.len()];
     let committed = sorted.into_iter().filter_map(|node| members.get(node as usize));
     committed.zip(1..).for_each(|(t, place)| rank[*t as usize] = place);
     let mut order: Vec<u32> = (0..live.len() as u32).filter(|t| live[*t as usize]).collect();
     // Whatever a component leads to has a lower number.
-    order.sort_by_key(|t| (std::cmp::Reverse(component[*t as usize]), rank[*t as usize]));
+    sort_by_key(&mut order, |t| (std::cmp::Reverse(component[*t as usize]), rank[*t as usize]));
     Some(order)
 }
 
@@ -120,8 +121,7 @@ impl<'a> Unfolded<'a> {
         self.ops(edge.to).iter().position(saw).unwrap_or(0) as u32
     }
 
-    /// The last read that saw nothing of the writer; of registers, before its own transaction's
-    /// write.
+    /// The last read that missed the writer; for registers, before the reader's own write.
     fn missed(&self, edge: &Edge) -> u32 {
         let ops = self.ops(edge.from);
         let own = |op: &Micro| op.kind == Kind::Write && op.key == edge.key();

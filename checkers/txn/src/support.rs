@@ -8,6 +8,7 @@
 use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
+use check_types::sort::sort_by_key;
 use check_types::{EdgeKind, TxnAnomaly};
 use history::Outcome;
 use history::txn::{INITIAL, Kind, Micro, Transactions, UNREAD};
@@ -16,8 +17,7 @@ use crate::graph::Adjacency;
 
 const NONE: u32 = u32::MAX;
 
-/// Proposes supporters for the anomalies of a history. What it needs to know of the whole is looked
-/// up once.
+/// Proposes supporting transactions for anomalies. It indexes the history only once.
 pub struct Support<'a> {
     transactions: &'a Transactions,
     /// Who wrote each version; the last one, if several did.
@@ -94,14 +94,13 @@ impl<'a> Support<'a> {
         all.into_iter().collect()
     }
 
-    /// The transactions on the keys of an anomaly that are nearest to it in time, of about so many
-    /// micro-operations.
+    /// The nearest transactions on an anomaly's keys, up to about `operations` micro-operations.
     pub fn near(&self, found: &TxnAnomaly, operations: usize) -> Vec<u32> {
         let keys: BTreeSet<u32> = self.touched(found).collect();
         let distance = |t: u32| found.transactions.iter().map(|member| member.abs_diff(t)).min().unwrap_or(t);
         let on_keys = |t: &u32| self.transactions.ops(*t).iter().any(|op| keys.is_empty() || keys.contains(&op.key));
         let mut near: Vec<u32> = (0..self.transactions.len() as u32).filter(on_keys).collect();
-        near.sort_by_key(|t| distance(*t));
+        sort_by_key(&mut near, |t| distance(*t));
         let mut left = operations;
         near.retain(|t| {
             let ops = self.transactions.ops(*t);
@@ -153,8 +152,7 @@ impl<'a> Support<'a> {
         ops.filter(|op| writes(op) && op.key == key).map(|op| op.value).collect()
     }
 
-    /// The shortest list that shows the order of two versions; else one that shows the earlier one
-    /// alone.
+    /// The shortest list that shows both versions in order, or else only the earlier one.
     fn list_with_both(&self, order: Precedes, reads: &[(u32, &Micro)]) -> Option<u32> {
         let (first, second) = (self.written(order.before, order.key), self.written(order.after, order.key));
         let rank = |(reader, op): &(u32, &Micro)| {
@@ -167,8 +165,7 @@ impl<'a> Support<'a> {
         reads.iter().filter_map(rank).min().map(|(.., reader)| reader)
     }
 
-    /// A reader of the later version that depends on the earlier writer, with the path between
-    /// them.
+    /// A path from the earlier writer to a reader of the later version.
     fn path_to_reader(&self, order: Precedes, reads: &[(u32, &Micro)]) -> Vec<u32> {
         let versions = self.written(order.after, order.key);
         let saw = |op: &Micro| match op.kind {

@@ -32,6 +32,7 @@ pub fn update_serializable(
         }
     };
     let outside = |node: u32| members[node as usize];
-    let told = |cycle: Vec<Edge>| cycle.iter().map(|edge| edge.between(outside(edge.from), outside(edge.to))).collect();
-    Ok(cycle.map(|cycle| FoundCycle { class: Class::GUpdate, variant: Variant::Plain, cycle: told(cycle) }))
+    let collapsed =
+        |cycle: Vec<Edge>| cycle.iter().map(|edge| edge.between(outside(edge.from), outside(edge.to))).collect();
+    Ok(cycle.map(|cycle| FoundCycle { class: Class::GUpdate, variant: Variant::Plain, cycle: collapsed(cycle) }))
 }

@@ -254,9 +254,9 @@ impl Reads {
     }
 }
 
-/// What the transaction at hand reads.
+/// What the current transaction reads.
 struct Atomic {
-    /// By key: the transaction at hand, if it read the key, and the writer it read from last.
+    /// By key: the current transaction, if it read the key, and the writer it read from last.
     read: Vec<(u32, u32)>,
     keys: Vec<u32>,
 }

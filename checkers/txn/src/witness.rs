@@ -9,6 +9,7 @@ use std::cell::Cell;
 
 use check_report::{Anomaly, AnomalyKind};
 use check_search::minimal;
+use check_types::sort::sort_by_key;
 use check_types::{Options, TxnAnomaly};
 use history::txn::Transactions;
 
@@ -97,7 +98,7 @@ impl<'a> Witnesses<'a> {
     ) -> Option<Vec<u32>> {
         let mut enough = proposed.find(|some| shows(some) == Some(true))?;
         // Those that the anomaly names are the last to go.
-        enough.sort_unstable_by_key(|t| (found.transactions.contains(t), *t));
+        sort_by_key(&mut enough, |t| (found.transactions.contains(t), *t));
         Some(sorted(minimal(enough, |some| some, |some| shows(&sorted(some.to_vec())))))
     }
 

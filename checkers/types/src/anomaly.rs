@@ -10,8 +10,7 @@ pub enum Class {
     GarbageRead,
     /// A list holds an element twice.
     DuplicateElements,
-    /// Two reads of a list are not prefixes of each other, or contradict the order inside a
-    /// transaction.
+    /// Two reads of a list are not prefixes of each other, or contradict program order.
     IncompatibleOrder,
     /// The inferred version order of a key has a cycle.
     CyclicVersions,
@@ -132,8 +131,7 @@ impl Class {
         }
     }
 
-    /// Whether this class is a special case of a more usual one, searched for only to decide one
-    /// level.
+    /// Whether this class is a special case of another, used only to decide one level.
     pub fn is_aspect(self) -> bool {
         matches!(self, Class::VanishedTransaction | Class::GMonotonic | Class::GMsr | Class::GUpdate)
     }

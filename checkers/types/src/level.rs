@@ -15,7 +15,7 @@ pub struct Level {
     pub name: &'static str,
     /// Other names, including those of levels that a client cannot distinguish from this one.
     pub aliases: &'static [&'static str],
-    /// What it promises, in a sentence.
+    /// What it guarantees, in a sentence.
     pub summary: &'static str,
     /// The anomalies that it forbids, beside those of the levels it contains.
     pub forbids: &'static [(Class, Variant)],

@@ -50,8 +50,7 @@ impl<'a> SessionProgress<'a> {
         SessionProgress { columns, session, next: vec![0; count as usize], taken: vec![false; columns.len()] }
     }
 
-    /// Takes operation `i` and returns its session. `None`: it does not exist, or breaks session
-    /// order.
+    /// Takes operation `i` and returns its session. `None`: no such operation, or out of order.
     pub fn take(&mut self, i: u32) -> Option<u32> {
         let session = *self.session.get(i as usize)?;
         let next = &mut self.next[session as usize];

@@ -14,6 +14,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use check_types::sort::sort_by_key;
 use history::object::{Action, Call, Objects};
 use history::{Columns, ErrorKind, Function, NIL, Outcome};
 
@@ -218,21 +219,19 @@ impl<'a> ObjectWitness<'a> {
         all
     }
 
-    /// The elements that only some whole reads saw. In a grow-only set, one per pair of reads
-    /// suffices.
+    /// The elements that only some whole reads saw; in a grow-only set, one per pair.
     fn differences(&self) -> BTreeSet<i64> {
         let reads = self.calls.iter().filter(|(_, call)| call.action == Action::Read && call.is_ok());
         let mut reads: Vec<BTreeSet<i64>> =
             reads.map(|(_, call)| elements(self.history, call).iter().copied().collect()).collect();
-        reads.sort_by_key(BTreeSet::len);
+        sort_by_key(&mut reads, BTreeSet::len);
         let grows = self.history.calls.iter().all(|call| call.action != Action::Remove);
         let most = if grows { 1 } else { usize::MAX };
         let between = reads.windows(2).flat_map(|pair| [(&pair[0], &pair[1]), (&pair[1], &pair[0])]);
         between.flat_map(|(one, other)| one.difference(other).copied().take(most)).collect()
     }
 
-    /// The operations of the witness's processes that are neither in it nor in an acquire-release
-    /// pair.
+    /// The operations of the witness's processes outside it and outside acquire-release pairs.
     fn unpaired(&self) -> Vec<u32> {
         let processes: BTreeSet<u32> = self.calls.iter().map(|(_, call)| call.process).collect();
         let mut open: BTreeMap<u32, u32> = BTreeMap::new();
@@ -240,7 +239,7 @@ impl<'a> ObjectWitness<'a> {
         let inside = self.calls.iter().map(|(i, call)| (*i, *call, true));
         let outside = self.others().map(|(i, call)| (i, call, false));
         let mut all: Vec<_> = inside.chain(outside).filter(|(_, call, _)| processes.contains(&call.process)).collect();
-        all.sort_by_key(|(i, ..)| *i);
+        sort_by_key(&mut all, |(i, ..)| *i);
         if !are_sequential(all.iter().map(|(_, call, _)| *call)) {
             return all.into_iter().filter(|(.., inside)| !inside).map(|(i, ..)| i).collect();
         }

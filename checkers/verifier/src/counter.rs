@@ -44,8 +44,7 @@ impl Counts {
         Some(counts)
     }
 
-    /// Why an order of the increments does not prove that the counter is linearizable; `None`: it
-    /// does. Linear.
+    /// Why an order of the increments does not prove linearizability; `None` if it does.
     pub fn refute(&self, order: &[u32]) -> Option<String> {
         if order.len() + 1 < self.reads.len() {
             return Some(format!("{} was read, of {} increments", self.reads.len() - 1, order.len()));

@@ -72,8 +72,7 @@ pub(super) enum VersionEvidence {
     Causal,
 }
 
-/// The weakest evidence for a *ww* edge of the cycle. `None`: there is no such edge, or no
-/// evidence.
+/// The weakest evidence for a *ww* edge of the cycle; `None` without edge or evidence.
 pub(super) fn weakest_order(transactions: &Transactions, cycle: &[Edge]) -> Option<VersionEvidence> {
     let history = CycleReads::for_cycle(transactions, cycle);
     cycle.iter().filter(|edge| edge.kind() == EdgeKind::Ww).map(|edge| history.versions_of(edge)).max().flatten()
@@ -169,8 +168,7 @@ impl<'a> CycleReads<'a> {
         })
     }
 
-    /// Whether a transaction wrote over this version: it read it before it wrote, or the version is
-    /// the initial one.
+    /// Whether `writer` replaced this version: it read it first, or the version is initial.
     fn replaced(&self, version: u32, writer: u32, key: u32) -> bool {
         let of_key = self.transactions.ops(writer).iter().filter(|op| op.key == key);
         let mut found = version == INITIAL;

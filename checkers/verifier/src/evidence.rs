@@ -28,8 +28,7 @@ pub(crate) fn no_proof(columns: &Columns, _budget: usize) -> Evidence {
     Evidence { unproven: columns.key.iter().copied().collect(), ..Evidence::default() }
 }
 
-/// Returns why the evidence does not prove all keys outside `unproven` linearizable, or `None` if
-/// it does.
+/// Why the evidence does not prove the keys outside `unproven` linearizable; `None` if it does.
 pub fn refute(columns: &Columns, evidence: &Evidence, prover: Prover) -> Option<String> {
     let Evidence { orders, since, unproven } = evidence;
     let dated: BTreeSet<u32> =

@@ -43,8 +43,7 @@ impl WriteProgress {
     }
 }
 
-/// Why these orders of the values of each key do not explain all reads; `None`: they do.
-/// `O(n log n)`.
+/// Why these orders of values do not explain all reads; `None` if they do. `O(n log n)`.
 pub fn refute(columns: &Columns, orders: &BTreeMap<u32, Vec<u64>>) -> Option<String> {
     for (key, values) in gather(columns) {
         let order = orders.get(&key).map_or(&[][..], |order| order);

@@ -24,8 +24,8 @@ pub enum ProofStatus {
 /// time, except for the few operations of a witness, whose orders are all tried.
 pub fn verify(subject: HistoryRef<'_>, certificate: &Certificate) -> Result<ProofStatus, Rejection> {
     if certificate.operations != subject.len() {
-        let (said, are) = (certificate.operations, subject.len());
-        return Err(Rejection::at(0, format!("it belongs to another history: {said} operations, not {are}")));
+        let (claimed, are) = (certificate.operations, subject.len());
+        return Err(Rejection::at(0, format!("it belongs to another history: {claimed} operations, not {are}")));
     }
     if certificate.fingerprint != subject.fingerprint() {
         return Err(Rejection::at(0, "it belongs to another history: the fingerprints differ"));
@@ -158,8 +158,8 @@ fn anomalies(history: &Transactions, level: &str, all: &[CertifiedAnomaly]) -> R
             }
         };
     }
-    let told = || "the operations alone do not prove the anomaly".to_string();
-    Ok(if proven { ProofStatus::Proven } else { ProofStatus::Unproven(told()) })
+    let unproven = || "the operations alone do not prove the anomaly".to_string();
+    Ok(if proven { ProofStatus::Proven } else { ProofStatus::Unproven(unproven()) })
 }
 
 fn anomaly(history: &Transactions, shown: &CertifiedAnomaly) -> Result<TxnAnomaly, Rejection> {

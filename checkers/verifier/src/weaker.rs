@@ -45,8 +45,7 @@ struct Op {
     unknown: bool,
 }
 
-/// The operations that took effect. One with unknown outcome counts if it was seen, and ends its
-/// session.
+/// The effective operations. An unknown one counts if it was seen, and ends its session.
 fn operations(columns: &Columns, witness: &[u32]) -> Vec<Op> {
     let mut lives: BTreeMap<u32, u32> = BTreeMap::new();
     let mut ops = Vec::new();
@@ -207,8 +206,7 @@ impl WitnessHistory {
         false
     }
 
-    /// Whether each process can order each key's writes so that it always read the latest visible
-    /// one.
+    /// Whether each process can order the writes so that it always read the latest visible one.
     fn has_views(&mut self, model: &str) -> bool {
         let writes = |scene: &WitnessHistory, i: usize| scene.ops[i].sets.is_some();
         let needed = closure(self.matrix(|scene, a, b| match model {
@@ -249,8 +247,7 @@ impl WitnessHistory {
         let writes: Vec<usize> =
             (0..self.ops.len()).filter(|i| self.ops[*i].key == key && self.ops[*i].sets.is_some()).collect();
         if order.len() == writes.len() {
-            // Compared by write, not by value: a compare-and-set from 2 to 2 cannot have seen
-            // itself.
+            // Compare writes, not values: a compare-and-set from 2 to 2 cannot see itself.
             return sees.iter().zip(&self.sources).all(|(sees, source)| {
                 let latest = sees.as_ref().map(|sees| order.iter().rev().find(|write| sees[**write]));
                 latest.is_none_or(|latest| latest.copied() == *source)

@@ -12,6 +12,7 @@ use std::cell::Cell;
 use std::collections::BTreeSet;
 
 use base::Time;
+use check_types::sort::sort_by_key;
 use history::{Columns, ErrorKind, Function, Operation, Outcome};
 
 /// The zone of an installed value, and of its chain.
@@ -192,7 +193,7 @@ impl WindowSearch<'_> {
                 operations.push(operation);
             }
         }
-        operations.sort_by_key(|operation| operation.sent);
+        sort_by_key(&mut operations, |operation| operation.sent.0);
         Some(operations.as_slice().into())
     }
 

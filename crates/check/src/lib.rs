@@ -43,7 +43,7 @@
 //!
 //! - [`check()`]: checks registers against one of [`MODELS`] and returns a [`Report`]. [`Options`]
 //!   configure it, and a [`Limit`] cancels it. [`consistency`] has the weaker models.
-//! - [`check_object`]: checks queues, stacks, sets, counters, locks, logs and banks ([`OBJECTS`]).
+//! - [`check_object()`]: checks queues, stacks, sets, counters, locks, logs and banks ([`OBJECTS`]).
 //! - [`txn::check_transactions`]: checks transactions against every isolation level at once.
 //! - [`Workload`]: checks an imported history of any of these kinds. [`WORKLOADS`] is the registry,
 //!   and [`workload::recognise()`] guesses the workload.
@@ -62,8 +62,7 @@ pub mod sequential;
 pub mod workload;
 
 pub mod consistency {
-    //! The consistency models of registers that are weaker than linearizability. [`MAP`] says which
-    //! implies which.
+    //! The register models that are weaker than linearizability; [`MAP`] orders them.
 
     pub use check_consistency::{
         BOUNDED_STALENESS, Bound, CAUSAL, CAUSAL_CONVERGENCE, CAUSAL_MEMORY, CONVERGENCE, MAP, MONOTONIC_READS,

@@ -33,8 +33,7 @@ pub struct LostWrite {
 #[derive(Clone, Copy)]
 struct Last {
     read: u32,
-    /// The earliest completion of an operation that wrote or saw it: from then on it had certainly
-    /// been written.
+    /// The earliest completion of an operation that wrote or saw it.
     established: u64,
     /// How many mutations may have made it.
     writes: u32,
@@ -72,8 +71,7 @@ pub fn lost_writes(history: &History) -> Vec<LostWrite> {
     lost
 }
 
-/// Finds for each final value when it had certainly been written; a value written twice is never
-/// certain.
+/// Finds when each final value was certainly written. A repeated value is never certain.
 fn establish(history: &History, last: &mut BTreeMap<(u32, u64), Last>) {
     let columns = &history.operations;
     for i in 0..columns.len() {

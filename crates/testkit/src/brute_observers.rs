@@ -45,7 +45,7 @@ pub fn leader(history: &Objects) -> bool {
     seen.iter().all(|a| seen.iter().all(|b| a.result != b.result || a.argument == b.argument))
 }
 
-/// Whether there is an order of all values in which what each process was told stands without gaps:
+/// Whether there is an order of all values in which what each process received is contiguous:
 /// tries every order.
 pub fn watch(history: &Objects) -> bool {
     let mut logs: Vec<(u32, Vec<i64>)> = Vec::new();
@@ -119,7 +119,7 @@ pub fn random_leaders(rng: &mut Rng) -> Objects {
     history
 }
 
-/// Watchers that are told parts of one order, with lies.
+/// Watchers that receive parts of one order, with lies.
 pub fn random_watchers(rng: &mut Rng) -> Objects {
     let mut history = Objects::default();
     let mut order: Vec<i64> = (1..=rng.within(2..=6) as i64).collect();

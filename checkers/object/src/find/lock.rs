@@ -1,5 +1,4 @@
-//! Builds the order of an owned lock or a semaphore: acquires as late, releases as early as
-//! possible.
+//! Builds the order of an owned lock or a semaphore: late acquires and early releases.
 
 use check_types::sort::sort_nearly_sorted;
 use history::object::{Action, NEVER, NOTHING};

@@ -9,7 +9,7 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BinaryHeap, VecDeque};
 
-use check_types::sort::sort_nearly_sorted;
+use check_types::sort::{sort_by_key, sort_nearly_sorted};
 use history::object::{NEVER, Objects};
 use verifier::queue::{EMPTY_DEQUEUE, NONE, QueueOperations, QueueOrder, Queues};
 
@@ -92,8 +92,7 @@ impl<'a> Finder<'a> {
         self.taken.get(&at).map(|&since| (since, NEVER))
     }
 
-    /// Values that nobody is known to have dequeued go to dequeues of unknown outcome, first come,
-    /// first served.
+    /// Assigns the values that were not seen to leave to unknown dequeues, in order.
     fn take_left_over(&mut self, taken: &mut Vec<(u32, u32)>) {
         let left = self.key.entering().iter().filter(|at| self.queues.items[**at as usize].operations[1] == NONE);
         let left = left.map(|&at| (self.queues.items[at as usize].spans[0].1, at));
@@ -105,8 +104,7 @@ impl<'a> Finder<'a> {
         }
     }
 
-    /// Each dequeue that found nothing at the first instant at which nothing is certainly in the
-    /// queue.
+    /// Places each empty dequeue at the first instant at which the queue may be empty.
     fn place_empties(&mut self) {
         // When something is certainly in the queue: open intervals, in order.
         let mut filled: Vec<(u64, u64)> = Vec::new();
@@ -125,8 +123,7 @@ impl<'a> Finder<'a> {
         self.empties.sort_unstable_by_key(|empty| empty.ei);
     }
 
-    /// The intervals, sorted by start, in which a value is certainly queued during an empty
-    /// dequeue.
+    /// The sorted intervals in which a value is certainly queued during an empty dequeue.
     fn certain(&self) -> Vec<(u64, u64)> {
         let mut empties = self.key.empties.iter().map(|&dequeue| self.queues.span(dequeue)).peekable();
         let mut certain: Vec<(u64, u64)> = Vec::new();
@@ -226,7 +223,7 @@ impl<'a> Finder<'a> {
             Some(())
         });
         let mut leaving: Vec<u32> = (0..all.len() as u32).collect();
-        leaving.sort_by_key(|&i| all[i as usize].di);
+        sort_by_key(&mut leaving, |&i| all[i as usize].di);
         let mut leaving = leaving.into_iter().peekable();
         let (mut by_end, mut waiting) = (BinaryHeap::new(), BinaryHeap::new());
         let mut gone = vec![false; all.len()];
@@ -260,8 +257,7 @@ struct Waiting {
 fn operations(queues: &Queues, order: QueueOrder) -> Vec<u32> {
     let taken: BTreeMap<u32, u32> = order.taken.into_iter().collect();
     let mut all = Vec::new();
-    // The queued values' dequeues with their earliest instants; the last enqueue and dequeue
-    // instants.
+    // The queued values' earliest dequeues; the last enqueue and dequeue instants.
     let (mut inside, mut entered, mut left): (VecDeque<(u64, u32)>, u64, u64) = (VecDeque::new(), 0, 0);
     for place in order.through {
         let nothing = place.checked_sub(EMPTY_DEQUEUE).map(|dequeue| dequeue as u32);
@@ -377,8 +373,7 @@ mod tests {
         assert!(changed > 2_000, "{changed}");
     }
 
-    /// Ten thousand concurrent dequeues are proven too, and a value that comes too late is
-    /// detected.
+    /// Ten thousand concurrent dequeues are proven too, and a late value is detected.
     #[test]
     fn many_open_dequeues_are_looked_at() {
         let enqueue = |value: i64, at: u64| Call { argument: value, ..Call::new(0, Action::Enqueue, at, at + 1) };

@@ -10,6 +10,8 @@
 //! - Between two such instants, some value must be able to be pushed first and popped last. Any
 //!   such value can be the bottom, because the rest must fit without it.
 
+use check_types::sort::sort_by_key;
+
 /// When a value was pushed and popped, from invocation to return; `u64::MAX`: never.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Value {
@@ -36,8 +38,7 @@ enum Task {
     Nest(Vec<u32>),
 }
 
-/// An order of all operations, `empties` (invocation, return, operation) among them, if there is
-/// one.
+/// An order of all operations, including `empties` (invocation, return, operation).
 pub(super) fn nest(values: &[Value], empties: &[(u64, u64, u32)]) -> Option<Vec<u32>> {
     let mut order: Vec<Placed> = Vec::with_capacity(values.len() * 2 + empties.len());
     let mut tasks = first_tasks(values, empties)?;
@@ -59,11 +60,10 @@ pub(super) fn nest(values: &[Value], empties: &[(u64, u64, u32)]) -> Option<Vec<
     with_thin(values, order)
 }
 
-/// The parts between instants at which the stack may be empty, and the empty pops; in reverse
-/// order.
+/// The independent parts of the history and the empty pops, in reverse order.
 fn first_tasks(values: &[Value], empties: &[(u64, u64, u32)]) -> Option<Vec<Task>> {
     let mut thick: Vec<u32> = (0..values.len() as u32).filter(|&i| !values[i as usize].is_thin()).collect();
-    thick.sort_by_key(|&i| values[i as usize].pushed.1);
+    sort_by_key(&mut thick, |&i| values[i as usize].pushed.1);
     let parts = apart(values, thick);
     let mut tasks: Vec<((u64, u64), u64, Task)> = Vec::new();
     for &(invoked, returned, operation) in empties {
@@ -114,7 +114,7 @@ fn with_thin(values: &[Value], order: Vec<Placed>) -> Option<Vec<u32>> {
         }
         thin.push((instant, value));
     }
-    thin.sort_by_key(|(instant, _)| *instant);
+    sort_by_key(&mut thin, |(instant, _)| *instant);
     let mut thin = thin.into_iter().peekable();
     let (mut all, mut latest) = (Vec::with_capacity(values.len() * 2), 0);
     for (invoked, operation) in order {

@@ -222,8 +222,7 @@ impl PairSearch<'_> {
         self.clear_the_way(config, kind, at, step)
     }
 
-    /// Lets open pops go first if their value would be buried, or if they must find the stack
-    /// empty.
+    /// Lets open pops go first if their value would be buried, or they must find nothing.
     fn pop_early(&mut self, config: StackConfig, kind: Kind, at: usize, step: &mut Step) {
         let problem = self.problem;
         let asked = if kind == Kind::Pop { problem.pops[at] } else { problem.empties[at] };

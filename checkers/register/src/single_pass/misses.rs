@@ -239,8 +239,7 @@ impl<const CHAINS: bool> Pass<'_, CHAINS> {
         (f != NEVER).then(|| Zone { by: by(), f, s, lasts: f < s })
     }
 
-    /// The earliest install time of a non-head value, if its chain's last value comes at `last` or
-    /// later.
+    /// The earliest install time of a non-head value, given `last` for its chain's last value.
     fn instant(&self, id: u32, last: u64) -> u64 {
         let (mut instant, mut at) = (last, id);
         while at != NOBODY {

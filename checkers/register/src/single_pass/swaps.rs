@@ -48,8 +48,7 @@ impl<const CHAINS: bool> Pass<'_, CHAINS> {
         joined.into_iter().try_for_each(|(id, from, place)| self.join(key, id, from, place))
     }
 
-    /// Joins the chain of a cluster that the compare-and-set at `place` wrote to that of the value
-    /// it found.
+    /// Joins the chain of `id`, written by the compare-and-set at `place`, to that of `from`.
     #[inline(always)]
     fn join(&mut self, key: u32, id: u32, from: u32, place: u32) -> Option<()> {
         if from < self.old {
@@ -100,8 +99,7 @@ impl<const CHAINS: bool> Pass<'_, CHAINS> {
     pub(super) fn is_followed(&mut self, next: u32, row: Row) -> Option<()> {
         let mut at = next;
         loop {
-            // There are rarely more than two, and reading both is cheaper than a mispredicted
-            // branch.
+            // There are rarely more than two, and reading both is cheaper than a misprediction.
             let near = self.clusters[at as usize];
             let far = self.clusters[near.next as usize];
             // If a value's mutation is still to come, so are those of its descendants.

@@ -18,7 +18,7 @@ pub struct Acyclic {
     /// Where a node was reached from, and by which label, in the search of this stamp.
     reached: Vec<(u32, u32, u32)>,
     stamp: u32,
-    /// Edges looked at so far.
+    /// Edges visited so far.
     pub steps: u64,
 }
 
@@ -87,8 +87,7 @@ impl Acyclic {
         self.forward(from, to).err()
     }
 
-    /// The nodes that `root` leads to and that stand before `end`; the labels of the path if `end`
-    /// is one of them.
+    /// The descendants of `root` that precede `end`. `Err`: the labels of a path to `end`.
     fn forward(&mut self, root: u32, end: u32) -> Result<Vec<u32>, Vec<u32>> {
         self.stamp += 1;
         self.reached[root as usize] = (self.stamp, root, 0);

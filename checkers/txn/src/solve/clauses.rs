@@ -39,13 +39,12 @@ pub struct Clauses {
     /// By variable: the literal that was true last.
     phase: Vec<u32>,
     seen: Vec<bool>,
-    /// Literals looked at so far.
+    /// Literals visited so far.
     pub steps: u64,
 }
 
 impl Clauses {
-    /// Variables, of which those of small rank are decided first; of each the literal that is tried
-    /// first.
+    /// Variables of low `rank` are decided first, and `phase` is the literal tried first.
     pub fn new(rank: Vec<u32>, phase: Vec<u32>) -> Clauses {
         let count = rank.len();
         let heap = rank.iter().enumerate().map(|(v, rank)| (0, Reverse(*rank), v as u32)).collect();
@@ -72,7 +71,7 @@ impl Clauses {
     }
 
     /// The literal to assume next: of an open variable, as it was last. What was in order stays so
-    /// while a conflict is mended elsewhere (Pipatsrisawat & Darwiche, "A lightweight component
+    /// while a conflict is resolved elsewhere (Pipatsrisawat & Darwiche, "A lightweight component
     /// caching scheme", 2007).
     pub fn choose(&mut self) -> Option<u32> {
         while let Some((activity, _, variable)) = self.heap.pop() {
@@ -155,8 +154,7 @@ impl Clauses {
         self.trail.push(literal);
     }
 
-    /// Looks at the clauses that watch a literal which became false; the one that is violated, if
-    /// one is.
+    /// Visits the clauses that watch a falsified literal, and returns a violated one.
     fn visit(&mut self, falsified: u32) -> Option<u32> {
         let mut watching = std::mem::take(&mut self.watches[falsified as usize]);
         let (mut kept, mut conflict) = (0, None);
@@ -197,8 +195,7 @@ impl Clauses {
         true
     }
 
-    /// The learned clause of a conflict: the asserting literal first, then one of the next deepest
-    /// level.
+    /// The learned clause: the asserting literal first, then one of the next deepest level.
     fn analyse(&mut self, conflict: &[u32], deepest: u32) -> Vec<u32> {
         let mut learned = vec![NONE];
         let (mut open, mut at) = (0, self.trail.len());

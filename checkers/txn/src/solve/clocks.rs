@@ -73,8 +73,7 @@ impl Chains {
         if self.single { layout.nodes().div_ceil(32) } else { self.count as usize }
     }
 
-    /// Every transaction in a chain of its own, if there are so many that a bit for each takes
-    /// less.
+    /// Switches to one chain per transaction if bit sets then take less memory.
     fn split(self, layout: &Layout) -> Chains {
         let count = self.chain.len();
         if self.count <= MANY || self.count as usize * 32 < layout.nodes() {

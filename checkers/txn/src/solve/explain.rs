@@ -19,8 +19,7 @@ const MAX_SENTENCES: usize = 60;
 /// Pairs that are tried for the shortest distinction of cases.
 const MAX_PAIRS_TRIED: usize = 40;
 
-/// The witness of transactions that have no order by themselves. Its cycle is that of the last
-/// case.
+/// Explains why these transactions have no order. The cycle is that of the last case.
 pub fn explain_no_order(
     transactions: &Transactions,
     data: &Data,
@@ -138,21 +137,20 @@ impl<'a> Explainer<'a> {
         }
     }
 
-    /// A walk as edges between transactions of the history: along instants it is one edge of real
-    /// time.
+    /// Converts a walk to edges of the history; a run of instants becomes one real-time edge.
     fn between(&self, graph: &Graph, walk: &[u32]) -> Vec<Edge> {
         let edges: Vec<Edge> = walk.iter().map(|edge| graph.edges[*edge as usize]).collect();
         let begin = edges.iter().position(|edge| edge.from < self.problem.count).unwrap_or(0);
-        let (mut told, mut left): (Vec<Edge>, Option<u32>) = (Vec::new(), None);
+        let (mut text, mut left): (Vec<Edge>, Option<u32>) = (Vec::new(), None);
         for edge in edges[begin..].iter().chain(&edges[..begin]) {
             let from = left.take().unwrap_or(edge.from);
             if edge.to >= self.problem.count {
                 left = Some(from);
             } else {
-                told.push(self.named(&edge.between(from, edge.to)));
+                text.push(self.named(&edge.between(from, edge.to)));
             }
         }
-        told
+        text
     }
 
     fn named(&self, edge: &Edge) -> Edge {

@@ -54,8 +54,7 @@ impl Form {
         matches!(self, Form::Snapshot | Form::Prefix)
     }
 
-    /// Whether two versions that nobody read need no order: any order of the commits gives them
-    /// one.
+    /// Whether unread versions need no explicit order, because any commit order gives one.
     pub fn ignores_unread(self) -> bool {
         matches!(self, Form::Serial | Form::Prefix)
     }

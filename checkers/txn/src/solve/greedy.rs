@@ -26,8 +26,7 @@ const MAX_DEPTH: usize = 1000;
 /// Steps for each transaction before it is given up.
 const MAX_STEPS_PER_TRANSACTION: usize = 16;
 
-/// Starts (`2 t`) and commits (`2 t + 1`) in an order of this form, if it was found; of registers
-/// only.
+/// An order of starts (`2 t`) and commits (`2 t + 1`), if one is found. Registers only.
 pub fn schedule(
     transactions: &Transactions,
     data: &Data,
@@ -96,8 +95,7 @@ struct Greedy<'a> {
     written: Adjacency,
     read: Adjacency,
     readers: Adjacency,
-    /// By slot: readers that have not started, where to look for the first, and the last invocation
-    /// of any.
+    /// Per slot: its unstarted readers, a cursor to the first, and their last invocation.
     left: Vec<u32>,
     front: Vec<u32>,
     last_invoked: Vec<u32>,

@@ -18,8 +18,7 @@ pub struct Data {
     pub edges: Vec<Edge>,
     /// Key and writer of the versions whose order is open; sorted, each once.
     pub writes: Vec<(u32, u32)>,
-    /// Key, writer ([`NOBODY`] for the initial version) and reader of the reads of those; sorted,
-    /// each once.
+    /// Their reads as (key, writer or [`NOBODY`], reader), sorted and distinct.
     pub reads: Vec<(u32, u32, u32)>,
     /// A hint for the position of each member. If empty, time is used.
     pub places: Vec<u64>,
@@ -70,8 +69,7 @@ impl Data {
         self
     }
 
-    /// Removes transactions, and the reads of their writes. That preserves the existence of an
-    /// order.
+    /// Removes transactions and the reads of their writes, which preserves solvability.
     pub fn without(&self, gone: &dyn Fn(u32) -> bool) -> Data {
         let here = |t: u32| t == NOBODY || !gone(t);
         Data {

@@ -3,6 +3,7 @@
 
 use std::collections::HashMap;
 
+use check_types::sort::sort_by_key;
 use check_types::{Limit, Variant};
 use history::Outcome;
 use history::txn::{INITIAL, Kind, Micro, NEVER, Transactions, UNREAD};
@@ -171,7 +172,7 @@ impl<'a> Pasts<'a> {
         let timed = keep == Variant::Realtime && transactions.timed;
         let known = order.iter().filter(|t| timed && transactions.completed[**t as usize] != NEVER);
         let mut completed: Vec<u32> = known.copied().collect();
-        completed.sort_unstable_by_key(|t| transactions.completed[*t as usize]);
+        sort_by_key(&mut completed, |t| transactions.completed[*t as usize]);
         completed.iter_mut().for_each(|t| *t = places[*t as usize]);
         Pasts {
             transactions,

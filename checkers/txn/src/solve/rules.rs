@@ -95,8 +95,7 @@ impl<'a> Rules<'a> {
         Ok(derived)
     }
 
-    /// Pairs of versions of a key that nothing orders, and something must. Nothing is left to
-    /// derive.
+    /// After saturation: the pairs of versions that still need an order.
     pub fn open(&self, clocks: &Clocks) -> Vec<(u32, u32)> {
         let unread = |version: u32| self.problem.readers(version).is_empty();
         let needless = |(a, b): &(u32, u32)| self.layout.form.ignores_unread() && unread(*a) && unread(*b);
@@ -140,8 +139,7 @@ impl<'a> Rules<'a> {
         (self.layout.commit(writer), self.layout.head(writer))
     }
 
-    /// The last version of a chain that cannot come after this one comes before it, and so do its
-    /// readers.
+    /// Orders the last version of a chain that cannot follow this one, and its readers, first.
     fn overwritten(
         &self,
         clocks: &Clocks,
@@ -164,8 +162,8 @@ impl<'a> Rules<'a> {
             }
         }
         // From a commit to a commit, the way by a reader is as good.
-        let told = read && layout.form.ignores_unread();
-        if !told && !clocks.reaches(layout.commit(w), layout.head(b)) {
+        let implied = read && layout.form.ignores_unread();
+        if !implied && !clocks.reaches(layout.commit(w), layout.head(b)) {
             derived.push((Edge::new(EdgeKind::Ww, w, b, key), NOBODY));
         }
     }

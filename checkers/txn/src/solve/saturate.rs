@@ -12,6 +12,7 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BinaryHeap, VecDeque};
 
+use check_types::sort::sort_by_key;
 use check_types::{Edge, EdgeKind, Limit};
 
 use super::clocks::{Chains, Clocks};
@@ -152,7 +153,7 @@ impl<'a> Graph<'a> {
         Adjacency::new(self.layout.nodes(), ends.chain(inside))
     }
 
-    /// The nodes in an order that keeps the edges; those behind a cycle are left out.
+    /// The nodes in an order that keeps the edges; those after a cycle are left out.
     fn topological(&self, graph: &Adjacency) -> Vec<u32> {
         let nodes = self.layout.nodes() as u32;
         let mut waits = vec![0u32; nodes as usize];
@@ -198,8 +199,7 @@ impl<'a> Graph<'a> {
         places
     }
 
-    /// Some edges and all that prove them, each with the path that it follows from: empty if it was
-    /// known.
+    /// These edges and their premises, each with the path that implies it (empty if known).
     pub fn proof(&self, edges: Vec<u32>) -> BTreeMap<u32, Vec<u32>> {
         let mut graphs: BTreeMap<u32, Adjacency> = BTreeMap::new();
         let (mut proof, mut paths) = (BTreeMap::new(), Paths::new(self));
@@ -235,8 +235,7 @@ impl<'a> Graph<'a> {
         inside.map(|node| self.problem.members[(node / width) as usize] * width + node % width).collect()
     }
 
-    /// The transactions (their numbers in the history) of some edges and pairs, and of the edges
-    /// that prove those.
+    /// The history indices of the transactions in these edges, pairs and their premises.
     pub fn transactions(&self, edges: Vec<u32>, pairs: Vec<(u32, u32)>) -> Vec<u32> {
         let mut found: Vec<u32> = pairs.into_iter().flat_map(|(a, b)| [a, b]).collect();
         for edge in self.proof(edges).keys() {
@@ -255,8 +254,7 @@ impl<'a> Graph<'a> {
         self.proof(edges).keys().any(|edge| self.is_session(&self.edges[*edge as usize]))
     }
 
-    /// The edges of the order of processes at the transactions of some edges and of what proves
-    /// them.
+    /// The session edges that touch these edges or their premises.
     pub fn sessions_near(&self, edges: impl Iterator<Item = u32>) -> Vec<(u32, u32)> {
         let mut near = vec![false; self.layout.count as usize + self.layout.instants as usize];
         for edge in self.proof(edges.collect()).keys() {
@@ -288,8 +286,7 @@ impl<'a> Graph<'a> {
         Contradiction { walk: way.unwrap_or_default(), closing: Some(closing), others: Vec::new() }
     }
 
-    /// A short cycle, known to be there; and of every other part that has one, the edges of one
-    /// too.
+    /// A short cycle, which must exist, and one from every other cyclic component.
     fn cycle(&self, graph: &Adjacency) -> Contradiction {
         let component = components(graph);
         let part = |edge: &u32| {
@@ -311,7 +308,7 @@ impl<'a> Graph<'a> {
         let walks = inside.chunk_by(|a, b| a.0 == b.0).take(PARTS).filter_map(shortest);
         let mut walks: Vec<Vec<u32>> = walks.collect();
         walks.iter_mut().for_each(|walk| walk.retain(|edge| (*edge as usize) < self.edges.len()));
-        walks.sort_by_key(Vec::len);
+        sort_by_key(&mut walks, Vec::len);
         let others = walks.iter().skip(1).flatten().copied().collect();
         Contradiction { walk: walks.into_iter().next().unwrap_or_default(), closing: None, others }
     }

@@ -6,6 +6,7 @@
 //! history few are wrong.
 
 use check_types::Limit;
+use check_types::sort::sort_by_key;
 
 use super::acyclic::Acyclic;
 use super::clauses::Clauses;
@@ -37,7 +38,7 @@ pub enum SearchOutcome {
     GaveUp(String),
 }
 
-/// Orders the open pairs of versions within so many steps.
+/// Orders the open pairs of versions within `budget` steps.
 pub fn search(graph: &Graph, open: &[(u32, u32)], budget: u64, limit: &Limit) -> SearchOutcome {
     if open.len() > MAX_PAIRS || !limit.reserve(open.len() as u64 * 128) {
         return SearchOutcome::GaveUp(format!("{} pairs of versions have no known order", open.len()));
@@ -246,7 +247,7 @@ impl<'a> PairSearch<'a> {
 
     fn order(&self) -> SearchOutcome {
         let mut nodes: Vec<u32> = (0..self.graph.layout.nodes() as u32).collect();
-        nodes.sort_unstable_by_key(|node| self.theory.place(*node));
+        sort_by_key(&mut nodes, |node| self.theory.place(*node));
         SearchOutcome::Order(nodes)
     }
 

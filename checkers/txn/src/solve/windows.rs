@@ -7,6 +7,7 @@
 //! - if it has none even without its surroundings, neither has the whole history;
 //! - otherwise the window was too small.
 
+use check_types::sort::sort_by_key;
 use check_types::{Edge, EdgeKind, Variant};
 use history::txn::Transactions;
 
@@ -43,7 +44,7 @@ pub fn repair(
     while !open.is_empty() {
         merge(&mut open);
         // Narrow ones first: they take less time and have the smaller witnesses.
-        open.sort_by_key(|(begin, end)| end - begin);
+        sort_by_key(&mut open, |(begin, end)| end - begin);
         let too_wide = open.last().is_some_and(|(begin, end)| end - begin > WIDEST);
         let (mut cores, mut widest, mut wider) = (Vec::new(), WIDEST, Vec::new());
         for (begin, end) in open {
@@ -93,7 +94,7 @@ type Core = fn(&Graph, Vec<u32>, Vec<(u32, u32)>) -> Vec<u32>;
 struct Windows<'a> {
     transactions: &'a Transactions,
     data: &'a Data,
-    question: (Form, Variant),
+    target: (Form, Variant),
     effort: Effort,
     /// The transactions, in the order in which they commit, and the place of each.
     order: Vec<u32>,
@@ -108,16 +109,16 @@ struct Windows<'a> {
 }
 
 impl<'a> Windows<'a> {
-    fn new(transactions: &'a Transactions, data: &'a Data, question: (Form, Variant), effort: Effort) -> Windows<'a> {
+    fn new(transactions: &'a Transactions, data: &'a Data, target: (Form, Variant), effort: Effort) -> Windows<'a> {
         let (count, slots) = (transactions.len(), data.writes.len() + transactions.keys.len());
         let reads = greedy::reads(data);
-        let order = greedy::sketch(transactions, data, question.1, &effort.limit);
+        let order = greedy::sketch(transactions, data, target.1, &effort.limit);
         let mut places = vec![usize::MAX; count];
         order.iter().enumerate().for_each(|(place, t)| places[*t as usize] = place);
         Windows {
             transactions,
             data,
-            question,
+            target,
             effort,
             events: order.iter().flat_map(|t| [t * 2, t * 2 + 1]).collect(),
             order,
@@ -130,7 +131,7 @@ impl<'a> Windows<'a> {
 
     /// Takes over the order of a window.
     fn put(&mut self, begin: usize, order: Vec<u32>) {
-        let order = match self.question.0.split() {
+        let order = match self.target.0.split() {
             true => {
                 self.events[begin * 2..begin * 2 + order.len()].copy_from_slice(&order);
                 commits(order)
@@ -159,7 +160,7 @@ impl<'a> Windows<'a> {
     }
 
     fn search(&self, data: &Data, core: Core) -> Solution {
-        let (form, variant) = self.question;
+        let (form, variant) = self.target;
         let problem = Problem::new(self.transactions, data, variant);
         if form == Form::Parallel {
             // Snapshots are more than enough, and found faster: their graph has all

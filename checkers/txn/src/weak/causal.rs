@@ -49,10 +49,9 @@ struct Block<'a> {
     width: usize,
     /// By transaction and column.
     clocks: Vec<u32>,
-    /// By key and column: one more than the place of the last writer that was passed.
+    /// By key and column: the position of the last writer passed, plus 1.
     last: Vec<u32>,
-    /// By key and column: where the places of its writers begin in `writers`, and where those end
-    /// that were passed.
+    /// Per key and column: the start of its writers in `writers`, and the end of those passed.
     begin: Vec<u32>,
     end: Vec<u32>,
     /// Places of writers in their sessions, by key and session.

@@ -7,8 +7,7 @@ const NONE: u32 = u32::MAX;
 /// The writer of the initial versions.
 pub const NOBODY: u32 = u32::MAX;
 
-/// Sessions, reads and writes, flat. Whoever makes one fills `first_read` and `reads`, and adds the
-/// rest.
+/// Sessions, reads and writes as flat arrays. Fill `first_read` and `reads`, then add the rest.
 pub struct Reads {
     /// Sessions, each with its transactions in order, which all precede each other.
     pub sessions: Vec<Vec<u32>>,
@@ -62,8 +61,7 @@ impl Reads {
         &self.writes[self.first_write[t as usize] as usize..self.first_write[t as usize + 1] as usize]
     }
 
-    /// The keys that each transaction writes. Those that never happened are in no session, and
-    /// nobody asks.
+    /// Adds the keys that each transaction writes; those of aborted ones are never used.
     pub fn add_writes(&mut self, transactions: &Transactions) {
         for t in 0..transactions.len() as u32 {
             let begin = self.writes.len();

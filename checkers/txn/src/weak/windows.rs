@@ -10,13 +10,11 @@ use crate::graph::{components_of, topological};
 
 /// A set of edges that can be visited repeatedly.
 pub trait Edges {
-    /// Visits the same edges each time, with a flag for whether each counts (a branch would be
-    /// slower).
+    /// Visits the same edges each time, flagging those that count (a branch would be slower).
     fn each(&self, visit: impl FnMut(Edge, bool));
 }
 
-/// An order of transactions: which stands where. By number at first, which is the order of
-/// invocation.
+/// A permutation of the transactions, initially in order of invocation.
 pub struct Order {
     /// The place of each transaction.
     pub place: Vec<u32>,

@@ -102,8 +102,7 @@ fn registers(operations: &[Paired<'_>]) -> Option<Vec<Loss>> {
     Some(lost.into_values().collect())
 }
 
-/// The keys and values that a transaction, or an operation on a guarded file, reads (`r`) or writes
-/// (`w`).
+/// The keys and values that a transaction or a guarded file reads (`r`) or writes (`w`).
 fn register_accesses<'e>(operation: &Paired<'e>, kind: &'static str) -> impl Iterator<Item = (i64, Option<i64>)> + 'e {
     let of_file = match (operation.function(), kind) {
         ("read", "r") => Some(operation.value()),

@@ -174,8 +174,7 @@ fn acquires_give_tokens(events: &Events) -> bool {
     answers(events, "acquire").any(|value| value.integer().is_some())
 }
 
-/// A set if reads give lists, a counter if they give numbers; a set that is read while it grows is
-/// a `set-full`.
+/// A counter if reads return numbers, else a set: `set-full` if it is read while it grows.
 fn additions(events: &Events) -> Vec<Interpretation> {
     let keyed = register::is_keyed(events);
     let held = |value: Value<'_>| match value.tuple() {

@@ -39,8 +39,7 @@ const COUNTER: Shape = Shape {
 };
 
 impl Shape {
-    /// The shape for a workload and model. Registers and transactions are validated by their
-    /// parsers.
+    /// The shape for a workload and model; registers and transactions have none.
     pub(super) fn for_workload(workload: &str, model: &str) -> Option<&'static Shape> {
         Some(match workload {
             "register" | "cas-register" | "list-append" | "rw-register" | "scenario" => return None,

@@ -6,7 +6,7 @@ use expect_test::{Expect, expect};
 use history::{ErrorKind, History, Outcome, Phase, edn, jsonl};
 use testkit::{Mix, random_history};
 
-/// A random history with everything that a run of ours records.
+/// A random history with everything that an assize run records.
 fn recorded(rng: &mut Rng, keys: u64) -> History {
     let mix = Mix { operations: 14, keys, unique: true, cas: 0.3, pending: 0.2, lies: 0.05 };
     let mut operations = random_history(rng, mix);

@@ -86,7 +86,7 @@ fn every_model_has_a_valid_and_an_invalid_history() {
         let verdict = |file: &str, model: &str| {
             let path = folder.join(format!("constructed/{file}.edn"));
             let import = import::open(&path, &import::ImportOptions::default()).expect("it is readable");
-            // Without a bound, staleness is told and not judged.
+            // Without a bound, staleness is reported and not checked.
             let bound = (model == "bounded-staleness").then(|| ("max-versions".to_string(), "0".to_string()));
             let settings = bound.into_iter().collect();
             let question = CheckRequest { model: Some(model.to_string()), settings, ..CheckRequest::default() };

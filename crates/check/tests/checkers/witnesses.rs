@@ -28,7 +28,7 @@ fn recorded() -> BTreeSet<Recorded> {
     text.lines().skip(1).map(row).collect()
 }
 
-/// The models to ask for: a history of transactions is held against every level at once.
+/// The models to ask for: a history of transactions is checked against every level at once.
 fn models(workload: &Workload) -> &'static [&'static str] {
     match workload.models.contains(&"strict-serializable") {
         true => &["strict-serializable"],

@@ -7,7 +7,9 @@
 
 use std::collections::BTreeMap;
 
+use check_object::counter::PrefixSums;
 use check_report::Anomaly;
+use check_types::sort::sort_by_key;
 use history::event::Value;
 
 use super::anomaly;
@@ -121,32 +123,6 @@ fn show(amount: Amount) -> String {
     format!("{}{whole}{part}", if amount < 0 { "-" } else { "" })
 }
 
-/// Prefix sums of changes, in time order.
-struct PrefixSums {
-    times: Vec<u64>,
-    /// `sums[i]` is the sum of the first `i` changes.
-    sums: Vec<Amount>,
-}
-
-impl PrefixSums {
-    fn from_additions(mut added: Vec<(u64, Amount)>) -> PrefixSums {
-        added.sort_unstable();
-        let mut sums = vec![0];
-        added.iter().for_each(|(_, amount)| sums.push(sums[sums.len() - 1] + amount));
-        PrefixSums { times: added.into_iter().map(|(time, _)| time).collect(), sums }
-    }
-
-    /// The sum of the changes before `time`.
-    fn before(&self, time: u64) -> Amount {
-        self.sums[self.times.partition_point(|&at| at < time)]
-    }
-
-    /// The sum of the changes up to and including `time`.
-    fn until(&self, time: u64) -> Amount {
-        self.sums[self.times.partition_point(|&at| at <= time)]
-    }
-}
-
 /// The bounds that one read puts on the initial balance.
 #[derive(Clone, Copy)]
 struct Bound<'a> {
@@ -217,7 +193,7 @@ impl<'a> Account<'a> {
     fn oversold(&self, most: &Bound<'a>, name: &str) -> Option<Anomaly> {
         let (more_begun, less_ended) = (self.happened(true, false), self.happened(false, true));
         let mut sales: Vec<&Change> = self.changes.iter().filter(|change| change.ok && change.amount < 0).collect();
-        sales.sort_by_key(|sale| sale.step.done);
+        sort_by_key(&mut sales, |sale| sale.step.done);
         let there = |sale: &Change| most.most + more_begun.until(sale.step.done);
         let sold = |sale: &Change| -less_ended.until(sale.step.done);
         let over = sales.iter().position(|sale| sold(sale) > there(sale))?;
@@ -248,7 +224,7 @@ impl<'a> Account<'a> {
     /// Two changes that overlap; one of `amount`, if there is one: it may be what is missing.
     fn overlapping_changes(&self, amount: Amount) -> Option<[Change<'a>; 2]> {
         let mut changes: Vec<Change> = self.changes.iter().copied().filter(|change| change.ok).collect();
-        changes.sort_by_key(|change| change.step.sent);
+        sort_by_key(&mut changes, |change| change.step.sent);
         let pairs = || {
             changes.iter().enumerate().flat_map(|(at, one)| {
                 let later = changes[at + 1..].iter().take_while(|other| other.step.sent < one.step.done);

@@ -13,7 +13,7 @@ use super::{Played, Tally, rounds};
 /// An event: when, whether a call ends, and which.
 type Event = (u64, bool, usize);
 
-/// All events in the order in which a stream must be told. Calls of unknown outcome end `timeout`
+/// All events in the order in which a stream must receive them. Calls of unknown outcome end `timeout`
 /// after their invocation.
 fn events(history: &Objects, timeout: u64) -> Vec<Event> {
     let mut events: Vec<Event> = Vec::new();
@@ -131,7 +131,7 @@ fn always(_: &Objects) -> bool {
     true
 }
 
-/// A dequeue that found nothing is judged later.
+/// A dequeue that found nothing is checked later.
 fn no_empties(history: &Objects) -> bool {
     !history.calls.iter().any(|call| call.action == Action::Dequeue && call.is_ok() && call.result == NOTHING)
 }

@@ -16,7 +16,7 @@ struct Event {
     operation: usize,
 }
 
-/// All events in the order in which a stream must be told. Operations of unknown outcome end when
+/// All events in the order in which a stream must receive them. Operations of unknown outcome end when
 /// their client gives up: `timeout` after their invocation.
 fn events(operations: &[Operation], timeout: u64) -> Vec<Event> {
     let mut events = Vec::new();
