@@ -73,7 +73,7 @@ fn fault_case(fault: &Fault) -> Case {
 }
 
 fn skipped_case(fault: &SkippedFault) -> Case {
-    let outcome = Outcome::Skipped(format!("cannot be inflicted here: {}; {}", fault.why, fault.way_out));
+    let outcome = Outcome::Skipped(format!("cannot be injected here: {}; {}", fault.why, fault.way_out));
     Case { name: format!("#{} {} {}", fault.id, fault.kind, fault.target), seconds: 0.0, outcome }
 }
 

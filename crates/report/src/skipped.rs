@@ -46,7 +46,7 @@ fn by_reason(left_out: &[SkippedFault], then: &str) -> Vec<String> {
             1 => ("fault", then.replace("are", "is")),
             _ => ("faults", then.to_string()),
         };
-        format!("{fault} {} cannot be inflicted here{then}: {why}; {way_out}", names.join(", "))
+        format!("{fault} {} cannot be injected here{then}: {why}; {way_out}", names.join(", "))
     };
     reasons.into_iter().map(sentence).collect()
 }
@@ -80,9 +80,14 @@ mod tests {
         let all = [fault(2, "partition", "no relay"), fault(3, "clock", "shared"), fault(5, "loss", "no relay")];
         let lines = describe(&all);
         assert_eq!(lines.len(), 2);
-        assert!(lines[0].contains("faults #2 partition leader, #5 loss leader cannot be inflicted here and are left out: no relay; install"), "{lines:?}");
         assert!(
-            lines[1].contains("fault #3 clock leader cannot be inflicted here and is left out: shared"),
+            lines[0].contains(
+                "faults #2 partition leader, #5 loss leader cannot be injected here and are left out: no relay; install"
+            ),
+            "{lines:?}"
+        );
+        assert!(
+            lines[1].contains("fault #3 clock leader cannot be injected here and is left out: shared"),
             "{lines:?}"
         );
     }

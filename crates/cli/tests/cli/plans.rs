@@ -283,7 +283,7 @@ fn etcd_on_loopback_leaves_network_faults_out() {
         let cut = faults(&[CUT_LEADER]);
         let refused =
             Bench::new().assize(&with_settings(&["run", "etcd", "--strict"], &["testbed=loopback", &cut])).expect(69);
-        assert!(refused.err.contains("fault #1 partition leader cannot be inflicted here"), "{}", refused.err);
+        assert!(refused.err.contains("fault #1 partition leader cannot be injected here"), "{}", refused.err);
     }
 }
 

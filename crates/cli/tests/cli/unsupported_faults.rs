@@ -36,7 +36,7 @@ fn an_unsupported_fault_is_left_out_and_reported_everywhere() {
     bench.write("reach.toml", PLAN);
     let ended = bench.assize(&["run", "reach.toml"]).expect(0);
     let (before, after) = ended.out.split_once("all nodes serve").expect("it starts");
-    assert!(before.contains("fault #1 clock leader cannot be inflicted here and is left out"), "{before}");
+    assert!(before.contains("fault #1 clock leader cannot be injected here and is left out"), "{before}");
     assert!(before.contains("--set testbed=simulated"), "the way out: {before}");
     assert!(after.contains("VALID, WITHOUT 1 OF 2 FAULTS"), "{after}");
 
@@ -59,7 +59,7 @@ fn strict_refuses_before_anything_is_started() {
     bench.write("reach.toml", PLAN);
     for more in [&["--quiet"][..], &["--until-invalid"]] {
         let refused = bench.assize(&[&["run", "reach.toml", "--strict"], more].concat()).expect(69);
-        assert!(refused.err.contains("fault #1 clock leader cannot be inflicted here"), "{}", refused.err);
+        assert!(refused.err.contains("fault #1 clock leader cannot be injected here"), "{}", refused.err);
         assert!(!bench.path("runs/latest/nodes").exists(), "no node was started");
     }
 }

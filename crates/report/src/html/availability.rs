@@ -90,8 +90,8 @@ fn fault_bar(time: &Axis, fault: &Fault) -> Markup {
     let bar = |class: &str, end: f64| markup!(r#"<i class="{}" {}></i>"#, class, between(time, fault.start, end));
     // The label goes where it has room, so that it stays within the page.
     let (side, at) = match fault.end.max(recovered) {
-        end if time.position(end) < 0.6 => ("after", end),
-        _ if time.position(fault.start) > 0.4 => ("before", fault.start),
+        end if time.position(end) < 0.8 => ("after", end),
+        _ if time.position(fault.start) > 0.2 => ("before", fault.start),
         _ => ("inside", fault.start),
     };
     let place = markup!(r#"data-a="{:.3}" style="left:{:.3}%""#, at, time.position(at) * 100.0);
