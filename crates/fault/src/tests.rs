@@ -424,6 +424,7 @@ fn a_warning_when_there_is_no_time_to_recover_or_to_fail() {
               |
             3 | lasts = '2s'
               |         ^^^^
+              |
               = help: end it at least 3.00 s before the end of the load phase
         "#]],
     );
@@ -435,6 +436,7 @@ fn a_warning_when_there_is_no_time_to_recover_or_to_fail() {
           |
         2 | gap = '40s'
           |       ^^^^^
+          |
           = help: make the load phase longer, or `gap`, `lasts` or `faults.recover` shorter
     "#]],
     );

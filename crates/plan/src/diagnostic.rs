@@ -1,6 +1,12 @@
-//! What is wrong with a plan, for people: where, an excerpt with a caret, and what to do.
+//! Errors and warnings about a plan, each with its location and a hint. `annotate-snippets` renders
+//! them in the style of rustc.
+//!
+//! A diagnostic holds its excerpt as a string and is rendered only when it is displayed. So secrets
+//! can be redacted before the renderer cuts a long line, which could leave half of one.
 
 use std::fmt;
+
+use annotate_snippets::{AnnotationKind, Level, Renderer, Snippet};
 
 /// How bad it is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -11,7 +17,7 @@ pub enum Severity {
     Warning,
 }
 
-/// One thing that is wrong.
+/// One error or warning.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Diagnostic {
     /// How bad it is.
@@ -21,12 +27,12 @@ pub struct Diagnostic {
     /// What to do about it; empty when there is nothing to say.
     pub help: String,
     /// Where it is.
-    pub place: Place,
+    pub place: Location,
 }
 
 /// A stretch of one line of a plan, or of a `--set` argument.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Place {
+pub struct Location {
     /// The file's name, or `--set`.
     pub file: String,
     /// Counts from 1.
@@ -39,7 +45,7 @@ pub struct Place {
     pub width: usize,
 }
 
-/// Everything that is wrong, in the order of the file. Its display is the text for a terminal.
+/// All errors and warnings of a plan. Its `Display` is the text for a terminal.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Diagnostics {
     /// In the order of the file, overrides last.
@@ -49,8 +55,8 @@ pub struct Diagnostics {
 impl Diagnostic {
     /// Values from the plan are quoted in messages: they are cut and made printable like the
     /// excerpt.
-    pub(crate) fn new(severity: Severity, place: Place, message: &str, help: &str) -> Self {
-        let clean = |text: &str| match text.char_indices().nth(LONGEST) {
+    pub(crate) fn new(severity: Severity, place: Location, message: &str, help: &str) -> Self {
+        let clean = |text: &str| match text.char_indices().nth(MAX_MESSAGE_CHARS) {
             Some((end, _)) => text[..end].chars().map(printable).chain("...".chars()).collect(),
             None => text.chars().map(printable).collect(),
         };
@@ -91,17 +97,15 @@ impl fmt::Display for Diagnostics {
 
 impl fmt::Display for Diagnostic {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        writeln!(f, "{}: {}", self.severity, self.message)?;
-        let Place { file, line, column, excerpt, width } = &self.place;
-        let margin = " ".repeat(line.to_string().len());
-        writeln!(f, "{margin}--> {file}:{line}:{column}")?;
-        writeln!(f, "{margin} |")?;
-        writeln!(f, "{line} | {excerpt}")?;
-        writeln!(f, "{margin} | {}{}", " ".repeat(column - 1), "^".repeat(*width))?;
-        if !self.help.is_empty() {
-            writeln!(f, "{margin} = help: {}", self.help)?;
-        }
-        Ok(())
+        let Location { file, line, column, excerpt, width } = &self.place;
+        // Redaction may have shortened the excerpt, and a missing setting is marked behind its end.
+        let offset = |chars| excerpt.char_indices().nth(chars).map_or(excerpt.len(), |(at, _)| at);
+        let marked = AnnotationKind::Primary.span(offset(column - 1)..offset(column - 1 + width));
+        let level = if self.severity == Severity::Error { Level::ERROR } else { Level::WARNING };
+        let snippet = Snippet::source(excerpt).path(file).line_start(*line).annotation(marked);
+        let help = (!self.help.is_empty()).then(|| Level::HELP.message(&self.help));
+        let report = level.primary_title(&self.message).element(snippet).elements(help);
+        writeln!(f, "{}", Renderer::plain().term_width(MAX_EXCERPT_CHARS).render(&[report]))
     }
 }
 
@@ -114,17 +118,17 @@ impl fmt::Display for Severity {
     }
 }
 
-impl Place {
+impl Location {
     /// The part of `start..end` (bytes of `text`) that lies on the line of `start`.
-    pub(crate) fn new(file: &str, text: &str, start: usize, end: usize) -> Place {
+    pub(crate) fn new(file: &str, text: &str, start: usize, end: usize) -> Location {
         let start = floor(text, start);
         let line_start = text[..start].rfind('\n').map_or(0, |at| at + 1);
         let line_end = text[start..].find('\n').map_or(text.len(), |at| start + at);
         let end = floor(text, end).clamp(start, line_end);
         let column = text[line_start..start].chars().count() + 1;
-        let width = text[start..end].trim_end_matches('\r').chars().count().clamp(1, WIDEST);
-        let shown = (column + width).max(WIDEST);
-        Place {
+        let width = text[start..end].trim_end_matches('\r').chars().count().clamp(1, MAX_EXCERPT_CHARS);
+        let shown = (column + width).max(MAX_EXCERPT_CHARS);
+        Location {
             file: file.to_owned(),
             line: text[..line_start].matches('\n').count() + 1,
             column,
@@ -134,11 +138,11 @@ impl Place {
     }
 }
 
-/// A line of a plan is rarely longer; one that is, is cut behind what is wrong.
-const WIDEST: usize = 160;
+/// A longer line is cut after the marked part.
+const MAX_EXCERPT_CHARS: usize = 160;
 
-/// No message that is meant to be read is longer, in characters.
-const LONGEST: usize = 600;
+/// A longer message is cut.
+const MAX_MESSAGE_CHARS: usize = 600;
 
 /// Keeps a plan from writing control sequences to the terminal; one character stays one column.
 fn printable(c: char) -> char {

@@ -1,29 +1,30 @@
-//! A parsed plan: where its text came from, what was written, what was asked, what is wrong.
+//! Parses a plan, applies `extends` and `--set`, and tracks which settings the readers of its
+//! sections use. From that it reports unknown settings, together with all other errors.
 
-use crate::blame::{self, About, Relations, Report};
-use crate::diagnostic::{Diagnostic, Diagnostics, Place, Severity};
+use crate::cascade::{self, ErrorSubject, PendingDiagnostic, SectionRelations};
+use crate::diagnostic::{Diagnostic, Diagnostics, Location, Severity};
 use crate::environment::Environment;
 use crate::secret::Secrets;
 use crate::suggest::{listed, nearest};
 use crate::table::Table;
-use crate::tree::{self, Branch, Entry, Item, Span, Value};
+use crate::tree::{self, Entry, Item, Span, TableNode, Value};
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use toml::de::{DeTable, DeValue};
 
 /// A parsed plan.
 ///
-/// Stages read their sections through [`Document::root`]; whatever is wrong is gathered here and
-/// told at once by [`Document::finish`], together with every setting that nobody asked for.
+/// Each crate reads its section through [`Document::root`]. Errors are collected here, and
+/// [`Document::finish`] reports them all at once, with every setting that no reader knows.
 #[derive(Debug)]
 pub struct Document {
-    sources: Vec<Source>,
-    pub(crate) root: Branch,
-    pub(crate) asked: RefCell<BTreeMap<String, Vec<Asked>>>,
+    sources: Vec<SourceText>,
+    pub(crate) root: TableNode,
+    pub(crate) known_keys: RefCell<BTreeMap<String, Vec<KnownKey>>>,
     undecided: RefCell<BTreeSet<String>>,
     broken: RefCell<BTreeSet<String>>,
-    relations: RefCell<Relations>,
-    reports: RefCell<Vec<Report>>,
+    relations: RefCell<SectionRelations>,
+    reports: RefCell<Vec<PendingDiagnostic>>,
     /// What the files hold that settings name, by the path of the setting.
     pub(crate) attached: BTreeMap<String, Result<String, String>>,
     pub(crate) environment: Environment,
@@ -32,42 +33,42 @@ pub struct Document {
 
 /// A text that spans point into.
 #[derive(Debug)]
-struct Source {
+struct SourceText {
     name: String,
     text: String,
 }
 
-/// One setting that a reader asked for.
+/// A key that a reader has looked up, whether or not the plan sets it.
 #[derive(Clone, Debug)]
-pub(crate) struct Asked {
+pub(crate) struct KnownKey {
     pub key: String,
-    pub role: Role,
+    pub role: KeyRole,
     /// The default that took effect when nothing was written, as TOML.
     pub default: Option<String>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Role {
+pub(crate) enum KeyRole {
     Value,
     Section,
     Sections,
 }
 
 /// How deep plans may extend plans: enough for any sane use, and an end to a circle.
-const DEEPEST: usize = 8;
+const MAX_EXTENDS_DEPTH: usize = 8;
 
 /// How deep an override may reach: below what the parser of TOML accepts, so that the effective
 /// plan can be read.
-const DEEPEST_SET: usize = 32;
+const MAX_SET_DEPTH: usize = 32;
 
 /// The version of the format that this code reads and writes. It reads every older one.
 const FORMAT: i128 = 1;
 
-/// So many errors of syntax are told.
-const MOST_OF_SYNTAX: usize = 10;
+/// Further syntax errors are not reported.
+const MAX_SYNTAX_ERRORS: usize = 10;
 
-/// Answers with name and text of the plan that `extends` names; the first argument is the extending
-/// file's name.
+/// Returns the name and text of the plan that `extends` names. The first argument is the name of
+/// the extending file.
 type Loader<'l> = dyn Fn(&str, &str) -> Result<(String, String), String> + 'l;
 
 impl Document {
@@ -82,8 +83,8 @@ impl Document {
     pub fn parse_with(name: &str, text: &str, load: &Loader<'_>) -> Result<Document, Diagnostics> {
         let mut document = Document {
             sources: Vec::new(),
-            root: Branch::default(),
-            asked: RefCell::default(),
+            root: TableNode::default(),
+            known_keys: RefCell::default(),
             undecided: RefCell::default(),
             broken: RefCell::default(),
             relations: RefCell::default(),
@@ -94,7 +95,7 @@ impl Document {
         };
         match document.read(name, text, load, 0) {
             Some(root) => document.root = root,
-            None => return Err(document.gathered()),
+            None => return Err(document.take_diagnostics()),
         }
         Ok(document)
     }
@@ -106,14 +107,14 @@ impl Document {
         let key_span = Span { source, start: 0, end: key.len() };
         let item = self.override_item(key_span, value)?;
         let path: Vec<&str> = key.split('.').map(str::trim).collect();
-        let inserted = match path.len() > DEEPEST_SET {
-            true => Err(format!("`--set` reaches at most {DEEPEST_SET} deep")),
+        let inserted = match path.len() > MAX_SET_DEPTH {
+            true => Err(format!("`--set` reaches at most {MAX_SET_DEPTH} deep")),
             false => insert(&mut self.root, &path, key_span, item),
         };
         inserted.map_err(|message| {
             let help = "write it like `--set load.rate=500/s`".to_owned();
-            self.report(Severity::Error, About::Text, key_span, message, help);
-            self.gathered()
+            self.report(Severity::Error, ErrorSubject::Text, key_span, message, help);
+            self.take_diagnostics()
         })
     }
 
@@ -153,19 +154,19 @@ impl Document {
         Table::root(self, &self.root)
     }
 
-    /// Says that the reader of a section depends on what others hold. What it finds wrong is then
-    /// not told as long as something is wrong with them, for it may only follow.
+    /// Declares that a section depends on others. Its errors are not reported while one of those
+    /// has an error, because they may be consequences.
     pub fn depends(&self, section: &str, on: &[&str]) {
         let on = on.iter().map(|section| (*section).to_owned()).collect();
         self.relations.borrow_mut().depends.insert(section.to_owned(), on);
     }
 
-    /// Everything that is wrong, at once: what readers found, and every setting that none of them
-    /// asked for. What only follows from another mistake is left out.
+    /// Returns all diagnostics if one is an error: those of the readers, and one for every setting
+    /// that no reader knows. Cascading errors are left out.
     pub fn finish(&self) -> Result<(), Diagnostics> {
         let mut all = self.reports.borrow().clone();
         all.extend(self.unknown());
-        let all = sorted(blame::without_consequences(all, &self.relations.borrow()));
+        let all = sorted(cascade::drop_cascading(all, &self.relations.borrow()));
         if all.has_errors() { Err(all) } else { Ok(()) }
     }
 
@@ -175,21 +176,21 @@ impl Document {
         sorted(reports.iter().filter(|it| it.diagnostic.severity == Severity::Warning).cloned().collect())
     }
 
-    /// The plan as it takes effect: what was written, overridden and inherited, and the defaults
-    /// that were asked for. Parsed again, it gives the same values.
+    /// The effective plan: what was written, overridden and inherited, and the defaults that were
+    /// used. Parsed again, it gives the same values.
     pub fn effective(&self) -> String {
-        format!("format = {FORMAT}\n{}", crate::effective::write(&self.root, &self.asked.borrow()))
+        format!("format = {FORMAT}\n{}", crate::effective::write(&self.root, &self.known_keys.borrow()))
     }
 
-    pub(crate) fn ask(&self, path: &str, key: &str, role: Role, default: Option<String>) {
-        let mut asked = self.asked.borrow_mut();
-        let table = asked.entry(path.to_owned()).or_default();
+    pub(crate) fn declare(&self, path: &str, key: &str, role: KeyRole, default: Option<String>) {
+        let mut known_keys = self.known_keys.borrow_mut();
+        let table = known_keys.entry(path.to_owned()).or_default();
         match table.iter_mut().find(|it| it.key == key) {
             Some(known) => {
-                known.role = if known.role == Role::Value { role } else { known.role };
+                known.role = if known.role == KeyRole::Value { role } else { known.role };
                 known.default = known.default.take().or(default);
             }
-            None => table.push(Asked { key: key.to_owned(), role, default }),
+            None => table.push(KnownKey { key: key.to_owned(), role, default }),
         }
     }
 
@@ -199,8 +200,8 @@ impl Document {
         self.undecided.borrow_mut().insert(path.to_owned());
     }
 
-    /// Notes that a section is not one: that settings are missing from it goes without saying.
-    pub(crate) fn break_off(&self, path: &str) {
+    /// Notes that a section has the wrong type, so that its missing settings are not reported too.
+    pub(crate) fn mark_broken(&self, path: &str) {
         self.broken.borrow_mut().insert(path.to_owned());
     }
 
@@ -213,11 +214,11 @@ impl Document {
         self.relations.borrow_mut().choices.insert(path);
     }
 
-    pub(crate) fn report(&self, severity: Severity, about: About, span: Span, message: String, help: String) {
+    pub(crate) fn report(&self, severity: Severity, about: ErrorSubject, span: Span, message: String, help: String) {
         let source = &self.sources[span.source];
-        let place = Place::new(&source.name, &source.text, span.start, span.end);
+        let place = Location::new(&source.name, &source.text, span.start, span.end);
         let diagnostic = Diagnostic::new(severity, place, &message, &help);
-        self.reports.borrow_mut().push(Report { span, diagnostic, about });
+        self.reports.borrow_mut().push(PendingDiagnostic { span, diagnostic, about });
     }
 
     /// Where a missing section would be added: behind the last line of the plan itself.
@@ -227,13 +228,13 @@ impl Document {
     }
 
     fn add_source(&mut self, name: &str, text: &str) -> usize {
-        self.sources.push(Source { name: name.to_owned(), text: text.to_owned() });
+        self.sources.push(SourceText { name: name.to_owned(), text: text.to_owned() });
         self.sources.len() - 1
     }
 
     /// One file and, below it, the plans it extends. `None` when something is wrong, which is then
     /// in the reports.
-    fn read(&mut self, name: &str, text: &str, load: &Loader<'_>, depth: usize) -> Option<Branch> {
+    fn read(&mut self, name: &str, text: &str, load: &Loader<'_>, depth: usize) -> Option<TableNode> {
         let source = self.add_source(name, text);
         let (table, errors) = DeTable::parse_recoverable(text);
         if !errors.is_empty() {
@@ -242,7 +243,7 @@ impl Document {
         }
         let mut root = tree::branch(source, 0, table.get_ref());
         if let Some(at) = root.entries.iter().position(|entry| entry.key == "format") {
-            self.judge_format(&root.entries.remove(at).item)?;
+            self.check_format(&root.entries.remove(at).item)?;
         }
         match root.entries.iter().position(|entry| entry.key == "extends") {
             None => Some(root),
@@ -256,19 +257,21 @@ impl Document {
     }
 
     /// `None` when the plan was written for another assize.
-    fn judge_format(&self, format: &Item) -> Option<()> {
+    fn check_format(&self, format: &Item) -> Option<()> {
         if let Value::Integer { value: 1..=FORMAT, .. } = format.value {
             return Some(());
         }
         let message = format!("`format`: this assize reads plans of format {FORMAT}, found {}", format.found());
-        self.report(Severity::Error, About::Text, format.span, message, "use a newer assize".to_owned());
+        self.report(Severity::Error, ErrorSubject::Text, format.span, message, "use a newer assize".to_owned());
         None
     }
 
-    fn read_base(&mut self, name: &str, extends: &Item, load: &Loader<'_>, depth: usize) -> Option<Branch> {
+    fn read_base(&mut self, name: &str, extends: &Item, load: &Loader<'_>, depth: usize) -> Option<TableNode> {
         let wrong = match extends.as_str() {
             None => Err(format!("`extends` wants the path of a plan, not {}", extends.found())),
-            Some(_) if depth == DEEPEST => Err(format!("plans extend each other more than {DEEPEST} deep")),
+            Some(_) if depth == MAX_EXTENDS_DEPTH => {
+                Err(format!("plans extend each other more than {MAX_EXTENDS_DEPTH} deep"))
+            }
             Some(path) => load(name, path).map_err(|reason| format!("cannot extend `{path}`: {reason}")),
         };
         match wrong {
@@ -276,7 +279,7 @@ impl Document {
             Err(message) => {
                 self.report(
                     Severity::Error,
-                    About::Text,
+                    ErrorSubject::Text,
                     extends.span,
                     message,
                     "name a plan beside this one".to_owned(),
@@ -288,7 +291,7 @@ impl Document {
 
     fn report_syntax(&self, source: usize, offset: usize, errors: &[toml::de::Error]) {
         // Of a text that is no TOML at all, every line is wrong.
-        for error in errors.iter().take(MOST_OF_SYNTAX) {
+        for error in errors.iter().take(MAX_SYNTAX_ERRORS) {
             let range = error.span().unwrap_or(0..0);
             let span = Span { source, start: range.start + offset, end: range.end + offset };
             let text = self.sources[source].text.get(span.start..span.end).unwrap_or_default();
@@ -296,7 +299,7 @@ impl Document {
                 "duplicate key" => (format!("`{text}` is set twice"), "remove one of the two"),
                 message => (message.to_owned(), ""),
             };
-            self.report(Severity::Error, About::Text, span, message, help.to_owned());
+            self.report(Severity::Error, ErrorSubject::Text, span, message, help.to_owned());
         }
     }
 
@@ -308,33 +311,33 @@ impl Document {
         }
         if value.trim_start().starts_with(['[', '{', '"', '\'']) {
             self.report_syntax(key_span.source, offset, &errors);
-            return Err(self.gathered());
+            return Err(self.take_diagnostics());
         }
         let span = Span { source: key_span.source, start: offset, end: offset + value.len() };
         Ok(Item { span, value: Value::Text(value.to_owned()) })
     }
 
     /// What was reported so far, taken out.
-    fn gathered(&self) -> Diagnostics {
+    fn take_diagnostics(&self) -> Diagnostics {
         sorted(self.reports.take())
     }
 
-    fn unknown(&self) -> Vec<Report> {
+    fn unknown(&self) -> Vec<PendingDiagnostic> {
         let mut found = Vec::new();
         self.unknown_in(&self.root, "", &mut found);
         found
     }
 
-    fn unknown_in(&self, branch: &Branch, path: &str, found: &mut Vec<Report>) {
-        let asked = self.asked.borrow();
-        let known = asked.get(path).map_or(&[][..], Vec::as_slice);
+    fn unknown_in(&self, branch: &TableNode, path: &str, found: &mut Vec<PendingDiagnostic>) {
+        let known_keys = self.known_keys.borrow();
+        let known = known_keys.get(path).map_or(&[][..], Vec::as_slice);
         for entry in &branch.entries {
             let below = join(path, &entry.key);
             match known.iter().find(|it| it.key == entry.key).map(|it| it.role) {
                 None if self.is_undecided(path) => {}
-                None => found.push(self.unknown_setting(entry, path, known, &asked)),
-                Some(Role::Value) => {}
-                Some(Role::Section | Role::Sections) => match &entry.item.value {
+                None => found.push(self.unknown_setting(entry, path, known, &known_keys)),
+                Some(KeyRole::Value) => {}
+                Some(KeyRole::Section | KeyRole::Sections) => match &entry.item.value {
                     Value::Table(table) => self.unknown_in(table, &below, found),
                     Value::Array(items) => {
                         for (i, item) in items.iter().enumerate() {
@@ -353,20 +356,21 @@ impl Document {
     /// plan does not decide over its sections.
     fn is_undecided(&self, path: &str) -> bool {
         let undecided = self.undecided.borrow();
-        undecided.contains(path) || undecided.iter().any(|above| !above.is_empty() && blame::is_within(path, above))
+        undecided.contains(path) || undecided.iter().any(|above| !above.is_empty() && cascade::is_within(path, above))
     }
 
     fn unknown_setting(
         &self,
         entry: &Entry,
         path: &str,
-        known: &[Asked],
-        asked: &BTreeMap<String, Vec<Asked>>,
-    ) -> Report {
+        known: &[KnownKey],
+        known_keys: &BTreeMap<String, Vec<KnownKey>>,
+    ) -> PendingDiagnostic {
         let is_section = matches!(entry.item.value, Value::Table(_));
         let what = if is_section { "section" } else { "setting" };
         let inside = if path.is_empty() { String::new() } else { format!(" in {}", bracketed(path)) };
-        let elsewhere = || asked.iter().find(|(_, keys)| keys.iter().any(|it| it.key == entry.key)).map(|(at, _)| at);
+        let elsewhere =
+            || known_keys.iter().find(|(_, keys)| keys.iter().any(|it| it.key == entry.key)).map(|(at, _)| at);
         let near = nearest(&entry.key, known.iter().map(|it| it.key.as_str()));
         let help = match (near, elsewhere()) {
             (Some(name), _) => format!("did you mean `{name}`?"),
@@ -378,10 +382,15 @@ impl Document {
             (None, None) => format!("known here: {}", listed(known.iter().map(|it| it.key.as_str()))),
         };
         let source = &self.sources[entry.key_span.source];
-        let place = Place::new(&source.name, &source.text, entry.key_span.start, entry.key_span.end);
+        let place = Location::new(&source.name, &source.text, entry.key_span.start, entry.key_span.end);
         let message = format!("unknown {what} `{}`{inside}", entry.key);
-        let about = About::Unknown { table: path.to_owned(), meant: near.map(|name| join(path, name)), is_section };
-        Report { span: entry.key_span, diagnostic: Diagnostic::new(Severity::Error, place, &message, &help), about }
+        let about =
+            ErrorSubject::Unknown { table: path.to_owned(), meant: near.map(|name| join(path, name)), is_section };
+        PendingDiagnostic {
+            span: entry.key_span,
+            diagnostic: Diagnostic::new(Severity::Error, place, &message, &help),
+            about,
+        }
     }
 }
 
@@ -402,20 +411,20 @@ fn bracketed(path: &str) -> String {
 }
 
 /// In the order of the file; what was said twice about one place is said once.
-fn sorted(mut all: Vec<Report>) -> Diagnostics {
+fn sorted(mut all: Vec<PendingDiagnostic>) -> Diagnostics {
     all.sort_by_key(|report| report.span);
     let mut list: Vec<Diagnostic> = all.into_iter().map(|report| report.diagnostic).collect();
     list.dedup();
     Diagnostics { list }
 }
 
-fn insert(branch: &mut Branch, path: &[&str], key_span: Span, item: Item) -> Result<(), String> {
+fn insert(branch: &mut TableNode, path: &[&str], key_span: Span, item: Item) -> Result<(), String> {
     let [key, rest @ ..] = path else { return Err("`--set` names no setting".to_owned()) };
     if key.is_empty() {
         return Err("`--set` names no setting".to_owned());
     }
     if branch.get(key).is_none() {
-        let value = Value::Table(Branch::default());
+        let value = Value::Table(TableNode::default());
         branch.entries.push(Entry { key: (*key).to_owned(), key_span, item: Item { span: key_span, value } });
     }
     let entry = branch.get_mut(key).expect("just added");

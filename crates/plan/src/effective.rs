@@ -1,13 +1,14 @@
-//! Writes the plan as it takes effect.
+//! Writes the effective plan as TOML: the settings after `extends` and `--set`, and the defaults
+//! that were used. It is stored in the run folder, so that the run can be repeated.
 
-use crate::document::{Asked, Role, element, join};
-use crate::tree::{Branch, Item, Value};
+use crate::document::{KeyRole, KnownKey, element, join};
+use crate::tree::{Item, TableNode, Value};
 use std::collections::BTreeMap;
 
-/// What was written, then the defaults that were asked for; values before sections, as TOML wants
-/// it.
-pub(crate) fn write(root: &Branch, asked: &BTreeMap<String, Vec<Asked>>) -> String {
-    let mut writer = Writer { asked, out: String::new() };
+/// Writes the explicit settings and then the defaults, with values before sections as TOML
+/// requires.
+pub(crate) fn write(root: &TableNode, known_keys: &BTreeMap<String, Vec<KnownKey>>) -> String {
+    let mut writer = EffectivePlanWriter { known_keys, out: String::new() };
     writer.table(Some(root), "", "", false);
     writer.out
 }
@@ -36,15 +37,15 @@ pub(crate) fn string(text: &str) -> String {
     out
 }
 
-struct Writer<'a> {
-    asked: &'a BTreeMap<String, Vec<Asked>>,
+struct EffectivePlanWriter<'a> {
+    known_keys: &'a BTreeMap<String, Vec<KnownKey>>,
     out: String,
 }
 
-impl<'a> Writer<'a> {
-    /// One table. `path` names it in `asked` (elements have an index), `header` in TOML (they have
+impl<'a> EffectivePlanWriter<'a> {
+    /// One table. `path` names it in `known_keys` (elements have an index), `header` in TOML (they have
     /// none).
-    fn table(&mut self, branch: Option<&'a Branch>, path: &str, header: &str, element: bool) {
+    fn table(&mut self, branch: Option<&'a TableNode>, path: &str, header: &str, element: bool) {
         let lines = self.values(branch, path);
         let sections = self.sections(branch, path);
         if !header.is_empty() && (element || !lines.is_empty() || (sections.is_empty() && branch.is_some())) {
@@ -74,23 +75,23 @@ impl<'a> Writer<'a> {
     }
 
     /// The lines `key = value` of a table.
-    fn values(&self, branch: Option<&Branch>, path: &str) -> Vec<String> {
+    fn values(&self, branch: Option<&TableNode>, path: &str) -> Vec<String> {
         let written = branch.into_iter().flat_map(|branch| &branch.entries).filter(|entry| !is_section(&entry.item));
         let mut lines: Vec<String> =
             written.map(|entry| format!("{} = {}\n", key(&entry.key), inline(&entry.item))).collect();
-        for asked in self.asked.get(path).into_iter().flatten() {
-            if let (Some(default), true) = (&asked.default, is_absent(branch, &asked.key)) {
-                lines.push(format!("{} = {default}\n", key(&asked.key)));
+        for known in self.known_keys.get(path).into_iter().flatten() {
+            if let (Some(default), true) = (&known.default, is_absent(branch, &known.key)) {
+                lines.push(format!("{} = {default}\n", key(&known.key)));
             }
         }
         lines
     }
 
     /// The sections below a table: those written, then those that only have defaults.
-    fn sections(&self, branch: Option<&'a Branch>, path: &str) -> Vec<(&'a str, Option<&'a Item>)> {
+    fn sections(&self, branch: Option<&'a TableNode>, path: &str) -> Vec<(&'a str, Option<&'a Item>)> {
         let written = branch.into_iter().flat_map(|branch| &branch.entries).filter(|entry| is_section(&entry.item));
-        let asked = self.asked.get(path).into_iter().flatten();
-        let absent = asked.filter(|it| it.role == Role::Section && is_absent(branch, &it.key));
+        let known_keys = self.known_keys.get(path).into_iter().flatten();
+        let absent = known_keys.filter(|it| it.role == KeyRole::Section && is_absent(branch, &it.key));
         written
             .map(|entry| (entry.key.as_str(), Some(&entry.item)))
             .chain(absent.map(|it| (it.key.as_str(), None)))
@@ -98,7 +99,7 @@ impl<'a> Writer<'a> {
     }
 }
 
-fn is_absent(branch: Option<&Branch>, key: &str) -> bool {
+fn is_absent(branch: Option<&TableNode>, key: &str) -> bool {
     branch.is_none_or(|branch| branch.get(key).is_none())
 }
 

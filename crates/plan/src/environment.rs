@@ -1,13 +1,14 @@
-//! `{env.NAME}`: values from the environment, which are never part of the stored plan.
+//! Expands `{env.NAME}` in a plan from environment variables, and replaces literal credentials by
+//! such placeholders. The values are never part of the stored plan.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use crate::blame::{About, is_within};
+use crate::cascade::{ErrorSubject, is_within};
 use crate::diagnostic::Severity;
 use crate::document::{Document, element, join};
 use crate::secret::{REDACTED, Secrets, is_secret_name};
-use crate::tree::{Branch, Item, Value};
+use crate::tree::{Item, TableNode, Value};
 
 /// What to do about a placeholder in a setting that cannot take one.
 pub(crate) const USE_SET: &str =
@@ -72,7 +73,7 @@ impl Document {
         let paths = paths.iter().map(|path| path.to_string()).collect();
         let mut environment = Environment { paths, values: BTreeMap::new() };
         for (path, item) in texts(&self.root, "") {
-            let report = |severity, message, help| self.report(severity, About::Text, item.span, message, help);
+            let report = |severity, message, help| self.report(severity, ErrorSubject::Text, item.span, message, help);
             for (_, name) in variables(item.as_str().unwrap_or_default()) {
                 if !environment.applies_to(&path) {
                     // In lower case it is a column of a data file called `env`.
@@ -161,7 +162,7 @@ pub(crate) fn has_variables(item: &Item) -> bool {
 }
 
 /// Every string in a table and below it, with its path.
-pub(crate) fn texts<'d>(branch: &'d Branch, path: &str) -> Vec<(String, &'d Item)> {
+pub(crate) fn texts<'d>(branch: &'d TableNode, path: &str) -> Vec<(String, &'d Item)> {
     branch.entries.iter().flat_map(|entry| texts_of(&entry.item, join(path, &entry.key))).collect()
 }
 
@@ -174,7 +175,7 @@ fn texts_of(item: &Item, path: String) -> Vec<(String, &Item)> {
     }
 }
 
-/// Lets `edit` change every string, and tells it the key of its setting.
+/// Calls `edit` with every string and the key of its setting.
 fn edit_texts(item: &mut Item, key: &str, edit: &mut dyn FnMut(&str, &mut String)) {
     match &mut item.value {
         Value::Text(text) => edit(key, text),

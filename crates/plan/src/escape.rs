@@ -1,4 +1,5 @@
-//! How a value is written into a request so that it stays one value.
+//! Escapes a value for its position in an HTTP request (URL, header, cookie, JSON or XML), so that
+//! it cannot change the structure of the request.
 
 use std::fmt::Write as _;
 

@@ -1,16 +1,14 @@
-//! The plan file: TOML with spans, defaults, includes, overrides and diagnostics. Knows no stage's
-//! content.
+//! Reads plan files: TOML with defaults, inheritance (`extends`), `--set` overrides and diagnostics.
+//! This crate knows no section's content; each other crate reads its own section through it.
 //!
-//! - [`Document`]: a parsed plan. Each stage reads its own section from it; everything wrong is
-//!   gathered and shown at once.
+//! - [`Document`]: a parsed plan. It collects the errors of all sections and reports them together.
 //! - [`Table`]: the reader of one section: `get`, `or`, `need`, `choice`, `section`, `tables`.
-//! - [`FromValue`]: what can be read: plain TOML types and the quantities of plans ([`Rate`],
-//!   [`Share`], [`Size`], [`Growth`], [`DurationRange`], [`std::time::Duration`],
-//!   [`base::NodeId`]).
-//! - [`Diagnostics`]: what is wrong, each with line, column, excerpt and help.
-//! - [`variables`]: `{env.NAME}`; [`escape`]: values in requests; [`secret`]: values that are never
-//!   written.
-//! - [`mod@reference`]: what a section takes, as data, from which the reference pages are made.
+//! - [`FromValue`]: the types of settings: plain TOML types and quantities ([`Rate`], [`Share`],
+//!   [`Size`], [`Growth`], [`DurationRange`], [`std::time::Duration`], [`base::NodeId`]).
+//! - [`Diagnostics`]: errors and warnings, each with line, column, excerpt and help.
+//! - [`variables`]: finds `{env.NAME}`. [`escape`]: escapes values in requests. [`secret`]: redacts
+//!   credentials.
+//! - [`mod@reference`]: describes sections as data, from which the reference pages are generated.
 //!
 //! ```
 //! let mut document = plan::Document::parse("my.toml", "[load]\nrate = '500/s'").unwrap();
@@ -24,7 +22,10 @@
 //! assert_eq!(document.effective(), "format = 1\n\n[load]\nrate = \"500/s\"\nprocesses = 8\nkeys = 16\n");
 //! ```
 
-mod blame;
+#![forbid(unsafe_code)]
+
+mod cascade;
+mod compat;
 mod diagnostic;
 mod document;
 mod effective;
@@ -39,10 +40,12 @@ mod tests;
 mod tree;
 mod value;
 
-pub use diagnostic::{Diagnostic, Diagnostics, Place, Severity};
+#[doc(hidden)]
+pub use compat::*;
+pub use diagnostic::{Diagnostic, Diagnostics, Location, Severity};
 pub use document::Document;
 pub use environment::variables;
 pub use suggest::nearest;
 pub use table::Table;
 pub use tree::Item;
-pub use value::{DurationRange, FromValue, Growth, Plain, Rate, Share, Size, Wrong};
+pub use value::{DurationRange, FromValue, Growth, Rate, Scalar, Share, Size, ValueError};

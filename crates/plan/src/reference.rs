@@ -1,6 +1,7 @@
-//! What a section takes, as data: the source of `docs/` and of help texts.
+//! Describes the sections of a plan and their settings as data, and renders that as the Markdown of
+//! the reference pages.
 
-use crate::document::{Document, Role, join};
+use crate::document::{Document, KeyRole, join};
 
 pub use base::{Field, field};
 
@@ -65,18 +66,18 @@ fn header(path: &str) -> String {
     }
 }
 
-/// The settings that readers asked this document for and that no section describes: a test keeps
+/// The settings that readers looked up in this document and that no section describes. A test keeps
 /// this empty.
 pub fn undocumented(document: &Document, sections: &[Section]) -> Vec<String> {
-    let asked = document.asked.borrow();
+    let known_keys = document.known_keys.borrow();
     let mut missing = Vec::new();
-    for (path, keys) in asked.iter() {
+    for (path, keys) in known_keys.iter() {
         let path = without_indices(path);
         let described = |key: &str| {
             let mut there = sections.iter().filter(|section| section.path == path);
             there.any(|section| section.fields.iter().any(|field| field.key == key))
         };
-        let new = keys.iter().filter(|it| it.role == Role::Value && !described(&it.key));
+        let new = keys.iter().filter(|it| it.role == KeyRole::Value && !described(&it.key));
         missing.extend(new.map(|it| join(&path, &it.key)));
     }
     missing.sort();

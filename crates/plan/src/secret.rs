@@ -1,4 +1,4 @@
-//! Values that must not appear in anything that assize writes.
+//! Redacts secrets, so that they appear in nothing that assize writes.
 //!
 //! What assize composes itself (recorded requests, the stored plan) is redacted by origin: the
 //! value is never put in. Text from elsewhere, such as an error page or the end of a node's log, may

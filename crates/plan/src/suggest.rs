@@ -1,3 +1,5 @@
+//! Finds the known name that a misspelt one resembles, for "did you mean" hints.
+
 /// The candidate that was probably meant, if one is near enough: at most a third of the letters
 /// wrong or swapped, or one is the start of the other.
 pub fn nearest<'a>(name: &str, candidates: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {

@@ -1,21 +1,21 @@
-//! The reader of one section. Whoever reads says what it takes; what is wrong is gathered in the
-//! document.
+//! Reads the settings of one section of a plan. Every look-up declares its key as known, and errors
+//! are collected in the [`Document`] instead of being returned.
 
-use crate::blame::About;
+use crate::cascade::ErrorSubject;
 use crate::diagnostic::Severity;
-use crate::document::{Document, Role, element, join};
+use crate::document::{Document, KeyRole, element, join};
 use crate::environment::{self, USE_SET};
 use crate::escape::Escape;
 use crate::secret::REDACTED;
 use crate::suggest::{listed, nearest};
-use crate::tree::{Branch, Entry, Span, Value};
-use crate::value::{FromValue, Wrong};
+use crate::tree::{Entry, Span, TableNode, Value};
+use crate::value::{FromValue, ValueError};
 
 /// The reader of one section, which may be absent: then nothing is set in it.
 #[derive(Clone, Debug)]
 pub struct Table<'d> {
     document: &'d Document,
-    branch: Option<&'d Branch>,
+    branch: Option<&'d TableNode>,
     path: String,
     /// The path of the section itself if it is in the plan, else of the nearest one above it that
     /// is.
@@ -27,7 +27,7 @@ pub struct Table<'d> {
 }
 
 impl<'d> Table<'d> {
-    pub(crate) fn root(document: &'d Document, branch: &'d Branch) -> Self {
+    pub(crate) fn root(document: &'d Document, branch: &'d TableNode) -> Self {
         Table {
             document,
             branch: Some(branch),
@@ -53,11 +53,11 @@ impl<'d> Table<'d> {
         self.branch.map_or(Vec::new(), |branch| branch.entries.iter().map(|entry| entry.key.as_str()).collect())
     }
 
-    /// The value, if it is set and can be read. What is wrong with it is gathered.
+    /// The value, if it is set and valid. An invalid value is reported to the document.
     pub fn get<T: FromValue>(&self, key: &str) -> Option<T> {
-        self.document.ask(&self.path, key, Role::Value, None);
+        self.document.declare(&self.path, key, KeyRole::Value, None);
         let entry = self.entry(key)?;
-        let read = |item| T::from_value(item).map_err(|wrong| self.wrong(key, wrong)).ok();
+        let read = |item| T::from_value(item).map_err(|invalid| self.invalid(key, invalid)).ok();
         // It must be readable with its placeholders too, as it is in the stored plan.
         let written = read(&entry.item)?;
         let expanded = self.document.environment.expand_item(&join(&self.path, key), &entry.item);
@@ -91,8 +91,8 @@ impl<'d> Table<'d> {
         all.into_iter().filter_map(|(_, item)| item.as_str()).collect()
     }
 
-    /// What the file holds that this setting names, or why it cannot be read; `None` if nobody has
-    /// looked.
+    /// The content of the file that this setting names, or why it cannot be read; `None` if no file
+    /// was [attached](Document::attach).
     pub fn attached(&self, key: &str) -> Option<Result<&'d str, &'d str>> {
         let content = self.document.attached.get(&join(&self.path, key))?;
         Some(content.as_deref().map_err(String::as_str))
@@ -100,7 +100,7 @@ impl<'d> Table<'d> {
 
     /// The value, or the default, which then becomes part of the effective plan.
     pub fn or<T: FromValue>(&self, key: &str, default: T) -> T {
-        self.document.ask(&self.path, key, Role::Value, Some(default.literal()));
+        self.document.declare(&self.path, key, KeyRole::Value, Some(default.literal()));
         self.get(key).unwrap_or(default)
     }
 
@@ -146,7 +146,7 @@ impl<'d> Table<'d> {
         let names: Vec<String> = self.unexpanded().get(key)?;
         let Value::Array(items) = &self.entry(key)?.item.value else { return None };
         let known = names.iter().zip(items).map(|(name, item)| self.chosen(key, name, item.span, options));
-        // Every name is looked at, so that all wrong ones are told.
+        // Every name is checked, so that all wrong ones are reported.
         let known: Vec<Option<V>> = known.collect();
         known.into_iter().collect()
     }
@@ -160,7 +160,7 @@ impl<'d> Table<'d> {
     /// The section below; absent, it reads as empty, and its defaults become part of the effective
     /// plan.
     pub fn section(&self, key: &str) -> Table<'d> {
-        self.document.ask(&self.path, key, Role::Section, None);
+        self.document.declare(&self.path, key, KeyRole::Section, None);
         let path = join(&self.path, key);
         let Some(entry) = self.entry(key) else {
             return Table { path, branch: None, ..self.clone() };
@@ -168,10 +168,10 @@ impl<'d> Table<'d> {
         let branch = match &entry.item.value {
             Value::Table(branch) => Some(branch),
             _ => {
-                self.document.break_off(&path);
+                self.document.mark_broken(&path);
                 let message = format!("`{path}` is a section, not {}", entry.item.found());
                 let help = format!("write `[{path}]` on a line of its own");
-                self.report(Severity::Error, About::Value(path.clone()), entry.item.span, message, help);
+                self.report(Severity::Error, ErrorSubject::Value(path.clone()), entry.item.span, message, help);
                 None
             }
         };
@@ -187,15 +187,15 @@ impl<'d> Table<'d> {
 
     /// The elements of an array of tables (`[[key]]`), in order; none when it is absent.
     pub fn tables(&self, key: &str) -> Vec<Table<'d>> {
-        self.document.ask(&self.path, key, Role::Sections, None);
+        self.document.declare(&self.path, key, KeyRole::Sections, None);
         let path = join(&self.path, key);
         let Some(entry) = self.entry(key) else { return Vec::new() };
         let Value::Array(items) = &entry.item.value else {
-            self.document.break_off(&path);
+            self.document.mark_broken(&path);
             self.document.give_up(&path);
             let message = format!("`{path}` is a list of sections, not {}", entry.item.found());
             let help = format!("write `[[{path}]]` above each of them");
-            self.report(Severity::Error, About::Value(path), entry.item.span, message, help);
+            self.report(Severity::Error, ErrorSubject::Value(path), entry.item.span, message, help);
             return Vec::new();
         };
         let mut tables = Vec::new();
@@ -212,7 +212,7 @@ impl<'d> Table<'d> {
                 _ => {
                     let message = format!("`{path}` is a list of sections and has {} in it", item.found());
                     let help = format!("write `[[{path}]]` above each of them");
-                    self.report(Severity::Error, About::Value(element(&path, i)), item.span, message, help);
+                    self.report(Severity::Error, ErrorSubject::Value(element(&path, i)), item.span, message, help);
                 }
             }
         }
@@ -231,13 +231,13 @@ impl<'d> Table<'d> {
     /// when it is not set. The message names the setting; the help says what to do and may be
     /// empty.
     pub fn error(&self, key: &str, message: impl Into<String>, help: impl Into<String>) {
-        let about = About::Judged(self.path.clone());
+        let about = ErrorSubject::Constraint(self.path.clone());
         self.report(Severity::Error, about, self.value_span(key), message.into(), help.into());
     }
 
     /// As [`Table::error`], for what can be run and is probably not meant.
     pub fn warning(&self, key: &str, message: impl Into<String>, help: impl Into<String>) {
-        let about = About::Judged(self.path.clone());
+        let about = ErrorSubject::Constraint(self.path.clone());
         self.report(Severity::Warning, about, self.value_span(key), message.into(), help.into());
     }
 
@@ -267,7 +267,7 @@ impl<'d> Table<'d> {
         };
         let path = join(&self.path, key);
         let message = format!("`{path}`: there is no `{name}`");
-        self.report(Severity::Error, About::Value(path), span, message, help);
+        self.report(Severity::Error, ErrorSubject::Value(path), span, message, help);
         self.document.give_up(&self.path);
         None
     }
@@ -282,16 +282,22 @@ impl<'d> Table<'d> {
             Some(_) => format!("add `{key}`, {kind}"),
             None => format!("add a section `[{}]` with `{key}`, {kind}", self.path),
         };
-        self.report(Severity::Error, About::Missing { path, table: self.present.clone() }, self.span, message, help);
+        self.report(
+            Severity::Error,
+            ErrorSubject::Missing { path, table: self.present.clone() },
+            self.span,
+            message,
+            help,
+        );
     }
 
-    fn wrong(&self, key: &str, wrong: Wrong) {
-        let span = wrong.span.unwrap_or_else(|| self.value_span(key));
+    fn invalid(&self, key: &str, invalid: ValueError) {
+        let span = invalid.span.unwrap_or_else(|| self.value_span(key));
         let path = join(&self.path, key);
-        let message = format!("`{path}`: {}", wrong.message);
+        let message = format!("`{path}`: {}", invalid.message);
         let has_variables = self.entry(key).is_some_and(|entry| environment::has_variables(&entry.item));
-        let help = if has_variables { USE_SET.to_string() } else { wrong.help };
-        self.report(Severity::Error, About::Value(path), span, message, help);
+        let help = if has_variables { USE_SET.to_string() } else { invalid.help };
+        self.report(Severity::Error, ErrorSubject::Value(path), span, message, help);
     }
 
     fn value_span(&self, key: &str) -> Span {
@@ -302,7 +308,7 @@ impl<'d> Table<'d> {
         self.branch?.get(key)
     }
 
-    fn report(&self, severity: Severity, about: About, span: Span, message: String, help: String) {
+    fn report(&self, severity: Severity, about: ErrorSubject, span: Span, message: String, help: String) {
         self.document.report(severity, about, span, message, help);
     }
 }

@@ -1,4 +1,5 @@
-//! Plans as people get them wrong, and what they are told.
+//! Tests the plan reader: the diagnostics for wrong plans, overrides, `extends`, the effective
+//! plan, and that no input makes it panic.
 
 use crate::{Document, DurationRange, FromValue, Rate, Share, Size, reference};
 use base::{NodeId, Rng, Seed};
@@ -50,7 +51,7 @@ fn check(text: &str, expected: Expect) {
 }
 
 #[test]
-fn everything_wrong_is_told_at_once_in_the_order_of_the_file() {
+fn all_errors_are_reported_at_once_in_the_order_of_the_file() {
     check(
         "sead = 1\n\n[load]\nrate = 500\nprocesses = -1\nduraton = \"10s\"\n\n[system]\nkind = \"raft\"\nnodes = \"five\"\n\n[lod]\nx = 1\n",
         expect![[r#"
@@ -59,6 +60,7 @@ fn everything_wrong_is_told_at_once_in_the_order_of_the_file() {
               |
             1 | sead = 1
               | ^^^^
+              |
               = help: did you mean `seed`?
 
             error: `load.rate`: `500` has no unit
@@ -66,6 +68,7 @@ fn everything_wrong_is_told_at_once_in_the_order_of_the_file() {
               |
             4 | rate = 500
               |        ^^^
+              |
               = help: write it in quotes, like `"500/s"`
 
             error: `load.processes`: `-1` is too small
@@ -73,6 +76,7 @@ fn everything_wrong_is_told_at_once_in_the_order_of_the_file() {
               |
             5 | processes = -1
               |             ^^
+              |
               = help: take a whole number up to 18446744073709551615
 
             error: unknown setting `duraton` in `[load]`
@@ -80,6 +84,7 @@ fn everything_wrong_is_told_at_once_in_the_order_of_the_file() {
               |
             6 | duraton = "10s"
               | ^^^^^^^
+              |
               = help: did you mean `duration`?
 
             error: `system.kind`: there is no `raft`
@@ -87,6 +92,7 @@ fn everything_wrong_is_told_at_once_in_the_order_of_the_file() {
               |
             9 | kind = "raft"
               |        ^^^^^^
+              |
               = help: did you mean `raft-kv`?
 
             error: unknown section `lod`
@@ -94,6 +100,7 @@ fn everything_wrong_is_told_at_once_in_the_order_of_the_file() {
                |
             12 | [lod]
                |  ^^^
+               |
                = help: did you mean `load`?
         "#]],
     );
@@ -109,6 +116,7 @@ fn quantities_say_how_they_are_written() {
               |
             3 | rate = 'fast'
               |        ^^^^^^
+              |
               = help: write it like `2000/s` or `60/m`
 
             error: `load.duration`: `30` is not a duration
@@ -116,6 +124,7 @@ fn quantities_say_how_they_are_written() {
               |
             4 | duration = '30'
               |            ^^^^
+              |
               = help: write it like `250ms`, `1.5s` or `2m`
 
             error: `load.node`: `n0` is not a node
@@ -123,6 +132,7 @@ fn quantities_say_how_they_are_written() {
               |
             5 | node = 'n0'
               |        ^^^^
+              |
               = help: nodes are `n1`, `n2`, ...
 
             error: `workload.value`: `4 kilobytes` is not a size
@@ -130,6 +140,7 @@ fn quantities_say_how_they_are_written() {
               |
             9 | value = '4 kilobytes'
               |         ^^^^^^^^^^^^^
+              |
               = help: write it like `256B` or `4KiB`
 
             error: `workload.weights`: expected a number, found the string `x`
@@ -147,8 +158,8 @@ fn a_long_line_is_cut_and_control_characters_are_not_printed() {
         "[load]\nprocesses = '\t{}'\n[system]\nkind = 'raft-kv'\n[workload]\nvalue = \"\\u001b[31m\"",
         "x".repeat(10_000)
     );
-    let told = diagnose(&text);
-    assert!(told.len() < 1500 && !told.contains(['\u{1b}', '\t']), "{told}");
+    let rendered = diagnose(&text);
+    assert!(rendered.len() < 1500 && !rendered.contains(['\u{1b}', '\t']), "{rendered}");
     check(
         "[load]\nprocesses = 1\n[system]\nkind = 'raft-kv'\n[[faults.at]]\nat = '1s'\nkind = 'kill'\nloss = 5\n",
         expect![[r#"
@@ -157,8 +168,21 @@ fn a_long_line_is_cut_and_control_characters_are_not_printed() {
               |
             8 | loss = 5
               |        ^
+              |
               = help: write it like `"5%"`, or as a part of 1
         "#]],
+    );
+}
+
+#[test]
+fn the_caret_stands_under_wide_characters_and_far_into_long_lines() {
+    let rendered = diagnose("load.processes = 1\nsystem = { kind = 'command', start = ['日本', 5] }");
+    assert!(rendered.contains(&format!("| {}^\n", " ".repeat(46))), "{rendered}");
+    let padding = "x".repeat(100_000);
+    let rendered = diagnose(&format!("load.processes = 1\nsystem = {{ kind = 'command', start = ['{padding}', 5] }}"));
+    assert!(
+        rendered.len() < 1000 && rendered.contains("plan.toml:2:100043") && rendered.contains("x', 5"),
+        "{rendered}"
     );
 }
 
@@ -172,6 +196,7 @@ fn what_is_missing_is_shown_where_it_belongs() {
           |
         1 | [system]
           |  ^^^^^^
+          |
           = help: add `kind`, one of `raft-kv` and `command`
 
         error: missing setting `faults.at[0].at`
@@ -179,6 +204,7 @@ fn what_is_missing_is_shown_where_it_belongs() {
           |
         3 | [[faults.at]]
           | ^^^^^^^^^^^^^
+          |
           = help: add `at`, a duration like `2s` or a range like `1s..3s`
 
         error: missing setting `load.processes`
@@ -186,6 +212,7 @@ fn what_is_missing_is_shown_where_it_belongs() {
           |
         4 | kind = 'kill'
           |              ^
+          |
           = help: add a section `[load]` with `processes`, a whole number
     "#]],
     );
@@ -201,6 +228,7 @@ fn a_section_of_the_wrong_form_says_how_it_is_written() {
               |
             1 | load = 3
               |        ^
+              |
               = help: write `[load]` on a line of its own
 
             error: `system` is a section, not an array
@@ -208,6 +236,7 @@ fn a_section_of_the_wrong_form_says_how_it_is_written() {
               |
             2 | system = []
               |          ^^
+              |
               = help: write `[system]` on a line of its own
 
             error: `faults.at` is a list of sections, not a table
@@ -215,6 +244,7 @@ fn a_section_of_the_wrong_form_says_how_it_is_written() {
               |
             4 | at = { kind = 'kill' }
               |      ^^^^^^^^^^^^^^^^^
+              |
               = help: write `[[faults.at]]` above each of them
         "#]],
     );
@@ -226,6 +256,7 @@ fn a_section_of_the_wrong_form_says_how_it_is_written() {
           |
         1 | faults.at = [1, {}]
           |              ^
+          |
           = help: write `[[faults.at]]` above each of them
 
         error: missing setting `faults.at[1].at`
@@ -233,6 +264,7 @@ fn a_section_of_the_wrong_form_says_how_it_is_written() {
           |
         1 | faults.at = [1, {}]
           |                 ^^
+          |
           = help: add `at`, a duration like `2s` or a range like `1s..3s`
 
         error: missing setting `faults.at[1].kind`
@@ -240,6 +272,7 @@ fn a_section_of_the_wrong_form_says_how_it_is_written() {
           |
         1 | faults.at = [1, {}]
           |                 ^^
+          |
           = help: add `kind`, one of `kill`, `pause` and `partition`
     "#]],
     );
@@ -261,6 +294,7 @@ fn syntax_errors_look_the_same() {
               |
             4 | [load]
               |  ^^^^
+              |
               = help: remove one of the two
 
             error: `processes` is set twice
@@ -268,6 +302,7 @@ fn syntax_errors_look_the_same() {
               |
             5 | processes = = 4
               | ^^^^^^^^^
+              |
               = help: remove one of the two
 
             error: extra `=`, expected nothing
@@ -287,6 +322,7 @@ fn syntax_errors_look_the_same() {
               |
             6 | rate = 1
               | ^^^^
+              |
               = help: remove one of the two
 
             error: `rate` is set twice
@@ -294,6 +330,7 @@ fn syntax_errors_look_the_same() {
               |
             7 | rate = 2
               | ^^^^
+              |
               = help: remove one of the two
         "#]],
     );
@@ -309,6 +346,7 @@ fn a_plan_of_a_later_format_is_refused() {
           |
         1 | format = 2
           |          ^
+          |
           = help: use a newer assize
     "#]],
     );
@@ -324,6 +362,7 @@ fn a_value_without_its_quotes_or_brackets_is_shown_with_them() {
               |
             4 | kind = 3.4
               |        ^^^
+              |
               = help: put it in quotes: `"3.4"`
 
             error: `faults.at[0].at`: expected a duration like `2s` or a range like `1s..3s`, found the boolean `true`
@@ -341,6 +380,7 @@ fn a_value_without_its_quotes_or_brackets_is_shown_with_them() {
           |
         4 | start = 'sh -c x'
           |         ^^^^^^^^^
+          |
           = help: put it in brackets: `["sh -c x"]`
     "#]],
     );
@@ -356,6 +396,7 @@ fn a_setting_in_the_wrong_section_is_sent_home() {
           |
         1 | rate = '500/s'
           | ^^^^
+          |
           = help: it belongs to `[load]`
 
         error: unknown setting `seed` in `[load]`
@@ -363,6 +404,7 @@ fn a_setting_in_the_wrong_section_is_sent_home() {
           |
         4 | seed = 4
           | ^^^^
+          |
           = help: it belongs to the top of the plan, before every section
     "#]],
     );
@@ -389,6 +431,7 @@ fn overrides_are_blamed_for_what_they_break() {
           |
         1 | faults.at=[{ at = '1s', kind = 'kil' }]
           |                                ^^^^^
+          |
           = help: did you mean `kill`?
 
         error: unknown section `sytem`
@@ -396,6 +439,7 @@ fn overrides_are_blamed_for_what_they_break() {
           |
         1 | sytem.nodes=3
           | ^^^^^^^^^^^
+          |
           = help: did you mean `system`?
     "#]]
     .assert_eq(&document.finish().unwrap_err().to_string());
@@ -421,6 +465,7 @@ fn an_override_that_cannot_be_made_is_refused() {
           |
         1 | =1
           | ^
+          |
           = help: write it like `--set load.rate=500/s`
 
         error: `--set` names no setting
@@ -428,6 +473,7 @@ fn an_override_that_cannot_be_made_is_refused() {
           |
         1 | a..b=1
           | ^^^^
+          |
           = help: write it like `--set load.rate=500/s`
 
         error: `seed` is not a section: nothing can be set in it
@@ -435,6 +481,7 @@ fn an_override_that_cannot_be_made_is_refused() {
           |
         1 | seed.x=1
           | ^^^^^^
+          |
           = help: write it like `--set load.rate=500/s`
 
         error: `1` is not one of the 1 elements of `at`
@@ -442,6 +489,7 @@ fn an_override_that_cannot_be_made_is_refused() {
           |
         1 | faults.at.1.kind=kill
           | ^^^^^^^^^^^^^^^^
+          |
           = help: write it like `--set load.rate=500/s`
 
         error: unclosed array, expected `]`
@@ -564,6 +612,7 @@ fn a_plan_extends_another_and_wins() {
           |
         1 | extends = 'bose.toml'
           |           ^^^^^^^^^^^
+          |
           = help: name a plan beside this one
 
         error: `extends` wants the path of a plan, not the integer `3`
@@ -571,6 +620,7 @@ fn a_plan_extends_another_and_wins() {
           |
         1 | extends = 3
           |           ^
+          |
           = help: name a plan beside this one
 
         error: plans extend each other more than 8 deep
@@ -578,6 +628,7 @@ fn a_plan_extends_another_and_wins() {
           |
         1 | extends = 'loop.toml'
           |           ^^^^^^^^^^^
+          |
           = help: name a plan beside this one
     "#]]
     .assert_eq(&[wrong("extends = 'bose.toml'"), wrong("extends = 3"), wrong("extends = 'loop.toml'")].join("\n"));
@@ -596,6 +647,7 @@ fn a_warning_does_not_stop_a_plan() {
           |
         2 | rate = '5/s'
           |        ^^^^^
+          |
           = help: take more
     "#]]
     .assert_eq(&document.warnings().to_string());
@@ -719,8 +771,8 @@ fn the_reference_names_what_no_section_describes() {
     .assert_eq(&reference::markdown(&[section]));
 }
 
-/// Each plan in `corpus/bad-plans` stands beside what its author is told. `UPDATE_EXPECT=1` writes
-/// it.
+/// Each plan in `corpus/bad-plans` stands beside its expected diagnostics, which `UPDATE_EXPECT=1`
+/// writes.
 #[test]
 fn bad_plans_are_diagnosed_as_recorded() {
     let folder = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../../corpus/bad-plans/format");
@@ -729,8 +781,8 @@ fn bad_plans_are_diagnosed_as_recorded() {
     plans.sort();
     assert!(!plans.is_empty());
     for path in plans {
-        let told = diagnose(&std::fs::read_to_string(&path).unwrap());
-        assert!(told.contains("error: "), "{} is not a bad plan", path.display());
-        expect_test::expect_file![path.with_extension("txt")].assert_eq(&told);
+        let rendered = diagnose(&std::fs::read_to_string(&path).unwrap());
+        assert!(rendered.contains("error: "), "{} is not a bad plan", path.display());
+        expect_test::expect_file![path.with_extension("txt")].assert_eq(&rendered);
     }
 }

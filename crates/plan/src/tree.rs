@@ -1,4 +1,5 @@
-//! What was written, as a tree that remembers where.
+//! The syntax tree of a plan: an owned copy of the parsed TOML in which every key and value has its
+//! span, so that diagnostics can point at it.
 
 use toml::de::{DeArray, DeTable, DeValue};
 
@@ -20,25 +21,17 @@ pub struct Item {
 #[derive(Clone, Debug)]
 pub(crate) enum Value {
     Boolean(bool),
-    Integer {
-        value: i128,
-        written: String,
-    },
-    Float {
-        value: f64,
-        written: String,
-    },
-    /// `bare`: an override without quotes, which may also stand where a string is wanted and a
-    /// number was read.
+    Integer { value: i128, written: String },
+    Float { value: f64, written: String },
     Text(String),
     Datetime(String),
     Array(Vec<Item>),
-    Table(Branch),
+    Table(TableNode),
 }
 
 /// A table's entries in the order of the file.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Branch {
+pub(crate) struct TableNode {
     pub entries: Vec<Entry>,
 }
 
@@ -80,7 +73,7 @@ fn shortened(text: &str) -> String {
     }
 }
 
-impl Branch {
+impl TableNode {
     pub fn get(&self, key: &str) -> Option<&Entry> {
         self.entries.iter().find(|entry| entry.key == key)
     }
@@ -90,7 +83,7 @@ impl Branch {
     }
 
     /// Lays `over` on top: tables are merged key by key, everything else is replaced.
-    pub fn overlay(&mut self, over: Branch) {
+    pub fn overlay(&mut self, over: TableNode) {
         for entry in over.entries {
             let Some(under) = self.get_mut(&entry.key) else {
                 self.entries.push(entry);
@@ -112,7 +105,7 @@ impl Branch {
 }
 
 /// Owns a parsed table. `offset` shifts spans when the text was part of a longer one.
-pub(crate) fn branch(source: usize, offset: usize, table: &DeTable<'_>) -> Branch {
+pub(crate) fn branch(source: usize, offset: usize, table: &DeTable<'_>) -> TableNode {
     let mut entries: Vec<Entry> = table
         .iter()
         .map(|(key, value)| Entry {
@@ -122,7 +115,7 @@ pub(crate) fn branch(source: usize, offset: usize, table: &DeTable<'_>) -> Branc
         })
         .collect();
     entries.sort_by_key(|entry| (entry.key_span.start, entry.item.span.start));
-    Branch { entries }
+    TableNode { entries }
 }
 
 pub(crate) fn item(source: usize, offset: usize, range: std::ops::Range<usize>, value: &DeValue<'_>) -> Item {

@@ -1,4 +1,5 @@
-//! What can be read from a plan, and how it is written back.
+//! Converts TOML values to the types of settings (numbers, durations, rates, sizes), and writes
+//! them back for the effective plan.
 
 use crate::effective::string;
 use crate::tree::{Item, Span, Value};
@@ -11,29 +12,29 @@ pub trait FromValue: Sized {
     /// What is wanted, with an example: `` a duration like `250ms` ``.
     fn kind() -> String;
     /// Reads it, or says what is wrong with it.
-    fn from_value(item: &Item) -> Result<Self, Wrong>;
+    fn from_value(item: &Item) -> Result<Self, ValueError>;
     /// Writes it as TOML. Read again, it gives the same value.
     fn literal(&self) -> String;
 }
 
-/// Why a value cannot be what it should be.
+/// Why a value is invalid for its setting.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Wrong {
+pub struct ValueError {
     pub(crate) message: String,
     pub(crate) help: String,
     pub(crate) span: Option<Span>,
 }
 
-impl Wrong {
+impl ValueError {
     /// A value of the right type that cannot be used: `` `9` is not ... ``, and what to write
     /// instead.
     pub fn new(item: &Item, message: impl Into<String>, help: impl Into<String>) -> Self {
-        Wrong { message: message.into(), help: help.into(), span: Some(item.span) }
+        ValueError { message: message.into(), help: help.into(), span: Some(item.span) }
     }
 
     /// A value of another type than the wanted one.
     pub fn kind<T: FromValue>(item: &Item) -> Self {
-        Wrong::new(item, format!("expected {}, found {}", T::kind(), item.found()), "")
+        ValueError::new(item, format!("expected {}, found {}", T::kind(), item.found()), "")
     }
 }
 
@@ -53,10 +54,9 @@ pub struct Size(pub u64);
 #[derive(Clone, Copy, Debug, PartialEq, PartialOrd)]
 pub struct Growth(pub f64);
 
-/// One plain value of whatever type, as text, for whoever knows better what it should be:
-/// `"150ms"`, `64`, `true`.
+/// A string, number or boolean as text, for a reader that parses it later: `"150ms"`, `64`, `true`.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Plain(pub String);
+pub struct Scalar(pub String);
 
 /// A span of time that may vary: `1s..3s`, or `2s` when it does not. Both ends included.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -67,17 +67,17 @@ pub struct DurationRange {
     pub max: Duration,
 }
 
-impl FromValue for Plain {
+impl FromValue for Scalar {
     fn kind() -> String {
         "a plain value".to_owned()
     }
 
-    fn from_value(item: &Item) -> Result<Self, Wrong> {
+    fn from_value(item: &Item) -> Result<Self, ValueError> {
         match &item.value {
-            Value::Boolean(value) => Ok(Plain(value.to_string())),
-            Value::Integer { written, .. } | Value::Float { written, .. } => Ok(Plain(written.clone())),
-            Value::Text(text) => Ok(Plain(text.clone())),
-            Value::Datetime(_) | Value::Array(_) | Value::Table(_) => Err(Wrong::kind::<Self>(item)),
+            Value::Boolean(value) => Ok(Scalar(value.to_string())),
+            Value::Integer { written, .. } | Value::Float { written, .. } => Ok(Scalar(written.clone())),
+            Value::Text(text) => Ok(Scalar(text.clone())),
+            Value::Datetime(_) | Value::Array(_) | Value::Table(_) => Err(ValueError::kind::<Self>(item)),
         }
     }
 
@@ -91,10 +91,10 @@ impl FromValue for bool {
         "`true` or `false`".to_owned()
     }
 
-    fn from_value(item: &Item) -> Result<Self, Wrong> {
+    fn from_value(item: &Item) -> Result<Self, ValueError> {
         match item.value {
             Value::Boolean(value) => Ok(value),
-            _ => Err(Wrong::kind::<Self>(item)),
+            _ => Err(ValueError::kind::<Self>(item)),
         }
     }
 
@@ -108,14 +108,14 @@ impl FromValue for String {
         "a string in quotes".to_owned()
     }
 
-    fn from_value(item: &Item) -> Result<Self, Wrong> {
+    fn from_value(item: &Item) -> Result<Self, ValueError> {
         match &item.value {
             Value::Text(text) => Ok(text.clone()),
             Value::Integer { written, .. } | Value::Float { written, .. } | Value::Datetime(written) => {
                 let help = format!("put it in quotes: `\"{written}\"`");
-                Err(Wrong { help, ..Wrong::kind::<Self>(item) })
+                Err(ValueError { help, ..ValueError::kind::<Self>(item) })
             }
-            _ => Err(Wrong::kind::<Self>(item)),
+            _ => Err(ValueError::kind::<Self>(item)),
         }
     }
 
@@ -131,8 +131,8 @@ macro_rules! whole_number {
                 "a whole number".to_owned()
             }
 
-            fn from_value(item: &Item) -> Result<Self, Wrong> {
-                let Value::Integer { value, written } = &item.value else { return Err(Wrong::kind::<Self>(item)) };
+            fn from_value(item: &Item) -> Result<Self, ValueError> {
+                let Value::Integer { value, written } = &item.value else { return Err(ValueError::kind::<Self>(item)) };
                 <$type>::try_from(*value).map_err(|_| out_of_range(item, written, *value < 0, <$type>::MAX))
             }
 
@@ -149,12 +149,14 @@ impl FromValue for f64 {
         "a number".to_owned()
     }
 
-    fn from_value(item: &Item) -> Result<Self, Wrong> {
+    fn from_value(item: &Item) -> Result<Self, ValueError> {
         match &item.value {
             Value::Integer { value, .. } => Ok(*value as f64),
             Value::Float { value, .. } if value.is_finite() => Ok(*value),
-            Value::Float { written, .. } => Err(Wrong::new(item, format!("`{written}` is not a finite number"), "")),
-            _ => Err(Wrong::kind::<Self>(item)),
+            Value::Float { written, .. } => {
+                Err(ValueError::new(item, format!("`{written}` is not a finite number"), ""))
+            }
+            _ => Err(ValueError::kind::<Self>(item)),
         }
     }
 
@@ -168,7 +170,7 @@ impl FromValue for Duration {
         "a duration like `250ms`".to_owned()
     }
 
-    fn from_value(item: &Item) -> Result<Self, Wrong> {
+    fn from_value(item: &Item) -> Result<Self, ValueError> {
         // Nobody writes 3 for 3 ms, nor 250 for minutes.
         let is_few = matches!(&item.value, Value::Integer { written, .. } if written.len() < 3);
         quantity::<Self, _>(item, if is_few { "s" } else { "ms" }, units::parse_duration)
@@ -184,7 +186,7 @@ impl FromValue for DurationRange {
         "a duration like `2s` or a range like `1s..3s`".to_owned()
     }
 
-    fn from_value(item: &Item) -> Result<Self, Wrong> {
+    fn from_value(item: &Item) -> Result<Self, ValueError> {
         quantity::<Self, _>(item, "s", parse_range)
     }
 
@@ -201,9 +203,9 @@ impl FromValue for Rate {
         "a rate like `2000/s`".to_owned()
     }
 
-    fn from_value(item: &Item) -> Result<Self, Wrong> {
+    fn from_value(item: &Item) -> Result<Self, ValueError> {
         let rate = quantity::<Self, _>(item, "/s", units::parse_rate)?;
-        if rate.is_finite() { Ok(Rate(rate)) } else { Err(Wrong::kind::<Self>(item)) }
+        if rate.is_finite() { Ok(Rate(rate)) } else { Err(ValueError::kind::<Self>(item)) }
     }
 
     fn literal(&self) -> String {
@@ -216,13 +218,13 @@ impl FromValue for Share {
         "a share like `5%` or `0.05`".to_owned()
     }
 
-    fn from_value(item: &Item) -> Result<Self, Wrong> {
+    fn from_value(item: &Item) -> Result<Self, ValueError> {
         let text = match &item.value {
             Value::Integer { written, .. } | Value::Float { written, .. } => written,
             _ => return quantity::<Self, _>(item, "%", units::parse_share).map(Share),
         };
         let advice = format!("write it like `\"{text}%\"`, or as a part of 1");
-        units::parse_share(text).map(Share).map_err(|reason| Wrong { help: advice, ..explained(item, &reason) })
+        units::parse_share(text).map(Share).map_err(|reason| ValueError { help: advice, ..explained(item, &reason) })
     }
 
     /// In per cent where that gives the same number.
@@ -241,7 +243,7 @@ impl FromValue for Size {
         "a size like `256B` or `4KiB`".to_owned()
     }
 
-    fn from_value(item: &Item) -> Result<Self, Wrong> {
+    fn from_value(item: &Item) -> Result<Self, ValueError> {
         match &item.value {
             Value::Integer { .. } => u64::from_value(item).map(Size),
             _ => quantity::<Self, _>(item, "B", units::parse_size).map(Size),
@@ -258,7 +260,7 @@ impl FromValue for Growth {
         "a growth like `5MB/min` or `1GB/h`".to_owned()
     }
 
-    fn from_value(item: &Item) -> Result<Self, Wrong> {
+    fn from_value(item: &Item) -> Result<Self, ValueError> {
         match &item.value {
             Value::Integer { written, .. } if written == "0" => Ok(Growth(0.0)),
             _ => quantity::<Self, _>(item, "B/min", units::parse_growth).map(Growth),
@@ -275,8 +277,8 @@ impl FromValue for NodeId {
         "a node like `n1`".to_owned()
     }
 
-    fn from_value(item: &Item) -> Result<Self, Wrong> {
-        let text = item.as_str().ok_or_else(|| Wrong::kind::<Self>(item))?;
+    fn from_value(item: &Item) -> Result<Self, ValueError> {
+        let text = item.as_str().ok_or_else(|| ValueError::kind::<Self>(item))?;
         text.parse().map_err(|reason: String| explained(item, &reason))
     }
 
@@ -290,13 +292,14 @@ impl<T: FromValue> FromValue for Vec<T> {
         format!("a list in brackets, each {}", T::kind())
     }
 
-    fn from_value(item: &Item) -> Result<Self, Wrong> {
+    fn from_value(item: &Item) -> Result<Self, ValueError> {
         match &item.value {
             Value::Array(items) => items.iter().map(T::from_value).collect(),
-            Value::Text(text) => {
-                Err(Wrong { help: format!("put it in brackets: `[{}]`", string(text)), ..Wrong::kind::<Self>(item) })
-            }
-            _ => Err(Wrong::kind::<Self>(item)),
+            Value::Text(text) => Err(ValueError {
+                help: format!("put it in brackets: `[{}]`", string(text)),
+                ..ValueError::kind::<Self>(item)
+            }),
+            _ => Err(ValueError::kind::<Self>(item)),
         }
     }
 
@@ -311,12 +314,12 @@ impl<T: FromValue> FromValue for BTreeMap<String, T> {
         format!("a table of names, each with {}", T::kind())
     }
 
-    fn from_value(item: &Item) -> Result<Self, Wrong> {
+    fn from_value(item: &Item) -> Result<Self, ValueError> {
         match &item.value {
             Value::Table(table) => {
                 table.entries.iter().map(|it| Ok((it.key.clone(), T::from_value(&it.item)?))).collect()
             }
-            _ => Err(Wrong::kind::<Self>(item)),
+            _ => Err(ValueError::kind::<Self>(item)),
         }
     }
 
@@ -328,26 +331,30 @@ impl<T: FromValue> FromValue for BTreeMap<String, T> {
 }
 
 /// Reads a quantity from a string. A bare number gets the advice to add a unit.
-fn quantity<T: FromValue, V>(item: &Item, unit: &str, parse: impl Fn(&str) -> Result<V, String>) -> Result<V, Wrong> {
+fn quantity<T: FromValue, V>(
+    item: &Item,
+    unit: &str,
+    parse: impl Fn(&str) -> Result<V, String>,
+) -> Result<V, ValueError> {
     match &item.value {
         Value::Text(text) => parse(text).map_err(|reason| explained(item, &reason)),
         Value::Integer { written, .. } | Value::Float { written, .. } => {
             let message = format!("`{written}` has no unit");
-            Err(Wrong::new(item, message, format!("write it in quotes, like `\"{written}{unit}\"`")))
+            Err(ValueError::new(item, message, format!("write it in quotes, like `\"{written}{unit}\"`")))
         }
-        _ => Err(Wrong::kind::<T>(item)),
+        _ => Err(ValueError::kind::<T>(item)),
     }
 }
 
-fn out_of_range(item: &Item, written: &str, negative: bool, max: impl std::fmt::Display) -> Wrong {
+fn out_of_range(item: &Item, written: &str, negative: bool, max: impl std::fmt::Display) -> ValueError {
     let message = if negative { "is too small" } else { "is too large" };
-    Wrong::new(item, format!("`{written}` {message}"), format!("take a whole number up to {max}"))
+    ValueError::new(item, format!("`{written}` {message}"), format!("take a whole number up to {max}"))
 }
 
 /// The reasons of [`base::units`] end with advice after a semicolon.
-fn explained(item: &Item, reason: &str) -> Wrong {
+fn explained(item: &Item, reason: &str) -> ValueError {
     let (message, help) = reason.split_once("; ").unwrap_or((reason, ""));
-    Wrong::new(item, message, help)
+    ValueError::new(item, message, help)
 }
 
 fn parse_range(text: &str) -> Result<DurationRange, String> {

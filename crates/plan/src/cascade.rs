@@ -1,58 +1,58 @@
-//! One mistake, one message: which reports only follow from others.
+//! Drops cascading errors, so that one mistake in a plan gives one message.
 //!
-//! A value that cannot be read, or a name that is misspelt, makes its reader go on with a default.
-//! What the reader finds wrong then, and what other sections make of it, is often no mistake of the
-//! plan. It is told once the first mistake is corrected.
+//! After an unreadable value or a misspelt name, the reader of a section continues with a default.
+//! The errors that it finds then, and those of sections that depend on it, are often not mistakes
+//! in the plan. They are shown only once the first mistake is corrected.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::diagnostic::{Diagnostic, Severity};
 use crate::tree::Span;
 
-/// Something wrong, and what it is about.
+/// A diagnostic and its subject, before cascading errors are dropped.
 #[derive(Clone, Debug)]
-pub(crate) struct Report {
+pub(crate) struct PendingDiagnostic {
     pub span: Span,
     pub diagnostic: Diagnostic,
-    pub about: About,
+    pub about: ErrorSubject,
 }
 
-/// What a report is about, and so from what it may follow. Settings and sections are named by their
-/// paths.
+/// What a diagnostic is about, which decides what may have caused it. Settings and sections are
+/// named by their paths.
 #[derive(Clone, Debug)]
-pub(crate) enum About {
+pub(crate) enum ErrorSubject {
     /// The text of the plan, before anything is read from it.
     Text,
     /// A setting whose value cannot be read.
     Value(String),
-    /// A name that nobody asked for, and the path of what it was probably meant to be.
+    /// A name that no reader knows, and the path of the one that was probably meant.
     Unknown { table: String, meant: Option<String>, is_section: bool },
     /// A setting that is needed. `table` is in the plan; the setting belongs there, or in a section
     /// that is missing there.
     Missing { path: String, table: String },
-    /// Values that can be read and do not fit, as the reader of a section judges.
-    Judged(String),
+    /// Readable values that the reader of this section rejects.
+    Constraint(String),
 }
 
-/// What readers said of a plan beside their reports.
+/// Dependencies that the readers of sections have declared.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Relations {
+pub(crate) struct SectionRelations {
     /// Settings that decide what else their section takes.
     pub choices: BTreeSet<String>,
     /// By section: others on which its reader depends.
     pub depends: BTreeMap<String, Vec<String>>,
 }
 
-/// The reports that do not only follow from others. Something remains if there was anything.
-pub(crate) fn without_consequences(reports: Vec<Report>, relations: &Relations) -> Vec<Report> {
+/// The diagnostics that no other one has caused. If there were any, at least one remains.
+pub(crate) fn drop_cascading(reports: Vec<PendingDiagnostic>, relations: &SectionRelations) -> Vec<PendingDiagnostic> {
     let causes: Vec<String> = reports.iter().filter_map(|report| report.about.cause().cloned()).collect();
-    let unknown: Vec<(String, bool)> = reports.iter().filter_map(|report| report.about.stranger()).collect();
-    let own = |report: &Report| !report.about.follows(&causes, &unknown, relations);
-    let reports: Vec<Report> = reports.into_iter().filter(own).collect();
+    let unknown: Vec<(String, bool)> = reports.iter().filter_map(|report| report.about.unrecognized_name()).collect();
+    let own = |report: &PendingDiagnostic| !report.about.follows(&causes, &unknown, relations);
+    let reports: Vec<PendingDiagnostic> = reports.into_iter().filter(own).collect();
     let mistakes = reports.iter().filter(|report| report.diagnostic.severity == Severity::Error);
     let sections: BTreeSet<String> = mistakes.filter_map(|report| report.about.blamed()).collect();
-    let depends = |report: &Report| match &report.about {
-        About::Judged(table) => {
+    let depends = |report: &PendingDiagnostic| match &report.about {
+        ErrorSubject::Constraint(table) => {
             relations.depends.get(first(table)).is_some_and(|on| on.iter().any(|it| sections.contains(it)))
         }
         _ => false,
@@ -60,51 +60,55 @@ pub(crate) fn without_consequences(reports: Vec<Report>, relations: &Relations) 
     reports.into_iter().filter(|report| !depends(report)).collect()
 }
 
-impl About {
+impl ErrorSubject {
     /// The setting or section that was not read as it was meant.
     fn cause(&self) -> Option<&String> {
         match self {
-            About::Value(path) | About::Unknown { meant: Some(path), .. } => Some(path),
+            ErrorSubject::Value(path) | ErrorSubject::Unknown { meant: Some(path), .. } => Some(path),
             _ => None,
         }
     }
 
     /// The table with a name in it that resembles nothing, and whether it names a section.
-    fn stranger(&self) -> Option<(String, bool)> {
+    fn unrecognized_name(&self) -> Option<(String, bool)> {
         match self {
-            About::Unknown { table, meant: None, is_section } => Some((table.clone(), *is_section)),
+            ErrorSubject::Unknown { table, meant: None, is_section } => Some((table.clone(), *is_section)),
             _ => None,
         }
     }
 
-    /// The section of the plan from which other sections may suffer.
+    /// The top-level section that has the error; sections that depend on it may fail too.
     fn blamed(&self) -> Option<String> {
         match self {
-            About::Text | About::Unknown { meant: None, .. } => None,
-            About::Value(path) | About::Missing { path, .. } | About::Judged(path) => Some(first(path).to_owned()),
-            About::Unknown { meant: Some(path), .. } => Some(first(path).to_owned()),
+            ErrorSubject::Text | ErrorSubject::Unknown { meant: None, .. } => None,
+            ErrorSubject::Value(path) | ErrorSubject::Missing { path, .. } | ErrorSubject::Constraint(path) => {
+                Some(first(path).to_owned())
+            }
+            ErrorSubject::Unknown { meant: Some(path), .. } => Some(first(path).to_owned()),
         }
     }
 
-    fn follows(&self, causes: &[String], unknown: &[(String, bool)], relations: &Relations) -> bool {
+    fn follows(&self, causes: &[String], unknown: &[(String, bool)], relations: &SectionRelations) -> bool {
         let chosen_wrongly = |table: &str| {
             let decides = |cause: &&String| relations.choices.contains(*cause) && parent(cause) == table;
             !table.is_empty() && causes.iter().any(|cause| decides(&cause))
         };
         match self {
-            About::Text | About::Value(_) | About::Unknown { meant: Some(_), .. } => false,
+            ErrorSubject::Text | ErrorSubject::Value(_) | ErrorSubject::Unknown { meant: Some(_), .. } => false,
             // A misspelt section or choice leaves the rest without a reader.
-            About::Unknown { table, meant: None, .. } => {
+            ErrorSubject::Unknown { table, meant: None, .. } => {
                 let above = |cause: &String| is_within(table, cause);
                 causes.iter().any(above) || ancestors(table).any(chosen_wrongly)
             }
-            About::Missing { path, table } => {
+            ErrorSubject::Missing { path, table } => {
                 let is_section = parent(path) != table;
                 causes.iter().any(|cause| is_within(path, cause))
                     || unknown.contains(&(table.clone(), is_section))
                     || ancestors(parent(path)).any(chosen_wrongly)
             }
-            About::Judged(table) => causes.iter().any(|cause| is_within(cause, table) || is_within(table, cause)),
+            ErrorSubject::Constraint(table) => {
+                causes.iter().any(|cause| is_within(cause, table) || is_within(table, cause))
+            }
         }
     }
 }
