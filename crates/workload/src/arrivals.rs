@@ -1,3 +1,6 @@
+//! Computes when each operation of an open loop is due, from a rate over time (constant, ramp,
+//! steps, sine or a trace) and even or Poisson spacing.
+
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -37,7 +40,7 @@ pub enum Shape {
         over: Duration,
     },
     /// One rate after another; the last holds for ever.
-    Steps(Vec<Piece>),
+    Steps(Vec<RateStep>),
     /// `mean + amplitude * sin(2π t / period)`. The amplitude is at most the mean.
     Sine {
         /// Rate in the middle.
@@ -53,7 +56,7 @@ pub enum Shape {
 
 /// A rate that holds for a while.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub struct Piece {
+pub struct RateStep {
     /// Operations per second.
     pub rate: f64,
     /// How long it holds.
@@ -71,7 +74,7 @@ pub enum Spacing {
     /// The gaps of a block are scaled so that it lasts exactly `BLOCK` units: a Poisson process
     /// conditioned on the count of each block. Within a block it is indistinguishable from a
     /// Poisson process; over longer spans the count is steadier than Poisson's, which keeps the
-    /// asked rate exact and makes any arrival computable without the ones before its block.
+    /// offered rate exact and makes any arrival computable without the ones before its block.
     Poisson(Seed),
 }
 
@@ -89,14 +92,14 @@ impl Arrivals {
         Arrivals { shape: Shape::Constant { rate }, spacing: Spacing::Poisson(seed) }
     }
 
-    /// When arrival `index` is due, from the start; `None` if the shape never asks for so many.
-    /// O(1) for even spacing, O(block) for Poisson; a [`Cursor`] is O(1) for both when walked in
+    /// When arrival `index` is due, from the start; `None` if the shape never reaches so many.
+    /// O(1) for even spacing, O(block) for Poisson; a [`ArrivalCursor`] is O(1) for both when walked in
     /// order.
     pub fn due(&self, index: u64) -> Option<Duration> {
-        Cursor::new(self.clone()).due(index)
+        ArrivalCursor::new(self.clone()).due(index)
     }
 
-    /// How many operations are asked for by time `at`.
+    /// How many operations are due by time `at`.
     pub fn asked_by(&self, at: Duration) -> f64 {
         self.shape.total(at.as_secs_f64())
     }
@@ -105,16 +108,16 @@ impl Arrivals {
 /// Walks a schedule, keeping the current Poisson block. Gives the same times as [`Arrivals::due`]
 /// in any order.
 #[derive(Clone, Debug)]
-pub struct Cursor {
+pub struct ArrivalCursor {
     arrivals: Arrivals,
     block: Option<u64>,
     points: Vec<f64>,
 }
 
-impl Cursor {
+impl ArrivalCursor {
     /// At the start.
     pub fn new(arrivals: Arrivals) -> Self {
-        Cursor { arrivals, block: None, points: Vec::new() }
+        ArrivalCursor { arrivals, block: None, points: Vec::new() }
     }
 
     /// When arrival `index` is due, from the start; see [`Arrivals::due`].
@@ -157,7 +160,7 @@ impl Cursor {
 }
 
 impl Shape {
-    /// Operations asked for within the first `t` seconds: the integral of the rate.
+    /// Operations due within the first `t` seconds: the integral of the rate.
     fn total(&self, t: f64) -> f64 {
         match self {
             Shape::Constant { rate } => rate * t,
@@ -225,7 +228,7 @@ fn ramp_time(from: f64, to: f64, over: f64, point: f64) -> f64 {
     2.0 * point / (from + (from * from + 2.0 * slope * point).max(0.0).sqrt())
 }
 
-fn steps_time(pieces: &[Piece], mut point: f64) -> f64 {
+fn steps_time(pieces: &[RateStep], mut point: f64) -> f64 {
     let mut start = 0.0;
     for (i, piece) in pieces.iter().enumerate() {
         let inside = piece.rate * piece.lasts.as_secs_f64();
@@ -253,9 +256,9 @@ mod tests {
             Shape::Ramp { from: 900.0, to: 100.0, over: seconds(4) },
             Shape::Ramp { from: 300.0, to: 300.0, over: seconds(2) },
             Shape::Steps(vec![
-                Piece { rate: 100.0, lasts: seconds(1) },
-                Piece { rate: 0.0, lasts: seconds(1) },
-                Piece { rate: 400.0, lasts: seconds(2) },
+                RateStep { rate: 100.0, lasts: seconds(1) },
+                RateStep { rate: 0.0, lasts: seconds(1) },
+                RateStep { rate: 400.0, lasts: seconds(2) },
             ]),
             Shape::Sine { mean: 500.0, amplitude: 400.0, period: seconds(2) },
             Shape::Sine { mean: 500.0, amplitude: 500.0, period: seconds(2) },
@@ -290,7 +293,7 @@ mod tests {
     #[test]
     fn poisson_arrivals_do_not_depend_on_who_asks_first() {
         let arrivals = Arrivals::poisson(1000.0, Seed(4));
-        let mut cursor = Cursor::new(arrivals.clone());
+        let mut cursor = ArrivalCursor::new(arrivals.clone());
         let walked: Vec<_> = (0..3000).map(|i| cursor.due(i).unwrap()).collect();
         assert!(walked.is_sorted());
         for index in [2999, 0, 1024, 1023, 2047, 2048] {
@@ -301,7 +304,7 @@ mod tests {
 
     #[test]
     fn poisson_gaps_are_exponential() {
-        let mut cursor = Cursor::new(Arrivals::poisson(1.0, Seed(4)));
+        let mut cursor = ArrivalCursor::new(Arrivals::poisson(1.0, Seed(4)));
         let times: Vec<f64> = (0..200_000).map(|i| cursor.due(i).unwrap().as_secs_f64()).collect();
         let gaps: Vec<f64> = times.windows(2).map(|w| w[1] - w[0]).collect();
         let mean = gaps.iter().sum::<f64>() / gaps.len() as f64;

@@ -1,16 +1,15 @@
 //! `bank`: money moves between accounts, and none is made or lost.
 //!
-//! **Object**: accounts with an opening balance. **Promise under test**: every read of all accounts
-//! sees the same total, none below zero. **What it reveals**: reads that see half a transfer,
-//! transfers that happen twice, write skew. **Read last**: all accounts, on every node.
+//! **Object**: accounts with an opening balance. **Guarantee under test**: every read of all accounts
+//! sees the same total, none below zero. **Anomalies**: reads that see half a transfer,
+//! transfers that happen twice, write skew. **Final reads**: all accounts, on every node.
 
 use history::{Datum, Function, Invocation};
 
-use crate::objects::{Choice, parts_field};
+use crate::choice::{Choice, parts_field};
 use crate::{Generator, Workload};
 
-/// Most that one transfer moves.
-const MOST: u64 = 5;
+const MAX_TRANSFER_AMOUNT: u64 = 5;
 
 /// The registry's entry.
 pub static BANK: Workload = Workload {
@@ -45,7 +44,7 @@ impl Generator for Bank {
         let from = self.choice.part(2 * index);
         // Another one, if there is another.
         let to = (from + 1 + self.choice.part(2 * index + 1) % (accounts - 1).max(1)) % accounts;
-        let amount = 1 + (index % MOST) as i64;
+        let amount = 1 + (index % MAX_TRANSFER_AMOUNT) as i64;
         let transfer = [("from", from.into()), ("to", to.into()), ("amount", amount.into())];
         Invocation::new("bank", Function::Transfer, 0, Datum::map(transfer))
     }

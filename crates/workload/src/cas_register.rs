@@ -1,7 +1,7 @@
 //! `cas-register`: reads, writes and compare-and-sets of single keys.
 //!
-//! **Object**: a register per key with compare-and-set. **Promise under test**: linearizability.
-//! **What it reveals**, beyond `register`: a compare-and-set that took effect although it was
+//! **Object**: a register per key with compare-and-set. **Guarantee under test**: linearizability.
+//! **Anomalies**, beyond `register`: a compare-and-set that took effect although it was
 //! refused, one that overwrote a value it had not compared, two that both won over the same value.
 //!
 //! A compare-and-set needs a guess of the value it will find, and requests may not depend on
@@ -15,7 +15,7 @@ use base::Seed;
 use history::{Function, NIL, Request};
 use plan::Table;
 
-use crate::generator::Touched;
+use crate::generator::WrittenKeys;
 use crate::keys::{self, Distribution, Keys};
 use crate::mix::{self, Mix};
 use crate::{Generator, Workload};
@@ -43,7 +43,7 @@ pub struct Options {
     pub distribution: Distribution,
     /// Share of reads.
     pub reads: f64,
-    /// Share of writes. Must not be 0 where compare-and-sets are asked.
+    /// Share of writes. Must not be 0 where compare-and-sets are used.
     pub writes: f64,
     /// Share of compare-and-sets.
     pub cas: f64,
@@ -55,7 +55,7 @@ impl Options {
     /// Reads a `[workload]` section.
     pub fn from_plan(section: &Table<'_>) -> Option<Options> {
         let default = Options::default();
-        // Everything is read before anything is given up, so that all that is wrong is told.
+        // All settings are read before returning, so that all errors are reported.
         let keys = keys::count_from_plan(section, default.keys);
         let distribution = Distribution::from_plan(section);
         let value_size = mix::value_size_from_plan(section, default.value_size);
@@ -86,7 +86,7 @@ pub struct CasRegister {
     keys: Keys,
     mix: Mix,
     value_size: u32,
-    touched: Touched,
+    touched: WrittenKeys,
     /// Per key, what it would hold before request `next`, and what it would have held before that.
     expected: Vec<[u64; 2]>,
     next: u64,
@@ -97,15 +97,15 @@ impl CasRegister {
     pub fn new(seed: Seed, options: &Options) -> Self {
         let keys = Keys::new(seed, options.keys, options.distribution);
         let mix = Mix::new(seed, options.reads, options.writes, options.cas);
-        let touched = Touched::new(keys.count());
+        let touched = WrittenKeys::new(keys.count());
         let expected = vec![[NIL; 2]; keys.count() as usize];
         let value_size = options.value_size.max(8);
         CasRegister { seed: seed.derive("guess").0, keys, mix, value_size, touched, expected, next: 0 }
     }
 
-    /// Brings the imagined store to the state before `index`. Requests asked for in order cost O(1)
-    /// each; going back starts over.
-    fn imagine(&mut self, index: u64) {
+    /// Brings the predicted store to the state before `index`. Consecutive indices cost O(1) each;
+    /// going back starts over.
+    fn simulate_until(&mut self, index: u64) {
         if index < self.next {
             self.expected.fill([NIL; 2]);
             self.next = 0;
@@ -145,7 +145,7 @@ impl Generator for CasRegister {
         let value = index + 1;
         let request = match function {
             Function::Cas => {
-                self.imagine(index);
+                self.simulate_until(index);
                 let [value_before, older] = self.expected[key as usize];
                 // A key that was never written has no older value: a guess that no write can make
                 // true stands for it.

@@ -1,12 +1,12 @@
-//! `counter`: numbers that only grow.
+//! `counter`: processes increment counters and read them.
 //!
-//! **Object**: counters. **Promise under test**: linearizability. **What it reveals**: increments
-//! that are lost or applied twice, reads that go back. **Read last**: every counter, on every node.
+//! **Object**: counters. **Guarantee under test**: linearizability. **Anomalies**: increments
+//! that are lost or applied twice, reads that go back. **Final reads**: every counter, on every node.
 
 use base::{Seed, mix};
 use history::{Datum, Function, Invocation};
 
-use crate::objects::{Choice, parts_field};
+use crate::choice::{Choice, parts_field};
 use crate::{Generator, Workload};
 
 /// The registry's entry.
@@ -19,12 +19,12 @@ pub static COUNTER: Workload = Workload {
     options: &[parts_field("5", "How many counters there are.")],
     build: |section, seed| {
         let choice = Choice::from_plan(section, seed, [("add", 0.5), ("read", 0.5)], 5)?;
-        Some(Box::new(Counters { choice, amounts: Amounts::ONE, model: Some("linearizable") }))
+        Some(Box::new(CounterGenerator { choice, amounts: Amounts::ONE, model: Some("linearizable") }))
     },
 };
 
 /// Adds to counters and reads them.
-pub(crate) struct Counters {
+pub(crate) struct CounterGenerator {
     pub choice: Choice<2>,
     pub amounts: Amounts,
     pub model: Option<&'static str>,
@@ -45,7 +45,7 @@ impl Amounts {
     }
 }
 
-impl Generator for Counters {
+impl Generator for CounterGenerator {
     fn invocation(&mut self, index: u64, _process: u32) -> Invocation {
         let part = self.choice.part(index);
         match self.choice.function(index) {

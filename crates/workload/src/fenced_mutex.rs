@@ -1,22 +1,22 @@
-//! `fenced-mutex`: processes take locks that give a fencing token, and give them back.
+//! `fenced-mutex`: processes acquire and release locks that return a fencing token.
 //!
-//! **Object**: locks. **Promise under test**: one holder at a time, each with a greater token than
-//! all before. **What it reveals**: locks that are held twice, tokens that do not grow. **Read
-//! last**: nothing.
+//! **Object**: locks. **Guarantee under test**: one holder at a time, each with a greater token
+//! than all before. **Anomalies**: locks that are held twice, tokens that do not grow. **Final
+//! reads**: none.
 //!
-//! Whether a process asks for a lock or gives one back depends on what it was answered. Where an
-//! outcome is unknown, nobody knows who holds the lock, which may then stay taken for ever: so
-//! processes move on to other locks after a while.
+//! Whether a process acquires or releases depends on its last response. After an `info` outcome the
+//! holder is unknown and the lock may stay taken forever, so processes move on to new locks after a
+//! while.
 
 use std::collections::BTreeMap;
 
 use history::{Answer, Datum, ErrorKind, Function, Invocation, Outcome};
 
-use crate::objects::{Choice, parts_field};
+use crate::choice::{Choice, parts_field};
 use crate::{Generator, Workload};
 
-/// So many operations a lock, then all turn to new ones.
-const OPERATIONS: u64 = 500;
+/// After so many operations on a lock, all processes move to new locks.
+const OPERATIONS_PER_LOCK: u64 = 500;
 
 /// The registry's entry.
 pub static FENCED_MUTEX: Workload = Workload {
@@ -28,11 +28,11 @@ pub static FENCED_MUTEX: Workload = Workload {
     options: &[parts_field("3", "How many locks are used at a time.")],
     build: |section, seed| {
         let choice = Choice::from_plan(section, seed, [("acquire", 1.0)], 3)?;
-        Some(Box::new(Locks { choice, held: BTreeMap::new(), lives: BTreeMap::new() }))
+        Some(Box::new(FencedMutexGenerator { choice, held: BTreeMap::new(), lives: BTreeMap::new() }))
     },
 };
 
-struct Locks {
+struct FencedMutexGenerator {
     choice: Choice<1>,
     /// The lock that each process holds.
     held: BTreeMap<u32, u32>,
@@ -40,20 +40,20 @@ struct Locks {
     lives: BTreeMap<u32, u32>,
 }
 
-impl Locks {
+impl FencedMutexGenerator {
     fn holder(&self, process: u32) -> Datum {
         let life = self.lives.get(&process).copied().unwrap_or(0);
         Datum::Text(format!("{process}.{life}").into())
     }
 }
 
-impl Generator for Locks {
+impl Generator for FencedMutexGenerator {
     fn invocation(&mut self, index: u64, process: u32) -> Invocation {
         if let Some(lock) = self.held.get(&process) {
             return Invocation::new("lock", Function::Release, *lock, self.holder(process));
         }
         let locks = self.choice.parts().end;
-        let generation = (index / (OPERATIONS * u64::from(locks))) as u32;
+        let generation = (index / (OPERATIONS_PER_LOCK * u64::from(locks))) as u32;
         let lock = generation * locks + self.choice.part(index);
         Invocation::new("lock", Function::Acquire, lock, self.holder(process))
     }
@@ -66,10 +66,10 @@ impl Generator for Locks {
         true
     }
 
-    fn heard(&mut self, process: u32, asked: &Invocation, answer: &Answer) {
-        match (asked.request.function, answer.completion.outcome) {
-            (Function::Acquire, Outcome::Ok) => _ = self.held.insert(process, asked.request.key),
-            // It still holds the lock, if the system could not be asked.
+    fn heard(&mut self, process: u32, invoked: &Invocation, answer: &Answer) {
+        match (invoked.request.function, answer.completion.outcome) {
+            (Function::Acquire, Outcome::Ok) => _ = self.held.insert(process, invoked.request.key),
+            // It still holds the lock, if the system could not be reached.
             (Function::Release, Outcome::Fail) if answer.completion.error != ErrorKind::Precondition => {}
             (_, Outcome::Fail | Outcome::Ok) => _ = self.held.remove(&process),
             (_, Outcome::Info) => {

@@ -1,12 +1,12 @@
-//! `fifo-queue`: what goes into a queue first comes out first.
+//! `fifo-queue`: processes enqueue and dequeue, and values must come out in order.
 //!
-//! **Object**: queues. **Promise under test**: linearizability. **What it reveals**: values that
-//! come out twice, out of order or never. **Read last**: each queue is dequeued as often as values
+//! **Object**: queues. **Guarantee under test**: linearizability. **Anomalies**: values that
+//! come out twice, out of order or never. **Final reads**: each queue is dequeued as often as values
 //! may be left in it, and once more.
 
 use history::{Answer, Datum, Function, Invocation, Outcome};
 
-use crate::objects::{Choice, parts_field, value};
+use crate::choice::{Choice, parts_field, value};
 use crate::{Generator, Workload};
 
 /// The registry's entry.
@@ -20,17 +20,17 @@ pub static FIFO_QUEUE: Workload = Workload {
     build: |section, seed| {
         let choice = Choice::from_plan(section, seed, [("enqueue", 0.5), ("dequeue", 0.5)], 5)?;
         let left = vec![0; choice.parts().len()];
-        Some(Box::new(Queues { choice, left }))
+        Some(Box::new(FifoQueueGenerator { choice, left }))
     },
 };
 
-struct Queues {
+struct FifoQueueGenerator {
     choice: Choice<2>,
     /// How many values each queue holds at most.
     left: Vec<usize>,
 }
 
-impl Generator for Queues {
+impl Generator for FifoQueueGenerator {
     fn invocation(&mut self, index: u64, _process: u32) -> Invocation {
         let part = self.choice.part(index);
         match self.choice.function(index) {
@@ -51,11 +51,11 @@ impl Generator for Queues {
         true
     }
 
-    fn heard(&mut self, _process: u32, asked: &Invocation, answer: &Answer) {
-        let left = &mut self.left[asked.request.key as usize];
-        match (asked.request.function, answer.completion.outcome) {
+    fn heard(&mut self, _process: u32, invoked: &Invocation, answer: &Answer) {
+        let left = &mut self.left[invoked.request.key as usize];
+        match (invoked.request.function, answer.completion.outcome) {
             (Function::Enqueue, Outcome::Ok | Outcome::Info) => *left += 1,
-            // It may be heard of before the enqueue of what it took.
+            // The dequeue may complete before the enqueue of its value.
             (Function::Dequeue, Outcome::Ok) if !answer.value().is_nil() => *left = left.saturating_sub(1),
             _ => {}
         }

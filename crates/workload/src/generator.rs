@@ -1,3 +1,6 @@
+//! Defines [`Generator`], the interface through which the load engine gets the operations of a
+//! workload: during the load, as final reads and as recovery probes.
+
 use std::time::Duration;
 
 use history::{Answer, Function, Invocation, Request};
@@ -5,9 +8,9 @@ use history::{Answer, Function, Invocation, Request};
 use crate::Arrivals;
 use crate::probe::{Access, PROBE_SPACING};
 
-/// What a process does when it has been answered.
+/// What a process does after an operation completes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Rest {
+pub struct Continuation {
     /// How long it pauses.
     pub pause: Duration,
     /// The index of the operation with which it then goes on by itself. `None`: it is free for
@@ -26,29 +29,29 @@ pub struct StepName {
     pub objectives: Vec<(f64, Duration)>,
 }
 
-/// The requests of one workload on one object.
+/// Generates the operations of one workload.
 ///
-/// What is asked does not depend on what was answered: operation `i` is a pure function of the seed
-/// and of `i`, so that a run can be repeated, and split over threads and machines, without talk.
-/// `&mut` is for caches only. The exception is a workload that [listens](Generator::listens): it
-/// may use the earlier answers of the process that asks (a fencing token, an offset).
+/// Operation `i` is a pure function of the seed and of `i`, so a run can be repeated, and split
+/// over threads and machines without coordination. `&mut` is for caches only. The exception is a
+/// workload that [listens](Generator::listens): it may use earlier responses to the same process (a
+/// fencing token, an offset).
 ///
-/// Define [`request`](Generator::request) and [`final_reads`](Generator::final_reads) where
-/// requests say all, as for registers; else [`invocation`](Generator::invocation) and
-/// [`last`](Generator::last). Each is the other by default.
+/// Implement [`request`](Generator::request) and [`final_reads`](Generator::final_reads) if a
+/// [`Request`] holds the whole operation, as for registers. Otherwise implement
+/// [`invocation`](Generator::invocation) and [`last`](Generator::last). Each defaults to the other.
 pub trait Generator: Send {
     /// The request of this index. Written values are unique: `index + 1`.
     fn request(&mut self, index: u64) -> Request {
         self.invocation(index, 0).request
     }
 
-    /// Whether its requests include this function; a client must be able to do it.
+    /// Whether the workload invokes this function, which the client must then support.
     fn asks(&self, _function: Function) -> bool {
         true
     }
 
-    /// Reads of every key that the requests handed out so far could have changed: what the final
-    /// phase asks of every node, so that a lost write has nowhere to hide.
+    /// Reads of every key that the requests so far could have changed. They are sent to every node
+    /// after the load, so that a lost write is detected.
     fn final_reads(&self) -> Vec<Request> {
         self.last().iter().map(|last| last.request).collect()
     }
@@ -58,7 +61,7 @@ pub trait Generator: Send {
         self.request(index).into()
     }
 
-    /// What the final phase asks. Of whom, the system says.
+    /// The final reads as invocations. The system decides which nodes get them.
     fn last(&self) -> Vec<Invocation> {
         self.final_reads().into_iter().map(Invocation::from).collect()
     }
@@ -87,8 +90,8 @@ pub trait Generator: Send {
         true
     }
 
-    /// The model that its histories are held against, if the plan names none; `None`: the first
-    /// that `assize check` knows for it.
+    /// The consistency model if the plan names none; `None`: the workload's default in `assize
+    /// check`.
     fn model(&self) -> Option<&'static str> {
         None
     }
@@ -98,21 +101,22 @@ pub trait Generator: Send {
         None
     }
 
-    /// Whether it wants to be told of answers.
+    /// Whether the generator needs completions, through [`heard`](Generator::heard).
     fn listens(&self) -> bool {
         false
     }
 
-    /// What came of an operation of this process, before the process asks again.
-    fn heard(&mut self, _process: u32, _asked: &Invocation, _answer: &Answer) {}
+    /// Completion callback: called with the result of an operation before its process invokes the
+    /// next.
+    fn heard(&mut self, _process: u32, _invoked: &Invocation, _answer: &Answer) {}
 
-    /// What a process does after what was [heard](Generator::heard): users of a scenario go on by
-    /// themselves.
-    fn rest(&self, _process: u32) -> Rest {
-        Rest::default()
+    /// The think time and the continuation of a process after a [completion](Generator::heard).
+    /// Users of a scenario continue with their next step.
+    fn rest(&self, _process: u32) -> Continuation {
+        Continuation::default()
     }
 
-    /// What is asked before the load begins.
+    /// The operations to run before the load begins.
     fn first(&self) -> Vec<Invocation> {
         Vec::new()
     }
@@ -122,13 +126,13 @@ pub trait Generator: Send {
         Vec::new()
     }
 
-    /// For how many users at once it has values of their own, and the section of the plan that says
-    /// so.
+    /// The maximum number of concurrent users that have data rows of their own, and the name of the
+    /// data that limits it.
     fn most_users(&self) -> Option<(usize, String)> {
         None
     }
 
-    /// Its copies for threads that ask side by side, if it has any; see [`Shards`](crate::Shards).
+    /// Its copies for parallel load threads, if it has any; see [`Shards`](crate::Shards).
     fn shards(&mut self) -> &mut [Box<dyn Generator>] {
         &mut []
     }
@@ -183,11 +187,11 @@ impl<G: Generator + ?Sized> Generator for Box<G> {
         (**self).listens()
     }
 
-    fn heard(&mut self, process: u32, asked: &Invocation, answer: &Answer) {
-        (**self).heard(process, asked, answer);
+    fn heard(&mut self, process: u32, invoked: &Invocation, answer: &Answer) {
+        (**self).heard(process, invoked, answer);
     }
 
-    fn rest(&self, process: u32) -> Rest {
+    fn rest(&self, process: u32) -> Continuation {
         (**self).rest(process)
     }
 
@@ -210,14 +214,14 @@ impl<G: Generator + ?Sized> Generator for Box<G> {
 
 /// The keys that have been changed: one bit each.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Touched {
+pub(crate) struct WrittenKeys {
     words: Vec<u64>,
 }
 
-impl Touched {
+impl WrittenKeys {
     /// Nothing touched, with room for `keys` keys.
     pub(crate) fn new(keys: u32) -> Self {
-        Touched { words: vec![0; (keys as usize).div_ceil(64)] }
+        WrittenKeys { words: vec![0; (keys as usize).div_ceil(64)] }
     }
 
     pub(crate) fn insert(&mut self, key: u32) {

@@ -1,24 +1,24 @@
-//! `guarded-file`: processes take the lock of a file, write to it with their fencing token, read
-//! it, and give the lock back.
+//! `guarded-file`: processes acquire the lock of a file, write to it with their fencing token, read
+//! it, and release the lock.
 //!
-//! **Object**: files that locks guard. **Promise under test**: whoever takes the lock has a greater
-//! token than all before, and what a former holder still writes is refused. **What it reveals**:
-//! writes of holders that have lost their lock, reads that miss a write. **Read last**: every
-//! file that was written.
+//! **Object**: files that locks guard. **Guarantee under test**: each holder has a greater token
+//! than all before, and writes of a former holder are refused. **Anomalies**: writes of holders
+//! that have lost their lock, reads that miss a write. **Final reads**: every file that was
+//! written.
 //!
-//! A lock may be lost without having been given back: leases end. Its holder learns it when
-//! something is refused. Where an outcome is unknown, a process goes on as another holder; where
-//! locks have no leases, the one that it held stays taken, so processes move on after a while.
+//! A lock can be lost without a release, because leases expire. Its holder learns that when an
+//! operation is refused. After an `info` outcome a process continues as a new holder. Without
+//! leases its old lock stays taken, so processes move on to new files after a while.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use history::{Answer, Datum, ErrorKind, Function, Invocation, Outcome};
 
-use crate::objects::{Choice, parts_field, value};
+use crate::choice::{Choice, parts_field, value};
 use crate::{Generator, Workload};
 
-/// So many operations a file, then all turn to new ones.
-const OPERATIONS: u64 = 500;
+/// After so many operations on a file, all processes move to new files.
+const OPERATIONS_PER_FILE: u64 = 500;
 
 /// How often a holder uses its lock before it gives it back.
 const USES: u32 = 6;
@@ -34,43 +34,48 @@ pub static GUARDED_FILE: Workload = Workload {
     build: |section, seed| {
         // Of what a holder does, and of what others do.
         let choice = Choice::from_plan(section, seed, [("write", 0.5), ("read", 0.5)], 3)?;
-        Some(Box::new(Files { choice, held: BTreeMap::new(), lives: BTreeMap::new(), written: BTreeSet::new() }))
+        Some(Box::new(GuardedFileGenerator {
+            choice,
+            held: BTreeMap::new(),
+            lives: BTreeMap::new(),
+            written: BTreeSet::new(),
+        }))
     },
 };
 
 const WRITE: usize = 0;
 
-struct Files {
+struct GuardedFileGenerator {
     choice: Choice<2>,
     /// The lock that each process holds.
-    held: BTreeMap<u32, Held>,
+    held: BTreeMap<u32, HeldLock>,
     /// How often each process has gone on after an unknown outcome: it is another holder then.
     lives: BTreeMap<u32, u32>,
     /// The files with an acknowledged write.
     written: BTreeSet<u32>,
 }
 
-struct Held {
+struct HeldLock {
     file: u32,
     token: Datum,
     /// How often it will still be used.
     uses: u32,
 }
 
-impl Files {
+impl GuardedFileGenerator {
     fn name(&self, process: u32) -> Datum {
         let life = self.lives.get(&process).copied().unwrap_or(0);
         Datum::Text(format!("{process}.{life}").into())
     }
 }
 
-impl Generator for Files {
+impl Generator for GuardedFileGenerator {
     fn invocation(&mut self, index: u64, process: u32) -> Invocation {
         let ask = |function, file, value: Datum| Invocation::new("guarded-file", function, file, value);
         let (name, writes) = (self.name(process), self.choice.function(index) == WRITE);
         match self.held.get_mut(&process) {
-            Some(Held { file, uses: 0, .. }) => ask(Function::Release, *file, name),
-            Some(Held { file, token, uses }) => {
+            Some(HeldLock { file, uses: 0, .. }) => ask(Function::Release, *file, name),
+            Some(HeldLock { file, token, uses }) => {
                 *uses -= 1;
                 match writes {
                     true => ask(Function::Write, *file, [token.clone(), value(index)].into()),
@@ -79,7 +84,7 @@ impl Generator for Files {
             }
             None => {
                 let files = self.choice.parts().end;
-                let generation = (index / (OPERATIONS * u64::from(files))) as u32;
+                let generation = (index / (OPERATIONS_PER_FILE * u64::from(files))) as u32;
                 let file = generation * files + self.choice.part(index);
                 // Now and then somebody without the lock looks, too.
                 if index.is_multiple_of(4) {
@@ -99,21 +104,21 @@ impl Generator for Files {
         true
     }
 
-    fn heard(&mut self, process: u32, asked: &Invocation, answer: &Answer) {
+    fn heard(&mut self, process: u32, invoked: &Invocation, answer: &Answer) {
         let refused = answer.completion.error == ErrorKind::Precondition;
-        match (asked.request.function, answer.completion.outcome) {
+        match (invoked.request.function, answer.completion.outcome) {
             (_, Outcome::Info) => {
                 self.held.remove(&process);
                 *self.lives.entry(process).or_default() += 1;
             }
             (Function::Acquire, Outcome::Ok) => {
-                self.held.insert(process, Held { file: asked.request.key, token: answer.value(), uses: USES });
+                self.held.insert(process, HeldLock { file: invoked.request.key, token: answer.value(), uses: USES });
             }
-            // It still holds the lock, if the system could not be asked.
+            // It still holds the lock, if the system could not be reached.
             (Function::Release, Outcome::Fail) if !refused => {}
             (Function::Release, _) => _ = self.held.remove(&process),
             (Function::Write, Outcome::Fail) if refused => _ = self.held.remove(&process),
-            (Function::Write, Outcome::Ok) => _ = self.written.insert(asked.request.key),
+            (Function::Write, Outcome::Ok) => _ = self.written.insert(invoked.request.key),
             _ => {}
         }
     }

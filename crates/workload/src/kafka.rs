@@ -1,16 +1,16 @@
 //! `kafka`: producers append to logs, consumers follow them.
 //!
-//! **Object**: append-only logs. **Promise under test**: an offset has one value, nothing
+//! **Object**: append-only logs. **Guarantee under test**: an offset has one value, nothing
 //! acknowledged is lost, consumers go forward and skip nothing (Jepsen's rules), and whoever begins
-//! anew is not sent ahead of what was committed. **What it reveals**: lost and duplicated records,
-//! offsets that are given twice, records that are skipped. **Read last**: every log from its
+//! anew is not sent ahead of what was committed. **Anomalies**: lost and duplicated records,
+//! offsets that are given twice, records that are skipped. **Final reads**: every log from its
 //! start to its end, on every node.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use history::{Answer, Datum, Function, Invocation};
 
-use crate::objects::{Choice, parts_field, value};
+use crate::choice::{Choice, parts_field, value};
 use crate::{Generator, Workload};
 
 /// The registry's entry.
@@ -19,17 +19,17 @@ pub static KAFKA: Workload = Workload {
     object: "log",
     about: "values are sent to logs and polled from them, and consumers say how far they have come",
     reveals: "lost records, records that are there twice, offsets that are given twice",
-    // `assign` is asked only where a plan gives it a share.
+    // `assign` is invoked only where a plan gives it a share.
     functions: &[Function::Send, Function::Poll, Function::Commit],
     options: &[parts_field("4", "How many logs there are.")],
     build: |section, seed| {
         let shares = [("send", 0.5), ("poll", 0.45), ("commit", 0.05), ("assign", 0.0)];
         let choice = Choice::from_plan(section, seed, shares, 4)?;
-        Some(Box::new(Logs { choice, consumers: BTreeMap::new(), ends: BTreeMap::new() }))
+        Some(Box::new(KafkaGenerator { choice, consumers: BTreeMap::new(), ends: BTreeMap::new() }))
     },
 };
 
-struct Logs {
+struct KafkaGenerator {
     choice: Choice<4>,
     /// By process.
     consumers: BTreeMap<u32, Consumer>,
@@ -46,7 +46,7 @@ struct Consumer {
     polled: BTreeSet<u32>,
 }
 
-impl Logs {
+impl KafkaGenerator {
     fn poll(&self, process: u32) -> Invocation {
         let known = self.consumers.get(&process);
         let at = |log| known.and_then(|known| known.next.get(&log)).copied().unwrap_or(0);
@@ -71,7 +71,7 @@ impl Logs {
     }
 }
 
-impl Generator for Logs {
+impl Generator for KafkaGenerator {
     fn invocation(&mut self, index: u64, process: u32) -> Invocation {
         match self.choice.function(index) {
             0 => {
@@ -101,15 +101,15 @@ impl Generator for Logs {
         true
     }
 
-    fn heard(&mut self, process: u32, asked: &Invocation, answer: &Answer) {
+    fn heard(&mut self, process: u32, invoked: &Invocation, answer: &Answer) {
         if !answer.is_ok() {
             return;
         }
-        if asked.request.function == Function::Send {
+        if invoked.request.function == Function::Send {
             answer.body.items().iter().for_each(|step| self.acknowledge(step));
         }
         let consumer = self.consumers.entry(process).or_default();
-        match asked.request.function {
+        match invoked.request.function {
             Function::Poll => answer.body.items().iter().for_each(|step| consumer.advance(step)),
             Function::Assign => {
                 let told = answer.body.pairs().iter().filter_map(|(log, at)| Some((number(log)?, at.integer()?)));
@@ -151,11 +151,11 @@ mod tests {
 
     use super::*;
 
-    fn logs() -> Logs {
+    fn logs() -> KafkaGenerator {
         let document = plan::Document::parse("my.toml", "").unwrap();
         let shares = [("send", 0.0), ("poll", 0.0), ("commit", 0.0), ("assign", 1.0)];
         let choice = Choice::from_plan(&document.root().section("workload"), Seed(1), shares, 2);
-        Logs { choice: choice.unwrap(), consumers: BTreeMap::new(), ends: BTreeMap::new() }
+        KafkaGenerator { choice: choice.unwrap(), consumers: BTreeMap::new(), ends: BTreeMap::new() }
     }
 
     #[test]

@@ -1,3 +1,6 @@
+//! Chooses the key of each operation from a distribution: uniform, zipfian, hotspot, sequential or
+//! latest, and YCSB's variants of these.
+
 use base::{Seed, mix};
 use plan::reference::{Field, field};
 use plan::{Share, Table};
@@ -9,7 +12,7 @@ use crate::mix::unit;
 pub enum Distribution {
     /// Every key alike.
     Uniform,
-    /// A key of rank `r` (from 1) is asked for in proportion to `1 / r^theta`; ranks are scattered
+    /// A key of rank `r` (from 1) is chosen in proportion to `1 / r^theta`; ranks are scattered
     /// over the keys at random. YCSB's default is 0.99 (Cooper et al., SoCC 2010).
     Zipfian {
         /// The exponent, in `(0, 1)`.
@@ -79,7 +82,7 @@ fn theta(section: &Table<'_>) -> f64 {
 }
 
 /// Most keys of a workload: a distribution takes up to 24 bytes for each.
-const MOST_KEYS: u32 = 1 << 26;
+const MAX_KEYS: u32 = 1 << 26;
 
 /// Reads `keys`.
 pub(crate) fn count_from_plan(section: &Table<'_>, default: u32) -> Option<u32> {
@@ -89,10 +92,10 @@ pub(crate) fn count_from_plan(section: &Table<'_>, default: u32) -> Option<u32> 
 /// Reads how many keys there are, from the setting of this name.
 pub(crate) fn count_named(section: &Table<'_>, name: &str, default: u32) -> Option<u32> {
     let keys = section.or(name, default);
-    if (1..=MOST_KEYS).contains(&keys) {
+    if (1..=MAX_KEYS).contains(&keys) {
         return Some(keys);
     }
-    section.error(name, format!("`{name}` is {keys}"), format!("choose from 1 to {MOST_KEYS}"));
+    section.error(name, format!("`{name}` is {keys}"), format!("choose from 1 to {MAX_KEYS}"));
     None
 }
 
@@ -104,11 +107,11 @@ pub const OPERATIONS_PER_KEY: u64 = 16;
 pub struct Keys {
     seed: u64,
     count: u32,
-    draw: Draw,
+    draw: KeySampler,
 }
 
 #[derive(Clone, Debug)]
-enum Draw {
+enum KeySampler {
     Uniform,
     Zipfian(Zipf, Vec<u32>),
     Hotspot { hot: u32, operations: f64 },
@@ -123,17 +126,17 @@ impl Keys {
         let count = count.max(1);
         let seed = seed.derive("keys");
         let draw = match distribution {
-            Distribution::Uniform => Draw::Uniform,
+            Distribution::Uniform => KeySampler::Uniform,
             Distribution::Zipfian { theta } => {
                 let mut places: Vec<u32> = (0..count).collect();
                 seed.derive("places").rng().shuffle(&mut places);
-                Draw::Zipfian(Zipf::new(count, theta), places)
+                KeySampler::Zipfian(Zipf::new(count, theta), places)
             }
             Distribution::Hotspot { keys, operations } => {
-                Draw::Hotspot { hot: ((f64::from(count) * keys).round() as u32).clamp(1, count), operations }
+                KeySampler::Hotspot { hot: ((f64::from(count) * keys).round() as u32).clamp(1, count), operations }
             }
-            Distribution::Sequential => Draw::Sequential,
-            Distribution::Latest { theta } => Draw::Latest(Zipf::new(count, theta)),
+            Distribution::Sequential => KeySampler::Sequential,
+            Distribution::Latest { theta } => KeySampler::Latest(Zipf::new(count, theta)),
         };
         Keys { seed: seed.0, count, draw }
     }
@@ -147,9 +150,9 @@ impl Keys {
     pub fn key(&self, index: u64) -> u32 {
         let word = mix(self.seed, index);
         match &self.draw {
-            Draw::Uniform => below(word, self.count),
-            Draw::Zipfian(zipf, places) => places[zipf.rank(unit(word)) as usize],
-            Draw::Hotspot { hot, operations } => {
+            KeySampler::Uniform => below(word, self.count),
+            KeySampler::Zipfian(zipf, places) => places[zipf.rank(unit(word)) as usize],
+            KeySampler::Hotspot { hot, operations } => {
                 let other = mix(word, 1);
                 if *hot == self.count || unit(word) < *operations {
                     below(other, *hot)
@@ -157,8 +160,8 @@ impl Keys {
                     hot + below(other, self.count - hot)
                 }
             }
-            Draw::Sequential => (index % u64::from(self.count)) as u32,
-            Draw::Latest(zipf) => {
+            KeySampler::Sequential => (index % u64::from(self.count)) as u32,
+            KeySampler::Latest(zipf) => {
                 let newest = (index / OPERATIONS_PER_KEY) % u64::from(self.count);
                 let age = u64::from(zipf.rank(unit(word)));
                 ((newest + u64::from(self.count) - age) % u64::from(self.count)) as u32
@@ -176,19 +179,19 @@ fn below(word: u64, bound: u32) -> u32 {
 /// the keys. Several ranks share a key, so that the hottest has the same share for any number of
 /// keys: 3.8 %.
 #[derive(Clone, Debug)]
-pub(crate) struct Scrambled {
+pub(crate) struct ScrambledZipf {
     zipf: Zipf,
     count: u32,
 }
 
-impl Scrambled {
+impl ScrambledZipf {
     const THETA: f64 = 0.99;
     const ITEMS: f64 = 1e10;
     /// The sum of `1 / r^0.99` over all items, which would take minutes.
     const ZETA: f64 = 26.469_028_201_783_02;
 
-    pub(crate) fn new(count: u32) -> Scrambled {
-        Scrambled { zipf: Zipf::with_zeta(Self::ITEMS, Self::THETA, Self::ZETA), count: count.max(1) }
+    pub(crate) fn new(count: u32) -> ScrambledZipf {
+        ScrambledZipf { zipf: Zipf::with_zeta(Self::ITEMS, Self::THETA, Self::ZETA), count: count.max(1) }
     }
 
     /// The key that a random word draws.
@@ -206,13 +209,13 @@ fn fnv(number: u64) -> u64 {
     (hash as i64).unsigned_abs()
 }
 
-/// How many keys are newer than the one that is asked for: zipfian.
+/// How many keys are newer than the chosen one: zipfian.
 #[derive(Clone, Debug)]
 pub(crate) struct Latest(Zipf);
 
 impl Latest {
     pub(crate) fn new(count: u32) -> Latest {
-        Latest(Zipf::new(count.max(1), Scrambled::THETA))
+        Latest(Zipf::new(count.max(1), ScrambledZipf::THETA))
     }
 
     /// The age that a random word draws, less than the count.

@@ -1,17 +1,21 @@
-//! What is asked, and when. Pure: the same seed gives the same operations and the same schedule.
+//! Workloads and load profiles: which operations clients invoke, and when. The crate is pure, so
+//! the same seed gives the same operations and the same schedule.
 //!
-//! - [`Generator`]: the requests of one workload, by index.
-//! - [`Shards`]: the same generator for each of several threads.
-//! - [`WORKLOADS`]: the registry; one file per workload.
-//! - [`Keys`]: which key an operation is about (uniform, zipfian, hotspot, ...).
-//! - [`Mix`]: which function it calls, by shares.
+//! - [`Generator`]: the operations of one workload, by index.
+//! - [`Shards`]: one generator for each of several threads.
+//! - [`WORKLOADS`]: the registry; each workload is one file.
+//! - [`Keys`]: the key of an operation (uniform, zipfian, hotspot, ...).
+//! - [`Mix`]: the function of an operation, by shares.
 //! - [`Arrivals`]: when open-loop operations are due (constant, Poisson, ramp, steps, ...).
 //! - [`Profile`]: open loop or closed loop.
+
+#![forbid(unsafe_code)]
 
 mod arrivals;
 pub mod bank;
 pub mod cas_register;
-mod cells;
+mod choice;
+mod compat;
 pub mod counter;
 pub mod fenced_mutex;
 pub mod fifo_queue;
@@ -21,7 +25,6 @@ pub mod kafka;
 mod keys;
 pub mod list_append;
 mod mix;
-mod objects;
 pub mod pn_counter;
 mod probe;
 mod profile;
@@ -32,14 +35,17 @@ pub mod scenario;
 pub mod set;
 pub mod set_full;
 mod shards;
+mod spreadsheet;
 pub mod total_queue;
 pub mod trace;
 mod transactions;
 pub mod unique_ids;
 pub mod ycsb;
 
-pub use arrivals::{Arrivals, Cursor, Piece, Shape, Spacing};
-pub use generator::{Generator, Rest, StepName};
+pub use arrivals::{ArrivalCursor, Arrivals, RateStep, Shape, Spacing};
+#[doc(hidden)]
+pub use compat::*;
+pub use generator::{Continuation, Generator, StepName};
 pub use keys::{Distribution, Keys};
 pub use mix::Mix;
 pub use probe::{Access, PROBE_SPACING};

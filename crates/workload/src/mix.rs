@@ -1,3 +1,6 @@
+//! Chooses the function of each operation (read, write or compare-and-set) by configured shares,
+//! and reads those shares from a plan.
+
 use base::{Seed, mix};
 use history::Function;
 use plan::{Share, Size, Table};

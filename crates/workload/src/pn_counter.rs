@@ -1,15 +1,15 @@
-//! `pn-counter`: numbers that grow and shrink.
+//! `pn-counter`: processes add positive and negative amounts to counters, and read them.
 //!
-//! **Object**: counters whose replicas may be late. **Promise under test**: in the end everybody
-//! reads the sum of all that was acknowledged, and of some of what is unknown. **What it reveals**:
-//! additions that are lost or applied twice. **Read last**: every counter, on every node.
+//! **Object**: counters whose replicas may be late. **Guarantee under test**: in the end everybody
+//! reads the sum of all that was acknowledged, and of some of what is unknown. **Anomalies**:
+//! additions that are lost or applied twice. **Final reads**: every counter, on every node.
 
 use history::Function;
 use plan::reference::field;
 
 use crate::Workload;
-use crate::counter::{Amounts, Counters};
-use crate::objects::{Choice, parts_field};
+use crate::choice::{Choice, parts_field};
+use crate::counter::{Amounts, CounterGenerator};
 
 /// The registry's entry.
 pub static PN_COUNTER: Workload = Workload {
@@ -35,6 +35,6 @@ pub static PN_COUNTER: Workload = Workload {
             return None;
         }
         let amounts = Amounts { seed: seed.derive("amounts"), least, most };
-        Some(Box::new(Counters { choice, amounts, model: None }))
+        Some(Box::new(CounterGenerator { choice, amounts, model: None }))
     },
 };

@@ -1,4 +1,5 @@
-//! Recovery probes: the write and the read that show whether a system still works after the load.
+//! Classifies operations as reads or writes, to choose the recovery probes: one write and one read
+//! that show whether the system still works after the load.
 
 use history::{Datum, Function, Invocation};
 

@@ -1,10 +1,13 @@
+//! The load profile of a plan, `[load]`: an open loop with a rate over time, or a closed loop with
+//! a fixed number of processes.
+
 use std::time::Duration;
 
 use base::Seed;
 use plan::reference::{Field, Section, field};
 use plan::{Rate, Table};
 
-use crate::{Arrivals, Piece, Shape, Spacing};
+use crate::{Arrivals, RateStep, Shape, Spacing};
 
 /// When operations are sent.
 #[derive(Clone, Debug, PartialEq)]
@@ -12,10 +15,10 @@ pub enum Profile {
     /// Open loop: operations are due by a schedule, whether the system keeps up or not. Latency
     /// counts from the due time.
     Open(Arrivals),
-    /// Closed loop: each process asks again when it has been answered. Latency is service time and
-    /// hides stalls: a slow system is asked less.
+    /// Closed loop: each process invokes its next operation when the last completes. Latency is
+    /// service time and hides stalls, because a slow system gets fewer requests.
     Closed {
-        /// How many processes ask.
+        /// The number of concurrent processes.
         processes: usize,
         /// How long a process waits after an answer.
         think: Duration,
@@ -33,8 +36,7 @@ impl Profile {
         Profile::Closed { processes, think: Duration::ZERO }
     }
 
-    /// The operations asked for within the first `span`; `None` in a closed loop, which asks for as
-    /// many as are answered.
+    /// The operations due within the first `span`; `None` in a closed loop, which has no schedule.
     pub fn asked_by(&self, span: Duration) -> Option<f64> {
         match self {
             Profile::Open(arrivals) => Some(arrivals.asked_by(span)),
@@ -119,14 +121,14 @@ pub const LOAD: &[Section] = &[
         when: Some(("profile", "closed")),
         about: "Closed loop: each process sends its next request when the last was answered. Latency is then service time, which hides stalls.",
         fields: &[
-            field("processes", "a whole number", "required", "How many processes ask."),
+            field("processes", "a whole number", "required", "How many concurrent processes."),
             field("think", "a duration", "\"0ms\"", "How long a process waits after an answer."),
         ],
     },
 ];
 
 impl Profile {
-    /// Reads a `[load]` section. `None` when something is wrong; the section has been told.
+    /// Reads a `[load]` section. `None` when something is wrong; the error is reported to the section.
     pub fn from_plan(section: &Table<'_>, seed: Seed) -> Option<Profile> {
         /// Reads a shape; the spacing, where the profile's name fixes it.
         type Read = fn(&Table<'_>) -> Option<Shape>;
@@ -158,7 +160,7 @@ fn closed(section: &Table<'_>) -> Option<Profile> {
     let processes = section.need("processes");
     let think = section.or("think", Duration::ZERO);
     if processes == Some(0) {
-        section.error("processes", "a closed loop of no processes asks nothing", "choose at least 1");
+        section.error("processes", "a closed loop of no processes sends nothing", "choose at least 1");
         return None;
     }
     Some(Profile::Closed { processes: processes?, think })
@@ -177,14 +179,14 @@ fn steps(section: &Table<'_>) -> Option<Shape> {
         section.error("steps", "`steps` is empty", "give at least one rate");
         return None;
     }
-    Some(Shape::Steps(rates.into_iter().map(|Rate(rate)| Piece { rate, lasts }).collect()))
+    Some(Shape::Steps(rates.into_iter().map(|Rate(rate)| RateStep { rate, lasts }).collect()))
 }
 
 fn spike(section: &Table<'_>) -> Option<Shape> {
     let (rate, peak) = (positive(section, "rate"), positive(section, "peak"));
     let (at, lasts) = (section.need::<Duration>("at"), lasting(section, "lasts"));
     let (rate, peak, at, lasts) = (rate?, peak?, at?, lasts?);
-    let piece = |rate, lasts| Piece { rate, lasts };
+    let piece = |rate, lasts| RateStep { rate, lasts };
     Some(Shape::Steps(vec![piece(rate, at), piece(peak, lasts), piece(rate, Duration::MAX)]))
 }
 
@@ -205,7 +207,7 @@ fn positive(section: &Table<'_>, key: &str) -> Option<f64> {
     if rate > 0.0 {
         return Some(rate);
     }
-    section.error(key, format!("`{key}` is {rate}/s: nothing would be asked"), "choose more than `0/s`");
+    section.error(key, format!("`{key}` is {rate}/s: nothing would be sent"), "choose more than `0/s`");
     None
 }
 

@@ -1,7 +1,7 @@
 //! `register`: reads and blind writes of single keys.
 //!
-//! **Object**: a register per key. **Promise under test**: linearizability (a read returns the
-//! latest write that could have taken effect). **What it reveals**: stale reads, lost writes, reads
+//! **Object**: a register per key. **Guarantee under test**: linearizability (a read returns the
+//! latest write that could have taken effect). **Anomalies**: stale reads, lost writes, reads
 //! of values that were never written, split brain. Every write has a value of its own, which makes
 //! the check linear-time and a witness easy to read.
 
@@ -9,7 +9,7 @@ use base::Seed;
 use history::{Function, Request};
 use plan::Table;
 
-use crate::generator::Touched;
+use crate::generator::WrittenKeys;
 use crate::keys::{self, Distribution, Keys};
 use crate::mix::{self, Mix};
 use crate::{Generator, Workload};
@@ -42,7 +42,7 @@ impl Options {
     /// Reads a `[workload]` section.
     pub fn from_plan(section: &Table<'_>) -> Option<Options> {
         let default = Options::default();
-        // Everything is read before anything is given up, so that all that is wrong is told.
+        // All settings are read before returning, so that all errors are reported.
         let keys = keys::count_from_plan(section, default.keys);
         let distribution = Distribution::from_plan(section);
         let value_size = mix::value_size_from_plan(section, default.value_size);
@@ -65,7 +65,7 @@ pub struct Register {
     keys: Keys,
     mix: Mix,
     value_size: u32,
-    touched: Touched,
+    touched: WrittenKeys,
 }
 
 impl Register {
@@ -73,7 +73,7 @@ impl Register {
     pub fn new(seed: Seed, options: &Options) -> Self {
         let keys = Keys::new(seed, options.keys, options.distribution);
         let mix = Mix::new(seed, options.reads, 1.0 - options.reads, 0.0);
-        let touched = Touched::new(keys.count());
+        let touched = WrittenKeys::new(keys.count());
         Register { keys, mix, value_size: options.value_size.max(8), touched }
     }
 }

@@ -1,3 +1,6 @@
+//! The registry of workloads. It finds a workload by its name in a plan, builds its generator, and
+//! describes its settings for `assize list` and the reference pages.
+
 use std::fmt;
 
 use base::Seed;
@@ -38,17 +41,17 @@ pub static WORKLOADS: &[&Workload] = &[
 pub struct Workload {
     /// The name in `workload.kind`.
     pub name: &'static str,
-    /// The object whose operations it asks; a system must serve it.
+    /// The object whose operations it invokes; a system must serve it.
     pub object: &'static str,
     /// What it is, in one sentence.
     pub about: &'static str,
     /// Which anomaly it may reveal.
     pub reveals: &'static str,
-    /// What it asks for; a client must be able to do it.
+    /// The functions that it invokes, which a client must support.
     pub functions: &'static [Function],
     /// Its settings beside `kind`.
     pub options: &'static [Field],
-    /// Reads its settings. `None` when something is wrong; the table has been told.
+    /// Reads its settings. `None` when something is wrong; the error is reported to the table.
     pub build: fn(&Table<'_>, Seed) -> Option<Box<dyn Generator>>,
 }
 
@@ -59,7 +62,7 @@ impl fmt::Debug for Workload {
 }
 
 impl Workload {
-    /// The workload that a `[workload]` section names, and its operations. What is wrong is told to
+    /// The workload that a `[workload]` section names, and its generator. Errors are reported to
     /// the section.
     pub fn from_plan(section: &Table<'_>, seed: Seed) -> Option<(&'static Workload, Box<dyn Generator>)> {
         Workload::from_plan_with(WORKLOADS, section, seed)
@@ -76,13 +79,13 @@ impl Workload {
         (workload.build)(section, seed.derive("workload")).map(|generator| (workload, generator))
     }
 
-    /// Whether it asks registers, one key at a time.
+    /// Whether its operations are on single registers.
     pub fn is_of_registers(&self) -> bool {
         self.object.ends_with("register")
     }
 
-    /// The workload as whose its histories are judged.
-    pub fn judged_as(&self) -> &'static str {
+    /// The name of the workload whose checker checks its histories.
+    pub fn checked_as(&self) -> &'static str {
         if self.is_of_registers() { self.object } else { self.name }
     }
 
@@ -129,7 +132,7 @@ const MIX: Section = Section {
         field("send", "a share", "\"50%\"", "What is sent to logs."),
         field("poll", "a share", "\"45%\"", "What is polled from them."),
         field("commit", "a share", "\"5%\"", "Offsets that consumers commit."),
-        field("assign", "a share", "\"0%\"", "Consumers that begin anew and ask where they had been."),
+        field("assign", "a share", "\"0%\"", "Consumers that restart and fetch their committed offsets."),
     ],
 };
 
@@ -142,4 +145,4 @@ pub const INITIAL: Field = field(
 );
 
 /// The setting that every workload has.
-pub const KIND: Field = field("kind", "the name of a workload", "\"register\"", "What is asked.");
+pub const KIND: Field = field("kind", "the name of a workload", "\"register\"", "Which workload.");

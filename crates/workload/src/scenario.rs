@@ -1,17 +1,18 @@
-//! `scenario`: what the users of a web application do, step by step.
+//! `scenario`: virtual users go through scripted HTTP requests, as in k6.
 //!
-//! **Object**: whatever the steps mean: accounts, stock, registers, sets. **Promise under test**:
-//! every answer is as the plan expects, and all of them together fit what was done. **What it
-//! reveals**: oversold stock, lost money, pages that say something else. **Read last**: the audits,
-//! which are asked first, too.
+//! **Object**: whatever the steps declare with `means`: accounts, stock, registers, sets.
+//! **Guarantee under test**: every response is as the plan expects, and the history is consistent.
+//! **Anomalies**: oversold stock, lost money, unexpected responses. **Final reads**: the audits,
+//! which also run before the load.
 //!
 //! A process is a user. It begins a scenario when one is due, and goes through its steps by itself.
-//! The index of an operation is that of its scenario, so all steps of a scenario have the same.
+//! All steps of one iteration have the same operation index.
 //!
-//! - `script`: what the plan says; `scope`: which values there are where.
-//! - `step`: what is sent and expected; `take`: what is taken from an answer; `means`: what it is
-//!   to a judge.
-//! - `text`: places in texts; `data`: rows of files; `secrets`: what the history must not hold.
+//! - `script`: reads the scenarios from the plan. `scope`: validates their placeholders.
+//! - `step`: one request and its checks. `take`: extracts values from a response. `means`: maps a
+//!   step to an operation for the checkers.
+//! - `template`: fills in placeholders. `data`: rows of data files. `secrets`: keeps credentials
+//!   out of the history.
 
 use std::time::Duration;
 
@@ -20,7 +21,7 @@ use history::{Answer, Datum, Function, Invocation, Request};
 use plan::reference::field;
 
 use crate::mix::unit;
-use crate::{Access, Generator, Rest, StepName, Workload};
+use crate::{Access, Continuation, Generator, StepName, Workload};
 
 mod data;
 mod means;
@@ -30,18 +31,18 @@ mod script;
 mod secrets;
 mod step;
 mod take;
-mod text;
+mod template;
 
-use data::Pool;
+use data::RowPool;
 use script::Script;
-use text::Values;
+use template::Values;
 
 pub(crate) use reference::SECTIONS;
 
 /// The name of the object in invocations.
 pub const OBJECT: &str = "scenario";
 
-/// The model of plans whose steps mean nothing to a judge: only the answers are looked at.
+/// The model of plans whose steps have no `means`: only the responses are checked.
 const ANSWERS: &str = "expected-answers";
 
 /// `{unique}` counts from a number below this that the seed chooses, so that runs against one system
@@ -57,7 +58,7 @@ pub static SCENARIO: Workload = Workload {
     functions: &[Function::Visit, Function::Submit],
     options: &[
         field("scenario", "a list of sections", "required", "What users do: see below."),
-        field("audit", "a list of sections", "none", "What is asked before the load and after it: see below."),
+        field("audit", "a list of sections", "none", "Requests that are sent before the load and after it: see below."),
         field("data", "sections by name", "none", "Files with values for users: see below."),
         field(
             "draw",
@@ -66,15 +67,15 @@ pub static SCENARIO: Workload = Workload {
             "Values that are drawn when a scenario begins: `{ amount = \"1..50\", item = [\"tea\", \"mate\"] }`.",
         ),
     ],
-    build: |section, seed| Some(Box::new(Users::new(Script::from_plan(section)?, seed))),
+    build: |section, seed| Some(Box::new(ScenarioGenerator::new(Script::from_plan(section)?, seed))),
 };
 
-/// The users.
-struct Users {
+/// Generates the requests of all virtual users.
+struct ScenarioGenerator {
     script: Script,
     seed: u64,
     /// Which rows are free, by data.
-    pools: Vec<Pool>,
+    pools: Vec<RowPool>,
     /// By process.
     users: Vec<User>,
 }
@@ -96,10 +97,10 @@ struct User {
     pause: Duration,
 }
 
-impl Users {
-    fn new(script: Script, seed: Seed) -> Users {
-        let pools = script.data.iter().map(|data| Pool::new(data, seed)).collect();
-        Users { script, seed: seed.derive("users").0, pools, users: Vec::new() }
+impl ScenarioGenerator {
+    fn new(script: Script, seed: Seed) -> ScenarioGenerator {
+        let pools = script.data.iter().map(|data| RowPool::new(data, seed)).collect();
+        ScenarioGenerator { script, seed: seed.derive("users").0, pools, users: Vec::new() }
     }
 
     fn scenario(&self, index: u64) -> usize {
@@ -135,14 +136,14 @@ impl Users {
 
     fn audits(&self) -> Vec<Invocation> {
         let of_audit = |audit: &script::Audit| {
-            let ask = |values| self.script.ask(audit.step, &values, &Values::new());
-            self.script.rows_of(audit).into_iter().map(ask).collect::<Vec<_>>()
+            let invocation = |values| self.script.invocation(audit.step, &values, &Values::new());
+            self.script.rows_of(audit).into_iter().map(invocation).collect::<Vec<_>>()
         };
         self.script.audits.iter().flat_map(of_audit).collect()
     }
 }
 
-impl Generator for Users {
+impl Generator for ScenarioGenerator {
     /// Of a scenario that never began: its first step.
     fn request(&mut self, index: u64) -> Request {
         let first = self.script.scenarios[self.scenario(index)].steps.start;
@@ -160,7 +161,7 @@ impl Generator for Users {
             self.begin(place, index);
         }
         let user = &self.users[place];
-        self.script.ask(user.step, &user.values, &user.redacted)
+        self.script.invocation(user.step, &user.values, &user.redacted)
     }
 
     fn first(&self) -> Vec<Invocation> {
@@ -172,7 +173,7 @@ impl Generator for Users {
     }
 
     fn model(&self) -> Option<&'static str> {
-        (!self.script.steps.iter().any(|step| step.is_judged())).then_some(ANSWERS)
+        (!self.script.steps.iter().any(|step| step.has_meaning())).then_some(ANSWERS)
     }
 
     /// A step may cost money or send mail, so users send nothing beyond the load.
@@ -190,11 +191,11 @@ impl Generator for Users {
 
     /// Takes what the step wanted from its answer. Whoever gets no answer, or not all that was to
     /// be taken, gives the scenario up.
-    fn heard(&mut self, process: u32, asked: &Invocation, answer: &Answer) {
+    fn heard(&mut self, process: u32, invoked: &Invocation, answer: &Answer) {
         let place = process as usize;
         let Some(user) = self.users.get_mut(place) else { return };
         let step = &self.script.steps[user.step];
-        let (index, number) = (user.index.unwrap_or(0), asked.request.key);
+        let (index, number) = (user.index.unwrap_or(0), invoked.request.key);
         let span = step.think.max.saturating_sub(step.think.min);
         user.pause = step.think.min + span.mul_f64(unit(mix(self.seed ^ 2, mix(index, u64::from(number)))));
         let taken = answer.body.get("took").map_or(&[][..], Datum::pairs);
@@ -213,9 +214,9 @@ impl Generator for Users {
         }
     }
 
-    fn rest(&self, process: u32) -> Rest {
+    fn rest(&self, process: u32) -> Continuation {
         let user = self.users.get(process as usize);
-        user.map_or_else(Rest::default, |user| Rest { pause: user.pause, then: user.index })
+        user.map_or_else(Continuation::default, |user| Continuation { pause: user.pause, then: user.index })
     }
 
     fn steps(&self) -> Vec<StepName> {

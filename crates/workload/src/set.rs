@@ -1,12 +1,12 @@
 //! `set`: elements are added, and everything is read back.
 //!
-//! **Object**: sets. **Promise under test**: linearizability. **What it reveals**: acknowledged
-//! elements that vanish, for a while or for good; elements that nobody added. **Read last**: every
+//! **Object**: sets. **Guarantee under test**: linearizability. **Anomalies**: acknowledged
+//! elements that vanish, for a while or for good; elements that nobody added. **Final reads**: every
 //! set, on every node.
 
 use history::{Datum, Function, Invocation};
 
-use crate::objects::{Choice, parts_field, value};
+use crate::choice::{Choice, parts_field, value};
 use crate::{Generator, Workload};
 
 /// The registry's entry.
@@ -19,17 +19,17 @@ pub static SET: Workload = Workload {
     options: &[parts_field("10", "How many sets there are.")],
     build: |section, seed| {
         let choice = Choice::from_plan(section, seed, [("add", 0.95), ("read", 0.05)], 10)?;
-        Some(Box::new(Sets { choice, model: Some("linearizable") }))
+        Some(Box::new(SetGenerator { choice, model: Some("linearizable") }))
     },
 };
 
 /// Adds elements and reads sets.
-pub(crate) struct Sets {
+pub(crate) struct SetGenerator {
     pub choice: Choice<2>,
     pub model: Option<&'static str>,
 }
 
-impl Generator for Sets {
+impl Generator for SetGenerator {
     fn invocation(&mut self, index: u64, _process: u32) -> Invocation {
         let part = self.choice.part(index);
         match self.choice.function(index) {

@@ -1,14 +1,14 @@
 //! `set-full`: elements are added, and everything is read all the time.
 //!
-//! **Object**: sets. **Promise under test**: nothing that was acknowledged or seen vanishes for
-//! good (Jepsen's set-full); a replica may be late. **What it reveals**: elements that are lost, or
-//! there twice. **Read last**: every set, on every node.
+//! **Object**: sets. **Guarantee under test**: nothing that was acknowledged or seen vanishes for
+//! good (Jepsen's set-full); a replica may be late. **Anomalies**: elements that are lost, or
+//! there twice. **Final reads**: every set, on every node.
 
 use history::Function;
 
 use crate::Workload;
-use crate::objects::{Choice, parts_field};
-use crate::set::Sets;
+use crate::choice::{Choice, parts_field};
+use crate::set::SetGenerator;
 
 /// The registry's entry.
 pub static SET_FULL: Workload = Workload {
@@ -20,6 +20,6 @@ pub static SET_FULL: Workload = Workload {
     options: &[parts_field("1", "How many sets there are.")],
     build: |section, seed| {
         let choice = Choice::from_plan(section, seed, [("add", 0.5), ("read", 0.5)], 1)?;
-        Some(Box::new(Sets { choice, model: None }))
+        Some(Box::new(SetGenerator { choice, model: None }))
     },
 };

@@ -1,14 +1,17 @@
+//! Splits a workload over several load threads, with one generator for each, and merges their final
+//! reads.
+
 use std::collections::HashSet;
 
 use history::{Answer, Function, Invocation, Request};
 
-use crate::{Access, Arrivals, Generator, Rest, StepName};
+use crate::{Access, Arrivals, Continuation, Generator, StepName};
 
-/// One workload for several threads: a generator for each, all made alike.
+/// One workload for several threads: an identical generator for each.
 ///
-/// An operation depends on its index alone, or on earlier answers of the process that asks. So each
-/// thread gives the operations of its own indices and processes, and together they ask what one
-/// generator would. What the final phase asks is what any of them wants to know.
+/// An operation depends only on its index, or on earlier responses to its process. So each thread
+/// generates the operations of its own indices and processes, and together they generate what one
+/// generator would. The final reads are the union of theirs.
 pub struct Shards {
     /// Invariant: at least one.
     all: Vec<Box<dyn Generator>>,
@@ -70,11 +73,11 @@ impl Generator for Shards {
         self.all[0].listens()
     }
 
-    fn heard(&mut self, process: u32, asked: &Invocation, answer: &Answer) {
-        self.all[0].heard(process, asked, answer);
+    fn heard(&mut self, process: u32, invoked: &Invocation, answer: &Answer) {
+        self.all[0].heard(process, invoked, answer);
     }
 
-    fn rest(&self, process: u32) -> Rest {
+    fn rest(&self, process: u32) -> Continuation {
         self.all[0].rest(process)
     }
 

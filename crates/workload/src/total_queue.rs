@@ -1,12 +1,12 @@
-//! `total-queue`: what goes into a queue comes out of it.
+//! `total-queue`: processes enqueue and dequeue, and every value must come out, in any order.
 //!
-//! **Object**: queues. **Promise under test**: every acknowledged value is delivered, and nothing
-//! else (Jepsen's total-queue). **What it reveals**: lost values, values that nobody enqueued.
-//! **Read last**: what is left is drained, once.
+//! **Object**: queues. **Guarantee under test**: every acknowledged value is delivered, and nothing
+//! else (Jepsen's total-queue). **Anomalies**: lost values, values that nobody enqueued.
+//! **Final reads**: what is left is drained, once.
 
 use history::{Datum, Function, Invocation};
 
-use crate::objects::{Choice, parts_field, value};
+use crate::choice::{Choice, parts_field, value};
 use crate::{Generator, Workload};
 
 /// The registry's entry.
@@ -19,15 +19,15 @@ pub static TOTAL_QUEUE: Workload = Workload {
     options: &[parts_field("5", "How many queues there are.")],
     build: |section, seed| {
         let choice = Choice::from_plan(section, seed, [("enqueue", 0.5), ("dequeue", 0.5)], 5)?;
-        Some(Box::new(Queues { choice }))
+        Some(Box::new(TotalQueueGenerator { choice }))
     },
 };
 
-struct Queues {
+struct TotalQueueGenerator {
     choice: Choice<2>,
 }
 
-impl Generator for Queues {
+impl Generator for TotalQueueGenerator {
     fn invocation(&mut self, index: u64, _process: u32) -> Invocation {
         let part = self.choice.part(index);
         match self.choice.function(index) {

@@ -1,11 +1,11 @@
-//! `trace`: what was once asked of a real system, asked again at its own times.
+//! `trace`: replays the recorded requests of a real system at their original times.
 //!
-//! **Object**: a register per key. **Promise under test**: linearizability. **What it reveals**:
-//! what `register` does, under the load that the system really has: its hot keys, its bursts, its
-//! sizes.
+//! **Object**: a register per key. **Guarantee under test**: linearizability. **Anomalies**: those
+//! of `register`, under the system's real load with its hot keys, bursts and value sizes.
 //!
-//! The trace says when, what, which key and how many bytes. Values are ours, each written once, so
-//! that the history can be judged. A `delete` writes too, for registers cannot be emptied.
+//! The trace gives the time, function, key and size of each request. The written values are
+//! generated and unique, so that the history can be checked. A `delete` becomes a write, because
+//! registers cannot be emptied.
 
 use std::sync::Arc;
 
@@ -13,7 +13,7 @@ use history::{Function, Request};
 use plan::Table;
 use plan::reference::field;
 
-use crate::generator::Touched;
+use crate::generator::WrittenKeys;
 use crate::{Arrivals, Generator, Shape, Spacing, Workload};
 
 mod read;
@@ -35,7 +35,7 @@ pub static TRACE: Workload = Workload {
              Lines with these fields. `time` is in seconds or as `2026-11-21T10:46:00.5Z`; `function` is `get`, `set` or what else people call them; `size` is optional. \
              The plan has no `[load]` then; `phases.load` is as long as the trace unless it is set.",
         ),
-        field("speed", "a number", "1.0", "2 asks twice as fast."),
+        field("speed", "a number", "1.0", "2 replays twice as fast."),
     ],
     build: |section, _| Some(Box::new(Trace::from_plan(section)?)),
 };
@@ -50,7 +50,7 @@ struct Trace {
     requests: Vec<Request>,
     /// When each is due, in seconds from the first.
     times: Arc<[f64]>,
-    touched: Touched,
+    touched: WrittenKeys,
 }
 
 impl Trace {
@@ -74,7 +74,7 @@ impl Trace {
                 asked
             }
             Err(message) => {
-                // That the setting is missing has been told.
+                // That the setting is missing has been reported.
                 if file.is_some() {
                     section.error("file", message, "a trace has the columns `time,function,key,size`");
                 }
@@ -84,7 +84,7 @@ impl Trace {
         Some(Trace {
             times: asked.iter().map(|one| one.seconds / speed).collect(),
             requests: asked.into_iter().map(|one| one.request).collect(),
-            touched: Touched::default(),
+            touched: WrittenKeys::default(),
         })
     }
 }

@@ -1,8 +1,8 @@
-//! What the workloads of transactions share: which keys they are about.
+//! Generates the transactions of `list-append` and `rw-register`.
 //!
-//! Anomalies show where transactions meet, so only a few keys are live at a time; and a key is left
-//! behind after some writes, so that lists stay short and old writes cannot hide new ones. Elle's
-//! generator does the same (Kingsbury & Alvaro, VLDB 2020).
+//! Anomalies need contention, so only a few keys are live at a time. A key is retired after some
+//! writes, so that lists stay short and old writes cannot hide new ones. Elle's generator does the
+//! same (Kingsbury & Alvaro, VLDB 2020).
 
 use base::{Seed, mix};
 use history::{Datum, Function, Invocation};
@@ -24,8 +24,8 @@ pub(crate) const OPTIONS: &[Field] = &[
     ),
 ];
 
-/// Most steps of a transaction: values are told apart by it.
-const LONGEST: u64 = 64;
+/// The limit of micro-operations in a transaction; it keeps written values unique.
+const MAX_TRANSACTION_LENGTH: u64 = 64;
 
 /// Transactions of reads and writes in equal parts.
 #[derive(Clone, Debug)]
@@ -46,8 +46,12 @@ impl Transactions {
         let keys = keys::count_from_plan(section, 10);
         let length = section.or("length", 4u64);
         let writes = section.or("writes_per_key", 32u64);
-        if !(1..=LONGEST).contains(&length) {
-            section.error("length", format!("`length` is {length}"), format!("choose from 1 to {LONGEST}"));
+        if !(1..=MAX_TRANSACTION_LENGTH).contains(&length) {
+            section.error(
+                "length",
+                format!("`length` is {length}"),
+                format!("choose from 1 to {MAX_TRANSACTION_LENGTH}"),
+            );
             return None;
         }
         let keys = u64::from(keys?);
@@ -56,8 +60,8 @@ impl Transactions {
         Some(Transactions { seed: seed.derive("transactions").0, keys, length, life, write, asked: 0 })
     }
 
-    /// The key that stands at this place when the transaction of this index asks. Places change
-    /// their keys one after another.
+    /// The key in this slot at the time of transaction `index`. Slots retire their keys one after
+    /// another.
     fn key(&self, place: u64, index: u64) -> i64 {
         let generation = (index + place * self.life / self.keys) / self.life;
         (generation * self.keys + place) as i64
@@ -66,13 +70,13 @@ impl Transactions {
     /// The transaction of this index.
     pub(crate) fn transaction(&mut self, index: u64) -> Invocation {
         self.asked = self.asked.max(index + 1);
-        let word = |part: u64| mix(self.seed, index * (LONGEST + 1) + part);
-        let length = 1 + word(LONGEST) % self.length;
+        let word = |part: u64| mix(self.seed, index * (MAX_TRANSACTION_LENGTH + 1) + part);
+        let length = 1 + word(MAX_TRANSACTION_LENGTH) % self.length;
         let step = |part: u64| -> Datum {
             let drawn = word(part);
             let key = self.key(drawn % self.keys, index).into();
             // Values are unique: the index and the step say who wrote them.
-            let value = (index * LONGEST + part + 1) as i64;
+            let value = (index * MAX_TRANSACTION_LENGTH + part + 1) as i64;
             if unit(mix(drawn, 1)) < 0.5 {
                 ["r".into(), key, Datum::Nil].into()
             } else {

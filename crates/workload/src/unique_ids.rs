@@ -1,7 +1,7 @@
-//! `unique-ids`: everybody asks for ids.
+//! `unique-ids`: every process requests new ids.
 //!
-//! **Object**: a source of ids. **Promise under test**: no id is given out twice. **What it
-//! reveals**: ids that are. **Read last**: nothing.
+//! **Object**: a source of ids. **Guarantee under test**: no id is given out twice.
+//! **Anomalies**: duplicates. **Final reads**: nothing.
 
 use history::{Datum, Function, Invocation};
 
@@ -15,12 +15,12 @@ pub static UNIQUE_IDS: Workload = Workload {
     reveals: "ids that are given out twice",
     functions: &[Function::Generate],
     options: &[],
-    build: |_, _| Some(Box::new(Ids)),
+    build: |_, _| Some(Box::new(UniqueIdsGenerator)),
 };
 
-struct Ids;
+struct UniqueIdsGenerator;
 
-impl Generator for Ids {
+impl Generator for UniqueIdsGenerator {
     fn invocation(&mut self, _index: u64, _process: u32) -> Invocation {
         Invocation::new("ids", Function::Generate, 0, Datum::Nil)
     }

@@ -1,10 +1,10 @@
-//! `ycsb`: the mixes of the Yahoo! Cloud Serving Benchmark (Cooper et al., SoCC 2010), asked of
+//! `ycsb`: the mixes of the Yahoo! Cloud Serving Benchmark (Cooper et al., SoCC 2010), run on
 //! registers.
 //!
-//! **Object**: a register per record. **Promise under test**: linearizability. **What it reveals**:
-//! what `register` does, under a load whose figures can be compared with those of other tools.
+//! **Object**: a register per record. **Guarantee under test**: linearizability. **Anomalies**:
+//! what `register` does, under a load whose results can be compared with those of other tools.
 //!
-//! | mix | asked | of which records |
+//! | mix | operations | of which records |
 //! | --- | --- | --- |
 //! | `a` | 50 % reads, 50 % updates | zipfian, scrambled |
 //! | `b` | 95 % reads, 5 % updates | zipfian, scrambled |
@@ -26,8 +26,8 @@ use history::{Answer, Function, Invocation, Outcome, Request};
 use plan::Table;
 use plan::reference::field;
 
-use crate::generator::Touched;
-use crate::keys::{self, Latest, Scrambled};
+use crate::generator::WrittenKeys;
+use crate::keys::{self, Latest, ScrambledZipf};
 use crate::mix::{self, unit};
 use crate::{Access, Generator, Workload};
 
@@ -58,37 +58,37 @@ pub static YCSB: Workload = Workload {
     build: |section, seed| Some(Box::new(Ycsb::from_plan(section, seed)?)),
 };
 
-/// What is asked beside reads, and how often.
+/// The operations other than reads, and how often.
 #[derive(Clone, Copy, Debug, PartialEq)]
-enum Mix {
+enum YcsbMix {
     Updates(f64),
     Inserts,
     ReadModifyWrites,
     Scans,
 }
 
-const MIXES: &[(&str, Mix)] = &[
-    ("a", Mix::Updates(0.5)),
-    ("b", Mix::Updates(0.05)),
-    ("c", Mix::Updates(0.0)),
-    ("d", Mix::Inserts),
-    ("e", Mix::Scans),
-    ("f", Mix::ReadModifyWrites),
+const MIXES: &[(&str, YcsbMix)] = &[
+    ("a", YcsbMix::Updates(0.5)),
+    ("b", YcsbMix::Updates(0.05)),
+    ("c", YcsbMix::Updates(0.0)),
+    ("d", YcsbMix::Inserts),
+    ("e", YcsbMix::Scans),
+    ("f", YcsbMix::ReadModifyWrites),
 ];
 
 /// One in so many operations of `d` is an insert.
 const INSERT_ONE_IN: u64 = 20;
 
 struct Ycsb {
-    mix: Mix,
+    mix: YcsbMix,
     seed: u64,
     records: u32,
     /// How many operations insert the records first.
     inserted: u64,
     value_size: u32,
-    scrambled: Scrambled,
+    scrambled: ScrambledZipf,
     latest: Latest,
-    touched: Touched,
+    touched: WrittenKeys,
     /// The record that a process has read and will write.
     modified: BTreeMap<u32, u32>,
     /// How many reads were answered.
@@ -101,7 +101,7 @@ impl Ycsb {
         let records = keys::count_named(section, "records", 1000);
         let insert = section.or("insert", true);
         let value_size = mix::value_size_from_plan(section, 1000);
-        if mix == Mix::Scans {
+        if mix == YcsbMix::Scans {
             let help = "write `kind = \"ycsb-e\"`, whose scans are transactions; or choose `a`, `b`, `c`, `d` or `f`";
             section.error("mix", "mix `e` scans ranges of records, and registers have no scans", help);
             return None;
@@ -113,9 +113,9 @@ impl Ycsb {
             records,
             inserted: if insert { u64::from(records) } else { 0 },
             value_size: value_size?,
-            scrambled: Scrambled::new(records),
+            scrambled: ScrambledZipf::new(records),
             latest: Latest::new(records),
-            touched: Touched::new(records),
+            touched: WrittenKeys::new(records),
             modified: BTreeMap::new(),
             answered: 0,
         })
@@ -150,14 +150,14 @@ impl Generator for Ycsb {
         let word = self.word(index);
         let key = self.scrambled.key(word);
         match self.mix {
-            Mix::Inserts => self.newest(index, asked),
-            Mix::Updates(share) if unit(mix(word, 1)) < share => self.write(key, index),
+            YcsbMix::Inserts => self.newest(index, asked),
+            YcsbMix::Updates(share) if unit(mix(word, 1)) < share => self.write(key, index),
             _ => Request::read(key),
         }
     }
 
     fn asks(&self, function: Function) -> bool {
-        function == Function::Read || self.inserted > 0 || self.mix != Mix::Updates(0.0)
+        function == Function::Read || self.inserted > 0 || self.mix != YcsbMix::Updates(0.0)
     }
 
     fn final_reads(&self) -> Vec<Request> {
@@ -175,7 +175,7 @@ impl Generator for Ycsb {
         let key = self.scrambled.key(self.word(index));
         match access {
             Access::Read => Some(Request::read(key).into()),
-            Access::Write => (self.mix != Mix::Updates(0.0)).then(|| self.write(key, index).into()),
+            Access::Write => (self.mix != YcsbMix::Updates(0.0)).then(|| self.write(key, index).into()),
         }
     }
 
@@ -184,13 +184,13 @@ impl Generator for Ycsb {
     }
 
     fn listens(&self) -> bool {
-        self.mix == Mix::ReadModifyWrites
+        self.mix == YcsbMix::ReadModifyWrites
     }
 
     /// Half of the reads are those of read-modify-writes. Who got no answer has nothing to modify.
-    fn heard(&mut self, process: u32, asked: &Invocation, answer: &Answer) {
-        let key = asked.request.key;
-        let read = asked.request.function == Function::Read && answer.completion.outcome == Outcome::Ok;
+    fn heard(&mut self, process: u32, invoked: &Invocation, answer: &Answer) {
+        let key = invoked.request.key;
+        let read = invoked.request.function == Function::Read && answer.completion.outcome == Outcome::Ok;
         self.answered += u64::from(read);
         if read && mix(self.seed ^ 2, self.answered).is_multiple_of(2) {
             self.modified.insert(process, key);

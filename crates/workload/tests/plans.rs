@@ -1,4 +1,4 @@
-//! What plans say about workload and load, and what is said about wrong plans.
+//! Tests how `[workload]` and `[load]` are read from plans, and the diagnostics for wrong ones.
 
 use std::time::Duration;
 
@@ -6,7 +6,7 @@ use base::Seed;
 use expect_test::{Expect, expect};
 use history::Function;
 use plan::Document;
-use workload::{Arrivals, Piece, Profile, Shape, Spacing, Workload};
+use workload::{Arrivals, Profile, RateStep, Shape, Spacing, Workload};
 
 /// Reads both sections; what is wrong, or what they say and the plan with its defaults.
 fn check(text: &str, expected: Expect) {
@@ -90,7 +90,7 @@ think = '5ms'",
 }
 
 #[test]
-fn everything_wrong_is_told_at_once() {
+fn everything_wrong_is_reported_at_once() {
     check(
         "[workload]
 kind = 'cas-register'
@@ -107,6 +107,7 @@ perod = '2s'",
               |
             3 | mix = { read = '60%', cas = '30%' }
               |       ^^^^^^^^^^^^^^^^^^^^^^^^^^^^^
+              |
               = help: make them 100 %
 
             error: a value of 4 bytes
@@ -114,6 +115,7 @@ perod = '2s'",
               |
             4 | value_size = '4B'
               |              ^^^^
+              |
               = help: choose from 8 bytes to less than 16 MiB
 
             error: unknown setting `perod` in `[load]`
@@ -121,6 +123,7 @@ perod = '2s'",
               |
             9 | perod = '2s'
               | ^^^^^
+              |
               = help: did you mean `period`?
         "#]],
     );
@@ -136,6 +139,7 @@ fn a_wrong_name_gets_a_suggestion() {
           |
         2 | kind = 'regster'
           |        ^^^^^^^^^
+          |
           = help: did you mean `register`?
 
         error: `load.profile`: there is no `poison`
@@ -143,6 +147,7 @@ fn a_wrong_name_gets_a_suggestion() {
           |
         4 | profile = 'poison'
           |           ^^^^^^^^
+          |
           = help: did you mean `poisson`?
     "#]],
     );
@@ -158,6 +163,7 @@ fn a_mix_without_writes_cannot_repair_its_guesses() {
           |
         3 | mix = { read = '50%', cas = '50%' }
           |       ^^^^^^^^^^^^^^^^^^^^^^^^^^^^^
+          |
           = help: give `write` a share of `mix`
     "#]],
     );
@@ -171,7 +177,7 @@ fn shapes_are_read_as_written() {
         document.finish().unwrap();
         profile.unwrap()
     };
-    let piece = |rate, seconds| Piece { rate, lasts: Duration::from_secs(seconds) };
+    let piece = |rate, seconds| RateStep { rate, lasts: Duration::from_secs(seconds) };
     let Profile::Open(Arrivals { shape, spacing }) = read("[load]\nprofile='steps'\nsteps=['1/s','2/s']\nevery='3s'")
     else {
         panic!("an open loop")

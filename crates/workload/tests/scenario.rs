@@ -1,4 +1,4 @@
-//! Scenarios of a plan: what users ask, and what is said about wrong plans.
+//! Tests the requests that scenarios generate, and the diagnostics for wrong scenarios.
 
 use std::collections::BTreeMap;
 
@@ -44,7 +44,7 @@ means = { function = "withdraw", account = "{customers.email}", amount = "{amoun
 
 /// Method, path, headers and body.
 fn sent(asked: &Invocation) -> String {
-    let words = asked.body.get("send").map_or(&[][..], Datum::items).iter().filter_map(Datum::text);
+    let words = invoked.body.get("send").map_or(&[][..], Datum::items).iter().filter_map(Datum::text);
     words.map(str::trim_end).collect::<Vec<_>>().join(" | ").replace("\r\n", " ; ")
 }
 
@@ -126,7 +126,7 @@ fn check(text: &str, expected: Expect) {
 }
 
 #[test]
-fn a_value_that_nothing_gives_is_told_with_its_line() {
+fn a_value_that_nothing_gives_is_reported_with_its_line() {
     check(
         r#"
 [workload.data.customers]
@@ -153,6 +153,7 @@ means = { function = "transfer", from = 1 }
                |
             10 | request = "GET /a/{token}"
                |           ^^^^^^^^^^^^^^^^
+               |
                = help: use it in a later step
 
             error: `customers.csv` has no column `emial`
@@ -160,6 +161,7 @@ means = { function = "transfer", from = 1 }
                |
             11 | headers = ["X: {customers.emial}"]
                |           ^^^^^^^^^^^^^^^^^^^^^^^^
+               |
                = help: did you mean `{customers.email}`?
 
             error: nothing gives `{email}` a value
@@ -167,6 +169,7 @@ means = { function = "transfer", from = 1 }
                |
             14 | request = "POST /login/{email}"
                |           ^^^^^^^^^^^^^^^^^^^^^
+               |
                = help: did you mean `{customers.email}`?
 
             error: nothing gives `{colour}` a value
@@ -174,6 +177,7 @@ means = { function = "transfer", from = 1 }
                |
             15 | body = "{colour}"
                |        ^^^^^^^^^^
+               |
                = help: take it from the answer of an earlier step: `take = { colour = "/colour" }`; braces as such are `{{colour}}`
 
             error: `token` does not say where `id` is
@@ -181,6 +185,7 @@ means = { function = "transfer", from = 1 }
                |
             16 | take = { token = "$.token", id = "token" }
                |        ^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^
+               |
                = help: write a JSON pointer, `/token`, or `header NAME`, `cookie NAME`, `text BEFORE*AFTER`, `body`
 
             error: `$.token` does not say where `token` is
@@ -188,6 +193,7 @@ means = { function = "transfer", from = 1 }
                |
             16 | take = { token = "$.token", id = "token" }
                |        ^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^
+               |
                = help: write a JSON pointer, `/token`, or `header NAME`, `cookie NAME`, `text BEFORE*AFTER`, `body`
 
             error: nobody can judge `sel`
@@ -195,6 +201,7 @@ means = { function = "transfer", from = 1 }
                |
             17 | means = { function = "sel", item = "tea" }
                |                      ^^^^^
+               |
                = help: did you mean `sell`?
 
             error: nothing gives `{tokn}` a value
@@ -202,6 +209,7 @@ means = { function = "transfer", from = 1 }
                |
             19 | request = "POST /pay/{tokn}"
                |           ^^^^^^^^^^^^^^^^^^
+               |
                = help: did you mean `{token}`?
 
             error: `transfer` does not say all of it
@@ -209,6 +217,7 @@ means = { function = "transfer", from = 1 }
                |
             20 | means = { function = "transfer", from = 1 }
                |                      ^^^^^^^^^^
+               |
                = help: `{ function = "transfer", from = "{from}", to = "{to}", amount = 1 }`
         "#]],
     );
@@ -224,6 +233,7 @@ fn a_plan_without_steps_says_what_is_missing() {
           |
         2 | kind = 'scenario'
           |        ^^^^^^^^^^
+          |
           = help: add `[[workload.scenario]]` with a `name`, and below it `[[workload.scenario.step]]` with a `request`
     "#]],
     );
@@ -235,6 +245,7 @@ fn a_plan_without_steps_says_what_is_missing() {
           |
         3 | [[workload.scenario]]
           | ^^^^^^^^^^^^^^^^^^^^^
+          |
           = help: add `[[workload.scenario.step]]` below it, with a `request`
     "#]],
     );
@@ -246,6 +257,7 @@ fn a_plan_without_steps_says_what_is_missing() {
           |
         4 | step = [{ request = '/x' }]
           |                     ^^^^
+          |
           = help: write it like `GET /items/{item}`; a space in the path is `%20`
 
         error: nothing gives `{user}` a value in an audit
@@ -253,6 +265,7 @@ fn a_plan_without_steps_says_what_is_missing() {
           |
         6 | request = 'GET /{user}'
           |           ^^^^^^^^^^^^^
+          |
           = help: an audit has no user: take it out
 
         warning: nobody judges what this audit finds
@@ -260,6 +273,7 @@ fn a_plan_without_steps_says_what_is_missing() {
           |
         6 | request = 'GET /{user}'
           |           ^^^^^^^^^^^^^
+          |
           = help: say what the answer means: `means = { function = "read", account = ..., value = "{balance}" }`
     "#]],
     );

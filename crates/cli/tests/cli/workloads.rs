@@ -32,12 +32,12 @@ fn every_workload_runs_and_is_checked_again_from_its_export() {
         let kind = format!("workload.kind={}", workload.name);
         bench.assize(&["run", "plan.toml", "--quiet", "--runs", "runs", "--set", &kind]).expect(0);
         let line = &bench.assize(&["check", "--json", "runs/latest"]).expect(0).json()[0];
-        let checker = check::Workload::find(workload.judged_as()).expect("every workload has a judge");
+        let checker = check::Workload::find(workload.checked_as()).expect("every workload has a judge");
         assert_eq!((&line["workload"], &line["verdict"]), (&checker.name.into(), &"valid".into()));
         assert!(line["operations"].as_u64() > Some(1_000), "{line}");
         let exported = bench.assize(&["export", "runs/latest", "--format", "edn"]).expect(0);
         bench.write("again.edn", &exported.out);
-        bench.assize(&["check", "again.edn", "--workload", workload.judged_as()]).expect(0);
+        bench.assize(&["check", "again.edn", "--workload", workload.checked_as()]).expect(0);
     }
     bench.assize(&["run", "plan.toml", "--quiet", "--runs", "runs", "--set", "workload.kind=unique-ids"]).expect(0);
     let refused = bench.assize(&["check", "runs/latest", "--workload", "register"]).expect(65);

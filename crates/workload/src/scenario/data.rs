@@ -1,4 +1,5 @@
-//! Rows of values for users: CSV as people and spreadsheets save it, or JSON Lines.
+//! Reads the data files of scenarios, in CSV or JSON Lines, and hands their rows out to virtual
+//! users.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -7,12 +8,12 @@ use history::Datum;
 use plan::Table;
 use plan::escape::{Escape, is_json_literal};
 
-use super::text::{Style, plain_text, typed};
-use crate::cells::{self, HeaderRule};
+use super::template::{Style, plain_text, typed};
+use crate::spreadsheet::{self, HeaderRule};
 
 /// A file of the plan.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Data {
+pub(super) struct DataFile {
     /// Its name in the plan.
     pub name: String,
     /// The file's name.
@@ -32,16 +33,16 @@ pub(super) struct Data {
     random: bool,
 }
 
-impl Data {
-    /// Reads `[workload.data.NAME]`, of which the plan uses the columns `wanted`. What is wrong is
-    /// told, and the columns are not known then.
-    pub(super) fn from_plan(name: &str, table: &Table<'_>, wanted: &[&str]) -> Data {
+impl DataFile {
+    /// Reads `[workload.data.NAME]`, of which the plan uses the columns `wanted`. Errors are
+    /// reported, and the columns are not known then.
+    pub(super) fn from_plan(name: &str, table: &Table<'_>, wanted: &[&str]) -> DataFile {
         let file: String = table.need("file").unwrap_or_default();
         let random = table.choice("order", &[("in-order", false), ("random", true)]).unwrap_or(false);
         let share = table.get("share").unwrap_or(false);
         let secret: Vec<String> = table.get("secret").unwrap_or_default();
         let content = match table.attached("file").map(|text| text.map(|text| read(text, wanted))) {
-            None => Data::default(),
+            None => DataFile::default(),
             Some(Ok(Ok((content, skipped)))) => {
                 for skipped in skipped.iter().take(3) {
                     table.warning("file", format!("`{file}`: {skipped}"), "delete it, or reword it if it is data");
@@ -51,19 +52,19 @@ impl Data {
             Some(Ok(Err(wrong))) => {
                 let help = "a CSV file names its columns above its rows; JSON Lines have an object on each line";
                 table.error("file", format!("`{file}`: {wrong}"), help);
-                Data::default()
+                DataFile::default()
             }
             Some(Err(unreadable)) => {
                 let help = "write its path as seen from the plan, or from where assize is started";
                 table.error("file", unreadable, help);
-                Data::default()
+                DataFile::default()
             }
         };
         for unknown in secret.iter().filter(|column| content.columns.as_ref().is_some_and(|all| !all.contains(column)))
         {
             table.error("secret", format!("`{file}` has no column `{unknown}`"), "write it as the header does");
         }
-        Data { name: name.to_string(), file, secret, share, random, ..content }
+        DataFile { name: name.to_string(), file, secret, share, random, ..content }
     }
 
     /// Reports the first row whose cell cannot fill a place of this style in the setting `key`.
@@ -74,7 +75,7 @@ impl Data {
             |is_wrong: &dyn Fn(&str) -> bool| self.rows.iter().position(|row| is_wrong(&plain_text(&row[place])));
         // `1,5` and `2 kg` may be meant as numbers.
         let is_odd_number =
-            |cell: &str| !is_json_literal(cell) && cells::is_figure(cell) && !cell.starts_with(['[', '{']);
+            |cell: &str| !is_json_literal(cell) && spreadsheet::is_figure(cell) && !cell.starts_with(['[', '{']);
         if let Some(row) = self.gaps.get(column) {
             let help = format!("add it, or write `\"{column}\": null` if there is no value");
             table.error(key, format!("{} has no `{column}`", at(*row)), help);
@@ -94,7 +95,7 @@ impl Data {
 }
 
 /// The columns and rows of a file, and what was left out of it.
-fn read(text: &str, wanted: &[&str]) -> Result<(Data, Vec<String>), String> {
+fn read(text: &str, wanted: &[&str]) -> Result<(DataFile, Vec<String>), String> {
     let text = text.trim_start_matches('\u{feff}');
     let start = text.trim_start();
     // A title or the name of a column may be in brackets, too.
@@ -104,9 +105,9 @@ fn read(text: &str, wanted: &[&str]) -> Result<(Data, Vec<String>), String> {
     if data.rows.is_empty() { Err("it holds no rows".to_string()) } else { Ok((data, skipped)) }
 }
 
-fn of_cells(text: &str, wanted: &[&str]) -> Result<(Data, Vec<String>), String> {
+fn of_cells(text: &str, wanted: &[&str]) -> Result<(DataFile, Vec<String>), String> {
     let known_names = |cells: &[String]| wanted.iter().filter(|name| cells.iter().any(|cell| cell == *name)).count();
-    let sheet = cells::read(text, &HeaderRule { known_names: &known_names, required: true })?;
+    let sheet = spreadsheet::read(text, &HeaderRule { known_names: &known_names, required: true })?;
     let mut columns = sheet.header.ok_or("it is empty")?;
     // Spreadsheets save the empty columns beside a table, too.
     while columns.last().is_some_and(String::is_empty) {
@@ -115,7 +116,7 @@ fn of_cells(text: &str, wanted: &[&str]) -> Result<(Data, Vec<String>), String> 
     if let Some(twice) = wanted.iter().find(|name| columns.iter().filter(|column| column == *name).count() > 1) {
         return Err(format!("two columns are called `{twice}`"));
     }
-    let mut data = Data::default();
+    let mut data = DataFile::default();
     for (line, mut cells) in sheet.rows {
         if cells.iter().skip(columns.len()).any(|cell| !cell.is_empty()) {
             let (has, names) = (cells.len(), columns.len());
@@ -125,10 +126,10 @@ fn of_cells(text: &str, wanted: &[&str]) -> Result<(Data, Vec<String>), String> 
         data.rows.push(cells.iter().map(|cell| typed(cell)).collect());
         data.origins.push(format!("line {line}"));
     }
-    Ok((Data { columns: Some(columns), ..data }, sheet.skipped))
+    Ok((DataFile { columns: Some(columns), ..data }, sheet.skipped))
 }
 
-fn of_json(text: &str) -> Result<Data, String> {
+fn of_json(text: &str) -> Result<DataFile, String> {
     let mut objects = Vec::new();
     if let Ok(Datum::List(items)) = Datum::parse(text.trim()) {
         objects.extend(items.iter().zip(1..).map(|(item, row)| (format!("row {row}"), item.clone())));
@@ -146,7 +147,7 @@ fn of_json(text: &str) -> Result<Data, String> {
         let new = object.pairs().iter().map(|(key, _)| plain_text(key)).filter(|name| !columns.contains(name));
         columns.extend(new.collect::<Vec<_>>());
     }
-    let mut data = Data::default();
+    let mut data = DataFile::default();
     for (row, (origin, object)) in objects.into_iter().enumerate() {
         let mut cell = |column: &String| {
             let found = object.pairs().iter().find(|(key, _)| plain_text(key) == *column);
@@ -159,24 +160,24 @@ fn of_json(text: &str) -> Result<Data, String> {
         data.rows.push(cells);
         data.origins.push(origin);
     }
-    Ok(Data { columns: Some(columns), ..data })
+    Ok(DataFile { columns: Some(columns), ..data })
 }
 
 /// Which rows are free.
 #[derive(Clone, Debug)]
-pub(super) struct Pool {
+pub(super) struct RowPool {
     free: VecDeque<usize>,
     seed: u64,
 }
 
-impl Pool {
-    pub(super) fn new(data: &Data, seed: Seed) -> Pool {
-        Pool { free: (0..data.rows.len()).collect(), seed: seed.derive(&data.name).0 }
+impl RowPool {
+    pub(super) fn new(data: &DataFile, seed: Seed) -> RowPool {
+        RowPool { free: (0..data.rows.len()).collect(), seed: seed.derive(&data.name).0 }
     }
 
     /// The row for the user who begins with this index. One that several may have stays free. There
     /// are as many rows as users: the plan was refused otherwise.
-    pub(super) fn take(&mut self, data: &Data, index: u64) -> Option<usize> {
+    pub(super) fn take(&mut self, data: &DataFile, index: u64) -> Option<usize> {
         let count = self.free.len().max(1) as u64;
         let place = match (data.random, data.share) {
             (true, _) => mix(self.seed, index) % count,
@@ -187,7 +188,7 @@ impl Pool {
     }
 
     /// A user is done with a row.
-    pub(super) fn give_back(&mut self, data: &Data, row: usize) {
+    pub(super) fn give_back(&mut self, data: &DataFile, row: usize) {
         if !data.share {
             self.free.push_back(row);
         }
@@ -198,10 +199,10 @@ impl Pool {
 mod tests {
     use super::*;
 
-    fn told(text: &str) -> String {
+    fn render(text: &str) -> String {
         match read(text, &[]) {
             Err(wrong) => wrong,
-            Ok((Data { columns, rows, .. }, _)) => {
+            Ok((DataFile { columns, rows, .. }, _)) => {
                 let rows = rows.into_iter().map(|row| Datum::list(row).to_string());
                 format!("{} {}", columns.unwrap_or_default().join(","), rows.collect::<Vec<_>>().join(" "))
             }
@@ -218,27 +219,27 @@ mod tests {
             "{\"id\":1,\"name\":\"Ann, B\"}\r\n\r\n{\"id\":2,\"name\":\"Zoë\"}",
             "[{\"id\":1,\"name\":\"Ann, B\"},\n {\"name\":\"Zoë\",\"id\":2}]",
         ] {
-            assert_eq!(told(text), expected, "{text}");
+            assert_eq!(render(text), expected, "{text}");
         }
     }
 
     #[test]
     fn what_is_wrong_names_its_line() {
-        assert_eq!(told("id,name\n1,a,b\n"), "line 2: 3 cells for 2 columns; put a cell with a separator in quotes");
-        assert_eq!(told("id,name\n"), "it holds no rows");
-        assert_eq!(told("{\"id\":1}\n7"), "line 2: expected an object like `{\"name\": \"value\"}`");
-        assert!(told("{\"id\":1}\n{\"id\":").starts_with("line 2: "));
+        assert_eq!(render("id,name\n1,a,b\n"), "line 2: 3 cells for 2 columns; put a cell with a separator in quotes");
+        assert_eq!(render("id,name\n"), "it holds no rows");
+        assert_eq!(render("{\"id\":1}\n7"), "line 2: expected an object like `{\"name\": \"value\"}`");
+        assert!(render("{\"id\":1}\n{\"id\":").starts_with("line 2: "));
     }
 
     #[test]
     fn a_row_is_one_users_until_it_is_given_back() {
         let table = |random, share| {
             let (data, _) = read("id\n0\n1\n2\n", &[]).expect("three rows");
-            Data { share, random, ..data }
+            DataFile { share, random, ..data }
         };
         for random in [false, true] {
             let data = table(random, false);
-            let mut pool = Pool::new(&data, Seed(1));
+            let mut pool = RowPool::new(&data, Seed(1));
             let mut taken: Vec<usize> = (0..3).filter_map(|index| pool.take(&data, index)).collect();
             assert_eq!(pool.take(&data, 3), None);
             pool.give_back(&data, taken[1]);
@@ -247,7 +248,7 @@ mod tests {
             assert_eq!(taken, [0, 1, 2]);
         }
         let data = table(false, true);
-        let mut pool = Pool::new(&data, Seed(1));
+        let mut pool = RowPool::new(&data, Seed(1));
         let taken: Vec<usize> = (0..4).filter_map(|index| pool.take(&data, index)).collect();
         assert_eq!(taken, [0, 1, 2, 0]);
     }

@@ -1,14 +1,15 @@
-//! What a step means to a judge: an operation on an object that assize knows.
+//! Reads `means` of a scenario step, which maps the HTTP request to an operation on an object that
+//! the checkers know, such as a bank transfer or a register read.
 
 use history::Datum;
-use plan::{Plain, Table};
+use plan::{Scalar, Table};
 
 use super::scope::Scope;
-use super::text::{Lookup, Text};
+use super::template::{Lookup, Text};
 
 /// One operation that a step can be: what it is called, and which settings say the rest. The first
 /// names the part of the object.
-struct Form {
+struct OperationForm {
     object: &'static str,
     function: &'static str,
     fields: &'static [&'static str],
@@ -17,34 +18,40 @@ struct Form {
     changes: bool,
 }
 
-const fn asks(object: &'static str, function: &'static str, fields: &'static [&'static str]) -> Form {
-    Form { object, function, fields, answers: false, changes: true }
+const fn writes(object: &'static str, function: &'static str, fields: &'static [&'static str]) -> OperationForm {
+    OperationForm { object, function, fields, answers: false, changes: true }
 }
 
-const fn reads(object: &'static str, fields: &'static [&'static str]) -> Form {
-    Form { object, function: "read", fields, answers: true, changes: false }
+const fn reads(object: &'static str, fields: &'static [&'static str]) -> OperationForm {
+    OperationForm { object, function: "read", fields, answers: true, changes: false }
 }
 
-const FORMS: &[Form] = &[
-    asks("bank", "transfer", &["from", "to", "amount"]),
-    asks("bank", "deposit", &["account", "amount"]),
-    asks("bank", "withdraw", &["account", "amount"]),
+const FORMS: &[OperationForm] = &[
+    writes("bank", "transfer", &["from", "to", "amount"]),
+    writes("bank", "deposit", &["account", "amount"]),
+    writes("bank", "withdraw", &["account", "amount"]),
     reads("bank", &["account", "value"]),
-    asks("stock", "sell", &["item", "amount"]),
-    asks("stock", "restock", &["item", "amount"]),
+    writes("stock", "sell", &["item", "amount"]),
+    writes("stock", "restock", &["item", "amount"]),
     reads("stock", &["item", "value"]),
-    asks("register", "write", &["key", "value"]),
+    writes("register", "write", &["key", "value"]),
     reads("register", &["key", "value"]),
-    asks("set", "add", &["set", "value"]),
+    writes("set", "add", &["set", "value"]),
     reads("set", &["set", "value"]),
-    asks("total-queue", "enqueue", &["queue", "value"]),
-    Form { object: "total-queue", function: "dequeue", fields: &["queue", "value"], answers: true, changes: true },
-    Form { object: "unique-ids", function: "generate", fields: &["value"], answers: true, changes: true },
+    writes("total-queue", "enqueue", &["queue", "value"]),
+    OperationForm {
+        object: "total-queue",
+        function: "dequeue",
+        fields: &["queue", "value"],
+        answers: true,
+        changes: true,
+    },
+    OperationForm { object: "unique-ids", function: "generate", fields: &["value"], answers: true, changes: true },
 ];
 
 /// What a checker does with a field.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Role {
+pub(super) enum FieldRole {
     /// It names an account, an item, a register, a set or a queue.
     Key,
     /// It is compared with other values.
@@ -75,15 +82,15 @@ impl Meaning {
             known.dedup();
             let near = plan::nearest(&function, known.iter().copied()).map(|near| format!("did you mean `{near}`?"));
             let help = near.unwrap_or_else(|| format!("known: {}", known.join(", ")));
-            table.error("function", format!("nobody can judge `{function}`"), help);
+            table.error("function", format!("there is no checker for `{function}`"), help);
             table.give_up();
             return None;
         }
-        let fits = |form: &&Form| {
+        let fits = |form: &&OperationForm| {
             let optional = |field: &str| field == "amount" && form.object == "stock";
             form.fields.iter().all(|field| keys.contains(field) || optional(field))
         };
-        let forms: Vec<&Form> = of_function.collect();
+        let forms: Vec<&OperationForm> = of_function.collect();
         let Some(form) = forms.iter().copied().find(fits) else {
             let examples: Vec<String> = forms.iter().map(|form| format!("`{}`", form.example())).collect();
             table.error("function", format!("`{function}` does not say all of it"), examples.join(" or "));
@@ -93,7 +100,7 @@ impl Meaning {
         let mut fields = Vec::new();
         let mut answer = None;
         for (place, field) in form.fields.iter().enumerate() {
-            let text = Text::plain(&table.get::<Plain>(field).map_or("1".to_string(), |plain| plain.0));
+            let text = Text::plain(&table.get::<Scalar>(field).map_or("1".to_string(), |plain| plain.0));
             if form.answers && place + 1 == form.fields.len() {
                 answer = text.whole().filter(|name| taken.iter().any(|taken| taken == name)).map(str::to_string);
                 if answer.is_none() {
@@ -118,27 +125,27 @@ impl Meaning {
     }
 
     /// Every place in it and the name of its answer, with their roles.
-    pub(super) fn roles(&self) -> impl Iterator<Item = (Role, &str)> {
+    pub(super) fn roles(&self) -> impl Iterator<Item = (FieldRole, &str)> {
         let places = self.fields.iter().flat_map(|(name, text)| text.places().map(|place| (self.role(name), place)));
         places.chain(self.answer())
     }
 
     /// The name under which the step takes its result.
-    pub(super) fn answer(&self) -> Option<(Role, &str)> {
+    pub(super) fn answer(&self) -> Option<(FieldRole, &str)> {
         Some((self.role("value"), self.answer.as_deref()?))
     }
 
-    fn role(&self, field: &str) -> Role {
+    fn role(&self, field: &str) -> FieldRole {
         match field {
-            "amount" | "value" if matches!(self.object, "bank" | "stock") => Role::Amount,
-            "value" => Role::Value,
-            _ => Role::Key,
+            "amount" | "value" if matches!(self.object, "bank" | "stock") => FieldRole::Amount,
+            "value" => FieldRole::Value,
+            _ => FieldRole::Key,
         }
     }
 
     /// For the record of a step, with each field as `record` writes it. What the answer says is named
     /// by `answer`.
-    pub(super) fn describe(&self, lookup: Lookup<'_, '_>, record: &dyn Fn(Role, Datum) -> Datum) -> Datum {
+    pub(super) fn describe(&self, lookup: Lookup<'_, '_>, record: &dyn Fn(FieldRole, Datum) -> Datum) -> Datum {
         let fixed = [("object", Datum::from(self.object)), ("function", self.function.into())];
         let field = |name, text: &Text| match text.value(lookup) {
             // As a number, the key `1.10` would be read back as `1.1`.
@@ -151,7 +158,7 @@ impl Meaning {
     }
 }
 
-impl Form {
+impl OperationForm {
     fn example(&self) -> String {
         let fields = self.fields.iter().map(|field| match *field {
             "amount" => format!("{field} = 1"),

@@ -1,4 +1,4 @@
-//! What the sections of scenarios take.
+//! Describes the plan sections of scenarios for the reference pages.
 
 use plan::reference::{Field, Section, field};
 
@@ -32,7 +32,7 @@ const MEANS: Field = field(
     "means",
     "a section, or a list of them",
     "nothing",
-    "Which operations on accounts, stock or other objects the step is, so that they can be judged: see [scenarios](../guides/scenarios.md).",
+    "Which operations on accounts, stock or other objects the step is, so that they can be checked: see [scenarios](../guides/scenarios.md).",
 );
 
 /// The sections below `[workload]`.
@@ -110,7 +110,7 @@ pub(crate) const SECTIONS: [Section; 5] = [
                 user, so it can only use the row that it is asked for.",
         fields: &[
             field("name", "text", "its number", "The name in reports."),
-            field("each", "the name of data", "asked once", "It is asked for every row of this data."),
+            field("each", "the name of data", "sent once", "The request is sent for every row of this data."),
             REQUEST,
             HEADERS,
             TAKE,

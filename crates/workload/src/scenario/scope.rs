@@ -1,30 +1,34 @@
-//! Which values there are where in a plan, so that a place which nothing can fill is told before
-//! anything starts.
+//! Tracks which values are defined at each step of a scenario, so that an undefined placeholder is
+//! reported before the run starts.
 
 use plan::Table;
 
-use super::data::Data;
-use super::text::{Style, Text};
+use super::data::DataFile;
+use super::template::{Style, Text};
 
 /// What every user has: a number of its own, and one for each time that a scenario begins.
-pub(super) const OWN: [&str; 2] = ["user", "unique"];
+pub(super) const BUILT_IN_NAMES: [&str; 2] = ["user", "unique"];
 
 /// The names that are known at a step.
-pub(super) struct Scope<'a> {
-    data: &'a [Data],
+pub(super) struct PlaceholderScope<'a> {
+    data: &'a [DataFile],
     /// Drawn values, and those that were taken by earlier steps.
     known: Vec<String>,
     /// What is taken in this scenario, and by which step.
     taken: Vec<(String, String)>,
 }
 
-impl<'a> Scope<'a> {
-    pub(super) fn new(data: &'a [Data], drawn: impl IntoIterator<Item = String>) -> Scope<'a> {
-        Scope { data, known: drawn.into_iter().chain(OWN.map(str::to_string)).collect(), taken: Vec::new() }
+impl<'a> PlaceholderScope<'a> {
+    pub(super) fn new(data: &'a [DataFile], drawn: impl IntoIterator<Item = String>) -> PlaceholderScope<'a> {
+        PlaceholderScope {
+            data,
+            known: drawn.into_iter().chain(BUILT_IN_NAMES.map(str::to_string)).collect(),
+            taken: Vec::new(),
+        }
     }
 
     /// What the steps of the scenario take.
-    pub(super) fn with_steps(mut self, taken: Vec<(String, String)>) -> Scope<'a> {
+    pub(super) fn with_steps(mut self, taken: Vec<(String, String)>) -> PlaceholderScope<'a> {
         self.taken = taken;
         self
     }
@@ -39,7 +43,7 @@ impl<'a> Scope<'a> {
         self.taken.iter().any(|(taken, _)| taken == place)
     }
 
-    /// Tells the setting whose text this is of places that nothing can fill.
+    /// Reports the undefined placeholders in the template of the setting `key`.
     pub(super) fn check(&self, table: &Table<'_>, key: &str, text: &Text) {
         for (place, style) in text.styled_places().filter(|(place, _)| !self.known.iter().any(|known| known == place)) {
             if let Some((message, help)) = self.wrong(place) {

@@ -1,4 +1,4 @@
-//! The scenarios of a plan, read and checked.
+//! Reads and validates the scenarios, audits and drawn values of a plan.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -6,20 +6,20 @@ use std::time::Duration;
 
 use base::mix;
 use history::{Datum, Invocation};
-use plan::{FromValue, Item, Plain, Table, Wrong};
+use plan::{FromValue, Item, Scalar, Table, ValueError};
 
 use crate::StepName;
 
-use super::data::Data;
-use super::scope::Scope;
+use super::data::DataFile;
+use super::scope::PlaceholderScope;
 use super::secrets::SecretPlaces;
 use super::step::{self, Step};
-use super::text::{Text, Values, typed};
+use super::template::{Text, Values, typed};
 
 /// Everything that `[workload]` says of scenarios.
 #[derive(Clone, Debug)]
 pub(super) struct Script {
-    pub data: Vec<Data>,
+    pub data: Vec<DataFile>,
     pub draw: Vec<(String, Draw)>,
     pub scenarios: Vec<Scenario>,
     /// The steps of all scenarios, one after another, and then the audits. Records name a step by
@@ -40,7 +40,7 @@ pub(super) struct Scenario {
     pub data: Vec<usize>,
 }
 
-/// A step that is asked before the load and after it.
+/// A step that runs before the load and after it.
 #[derive(Clone, Debug)]
 pub(super) struct Audit {
     pub step: usize,
@@ -71,16 +71,16 @@ impl FromValue for Draw {
         "a range like `1..50`, or a list of values".to_string()
     }
 
-    fn from_value(item: &Item) -> Result<Self, Wrong> {
-        if let Ok(values) = Vec::<Plain>::from_value(item) {
+    fn from_value(item: &Item) -> Result<Self, ValueError> {
+        if let Ok(values) = Vec::<Scalar>::from_value(item) {
             let values: Vec<Datum> = values.into_iter().map(|value| typed(&value.0)).collect();
-            return if values.is_empty() { Err(Wrong::kind::<Self>(item)) } else { Ok(Draw::OneOf(values)) };
+            return if values.is_empty() { Err(ValueError::kind::<Self>(item)) } else { Ok(Draw::OneOf(values)) };
         }
         let ends = item.as_str().and_then(|text| text.split_once(".."));
         let ends = ends.and_then(|(least, most)| Some((least.trim().parse().ok()?, most.trim().parse().ok()?)));
         match ends {
             Some((least, most)) if least <= most => Ok(Draw::Between(least, most)),
-            _ => Err(Wrong::kind::<Self>(item)),
+            _ => Err(ValueError::kind::<Self>(item)),
         }
     }
 
@@ -93,7 +93,7 @@ impl FromValue for Draw {
 }
 
 impl Script {
-    /// Reads the section. What is wrong has been told if there is none.
+    /// Reads the section. If the result is `None`, an error has been reported.
     pub(super) fn from_plan(section: &Table<'_>) -> Option<Script> {
         let files = section.section("data");
         // Each value is escaped for its place when a request is made.
@@ -103,8 +103,8 @@ impl Script {
             texts.iter().flat_map(Text::places).filter_map(|it| it.split_once('.')).collect();
         let columns = |of: &str| places.iter().filter(|(name, _)| *name == of).map(|it| it.1).collect::<Vec<&str>>();
         let names = files.keys();
-        let data: Vec<Data> =
-            names.iter().map(|name| Data::from_plan(name, &files.section(name), &columns(name))).collect();
+        let data: Vec<DataFile> =
+            names.iter().map(|name| DataFile::from_plan(name, &files.section(name), &columns(name))).collect();
         let variables = if names.contains(&"env") { Values::new() } else { variables(section) };
         let draw = section.get::<BTreeMap<String, Draw>>("draw").unwrap_or_default();
         let tables = section.tables("scenario");
@@ -122,7 +122,7 @@ impl Script {
             if scenarios.iter().any(|(other, ..)| *other == name) {
                 table.error("name", format!("there are two scenarios `{name}`"), "give each a name of its own");
             }
-            steps.extend(steps_of(&name, table, Scope::new(&data, drawn())));
+            steps.extend(steps_of(&name, table, PlaceholderScope::new(&data, drawn())));
             let weight = table.get("weight").unwrap_or(1.0);
             scenarios.push((name, weight, first..steps.len()));
             if !(0.0..=1e9).contains(&weight) {
@@ -137,7 +137,7 @@ impl Script {
             let each = table.get::<String>("each").map(|name| named(&data, &table, &name));
             let name = table.get("name").unwrap_or_else(|| format!("audit {number}"));
             let name = StepName { step: name, ..StepName::default() };
-            let step = Step::from_plan(name, &table, &Scope::new(&data, variables.keys().cloned()));
+            let step = Step::from_plan(name, &table, &PlaceholderScope::new(&data, variables.keys().cloned()));
             audits.push(Audit { step: steps.len(), each: each.flatten() });
             check_audit(&table, step.as_ref(), audits.last().and_then(|audit| data.get(audit.each?)), &variables);
             steps.push(step);
@@ -146,7 +146,8 @@ impl Script {
         scenarios.iter().for_each(|(.., range)| link(&mut steps[range.clone()]));
         let secrets = SecretPlaces::find(section, &steps, &data, &variables);
         let with_data = |(_, weight, range): (String, f64, Range<usize>)| {
-            let of_data = |data: &Data, place: &str| place.split_once('.').is_some_and(|(name, _)| name == data.name);
+            let of_data =
+                |data: &DataFile, place: &str| place.split_once('.').is_some_and(|(name, _)| name == data.name);
             let places = || steps[range.clone()].iter().flat_map(Step::places);
             let needs = |at: &usize| places().any(|place| of_data(&data[*at], place));
             Scenario { weight, data: (0..data.len()).filter(needs).collect(), steps: range.clone() }
@@ -156,8 +157,8 @@ impl Script {
     }
 
     /// The operation of the step at this place, for a user with these values.
-    pub(super) fn ask(&self, step: usize, values: &Values, redacted: &Values) -> Invocation {
-        self.steps[step].ask(step as u32, values, redacted, &self.secrets)
+    pub(super) fn invocation(&self, step: usize, values: &Values, redacted: &Values) -> Invocation {
+        self.steps[step].invocation(step as u32, values, redacted, &self.secrets)
     }
 
     /// The scenario that begins with this random number in `[0, 1)`.
@@ -185,7 +186,7 @@ impl Script {
         data.columns.iter().flatten().zip(cells).map(|(column, cell)| (format!("{}.{column}", data.name), cell))
     }
 
-    /// The values of an audit, once for each time that it is asked.
+    /// The values of an audit, once for each time that it runs.
     pub(super) fn rows_of(&self, audit: &Audit) -> Vec<Values> {
         match audit.each {
             None => vec![self.variables.clone()],
@@ -202,7 +203,7 @@ fn variables(section: &Table<'_>) -> Values {
     names.map(|name| (format!("env.{name}"), section.variable(name).map(typed).unwrap_or_default())).collect()
 }
 
-/// Tells the steps of one scenario what follows from their order.
+/// Sets the fields of a scenario's steps that depend on their order.
 fn link(steps: &mut [Step]) {
     for place in 0..steps.len() {
         let in_path = |name: &&String| steps[place + 1..].iter().flat_map(Step::segments).any(|it| it == *name);
@@ -211,7 +212,7 @@ fn link(steps: &mut [Step]) {
     }
 }
 
-fn steps_of(name: &str, table: &Table<'_>, scope: Scope) -> Vec<Option<Step>> {
+fn steps_of(name: &str, table: &Table<'_>, scope: PlaceholderScope) -> Vec<Option<Step>> {
     let tables = table.tables("step");
     if tables.is_empty() {
         table.error(
@@ -246,7 +247,7 @@ fn objectives(table: &Table<'_>) -> Vec<(f64, Duration)> {
     quantiles.into_iter().filter_map(|(key, quantile)| Some((quantile, table.get(key)?))).collect()
 }
 
-fn named(data: &[Data], table: &Table<'_>, name: &str) -> Option<usize> {
+fn named(data: &[DataFile], table: &Table<'_>, name: &str) -> Option<usize> {
     let found = data.iter().position(|data| data.name == name);
     if found.is_none() {
         let near = plan::nearest(name, data.iter().map(|data| data.name.as_str()));
@@ -257,19 +258,19 @@ fn named(data: &[Data], table: &Table<'_>, name: &str) -> Option<usize> {
     found
 }
 
-/// An audit has no user: it can use the row that it is asked for, and nothing else.
-fn check_audit(table: &Table<'_>, step: Option<&Step>, each: Option<&Data>, variables: &Values) {
+/// An audit has no user: it can use the row that it runs for, and nothing else.
+fn check_audit(table: &Table<'_>, step: Option<&Step>, each: Option<&DataFile>, variables: &Values) {
     let Some(step) = step else { return };
     let of_row = |place: &str| each.is_some_and(|data| place.split('.').next() == Some(&data.name));
     if let Some(place) = step.places().find(|place| !of_row(place) && !variables.contains_key(*place)) {
         let help = match place.split_once('.') {
-            Some((data, _)) => format!("add `each = \"{data}\"`, and it is asked for every row"),
+            Some((data, _)) => format!("add `each = \"{data}\"`, and it is sent for every row"),
             None => "an audit has no user: take it out".to_string(),
         };
         table.error("request", format!("nothing gives `{{{place}}}` a value in an audit"), help);
     }
-    if !step.is_judged() {
+    if !step.has_meaning() {
         let help = "say what the answer means: `means = { function = \"read\", account = ..., value = \"{balance}\" }`";
-        table.warning("request", "nobody judges what this audit finds", help);
+        table.warning("request", "no checker sees the result of this audit", help);
     }
 }

@@ -1,4 +1,4 @@
-//! Which values of the scenarios are secret, decided by where they come from and where they go.
+//! Decides which values of the scenarios are secret, by where they come from and where they go.
 //!
 //! A request is recorded with the placeholder in the place of a secret. What a step means is
 //! compared by checkers, so there a secret gets a pseudonym; and because it may come back in any
@@ -10,17 +10,17 @@ use history::Datum;
 use plan::Table;
 use plan::secret::{is_secret_name, pseudonym};
 
-use super::data::Data;
-use super::means::Role;
+use super::data::DataFile;
+use super::means::FieldRole;
 use super::step::Step;
-use super::text::{Values, plain_text};
+use super::template::{Values, plain_text};
 
 /// What is kept out of the history.
 #[derive(Clone, Default)]
 pub(super) struct SecretPlaces {
     names: BTreeSet<String>,
     /// The roles in `means` that get pseudonyms.
-    hidden_roles: BTreeSet<Role>,
+    hidden_roles: BTreeSet<FieldRole>,
     /// The key of pseudonyms. It is made of all secrets that are known before the run: the same in
     /// every run, and not to be had from a run folder.
     pub key: String,
@@ -34,7 +34,7 @@ impl std::fmt::Debug for SecretPlaces {
 
 impl SecretPlaces {
     /// Finds them, and adds those that are known already to the secrets of the plan.
-    pub(super) fn find(section: &Table<'_>, steps: &[Step], data: &[Data], variables: &Values) -> SecretPlaces {
+    pub(super) fn find(section: &Table<'_>, steps: &[Step], data: &[DataFile], variables: &Values) -> SecretPlaces {
         let mut names: BTreeSet<String> = variables.keys().cloned().collect();
         let is_taken = |place: &str| steps.iter().any(|step| step.takes.iter().any(|taken| taken == place));
         for step in steps {
@@ -53,7 +53,7 @@ impl SecretPlaces {
         }
         known[variables.len()..].iter().for_each(|value| section.add_secret(value));
         let roles = steps.iter().flat_map(|step| &step.means).flat_map(|meaning| meaning.roles());
-        let hidden_roles = roles.filter(|(role, place)| *role != Role::Amount && names.contains(*place));
+        let hidden_roles = roles.filter(|(role, place)| *role != FieldRole::Amount && names.contains(*place));
         let hidden_roles = hidden_roles.map(|(role, _)| role).collect();
         SecretPlaces { key: pseudonym("", &known.join("\n")), names, hidden_roles }
     }
@@ -62,7 +62,7 @@ impl SecretPlaces {
         self.names.contains(place)
     }
 
-    pub(super) fn hides(&self, role: Role) -> bool {
+    pub(super) fn hides(&self, role: FieldRole) -> bool {
         self.hidden_roles.contains(&role)
     }
 
@@ -72,7 +72,7 @@ impl SecretPlaces {
     }
 
     /// A field of `means` as the history has it.
-    pub(super) fn recorded(&self, role: Role, value: Datum) -> Datum {
+    pub(super) fn recorded(&self, role: FieldRole, value: Datum) -> Datum {
         if self.hides(role) { value.pseudonymized(&|value| pseudonym(&self.key, value)) } else { value }
     }
 }

@@ -1,20 +1,20 @@
-//! One step of a scenario: what is sent, what is expected, what is taken from the answer, and what
-//! it means.
+//! One step of a scenario: reads its HTTP request, checks and extractions from the plan, and turns
+//! it into an invocation for a user's values.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use history::{Datum, Function, Invocation};
 use plan::secret::{REDACTED, is_secret_name};
-use plan::{DurationRange, FromValue, Item, Plain, Table, Wrong};
+use plan::{DurationRange, FromValue, Item, Scalar, Table, ValueError};
 
 use crate::StepName;
 
-use super::means::{Meaning, Role};
-use super::scope::Scope;
+use super::means::{FieldRole, Meaning};
+use super::scope::PlaceholderScope;
 use super::secrets::SecretPlaces;
 use super::take;
-use super::text::{Filling, Lookup, Style, Text, Values};
+use super::template::{Filling, Lookup, Style, Text, Values};
 
 /// A step.
 #[derive(Clone, Debug)]
@@ -31,7 +31,7 @@ pub(super) struct Step {
     json: Vec<(String, Text)>,
     /// The statuses that are expected, and those that refuse.
     statuses: Vec<(&'static str, Datum)>,
-    /// What is taken, as the client is told it.
+    /// The extractions, in the form that the client reads.
     take: Datum,
     /// The names of what is taken.
     pub takes: Vec<String>,
@@ -53,8 +53,8 @@ impl FromValue for Statuses {
         "a status like `200`, or a list of them".to_string()
     }
 
-    fn from_value(item: &Item) -> Result<Self, Wrong> {
-        let several = || Vec::<u16>::from_value(item).map(Statuses).map_err(|_| Wrong::kind::<Self>(item));
+    fn from_value(item: &Item) -> Result<Self, ValueError> {
+        let several = || Vec::<u16>::from_value(item).map(Statuses).map_err(|_| ValueError::kind::<Self>(item));
         u16::from_value(item).map(|one| Statuses(vec![one])).or_else(|_| several())
     }
 
@@ -64,7 +64,7 @@ impl FromValue for Statuses {
 }
 
 impl Statuses {
-    fn told(self) -> Datum {
+    fn into_datum(self) -> Datum {
         Datum::list(self.0.into_iter().map(|status| Datum::from(u32::from(status))))
     }
 }
@@ -76,7 +76,7 @@ pub(super) fn taken(table: &Table<'_>) -> Vec<String> {
 
 impl Step {
     /// Reads `[[workload.scenario.step]]`. Everything is looked at before anything is given up.
-    pub(super) fn from_plan(name: StepName, table: &Table<'_>, scope: &Scope) -> Option<Step> {
+    pub(super) fn from_plan(name: StepName, table: &Table<'_>, scope: &PlaceholderScope) -> Option<Step> {
         let request = table.need("request").and_then(|request: String| request_line(table, &request));
         let mut headers = headers(table);
         let (body, kind) = body(table, &headers);
@@ -91,13 +91,13 @@ impl Step {
         let take = Datum::map(take.collect::<Vec<_>>());
         let check = table.section("check");
         let text = check.get::<String>("text").map(|text| Text::plain(&text));
-        let json = check.get::<BTreeMap<String, Plain>>("json").unwrap_or_default();
+        let json = check.get::<BTreeMap<String, Scalar>>("json").unwrap_or_default();
         let json: Vec<(String, Text)> = json.into_iter().map(|(at, is)| (at, Text::plain(&is.0))).collect();
         for (pointer, _) in json.iter().filter(|(pointer, _)| !pointer.starts_with('/')) {
             check.error("json", format!("`{pointer}` is not a JSON pointer"), format!("write `\"/{pointer}\" = ...`"));
         }
         let statuses = [("status", check.get::<Statuses>("status")), ("refused", table.get("refused"))];
-        let statuses = statuses.into_iter().filter_map(|(name, some)| Some((name, some?.told()))).collect();
+        let statuses = statuses.into_iter().filter_map(|(name, some)| Some((name, some?.into_datum()))).collect();
         let think = table.get("think").unwrap_or(DurationRange { min: Duration::ZERO, max: Duration::ZERO });
         let means = table.one_or_more("means");
         let means = means.iter().filter_map(|means| Meaning::from_plan(means, scope, &takes)).collect();
@@ -136,7 +136,7 @@ impl Step {
     }
 
     /// The name in records: `buy: log in`.
-    fn told(&self) -> String {
+    fn full_name(&self) -> String {
         let StepName { scenario, step, .. } = &self.name;
         if scenario.is_empty() { step.clone() } else { format!("{scenario}: {step}") }
     }
@@ -148,8 +148,8 @@ impl Step {
         texts.flat_map(Text::places).chain(self.means.iter().flat_map(Meaning::places))
     }
 
-    /// Whether a judge is told what it means.
-    pub(super) fn is_judged(&self) -> bool {
+    /// Whether it is an operation for the checkers.
+    pub(super) fn has_meaning(&self) -> bool {
         !self.means.is_empty()
     }
 
@@ -169,17 +169,23 @@ impl Step {
 
     /// The operation. `place` is the step's number in the plan; `redacted` has the recorded form of
     /// those taken values that differ from it.
-    pub(super) fn ask(&self, place: u32, values: &Values, redacted: &Values, secrets: &SecretPlaces) -> Invocation {
+    pub(super) fn invocation(
+        &self,
+        place: u32,
+        values: &Values,
+        redacted: &Values,
+        secrets: &SecretPlaces,
+    ) -> Invocation {
         let real = |name: &str| values.get(name).map(Filling::Value);
-        let mut asked = self.describe(&real, false);
-        let means = |record: &dyn Fn(Role, Datum) -> Datum| {
+        let mut fields = self.describe(&real, false);
+        let means = |record: &dyn Fn(FieldRole, Datum) -> Datum| {
             let means = Datum::list(self.means.iter().map(|means| means.describe(&real, record)));
-            self.is_judged().then_some(("means", means))
+            self.has_meaning().then_some(("means", means))
         };
-        asked.extend(means(&|_, value| value));
+        fields.extend(means(&|_, value| value));
         let has_secrets = secrets.any() || !redacted.is_empty() || self.headers.iter().any(|(_, is_secret)| *is_secret);
         if !has_secrets {
-            return Invocation::new(super::OBJECT, self.function(), place, Datum::map(asked));
+            return Invocation::new(super::OBJECT, self.function(), place, Datum::map(fields));
         }
         let shown = |name: &str| match secrets.contains(name) || redacted.contains_key(name) {
             true => Some(Filling::Verbatim(format!("{{{name}}}"))),
@@ -188,8 +194,8 @@ impl Step {
         let mut recorded = self.describe(&shown, true);
         recorded.extend(means(&|role, value| secrets.recorded(role, value)));
         let taken_secrets = redacted.keys().filter(|name| secrets.contains(name)).filter_map(|name| values.get(name));
-        asked.extend([("hide", self.hidden_takes(secrets)), ("secrets", Datum::list(taken_secrets.cloned()))]);
-        Invocation::new(super::OBJECT, self.function(), place, Datum::map(asked).recorded_as(Datum::map(recorded)))
+        fields.extend([("hide", self.hidden_takes(secrets)), ("secrets", Datum::list(taken_secrets.cloned()))]);
+        Invocation::new(super::OBJECT, self.function(), place, Datum::map(fields).recorded_as(Datum::map(recorded)))
     }
 
     /// What is sent, expected and taken. `for_history`: without the values of credential headers.
@@ -206,7 +212,7 @@ impl Step {
         };
         let headers: String = self.headers.iter().map(line).collect();
         let send = [&*self.method, &*path, &*headers, &*self.body.fill_with(lookup)].map(Datum::from);
-        let mut fields = vec![("step", Datum::from(&*self.told())), ("send", send.into())];
+        let mut fields = vec![("step", Datum::from(&*self.full_name())), ("send", send.into())];
         fields.extend(self.new_session.then(|| ("new_session", Datum::Word("true".into()))));
         fields.extend(self.statuses.iter().cloned());
         fields.extend(self.text.iter().map(|text| ("text", Datum::from(&*text.fill_with(lookup)))));
@@ -270,7 +276,7 @@ fn headers(table: &Table<'_>) -> String {
 
 /// The body, and what it is.
 fn body(table: &Table<'_>, headers: &str) -> (Text, Option<&'static str>) {
-    let (body, form) = (table.get::<String>("body"), table.get::<BTreeMap<String, Plain>>("form"));
+    let (body, form) = (table.get::<String>("body"), table.get::<BTreeMap<String, Scalar>>("form"));
     match (body, form) {
         (Some(_), Some(_)) => {
             table.error("form", "a request has one body: `body` or `form`", "leave one of them out");

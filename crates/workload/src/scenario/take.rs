@@ -1,12 +1,13 @@
-//! Where in an answer a value is: a JSON pointer, a header, a cookie, or the text around it.
+//! Reads `take` of a scenario step, which extracts a value from the response by JSON pointer,
+//! header, cookie or surrounding text.
 
 use history::Datum;
 use plan::Table;
 use plan::secret::is_secret_name;
 
-use super::text::is_name;
+use super::template::is_name;
 
-/// Reads one entry of `take`, as the client is told it: `["json", "/token"]`.
+/// Reads one entry of `take`, into the form that the client reads: `["json", "/token"]`.
 pub(super) fn from_plan(table: &Table<'_>, name: &str, text: &str) -> Option<Datum> {
     if !is_name(name) {
         let help = "take letters, digits, `_` and `-`";

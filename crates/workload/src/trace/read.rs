@@ -1,4 +1,4 @@
-//! The operations of a trace, from its text.
+//! Parses a request trace, in CSV or JSON Lines, into operations with their times.
 
 use std::collections::BTreeMap;
 
@@ -6,11 +6,11 @@ use history::{Function, Request};
 use serde_json::Value;
 
 use super::time;
-use crate::cells::{self, HeaderRule, Row};
+use crate::spreadsheet::{self, HeaderRule, Row};
 
 /// One operation of a trace.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub(super) struct Asked {
+pub(super) struct TraceRequest {
     /// When, from the first one on.
     pub seconds: f64,
     /// What; a write has no value yet.
@@ -35,7 +35,7 @@ const SIZE: u64 = 16;
 
 /// Reads CSV or JSON Lines, in order of time. What is wrong names its line. Also returns a
 /// sentence for each row that is no operation.
-pub(super) fn read(text: &str) -> Result<(Vec<Asked>, Vec<String>), String> {
+pub(super) fn read(text: &str) -> Result<(Vec<TraceRequest>, Vec<String>), String> {
     let text = text.trim_start_matches('\u{feff}');
     let (rows, skipped) =
         if text.trim_start().starts_with('{') { (of_json(text)?, Vec::new()) } else { of_cells(text)? };
@@ -53,7 +53,7 @@ pub(super) fn read(text: &str) -> Result<(Vec<Asked>, Vec<String>), String> {
 /// Rows with the four columns in their order. What stands above a line of names is a title.
 fn of_cells(text: &str) -> Result<(Vec<Row>, Vec<String>), String> {
     let known_names = |cells: &[String]| usize::from((0..3).all(|column| place(cells, column).is_some()));
-    let sheet = cells::read(text, &HeaderRule { known_names: &known_names, required: false })?;
+    let sheet = spreadsheet::read(text, &HeaderRule { known_names: &known_names, required: false })?;
     let Some(names) = sheet.header else { return Ok((sheet.rows, sheet.skipped)) };
     let places: [Option<usize>; 4] = std::array::from_fn(|column| place(&names, column));
     let ordered = |cells: &[String]| -> Vec<String> {
@@ -83,7 +83,7 @@ fn of_json(text: &str) -> Result<Vec<Row>, String> {
         .collect()
 }
 
-fn operation(cells: &[String], keys: &mut BTreeMap<String, u32>) -> Result<Asked, String> {
+fn operation(cells: &[String], keys: &mut BTreeMap<String, u32>) -> Result<TraceRequest, String> {
     let cell = |column: usize| cells.get(column).map_or("", String::as_str);
     let seconds = time::seconds(cell(0))?;
     let name = cell(1).to_ascii_lowercase();
@@ -99,7 +99,7 @@ fn operation(cells: &[String], keys: &mut BTreeMap<String, u32>) -> Result<Asked
         }
         _ => return Err(format!("unknown function `{}`; known: {}, {}", cell(1), READS.join(", "), WRITES.join(", "))),
     };
-    Ok(Asked { seconds, request })
+    Ok(TraceRequest { seconds, request })
 }
 
 fn size(text: &str) -> Result<u32, String> {
@@ -109,7 +109,7 @@ fn size(text: &str) -> Result<u32, String> {
         .ok()
         .filter(|size| *size < 1 << 24)
         .map(|size| size.max(8))
-        .ok_or(format!("a value of {text} bytes; at most 16 MiB can be asked"))
+        .ok_or(format!("a value of {text} bytes; at most 16 MiB can be sent"))
 }
 
 #[cfg(test)]
@@ -119,14 +119,14 @@ mod tests {
     use super::*;
 
     fn check(text: &str, expected: Expect) {
-        expected.assert_eq(&told(text));
+        expected.assert_eq(&render(text));
     }
 
-    fn told(text: &str) -> String {
+    fn render(text: &str) -> String {
         match read(text) {
             Err(wrong) => wrong,
             Ok((asked, _)) => {
-                let line = |one: &Asked| {
+                let line = |one: &TraceRequest| {
                     format!("{} {} {} {}", one.seconds, one.request.function, one.request.key, one.request.size)
                 };
                 asked.iter().map(line).collect::<Vec<_>>().join("\n")
@@ -151,7 +151,7 @@ mod tests {
             "Our trace\n\nkey\tbytes\ttimestamp\tcommand\na\t\t10\tread\na\t\t12\twrite\nb,1\t100\t10.5\twrite\n",
             "{\"time\":10,\"function\":\"get\",\"key\":\"a\"}\n{\"time\":\"10.5\",\"function\":\"set\",\"key\":\"b,1\",\"size\":100}\n\n{\"time\":12,\"function\":\"delete\",\"key\":\"a\",\"size\":null}",
         ] {
-            assert_eq!(told(text), told(plain), "{text}");
+            assert_eq!(render(text), render(plain), "{text}");
         }
     }
 
@@ -170,7 +170,7 @@ mod tests {
                 "line 1: time 1700000000000 is beyond the year 5000 if it is in seconds; divide by 1000 if it is in milliseconds"
             ],
         );
-        check("1,set,a,32MiB", expect!["line 1: a value of 32MiB bytes; at most 16 MiB can be asked"]);
+        check("1,set,a,32MiB", expect!["line 1: a value of 32MiB bytes; at most 16 MiB can be sent"]);
         check("1,get,\"a\n2,get,b\n", expect!["line 1: a quotation mark is never closed"]);
         check("time,function,key\n", expect!["it holds no operations"]);
         check(

@@ -1,4 +1,4 @@
-//! Times in a trace.
+//! Parses the timestamps of a trace: numbers, ISO 8601, and the dates of HTTP and of access logs.
 
 use jiff::Timestamp;
 use jiff::civil::DateTime;

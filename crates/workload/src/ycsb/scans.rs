@@ -1,9 +1,9 @@
-//! `ycsb-e`: the mix of the benchmark that scans: 95 % scans of up to a hundred records, 5 %
+//! `ycsb-e`: YCSB's workload E, with 95 % scans of up to a hundred records, 5 %
 //! inserts.
 //!
-//! **Object**: transactions, because a scan is a transaction that reads records in order. **Promise
-//! under test**: strict serializability, or the weaker level that the plan names. **What it
-//! reveals**: scans that see half of what was written.
+//! **Object**: transactions, because a scan is a transaction that reads records in order. **Guarantee
+//! under test**: strict serializability, or the weaker level that the plan names.
+//! **Anomalies**: scans that see half of what was written.
 
 use base::{Seed, mix};
 use history::{Datum, Function, Invocation};
@@ -11,7 +11,7 @@ use plan::Table;
 use plan::reference::field;
 
 use super::INSERT_ONE_IN;
-use crate::keys::{self, Scrambled};
+use crate::keys::{self, ScrambledZipf};
 use crate::{Generator, Workload};
 
 /// The registry's entry.
@@ -35,7 +35,7 @@ struct Scans {
     /// How many operations insert the records first.
     inserted: u64,
     longest: u64,
-    scrambled: Scrambled,
+    scrambled: ScrambledZipf,
     /// How many records were ever written or may be read.
     known: u64,
 }
@@ -52,7 +52,7 @@ impl Scans {
         let (count, seed) = (records?, seed.derive("ycsb").0);
         let records = u64::from(count);
         let inserted = if insert { records } else { 0 };
-        Some(Scans { seed, records, inserted, longest, scrambled: Scrambled::new(count), known: records })
+        Some(Scans { seed, records, inserted, longest, scrambled: ScrambledZipf::new(count), known: records })
     }
 }
 
@@ -107,7 +107,7 @@ mod tests {
         let (mut inserted, mut read) = (0, 0);
         for index in 0..20_500 {
             let asked = scans.invocation(index, 0);
-            let steps = asked.body.items().to_vec();
+            let steps = invoked.body.items().to_vec();
             let is_write = steps[0].items()[0] == "w".into();
             inserted += u64::from(is_write);
             read += if is_write { 0 } else { steps.len() };

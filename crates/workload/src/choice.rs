@@ -1,4 +1,5 @@
-//! What the workloads of one object share: which function is called, and which part of the object.
+//! Chooses the function and the key of each operation, for the workloads on counters, sets, queues,
+//! locks and logs.
 
 use base::{Seed, mix};
 use history::Datum;
@@ -16,7 +17,7 @@ pub(crate) struct Choice<const N: usize> {
     parts: u32,
 }
 
-/// How many objects of its kind a workload asks.
+/// The setting `keys`: how many independent objects the workload uses.
 pub(crate) const fn parts_field(default: &'static str, about: &'static str) -> Field {
     field("keys", "a whole number", default, about)
 }
@@ -30,7 +31,7 @@ impl<const N: usize> Choice<N> {
         shares: [(&str, f64); N],
         parts: u32,
     ) -> Option<Choice<N>> {
-        // Everything is read before anything is given up, so that all that is wrong is told.
+        // All settings are read before returning, so that all errors are reported.
         let parts = keys::count_from_plan(section, parts);
         let shares = mix::from_plan(section, shares)?;
         Some(Choice { seed: seed.derive("choice").0, shares, parts: parts? })

@@ -1,5 +1,6 @@
-//! Tables as people, spreadsheets and programs save them: any of the usual separators, `sep=`,
-//! titles above the header, and units, totals or notes among the rows.
+//! Parses CSV files as spreadsheets and programs export them, for traces and scenario data. It
+//! detects the separator (or reads `sep=`), skips titles above the header, and drops rows of units,
+//! totals and notes.
 
 use std::collections::BTreeMap;
 
