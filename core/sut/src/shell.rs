@@ -7,6 +7,7 @@
 use std::net::SocketAddr;
 
 use base::NodeId;
+use plan::template::{DoubledBraces, Template};
 
 use crate::deployment::Site;
 
@@ -28,28 +29,22 @@ pub fn placeholders(node: NodeId, endpoints: &[SocketAddr], site: &Site) -> [(&'
 /// name may have spaces. `{env.NAME}` becomes `${NAME?}` and is left to the shell, so that no
 /// command line in a message or a state file holds its value.
 pub fn fill(command: &str, placeholders: &[(&str, String)]) -> String {
-    let mut out = String::new();
-    let mut scan = QuoteState::default();
-    let mut rest = command;
-    while let Some(next) = rest.chars().next() {
-        if let Some((name, value)) = placeholders.iter().find(|(name, _)| rest.starts_with(name)) {
-            value.chars().for_each(|c| scan.quote(c, &mut out));
-            rest = &rest[name.len()..];
-        } else if let Some((range, name)) =
-            plan::variables(command).find(|(at, _)| at.start == command.len() - rest.len())
-        {
-            out.push_str(&match scan.quote {
-                None => format!("\"${{{name}?}}\""),
-                Some('"') => format!("${{{name}?}}"),
-                Some(_) => format!("'\"${{{name}?}}\"'"),
-            });
-            rest = &command[range.end..];
-        } else {
-            scan.step(next);
-            out.push(next);
-            rest = &rest[next.len_utf8()..];
+    let template = Template::parse(command, DoubledBraces::Literal, |found| {
+        let mut scan = QuoteState::default();
+        found.before().chars().for_each(|c| scan.step(c));
+        if let Some((_, value)) = placeholders.iter().find(|(name, _)| *name == found.as_str()) {
+            let mut quoted = String::new();
+            value.chars().for_each(|c| scan.quote(c, &mut quoted));
+            return Some(quoted);
         }
-    }
+        found.variable().map(|name| match scan.quote {
+            None => format!("\"${{{name}?}}\""),
+            Some('"') => format!("${{{name}?}}"),
+            Some(_) => format!("'\"${{{name}?}}\"'"),
+        })
+    });
+    let mut out = String::new();
+    template.render(&mut out, |out, quoted| out.push_str(quoted));
     out
 }
 

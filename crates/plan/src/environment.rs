@@ -1,29 +1,17 @@
 //! Expands `{env.NAME}` in a plan from environment variables, and replaces literal credentials by
 //! such placeholders. The values are never part of the stored plan.
 
-use std::collections::BTreeMap;
-use std::ops::Range;
-
 use crate::cascade::{ErrorSubject, is_within};
 use crate::diagnostic::Severity;
 use crate::document::{Document, element, join};
 use crate::secret::{REDACTED, Secrets, is_secret_name};
+use crate::template::{DoubledBraces, Template, variables};
 use crate::tree::{Item, TableNode, Value};
+use std::collections::BTreeMap;
 
 /// What to do about a placeholder in a setting that cannot take one.
 pub(crate) const USE_SET: &str =
     "`{env.NAME}` is for commands, addresses, requests and files; set anything else with `--set KEY=\"$NAME\"`";
-
-/// The placeholders `{env.NAME}` in a text: where each stands, and its name. `{{env.NAME}}` is none.
-pub fn variables(text: &str) -> impl Iterator<Item = (Range<usize>, &str)> {
-    text.match_indices("{env.").filter_map(|(start, prefix)| {
-        let (name, after) = text[start + prefix.len()..].split_once('}')?;
-        let is_name = name.starts_with(|c: char| c.is_ascii_alphabetic() || c == '_')
-            && name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_');
-        let is_escaped = text[..start].ends_with('{') && after.starts_with('}');
-        (is_name && !is_escaped).then_some((start..text.len() - after.len(), name))
-    })
-}
 
 /// The variables that a plan uses.
 #[derive(Default)]
@@ -46,13 +34,10 @@ impl Environment {
 
     /// The text with the value of each known variable, written by `escape`.
     pub fn expand(&self, text: &str, escape: crate::escape::Escape) -> String {
-        let (mut out, mut kept) = (String::new(), 0);
-        for (range, value) in variables(text).filter_map(|(range, name)| Some((range, self.values.get(name)?))) {
-            out.push_str(&text[kept..range.start]);
-            escape.write(&mut out, value);
-            kept = range.end;
-        }
-        out + &text[kept..]
+        let template = Template::parse(text, DoubledBraces::Literal, |found| self.values.get(found.variable()?));
+        let mut out = String::new();
+        template.render(&mut out, |out, value| escape.write(out, value));
+        out
     }
 
     /// The value of the setting at `path` with its variables expanded; `None` if it has none.

@@ -6,8 +6,8 @@
 //! - [`FromValue`]: the types of settings: plain TOML types and quantities ([`Rate`], [`Share`],
 //!   [`Size`], [`Growth`], [`DurationRange`], [`std::time::Duration`], [`base::NodeId`]).
 //! - [`Diagnostics`]: errors and warnings, each with line, column, excerpt and help.
-//! - [`variables`]: finds `{env.NAME}`. [`escape`]: escapes values in requests. [`secret`]: redacts
-//!   credentials.
+//! - [`template`]: texts with `{placeholders}`. [`escape`]: escapes their values in requests.
+//! - [`secret`]: redacts credentials.
 //! - [`mod@reference`]: describes sections as data, from which the reference pages are generated.
 //!
 //! ```
@@ -35,6 +35,7 @@ pub mod reference;
 pub mod secret;
 mod suggest;
 mod table;
+pub mod template;
 #[cfg(test)]
 mod tests;
 mod tree;
@@ -44,8 +45,8 @@ mod value;
 pub use compat::*;
 pub use diagnostic::{Diagnostic, Diagnostics, Location, Severity};
 pub use document::Document;
-pub use environment::variables;
 pub use suggest::nearest;
 pub use table::Table;
+pub use template::variables;
 pub use tree::Item;
 pub use value::{DurationRange, FromValue, Growth, Rate, Scalar, Share, Size, ValueError};

@@ -1,7 +1,7 @@
 //! `bank`: money moves between accounts, and none is made or lost.
 //!
-//! **Object**: accounts with an opening balance. **Guarantee under test**: every read of all accounts
-//! sees the same total, none below zero. **Anomalies**: reads that see half a transfer,
+//! **Object**: accounts with an opening balance. **Guarantee under test**: every read of all
+//! accounts sees the same total, none below zero. **Anomalies**: reads that see half a transfer,
 //! transfers that happen twice, write skew. **Final reads**: all accounts, on every node.
 
 use history::{Datum, Function, Invocation};

@@ -1,8 +1,8 @@
 //! `cas-register`: reads, writes and compare-and-sets of single keys.
 //!
 //! **Object**: a register per key with compare-and-set. **Guarantee under test**: linearizability.
-//! **Anomalies**, beyond `register`: a compare-and-set that took effect although it was
-//! refused, one that overwrote a value it had not compared, two that both won over the same value.
+//! **Anomalies**, beyond `register`: a compare-and-set that took effect although it was refused,
+//! one that overwrote a value it had not compared, two that both won over the same value.
 //!
 //! A compare-and-set needs a guess of the value it will find, and requests may not depend on
 //! answers. The generator therefore keeps what each key *would* hold if operations took effect one

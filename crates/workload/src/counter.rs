@@ -1,7 +1,7 @@
 //! `counter`: processes increment counters and read them.
 //!
-//! **Object**: counters. **Guarantee under test**: linearizability. **Anomalies**: increments
-//! that are lost or applied twice, reads that go back. **Final reads**: every counter, on every node.
+//! **Object**: counters. **Guarantee under test**: linearizability. **Anomalies**: increments that
+//! are lost or applied twice, reads that go back. **Final reads**: every counter, on every node.
 
 use base::{Seed, mix};
 use history::{Datum, Function, Invocation};

@@ -1,8 +1,8 @@
 //! `fifo-queue`: processes enqueue and dequeue, and values must come out in order.
 //!
-//! **Object**: queues. **Guarantee under test**: linearizability. **Anomalies**: values that
-//! come out twice, out of order or never. **Final reads**: each queue is dequeued as often as values
-//! may be left in it, and once more.
+//! **Object**: queues. **Guarantee under test**: linearizability. **Anomalies**: values that come
+//! out twice, out of order or never. **Final reads**: each queue is dequeued as often as values may
+//! be left in it, and once more.
 
 use history::{Answer, Datum, Function, Invocation, Outcome};
 

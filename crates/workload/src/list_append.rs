@@ -1,8 +1,8 @@
 //! `list-append`: transactions that append to lists and read whole lists.
 //!
 //! **Object**: transactions. **Guarantee under test**: strict serializability, or the weaker level
-//! that the plan names. **Anomalies**: dirty and stale reads, lost updates, write skew,
-//! cycles of any kind. **Final reads**: every key, on every node.
+//! that the plan names. **Anomalies**: dirty and stale reads, lost updates, write skew, cycles of
+//! any kind. **Final reads**: every key, on every node.
 
 use history::{Function, Invocation};
 

@@ -1,9 +1,9 @@
 //! `register`: reads and blind writes of single keys.
 //!
 //! **Object**: a register per key. **Guarantee under test**: linearizability (a read returns the
-//! latest write that could have taken effect). **Anomalies**: stale reads, lost writes, reads
-//! of values that were never written, split brain. Every write has a value of its own, which makes
-//! the check linear-time and a witness easy to read.
+//! latest write that could have taken effect). **Anomalies**: stale reads, lost writes, reads of
+//! values that were never written, split brain. Every write has a value of its own, which makes the
+//! check linear-time and a witness easy to read.
 
 use base::Seed;
 use history::{Function, Request};

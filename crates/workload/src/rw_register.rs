@@ -1,8 +1,8 @@
 //! `rw-register`: transactions that write and read registers, every value once.
 //!
 //! **Object**: transactions. **Guarantee under test**: strict serializability, or the weaker level
-//! that the plan names. **Anomalies**: dirty and stale reads, lost updates, write skew.
-//! **Final reads**: every key, on every node.
+//! that the plan names. **Anomalies**: dirty and stale reads, lost updates, write skew. **Final
+//! reads**: every key, on every node.
 
 use history::{Function, Invocation};
 

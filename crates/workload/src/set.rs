@@ -1,8 +1,8 @@
 //! `set`: elements are added, and everything is read back.
 //!
 //! **Object**: sets. **Guarantee under test**: linearizability. **Anomalies**: acknowledged
-//! elements that vanish, for a while or for good; elements that nobody added. **Final reads**: every
-//! set, on every node.
+//! elements that vanish, for a while or for good; elements that nobody added. **Final reads**:
+//! every set, on every node.
 
 use history::{Datum, Function, Invocation};
 

@@ -1,8 +1,8 @@
 //! `set-full`: elements are added, and everything is read all the time.
 //!
 //! **Object**: sets. **Guarantee under test**: nothing that was acknowledged or seen vanishes for
-//! good (Jepsen's set-full); a replica may be late. **Anomalies**: elements that are lost, or
-//! there twice. **Final reads**: every set, on every node.
+//! good (Jepsen's set-full); a replica may be late. **Anomalies**: elements that are lost, or there
+//! twice. **Final reads**: every set, on every node.
 
 use history::Function;
 

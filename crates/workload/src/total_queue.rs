@@ -1,8 +1,8 @@
 //! `total-queue`: processes enqueue and dequeue, and every value must come out, in any order.
 //!
 //! **Object**: queues. **Guarantee under test**: every acknowledged value is delivered, and nothing
-//! else (Jepsen's total-queue). **Anomalies**: lost values, values that nobody enqueued.
-//! **Final reads**: what is left is drained, once.
+//! else (Jepsen's total-queue). **Anomalies**: lost values, values that nobody enqueued. **Final
+//! reads**: what is left is drained, once.
 
 use history::{Datum, Function, Invocation};
 

@@ -1,7 +1,7 @@
 //! `unique-ids`: every process requests new ids.
 //!
-//! **Object**: a source of ids. **Guarantee under test**: no id is given out twice.
-//! **Anomalies**: duplicates. **Final reads**: nothing.
+//! **Object**: a source of ids. **Guarantee under test**: no id is given out twice. **Anomalies**:
+//! duplicates. **Final reads**: nothing.
 
 use history::{Datum, Function, Invocation};
 

@@ -8,7 +8,7 @@ use history::Datum;
 use plan::Table;
 use plan::escape::{Escape, is_json_literal};
 
-use super::template::{Style, plain_text, typed};
+use super::template::{PlaceholderStyle, plain_text, typed};
 use crate::spreadsheet::{self, HeaderRule};
 
 /// A file of the plan.
@@ -67,8 +67,8 @@ impl DataFile {
         DataFile { name: name.to_string(), file, secret, share, random, ..content }
     }
 
-    /// Reports the first row whose cell cannot fill a place of this style in the setting `key`.
-    pub(super) fn check_column(&self, table: &Table<'_>, key: &str, column: &str, style: Style) {
+    /// Reports the first row whose cell cannot fill a placeholder of this style in the setting `key`.
+    pub(super) fn check_column(&self, table: &Table<'_>, key: &str, column: &str, style: PlaceholderStyle) {
         let Some(place) = self.columns.iter().flatten().position(|known| known == column) else { return };
         let at = |row: usize| format!("`{}`, {}", self.file, self.origins[row]);
         let first =
@@ -82,12 +82,14 @@ impl DataFile {
         } else if let Some(row) = first(&str::is_empty) {
             let message = format!("{}: `{column}` is empty", at(row));
             match style {
-                Style::Segment => {
+                PlaceholderStyle::Segment => {
                     table.error(key, message, "the path would name something else: fill it in, or delete the row")
                 }
                 _ => table.warning(key, message, "delete the row if it is no data"),
             }
-        } else if let Some(row) = first(&is_odd_number).filter(|_| style == Style::Escaped(Escape::JsonValue)) {
+        } else if let Some(row) =
+            first(&is_odd_number).filter(|_| style == PlaceholderStyle::Escaped(Escape::JsonValue))
+        {
             let message = format!("{}: `{column}` is no plain number, so it is sent as a string", at(row));
             table.warning(key, message, "write numbers like `1234.5`, or put the placeholder in quotes");
         }

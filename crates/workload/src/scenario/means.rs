@@ -5,7 +5,7 @@ use history::Datum;
 use plan::{Scalar, Table};
 
 use super::scope::Scope;
-use super::template::{Lookup, Text};
+use super::template::{Lookup, StepTemplate};
 
 /// One operation that a step can be: what it is called, and which settings say the rest. The first
 /// names the part of the object.
@@ -66,7 +66,7 @@ pub(super) struct Meaning {
     object: &'static str,
     function: &'static str,
     pub(super) changes: bool,
-    fields: Vec<(&'static str, Text)>,
+    fields: Vec<(&'static str, StepTemplate)>,
     /// Which value of the answer is the last field.
     answer: Option<String>,
 }
@@ -100,7 +100,7 @@ impl Meaning {
         let mut fields = Vec::new();
         let mut answer = None;
         for (place, field) in form.fields.iter().enumerate() {
-            let text = Text::plain(&table.get::<Scalar>(field).map_or("1".to_string(), |plain| plain.0));
+            let text = StepTemplate::plain(&table.get::<Scalar>(field).map_or("1".to_string(), |plain| plain.0));
             if form.answers && place + 1 == form.fields.len() {
                 answer = text.whole().filter(|name| taken.iter().any(|taken| taken == name)).map(str::to_string);
                 if answer.is_none() {
@@ -119,15 +119,16 @@ impl Meaning {
         Some(Meaning { object: form.object, function: form.function, changes: form.changes, fields, answer })
     }
 
-    /// The names of the places in it that are no part of the answer.
-    pub(super) fn places(&self) -> impl Iterator<Item = &str> {
-        self.fields.iter().flat_map(|(_, text)| text.places())
+    /// The names of the placeholders in it that are no part of the answer.
+    pub(super) fn placeholders(&self) -> impl Iterator<Item = &str> {
+        self.fields.iter().flat_map(|(_, text)| text.placeholders())
     }
 
-    /// Every place in it and the name of its answer, with their roles.
+    /// Every placeholder in it and the name of its answer, with their roles.
     pub(super) fn roles(&self) -> impl Iterator<Item = (FieldRole, &str)> {
-        let places = self.fields.iter().flat_map(|(name, text)| text.places().map(|place| (self.role(name), place)));
-        places.chain(self.answer())
+        let placeholders =
+            self.fields.iter().flat_map(|(name, text)| text.placeholders().map(|place| (self.role(name), place)));
+        placeholders.chain(self.answer())
     }
 
     /// The name under which the step takes its result.
@@ -147,7 +148,7 @@ impl Meaning {
     /// by `answer`.
     pub(super) fn describe(&self, lookup: Lookup<'_, '_>, record: &dyn Fn(FieldRole, Datum) -> Datum) -> Datum {
         let fixed = [("object", Datum::from(self.object)), ("function", self.function.into())];
-        let field = |name, text: &Text| match text.value(lookup) {
+        let field = |name, text: &StepTemplate| match text.value(lookup) {
             // As a number, the key `1.10` would be read back as `1.1`.
             Datum::Word(word) => record(self.role(name), Datum::Text(word)),
             value => record(self.role(name), value),

@@ -4,7 +4,7 @@
 use plan::Table;
 
 use super::data::DataFile;
-use super::template::{Style, Text};
+use super::template::{PlaceholderStyle, StepTemplate};
 
 /// What every user has: a number of its own, and one for each time that a scenario begins.
 pub(super) const BUILT_IN_NAMES: [&str; 2] = ["user", "unique"];
@@ -44,8 +44,10 @@ impl<'a> PlaceholderScope<'a> {
     }
 
     /// Reports the undefined placeholders in the template of the setting `key`.
-    pub(super) fn check(&self, table: &Table<'_>, key: &str, text: &Text) {
-        for (place, style) in text.styled_places().filter(|(place, _)| !self.known.iter().any(|known| known == place)) {
+    pub(super) fn check(&self, table: &Table<'_>, key: &str, text: &StepTemplate) {
+        for (place, style) in
+            text.styled_placeholders().filter(|(place, _)| !self.known.iter().any(|known| known == place))
+        {
             if let Some((message, help)) = self.wrong(place) {
                 table.error(key, message, help);
             } else {
@@ -54,7 +56,7 @@ impl<'a> PlaceholderScope<'a> {
         }
     }
 
-    fn check_cells(&self, table: &Table<'_>, key: &str, place: &str, style: Style) {
+    fn check_cells(&self, table: &Table<'_>, key: &str, place: &str, style: PlaceholderStyle) {
         let Some((name, column)) = place.split_once('.') else { return };
         if let Some(data) = self.data.iter().find(|data| data.name == name) {
             data.check_column(table, key, column, style);

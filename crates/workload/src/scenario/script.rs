@@ -12,9 +12,9 @@ use crate::StepName;
 
 use super::data::DataFile;
 use super::scope::PlaceholderScope;
-use super::secrets::SecretPlaces;
+use super::secrets::SecretPlaceholders;
 use super::step::{self, Step};
-use super::template::{Text, Values, typed};
+use super::template::{StepTemplate, Values, typed};
 
 /// Everything that `[workload]` says of scenarios.
 #[derive(Clone, Debug)]
@@ -26,9 +26,9 @@ pub(super) struct Script {
     /// its place here.
     pub steps: Vec<Step>,
     pub audits: Vec<Audit>,
-    /// The values of `{env.NAME}`, by the names of their places.
+    /// The values of `{env.NAME}`, by the names of their placeholders.
     variables: Values,
-    pub secrets: SecretPlaces,
+    pub secrets: SecretPlaceholders,
 }
 
 /// One scenario.
@@ -96,12 +96,13 @@ impl Script {
     /// Reads the section. If the result is `None`, an error has been reported.
     pub(super) fn from_plan(section: &Table<'_>) -> Option<Script> {
         let files = section.section("data");
-        // Each value is escaped for its place when a request is made.
+        // Each value is escaped for its position when a request is made.
         let section = &section.unexpanded();
-        let texts: Vec<Text> = section.texts().into_iter().map(Text::plain).collect();
-        let places: BTreeSet<(&str, &str)> =
-            texts.iter().flat_map(Text::places).filter_map(|it| it.split_once('.')).collect();
-        let columns = |of: &str| places.iter().filter(|(name, _)| *name == of).map(|it| it.1).collect::<Vec<&str>>();
+        let texts: Vec<StepTemplate> = section.texts().into_iter().map(StepTemplate::plain).collect();
+        let placeholders: BTreeSet<(&str, &str)> =
+            texts.iter().flat_map(StepTemplate::placeholders).filter_map(|it| it.split_once('.')).collect();
+        let columns =
+            |of: &str| placeholders.iter().filter(|(name, _)| *name == of).map(|it| it.1).collect::<Vec<&str>>();
         let names = files.keys();
         let data: Vec<DataFile> =
             names.iter().map(|name| DataFile::from_plan(name, &files.section(name), &columns(name))).collect();
@@ -144,12 +145,12 @@ impl Script {
         }
         let mut steps: Vec<Step> = steps.into_iter().collect::<Option<_>>()?;
         scenarios.iter().for_each(|(.., range)| link(&mut steps[range.clone()]));
-        let secrets = SecretPlaces::find(section, &steps, &data, &variables);
+        let secrets = SecretPlaceholders::find(section, &steps, &data, &variables);
         let with_data = |(_, weight, range): (String, f64, Range<usize>)| {
             let of_data =
                 |data: &DataFile, place: &str| place.split_once('.').is_some_and(|(name, _)| name == data.name);
-            let places = || steps[range.clone()].iter().flat_map(Step::places);
-            let needs = |at: &usize| places().any(|place| of_data(&data[*at], place));
+            let placeholders = || steps[range.clone()].iter().flat_map(Step::placeholders);
+            let needs = |at: &usize| placeholders().any(|place| of_data(&data[*at], place));
             Scenario { weight, data: (0..data.len()).filter(needs).collect(), steps: range.clone() }
         };
         let scenarios = scenarios.into_iter().map(with_data).collect();
@@ -262,7 +263,7 @@ fn named(data: &[DataFile], table: &Table<'_>, name: &str) -> Option<usize> {
 fn check_audit(table: &Table<'_>, step: Option<&Step>, each: Option<&DataFile>, variables: &Values) {
     let Some(step) = step else { return };
     let of_row = |place: &str| each.is_some_and(|data| place.split('.').next() == Some(&data.name));
-    if let Some(place) = step.places().find(|place| !of_row(place) && !variables.contains_key(*place)) {
+    if let Some(place) = step.placeholders().find(|place| !of_row(place) && !variables.contains_key(*place)) {
         let help = match place.split_once('.') {
             Some((data, _)) => format!("add `each = \"{data}\"`, and it is sent for every row"),
             None => "an audit has no user: take it out".to_string(),

@@ -17,7 +17,7 @@ use super::template::{Values, plain_text};
 
 /// What is kept out of the history.
 #[derive(Clone, Default)]
-pub(super) struct SecretPlaces {
+pub(super) struct SecretPlaceholders {
     names: BTreeSet<String>,
     /// The roles in `means` that get pseudonyms.
     hidden_roles: BTreeSet<FieldRole>,
@@ -26,15 +26,20 @@ pub(super) struct SecretPlaces {
     pub key: String,
 }
 
-impl std::fmt::Debug for SecretPlaces {
+impl std::fmt::Debug for SecretPlaceholders {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         self.names.fmt(f)
     }
 }
 
-impl SecretPlaces {
+impl SecretPlaceholders {
     /// Finds them, and adds those that are known already to the secrets of the plan.
-    pub(super) fn find(section: &Table<'_>, steps: &[Step], data: &[DataFile], variables: &Values) -> SecretPlaces {
+    pub(super) fn find(
+        section: &Table<'_>,
+        steps: &[Step],
+        data: &[DataFile],
+        variables: &Values,
+    ) -> SecretPlaceholders {
         let mut names: BTreeSet<String> = variables.keys().cloned().collect();
         let is_taken = |place: &str| steps.iter().any(|step| step.takes.iter().any(|taken| taken == place));
         for step in steps {
@@ -55,7 +60,7 @@ impl SecretPlaces {
         let roles = steps.iter().flat_map(|step| &step.means).flat_map(|meaning| meaning.roles());
         let hidden_roles = roles.filter(|(role, place)| *role != FieldRole::Amount && names.contains(*place));
         let hidden_roles = hidden_roles.map(|(role, _)| role).collect();
-        SecretPlaces { key: pseudonym("", &known.join("\n")), names, hidden_roles }
+        SecretPlaceholders { key: pseudonym("", &known.join("\n")), names, hidden_roles }
     }
 
     pub(super) fn contains(&self, place: &str) -> bool {

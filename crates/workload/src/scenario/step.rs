@@ -12,23 +12,23 @@ use crate::StepName;
 
 use super::means::{FieldRole, Meaning};
 use super::scope::PlaceholderScope;
-use super::secrets::SecretPlaces;
+use super::secrets::SecretPlaceholders;
 use super::take;
-use super::template::{Filling, Lookup, Style, Text, Values};
+use super::template::{Lookup, PlaceholderStyle, Replacement, StepTemplate, Values};
 
 /// A step.
 #[derive(Clone, Debug)]
 pub(super) struct Step {
     pub name: StepName,
     method: String,
-    path: Text,
+    path: StepTemplate,
     /// The path begins with a link that an earlier step took, which may be relative to its page.
     follows_link: bool,
     /// Each line, and whether it carries a credential.
-    headers: Vec<(Text, bool)>,
-    body: Text,
-    text: Option<Text>,
-    json: Vec<(String, Text)>,
+    headers: Vec<(StepTemplate, bool)>,
+    body: StepTemplate,
+    text: Option<StepTemplate>,
+    json: Vec<(String, StepTemplate)>,
     /// The statuses that are expected, and those that refuse.
     statuses: Vec<(&'static str, Datum)>,
     /// The extractions, in the form that the client reads.
@@ -83,16 +83,18 @@ impl Step {
         if let Some(kind) = kind.filter(|_| !headers.to_ascii_lowercase().contains("content-type:")) {
             headers.push_str(&format!("Content-Type: {kind}\r\n"));
         }
-        let line = |line: &str| (Text::headers(line), is_secret_name(line.split(':').next().unwrap_or_default()));
-        let headers: Vec<(Text, bool)> = headers.split_inclusive("\r\n").map(line).collect();
+        let line =
+            |line: &str| (StepTemplate::headers(line), is_secret_name(line.split(':').next().unwrap_or_default()));
+        let headers: Vec<(StepTemplate, bool)> = headers.split_inclusive("\r\n").map(line).collect();
         let takes = taken(table);
         let take = table.get::<BTreeMap<String, String>>("take").unwrap_or_default();
         let take = take.iter().filter_map(|(name, text)| Some((name.as_str(), take::from_plan(table, name, text)?)));
         let take = Datum::map(take.collect::<Vec<_>>());
         let check = table.section("check");
-        let text = check.get::<String>("text").map(|text| Text::plain(&text));
+        let text = check.get::<String>("text").map(|text| StepTemplate::plain(&text));
         let json = check.get::<BTreeMap<String, Scalar>>("json").unwrap_or_default();
-        let json: Vec<(String, Text)> = json.into_iter().map(|(at, is)| (at, Text::plain(&is.0))).collect();
+        let json: Vec<(String, StepTemplate)> =
+            json.into_iter().map(|(at, is)| (at, StepTemplate::plain(&is.0))).collect();
         for (pointer, _) in json.iter().filter(|(pointer, _)| !pointer.starts_with('/')) {
             check.error("json", format!("`{pointer}` is not a JSON pointer"), format!("write `\"/{pointer}\" = ...`"));
         }
@@ -107,7 +109,9 @@ impl Step {
         scope.check(table, if table.keys().contains(&"form") { "form" } else { "body" }, &body);
         text.iter().for_each(|text| scope.check(&check, "text", text));
         json.iter().for_each(|(_, is)| scope.check(&check, "json", is));
-        let follows_link = path.styled_places().any(|(place, style)| style == Style::Address && scope.is_taken(place));
+        let follows_link = path
+            .styled_placeholders()
+            .any(|(place, style)| style == PlaceholderStyle::Address && scope.is_taken(place));
         let (nonempty, new_session) = (Vec::new(), true);
         Some(Step {
             name,
@@ -141,11 +145,11 @@ impl Step {
         if scenario.is_empty() { step.clone() } else { format!("{scenario}: {step}") }
     }
 
-    /// The names of all places that it has.
-    pub(super) fn places(&self) -> impl Iterator<Item = &str> {
+    /// The names of all placeholders that it has.
+    pub(super) fn placeholders(&self) -> impl Iterator<Item = &str> {
         let texts = [&self.path, &self.body].into_iter().chain(&self.text).chain(self.headers.iter().map(|it| &it.0));
         let texts = texts.chain(self.json.iter().map(|(_, text)| text));
-        texts.flat_map(Text::places).chain(self.means.iter().flat_map(Meaning::places))
+        texts.flat_map(StepTemplate::placeholders).chain(self.means.iter().flat_map(Meaning::placeholders))
     }
 
     /// Whether it is an operation for the checkers.
@@ -153,15 +157,16 @@ impl Step {
         !self.means.is_empty()
     }
 
-    /// The places that are whole segments of its path.
+    /// The placeholders that are whole segments of its path.
     pub(super) fn segments(&self) -> impl Iterator<Item = &str> {
-        self.path.styled_places().filter(|(_, style)| *style == Style::Segment).map(|(place, _)| place)
+        self.path.styled_placeholders().filter(|(_, style)| *style == PlaceholderStyle::Segment).map(|(place, _)| place)
     }
 
     /// The names of the values that it sends as credentials, or takes from where credentials are.
     pub(super) fn credentials(&self) -> Vec<String> {
-        let in_headers = self.headers.iter().filter(|(_, is_secret)| *is_secret).flat_map(|(line, _)| line.places());
-        let in_fields = self.path.named_places().chain(self.body.named_places());
+        let in_headers =
+            self.headers.iter().filter(|(_, is_secret)| *is_secret).flat_map(|(line, _)| line.placeholders());
+        let in_fields = self.path.named_placeholders().chain(self.body.named_placeholders());
         let in_fields = in_fields.filter(|(field, _)| is_secret_name(field)).map(|(_, place)| place);
         let taken = self.take.pairs().iter().filter(|(name, place)| take::is_secret(name, place));
         in_headers.chain(in_fields).chain(taken.filter_map(|(name, _)| name.text())).map(str::to_string).collect()
@@ -174,9 +179,9 @@ impl Step {
         place: u32,
         values: &Values,
         redacted: &Values,
-        secrets: &SecretPlaces,
+        secrets: &SecretPlaceholders,
     ) -> Invocation {
-        let real = |name: &str| values.get(name).map(Filling::Value);
+        let real = |name: &str| values.get(name).map(Replacement::Value);
         let mut fields = self.describe(&real, false);
         let means = |record: &dyn Fn(FieldRole, Datum) -> Datum| {
             let means = Datum::list(self.means.iter().map(|means| means.describe(&real, record)));
@@ -188,7 +193,7 @@ impl Step {
             return Invocation::new(super::OBJECT, self.function(), place, Datum::map(fields));
         }
         let shown = |name: &str| match secrets.contains(name) || redacted.contains_key(name) {
-            true => Some(Filling::Verbatim(format!("{{{name}}}"))),
+            true => Some(Replacement::Verbatim(format!("{{{name}}}"))),
             false => real(name),
         };
         let mut recorded = self.describe(&shown, true);
@@ -200,22 +205,22 @@ impl Step {
 
     /// What is sent, expected and taken. `for_history`: without the values of credential headers.
     fn describe(&self, lookup: Lookup<'_, '_>, for_history: bool) -> Vec<(&'static str, Datum)> {
-        let mut path = self.path.fill_with(lookup);
+        let mut path = self.path.render(lookup);
         if !self.follows_link && !path.starts_with('/') && !path.contains("://") {
             path.insert(0, '/');
         }
-        let line = |(line, is_secret): &(Text, bool)| match line.fill_with(lookup) {
+        let line = |(line, is_secret): &(StepTemplate, bool)| match line.render(lookup) {
             line if *is_secret && for_history => {
                 format!("{}: {REDACTED}\r\n", line.split(':').next().unwrap_or_default())
             }
             line => line,
         };
         let headers: String = self.headers.iter().map(line).collect();
-        let send = [&*self.method, &*path, &*headers, &*self.body.fill_with(lookup)].map(Datum::from);
+        let send = [&*self.method, &*path, &*headers, &*self.body.render(lookup)].map(Datum::from);
         let mut fields = vec![("step", Datum::from(&*self.full_name())), ("send", send.into())];
         fields.extend(self.new_session.then(|| ("new_session", Datum::Word("true".into()))));
         fields.extend(self.statuses.iter().cloned());
-        fields.extend(self.text.iter().map(|text| ("text", Datum::from(&*text.fill_with(lookup)))));
+        fields.extend(self.text.iter().map(|text| ("text", Datum::from(&*text.render(lookup)))));
         if !self.json.is_empty() {
             fields.push(("json", Datum::map(self.json.iter().map(|(at, is)| (at.as_str(), is.value(lookup))))));
         }
@@ -230,7 +235,7 @@ impl Step {
 
     /// The taken values that the client keeps out of the history, with the key of their pseudonyms
     /// if checkers compare them.
-    fn hidden_takes(&self, secrets: &SecretPlaces) -> Datum {
+    fn hidden_takes(&self, secrets: &SecretPlaceholders) -> Datum {
         Datum::map(self.takes.iter().filter_map(|name| {
             let mut roles = self.means.iter().filter_map(Meaning::answer).filter(|it| it.1 == name).peekable();
             let key = match roles.peek() {
@@ -243,13 +248,13 @@ impl Step {
 }
 
 /// Method and path of `GET /items/{item}`; people also write the version behind it.
-fn request_line(table: &Table<'_>, request: &str) -> Option<(String, Text)> {
+fn request_line(table: &Table<'_>, request: &str) -> Option<(String, StepTemplate)> {
     let words: Vec<&str> = request.split_whitespace().collect();
     match words[..] {
         [method, path] | [method, path, "HTTP/1.0" | "HTTP/1.1"]
             if path.starts_with(['/', '{']) && method.bytes().all(|byte| byte.is_ascii_alphabetic()) =>
         {
-            Some((method.to_ascii_uppercase(), Text::path(path)))
+            Some((method.to_ascii_uppercase(), StepTemplate::path(path)))
         }
         _ => {
             let message = format!("`{request}` is not a request");
@@ -275,19 +280,19 @@ fn headers(table: &Table<'_>) -> String {
 }
 
 /// The body, and what it is.
-fn body(table: &Table<'_>, headers: &str) -> (Text, Option<&'static str>) {
+fn body(table: &Table<'_>, headers: &str) -> (StepTemplate, Option<&'static str>) {
     let (body, form) = (table.get::<String>("body"), table.get::<BTreeMap<String, Scalar>>("form"));
     match (body, form) {
         (Some(_), Some(_)) => {
             table.error("form", "a request has one body: `body` or `form`", "leave one of them out");
-            (Text::default(), None)
+            (StepTemplate::default(), None)
         }
         (None, Some(form)) => {
             let fields = form.iter().map(|(name, value)| (name.as_str(), value.0.as_str()));
-            (Text::form(fields), Some("application/x-www-form-urlencoded"))
+            (StepTemplate::form(fields), Some("application/x-www-form-urlencoded"))
         }
         (body, None) => {
-            let (text, is_json) = Text::body(&body.unwrap_or_default(), headers);
+            let (text, is_json) = StepTemplate::body(&body.unwrap_or_default(), headers);
             (text, is_json.then_some("application/json"))
         }
     }

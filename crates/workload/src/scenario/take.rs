@@ -4,8 +4,7 @@
 use history::Datum;
 use plan::Table;
 use plan::secret::is_secret_name;
-
-use super::template::is_name;
+use plan::template::is_name;
 
 /// Reads one entry of `take`, into the form that the client reads: `["json", "/token"]`.
 pub(super) fn from_plan(table: &Table<'_>, name: &str, text: &str) -> Option<Datum> {

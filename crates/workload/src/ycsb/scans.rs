@@ -1,8 +1,8 @@
 //! `ycsb-e`: YCSB's workload E, with 95 % scans of up to a hundred records, 5 %
 //! inserts.
 //!
-//! **Object**: transactions, because a scan is a transaction that reads records in order. **Guarantee
-//! under test**: strict serializability, or the weaker level that the plan names.
+//! **Object**: transactions, because a scan is a transaction that reads records in order.
+//! **Guarantee under test**: strict serializability, or the weaker level that the plan names.
 //! **Anomalies**: scans that see half of what was written.
 
 use base::{Seed, mix};
