@@ -56,11 +56,8 @@ impl Diagnostic {
     /// Values from the plan are quoted in messages: they are cut and made printable like the
     /// excerpt.
     pub(crate) fn new(severity: Severity, place: Location, message: &str, help: &str) -> Self {
-        let clean = |text: &str| match text.char_indices().nth(MAX_MESSAGE_CHARS) {
-            Some((end, _)) => text[..end].chars().map(printable).chain("...".chars()).collect(),
-            None => text.chars().map(printable).collect(),
-        };
-        Diagnostic { severity, message: clean(message), help: clean(help), place }
+        let (message, help) = (shortened(message, MAX_MESSAGE_CHARS), shortened(help, MAX_MESSAGE_CHARS));
+        Diagnostic { severity, message, help, place }
     }
 }
 
@@ -132,7 +129,7 @@ impl Location {
             file: file.to_owned(),
             line: text[..line_start].matches('\n').count() + 1,
             column,
-            excerpt: text[line_start..line_end].trim_end_matches('\r').chars().take(shown).map(printable).collect(),
+            excerpt: shortened(text[line_start..line_end].trim_end_matches('\r'), shown),
             width,
         }
     }
@@ -143,6 +140,12 @@ const MAX_EXCERPT_CHARS: usize = 160;
 
 /// A longer message is cut.
 const MAX_MESSAGE_CHARS: usize = 600;
+
+/// The printable text, cut after `max_chars`. The `...` lets redaction find a secret that was cut.
+fn shortened(text: &str, max_chars: usize) -> String {
+    let cut = if text.chars().nth(max_chars).is_some() { "..." } else { "" };
+    text.chars().take(max_chars).map(printable).chain(cut.chars()).collect()
+}
 
 /// Keeps a plan from writing control sequences to the terminal; one character stays one column.
 fn printable(c: char) -> char {

@@ -11,7 +11,7 @@ mod question;
 
 pub use adapters::{System, from_current, into_current};
 pub use epidemic;
-pub use http_driver::{http, http_client, http_request, http_template, steps, text};
+pub use http_driver::{http_request, steps, text};
 pub use question::{Question, Readiness};
 pub use registry::SYSTEMS;
 pub use sut::{
@@ -31,6 +31,18 @@ pub fn sections() -> Vec<Section> {
 fn read(kind: &str, system: &Table<'_>, client: Option<&Table<'_>>) -> Option<Box<dyn System>> {
     let kind = SYSTEMS.iter().find(|known| known.name == kind)?;
     (kind.read)(system, client, REGISTRY.drivers).map(from_current)
+}
+
+pub mod http {
+    pub use http_driver::http::{ResponseContext as Circumstances, read_final_response as read_answer, *};
+}
+
+pub mod http_client {
+    pub use http_driver::http_client::{fail_or_info as unknown, *};
+}
+
+pub mod http_template {
+    pub use http_driver::http_template::{RequestTemplate as Call, *};
 }
 
 pub mod probe {

@@ -42,8 +42,8 @@ pub static TRACE: Workload = Workload {
 
 /// How long the trace in this text takes at this speed, in seconds; `None` if it cannot be read.
 pub fn length(text: &str, speed: f64) -> Option<f64> {
-    let (asked, _) = read::read(text).ok()?;
-    Some(asked.last()?.seconds / speed)
+    let (requests, _) = read::read(text).ok()?;
+    Some(requests.last()?.seconds / speed)
 }
 
 struct Trace {
@@ -62,16 +62,16 @@ impl Trace {
             return None;
         }
         let text = section.attached("file").unwrap_or(Err("a trace cannot be read here"));
-        let asked = text.map_err(str::to_string).and_then(|text| {
+        let requests = text.map_err(str::to_string).and_then(|text| {
             read::read(text).map_err(|wrong| format!("`{}`, {wrong}", file.as_deref().unwrap_or_default()))
         });
-        let asked = match asked {
-            Ok((asked, skipped)) => {
+        let requests = match requests {
+            Ok((requests, skipped)) => {
                 for skipped in skipped.iter().take(3) {
                     let message = format!("`{}`: {skipped}", file.as_deref().unwrap_or_default());
                     section.warning("file", message, "delete it from the trace");
                 }
-                asked
+                requests
             }
             Err(message) => {
                 // That the setting is missing has been reported.
@@ -82,8 +82,8 @@ impl Trace {
             }
         };
         Some(Trace {
-            times: asked.iter().map(|one| one.seconds / speed).collect(),
-            requests: asked.into_iter().map(|one| one.request).collect(),
+            times: requests.iter().map(|one| one.seconds / speed).collect(),
+            requests: requests.into_iter().map(|one| one.request).collect(),
             touched: WrittenKeys::default(),
         })
     }

@@ -38,7 +38,7 @@ pub(crate) struct Transactions {
     /// How a write is called: `append` or `w`.
     write: &'static str,
     /// The greatest index so far, for the last reads.
-    asked: u64,
+    generated: u64,
 }
 
 impl Transactions {
@@ -57,7 +57,7 @@ impl Transactions {
         let keys = u64::from(keys?);
         // Half of the steps write, and a transaction has (1 + length) / 2 of them.
         let life = (writes.max(1) * keys * 4 / (1 + length)).max(1);
-        Some(Transactions { seed: seed.derive("transactions").0, keys, length, life, write, asked: 0 })
+        Some(Transactions { seed: seed.derive("transactions").0, keys, length, life, write, generated: 0 })
     }
 
     /// The key in this slot at the time of transaction `index`. Slots retire their keys one after
@@ -69,7 +69,7 @@ impl Transactions {
 
     /// The transaction of this index.
     pub(crate) fn transaction(&mut self, index: u64) -> Invocation {
-        self.asked = self.asked.max(index + 1);
+        self.generated = self.generated.max(index + 1);
         let word = |part: u64| mix(self.seed, index * (MAX_TRANSACTION_LENGTH + 1) + part);
         let length = 1 + word(MAX_TRANSACTION_LENGTH) % self.length;
         let step = |part: u64| -> Datum {
@@ -90,7 +90,8 @@ impl Transactions {
     pub(crate) fn last(&self) -> Vec<Invocation> {
         let keys: Vec<i64> = (0..self.keys)
             .flat_map(|place| {
-                let newest = if self.asked == 0 { 0 } else { self.key(place, self.asked - 1) / self.keys as i64 + 1 };
+                let newest =
+                    if self.generated == 0 { 0 } else { self.key(place, self.generated - 1) / self.keys as i64 + 1 };
                 (0..newest).map(move |generation| generation * self.keys as i64 + place as i64)
             })
             .collect();

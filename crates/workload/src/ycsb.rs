@@ -128,8 +128,8 @@ impl Ycsb {
 
     /// Reads and inserts: each stretch of twenty operations has one insert, so that how many there
     /// were before is known from the index.
-    fn newest(&mut self, index: u64, asked: u64) -> Request {
-        let (stretch, place) = (asked / INSERT_ONE_IN, asked % INSERT_ONE_IN);
+    fn newest(&mut self, index: u64, since_preload: u64) -> Request {
+        let (stretch, place) = (since_preload / INSERT_ONE_IN, since_preload % INSERT_ONE_IN);
         let insert = mix(self.seed ^ 1, stretch) % INSERT_ONE_IN;
         let next = u64::from(self.records) + stretch + u64::from(insert < place);
         let next = u32::try_from(next).unwrap_or(u32::MAX);
@@ -146,11 +146,11 @@ impl Ycsb {
 
 impl Generator for Ycsb {
     fn request(&mut self, index: u64) -> Request {
-        let Some(asked) = index.checked_sub(self.inserted) else { return self.write(index as u32, index) };
+        let Some(since_preload) = index.checked_sub(self.inserted) else { return self.write(index as u32, index) };
         let word = self.word(index);
         let key = self.scrambled.key(word);
         match self.mix {
-            YcsbMix::Inserts => self.newest(index, asked),
+            YcsbMix::Inserts => self.newest(index, since_preload),
             YcsbMix::Updates(share) if unit(mix(word, 1)) < share => self.write(key, index),
             _ => Request::read(key),
         }
@@ -267,8 +267,8 @@ mod tests {
         let mut workload = workload("mix = 'f'\ninsert = false");
         let mut pairs = 0;
         for index in 0..1000 {
-            let asked = workload.invocation(index, 4);
-            workload.heard(4, &asked, &Completion::ok(1).into());
+            let invoked = workload.invocation(index, 4);
+            workload.heard(4, &invoked, &Completion::ok(1).into());
             if let Some(key) = workload.modified.get(&4).copied() {
                 let next = workload.invocation(1000 + index, 4).request;
                 assert_eq!((next.function, next.key), (Function::Write, key));

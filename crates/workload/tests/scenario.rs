@@ -43,7 +43,7 @@ means = { function = "withdraw", account = "{customers.email}", amount = "{amoun
 "#;
 
 /// Method, path, headers and body.
-fn sent(asked: &Invocation) -> String {
+fn sent(invoked: &Invocation) -> String {
     let words = invoked.body.get("send").map_or(&[][..], Datum::items).iter().filter_map(Datum::text);
     words.map(str::trim_end).collect::<Vec<_>>().join(" | ").replace("\r\n", " ; ")
 }
@@ -83,7 +83,7 @@ fn a_user_goes_through_the_steps_with_its_values() {
 #[test]
 fn a_scenario_ends_with_an_answer_that_lacks_something_and_its_row_is_free_again() {
     let mut users = read(SHOP).unwrap_or_else(|wrong| panic!("{wrong}"));
-    let row = |asked: &Invocation| sent(asked).rsplit("user=").next().unwrap_or_default().to_string();
+    let row = |invoked: &Invocation| sent(invoked).rsplit("user=").next().unwrap_or_default().to_string();
     let first = [users.invocation(1, 0), users.invocation(2, 1)];
     assert_eq!(first.each_ref().map(row), ["ann%40x.org", "ben%40x.org"], "one user at a time");
     users.heard(0, &first[0], &answer(r#"{"wrong": "there is no value at `/token`"}"#));
@@ -196,7 +196,7 @@ means = { function = "transfer", from = 1 }
                |
                = help: write a JSON pointer, `/token`, or `header NAME`, `cookie NAME`, `text BEFORE*AFTER`, `body`
 
-            error: nobody can judge `sel`
+            error: there is no checker for `sel`
               --> my.toml:17:22
                |
             17 | means = { function = "sel", item = "tea" }
@@ -252,29 +252,29 @@ fn a_plan_without_steps_says_what_is_missing() {
     check(
         "[[workload.scenario]]\nstep = [{ request = '/x' }]\n[[workload.audit]]\nrequest = 'GET /{user}'",
         expect![[r#"
-        error: `/x` is not a request
-         --> my.toml:4:21
-          |
-        4 | step = [{ request = '/x' }]
-          |                     ^^^^
-          |
-          = help: write it like `GET /items/{item}`; a space in the path is `%20`
+            error: `/x` is not a request
+             --> my.toml:4:21
+              |
+            4 | step = [{ request = '/x' }]
+              |                     ^^^^
+              |
+              = help: write it like `GET /items/{item}`; a space in the path is `%20`
 
-        error: nothing gives `{user}` a value in an audit
-         --> my.toml:6:11
-          |
-        6 | request = 'GET /{user}'
-          |           ^^^^^^^^^^^^^
-          |
-          = help: an audit has no user: take it out
+            error: nothing gives `{user}` a value in an audit
+             --> my.toml:6:11
+              |
+            6 | request = 'GET /{user}'
+              |           ^^^^^^^^^^^^^
+              |
+              = help: an audit has no user: take it out
 
-        warning: nobody judges what this audit finds
-         --> my.toml:6:11
-          |
-        6 | request = 'GET /{user}'
-          |           ^^^^^^^^^^^^^
-          |
-          = help: say what the answer means: `means = { function = "read", account = ..., value = "{balance}" }`
-    "#]],
+            warning: no checker sees the result of this audit
+             --> my.toml:6:11
+              |
+            6 | request = 'GET /{user}'
+              |           ^^^^^^^^^^^^^
+              |
+              = help: say what the answer means: `means = { function = "read", account = ..., value = "{balance}" }`
+        "#]],
     );
 }

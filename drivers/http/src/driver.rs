@@ -1,4 +1,5 @@
-//! The driver for `client.kind = "http"`: operations become requests by the plan's templates.
+//! Implements the [`Driver`] for `client.kind = "http"`, which turns operations into HTTP requests
+//! by the templates in the plan.
 
 use std::sync::Arc;
 
@@ -7,8 +8,8 @@ use plan::Table;
 use proto::client::Client;
 use sut::{Driver, DriverKind, Servers, TlsSettings, WorkloadNeeds};
 
-use self::exchange::OwnExchange;
-use self::tls::Trust;
+use self::exchange::RoutingExchange;
+use self::tls::TlsTrust;
 use crate::http_client::HttpClient;
 use crate::http_template::{TemplateExchange, Templates};
 use crate::steps::{self, StepExchange};
@@ -21,13 +22,13 @@ pub use reference::MATCH_FIELDS;
 
 /// The registry entry.
 pub const DRIVER: DriverKind = DriverKind::new("http", reference::sections, |client, https| {
-    Some(Arc::new(HttpDriver { templates: Templates::from_plan(client), trust: Trust::from_plan(client, https) }))
+    Some(Arc::new(HttpDriver { templates: Templates::from_plan(client), trust: TlsTrust::from_plan(client, https) }))
 });
 
 struct HttpDriver {
     templates: Templates,
     /// Set if clients use TLS.
-    trust: Option<Trust>,
+    trust: Option<TlsTrust>,
 }
 
 impl Driver for HttpDriver {
@@ -35,7 +36,10 @@ impl Driver for HttpDriver {
         let steps = StepExchange::at_site(servers.hosts.clone(), servers.site);
         let templates =
             TemplateExchange::new(self.templates.clone(), servers.hosts.clone(), servers.site.prefix.clone());
-        Box::new(HttpClient::new(servers.hosts.len(), OwnExchange { templates: templates.of_process(group), steps }))
+        Box::new(HttpClient::new(
+            servers.hosts.len(),
+            RoutingExchange { templates: templates.of_process(group), steps },
+        ))
     }
 
     fn functions(&self) -> Vec<Function> {
@@ -49,7 +53,7 @@ impl Driver for HttpDriver {
         }
         if !client.is_present() {
             let help = "add `[client]` with `kind = \"http\"` and templates for `get` and `put`";
-            return client.error("kind", "a system of one's own needs a client", help);
+            return client.error("kind", "your own system needs a client", help);
         }
         self.templates.check(client, needs.object, needs.functions, needs.one_key);
     }
@@ -67,6 +71,6 @@ impl Driver for HttpDriver {
     }
 
     fn tls(&self, servers: &Servers<'_>) -> Option<TlsSettings> {
-        Some(self.trust.as_ref()?.of(servers.hosts.clone()))
+        Some(self.trust.as_ref()?.settings_for(servers.hosts.clone()))
     }
 }

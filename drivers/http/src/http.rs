@@ -1,11 +1,11 @@
-//! HTTP/1.x as our clients need it: write a request, read a response. Bytes in, bytes out.
+//! Writes HTTP/1.x requests and parses responses, without I/O.
 //!
-//! One request at a time on a connection. Where a response ends follows RFC 9112 §6.3:
-//! informational answers first, then no body at all, chunks, a `Content-Length`, or the end of the
-//! connection. `httparse` reads heads, without allocating: the load path must cost less than the
-//! server it measures.
+//! A connection carries one request at a time. Where a response ends follows RFC 9112 §6.3:
+//! informational responses first, then no body at all, chunks, a `Content-Length`, or the end of
+//! the connection. `httparse` reads heads without allocating, because the load path must cost less
+//! than the server it measures.
 //!
-//! - [`read_answer`]: a whole response, from bytes that are kept until it is complete.
+//! - [`read_final_response`]: a whole response, from bytes that are kept until it is complete.
 //! - [`ResponseHead`], [`BodyReader`]: a response of any length, piece by piece.
 
 use std::fmt::Write as _;
@@ -16,7 +16,7 @@ mod head;
 
 pub use body::BodyReader;
 pub use head::ResponseHead;
-pub(crate) use head::{Fields, headers};
+pub(crate) use head::{Framing, headers};
 
 /// One response, its body copied out of the connection's bytes.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -32,7 +32,7 @@ pub struct Response {
 
 /// What decides where a response ends, beside its own bytes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Circumstances {
+pub struct ResponseContext {
     /// It answers `HEAD`, so no body follows whatever its headers say.
     pub head: bool,
     /// The server has ended the connection in order: nothing more will come.
@@ -43,7 +43,7 @@ pub struct Circumstances {
 pub fn put_request(buffer: &mut Vec<u8>, method: &str, path: &str, host: &str, extra: &str, body: &[u8]) {
     let mut head = String::with_capacity(128);
     let _ = write!(head, "{method} {path} HTTP/1.1\r\nHost: {host}\r\n{extra}");
-    // Methods that ask for no body do not announce an empty one (RFC 9110 §8.6).
+    // Methods that expect no body do not announce an empty one (RFC 9110 §8.6).
     if !body.is_empty() || !matches!(method, "GET" | "HEAD" | "DELETE" | "OPTIONS") {
         let _ = write!(head, "Content-Length: {}\r\n", body.len());
     }
@@ -53,23 +53,22 @@ pub fn put_request(buffer: &mut Vec<u8>, method: &str, path: &str, host: &str, e
 }
 
 /// Reads the response at the front of `bytes`: it and its length, or `None` if more bytes are
-/// needed. A body that ends with the connection never ends here: [`read_answer`] can be told that
-/// the connection has.
+/// needed. For a body that ends with the connection, use [`read_final_response`].
 ///
 /// # Errors
 /// What is wrong with the bytes; the connection cannot be used any more.
 pub fn read_response(bytes: &[u8]) -> Result<Option<(Response, usize)>, String> {
-    read_answer(bytes, Circumstances::default())
+    read_final_response(bytes, ResponseContext::default())
 }
 
 /// Reads the final response at the front of `bytes`, past informational ones: it and its length, or
-/// `None` if it is not complete. When the connection has ended, `None` says that the answer broke
+/// `None` if it is not complete. When the connection has ended, `None` says that the response broke
 /// off.
 ///
 /// # Errors
 /// What is wrong with the bytes; the connection cannot be used any more.
-pub fn read_answer(bytes: &[u8], circumstances: Circumstances) -> Result<Option<(Response, usize)>, String> {
-    let Some(head) = ResponseHead::read_final(bytes, circumstances.head)? else { return Ok(None) };
+pub fn read_final_response(bytes: &[u8], context: ResponseContext) -> Result<Option<(Response, usize)>, String> {
+    let Some(head) = ResponseHead::read_final(bytes, context.head)? else { return Ok(None) };
     let rest = &bytes[head.length..];
     // The bytes come again and again until they are complete, so nothing is copied before that.
     let mut reader = head.body();
@@ -77,7 +76,7 @@ pub fn read_answer(bytes: &[u8], circumstances: Circumstances) -> Result<Option<
     if reader.min_length() > MAX_BODY as u64 {
         return Err(format!("the body is longer than {} MiB", MAX_BODY >> 20));
     }
-    if !reader.is_complete(circumstances.ended) {
+    if !reader.is_complete(context.ended) {
         return Ok(None);
     }
     let mut body = Vec::with_capacity(length);
@@ -86,7 +85,7 @@ pub fn read_answer(bytes: &[u8], circumstances: Circumstances) -> Result<Option<
     Ok(Some((response, head.length + length)))
 }
 
-/// The status line and the headers of the response that [`read_answer`] reads, past informational
+/// The status line and the headers of the response that [`read_final_response`] reads, past informational
 /// ones; nothing if they are not complete.
 pub fn final_head(bytes: &[u8]) -> &[u8] {
     match ResponseHead::read_final(bytes, false) {

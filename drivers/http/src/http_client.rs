@@ -1,7 +1,8 @@
-//! One HTTP operation at a time: what the clients of HTTP systems share.
+//! A sans-IO HTTP client that runs one operation at a time and decides its outcome.
 //!
-//! A system says how an operation becomes a request and what a response means ([`Exchange`]); this
-//! says what lost connections, refused ones and nonsense mean.
+//! An [`Exchange`] turns an operation into a request and interprets the response. The client
+//! handles connections: it decides whether a refused or lost connection or a malformed response is
+//! `fail` or `info`, and when a request can safely be sent again.
 
 use std::time::Duration;
 
@@ -10,65 +11,66 @@ use history::{Answer, Completion, Datum, ErrorKind, Function, Invocation, Outcom
 use proto::client::{Client, Effects, End};
 use proto::{Target, TimerId, Token};
 
-use crate::http::{self, Circumstances, Download, Response, ResponseHead};
+use crate::http::{self, Download, Response, ResponseContext, ResponseHead};
 
 /// How a system speaks HTTP.
 pub trait Exchange: Send {
-    /// Appends the whole request for an operation, asked of `node`.
+    /// Appends the whole request for an operation on `node`.
     fn put_request(&mut self, node: NodeId, request: &Request, buffer: &mut Vec<u8>);
 
     /// What the response means.
     fn completion(&self, request: &Request, response: &Response) -> Completion;
 
-    /// Whether the operation is asked by `HEAD`, whose answers have no body.
+    /// Whether the request's method is `HEAD`, so that the response has no body.
     fn is_head(&self, _request: &Request) -> bool {
         false
     }
 
-    /// Whether it can ask this: what a request alone says, if it knows nothing else.
-    fn serves(&self, asked: &Invocation) -> bool {
-        asked.is_plain()
+    /// Whether it supports this operation. By default: only those that a [`Request`] holds
+    /// completely.
+    fn serves(&self, invocation: &Invocation) -> bool {
+        invocation.is_plain()
     }
 
     /// As [`put_request`](Exchange::put_request), for operations of any object.
-    fn put_invocation(&mut self, node: NodeId, asked: &Invocation, buffer: &mut Vec<u8>) {
-        self.put_request(node, &asked.request, buffer);
+    fn put_invocation(&mut self, node: NodeId, invocation: &Invocation, buffer: &mut Vec<u8>) {
+        self.put_request(node, &invocation.request, buffer);
     }
 
-    /// The bytes of a response whose [`answer`](Exchange::answer) is asked for next: for whoever
-    /// needs its headers.
-    fn heed(&mut self, _asked: &Invocation, _response: &[u8]) {}
+    /// Raw-response hook: called with the bytes of a response before [`answer`](Exchange::answer),
+    /// for implementations that need its headers.
+    fn heed(&mut self, _invocation: &Invocation, _response: &[u8]) {}
 
-    /// As [`completion`](Exchange::completion), for operations of any object. `None`: the answer is
-    /// one of several, and the next one is to be asked for; `before` keeps what they said.
-    fn answer(&mut self, asked: &Invocation, _before: &mut Vec<Datum>, response: &Response) -> Option<Answer> {
-        Some(self.completion(&asked.request, response).into())
+    /// As [`completion`](Exchange::completion), for operations of any object. `None` if the
+    /// operation needs another request; `before` collects the results so far.
+    fn answer(&mut self, invocation: &Invocation, _before: &mut Vec<Datum>, response: &Response) -> Option<Answer> {
+        Some(self.completion(&invocation.request, response).into())
     }
 
-    /// The node to which the response sends the client with the same request, if it does.
-    fn moved(&self, _asked: &Invocation, _response: &Response) -> Option<NodeId> {
+    /// The node to which the response redirects the same request, if any.
+    fn moved(&self, _invocation: &Invocation, _response: &Response) -> Option<NodeId> {
         None
     }
 
-    /// Whether an answer says more than that it happened.
+    /// Whether a successful response to this function carries a value.
     fn has_value(&self, function: Function) -> bool {
         function == Function::Read
     }
 
     /// An operation begins. The one before may have been given up halfway.
-    fn begin(&mut self, _asked: &Invocation) {}
+    fn begin(&mut self, _invocation: &Invocation) {}
 
     /// The time on the run's clock, before each request is written and each response is read.
     fn set_time(&mut self, _now: Time) {}
 
     /// The node that gets the next request of an operation, if it is another than the last one.
-    fn next_node(&self, _asked: &Invocation) -> Option<NodeId> {
+    fn next_node(&self, _invocation: &Invocation) -> Option<NodeId> {
         None
     }
 
     /// How many bytes of the next response's body are needed, if not all. The body may then have any
     /// length, and [`heed`](Exchange::heed) gets the head alone.
-    fn body_limit(&self, _asked: &Invocation) -> Option<usize> {
+    fn body_limit(&self, _invocation: &Invocation) -> Option<usize> {
         None
     }
 
@@ -76,26 +78,26 @@ pub trait Exchange: Send {
     fn count_body(&mut self, _length: u64) {}
 }
 
-/// A client with one operation under way, on one connection to each node.
+/// A client with one operation in flight, and one connection to each node.
 ///
-/// It goes where a node sends it ([`Exchange::moved`]). A node that cannot be dialled has not seen
-/// the request, so the next one is asked. Beyond that a request is sent again in one case only, see [`HttpClient::ended`]: every
-/// other error that may have had an effect ends as `info`. A read has none, so its errors end as
-/// `fail`.
+/// It follows redirects ([`Exchange::moved`]). A node that refuses the connection has not seen the
+/// request, so the next node is tried. Beyond that a request is retried in one case only, see
+/// [`HttpClient::ended`]. Every other error of a write ends as `info`, because it may have had an
+/// effect; errors of a read end as `fail`.
 pub struct HttpClient<E> {
     exchange: E,
     nodes: usize,
     leader: NodeId,
-    pending: Option<Pending>,
+    pending: Option<PendingRequest>,
     /// The response to the pending request, if its head was read and its body is not kept.
     download: Option<Download>,
     /// By node.
-    lines: Vec<Line>,
+    connections: Vec<ConnectionState>,
 }
 
-struct Pending {
+struct PendingRequest {
     token: Token,
-    asked: Invocation,
+    invocation: Invocation,
     node: NodeId,
     /// Nodes that may still be tried if this one cannot be reached.
     others: usize,
@@ -105,27 +107,27 @@ struct Pending {
     before: Vec<Datum>,
 }
 
-impl Pending {
+impl PendingRequest {
     fn is_mutation(&self) -> bool {
-        self.asked.request.function.is_mutation()
+        self.invocation.request.function.is_mutation()
     }
 }
 
 /// What is known of the connection to a node, and of how the node treats connections.
 #[derive(Clone, Copy, Default)]
-struct Line {
+struct ConnectionState {
     /// Answers that came on the connection that is open now.
     answers: u32,
     /// When the last of them came.
     last: Time,
-    habit: Habit,
+    keep_alive: KeepAlive,
 }
 
 /// Whether a server keeps connections that it does not say it will close. Many small ones answer
 /// `HTTP/1.1`, announce nothing (against RFC 9112 §9.6) and close. A write on such a connection
 /// races with the close, and nobody knows whether it took place.
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
-enum Habit {
+enum KeepAlive {
     #[default]
     Unknown,
     Keeps,
@@ -133,10 +135,10 @@ enum Habit {
 }
 
 /// A server that closes after each answer has done so by then.
-const CLOSED_BY: Duration = Duration::from_millis(5);
-/// A connection that ends so soon after its only answer was ended by the server's habit, not by a
-/// fault.
-const BY_HABIT: Duration = Duration::from_millis(50);
+const CLOSE_GRACE: Duration = Duration::from_millis(5);
+/// A server that closes a connection so soon after its only response does so routinely, not because
+/// of a fault.
+const MAX_ROUTINE_CLOSE_DELAY: Duration = Duration::from_millis(50);
 
 impl<E: Exchange> HttpClient<E> {
     /// A client of a system of `nodes` servers.
@@ -147,7 +149,7 @@ impl<E: Exchange> HttpClient<E> {
             leader: NodeId(0),
             pending: None,
             download: None,
-            lines: vec![Line::default(); nodes],
+            connections: vec![ConnectionState::default(); nodes],
         }
     }
 
@@ -157,15 +159,15 @@ impl<E: Exchange> HttpClient<E> {
 
     /// Sends the request, or waits a moment: the first time that a connection is to be used again
     /// for a write, it may be about to close.
-    fn send(&mut self, now: Time, mut pending: Pending, effects: &mut Effects) {
-        let line = &mut self.lines[pending.node.index()];
-        if line.habit == Habit::Unknown && line.answers > 0 && pending.is_mutation() {
-            let open_for = now.since(line.last);
-            pending.held = open_for < CLOSED_BY;
+    fn send(&mut self, now: Time, mut pending: PendingRequest, effects: &mut Effects) {
+        let connection = &mut self.connections[pending.node.index()];
+        if connection.keep_alive == KeepAlive::Unknown && connection.answers > 0 && pending.is_mutation() {
+            let open_for = now.since(connection.last);
+            pending.held = open_for < CLOSE_GRACE;
             if pending.held {
-                effects.set_timer(HELD, CLOSED_BY - open_for);
+                effects.set_timer(HELD_WRITE_TIMER, CLOSE_GRACE - open_for);
             } else {
-                line.habit = Habit::Keeps;
+                connection.keep_alive = KeepAlive::Keeps;
             }
         }
         if !pending.held {
@@ -175,68 +177,68 @@ impl<E: Exchange> HttpClient<E> {
         self.pending = Some(pending);
     }
 
-    fn write(&mut self, pending: &Pending, effects: &mut Effects) {
+    fn write(&mut self, pending: &PendingRequest, effects: &mut Effects) {
         self.download = None;
-        effects.write(pending.node, |buffer| self.exchange.put_invocation(pending.node, &pending.asked, buffer));
+        effects.write(pending.node, |buffer| self.exchange.put_invocation(pending.node, &pending.invocation, buffer));
     }
 
     /// The operation under way, if it was written to this node.
-    fn asked(&self, node: NodeId) -> Option<&Pending> {
+    fn pending_on(&self, node: NodeId) -> Option<&PendingRequest> {
         self.pending.as_ref().filter(|pending| pending.node == node && !pending.held)
     }
 
-    /// Takes in a response: the operation is over, or the next part of it is asked for.
-    fn hear(&mut self, now: Time, mut pending: Pending, response: &Response, effects: &mut Effects) {
+    /// Handles a response: completes the operation, or sends its next request.
+    fn on_response(&mut self, now: Time, mut pending: PendingRequest, response: &Response, effects: &mut Effects) {
         self.exchange.set_time(now);
         if pending.others > 0
-            && let Some(node) = self.exchange.moved(&pending.asked, response)
+            && let Some(node) = self.exchange.moved(&pending.invocation, response)
         {
-            let next = Pending { node, others: pending.others - 1, ..pending };
+            let next = PendingRequest { node, others: pending.others - 1, ..pending };
             return self.send(now, next, effects);
         }
-        match self.exchange.answer(&pending.asked, &mut pending.before, response) {
+        match self.exchange.answer(&pending.invocation, &mut pending.before, response) {
             Some(answer) => self.finish(&pending, answer, effects),
             None => {
-                let node = self.exchange.next_node(&pending.asked).unwrap_or(pending.node);
-                self.send(now, Pending { node, ..pending }, effects);
+                let node = self.exchange.next_node(&pending.invocation).unwrap_or(pending.node);
+                self.send(now, PendingRequest { node, ..pending }, effects);
             }
         }
     }
 
-    fn finish(&mut self, pending: &Pending, mut answer: Answer, effects: &mut Effects) {
+    fn finish(&mut self, pending: &PendingRequest, mut answer: Answer, effects: &mut Effects) {
         let completion = &mut answer.completion;
         if completion.outcome == Outcome::Fail && !pending.before.is_empty() {
             // A part of it has happened.
             completion.outcome = Outcome::Info;
         }
-        // After a failure, ask another node next time the caller leaves the choice to us.
+        // After a failure, the next operation without a fixed target goes to another node.
         self.leader = if completion.is_answer() { pending.node } else { self.after(pending.node) };
         effects.answer(pending.token, answer);
     }
 
-    /// Nothing that comes on this connection later is the answer to what is asked next.
+    /// Closes the connection, so that a late response cannot be taken for the next one.
     fn close(&mut self, node: NodeId, effects: &mut Effects) {
-        self.lines[node.index()].answers = 0;
+        self.connections[node.index()].answers = 0;
         effects.close(node);
     }
 
-    /// Takes note of an answer; whether the connection can be used again.
-    fn answered(&mut self, now: Time, node: NodeId) -> bool {
-        let line = &mut self.lines[node.index()];
-        line.answers += 1;
-        line.last = now;
-        if line.answers > 1 {
-            line.habit = Habit::Keeps;
+    /// Records a response. Returns whether the connection can be used again.
+    fn note_response(&mut self, now: Time, node: NodeId) -> bool {
+        let connection = &mut self.connections[node.index()];
+        connection.answers += 1;
+        connection.last = now;
+        if connection.answers > 1 {
+            connection.keep_alive = KeepAlive::Keeps;
         }
-        line.habit != Habit::Closes
+        connection.keep_alive != KeepAlive::Closes
     }
 
-    /// Takes note of an end; whether an answer had come on the connection before.
-    fn forget(&mut self, now: Time, node: NodeId) -> bool {
-        let line = &mut self.lines[node.index()];
-        let used = std::mem::take(&mut line.answers) > 0;
-        if used && line.habit == Habit::Unknown && now.since(line.last) < BY_HABIT {
-            line.habit = Habit::Closes;
+    /// Records that the connection ended. Returns whether it had carried a response.
+    fn note_close(&mut self, now: Time, node: NodeId) -> bool {
+        let connection = &mut self.connections[node.index()];
+        let used = std::mem::take(&mut connection.answers) > 0;
+        if used && connection.keep_alive == KeepAlive::Unknown && now.since(connection.last) < MAX_ROUTINE_CLOSE_DELAY {
+            connection.keep_alive = KeepAlive::Closes;
         }
         used
     }
@@ -244,20 +246,20 @@ impl<E: Exchange> HttpClient<E> {
     /// Reads on in the response to the pending request: how many bytes were used, and the response
     /// once it is complete. `ended`: the server has closed the connection in order.
     fn read(&mut self, bytes: &[u8], ended: bool) -> Result<(usize, Option<Response>), String> {
-        let Some(Pending { asked, .. }) = &self.pending else { return Ok((0, None)) };
-        let is_head = self.exchange.is_head(&asked.request);
-        let (mut download, start) = match (self.download.take(), self.exchange.body_limit(asked)) {
+        let Some(PendingRequest { invocation, .. }) = &self.pending else { return Ok((0, None)) };
+        let is_head = self.exchange.is_head(&invocation.request);
+        let (mut download, start) = match (self.download.take(), self.exchange.body_limit(invocation)) {
             (Some(download), _) => (download, 0),
             (None, Some(limit)) => {
                 let Some(head) = ResponseHead::read_final(bytes, is_head)? else { return Ok((0, None)) };
                 let length = head.length;
-                self.exchange.heed(asked, &bytes[..length]);
+                self.exchange.heed(invocation, &bytes[..length]);
                 (Download::new(head, limit), length)
             }
             (None, None) => {
-                let whole = http::read_answer(bytes, Circumstances { head: is_head, ended })?;
+                let whole = http::read_final_response(bytes, ResponseContext { head: is_head, ended })?;
                 let Some((response, length)) = whole else { return Ok((0, None)) };
-                self.exchange.heed(asked, &bytes[..length]);
+                self.exchange.heed(invocation, &bytes[..length]);
                 return Ok((length, Some(response)));
             }
         };
@@ -273,16 +275,18 @@ impl<E: Exchange> HttpClient<E> {
 
     /// A server that is killed between head and body ends the connection in order, too: that no
     /// body came does not say that the key holds nothing, or that the queue is empty.
-    fn is_silent(&self, pending: &Pending, response: &Response) -> bool {
-        self.exchange.has_value(pending.asked.request.function) && response.body.is_empty() && response.status < 300
+    fn lacks_body(&self, pending: &PendingRequest, response: &Response) -> bool {
+        self.exchange.has_value(pending.invocation.request.function)
+            && response.body.is_empty()
+            && response.status < 300
     }
 }
 
 /// The only timer: when a write that was held is sent.
-const HELD: TimerId = TimerId(0);
+const HELD_WRITE_TIMER: TimerId = TimerId(0);
 
 /// `fail` for a request without effects, `info` for one that may have had some.
-pub fn unknown(request: &Request, error: ErrorKind) -> Completion {
+pub fn fail_or_info(request: &Request, error: ErrorKind) -> Completion {
     if request.function.is_mutation() { Completion::info(error) } else { Completion::fail(error) }
 }
 
@@ -291,8 +295,8 @@ impl<E: Exchange> Client for HttpClient<E> {
         self.ask(now, token, &(*request).into(), target, effects);
     }
 
-    fn ask(&mut self, now: Time, token: Token, asked: &Invocation, target: Target, effects: &mut Effects) {
-        if !self.exchange.serves(asked) {
+    fn ask(&mut self, now: Time, token: Token, invocation: &Invocation, target: Target, effects: &mut Effects) {
+        if !self.exchange.serves(invocation) {
             return effects.complete(token, Completion::fail(ErrorKind::Other));
         }
         let node = match target {
@@ -300,8 +304,9 @@ impl<E: Exchange> Client for HttpClient<E> {
             Target::Node(node) | Target::Only(node) => node,
         };
         let others = if matches!(target, Target::Only(_)) { 0 } else { self.nodes - 1 };
-        self.exchange.begin(asked);
-        let pending = Pending { token, asked: asked.clone(), node, others, held: false, before: Vec::new() };
+        self.exchange.begin(invocation);
+        let pending =
+            PendingRequest { token, invocation: invocation.clone(), node, others, held: false, before: Vec::new() };
         self.send(now, pending, effects);
     }
 
@@ -313,8 +318,8 @@ impl<E: Exchange> Client for HttpClient<E> {
     }
 
     fn receive(&mut self, now: Time, node: NodeId, bytes: &[u8], effects: &mut Effects) -> usize {
-        if self.asked(node).is_none() {
-            // Nobody asked: the end of an answer that was longer than it said, or a farewell (408)
+        if self.pending_on(node).is_none() {
+            // Unsolicited bytes: the rest of a response that was longer than announced, or a 408
             // before the close.
             self.close(node, effects);
             return bytes.len();
@@ -327,15 +332,15 @@ impl<E: Exchange> Client for HttpClient<E> {
         let Some(pending) = self.pending.take() else { return 0 };
         match answer {
             Ok((response, length)) => {
-                let reusable = self.answered(now, node) && !response.close && length == bytes.len();
+                let reusable = self.note_response(now, node) && !response.close && length == bytes.len();
                 if !reusable {
                     self.close(node, effects);
                 }
-                self.hear(now, pending, &response, effects);
+                self.on_response(now, pending, &response, effects);
             }
             Err(reason) => {
                 self.close(node, effects);
-                let completion = unknown(&pending.asked.request, ErrorKind::Malformed);
+                let completion = fail_or_info(&pending.invocation.request, ErrorKind::Malformed);
                 self.finish(&pending, Answer { completion, body: Datum::from(&*reason) }, effects);
             }
         }
@@ -351,35 +356,36 @@ impl<E: Exchange> Client for HttpClient<E> {
     /// that is safe: a read always; a write only if nothing of it had left, for the server may have
     /// carried it out before it went away.
     fn ended(&mut self, now: Time, node: NodeId, end: &End<'_>, effects: &mut Effects) {
-        let used = self.forget(now, node);
+        let used = self.note_close(now, node);
         let nothing_came = end.rest.is_empty() && self.download.is_none();
         // A response may be complete only because the connection ended.
-        let last = (end.orderly && self.asked(node).is_some()).then(|| self.read(end.rest, true).ok()?.1).flatten();
+        let last =
+            (end.orderly && self.pending_on(node).is_some()).then(|| self.read(end.rest, true).ok()?.1).flatten();
         let Some(pending) = self.pending.take_if(|pending| pending.node == node) else { return };
         if pending.held {
-            return self.send(now, Pending { held: false, ..pending }, effects);
+            return self.send(now, PendingRequest { held: false, ..pending }, effects);
         }
         let completion = match last {
-            Some(response) if !self.is_silent(&pending, &response) => {
-                return self.hear(now, pending, &response, effects);
+            Some(response) if !self.lacks_body(&pending, &response) => {
+                return self.on_response(now, pending, &response, effects);
             }
-            Some(_) => unknown(&pending.asked.request, ErrorKind::Disconnected),
+            Some(_) => fail_or_info(&pending.invocation.request, ErrorKind::Disconnected),
             None if end.unsent && pending.others > 0 => {
-                let next = Pending { node: self.after(node), others: pending.others - 1, ..pending };
+                let next = PendingRequest { node: self.after(node), others: pending.others - 1, ..pending };
                 return self.send(now, next, effects);
             }
             None if end.unsent => Completion::fail(ErrorKind::Unreachable),
             None if used && nothing_came && (end.last_unsent || !pending.is_mutation()) => {
                 return self.send(now, pending, effects);
             }
-            None => unknown(&pending.asked.request, ErrorKind::Disconnected),
+            None => fail_or_info(&pending.invocation.request, ErrorKind::Disconnected),
         };
         self.finish(&pending, completion.into(), effects);
     }
 
     fn timer(&mut self, now: Time, _timer: TimerId, effects: &mut Effects) {
         if let Some(pending) = self.pending.take_if(|pending| pending.held) {
-            self.send(now, Pending { held: false, ..pending }, effects);
+            self.send(now, PendingRequest { held: false, ..pending }, effects);
         }
     }
 }
@@ -391,9 +397,9 @@ mod tests {
 
     use super::*;
 
-    struct Plain;
+    struct StatusExchange;
 
-    impl Exchange for Plain {
+    impl Exchange for StatusExchange {
         fn put_request(&mut self, _node: NodeId, request: &Request, buffer: &mut Vec<u8>) {
             http::put_request(buffer, "GET", &format!("/{}", request.key), "test", "", b"");
         }
@@ -411,8 +417,11 @@ mod tests {
         effects.effects.iter().filter_map(of).collect()
     }
 
-    fn after(request: Request, then: impl FnOnce(&mut HttpClient<Plain>, &mut Effects)) -> Vec<(Outcome, ErrorKind)> {
-        let mut client = HttpClient::new(3, Plain);
+    fn after(
+        request: Request,
+        then: impl FnOnce(&mut HttpClient<StatusExchange>, &mut Effects),
+    ) -> Vec<(Outcome, ErrorKind)> {
+        let mut client = HttpClient::new(3, StatusExchange);
         let mut effects = Effects::default();
         client.invoke(Time::ZERO, Token(1), &request, Target::Only(NodeId(2)), &mut effects);
         then(&mut client, &mut effects);
@@ -433,7 +442,7 @@ mod tests {
 
     #[test]
     fn a_node_that_cannot_be_dialled_is_passed_over() {
-        let mut client = HttpClient::new(3, Plain);
+        let mut client = HttpClient::new(3, StatusExchange);
         let mut effects = Effects::default();
         client.invoke(Time::ZERO, Token(1), &Request::write(0, 1), Target::Node(NodeId(2)), &mut effects);
         client.lost(Time::ZERO, NodeId(2), true, &mut effects);
@@ -445,7 +454,7 @@ mod tests {
 
     #[test]
     fn an_abandoned_operation_takes_its_connection_along() {
-        let mut client = HttpClient::new(3, Plain);
+        let mut client = HttpClient::new(3, StatusExchange);
         let mut effects = Effects::default();
         client.invoke(Time::ZERO, Token(1), &Request::read(0), Target::Node(NodeId(2)), &mut effects);
         client.abandon(Token(1), &mut effects);
@@ -466,8 +475,8 @@ mod tests {
     }
 
     /// A client of one node on whose connection a read was answered at 0 ms.
-    fn kept() -> HttpClient<Plain> {
-        let (mut client, mut effects) = (HttpClient::new(1, Plain), Effects::default());
+    fn kept() -> HttpClient<StatusExchange> {
+        let (mut client, mut effects) = (HttpClient::new(1, StatusExchange), Effects::default());
         client.invoke(at(0), Token(1), &Request::read(0), Target::Only(NODE), &mut effects);
         client.receive(at(0), NODE, ANSWER, &mut effects);
         assert_eq!(completions(&effects).len(), 1);
@@ -511,7 +520,7 @@ mod tests {
     fn a_write_waits_until_a_new_connection_has_proved_to_stay() {
         let (mut client, mut effects) = (kept(), Effects::default());
         client.invoke(at(1), Token(2), &Request::write(0, 1), Target::Only(NODE), &mut effects);
-        assert_eq!(effects.effects, [Effect::SetTimer(HELD, Duration::from_millis(4))]);
+        assert_eq!(effects.effects, [Effect::SetTimer(HELD_WRITE_TIMER, Duration::from_millis(4))]);
         client.ended(at(2), NODE, &End { orderly: true, ..End::default() }, &mut effects);
         assert_eq!(writes(&effects), 1, "on a new connection");
         effects.clear();
@@ -520,7 +529,7 @@ mod tests {
 
         let (mut client, mut effects) = (kept(), Effects::default());
         client.invoke(at(1), Token(2), &Request::write(0, 1), Target::Only(NODE), &mut effects);
-        client.timer(at(5), HELD, &mut effects);
+        client.timer(at(5), HELD_WRITE_TIMER, &mut effects);
         client.receive(at(6), NODE, ANSWER, &mut effects);
         effects.clear();
         client.invoke(at(6), Token(3), &Request::write(0, 2), Target::Only(NODE), &mut effects);
@@ -528,7 +537,7 @@ mod tests {
     }
 
     #[test]
-    fn what_nobody_asked_for_is_no_answer_to_the_next_request() {
+    fn unsolicited_bytes_are_no_response_to_the_next_request() {
         let (mut client, mut effects) = (kept(), Effects::default());
         client.receive(at(1), NODE, b"HTTP/1.1 408 Request Timeout\r\n", &mut effects);
         assert_eq!(effects.effects, [Effect::Close(NODE)]);

@@ -1,8 +1,9 @@
-//! Requests as a server reads them, for whoever passes them on.
+//! Parses HTTP/1.x requests as far as a proxy needs to forward them: their length, whether they are
+//! idempotent, and whether the connection stays open.
 
 use std::mem::MaybeUninit;
 
-use crate::http::{BodyReader, Fields, MAX_HEAD};
+use crate::http::{BodyReader, Framing, MAX_HEAD};
 
 /// What must be known of a request to pass it on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -58,7 +59,7 @@ impl RequestStart {
             Err(_) => return Err("that is no HTTP request".into()),
         };
         let (method, persistent) = (request.method.unwrap_or_default(), request.version == Some(1));
-        let fields = Fields::read(request.headers, persistent)?;
+        let fields = Framing::read(request.headers, persistent)?;
         let head = RequestHead {
             length,
             head: method == "HEAD",

@@ -1,4 +1,4 @@
-//! A client for any system that speaks HTTP, described in the plan: one template for each function.
+//! Maps operations to HTTP requests by the plan's `[client]`, with one template for each function.
 //!
 //! ```toml
 //! [client.get]
@@ -17,16 +17,16 @@
 //!
 //! A status in `ok` (by default 200, 201 and 204) means that it happened, one in `fail` that it
 //! certainly did not. Every other status of a mutation is `info`: a 500 may come after the write. A
-//! read has no effect, so there it is `fail`. So it is with an answer that is not what the function
-//! answers: it is never taken for another value. Rules in `classify` decide by the body instead.
+//! read has no effect, so there it is `fail`. The same holds for a response of the wrong shape,
+//! which is never taken for another value. Rules in `classify` decide by the body instead.
 //!
-//! - [`Call`]: one template.
-//! - `answers`: what each function answers, and how servers write it.
-//! - `examples`: how each function may be asked, for messages.
+//! - [`RequestTemplate`]: the template of one function.
+//! - `values`: converts the value in a response to its form in the history.
+//! - `examples`: an example template for each function.
 
-mod answers;
-mod call;
 mod examples;
+mod request;
+mod values;
 
 use std::collections::BTreeMap;
 
@@ -35,20 +35,20 @@ use history::{Answer, Completion, Datum, ErrorKind, Function, Invocation, NIL, O
 use plan::Table;
 
 use crate::http::{self, Response};
-use crate::http_client::{Exchange, unknown};
-use crate::parts::Parts;
+use crate::http_client::{Exchange, fail_or_info};
+use crate::operation_fields::OperationFields;
 use crate::steps::{is_step, redirect};
-use crate::template::Place;
+use crate::template::OperationField;
 
-pub use answers::history_value;
-pub use call::Call;
-use call::Class;
 pub(crate) use examples::examples;
+pub use request::RequestTemplate;
+use request::ResponseClass;
+pub use values::history_value;
 
 /// The templates of the functions that the plan describes.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Templates {
-    calls: BTreeMap<Function, Call>,
+    calls: BTreeMap<Function, RequestTemplate>,
 }
 
 impl Templates {
@@ -56,9 +56,9 @@ impl Templates {
     pub fn from_plan(client: &Table<'_>) -> Templates {
         let call = |function: &Function| {
             let table = Templates::table(client, *function)?;
-            let call = Call::from_plan(&table)?;
+            let call = RequestTemplate::from_plan(&table)?;
             if *function == Function::Read && call.method == "HEAD" {
-                table.error("request", "answers to `HEAD` have no body, so no value can be read", "ask with `GET`");
+                table.error("request", "answers to `HEAD` have no body, so no value can be read", "use `GET`");
             }
             Some((*function, call))
         };
@@ -79,7 +79,7 @@ impl Templates {
     }
 
     /// The template of a function.
-    pub fn call(&self, function: Function) -> Option<&Call> {
+    pub fn call(&self, function: Function) -> Option<&RequestTemplate> {
         self.calls.get(&function)
     }
 
@@ -92,33 +92,31 @@ impl Templates {
         }
     }
 
-    /// The template that asks a function: a queue that cannot be drained is dequeued until it is
-    /// empty.
-    fn asks(&self, function: Function) -> Option<&Call> {
+    /// The template for a function. A queue without `drain` is dequeued until it is empty.
+    fn template_for(&self, function: Function) -> Option<&RequestTemplate> {
         let instead = (function == Function::Drain).then_some(Function::Dequeue);
         self.call(function).or_else(|| self.call(instead?))
     }
 
-    /// The functions that can be asked.
+    /// The functions that have a template.
     pub(crate) fn functions(&self) -> Vec<Function> {
-        Function::ALL.iter().copied().filter(|function| self.asks(*function).is_some()).collect()
+        Function::ALL.iter().copied().filter(|function| self.template_for(*function).is_some()).collect()
     }
 
-    /// Tells the section `[client]` what would make a right system look wrong when these functions
-    /// of an object are asked: templates that are missing, and places that the system has to be
-    /// told. `one_key`: all operations are of the same one.
+    /// Reports what would make a correct system look wrong under these functions: missing templates
+    /// and missing placeholders. `one_key`: the workload uses only one key.
     pub(crate) fn check(&self, client: &Table<'_>, object: &str, functions: &[Function], one_key: bool) {
         for function in functions.iter().copied() {
             match (Templates::table(client, function), self.call(function)) {
-                (Some(table), Some(call)) => call.check_told(&table, object, function, one_key),
-                // What is wrong with it has been told.
+                (Some(table), Some(call)) => call.check_placeholders(&table, object, function, one_key),
+                // Its error has been reported.
                 (Some(_), None) => {}
-                // Queues are drained by `dequeue`, and that is told of once.
+                // Queues are drained by `dequeue`, whose absence is reported once.
                 _ if function == Function::Drain => {}
                 (None, _) => {
                     let example = examples::example(object, function);
                     let name = example.split(' ').next().unwrap_or_default();
-                    let message = format!("the workload asks for `{name}`, which `[client]` does not describe");
+                    let message = format!("the workload invokes `{name}`, which `[client]` does not describe");
                     client.error(name, message, format!("add it, like `{example}`"));
                 }
             }
@@ -126,25 +124,25 @@ impl Templates {
     }
 }
 
-/// Fills templates and reads answers.
+/// Renders the templates, and interprets the responses.
 pub struct TemplateExchange {
     templates: Templates,
     hosts: Vec<String>,
     prefix: String,
-    /// Who asks.
+    /// The process that it serves.
     process: u32,
-    /// What it was answered when it last acquired a lock.
+    /// The fencing token from its last acquire.
     token: Datum,
     /// How many answers it has had: logs are polled in turn.
     turn: usize,
-    filled: Filled,
+    rendered: RenderedRequest,
     /// Where the last answer sent the client, if it did.
     location: Option<String>,
 }
 
 /// The texts of a request; reused, so that the next one allocates little.
 #[derive(Default)]
-struct Filled {
+struct RenderedRequest {
     path: String,
     headers: String,
     body: String,
@@ -153,8 +151,8 @@ struct Filled {
 impl TemplateExchange {
     /// A client of the nodes at `hosts` (`host:port`); `prefix` goes before every key.
     pub fn new(templates: Templates, hosts: Vec<String>, prefix: String) -> Self {
-        let (filled, location) = (Filled::default(), None);
-        TemplateExchange { templates, hosts, prefix, process: 0, token: Datum::Nil, turn: 0, filled, location }
+        let (rendered, location) = (RenderedRequest::default(), None);
+        TemplateExchange { templates, hosts, prefix, process: 0, token: Datum::Nil, turn: 0, rendered, location }
     }
 
     /// The same for this process.
@@ -162,26 +160,29 @@ impl TemplateExchange {
         TemplateExchange { process, ..self }
     }
 
-    /// What came of an operation on an object that is no register.
-    fn answer_of_object(&self, call: &Call, asked: &Invocation, response: &Response) -> Answer {
-        let found = match call.classify(asked.request.function, response) {
-            Class::Ok if answers::has_value(asked.request.function) => call.find(response),
-            Class::Ok | Class::Missing => Ok(Datum::Nil),
-            Class::Fail(error) => return Completion::fail(error).into(),
-            Class::Unknown(error) => {
-                let body = not_ok(call, asked.request.function.name(), response);
-                return Answer { completion: unknown(&asked.request, error), body: Datum::from(&*body) };
+    /// The result of an operation on an object that is not a register.
+    fn answer_of_object(&self, call: &RequestTemplate, invocation: &Invocation, response: &Response) -> Answer {
+        let found = match call.classify(invocation.request.function, response) {
+            ResponseClass::Ok if values::has_value(invocation.request.function) => call.find(response),
+            ResponseClass::Ok | ResponseClass::Missing => Ok(Datum::Nil),
+            ResponseClass::Fail(error) => return Completion::fail(error).into(),
+            ResponseClass::Unknown(error) => {
+                let body = not_ok(call, invocation.request.function.name(), response);
+                return Answer { completion: fail_or_info(&invocation.request, error), body: Datum::from(&*body) };
             }
         };
-        let parts = self.parts(asked);
-        // Who names one log is answered for one log.
-        let one_log = call.names(Place::Key) || call.names(Place::Offset);
-        match found.and_then(|found| answers::answer(&parts, one_log, &found)) {
+        let parts = self.parts(invocation);
+        // A request that names one log gets the records of one log.
+        let one_log = call.names(OperationField::Key) || call.names(OperationField::Offset);
+        match found.and_then(|found| values::answer(&parts, one_log, &found)) {
             Ok(value) => Answer::ok(value),
             Err(reason) => {
-                let name = asked.request.function.name();
+                let name = invocation.request.function.name();
                 let body = format!("`client.{name}`: {reason}{}", call.hint(response));
-                Answer { completion: unknown(&asked.request, ErrorKind::Malformed), body: Datum::from(&*body) }
+                Answer {
+                    completion: fail_or_info(&invocation.request, ErrorKind::Malformed),
+                    body: Datum::from(&*body),
+                }
             }
         }
     }
@@ -193,7 +194,7 @@ impl TemplateExchange {
         let name = Templates::name(request.function);
         let text = match error {
             ErrorKind::Malformed => {
-                let wrong = |found| format!("expected a whole number, not {}", answers::told(&found));
+                let wrong = |found| format!("expected a whole number, not {}", values::quoted(&found));
                 format!("`client.{name}`: {}{}", call.find(response).map_or_else(|why| why, wrong), call.hint(response))
             }
             ErrorKind::Other if !call.fail.contains(&response.status) => not_ok(call, name, response),
@@ -202,13 +203,13 @@ impl TemplateExchange {
         Datum::from(&*text)
     }
 
-    fn parts<'a>(&'a self, asked: &'a Invocation) -> Parts<'a> {
+    fn parts<'a>(&'a self, invocation: &'a Invocation) -> OperationFields<'a> {
         let (process, token, turn) = (self.process, self.token.clone(), self.turn);
-        Parts { process, token, turn, ..Parts::of(asked, &self.prefix) }
+        OperationFields { process, token, turn, ..OperationFields::new(invocation, &self.prefix) }
     }
 }
 
-fn not_ok(call: &Call, name: &str, response: &Response) -> String {
+fn not_ok(call: &RequestTemplate, name: &str, response: &Response) -> String {
     let why = if call.ok.contains(&response.status) {
         "and a body that `classify` calls an error"
     } else {
@@ -222,80 +223,82 @@ impl Exchange for TemplateExchange {
         self.put_invocation(node, &(*request).into(), buffer);
     }
 
-    fn put_invocation(&mut self, node: NodeId, asked: &Invocation, buffer: &mut Vec<u8>) {
+    fn put_invocation(&mut self, node: NodeId, invocation: &Invocation, buffer: &mut Vec<u8>) {
         // The plan's reader has made sure that every function of the workload has a template.
-        let Some(call) = self.templates.asks(asked.request.function) else { return };
-        let Filled { mut path, mut headers, mut body } = std::mem::take(&mut self.filled);
-        let parts = self.parts(asked);
+        let Some(call) = self.templates.template_for(invocation.request.function) else { return };
+        let RenderedRequest { mut path, mut headers, mut body } = std::mem::take(&mut self.rendered);
+        let parts = self.parts(invocation);
         call.path.fill(&parts, &mut path);
         call.headers.fill(&parts, &mut headers);
         call.body.fill(&parts, &mut body);
-        if call.announces_json && !asked.is_plain() && body.starts_with(['{', '[']) {
+        if call.announces_json && !invocation.is_plain() && body.starts_with(['{', '[']) {
             headers.push_str("Content-Type: application/json\r\n");
         }
         let host = call.host.as_ref().unwrap_or(&self.hosts[node.index()]);
         http::put_request(buffer, &call.method, &path, host, &headers, body.as_bytes());
-        self.filled = Filled { path, headers, body };
+        self.rendered = RenderedRequest { path, headers, body };
     }
 
-    fn serves(&self, asked: &Invocation) -> bool {
-        self.templates.asks(asked.request.function).is_some()
+    fn serves(&self, invocation: &Invocation) -> bool {
+        self.templates.template_for(invocation.request.function).is_some()
     }
 
     fn is_head(&self, request: &Request) -> bool {
-        self.templates.asks(request.function).is_some_and(|call| call.method == "HEAD")
+        self.templates.template_for(request.function).is_some_and(|call| call.method == "HEAD")
     }
 
     fn has_value(&self, function: Function) -> bool {
-        answers::has_value(function)
+        values::has_value(function)
     }
 
-    fn heed(&mut self, _asked: &Invocation, answer: &[u8]) {
+    fn heed(&mut self, _invocation: &Invocation, answer: &[u8]) {
         self.location = redirect::location(answer);
     }
 
     /// Followers often send clients to the leader. `301` and `302` may turn a `POST` into a `GET`,
     /// so only reads follow them.
-    fn moved(&self, asked: &Invocation, response: &Response) -> Option<NodeId> {
+    fn moved(&self, invocation: &Invocation, response: &Response) -> Option<NodeId> {
         let follows = match response.status {
             307 | 308 => true,
-            301 | 302 => !asked.request.function.is_mutation(),
+            301 | 302 => !invocation.request.function.is_mutation(),
             _ => false,
         };
-        let call = self.templates.asks(asked.request.function).filter(|_| follows)?;
+        let call = self.templates.template_for(invocation.request.function).filter(|_| follows)?;
         let is_meant = [&call.ok, &call.fail, &call.missing].iter().any(|known| known.contains(&response.status));
-        redirect::node(self.location.as_deref().filter(|_| !is_meant)?, &self.filled.path, &self.hosts)
+        redirect::node(self.location.as_deref().filter(|_| !is_meant)?, &self.rendered.path, &self.hosts)
     }
 
     fn completion(&self, request: &Request, response: &Response) -> Completion {
         let Some(call) = self.templates.call(request.function) else { return Completion::fail(ErrorKind::Other) };
         match call.classify(request.function, response) {
-            Class::Ok if request.function == Function::Read => {
-                call.number(response).map_or_else(|| unknown(request, ErrorKind::Malformed), Completion::ok)
+            ResponseClass::Ok if request.function == Function::Read => {
+                call.number(response).map_or_else(|| fail_or_info(request, ErrorKind::Malformed), Completion::ok)
             }
-            Class::Ok | Class::Missing => Completion::ok(NIL),
-            Class::Fail(error) => Completion::fail(error),
-            Class::Unknown(error) => unknown(request, error),
+            ResponseClass::Ok | ResponseClass::Missing => Completion::ok(NIL),
+            ResponseClass::Fail(error) => Completion::fail(error),
+            ResponseClass::Unknown(error) => fail_or_info(request, error),
         }
     }
 
-    fn answer(&mut self, asked: &Invocation, before: &mut Vec<Datum>, response: &Response) -> Option<Answer> {
-        if self.moved(asked, response).is_some() {
+    fn answer(&mut self, invocation: &Invocation, before: &mut Vec<Datum>, response: &Response) -> Option<Answer> {
+        if self.moved(invocation, response).is_some() {
             // A redirect to another node that the client may not follow.
-            return Some(unknown(&asked.request, ErrorKind::NoLeader).into());
+            return Some(fail_or_info(&invocation.request, ErrorKind::NoLeader).into());
         }
-        if asked.is_plain() {
-            let completion = self.completion(&asked.request, response);
+        if invocation.is_plain() {
+            let completion = self.completion(&invocation.request, response);
             let body = match completion.outcome {
                 Outcome::Ok => Datum::Nil,
-                _ => self.reason(&asked.request, response, completion.error),
+                _ => self.reason(&invocation.request, response, completion.error),
             };
             return Some(Answer { completion, body });
         }
-        let function = asked.request.function;
-        let Some(call) = self.templates.asks(function) else { return Some(Completion::fail(ErrorKind::Other).into()) };
+        let function = invocation.request.function;
+        let Some(call) = self.templates.template_for(function) else {
+            return Some(Completion::fail(ErrorKind::Other).into());
+        };
         if function == Function::Drain && self.templates.call(function).is_none() {
-            let dequeue = Invocation::new(asked.object, Function::Dequeue, asked.request.key, Datum::Nil);
+            let dequeue = Invocation::new(invocation.object, Function::Dequeue, invocation.request.key, Datum::Nil);
             let answer = self.answer_of_object(call, &dequeue, response);
             return match answer.value() {
                 _ if !answer.is_ok() => Some(answer),
@@ -306,7 +309,7 @@ impl Exchange for TemplateExchange {
                 }
             };
         }
-        let answer = self.answer_of_object(call, asked, response);
+        let answer = self.answer_of_object(call, invocation, response);
         self.turn += 1;
         if function == Function::Acquire && answer.is_ok() {
             self.token = answer.value();

@@ -11,14 +11,14 @@
 mod driver;
 pub mod http;
 pub mod http_client;
-mod http_match;
 pub mod http_request;
 pub mod http_template;
-mod parts;
+mod operation_fields;
 pub mod probe;
+mod response_match;
 pub mod steps;
 mod template;
 pub mod text;
 
 pub use driver::{DRIVER, MATCH_FIELDS};
-pub use http_match::ResponseMatch;
+pub use response_match::ResponseMatch;

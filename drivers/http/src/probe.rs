@@ -1,11 +1,11 @@
-//! HTTP requests beside the load, such as health checks.
+//! Single HTTP requests outside the load, such as health checks and leader queries.
 
 use std::net::SocketAddr;
 use std::time::Duration;
 
 use sut::Probe;
 
-use crate::http::{self, Circumstances, Response};
+use crate::http::{self, Response, ResponseContext};
 
 /// One HTTP exchange as a probe. `read` gets the whole response, whatever its status.
 pub fn request<T>(
@@ -20,7 +20,7 @@ pub fn request<T>(
     http::put_request(&mut request, method, path, &address.to_string(), "Connection: close\r\n", body);
     let head = method == "HEAD";
     Probe::new(address, request, limit, move |bytes, ended| {
-        let answer = http::read_answer(bytes, Circumstances { head, ended }).transpose()?;
+        let answer = http::read_final_response(bytes, ResponseContext { head, ended }).transpose()?;
         Some(answer.and_then(|(response, _)| read(response)))
     })
 }

@@ -1,5 +1,5 @@
-//! The client of scenarios: an operation says itself what is sent, what the answer must be, and
-//! what is taken from it. Like a browser, the client keeps cookies and follows redirects.
+//! Runs the steps of scenarios over HTTP. Each operation carries its request, its checks and the
+//! values to extract. Like a browser, the client keeps cookies and follows redirects.
 //!
 //! | name in the body | what |
 //! | --- | --- |
@@ -24,7 +24,7 @@ use base::{NodeId, Time};
 use history::{Answer, Completion, Datum, ErrorKind, Function, Invocation, Request};
 
 use crate::http::{self, Response};
-use crate::http_client::{Exchange, unknown};
+use crate::http_client::{Exchange, fail_or_info};
 use sut::Site;
 
 mod cookies;
@@ -35,16 +35,16 @@ pub(crate) mod redirect;
 mod tests;
 
 use cookies::CookieJar;
-use page::Page;
+use page::ResponseBody;
 use redact::Redactor;
-use redirect::Hop;
+use redirect::StepRequest;
 
 /// Sends the steps of one user at a time, and reads the answers.
 pub struct StepExchange {
     hosts: Vec<String>,
     jar: CookieJar,
     /// The request that was written last, or is next.
-    hop: Hop,
+    request: StepRequest,
     /// Whether the operation has a `hop` yet.
     under_way: bool,
     /// Whether the step looks at the body of its answer.
@@ -60,7 +60,7 @@ const EXCERPT_BYTES: usize = 4096;
 /// When every run in virtual time begins, in seconds of the Unix epoch.
 const VIRTUAL_START: u64 = 1_907_766_400;
 
-/// Whether this client asks it.
+/// Whether the function is a step of a scenario.
 pub fn is_step(function: Function) -> bool {
     matches!(function, Function::Visit | Function::Submit)
 }
@@ -78,8 +78,8 @@ impl StepExchange {
     }
 
     fn starting_at(hosts: Vec<String>, unix_seconds: u64) -> StepExchange {
-        let (jar, hop) = (CookieJar::starting_at(unix_seconds), Hop::default());
-        StepExchange { hosts, jar, hop, under_way: false, needs_body: false, headers: Vec::new() }
+        let (jar, request) = (CookieJar::starting_at(unix_seconds), StepRequest::default());
+        StepExchange { hosts, jar, request, under_way: false, needs_body: false, headers: Vec::new() }
     }
 
     fn headers<'a>(&'a self, name: &'a str) -> impl Iterator<Item = &'a str> {
@@ -89,26 +89,26 @@ impl StepExchange {
     fn store_cookies(&mut self) {
         let set: Vec<String> = self.headers("set-cookie").map(str::to_string).collect();
         let date = self.headers("date").next().map(str::to_string);
-        let Some(url) = set.first().and_then(|_| self.hop.url(&self.hosts)) else { return };
+        let Some(url) = set.first().and_then(|_| self.request.url(&self.hosts)) else { return };
         for header in &set {
-            if let Some(name) = self.jar.store(header, &url, date.as_deref(), self.hop.host.is_none()) {
-                self.hop.drop_cookie(&name);
+            if let Some(name) = self.jar.store(header, &url, date.as_deref(), self.request.host.is_none()) {
+                self.request.drop_cookie(&name);
             }
         }
     }
 
     /// The next request, if the response is a redirect that the plan does not want itself.
-    fn redirect(&self, asked: &Datum, status: u16) -> Option<Hop> {
+    fn redirect(&self, step: &Datum, status: u16) -> Option<StepRequest> {
         let is_location = |(_, place): &(Datum, Datum)| matches!(words(place)[..], ["header", name] if name.eq_ignore_ascii_case("location"));
         let is_redirect = matches!(status, 301 | 302 | 303 | 307 | 308);
-        if !is_redirect || asked.get("status").is_some() || pairs(asked, "take").iter().any(is_location) {
+        if !is_redirect || step.get("status").is_some() || pairs(step, "take").iter().any(is_location) {
             return None;
         }
-        self.hop.follow(status, self.headers("location").next()?, &self.hosts)
+        self.request.follow(status, self.headers("location").next()?, &self.hosts)
     }
 
     /// What the step takes from the response, by name; `None` where it is not there.
-    fn take(&self, asked: &Datum, page: &Page<'_>) -> Vec<(Datum, Option<Datum>)> {
+    fn take(&self, step: &Datum, page: &ResponseBody<'_>) -> Vec<(Datum, Option<Datum>)> {
         let find = |place: &Datum| match words(place)[..] {
             ["json", ""] => Some(page.whole()),
             ["json", pointer] => page.at(pointer),
@@ -117,29 +117,33 @@ impl StepExchange {
             ["text", before, after] => page.between(before, after),
             _ => None,
         };
-        let nonempty = asked.get("nonempty").map_or(&[][..], Datum::items);
+        let nonempty = step.get("nonempty").map_or(&[][..], Datum::items);
         let take = |(name, place): &(Datum, Datum)| {
             let will_do = |value: &Datum| !(nonempty.contains(name) && (value.is_nil() || value.text() == Some("")));
             (name.clone(), find(place).filter(will_do))
         };
-        pairs(asked, "take").iter().map(take).collect()
+        pairs(step, "take").iter().map(take).collect()
     }
 
     /// What the final response of a step means.
-    fn conclude(&self, asked: &Invocation, response: &Response) -> Answer {
-        let page = Page::new(&response.body, self.headers("content-type").next());
-        let taken = self.take(&asked.body, &page);
-        let redactor = Redactor::new(&asked.body, &self.jar, &taken);
+    fn conclude(&self, invocation: &Invocation, response: &Response) -> Answer {
+        let page = ResponseBody::new(&response.body, self.headers("content-type").next());
+        let taken = self.take(&invocation.body, &page);
+        let redactor = Redactor::new(&invocation.body, &self.jar, &taken);
         let status = response.status;
-        if !lists(&asked.body, "status", status).unwrap_or((200..400).contains(&status)) {
+        if !lists(&invocation.body, "status", status).unwrap_or((200..400).contains(&status)) {
             let error = match status {
                 503 => ErrorKind::Unavailable,
                 429 => ErrorKind::Overloaded,
                 _ => ErrorKind::Other,
             };
-            return failure(asked, error, &format!("was answered with status {status}: {}", redactor.excerpt(&page)));
+            return failure(
+                invocation,
+                error,
+                &format!("was answered with status {status}: {}", redactor.excerpt(&page)),
+            );
         }
-        let wrong = first_mismatch(&asked.body, &page, &taken, &redactor).map(|wrong| Datum::from(&*wrong));
+        let wrong = first_mismatch(&invocation.body, &page, &taken, &redactor).map(|wrong| Datum::from(&*wrong));
         let mut completion = Completion::ok(history::NIL);
         if wrong.is_some() {
             completion.error = ErrorKind::Unexpected;
@@ -156,13 +160,18 @@ impl StepExchange {
 }
 
 /// The first check that the page fails, or the first value that it lacks, in words.
-fn first_mismatch(asked: &Datum, page: &Page, taken: &[(Datum, Option<Datum>)], redactor: &Redactor) -> Option<String> {
-    let shown = asked.recorded();
-    if asked.get("text").and_then(Datum::text).is_some_and(|text| !page.contains(text)) {
+fn first_mismatch(
+    step: &Datum,
+    page: &ResponseBody,
+    taken: &[(Datum, Option<Datum>)],
+    redactor: &Redactor,
+) -> Option<String> {
+    let shown = step.recorded();
+    if step.get("text").and_then(Datum::text).is_some_and(|text| !page.contains(text)) {
         let text = shown.get("text").and_then(Datum::text).unwrap_or_default();
         return Some(format!("the answer does not contain `{text}`: {}", redactor.excerpt(page)));
     }
-    for ((pointer, expected), (_, shown)) in pairs(asked, "json").iter().zip(pairs(shown, "json")) {
+    for ((pointer, expected), (_, shown)) in pairs(step, "json").iter().zip(pairs(shown, "json")) {
         let pointer = pointer.text().unwrap_or_default();
         let found = match page.at(pointer) {
             Some(found) if page::alike(&found, expected) => continue,
@@ -172,7 +181,7 @@ fn first_mismatch(asked: &Datum, page: &Page, taken: &[(Datum, Option<Datum>)], 
         };
         return Some(format!("expected `{shown}` at `{pointer}`, found {found}"));
     }
-    let ((name, place), _) = pairs(asked, "take").iter().zip(taken).find(|(_, (_, value))| value.is_none())?;
+    let ((name, place), _) = pairs(step, "take").iter().zip(taken).find(|(_, (_, value))| value.is_none())?;
     let place = match words(place)[..] {
         ["json", pointer] => format!("value at `{pointer}`"),
         ["text", before, after] => format!("text `{before}*{after}`"),
@@ -182,18 +191,18 @@ fn first_mismatch(asked: &Datum, page: &Page, taken: &[(Datum, Option<Datum>)], 
 }
 
 /// The answer of a step that may or may not have happened.
-fn failure(asked: &Invocation, error: ErrorKind, what: &str) -> Answer {
-    let step = asked.body.get("step").and_then(Datum::text).unwrap_or_default();
-    Answer { completion: unknown(&asked.request, error), body: Datum::from(&*format!("`{step}` {what}")) }
+fn failure(invocation: &Invocation, error: ErrorKind, what: &str) -> Answer {
+    let step = invocation.body.get("step").and_then(Datum::text).unwrap_or_default();
+    Answer { completion: fail_or_info(&invocation.request, error), body: Datum::from(&*format!("`{step}` {what}")) }
 }
 
 /// Whether the list `name` has this status; `None` if there is no such list.
-fn lists(asked: &Datum, name: &str, status: u16) -> Option<bool> {
-    asked.get(name).map(|known| known.items().contains(&Datum::from(u32::from(status))))
+fn lists(step: &Datum, name: &str, status: u16) -> Option<bool> {
+    step.get(name).map(|known| known.items().contains(&Datum::from(u32::from(status))))
 }
 
-fn pairs<'a>(asked: &'a Datum, name: &str) -> &'a [(Datum, Datum)] {
-    asked.get(name).map_or(&[], Datum::pairs)
+fn pairs<'a>(step: &'a Datum, name: &str) -> &'a [(Datum, Datum)] {
+    step.get(name).map_or(&[], Datum::pairs)
 }
 
 fn words(list: &Datum) -> Vec<&str> {
@@ -201,11 +210,11 @@ fn words(list: &Datum) -> Vec<&str> {
 }
 
 impl Exchange for StepExchange {
-    fn begin(&mut self, asked: &Invocation) {
+    fn begin(&mut self, invocation: &Invocation) {
         self.under_way = false;
-        if asked.body.get("new_session").is_some() {
+        if invocation.body.get("new_session").is_some() {
             self.jar.clear();
-            self.hop = Hop::default();
+            self.request = StepRequest::default();
         }
     }
 
@@ -217,64 +226,71 @@ impl Exchange for StepExchange {
         self.put_invocation(node, &(*request).into(), buffer);
     }
 
-    fn put_invocation(&mut self, node: NodeId, asked: &Invocation, buffer: &mut Vec<u8>) {
+    fn put_invocation(&mut self, node: NodeId, invocation: &Invocation, buffer: &mut Vec<u8>) {
         if !std::mem::replace(&mut self.under_way, true) {
-            let sent = asked.body.get("send").map_or(&[][..], Datum::items);
+            let sent = invocation.body.get("send").map_or(&[][..], Datum::items);
             let sent = std::array::from_fn(|place| sent.get(place).and_then(Datum::text).unwrap_or_default());
-            self.hop = Hop::first(sent, &self.hop.path);
+            self.request = StepRequest::first(sent, &self.request.path);
             let reads_body = |(_, place): &(Datum, Datum)| matches!(words(place)[..], ["json" | "text", ..]);
-            self.needs_body = ["text", "json"].iter().any(|name| asked.body.get(name).is_some())
-                || pairs(&asked.body, "take").iter().any(reads_body);
+            self.needs_body = ["text", "json"].iter().any(|name| invocation.body.get(name).is_some())
+                || pairs(&invocation.body, "take").iter().any(reads_body);
         }
-        self.hop.node = node;
-        let hop = &self.hop;
-        let url = if self.jar.is_empty() { None } else { hop.url(&self.hosts) };
-        let stored = url.map_or(Vec::new(), |url| self.jar.matching(&url, hop.host.is_none()));
-        let headers = hop.header_lines(&stored);
-        http::put_request(buffer, &hop.method, &hop.path, hop.authority(&self.hosts), &headers, hop.body.as_bytes());
+        self.request.node = node;
+        let request = &self.request;
+        let url = if self.jar.is_empty() { None } else { request.url(&self.hosts) };
+        let stored = url.map_or(Vec::new(), |url| self.jar.matching(&url, request.host.is_none()));
+        let headers = request.header_lines(&stored);
+        http::put_request(
+            buffer,
+            &request.method,
+            &request.path,
+            request.authority(&self.hosts),
+            &headers,
+            request.body.as_bytes(),
+        );
     }
 
-    fn next_node(&self, _asked: &Invocation) -> Option<NodeId> {
-        Some(self.hop.node)
+    fn next_node(&self, _invocation: &Invocation) -> Option<NodeId> {
+        Some(self.request.node)
     }
 
     fn completion(&self, request: &Request, _response: &Response) -> Completion {
-        unknown(request, ErrorKind::Other)
+        fail_or_info(request, ErrorKind::Other)
     }
 
     fn is_head(&self, _request: &Request) -> bool {
-        self.hop.method == "HEAD"
+        self.request.method == "HEAD"
     }
 
-    fn serves(&self, asked: &Invocation) -> bool {
-        is_step(asked.request.function) && asked.body.get("send").is_some_and(|send| send.items().len() == 4)
+    fn serves(&self, invocation: &Invocation) -> bool {
+        is_step(invocation.request.function) && invocation.body.get("send").is_some_and(|send| send.items().len() == 4)
     }
 
-    fn body_limit(&self, _asked: &Invocation) -> Option<usize> {
+    fn body_limit(&self, _invocation: &Invocation) -> Option<usize> {
         (!self.needs_body).then_some(EXCERPT_BYTES)
     }
 
-    fn heed(&mut self, _asked: &Invocation, answer: &[u8]) {
+    fn heed(&mut self, _invocation: &Invocation, answer: &[u8]) {
         self.headers = http::headers(http::final_head(answer));
     }
 
-    fn answer(&mut self, asked: &Invocation, before: &mut Vec<Datum>, response: &Response) -> Option<Answer> {
+    fn answer(&mut self, invocation: &Invocation, before: &mut Vec<Datum>, response: &Response) -> Option<Answer> {
         self.store_cookies();
         let status = response.status;
-        let answer = if lists(&asked.body, "refused", status) == Some(true) {
+        let answer = if lists(&invocation.body, "refused", status) == Some(true) {
             Completion::fail(ErrorKind::Precondition).into()
-        } else if let Some(next) = self.redirect(&asked.body, status) {
+        } else if let Some(next) = self.redirect(&invocation.body, status) {
             if next.redirects <= MAX_REDIRECTS {
                 // Unless the same request is to be sent elsewhere, it may have had its effect.
-                if asked.request.function.is_mutation() && !matches!(status, 307 | 308) {
+                if invocation.request.function.is_mutation() && !matches!(status, 307 | 308) {
                     before.push(Datum::Nil);
                 }
-                self.hop = next;
+                self.request = next;
                 return None;
             }
-            failure(asked, ErrorKind::Other, &format!("was redirected more than {MAX_REDIRECTS} times"))
+            failure(invocation, ErrorKind::Other, &format!("was redirected more than {MAX_REDIRECTS} times"))
         } else {
-            self.conclude(asked, response)
+            self.conclude(invocation, response)
         };
         self.under_way = false;
         Some(answer)

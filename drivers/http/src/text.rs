@@ -1,4 +1,5 @@
-//! Keys and values as text, for systems that store strings.
+//! Converts the numeric keys and values of register workloads to and from text, for systems that
+//! store strings.
 
 use history::NIL;
 use serde_json::Value;

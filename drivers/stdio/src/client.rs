@@ -12,7 +12,7 @@
 
 use base::{NodeId, Time};
 use history::{Answer, Completion, Datum, ErrorKind, Function, Invocation, Request};
-use http_driver::http_client::unknown;
+use http_driver::http_client::fail_or_info;
 use http_driver::http_template::history_value;
 use proto::client::{Client, Effects};
 use proto::{Target, Token};
@@ -75,7 +75,7 @@ impl StdioClient {
                 Err(expected) => {
                     let reason = format!("`{}`: {expected}", invocation.request.function);
                     Answer {
-                        completion: unknown(&invocation.request, ErrorKind::Malformed),
+                        completion: fail_or_info(&invocation.request, ErrorKind::Malformed),
                         body: Datum::from(&*reason),
                     }
                 }

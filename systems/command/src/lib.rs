@@ -59,7 +59,7 @@ fn read_driver(
 ) -> Option<Arc<dyn Driver>> {
     let Some(client) = client else {
         let help = "add `[client]` with `kind = \"http\"` and templates for `get` and `put`";
-        system.error("kind", "a system of one's own needs a client", help);
+        system.error("kind", "your own system needs a client", help);
         return None;
     };
     let names: Vec<(&str, &DriverKind)> = drivers.iter().map(|kind| (kind.name, kind)).collect();

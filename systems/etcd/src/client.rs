@@ -26,7 +26,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use history::{Completion, ErrorKind, Function, NIL, Request};
 use http_driver::http::{self, Response};
-use http_driver::http_client::{Exchange, unknown};
+use http_driver::http_client::{Exchange, fail_or_info};
 use http_driver::text;
 use serde_json::Value;
 
@@ -85,14 +85,14 @@ impl Exchange for Gateway {
 
     fn completion(&self, request: &Request, response: &Response) -> Completion {
         let Ok(answer) = serde_json::from_slice::<Value>(&response.body) else {
-            return unknown(request, ErrorKind::Malformed);
+            return fail_or_info(request, ErrorKind::Malformed);
         };
         if response.status != 200 || answer.get("header").is_none() {
             return refusal(request, &answer);
         }
         match request.function {
             Function::Read => {
-                read_value(&answer).map_or_else(|| unknown(request, ErrorKind::Malformed), Completion::ok)
+                read_value(&answer).map_or_else(|| fail_or_info(request, ErrorKind::Malformed), Completion::ok)
             }
             Function::Write => Completion::ok(NIL),
             // JSON leaves out what is false.
@@ -121,10 +121,10 @@ fn refusal(request: &Request, answer: &Value) -> Completion {
         _ if message.contains("request is too large") || code == Some(INVALID_ARGUMENT) => {
             Completion::fail(ErrorKind::Other)
         }
-        _ if message.contains("timed out") => unknown(request, ErrorKind::Timeout),
-        _ if message.contains("leader changed") => unknown(request, ErrorKind::LeaderChanged),
-        _ if message.contains("stopped") => unknown(request, ErrorKind::Unavailable),
-        _ => unknown(request, ErrorKind::Other),
+        _ if message.contains("timed out") => fail_or_info(request, ErrorKind::Timeout),
+        _ if message.contains("leader changed") => fail_or_info(request, ErrorKind::LeaderChanged),
+        _ if message.contains("stopped") => fail_or_info(request, ErrorKind::Unavailable),
+        _ => fail_or_info(request, ErrorKind::Other),
     }
 }
 

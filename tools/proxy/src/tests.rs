@@ -3,7 +3,7 @@
 use std::io::Read;
 use std::sync::atomic::AtomicBool;
 
-use http_driver::http::{Circumstances, read_answer};
+use http_driver::http::{ResponseContext, read_final_response};
 
 use super::*;
 
@@ -36,7 +36,9 @@ fn get(client: &mut TcpStream) -> String {
         let mut block = [0; 4096];
         let length = client.read(&mut block).unwrap();
         bytes.extend_from_slice(&block[..length]);
-        if let Some((answer, _)) = read_answer(&bytes, Circumstances { head: false, ended: length == 0 }).unwrap() {
+        if let Some((answer, _)) =
+            read_final_response(&bytes, ResponseContext { head: false, ended: length == 0 }).unwrap()
+        {
             return format!("{} {}", answer.status, String::from_utf8_lossy(&answer.body));
         }
     }

@@ -4,7 +4,7 @@
 use history::Datum;
 use plan::{Scalar, Table};
 
-use super::scope::Scope;
+use super::scope::PlaceholderScope;
 use super::template::{Lookup, StepTemplate};
 
 /// One operation that a step can be: what it is called, and which settings say the rest. The first
@@ -73,7 +73,7 @@ pub(super) struct Meaning {
 
 impl Meaning {
     /// Reads `means`. `taken` are the names that the step itself takes from its answer.
-    pub(super) fn from_plan(table: &Table<'_>, scope: &Scope, taken: &[String]) -> Option<Meaning> {
+    pub(super) fn from_plan(table: &Table<'_>, scope: &PlaceholderScope, taken: &[String]) -> Option<Meaning> {
         let function: String = table.need("function")?;
         let keys: Vec<&str> = table.keys().into_iter().filter(|key| *key != "function").collect();
         let mut of_function = FORMS.iter().filter(|form| form.function == function).peekable();

@@ -106,8 +106,8 @@ pub(crate) const SECTIONS: [Section; 5] = [
     Section {
         path: "workload.audit[]",
         when: None,
-        about: "What is asked once before the load and again when it is over and all faults are healed, as `[[workload.audit]]`: balances, stock. An audit has no \
-                user, so it can only use the row that it is asked for.",
+        about: "A request that is sent once before the load and again when it is over and all faults are healed, as `[[workload.audit]]`: balances, stock. An audit has no \
+                user, so it can only use the row that it is sent for.",
         fields: &[
             field("name", "text", "its number", "The name in reports."),
             field("each", "the name of data", "sent once", "The request is sent for every row of this data."),

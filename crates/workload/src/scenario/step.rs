@@ -271,7 +271,7 @@ fn headers(table: &Table<'_>) -> String {
         if name.trim().is_empty() || line.trim().contains(char::is_control) {
             table.error("headers", format!("`{line}` is not a header"), "write it like `Accept: text/plain`");
         } else if ["content-length", "transfer-encoding"].contains(&name.to_ascii_lowercase().trim()) {
-            table.error("headers", format!("`{}` is not for the plan to say", name.trim()), "leave it out");
+            table.error("headers", format!("`{}` is set by assize", name.trim()), "leave it out");
         } else {
             lines.push_str(&format!("{}: {}\r\n", name.trim(), value.trim()));
         }

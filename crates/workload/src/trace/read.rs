@@ -40,14 +40,14 @@ pub(super) fn read(text: &str) -> Result<(Vec<TraceRequest>, Vec<String>), Strin
     let (rows, skipped) =
         if text.trim_start().starts_with('{') { (of_json(text)?, Vec::new()) } else { of_cells(text)? };
     let mut keys = BTreeMap::new();
-    let mut asked = Vec::with_capacity(rows.len());
+    let mut requests = Vec::with_capacity(rows.len());
     for (line, cells) in rows {
-        asked.push(operation(&cells, &mut keys).map_err(|wrong| format!("line {line}: {wrong}"))?);
+        requests.push(operation(&cells, &mut keys).map_err(|wrong| format!("line {line}: {wrong}"))?);
     }
-    asked.sort_by(|one, other| one.seconds.total_cmp(&other.seconds));
-    let first = asked.first().ok_or("it holds no operations")?.seconds;
-    asked.iter_mut().for_each(|one| one.seconds -= first);
-    Ok((asked, skipped))
+    requests.sort_by(|one, other| one.seconds.total_cmp(&other.seconds));
+    let first = requests.first().ok_or("it holds no operations")?.seconds;
+    requests.iter_mut().for_each(|one| one.seconds -= first);
+    Ok((requests, skipped))
 }
 
 /// Rows with the four columns in their order. What stands above a line of names is a title.
@@ -125,11 +125,11 @@ mod tests {
     fn render(text: &str) -> String {
         match read(text) {
             Err(wrong) => wrong,
-            Ok((asked, _)) => {
+            Ok((requests, _)) => {
                 let line = |one: &TraceRequest| {
                     format!("{} {} {} {}", one.seconds, one.request.function, one.request.key, one.request.size)
                 };
-                asked.iter().map(line).collect::<Vec<_>>().join("\n")
+                requests.iter().map(line).collect::<Vec<_>>().join("\n")
             }
         }
     }

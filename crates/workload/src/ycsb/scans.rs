@@ -70,10 +70,10 @@ fn scan(records: std::ops::Range<u64>) -> Invocation {
 
 impl Generator for Scans {
     fn invocation(&mut self, index: u64, _process: u32) -> Invocation {
-        let Some(asked) = index.checked_sub(self.inserted) else { return write(index, index) };
+        let Some(since_preload) = index.checked_sub(self.inserted) else { return write(index, index) };
         // Each stretch of twenty operations has one insert, so that how many there were before is
         // known from the index.
-        let (stretch, place) = (asked / INSERT_ONE_IN, asked % INSERT_ONE_IN);
+        let (stretch, place) = (since_preload / INSERT_ONE_IN, since_preload % INSERT_ONE_IN);
         let insert = mix(self.seed ^ 1, stretch) % INSERT_ONE_IN;
         let next = self.records + stretch + u64::from(insert < place);
         if place == insert {
@@ -106,7 +106,7 @@ mod tests {
         let mut scans = Scans::from_plan(&document.root().section("workload"), Seed(3)).expect("nothing is wrong");
         let (mut inserted, mut read) = (0, 0);
         for index in 0..20_500 {
-            let asked = scans.invocation(index, 0);
+            let invoked = scans.invocation(index, 0);
             let steps = invoked.body.items().to_vec();
             let is_write = steps[0].items()[0] == "w".into();
             inserted += u64::from(is_write);

@@ -1,4 +1,5 @@
-//! How a system that the plan describes is asked over HTTP, whatever is asked.
+//! Routes each operation of the HTTP driver to the right [`Exchange`]: scenario steps carry their
+//! own request, and all other operations use the templates of the plan.
 
 use base::{NodeId, Time};
 use history::{Answer, Completion, Datum, Function, Invocation, Request};
@@ -8,72 +9,72 @@ use crate::http_client::Exchange;
 use crate::http_template::TemplateExchange;
 use crate::steps::{self, StepExchange};
 
-/// Asks steps of scenarios as they say, and all other operations by the templates of the plan.
-pub(super) struct OwnExchange {
+/// Delegates to `steps` or `templates`, by the function of the operation.
+pub(super) struct RoutingExchange {
     pub templates: TemplateExchange,
     pub steps: StepExchange,
 }
 
-impl OwnExchange {
-    fn of(&self, function: Function) -> &dyn Exchange {
+impl RoutingExchange {
+    fn for_function(&self, function: Function) -> &dyn Exchange {
         if steps::is_step(function) { &self.steps } else { &self.templates }
     }
 
-    fn of_mut(&mut self, function: Function) -> &mut dyn Exchange {
+    fn for_function_mut(&mut self, function: Function) -> &mut dyn Exchange {
         if steps::is_step(function) { &mut self.steps } else { &mut self.templates }
     }
 }
 
-impl Exchange for OwnExchange {
+impl Exchange for RoutingExchange {
     fn put_request(&mut self, node: NodeId, request: &Request, buffer: &mut Vec<u8>) {
-        self.of_mut(request.function).put_request(node, request, buffer);
+        self.for_function_mut(request.function).put_request(node, request, buffer);
     }
 
-    fn put_invocation(&mut self, node: NodeId, asked: &Invocation, buffer: &mut Vec<u8>) {
-        self.of_mut(asked.request.function).put_invocation(node, asked, buffer);
+    fn put_invocation(&mut self, node: NodeId, invocation: &Invocation, buffer: &mut Vec<u8>) {
+        self.for_function_mut(invocation.request.function).put_invocation(node, invocation, buffer);
     }
 
     fn completion(&self, request: &Request, response: &Response) -> Completion {
-        self.of(request.function).completion(request, response)
+        self.for_function(request.function).completion(request, response)
     }
 
     fn is_head(&self, request: &Request) -> bool {
-        self.of(request.function).is_head(request)
+        self.for_function(request.function).is_head(request)
     }
 
-    fn serves(&self, asked: &Invocation) -> bool {
-        self.of(asked.request.function).serves(asked)
+    fn serves(&self, invocation: &Invocation) -> bool {
+        self.for_function(invocation.request.function).serves(invocation)
     }
 
     fn has_value(&self, function: Function) -> bool {
-        self.of(function).has_value(function)
+        self.for_function(function).has_value(function)
     }
 
-    fn moved(&self, asked: &Invocation, response: &Response) -> Option<NodeId> {
-        self.of(asked.request.function).moved(asked, response)
+    fn moved(&self, invocation: &Invocation, response: &Response) -> Option<NodeId> {
+        self.for_function(invocation.request.function).moved(invocation, response)
     }
 
-    fn begin(&mut self, asked: &Invocation) {
-        self.of_mut(asked.request.function).begin(asked);
+    fn begin(&mut self, invocation: &Invocation) {
+        self.for_function_mut(invocation.request.function).begin(invocation);
     }
 
     fn set_time(&mut self, now: Time) {
         self.steps.set_time(now);
     }
 
-    fn next_node(&self, asked: &Invocation) -> Option<NodeId> {
-        self.of(asked.request.function).next_node(asked)
+    fn next_node(&self, invocation: &Invocation) -> Option<NodeId> {
+        self.for_function(invocation.request.function).next_node(invocation)
     }
 
-    fn body_limit(&self, asked: &Invocation) -> Option<usize> {
-        self.of(asked.request.function).body_limit(asked)
+    fn body_limit(&self, invocation: &Invocation) -> Option<usize> {
+        self.for_function(invocation.request.function).body_limit(invocation)
     }
 
-    fn heed(&mut self, asked: &Invocation, response: &[u8]) {
-        self.of_mut(asked.request.function).heed(asked, response);
+    fn heed(&mut self, invocation: &Invocation, response: &[u8]) {
+        self.for_function_mut(invocation.request.function).heed(invocation, response);
     }
 
-    fn answer(&mut self, asked: &Invocation, before: &mut Vec<Datum>, response: &Response) -> Option<Answer> {
-        self.of_mut(asked.request.function).answer(asked, before, response)
+    fn answer(&mut self, invocation: &Invocation, before: &mut Vec<Datum>, response: &Response) -> Option<Answer> {
+        self.for_function_mut(invocation.request.function).answer(invocation, before, response)
     }
 }

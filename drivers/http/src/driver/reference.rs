@@ -16,9 +16,9 @@ pub const MATCH_FIELDS: &[Field] = &[STATUS, TEXT, JSON];
 const CLIENT: Section = Section {
     path: "client",
     when: Some(("kind", "http")),
-    about: "The client of your own system: a template for each function that the workload asks (`assize list workloads`).",
+    about: "The client of your own system: a template for each function that the workload invokes (`assize list workloads`).",
     fields: &[
-        field("kind", "`http`", "`\"http\"`", "how it is asked"),
+        field("kind", "`http`", "`\"http\"`", "the driver"),
         field("tls", "`true` or `false`", "`true` with `https://` endpoints", "whether to use TLS"),
         field("ca", "a file", "this machine's", "the certificates to trust (PEM); a node's own certificate works too"),
         field("insecure", "`true` or `false`", "`false`", "accepts any certificate"),
@@ -41,7 +41,7 @@ const CLIENT: Section = Section {
         field("poll", "a section", "none", "reads logs from an offset on"),
         field("commit", "a section", "none", "commits the offset of a consumer"),
         field("transfer", "a section", "none", "moves money between accounts"),
-        field("generate", "a section", "none", "asks for a new id"),
+        field("generate", "a section", "none", "requests a new id"),
     ],
 };
 
@@ -51,18 +51,18 @@ fn template() -> Section {
     Section { path: "client.get", when: None, about: &ABOUT, fields: TEMPLATE }
 }
 
-const TEMPLATE_ABOUT: &str = "How your own system is asked; the same for every other function. Only what the workload asks for is needed. Each can be a line \
+const TEMPLATE_ABOUT: &str = "The request template of `get`; every other function takes the same settings. Only the functions that the workload invokes are needed. Each can be a line \
     of `[client]`:\n\n```toml\nEXAMPLES```\n\n\
     These are filled in, in the path, the headers and the body:\n\n\
-    | place | |\n| --- | --- |\n\
+    | placeholder | |\n| --- | --- |\n\
     | `{key}` | which register, set, counter, queue, lock or log, with a prefix that is the run's own |\n\
     | `{value}` | what is written, added, enqueued or sent. Of a transaction, a transfer, a poll or a commit, all of it as JSON: `[[\"append\",\"r1-7\",12],[\"r\",\"r1-9\",null]]` |\n\
     | `{expected}` | what a compare-and-set wants to find; if that is nothing, it is empty, or `null` outside quotes |\n\
     | `{from}`, `{to}`, `{amount}` | of a transfer. Accounts are numbered from 0, and the system has them from the start |\n\
     | `{offset}` | from where on a log is polled, or how far a consumer has come. Logs are polled in turn |\n\
     | `{token}` | what the process was answered when it last acquired a lock |\n\
-    | `{process}` | who asks. A process that holds a lock and gets no answer goes on under another name |\n\n\
-    In a JSON body, a place outside quotes takes a whole value: `{\"value\": {value}}`. In text, a number is followed by dots up to \
+    | `{process}` | the process. A process that holds a lock and gets no answer goes on under another name |\n\n\
+    In a JSON body, a placeholder outside quotes takes a whole value: `{\"value\": {value}}`. In text, a number is followed by dots up to \
     `workload.value_size` if that is more than 16 bytes.\n\n\
     Answers may hold a value as a number or as text, alone or in JSON:\n\n\
     | function | answer | an empty answer, `null`, or a status in `missing` |\n| --- | --- | --- |\n\
@@ -71,7 +71,7 @@ const TEMPLATE_ABOUT: &str = "How your own system is asked; the same for every o
     | `read` of a counter | a whole number | 0 |\n\
     | `read` of a bank | an object of balances, or a list of `[account, balance]` | not understood |\n\
     | `acquire` | the fencing token, a whole number | not understood |\n\
-    | `txn` | the steps that were asked, with what was read in the place of `null` | not understood |\n\
+    | `txn` | the steps that were sent, with what was read in the place of `null` | not understood |\n\
     | `send` | the offset | it is not known |\n\
     | `poll` | a list of `[offset, value]`; without `{key}`, an object of them by log | there are none |\n\
     | `generate` | the id | not understood |\n\
@@ -79,7 +79,7 @@ const TEMPLATE_ABOUT: &str = "How your own system is asked; the same for every o
     Without `drain`, what is left in queues at the end is dequeued until they are empty. An answer that is not understood is never taken for another \
     value: its outcome is unknown (of a read: `fail`), and so is the verdict, which says what was expected.\n\n\
     An empty body means that there is no value only if the answer has `Content-Length: 0`. Without it, the server may have been killed before it sent the body.\n\n\
-    A read is asked again if the server closes a kept connection instead of answering. A write may have happened then, so it ends as `info`.";
+    A read is sent again if the server closes a kept connection instead of answering. A write may have happened then, so it ends as `info`.";
 
 const STATUS: Field = field("status", "list of numbers", "any", "the response has one of these statuses");
 const TEXT: Field = field("text", "text", "any", "its body contains this text");

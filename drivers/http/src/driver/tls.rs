@@ -1,25 +1,25 @@
-//! Systems that are asked over TLS.
+//! Reads the TLS settings of the HTTP driver from `[client]`: `tls`, `ca` and `insecure`.
 
 use std::path::{Path, PathBuf};
 
 use plan::Table;
 use sut::TlsSettings;
 
-/// What `[client]` says of it.
+/// Which certificates clients trust.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Trust {
+pub(crate) struct TlsTrust {
     ca: Option<PathBuf>,
     insecure: bool,
 }
 
-impl Trust {
-    /// Reads `tls`, `ca` and `insecure`; none if nodes are asked in the clear. `secure`: their
-    /// addresses say `https://`.
-    pub fn from_plan(client: &Table<'_>, secure: bool) -> Option<Trust> {
-        let (asked, ca) = (client.get::<bool>("tls"), client.get::<String>("ca"));
+impl TlsTrust {
+    /// Reads the settings; `None` if clients use plain HTTP. `secure`: the endpoints begin with
+    /// `https://`.
+    pub fn from_plan(client: &Table<'_>, secure: bool) -> Option<TlsTrust> {
+        let (enabled, ca) = (client.get::<bool>("tls"), client.get::<String>("ca"));
         let insecure = client.or("insecure", false);
         let is_meant = secure || ca.is_some() || insecure;
-        if asked == Some(false) && is_meant {
+        if enabled == Some(false) && is_meant {
             client.error(
                 "tls",
                 "`tls = false`, and the plan says otherwise beside it",
@@ -35,10 +35,10 @@ impl Trust {
                 "write its path as seen from where assize is started",
             );
         }
-        (asked == Some(true) || is_meant).then(|| Trust { ca: ca.map(PathBuf::from), insecure })
+        (enabled == Some(true) || is_meant).then(|| TlsTrust { ca: ca.map(PathBuf::from), insecure })
     }
 
-    pub fn of(&self, names: Vec<String>) -> TlsSettings {
+    pub fn settings_for(&self, names: Vec<String>) -> TlsSettings {
         TlsSettings { names, ca: self.ca.clone(), insecure: self.insecure }
     }
 }

@@ -1,4 +1,4 @@
-//! Where a body ends (RFC 9112 §6.3 and §7.1), found while its bytes arrive.
+//! Finds the end of an HTTP body (RFC 9112 §6.3 and §7.1) incrementally, and decodes chunks.
 
 use super::MAX_HEAD;
 
@@ -66,7 +66,7 @@ impl BodyReader {
         Ok(at)
     }
 
-    /// Extensions and trailers say nothing to us.
+    /// Chunk extensions and trailers are ignored.
     fn read_line(&mut self, line: &[u8]) -> Result<(), String> {
         self.state = match self.state {
             BodyState::ChunkSize => match chunk_size(line)? {

@@ -1,4 +1,4 @@
-//! `Content-Encoding`: the four compressions that browsers accept.
+//! Decompresses response bodies by their `Content-Encoding`: gzip, deflate, Brotli and zstd.
 
 use std::io::{self, Read};
 

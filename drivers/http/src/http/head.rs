@@ -1,4 +1,5 @@
-//! The head of a message, and what it says about the body.
+//! Parses the status line and headers of an HTTP response, and derives how its body is framed and
+//! whether the connection stays open.
 
 use std::mem::MaybeUninit;
 
@@ -33,21 +34,21 @@ impl ResponseHead {
         let mut start = 0;
         loop {
             let read = parse(&bytes[start..], |response, length| {
-                let fields = Fields::read(response.headers, response.version == Some(1));
+                let fields = Framing::read(response.headers, response.version == Some(1));
                 (response.code.unwrap_or_default(), fields, length)
             })?;
             let Some((status, fields, length)) = read else { return Ok(None) };
             match status {
                 0..100 => return Err(format!("{status:03} is not an HTTP status")),
-                101 => return Err("the server changes to another protocol, which nobody asked for".into()),
+                101 => return Err("the server changes to another protocol, which was not requested".into()),
                 100..200 => start += length,
                 _ => return Ok(Some(ResponseHead::new(status, fields?, start, start + length, to_head))),
             }
         }
     }
 
-    fn new(status: u16, fields: Fields, start: usize, length: usize, to_head: bool) -> ResponseHead {
-        let Fields { body, close, coding } = fields;
+    fn new(status: u16, fields: Framing, start: usize, length: usize, to_head: bool) -> ResponseHead {
+        let Framing { body, close, coding } = fields;
         let has_body = !to_head && !matches!(status, 204 | 304);
         // If more may follow than this response should have, the next one cannot be told from it.
         let misframed = body.as_ref().map_or(has_body, |body| status == 204 && !body.is_complete(false));
@@ -92,16 +93,16 @@ fn parse<T>(bytes: &[u8], read: impl FnOnce(&httparse::Response<'_, '_>, usize) 
 }
 
 /// What the headers of a message say of its body and its connection.
-pub(crate) struct Fields {
+pub(crate) struct Framing {
     /// `None`: nothing says where the body ends.
     pub body: Option<BodyReader>,
     pub close: bool,
     coding: Coding,
 }
 
-impl Fields {
+impl Framing {
     /// `persistent`: whether connections of this version stay open if nobody says otherwise.
-    pub(crate) fn read(headers: &[Header<'_>], persistent: bool) -> Result<Fields, String> {
+    pub(crate) fn read(headers: &[Header<'_>], persistent: bool) -> Result<Framing, String> {
         let (mut length, mut transfer, mut close, mut keep_alive) = (None, None, false, false);
         let mut coding = Coding::Identity;
         for Header { name, value } in headers {
@@ -125,7 +126,7 @@ impl Fields {
         // HTTP/1.0 knows no codings, so a connection that used one is not used again (RFC 9112
         // §6.1).
         let close = close || !(persistent || keep_alive) || (!persistent && transfer.is_some());
-        Ok(Fields { body, close, coding })
+        Ok(Framing { body, close, coding })
     }
 }
 

@@ -1,25 +1,27 @@
+//! Tests the response parser on every kind of framing, with the bytes split at every position.
+
 use super::*;
 
 /// A complete answer on a connection that stays open: status, body and whether it must be closed.
 #[track_caller]
 fn check(bytes: &str, expected: (u16, &str, bool)) {
-    check_when(bytes, Circumstances::default(), expected);
+    check_when(bytes, ResponseContext::default(), expected);
 }
 
 /// The answer must be the same however its bytes are cut, and must not be taken for complete before
 /// its end.
 #[track_caller]
-fn check_when(bytes: &str, circumstances: Circumstances, (status, body, close): (u16, &str, bool)) {
+fn check_when(bytes: &str, context: ResponseContext, (status, body, close): (u16, &str, bool)) {
     let expected = Response { status, body: body.into(), close };
-    assert_eq!(read_answer(bytes.as_bytes(), circumstances), Ok(Some((expected, bytes.len()))), "{bytes:?}");
-    let open = Circumstances { ended: false, ..circumstances };
+    assert_eq!(read_final_response(bytes.as_bytes(), context), Ok(Some((expected, bytes.len()))), "{bytes:?}");
+    let open = ResponseContext { ended: false, ..context };
     for cut in 0..bytes.len() {
-        assert_eq!(read_answer(&bytes.as_bytes()[..cut], open), Ok(None), "after {cut} bytes of {bytes:?}");
+        assert_eq!(read_final_response(&bytes.as_bytes()[..cut], open), Ok(None), "after {cut} bytes of {bytes:?}");
     }
 }
 
-const HEAD: Circumstances = Circumstances { head: true, ended: false };
-const ENDED: Circumstances = Circumstances { head: false, ended: true };
+const HEAD: ResponseContext = ResponseContext { head: true, ended: false };
+const ENDED: ResponseContext = ResponseContext { head: false, ended: true };
 
 #[test]
 fn a_length_ends_the_body_and_the_next_answer_is_left_alone() {
@@ -56,7 +58,7 @@ fn other_headers_may_hold_anything() {
 fn versions_and_options_say_whether_the_connection_stays() {
     let close = |version, option| {
         let bytes = format!("HTTP/{version} 200 OK\r\n{option}Content-Length: 0\r\n\r\n");
-        read_answer(bytes.as_bytes(), ENDED).unwrap().unwrap().0.close
+        read_final_response(bytes.as_bytes(), ENDED).unwrap().unwrap().0.close
     };
     assert!(!close("1.1", ""));
     assert!(close("1.1", "Connection: close\r\n"));
@@ -99,7 +101,7 @@ fn a_body_without_a_length_ends_with_the_connection() {
 
 #[test]
 fn what_breaks_off_is_not_an_answer() {
-    let ended = |bytes: &[u8]| read_answer(bytes, ENDED);
+    let ended = |bytes: &[u8]| read_final_response(bytes, ENDED);
     assert_eq!(ended(b""), Ok(None));
     assert_eq!(ended(b"HTTP/1.1 100 Continue\r\n\r\n"), Ok(None));
     assert_eq!(ended(b"HTTP/1.1 200 OK\r\nConnection: close\r\n"), Ok(None));

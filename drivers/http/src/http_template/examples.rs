@@ -1,5 +1,5 @@
-//! How each function of each object may be asked: for messages. The places that stand in an example
-//! are what a system has to be told.
+//! An example template for each function, for error messages and the reference pages. The
+//! placeholders in an example are those that a plan's template needs.
 
 use history::Function;
 
@@ -38,7 +38,7 @@ pub(super) const EXAMPLES: &[(&str, Function, &str)] = &[
     ("ids", Function::Generate, r#"generate = { request = "POST /ids" }"#),
 ];
 
-/// A line for `[client]` that asks this.
+/// A line for `[client]` with the template of this function.
 pub(super) fn example(object: &str, function: Function) -> &'static str {
     let object = if object.ends_with("register") { "register" } else { object };
     EXAMPLES.iter().find(|(of, does, _)| *of == object && *does == function).map_or("", |(_, _, line)| line)
@@ -56,7 +56,7 @@ pub(crate) fn examples() -> String {
     out
 }
 
-/// An object as people call it, with the workloads that ask it.
+/// An object as people call it, with the workloads that use it.
 fn described(object: &str) -> &str {
     match object {
         "register" => "registers: workload.kind = \"register\", \"cas-register\"",

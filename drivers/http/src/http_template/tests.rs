@@ -1,3 +1,6 @@
+//! Tests client templates: the requests that they render, how responses are classified, and the
+//! diagnostics for wrong templates.
+
 use expect_test::{Expect, expect};
 use history::Outcome;
 use plan::Document;
@@ -8,27 +11,27 @@ use crate::http_client::HttpClient;
 
 use super::*;
 
-/// The templates of a plan's `[client]`, and what is wrong with them when registers are asked.
+/// The templates of a plan's `[client]`, and what is wrong with them when registers are used.
 fn read(client: &str) -> (Templates, String) {
     let document = Document::parse("my.toml", &format!("[client]\n{client}\n")).expect("TOML");
     let functions = Templates::from_plan(&document.root().section("client")).functions();
     read_for(client, "register", &functions)
 }
 
-/// The same when these functions of an object are asked.
+/// The same when these functions of an object are invoked.
 fn read_for(client: &str, object: &str, functions: &[Function]) -> (Templates, String) {
     let document = Document::parse("my.toml", &format!("[client]\n{client}\n")).expect("TOML");
     let section = document.root().section("client");
     let templates = Templates::from_plan(&section);
     templates.check(&section, object, functions, false);
-    let told = document.finish().err().unwrap_or_else(|| document.warnings());
-    (templates, told.list.iter().map(|it| format!("{}; {}\n", it.message, it.help)).collect())
+    let quoted = document.finish().err().unwrap_or_else(|| document.warnings());
+    (templates, quoted.list.iter().map(|it| format!("{}; {}\n", it.message, it.help)).collect())
 }
 
 #[track_caller]
 fn sent(client: &str, request: Request, expected: Expect) {
-    let (templates, told) = read(client);
-    assert_eq!(told, "");
+    let (templates, quoted) = read(client);
+    assert_eq!(quoted, "");
     let mut buffer = Vec::new();
     let hosts = vec!["localhost:80".to_string()];
     TemplateExchange::new(templates, hosts, "r-".into()).put_request(NodeId(0), &request, &mut buffer);
@@ -72,34 +75,38 @@ fn requests_are_as_the_plan_has_them() {
 
 #[test]
 fn one_mistake_gives_one_message() {
-    let told = |client: &str| read(client).1;
+    let quoted = |client: &str| read(client).1;
     expect!["`/kv/{key}` is not a request; write it like `GET /kv/{key}`; a space in the path is `%20`\n"]
-        .assert_eq(&told("get = { request = '/kv/{key}' }"));
+        .assert_eq(&quoted("get = { request = '/kv/{key}' }"));
     expect!["`value` is not a JSON pointer; write `/value`\n"]
-        .assert_eq(&told("get = { request = 'GET /{key}', json = 'value' }"));
+        .assert_eq(&quoted("get = { request = 'GET /{key}', json = 'value' }"));
     expect!["`$.a.b` is not a JSON pointer; write `/a/b`\n"]
-        .assert_eq(&told("get = { request = 'GET /{key}', json = '$.a.b' }"));
-    expect!["answers to `HEAD` have no body, so no value can be read; ask with `GET`\n"]
-        .assert_eq(&told("get = { request = 'HEAD /{key}' }"));
+        .assert_eq(&quoted("get = { request = 'GET /{key}', json = '$.a.b' }"));
+    expect![[r#"
+        answers to `HEAD` have no body, so no value can be read; use `GET`
+    "#]]
+    .assert_eq(&quoted("get = { request = 'HEAD /{key}' }"));
     expect!["`Accept` is not a header; write it like `Accept: text/plain`\n"]
-        .assert_eq(&told("get = { request = 'GET /{key}', headers = ['Accept'] }"));
-    expect!["`Content-Length` is not for the plan to say; leave it out\n"]
-        .assert_eq(&told("put = { request = 'PUT /{key}', body = '{value}', headers = ['Content-Length: 1'] }"));
+        .assert_eq(&quoted("get = { request = 'GET /{key}', headers = ['Accept'] }"));
+    expect![[r#"
+        `Content-Length` is set by assize; leave it out
+    "#]]
+    .assert_eq(&quoted("put = { request = 'PUT /{key}', body = '{value}', headers = ['Content-Length: 1'] }"));
     expect![[r#"
         `client.put.body` begins like JSON and is none: EOF while parsing an object; look at its brackets, commas and quotes; it is sent as it is
-    "#]].assert_eq(&told("put = { request = 'PUT /{key}', body = '{\"v\": {value}' }"));
+    "#]].assert_eq(&quoted("put = { request = 'PUT /{key}', body = '{\"v\": {value}' }"));
     expect![[r#"
-        nothing is known that could stand for `{keys}`; did you mean `{key}`?
+        unknown placeholder `{keys}`; did you mean `{key}`?
     "#]]
-    .assert_eq(&told("get = { request = 'GET /{keys}' }"));
+    .assert_eq(&quoted("get = { request = 'GET /{keys}' }"));
     expect![[r#"
         `client.get` names no `{key}`, so every key is the same; write `{key}` where the key belongs
     "#]]
-    .assert_eq(&told("get = { request = 'GET /kv' }"));
+    .assert_eq(&quoted("get = { request = 'GET /kv' }"));
     expect![[r#"
         `client.put` names no `{value}`, so every value is the same; write `{value}` where the value belongs
     "#]]
-    .assert_eq(&told("put = { request = 'PUT /{key}' }"));
+    .assert_eq(&quoted("put = { request = 'PUT /{key}' }"));
 }
 
 #[test]
@@ -130,10 +137,10 @@ fn json(text: &str) -> Datum {
     Datum::parse(text).expect(text)
 }
 
-/// What is asked of an object: a line for each.
+/// The requests for the operations on an object: a line for each.
 #[test]
 fn every_function_of_an_object_becomes_a_request() {
-    let mut told = String::new();
+    let mut quoted = String::new();
     let mut ask = |client: &str, object, function, key, value: &str| {
         let mut exchange = TemplateExchange::new(read(client).0, vec!["h:1".into()], "r-".into()).of_process(3);
         exchange.token = 7i64.into();
@@ -142,7 +149,7 @@ fn every_function_of_an_object_becomes_a_request() {
         let text = String::from_utf8(buffer).expect("text");
         let (head, body) = text.split_once("\r\n\r\n").expect("a head");
         let is_json = if head.contains("application/json") { " (JSON)" } else { "" };
-        told += &format!("{} {body}{is_json}\n", head.split(" HTTP").next().expect("a line"));
+        quoted += &format!("{} {body}{is_json}\n", head.split(" HTTP").next().expect("a line"));
     };
     use Function::{Acquire, Commit, Dequeue, Enqueue, Poll, Release, Send, Transfer, Txn};
     ask("enqueue = { request = 'POST /q/{key}', body = '{value}' }", "queue", Enqueue, 2, "5");
@@ -173,52 +180,57 @@ fn every_function_of_an_object_becomes_a_request() {
         GET /log/r-1?from=4 
         PUT /at {"r-1":4,"r-2":0} (JSON)
     "#]]
-    .assert_eq(&told);
+    .assert_eq(&quoted);
 }
 
 /// What came of it: a line for each answer.
 #[test]
 fn answers_are_values_of_their_function_or_are_not_understood() {
-    let mut told = String::new();
-    let mut hear = |client: &str, (object, function, value): (&'static str, Function, &str), status, body: &str| {
+    let mut quoted = String::new();
+    let mut respond = |client: &str, (object, function, value): (&'static str, Function, &str), status, body: &str| {
         let mut exchange = TemplateExchange::new(read(client).0, vec!["h:1".into()], "r-".into());
         let response = Response { status, body: body.into(), close: false };
-        let asked = Invocation::new(object, function, 0, json(value));
-        let answer = exchange.answer(&asked, &mut Vec::new(), &response).expect("one answer is all");
-        told += &format!("{} {} {}\n", answer.completion.outcome, answer.completion.error, answer.value());
+        let invocation = Invocation::new(object, function, 0, json(value));
+        let answer = exchange.answer(&invocation, &mut Vec::new(), &response).expect("one answer is all");
+        quoted += &format!("{} {} {}\n", answer.completion.outcome, answer.completion.error, answer.value());
     };
     let dequeue = ("queue", Function::Dequeue, "null");
     let plain = "dequeue = { request = 'DELETE /{key}', missing = [404], fail = [409] }";
-    hear(plain, dequeue, 200, "5");
-    hear(plain, dequeue, 200, r#""5""#);
-    hear(plain, dequeue, 204, "");
-    hear(plain, dequeue, 404, "<html>");
-    hear(plain, dequeue, 409, "");
-    hear(plain, dequeue, 500, "");
-    hear(plain, dequeue, 200, r#"{"value":5}"#);
+    respond(plain, dequeue, 200, "5");
+    respond(plain, dequeue, 200, r#""5""#);
+    respond(plain, dequeue, 204, "");
+    respond(plain, dequeue, 404, "<html>");
+    respond(plain, dequeue, 409, "");
+    respond(plain, dequeue, 500, "");
+    respond(plain, dequeue, 200, r#"{"value":5}"#);
     let inside = "dequeue = { request = 'DELETE /{key}', json = '/a/0/value' }";
-    hear(inside, dequeue, 200, r#"{"a":[{"value":5}]}"#);
-    hear(inside, dequeue, 200, "{}");
-    hear(inside, dequeue, 200, r#"{"a":[]}"#);
+    respond(inside, dequeue, 200, r#"{"a":[{"value":5}]}"#);
+    respond(inside, dequeue, 200, "{}");
+    respond(inside, dequeue, 200, r#"{"a":[]}"#);
     let set = ("set", Function::Read, "null");
-    hear("read = { request = 'GET /{key}' }", set, 200, r#"[1,"2"]"#);
-    hear("read = { request = 'GET /{key}' }", set, 200, r#"[{"id":1}]"#);
-    hear("read = { request = 'GET /{key}', items = ['/id'] }", set, 200, r#"[{"id":1}]"#);
-    hear("read = { request = 'GET /{key}', missing = [404] }", ("counter", Function::Read, "null"), 404, "");
+    respond("read = { request = 'GET /{key}' }", set, 200, r#"[1,"2"]"#);
+    respond("read = { request = 'GET /{key}' }", set, 200, r#"[{"id":1}]"#);
+    respond("read = { request = 'GET /{key}', items = ['/id'] }", set, 200, r#"[{"id":1}]"#);
+    respond("read = { request = 'GET /{key}', missing = [404] }", ("counter", Function::Read, "null"), 404, "");
     let accounts = "read = { request = 'GET /', items = ['/id', '/euros'] }";
-    hear(accounts, ("bank", Function::Read, "[0]"), 200, r#"[{"id":0,"euros":"10"}]"#);
-    hear(accounts, ("bank", Function::Read, "[0]"), 200, r#"[{"id":0,"euros":10.5}]"#);
+    respond(accounts, ("bank", Function::Read, "[0]"), 200, r#"[{"id":0,"euros":"10"}]"#);
+    respond(accounts, ("bank", Function::Read, "[0]"), 200, r#"[{"id":0,"euros":10.5}]"#);
     let txn = ("txn", Function::Txn, r#"[["append",7,12],["r",9,null]]"#);
-    hear("txn = { request = 'POST /' }", txn, 200, r#"[["append","r-7",[12]],["r","r-9",[1,2]]]"#);
-    hear("txn = { request = 'POST /' }", txn, 200, r#"[["r","r-9",[1,2]]]"#);
-    hear("generate = { request = 'POST /' }", ("ids", Function::Generate, "null"), 200, "f81d4fae-7dec");
-    hear("generate = { request = 'POST /' }", ("ids", Function::Generate, "null"), 200, "<html>no</html>");
-    hear("acquire = { request = 'POST /', json = '/token' }", ("lock", Function::Acquire, "1"), 200, r#"{"token":7}"#);
-    hear("send = { request = 'POST /{key}' }", ("log", Function::Send, r#"[["send",2,5]]"#), 200, "3");
+    respond("txn = { request = 'POST /' }", txn, 200, r#"[["append","r-7",[12]],["r","r-9",[1,2]]]"#);
+    respond("txn = { request = 'POST /' }", txn, 200, r#"[["r","r-9",[1,2]]]"#);
+    respond("generate = { request = 'POST /' }", ("ids", Function::Generate, "null"), 200, "f81d4fae-7dec");
+    respond("generate = { request = 'POST /' }", ("ids", Function::Generate, "null"), 200, "<html>no</html>");
+    respond(
+        "acquire = { request = 'POST /', json = '/token' }",
+        ("lock", Function::Acquire, "1"),
+        200,
+        r#"{"token":7}"#,
+    );
+    respond("send = { request = 'POST /{key}' }", ("log", Function::Send, r#"[["send",2,5]]"#), 200, "3");
     let poll = ("log", Function::Poll, r#"[["poll",{"1":4,"2":0}]]"#);
-    hear("poll = { request = 'GET /{key}' }", poll, 200, "[[4,9]]");
-    hear("poll = { request = 'GET /' }", poll, 200, r#"{"r-2":[[0,9]]}"#);
-    hear("poll = { request = 'GET /' }", poll, 200, r#"{"r-3":[[0,9]]}"#);
+    respond("poll = { request = 'GET /{key}' }", poll, 200, "[[4,9]]");
+    respond("poll = { request = 'GET /' }", poll, 200, r#"{"r-2":[[0,9]]}"#);
+    respond("poll = { request = 'GET /' }", poll, 200, r#"{"r-3":[[0,9]]}"#);
     expect![[r#"
         ok none 5
         ok none 5
@@ -245,33 +257,33 @@ fn answers_are_values_of_their_function_or_are_not_understood() {
         ok none [["poll",{"1":[[4,9]]}]]
         ok none [["poll",{"2":[[0,9]]}]]
         fail malformed "`client.poll`: expected a list of `[offset, value]` for each log, not `{\"r-3\":[[0,9]]}`; `json` says where in an object the value stands"
-    "#]].assert_eq(&told);
+    "#]].assert_eq(&quoted);
 }
 
 #[test]
-fn a_plan_is_told_what_an_object_needs() {
-    let told = |client: &str, object: &str, functions: &[Function]| read_for(client, object, functions).1;
+fn missing_templates_and_placeholders_are_reported() {
+    let quoted = |client: &str, object: &str, functions: &[Function]| read_for(client, object, functions).1;
     let queue = [Function::Enqueue, Function::Dequeue, Function::Drain];
     expect![[r#"
-        the workload asks for `enqueue`, which `[client]` does not describe; add it, like `enqueue = { request = "POST /queues/{key}", body = "{value}" }`
-        the workload asks for `dequeue`, which `[client]` does not describe; add it, like `dequeue = { request = "DELETE /queues/{key}/first", missing = [404] }`
-    "#]].assert_eq(&told("get = { request = 'GET /{key}' }", "queue", &queue));
+        the workload invokes `enqueue`, which `[client]` does not describe; add it, like `enqueue = { request = "POST /queues/{key}", body = "{value}" }`
+        the workload invokes `dequeue`, which `[client]` does not describe; add it, like `dequeue = { request = "DELETE /queues/{key}/first", missing = [404] }`
+    "#]].assert_eq(&quoted("get = { request = 'GET /{key}' }", "queue", &queue));
     let one = "enqueue = { request = 'POST /q', body = '{valeu}' }\ndequeue = { request = 'POST /q/{key}' }";
     expect![[r#"
         `client.enqueue` names no `{key}`, so every key is the same; write `{key}` where the key belongs; if the system has only one, set `workload.keys = 1`
-        nothing is known that could stand for `{valeu}`, so it is sent as it is; did you mean `{value}`?
-    "#]].assert_eq(&told(one, "queue", &queue));
+        unknown placeholder `{valeu}`, which is sent as it is; did you mean `{value}`?
+    "#]].assert_eq(&quoted(one, "queue", &queue));
     expect![[r#"
         `client.transfer` names no `{amount}`, so every amount is the same; write `{amount}` where the amount belongs
     "#]]
-    .assert_eq(&told("transfer = { request = 'POST /{from}/{to}' }", "bank", &[Function::Transfer]));
+    .assert_eq(&quoted("transfer = { request = 'POST /{from}/{to}' }", "bank", &[Function::Transfer]));
     let both = "get = { request = 'GET /{key}' }\nread = { request = 'GET /{key}' }";
     expect![[r#"
         `get` and `read` are the same function; leave out `read`
     "#]]
-    .assert_eq(&told(both, "register", &[Function::Read]));
+    .assert_eq(&quoted(both, "register", &[Function::Read]));
     for (object, function, line) in examples::EXAMPLES {
-        assert_eq!(told(line, object, &[*function]), "", "{line}");
+        assert_eq!(quoted(line, object, &[*function]), "", "{line}");
     }
 }
 
@@ -303,13 +315,13 @@ fn a_queue_is_drained_by_dequeues() {
     assert_eq!(drained(&[five, six, "204 No Content\r\n\r\n"]), Some("ok [5,6]".to_string()));
     assert_eq!(drained(&["204 No Content\r\n\r\n"]), Some("ok []".to_string()));
     let refused = "500 Oops\r\nContent-Length: 0\r\n\r\n";
-    assert!(drained(&[five, refused]).is_some_and(|told| told.starts_with("info")));
+    assert!(drained(&[five, refused]).is_some_and(|quoted| quoted.starts_with("info")));
 }
 
 /// Followers send clients to the leader, with the same request.
 #[test]
 fn a_redirect_to_another_node_is_followed() {
-    let asked = |status: &str, request: &Request, target: Target| {
+    let invocation = |status: &str, request: &Request, target: Target| {
         let templates = read("get = { request = 'GET /{key}' }\nput = { request = 'PUT /{key}', body = '{value}' }").0;
         let hosts = vec!["127.0.0.1:1".to_string(), "127.0.0.1:2".to_string()];
         let mut client = HttpClient::new(2, TemplateExchange::new(templates, hosts, String::new()));
@@ -325,16 +337,16 @@ fn a_redirect_to_another_node_is_followed() {
         (effects.effects.iter().any(written), reason.unwrap_or_default())
     };
     let (read, write, first) = (Request::read(3), Request::write(3, 4), Target::Node(NodeId(0)));
-    assert!(asked("307 Temporary Redirect", &write, first).0);
-    assert!(asked("302 Found", &read, first).0);
-    let told = "\"`client.put` was answered with status 302, which is not in its `ok`\"".to_string();
-    assert_eq!(asked("302 Found", &write, first), (false, told), "it may become a GET");
-    assert!(!asked("307 Temporary Redirect", &read, Target::Only(NodeId(0))).0, "only this node was to be asked");
+    assert!(invocation("307 Temporary Redirect", &write, first).0);
+    assert!(invocation("302 Found", &read, first).0);
+    let quoted = "\"`client.put` was answered with status 302, which is not in its `ok`\"".to_string();
+    assert_eq!(invocation("302 Found", &write, first), (false, quoted), "it may become a GET");
+    assert!(!invocation("307 Temporary Redirect", &read, Target::Only(NodeId(0))).0, "only this node was to be asked");
 }
 
 #[test]
 fn a_failed_compare_and_set_is_evidence_only_if_its_precondition_failed() {
-    let (templates, told) = read(
+    let (templates, quoted) = read(
         r#"[client.cas]
         request = "POST /kv/{key}?from={expected}&to={value}"
         fail = [400, 409, 412, 503]
@@ -344,12 +356,12 @@ fn a_failed_compare_and_set_is_evidence_only_if_its_precondition_failed() {
           { text = "timed out", outcome = "info" },
         ]"#,
     );
-    assert_eq!(told, "");
+    assert_eq!(quoted, "");
     let exchange = TemplateExchange::new(templates, vec!["localhost:80".to_string()], String::new());
     let outcome = |status: u16, body: &str| {
         let bytes = format!("HTTP/1.1 {status} X\r\nContent-Length: {}\r\n\r\n{body}", body.len());
-        let circumstances = http::Circumstances { head: false, ended: false };
-        let (response, _) = http::read_answer(bytes.as_bytes(), circumstances).unwrap().unwrap();
+        let context = http::ResponseContext { head: false, ended: false };
+        let (response, _) = http::read_final_response(bytes.as_bytes(), context).unwrap().unwrap();
         let completion = exchange.completion(&Request::cas(0, 1, 2), &response);
         format!("{} {}", completion.outcome, completion.error)
     };

@@ -1,3 +1,5 @@
+//! Tests HTTP probes against servers that respond in pieces, break off or are not there.
+
 use std::io::{Read, Write};
 use std::net::{TcpListener, TcpStream};
 
@@ -13,18 +15,18 @@ fn nobody() -> SocketAddr {
     "127.0.0.1:1".parse().unwrap()
 }
 
-/// A server for one connection: it sends these pieces once it is asked, then ends the connection.
+/// A server for one connection: it sends these pieces after the request, then ends the connection.
 fn server(pieces: &'static [&'static str]) -> SocketAddr {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = listener.local_addr().unwrap();
     std::thread::spawn(move || {
         let (mut stream, _) = listener.accept().unwrap();
         stream.set_nodelay(true).unwrap();
-        let mut asked = Vec::new();
-        while !asked.ends_with(b"\r\n\r\n") {
+        let mut invocation = Vec::new();
+        while !invocation.ends_with(b"\r\n\r\n") {
             let mut byte = [0];
             stream.read_exact(&mut byte).unwrap();
-            asked.extend(byte);
+            invocation.extend(byte);
         }
         for piece in pieces {
             stream.write_all(piece.as_bytes()).unwrap();

@@ -1,4 +1,4 @@
-//! The cookies of one user (RFC 6265 §5).
+//! The cookie jar of one virtual user: stores cookies and chooses those to send (RFC 6265 §5).
 //!
 //! `cookie_store` parses cookies and matches their paths and domains. Its store is not used, because
 //! it expires cookies by the wall clock and sends them in the order of a hash table; here the run's

@@ -1,4 +1,4 @@
-//! The body of an answer, as text, HTML or JSON.
+//! Searches a response body as text, HTML or JSON, for the checks and extractions of a step.
 
 use std::borrow::Cow;
 use std::cell::OnceCell;
@@ -7,15 +7,15 @@ use history::Datum;
 use html_escape::decode_html_entities;
 
 /// A body.
-pub(super) struct Page<'a> {
+pub(super) struct ResponseBody<'a> {
     pub text: Cow<'a, str>,
     /// HTML or XML, in which `&amp;` is `&`.
     is_markup: bool,
     json: OnceCell<Option<Datum>>,
 }
 
-impl<'a> Page<'a> {
-    pub(super) fn new(body: &'a [u8], content_type: Option<&str>) -> Page<'a> {
+impl<'a> ResponseBody<'a> {
+    pub(super) fn new(body: &'a [u8], content_type: Option<&str>) -> ResponseBody<'a> {
         let kind = content_type.map(str::to_ascii_lowercase);
         let says = |words: [&str; 2]| kind.as_ref().map(|kind| words.iter().any(|word| kind.contains(word)));
         let text = match str::from_utf8(body) {
@@ -26,7 +26,7 @@ impl<'a> Page<'a> {
             Err(_) => String::from_utf8_lossy(body),
         };
         let is_markup = says(["html", "xml"]).unwrap_or_else(|| text.trim_start().starts_with('<'));
-        Page { text, is_markup, json: OnceCell::new() }
+        ResponseBody { text, is_markup, json: OnceCell::new() }
     }
 
     /// Whether the text is in the page, as it is written or as a browser shows it.

@@ -1,4 +1,4 @@
-//! What the history keeps of an answer.
+//! Redacts secrets from a response before any part of it is recorded in the history.
 //!
 //! The operation's `hide` names the taken values that are secret: with a key if checkers compare
 //! them, so that they get a pseudonym, and with `null` otherwise. All other text of the answer may
@@ -10,11 +10,11 @@ use history::Datum;
 use plan::secret::{self, REDACTED, Secrets};
 
 use super::cookies::CookieJar;
-use super::page::Page;
+use super::page::ResponseBody;
 
 /// Redacts the parts of one answer.
 pub(super) struct Redactor<'a> {
-    asked: &'a Datum,
+    step: &'a Datum,
     jar: &'a CookieJar,
     taken: &'a [(Datum, Option<Datum>)],
     /// The user's own secrets, gathered when they are first needed.
@@ -22,13 +22,13 @@ pub(super) struct Redactor<'a> {
 }
 
 impl<'a> Redactor<'a> {
-    pub(super) fn new(asked: &'a Datum, jar: &'a CookieJar, taken: &'a [(Datum, Option<Datum>)]) -> Redactor<'a> {
-        Redactor { asked, jar, taken, secrets: OnceCell::new() }
+    pub(super) fn new(step: &'a Datum, jar: &'a CookieJar, taken: &'a [(Datum, Option<Datum>)]) -> Redactor<'a> {
+        Redactor { step, jar, taken, secrets: OnceCell::new() }
     }
 
     /// A value that the step took.
     pub(super) fn taken(&self, name: &Datum, value: &Datum) -> Datum {
-        let means = self.asked.get("means").map_or(&[][..], Datum::items);
+        let means = self.step.get("means").map_or(&[][..], Datum::items);
         match self.hidden(name).map(Datum::text) {
             Some(Some(key)) => value.pseudonymized(&|value| secret::pseudonym(key, value)),
             Some(None) => REDACTED.into(),
@@ -47,7 +47,7 @@ impl<'a> Redactor<'a> {
     }
 
     /// The beginning of the page, for a message.
-    pub(super) fn excerpt(&self, page: &Page<'_>) -> String {
+    pub(super) fn excerpt(&self, page: &ResponseBody<'_>) -> String {
         const MAX_CHARS: usize = 80;
         let text = page.text.trim();
         match text.char_indices().nth(MAX_CHARS) {
@@ -58,14 +58,14 @@ impl<'a> Redactor<'a> {
     }
 
     fn hidden(&self, name: &Datum) -> Option<&'a Datum> {
-        self.asked.get("hide")?.get(name.text()?)
+        self.step.get("hide")?.get(name.text()?)
     }
 
     fn gather(&self) -> Secrets {
         let mut secrets = Secrets::default();
         self.jar.values().for_each(|value| secrets.add(value, REDACTED));
         let taken = self.taken.iter().filter(|(name, _)| self.hidden(name).is_some()).flat_map(|(_, value)| value);
-        for value in self.asked.get("secrets").map_or(&[][..], Datum::items).iter().chain(taken) {
+        for value in self.step.get("secrets").map_or(&[][..], Datum::items).iter().chain(taken) {
             secrets.add(&value.text().map_or_else(|| value.to_string(), str::to_string), REDACTED);
         }
         secrets

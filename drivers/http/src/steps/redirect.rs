@@ -1,4 +1,4 @@
-//! Where a redirect leads and what is sent there, as the Fetch standard has it ("HTTP-redirect
+//! Builds the request that follows a redirect, as the Fetch standard specifies ("HTTP-redirect
 //! fetch"). No request leaves for a server that is not one of our nodes.
 
 use std::fmt::Write as _;
@@ -10,7 +10,7 @@ use crate::http;
 
 /// One request of a step.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Hop {
+pub(super) struct StepRequest {
     pub node: NodeId,
     pub method: String,
     /// The step's own `Host`, instead of the node's address.
@@ -26,9 +26,9 @@ pub(super) struct Hop {
     pub redirects: usize,
 }
 
-impl Hop {
-    /// The request that a step begins with. `page`: the path that the user asked for last.
-    pub(super) fn first([method, path, headers, body]: [&str; 4], page: &str) -> Hop {
+impl StepRequest {
+    /// The request that a step begins with. `page`: the path that the user requested last.
+    pub(super) fn first([method, path, headers, body]: [&str; 4], page: &str) -> StepRequest {
         let is_plain = path.starts_with('/') && !path.starts_with("//");
         let link = || Url::parse(&format!("http://node{page}")).ok()?.join(path).ok().filter(|url| url.has_host());
         let path = match if is_plain { None } else { link() } {
@@ -36,7 +36,7 @@ impl Hop {
             None if path.starts_with('/') => path.to_string(),
             None => format!("/{path}"),
         };
-        let mut hop = Hop { method: method.into(), path, body: body.into(), ..Hop::default() };
+        let mut hop = StepRequest { method: method.into(), path, body: body.into(), ..StepRequest::default() };
         for line in headers.lines() {
             match line.split_once(':') {
                 Some((name, value)) if name.eq_ignore_ascii_case("host") => hop.host = Some(value.trim().into()),
@@ -77,9 +77,9 @@ impl Hop {
     }
 
     /// The request that follows a redirect; `None` if it leads to another site.
-    pub(super) fn follow(&self, status: u16, location: &str, hosts: &[String]) -> Option<Hop> {
+    pub(super) fn follow(&self, status: u16, location: &str, hosts: &[String]) -> Option<StepRequest> {
         let url = self.url(hosts)?.join(location).ok()?;
-        let mut next = Hop { path: target(&url).into(), redirects: self.redirects + 1, ..self.clone() };
+        let mut next = StepRequest { path: target(&url).into(), redirects: self.redirects + 1, ..self.clone() };
         if !is_server(&url, self.authority(hosts)) {
             (next.node, next.host) = (node_of(&url, hosts)?, None);
         }
@@ -105,11 +105,11 @@ pub(crate) fn location(answer: &[u8]) -> Option<String> {
     headers.find(|(name, _)| name.eq_ignore_ascii_case("location")).map(|(_, value)| value)
 }
 
-/// The node that a location names, if its path is the one that was asked.
-pub(crate) fn node(location: &str, asked: &str, hosts: &[String]) -> Option<NodeId> {
+/// The node that a location names, if its path is the one that was requested.
+pub(crate) fn node(location: &str, requested: &str, hosts: &[String]) -> Option<NodeId> {
     let url = if location.starts_with("//") { Url::parse(&format!("http:{location}")) } else { Url::parse(location) };
     let url = url.ok()?;
-    node_of(&url, hosts).filter(|_| url.join(asked).is_ok_and(|asked| target(&asked) == target(&url)))
+    node_of(&url, hosts).filter(|_| url.join(requested).is_ok_and(|requested| target(&requested) == target(&url)))
 }
 
 /// A node may know itself by another name of this machine.
@@ -154,7 +154,7 @@ mod tests {
 
     #[test]
     fn redirects_stay_on_our_own_nodes() {
-        let hop = Hop::first(["GET", "/a/b/c?d=e", "Host: shop.test\r\n", ""], "");
+        let hop = StepRequest::first(["GET", "/a/b/c?d=e", "Host: shop.test\r\n", ""], "");
         let follow = |location| hop.follow(302, location, &hosts()).map(|next| next.url(&hosts()).unwrap().to_string());
         for (location, expected) in [
             ("/x?y=1#z", "http://shop.test/x?y=1"),
@@ -174,7 +174,7 @@ mod tests {
     #[test]
     fn methods_and_bodies_change_as_in_browsers() {
         let after = |method, status| {
-            let hop = Hop::first([method, "/", "Content-Type: a/b\r\n", "x"], "");
+            let hop = StepRequest::first([method, "/", "Content-Type: a/b\r\n", "x"], "");
             let next = hop.follow(status, "/next", &hosts()).unwrap();
             format!("{} {}{}", next.method, next.header_lines(&[]), next.body)
         };
@@ -185,7 +185,7 @@ mod tests {
 
     #[test]
     fn links_are_relative_to_the_last_page() {
-        let path = |link| Hop::first(["GET", link, "", ""], "/list/all?page=1").path;
+        let path = |link| StepRequest::first(["GET", link, "", ""], "/list/all?page=1").path;
         let paths = ["?page=2", "7", "/a/../b", "https://cdn.test/c?d#e"].map(path);
         assert_eq!(paths, ["/list/all?page=2", "/list/7", "/a/../b", "/c?d"]);
     }

@@ -1,3 +1,5 @@
+//! Tests the checks, extractions and redirects of scenario steps against canned responses.
+
 use base::{NodeId, Time};
 use proto::client::{Client, Effect, Effects};
 use proto::{Target, TimerId, Token};
@@ -10,10 +12,10 @@ fn step(function: Function, body: &str) -> Invocation {
 }
 
 /// What comes of a step that gets these answers, and what was sent.
-fn ask(asked: &Invocation, answers: &[&str]) -> (String, Answer) {
+fn run_step(invocation: &Invocation, answers: &[&str]) -> (String, Answer) {
     let mut client = HttpClient::new(1, StepExchange::new(vec!["h:1".to_string()]));
     let mut effects = Effects::default();
-    client.ask(Time::ZERO, Token(1), asked, Target::Leader, &mut effects);
+    client.ask(Time::ZERO, Token(1), invocation, Target::Leader, &mut effects);
     for answer in answers {
         let (head, body) = answer.split_once("\n\n").unwrap_or((answer, ""));
         let head = head.replace('\n', "\r\n");
@@ -32,7 +34,7 @@ fn ask(asked: &Invocation, answers: &[&str]) -> (String, Answer) {
 
 #[track_caller]
 fn check(body: &str, answer: &str, expected: (history::Outcome, ErrorKind, &str)) {
-    let (_, ended) = ask(&step(Function::Submit, body), &[answer]);
+    let (_, ended) = run_step(&step(Function::Submit, body), &[answer]);
     let completion = ended.completion;
     assert_eq!((completion.outcome, completion.error, &*ended.body.to_string()), expected);
 }
@@ -65,10 +67,10 @@ fn an_answer_is_taken_apart() {
 fn redirects_are_followed_unless_the_plan_wants_them() {
     let answers = ["303 See Other\nLocation: /home\nSet-Cookie: sid=1", "200 OK\n\nHello"];
     let log_in = r#"{"send": ["POST", "/login", "Content-Type: a/b\r\n", "x"], "text": "Hello""#;
-    let (sent, ended) = ask(&step(Function::Submit, &format!("{log_in}}}")), &answers);
+    let (sent, ended) = run_step(&step(Function::Submit, &format!("{log_in}}}")), &answers);
     assert!(sent.ends_with("GET /home HTTP/1.1\r\nHost: h:1\r\nCookie: sid=1\r\n\r\n"), "{sent}");
     assert_eq!((ended.completion.error, &*ended.body.to_string()), (ErrorKind::None, "null"));
     let wanted = r#"{"send": ["POST", "/login", "", "x"], "take": {"next": ["header", "Location"]}}"#;
-    let (_, ended) = ask(&step(Function::Submit, wanted), &answers[..1]);
+    let (_, ended) = run_step(&step(Function::Submit, wanted), &answers[..1]);
     assert_eq!(ended.body.get("took").map(Datum::to_string).as_deref(), Some(r#"{"next":"/home"}"#));
 }

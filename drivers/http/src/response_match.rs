@@ -1,8 +1,9 @@
-//! Conditions on an HTTP response: its status, a text in its body, values in its JSON.
+//! Matches an HTTP response against conditions from the plan: its status, a text in its body,
+//! values in its JSON. `classify` rules and `leader_when` use it.
 
 use std::collections::BTreeMap;
 
-use plan::{Plain, Table};
+use plan::{Scalar, Table};
 use serde_json::Value as Json;
 
 use crate::http::Response;
@@ -19,7 +20,7 @@ pub struct ResponseMatch {
 impl ResponseMatch {
     /// Reads `status`, `text` and `json`.
     pub fn from_plan(table: &Table<'_>) -> ResponseMatch {
-        let json = table.get::<BTreeMap<String, Plain>>("json").unwrap_or_default();
+        let json = table.get::<BTreeMap<String, Scalar>>("json").unwrap_or_default();
         for pointer in json.keys().filter(|pointer| !pointer.is_empty() && !pointer.starts_with('/')) {
             table.error("json", format!("`{pointer}` is not a JSON pointer"), format!("write `\"/{pointer}\" = ...`"));
         }

@@ -1,5 +1,5 @@
-//! What systems answer, as histories have it: servers write the same thing in many ways, and judges
-//! know one.
+//! Converts the value in a response to its form in the history. Servers write the same value in
+//! many ways, and the checkers accept one.
 //!
 //! | object and function | what is expected | nothing means |
 //! | --- | --- | --- |
@@ -9,55 +9,57 @@
 //! | `read` of a bank | an object of balances, or a list of `[account, balance]` | |
 //! | `acquire` | the fencing token, a whole number | |
 //! | `generate` | the id, a number or a text | |
-//! | `txn` | the steps that were asked, with what was read | |
+//! | `txn` | the steps that were sent, with what was read | |
 //! | `send` | the offset | it is not known |
 //! | `poll` | a list of `[offset, value]`; of several logs, an object of such lists | there are none |
 //! | everything else | | it happened |
 
 use history::{Datum, Function, Invocation};
 
-use crate::parts::Parts;
+use crate::operation_fields::OperationFields;
 
-/// What came of an operation that happened, from what was found in the answer.
+/// The result of an `ok` operation, from the value that was found in the response.
 ///
 /// # Errors
 /// What was expected, if it is something else.
-pub(super) fn answer(asked: &Parts<'_>, one_log: bool, found: &Datum) -> Result<Datum, String> {
+pub(super) fn answer(fields: &OperationFields<'_>, one_log: bool, found: &Datum) -> Result<Datum, String> {
     let found = &numbered(found);
-    let value = match (asked.asked.object, asked.asked.request.function) {
+    let value = match (fields.invocation.object, fields.invocation.request.function) {
         (_, Function::Dequeue) => Some(found).filter(|found| is_single(found) || found.is_nil()).cloned(),
         (_, Function::Drain) | ("set", Function::Read) => values(found),
         ("counter", Function::Read) if found.is_nil() => Some(0i64.into()),
         ("counter", Function::Read) | (_, Function::Acquire) => found.integer().map(Datum::from),
         ("bank", Function::Read) => balances(found),
         (_, Function::Generate) => Some(found).filter(|found| is_single(found)).cloned(),
-        (_, Function::Txn) => transaction(asked, found),
-        (_, Function::Send) => sent(asked, found),
-        (_, Function::Poll) => polled(asked, one_log, found),
+        (_, Function::Txn) => transaction(fields, found),
+        (_, Function::Send) => sent(fields, found),
+        (_, Function::Poll) => polled(fields, one_log, found),
         _ => Some(Datum::Nil),
     };
-    value.ok_or_else(|| format!("expected {}, not {}", expected(asked, one_log), told(found)))
+    value.ok_or_else(|| format!("expected {}, not {}", expected(fields, one_log), quoted(found)))
 }
 
 /// The same for a client program, which answers with the values of a history.
 ///
 /// # Errors
 /// What was expected, if it is something else.
-pub fn history_value(asked: &Invocation, found: &Datum) -> Result<Datum, String> {
-    let parts = Parts::of(asked, "");
-    let wrong = |expected: &str| Err(format!("expected {expected}, not {}", told(found)));
+pub fn history_value(invocation: &Invocation, found: &Datum) -> Result<Datum, String> {
+    let parts = OperationFields::new(invocation, "");
+    let wrong = |expected: &str| Err(format!("expected {expected}, not {}", quoted(found)));
     let step = |name: &str| match found.items() {
         [step] if step.items().first().and_then(Datum::text) == Some(name) => &step.items()[1..],
         _ => &[][..],
     };
     let is_write = |step: &Datum| step.items().first().and_then(Datum::text) != Some("r");
-    match (asked.object, asked.request.function) {
+    match (invocation.object, invocation.request.function) {
         // There is nothing to report of a transaction without reads.
-        (_, Function::Txn) if found.is_nil() && asked.body.items().iter().all(is_write) => Ok(Datum::Nil),
-        (_, Function::Send | Function::Poll | Function::Assign) if found.is_nil() => match asked.request.function {
-            Function::Poll => answer(&parts, false, found),
-            _ => Ok(Datum::Nil),
-        },
+        (_, Function::Txn) if found.is_nil() && invocation.body.items().iter().all(is_write) => Ok(Datum::Nil),
+        (_, Function::Send | Function::Poll | Function::Assign) if found.is_nil() => {
+            match invocation.request.function {
+                Function::Poll => answer(&parts, false, found),
+                _ => Ok(Datum::Nil),
+            }
+        }
         (_, Function::Send) => match step("send") {
             [_, Datum::List(record)] if record.len() == 2 => answer(&parts, true, &record[0]),
             [_, value] if is_single(value) => Ok(Datum::Nil),
@@ -67,7 +69,7 @@ pub fn history_value(asked: &Invocation, found: &Datum) -> Result<Datum, String>
             [logs] => answer(&parts, false, logs),
             _ => wrong("`[[\"poll\", {log: [[offset, value], ...]}]]`"),
         },
-        (_, Function::Assign) if matches!(found, Datum::Map(_)) || *found == asked.body => Ok(found.clone()),
+        (_, Function::Assign) if matches!(found, Datum::Map(_)) || *found == invocation.body => Ok(found.clone()),
         (_, Function::Assign) => wrong("the committed offset of each log"),
         // An id may be any value.
         (_, Function::Generate) if !found.is_nil() => Ok(found.clone()),
@@ -80,14 +82,14 @@ pub fn history_value(asked: &Invocation, found: &Datum) -> Result<Datum, String>
     }
 }
 
-/// Whether an answer says more than that it happened.
+/// Whether a successful response to this function carries a value.
 pub(super) fn has_value(function: Function) -> bool {
     use Function::{Acquire, Dequeue, Drain, Generate, Poll, Read, Send, Txn};
     matches!(function, Read | Dequeue | Drain | Acquire | Generate | Txn | Send | Poll)
 }
 
-fn expected(asked: &Parts<'_>, one_log: bool) -> &'static str {
-    match (asked.asked.object, asked.asked.request.function) {
+fn expected(fields: &OperationFields<'_>, one_log: bool) -> &'static str {
+    match (fields.invocation.object, fields.invocation.request.function) {
         (_, Function::Dequeue) => "a value or nothing",
         (_, Function::Drain) | ("set", _) => "a list of values",
         (_, Function::Acquire) => "a fencing token, which is a whole number",
@@ -102,10 +104,10 @@ fn expected(asked: &Parts<'_>, one_log: bool) -> &'static str {
 }
 
 /// A value in a message: not the whole page that a server may have sent.
-pub(super) fn told(found: &Datum) -> String {
-    const LONGEST: usize = 80;
+pub(super) fn quoted(found: &Datum) -> String {
+    const MAX_CHARS: usize = 80;
     let text = if found.is_nil() { "nothing".to_string() } else { format!("`{found}`") };
-    match text.char_indices().nth(LONGEST) {
+    match text.char_indices().nth(MAX_CHARS) {
         Some((end, _)) => format!("{}...`", &text[..end]),
         None => text,
     }
@@ -164,12 +166,12 @@ fn pair(item: &Datum) -> Option<(Datum, Datum)> {
     Some((first.clone(), second.clone()))
 }
 
-/// The steps as they were asked: of the answer, what was read.
-fn transaction(asked: &Parts<'_>, found: &Datum) -> Option<Datum> {
-    let (steps, answers) = (asked.asked.body.items(), found.items());
+/// The invoked micro-operations, with the values of their reads taken from the response.
+fn transaction(fields: &OperationFields<'_>, found: &Datum) -> Option<Datum> {
+    let (steps, answers) = (fields.invocation.body.items(), found.items());
     let step = |(step, answer): (&Datum, &Datum)| {
         let ([function, key, _], [same, its, value]) = (step.items(), answer.items()) else { return None };
-        let is_same = function == same && *its == numbered(&asked.name(key));
+        let is_same = function == same && *its == numbered(&fields.name(key));
         let reads = function.text() == Some("r");
         let is_number = |value: &Datum| value.integer().is_some();
         let is_value =
@@ -177,12 +179,12 @@ fn transaction(asked: &Parts<'_>, found: &Datum) -> Option<Datum> {
         (is_same && (is_value || !reads))
             .then(|| if reads { [function.clone(), key.clone(), value.clone()].into() } else { step.clone() })
     };
-    let told: Option<Vec<Datum>> = steps.iter().zip(answers).map(step).collect();
-    told.filter(|told| told.len() == steps.len() && steps.len() == answers.len()).map(Datum::list)
+    let merged: Option<Vec<Datum>> = steps.iter().zip(answers).map(step).collect();
+    merged.filter(|merged| merged.len() == steps.len() && steps.len() == answers.len()).map(Datum::list)
 }
 
-fn sent(asked: &Parts<'_>, found: &Datum) -> Option<Datum> {
-    let (log, value) = asked.log()?;
+fn sent(fields: &OperationFields<'_>, found: &Datum) -> Option<Datum> {
+    let (log, value) = fields.log()?;
     let record = match found {
         Datum::Nil => value,
         Datum::Integer(_) => [found.clone(), value].into(),
@@ -191,11 +193,11 @@ fn sent(asked: &Parts<'_>, found: &Datum) -> Option<Datum> {
     Some([["send".into(), log, record].into()].into())
 }
 
-fn polled(asked: &Parts<'_>, one_log: bool, found: &Datum) -> Option<Datum> {
+fn polled(fields: &OperationFields<'_>, one_log: bool, found: &Datum) -> Option<Datum> {
     let logs = if one_log {
-        Datum::map([(asked.log()?.0, records(found)?)])
+        Datum::map([(fields.log()?.0, records(found)?)])
     } else {
-        let of = |name: &Datum| asked.logs().iter().find(|(log, _)| numbered(&asked.name(log)) == numbered(name));
+        let of = |name: &Datum| fields.logs().iter().find(|(log, _)| numbered(&fields.name(log)) == numbered(name));
         let pairs: Option<Vec<(Datum, Datum)>> =
             found.pairs().iter().map(|(name, found)| Some((of(name)?.0.clone(), records(found)?))).collect();
         Datum::map(pairs.filter(|_| matches!(found, Datum::Map(_) | Datum::Nil))?)

@@ -1,35 +1,36 @@
-//! One function's template: its request, and where in an answer the value stands.
+//! The HTTP request template of one function, such as `[client.get]`: how to build the request, how
+//! to classify the response as `ok`, `fail` or `info`, and where in the response the value is.
 
 use history::{Datum, ErrorKind, Function};
 use plan::Table;
 use plan::escape::Escape;
 use serde_json::Value as Json;
 
-use super::answers::told;
 use super::examples;
+use super::values::quoted;
 use crate::http::Response;
-use crate::http_match::ResponseMatch;
-use crate::template::{Body, Place, Template};
+use crate::response_match::ResponseMatch;
+use crate::template::{OperationField, TextTemplate};
 use crate::text;
 
-/// One function's request, and what its answers mean.
+/// One function's request, and the rules that classify its responses.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Call {
+pub struct RequestTemplate {
     pub(super) method: String,
-    pub(super) path: Template,
-    pub(super) body: Template,
+    pub(super) path: TextTemplate,
+    pub(super) body: TextTemplate,
     /// Whole lines, without `Host`.
-    pub(super) headers: Template,
+    pub(super) headers: TextTemplate,
     /// The plan's own `Host`, instead of the node's.
     pub(super) host: Option<String>,
-    /// A value that is a list or an object is announced as JSON; nobody has said what else the body
-    /// is.
+    /// Whether a value that is a list or an object gets `Content-Type: application/json`. True if
+    /// the plan says nothing else about the body.
     pub(super) announces_json: bool,
     pub(super) ok: Vec<u16>,
     pub(super) fail: Vec<u16>,
     pub(super) missing: Vec<u16>,
     /// Tried in order, before the lists of statuses.
-    rules: Vec<(ResponseMatch, Class)>,
+    rules: Vec<(ResponseMatch, ResponseClass)>,
     /// Where the value is in a JSON answer (a JSON pointer); empty: the answer is the value.
     json: String,
     /// Where in each element of a list its parts are; empty: the element is the value.
@@ -38,7 +39,7 @@ pub struct Call {
 
 /// What a response says about its operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Class {
+pub(super) enum ResponseClass {
     Ok,
     /// It happened, and there is no value.
     Missing,
@@ -48,16 +49,16 @@ pub(super) enum Class {
     Unknown(ErrorKind),
 }
 
-const OUTCOMES: &[(&str, Class)] = &[
-    ("ok", Class::Ok),
-    ("missing", Class::Missing),
-    ("fail", Class::Fail(ErrorKind::Other)),
-    ("precondition-failed", Class::Fail(ErrorKind::Precondition)),
-    ("no-leader", Class::Fail(ErrorKind::NoLeader)),
-    ("info", Class::Unknown(ErrorKind::Other)),
+const OUTCOMES: &[(&str, ResponseClass)] = &[
+    ("ok", ResponseClass::Ok),
+    ("missing", ResponseClass::Missing),
+    ("fail", ResponseClass::Fail(ErrorKind::Other)),
+    ("precondition-failed", ResponseClass::Fail(ErrorKind::Precondition)),
+    ("no-leader", ResponseClass::Fail(ErrorKind::NoLeader)),
+    ("info", ResponseClass::Unknown(ErrorKind::Other)),
 ];
 
-fn rule(table: &Table<'_>) -> Option<(ResponseMatch, Class)> {
+fn rule(table: &Table<'_>) -> Option<(ResponseMatch, ResponseClass)> {
     let condition = ResponseMatch::from_plan(table);
     if condition.is_empty() {
         table.error("outcome", "this rule matches every response", "add `status`, `text` or `json`");
@@ -65,16 +66,16 @@ fn rule(table: &Table<'_>) -> Option<(ResponseMatch, Class)> {
     Some((condition, table.choice_needed("outcome", OUTCOMES)?))
 }
 
-impl Call {
-    pub(super) fn from_plan(table: &Table<'_>) -> Option<Call> {
+impl RequestTemplate {
+    pub(super) fn from_plan(table: &Table<'_>) -> Option<RequestTemplate> {
         let (expanded, table) = (table, &table.unexpanded());
         let request = table.need("request").and_then(|request: String| request_line(table, &request));
         let body = table.or("body", String::new());
         let Headers { mut lines, host } = Headers::from_plan(table);
-        let body = Template::body(&body, &lines);
-        if let Some(name) = body.template.unknown_place() {
-            let message = format!("nothing is known that could stand for `{name}`, so it is sent as it is");
-            table.warning("body", message, Template::meant(name));
+        let body = TextTemplate::body(&body, &lines, table);
+        if let Some(name) = body.template.unknown_placeholder() {
+            let message = format!("unknown placeholder `{name}`, which is sent as it is");
+            table.warning("body", message, TextTemplate::placeholder_hint(name));
         } else if let Some(reason) = &body.broken_json {
             let message = format!("`{}.body` begins like JSON and is none: {reason}", table.path());
             table.warning("body", message, "look at its brackets, commas and quotes; it is sent as it is");
@@ -89,14 +90,12 @@ impl Call {
         let items = table.or("items", Vec::new()).into_iter().map(|item| pointer(table, "items", item)).collect();
         let rules = expanded.tables("classify").iter().filter_map(rule).collect();
         let (method, path) = request?;
-        if let Some(name) = Template::path(&path).unknown_place() {
-            let message = format!("nothing is known that could stand for `{name}`");
-            table.error("request", message, Template::meant(name));
+        let (path, headers) = (TextTemplate::path(&path, table), TextTemplate::headers(&lines, table));
+        if let Some(name) = path.unknown_placeholder() {
+            table.error("request", format!("unknown placeholder `{name}`"), TextTemplate::placeholder_hint(name));
         }
-        let [path, headers] = [Template::path(&path), Template::headers(&lines)].map(|it| it.with_variables(table));
-        let body = Body { template: body.template.with_variables(table), ..body };
         let announces_json = !has_type && !body.is_json && body.broken_json.is_none();
-        Some(Call {
+        Some(RequestTemplate {
             method,
             path,
             body: body.template,
@@ -113,7 +112,7 @@ impl Call {
     }
 
     /// What a response to this function means.
-    pub(super) fn classify(&self, function: Function, response: &Response) -> Class {
+    pub(super) fn classify(&self, function: Function, response: &Response) -> ResponseClass {
         if let Some((_, class)) = self.rules.iter().find(|(condition, _)| condition.matches(response)) {
             return *class;
         }
@@ -130,42 +129,42 @@ impl Call {
             _ => status < 500 && status != 429,
         };
         match status {
-            _ if self.missing.contains(&status) => Class::Missing,
-            _ if self.ok.contains(&status) => Class::Ok,
+            _ if self.missing.contains(&status) => ResponseClass::Missing,
+            _ if self.ok.contains(&status) => ResponseClass::Ok,
             _ if self.fail.contains(&status) => {
-                Class::Fail(if is_precondition { ErrorKind::Precondition } else { error })
+                ResponseClass::Fail(if is_precondition { ErrorKind::Precondition } else { error })
             }
-            _ => Class::Unknown(error),
+            _ => ResponseClass::Unknown(error),
         }
     }
 
-    /// Whether a place is anywhere in the request.
-    pub(super) fn names(&self, place: Place) -> bool {
+    /// Whether the request has a placeholder for this field.
+    pub(super) fn names(&self, place: OperationField) -> bool {
         [&self.path, &self.headers, &self.body].iter().any(|part| part.names(place))
     }
 
-    /// Tells of what an example for the same has, and this has not: whatever the system is not told
-    /// is the same to it. Who asks, with which token and from which offset may be the system's
-    /// affair.
-    pub(super) fn check_told(&self, table: &Table<'_>, object: &str, function: Function, one_key: bool) {
-        const NEEDED: [(Place, &str); 6] = [
-            (Place::Key, "key"),
-            (Place::Value, "value"),
-            (Place::Expected, "expected value"),
-            (Place::From, "payer"),
-            (Place::To, "payee"),
-            (Place::Amount, "amount"),
+    /// Reports the placeholders that the example for this function has and this request lacks:
+    /// without them, the system cannot distinguish operations. `{process}`, `{token}` and
+    /// `{offset}` are optional, because the system may track them itself.
+    pub(super) fn check_placeholders(&self, table: &Table<'_>, object: &str, function: Function, one_key: bool) {
+        const NEEDED: [(OperationField, &str); 6] = [
+            (OperationField::Key, "key"),
+            (OperationField::Value, "value"),
+            (OperationField::Expected, "expected value"),
+            (OperationField::From, "payer"),
+            (OperationField::To, "payee"),
+            (OperationField::Amount, "amount"),
         ];
-        if self.path.unknown_place().is_some() {
+        if self.path.unknown_placeholder().is_some() {
             return;
         }
-        let example = Template::text(examples::example(object, function));
+        let example = TextTemplate::text(examples::example(object, function));
         let is_needed = |place| match place {
             // All logs may be polled at once.
-            Place::Key => !one_key && !matches!(function, Function::Poll | Function::Commit),
-            Place::Value => self.body.unknown_place().is_none(),
+            OperationField::Key => !one_key && !matches!(function, Function::Poll | Function::Commit),
+            OperationField::Value => self.body.unknown_placeholder().is_none(),
             // The value is the whole of these.
-            _ => !self.names(Place::Value) || function == Function::Cas,
+            _ => !self.names(OperationField::Value) || function == Function::Cas,
         };
         for (place, what) in NEEDED.into_iter().filter(|(place, _)| example.names(*place) && !self.names(*place)) {
             if !is_needed(place) {
@@ -173,10 +172,10 @@ impl Call {
             }
             let message = format!("`{}` names no `{{{place}}}`, so every {what} is the same", table.path());
             let help = format!("write `{{{place}}}` where the {what} belongs");
-            // Registers of which this is true have always been asked.
+            // Only a warning for registers, because such plans have always been accepted.
             match place {
-                Place::Key if object.ends_with("register") => table.warning("request", message, help),
-                Place::Key => {
+                OperationField::Key if object.ends_with("register") => table.warning("request", message, help),
+                OperationField::Key => {
                     let help = format!("{help}; if the system has only one, set `workload.keys = 1`");
                     table.error("request", message, help);
                 }
@@ -199,7 +198,7 @@ impl Call {
         text::number(body).or_else(|| text::json_number(&serde_json::from_slice(body).ok()?))
     }
 
-    /// The value in an answer, as it stands there.
+    /// Extracts the value from a response.
     ///
     /// # Errors
     /// Why there is none.
@@ -210,26 +209,27 @@ impl Call {
             _ if text.is_empty() => Datum::Nil,
             Ok(whole) if is_json => whole,
             _ if self.json.is_empty() => Datum::from(&*text),
-            _ => return Err(format!("the answer is no JSON: {}", told(&Datum::from(&*text)))),
+            _ => return Err(format!("the answer is no JSON: {}", quoted(&Datum::from(&*text)))),
         };
         let found = at(&whole, &self.json);
-        let found = found.ok_or_else(|| format!("there is nothing at `{}` in {}", self.json, told(&whole)))?;
+        let found = found.ok_or_else(|| format!("there is nothing at `{}` in {}", self.json, quoted(&whole)))?;
         if self.items.is_empty() || found.is_nil() {
             return Ok(found);
         }
         let parts = |item: &Datum| -> Result<Datum, String> {
-            let part =
-                |path: &String| at(item, path).ok_or_else(|| format!("there is nothing at `{path}` in {}", told(item)));
+            let part = |path: &String| {
+                at(item, path).ok_or_else(|| format!("there is nothing at `{path}` in {}", quoted(item)))
+            };
             let mut parts = self.items.iter().map(part).collect::<Result<Vec<Datum>, String>>()?;
             Ok(if parts.len() == 1 { parts.remove(0) } else { Datum::list(parts) })
         };
         match &found {
             Datum::List(items) => Ok(Datum::list(items.iter().map(parts).collect::<Result<Vec<Datum>, String>>()?)),
-            other => Err(format!("expected a list, as `items` says, not {}", told(other))),
+            other => Err(format!("expected a list, as `items` says, not {}", quoted(other))),
         }
     }
 
-    /// What may help whoever has to mend the plan.
+    /// A hint on how to fix the plan, for a response that was not understood.
     pub(super) fn hint(&self, response: &Response) -> &'static str {
         if self.json.is_empty() && response.body.trim_ascii().starts_with(b"{") {
             return "; `json` says where in an object the value stands";
@@ -241,8 +241,8 @@ impl Call {
     }
 }
 
-/// What a JSON pointer (RFC 6901) points at. That nothing is there can be said in as many words
-/// (`null`), or by leaving all out (`{}`, `[]`); `None` if there is something else.
+/// The value at a JSON pointer (RFC 6901). `null`, `{}` and `[]` on the way mean that there is no
+/// value; `None` if the pointer does not fit.
 fn at(whole: &Datum, pointer: &str) -> Option<Datum> {
     let mut found = whole;
     for name in pointer.split('/').skip(1) {
@@ -292,7 +292,7 @@ impl Headers {
             if name.trim().is_empty() || line.trim().contains(char::is_control) {
                 table.error("headers", format!("`{line}` is not a header"), "write it like `Accept: text/plain`");
             } else if ["content-length", "transfer-encoding"].contains(&name.to_ascii_lowercase().trim()) {
-                table.error("headers", format!("`{}` is not for the plan to say", name.trim()), "leave it out");
+                table.error("headers", format!("`{}` is set by assize", name.trim()), "leave it out");
             } else if name.trim().eq_ignore_ascii_case("host") {
                 headers.host = Some(table.expand(value.trim(), Escape::Header));
             } else {
