@@ -4,8 +4,8 @@
 use base::units::{parse_duration, parse_rate, show_duration};
 use measure::Objective;
 use measure::capacity::{Capacity, CapacitySearch, RateAttempt, RateOutcome, WIDTH};
-use run::plan::{Plan, Source, TestbedKind};
-use run::{Order, RunError, Stop};
+use run::{PlanSource, RunPlan};
+use run::{RunError, RunRequest, Stop};
 use std::time::Duration;
 use workload::{Profile, Shape, Spacing};
 
@@ -66,9 +66,9 @@ impl<'a> CapacityRequest<'a> {
         Ok(CapacityRequest { name, text, each, from, options, stop })
     }
 
-    fn plan(&self, set: &[Setting], seed: u64) -> Result<Plan, RunError> {
-        let source = Source { name: &self.name, text: &self.text, set, seed: Some(seed) };
-        run::plan::read(&source).map_err(RunError::Plan)
+    fn plan(&self, set: &[Setting], seed: u64) -> Result<RunPlan, RunError> {
+        let source = PlanSource { name: &self.name, text: &self.text, set, seed: Some(seed) };
+        run::read_plan(&source).map_err(RunError::Plan)
     }
 
     /// Prints a line, unless only JSON is wanted.
@@ -139,9 +139,8 @@ impl<'a> CapacityRunner<'a> {
         set.push(("load".into(), format!("{{ profile = \"{}\", rate = \"{rate}/s\" }}", self.profile)));
         let CapacityRequest { options, stop, .. } = self.request;
         let plan = self.request.plan(&set, options.seed.unwrap_or(1).wrapping_add(nth))?;
-        let command = std::env::args().collect();
-        let results = run::conduct(Order { plan, runs: &options.runs, stop, command }, &mut |_| {})?;
-        let attempt = run::capacity::attempt(rate, &self.objectives, &results);
+        let results = run::execute(RunRequest::new(plan, &options.runs, stop), &mut |_| {})?;
+        let attempt = run::capacity::evaluate(rate, &self.objectives, &results);
         self.request.print_line(&line(&attempt, &results));
         Ok(attempt)
     }
@@ -213,9 +212,9 @@ impl<'a> CapacityRunner<'a> {
 }
 
 /// The name of the plan's arrival profile, and its rate if that is constant.
-fn arrival_profile(plan: &Plan) -> Result<(&'static str, Option<f64>), RunError> {
+fn arrival_profile(plan: &RunPlan) -> Result<(&'static str, Option<f64>), RunError> {
     let refused = |text: String| Err(RunError::Unavailable(text));
-    if matches!(plan.testbed, TestbedKind::Virtual | TestbedKind::Simulated) {
+    if plan.virtual_time {
         return refused(format!(
             "`{}` runs in virtual time, where computing takes none and any rate can be had; \
              search in real time: `--set testbed=loopback`",
@@ -250,7 +249,7 @@ fn outcome_name(outcome: &RateOutcome) -> (&'static str, Option<&str>) {
 }
 
 /// `    4 000/s  passed     p50 1.20 ms, p99 5.31 ms`.
-fn line(attempt: &RateAttempt, results: &report::Results) -> String {
+fn line(attempt: &RateAttempt, results: &report::RunResults) -> String {
     let latency = |micros: Option<report::Micros>| match micros {
         Some(report::Micros::Finite(micros)) => show_duration(Duration::from_nanos((micros * 1e3) as u64)),
         Some(report::Micros::Never) => "never".into(),

@@ -15,7 +15,7 @@ use ::check::workload::{INITIAL, Question, Refusal, WORKLOADS, Workload, observe
 use ::check::{LINEARIZABLE, Model, Options};
 use history::import::{self, Format, Import, ImportOptions};
 use history::{Function, History, Origin};
-use run::Terms;
+use runner::HistoryChecker;
 
 use crate::arguments::CheckOptions;
 use crate::exit::{CliError, CliResult, Exit, usage, worse};
@@ -190,7 +190,7 @@ impl CheckRequest {
         let skipped = skipped.map(|(count, first)| (count, first.to_string()));
         on_progress(history.len(), "operations");
         let own_run = matches!(history.origin, Origin::Records(_));
-        let terms = if own_run { Terms::of_folder(path) } else { Terms::default() };
+        let terms = if own_run { HistoryChecker::from_folder(&run::REGISTRY, path) } else { HistoryChecker::default() };
         let mut question = self.question.clone();
         if let (Some(initial), None) = (&terms.initial, question.settings.get(INITIAL)) {
             question.settings.insert(INITIAL.to_string(), initial.clone());
@@ -200,7 +200,9 @@ impl CheckRequest {
         let start = Instant::now();
         let options = Options { staleness, initial, ..question.options.clone() };
         let report = match own_run {
-            true => terms.check(&history, model, &options).unless_unobserved(|| run::judge::missing_evidence(path)),
+            true => terms
+                .check(&history, model, &options)
+                .unless_unobserved(|| runner::analysis::missing_evidence(&run::REGISTRY, path)),
             false => ::check::check(&history, model, &options).unless_unobserved(|| {
                 observed::registers(&history.operations).or_else(|| unread::registers(&history.operations))
             }),
@@ -215,13 +217,22 @@ impl CheckRequest {
         on_progress(import.events.len(), "events");
         let start = Instant::now();
         // A run's plan says which workload it is.
-        let terms = if import.format == Format::Records { Terms::of_folder(path) } else { Terms::default() };
+        let terms = if import.format == Format::Records {
+            HistoryChecker::from_folder(&run::REGISTRY, path)
+        } else {
+            HistoryChecker::default()
+        };
         let (workload, report) = match (self.workload, terms.workload) {
             (Some(workload), _) => (workload, workload.judge(&import.events, &self.question)),
             (None, Some(workload)) => {
                 let options = Options { own_run: true, ..self.question.options.clone() };
                 let report = terms.check_events(&import.events, &Question { options, ..self.question.clone() });
-                (workload, report.map(|report| report.unless_unobserved(|| run::judge::missing_evidence(path))))
+                (
+                    workload,
+                    report.map(|report| {
+                        report.unless_unobserved(|| runner::analysis::missing_evidence(&run::REGISTRY, path))
+                    }),
+                )
             }
             (None, None) => {
                 detect::check(&import, &self.question).map_err(|message| file_error(path, Exit::Usage, &message))?

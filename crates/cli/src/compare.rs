@@ -3,11 +3,11 @@
 //! compared with stored runs (`--baseline`).
 
 use measure::Unpaired;
-use report::Results;
-use report::compare::{CompareGate, CompareMethod, CompareTable, Comparison, run_figures};
-use run::compare::KeptRuns;
-use run::plan::{Plan, Source, TestbedKind};
-use run::{Order, RunError, Stop};
+use report::RunResults;
+use report::compare::{CompareGate, CompareMethod, CompareTable, Comparison};
+use run::compare::BaselineRuns;
+use run::{PlanSource, RunPlan};
+use run::{RunError, RunRequest, Stop};
 use serde::Serialize;
 
 use crate::arguments::{CompareOptions, Setting};
@@ -17,7 +17,7 @@ use crate::run::plan_text;
 use crate::view::width;
 
 /// The runs of each row, by its name.
-type Rows = Vec<(String, Vec<Results>)>;
+type Rows = Vec<(String, Vec<RunResults>)>;
 
 /// Runs the rounds and prints the comparison.
 pub fn command(plans: &[String], options: &CompareOptions) -> CliResult {
@@ -87,7 +87,7 @@ impl<'a> CompareRequest<'a> {
                 }
             }
         }
-        let plans = entries.iter().map(|entry| entry.plan(0)).collect::<Result<Vec<Plan>, _>>()?;
+        let plans = entries.iter().map(|entry| entry.plan(0)).collect::<Result<Vec<RunPlan>, _>>()?;
         plans.iter().try_for_each(comparable)?;
         if self.over.is_none() {
             entries.iter_mut().zip(plan_names(self.plans, &plans)).for_each(|(entry, name)| entry.name = name);
@@ -96,12 +96,12 @@ impl<'a> CompareRequest<'a> {
     }
 
     /// The runs of the baseline, if one was named.
-    fn baseline(&self, entries: &[CompareEntry]) -> Result<Option<KeptRuns>, RunError> {
+    fn baseline(&self, entries: &[CompareEntry]) -> Result<Option<BaselineRuns>, RunError> {
         let Some(folder) = &self.options.baseline else { return Ok(None) };
         let shown = folder.display();
         let record =
             format!("record some with the old build: `assize run {} --times 10 --runs {shown}`", self.plans[0]);
-        let baseline = KeptRuns::open(folder, &entries[0].plan(0)?).map_err(|error| match error {
+        let baseline = BaselineRuns::read(folder, &entries[0].plan(0)?.effective).map_err(|error| match error {
             RunError::NotFound(text) => RunError::NotFound(format!("{text}; {record}")),
             other => other,
         })?;
@@ -119,7 +119,7 @@ impl<'a> CompareRequest<'a> {
         }
     }
 
-    fn print_table(&self, mut rows: Rows, baseline: Option<KeptRuns>) -> CliResult {
+    fn print_table(&self, mut rows: Rows, baseline: Option<BaselineRuns>) -> CliResult {
         let heading = self.over.as_ref().map_or("plan", |over| &over.key);
         let (mut method, mut notes) = (CompareMethod::InTurn, Vec::new());
         if let Some(baseline) = baseline {
@@ -128,7 +128,8 @@ impl<'a> CompareRequest<'a> {
             rows.insert(0, (folder, baseline.runs));
             notes = baseline.notes;
         }
-        let table = CompareTable { notes, ..CompareTable::from_runs(heading, method, &rows) }.with_gates(&self.gates);
+        let table =
+            CompareTable { notes, ..CompareTable::from_results(heading, method, &rows) }.with_gates(&self.gates);
         if self.options.json {
             print_json(&rows, &table);
         } else {
@@ -158,7 +159,7 @@ struct CompareJson<'a> {
 fn print_json(rows: &Rows, table: &CompareTable) {
     let pair = match rows.as_slice() {
         [(_, a), (_, b)] if table.method == CompareMethod::InTurn => {
-            Some(Comparison::of(&a.iter().cloned().zip(b.iter().cloned()).collect::<Vec<_>>()))
+            Some(Comparison::from_pairs(&a.iter().cloned().zip(b.iter().cloned()).collect::<Vec<_>>()))
         }
         _ => None,
     };
@@ -177,30 +178,30 @@ struct CompareEntry {
 }
 
 /// The name of each plan, or the file names if two plans have the same name.
-fn plan_names(files: &[String], plans: &[Plan]) -> Vec<String> {
+fn plan_names(files: &[String], plans: &[RunPlan]) -> Vec<String> {
     let all = || plans.iter().map(|plan| &plan.name);
     let unique = |name: &String| all().filter(|other| *other == name).count() == 1;
     if all().all(unique) { all().cloned().collect() } else { files.to_vec() }
 }
 
 impl CompareEntry {
-    fn plan(&self, seed: u64) -> Result<Plan, RunError> {
-        let source = Source { name: &self.file, text: &self.text, set: &self.set, seed: Some(seed) };
-        run::plan::read(&source).map_err(RunError::Plan)
+    fn plan(&self, seed: u64) -> Result<RunPlan, RunError> {
+        let source = PlanSource { name: &self.file, text: &self.text, set: &self.set, seed: Some(seed) };
+        run::read_plan(&source).map_err(RunError::Plan)
     }
 }
 
 /// Refuses plans that cannot run here, and plans in virtual time: computing takes no time there, so
 /// latencies would only repeat the settings in `[virtual]`.
-fn comparable(plan: &Plan) -> Result<(), RunError> {
-    if plan.testbed == TestbedKind::Virtual {
+fn comparable(plan: &RunPlan) -> Result<(), RunError> {
+    if plan.testbed == virtual_backend::NAME {
         return Err(RunError::Unavailable(format!(
             "`{}` runs in virtual time, where latencies are those of the plan's settings and say nothing of how fast a system is; \
              compare it in real time: `--set testbed=loopback`",
             plan.name
         )));
     }
-    match plan.missing() {
+    match plan.system.missing() {
         missing if missing.is_empty() => Ok(()),
         missing => Err(RunError::Unavailable(missing.join("\n"))),
     }
@@ -232,13 +233,12 @@ impl CompareRunner<'_> {
         Ok(())
     }
 
-    fn run(&self, entry: &CompareEntry, seed: u64, round: u64) -> Result<Results, RunError> {
+    fn run(&self, entry: &CompareEntry, seed: u64, round: u64) -> Result<RunResults, RunError> {
         let CompareOptions { runs, times, json, .. } = self.request.options;
-        let command = std::env::args().collect();
-        let results = run::conduct(Order { plan: entry.plan(seed)?, runs, stop: self.stop, command }, &mut |_| {})?;
+        let results = run::execute(RunRequest::new(entry.plan(seed)?, runs, self.stop), &mut |_| {})?;
         if !json {
             let key = self.request.over.as_ref().map_or(String::new(), |over| format!("{}=", over.key));
-            println!("{}/{times} {key}{}: {}", round + 1, entry.name, run_figures(&results));
+            println!("{}/{times} {key}{}: {}", round + 1, entry.name, results.summary_line());
         }
         Ok(results)
     }

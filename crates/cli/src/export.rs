@@ -4,12 +4,13 @@ use std::io::{self, Write};
 use std::path::Path;
 
 use ::run::record::RunRecord;
-use ::run::{Folder, RunError, judge};
+use ::run::{Folder, REGISTRY, RunError};
 use base::Time;
 use history::event::{self, Notation};
 use history::import::{self, ImportOptions};
 use history::{History, Phase};
 use measure::Span;
+use runner::analysis;
 
 use crate::arguments::ExportFormat;
 use crate::exit::{CliResult, Exit};
@@ -58,7 +59,7 @@ fn with_times(path: &Path) -> CliResult<History> {
     let mut history = History::open(path)?;
     if history.has_times() {
         if history.key_names.is_empty() {
-            history.key_names = ::run::step_names(path);
+            history.key_names = analysis::step_names(&REGISTRY, path);
         }
         return Ok(history);
     }
@@ -83,16 +84,18 @@ fn hlog(path: &Path) -> CliResult<String> {
             (Span { start: Time(due().min().unwrap_or(0)), end: Time(due().max().map_or(0, |last| last + 1)) }, 0.0)
         }
     };
-    Ok(measure::hlog_with_steps(operations(), span, began, &::run::step_names(path)))
+    Ok(measure::hlog_with_steps(operations(), span, began, &analysis::step_names(&REGISTRY, path)))
 }
 
 /// The metrics of the run's report. A killed run has no report yet, so it is checked first.
 fn openmetrics(path: &Path) -> CliResult<String> {
     let folder = Folder::open(path).map_err(RunError::from)?;
-    let kept = std::fs::read_to_string(folder.file("results.json")).ok().and_then(|text| report::parse(&text).ok());
+    let kept = std::fs::read_to_string(folder.file("results.json"))
+        .ok()
+        .and_then(|text| report::RunResults::from_json(&text).ok());
     let results = match kept {
         Some(results) => results,
-        None => judge::results_of(&folder)?,
+        None => analysis::results(&REGISTRY, &folder)?,
     };
-    Ok(report::openmetrics(&results, &judge::measurement_of(&folder)?))
+    Ok(results.to_openmetrics(&analysis::measurement(&REGISTRY, &folder)?))
 }

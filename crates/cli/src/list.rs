@@ -2,7 +2,6 @@
 //! JSON, and says what this machine lacks to use an entry.
 
 use clap::ValueEnum;
-use run::plan::TestbedKind;
 use serde::Serialize;
 
 use crate::arguments::Category;
@@ -48,8 +47,8 @@ fn entries(category: Category) -> Vec<ListEntry> {
     let entry = |name, about: &str| ListEntry { name, about: about.into(), unavailable: Vec::new(), bugs: Vec::new() };
     match category {
         Category::Systems | Category::Protocols => {
-            let system = |info: &system::SystemInfo| {
-                let protocol = system::specimen::find(info.name);
+            let system = |info: &'static sut::SystemKind| {
+                let protocol = registry::find_protocol(info.name);
                 let bugs = protocol.into_iter().flat_map(|protocol| protocol.bugs);
                 let missing = (info.missing)().into_iter();
                 (protocol.is_some() || category == Category::Systems).then(|| ListEntry {
@@ -58,11 +57,14 @@ fn entries(category: Category) -> Vec<ListEntry> {
                     ..entry(info.name, info.about)
                 })
             };
-            system::SYSTEMS.iter().filter_map(system).collect()
+            registry::SYSTEMS.iter().filter_map(system).collect()
         }
         Category::Testbeds => {
-            let testbed = |&(name, about)| ListEntry { unavailable: testbed_problems(name), ..entry(name, about) };
-            TestbedKind::ABOUT.iter().map(testbed).collect()
+            let testbed = |kind: &runner::BackendKind| ListEntry {
+                unavailable: testbed_problems(kind.name),
+                ..entry(kind.name, kind.about)
+            };
+            registry::REGISTRY.listed_backends().map(testbed).collect()
         }
         Category::Workloads => workload::WORKLOADS.iter().map(|it| entry(it.name, it.about)).collect(),
         Category::Faults => fault::FAULTS.iter().map(|it| entry(it.name, it.about)).collect(),
@@ -70,14 +72,14 @@ fn entries(category: Category) -> Vec<ListEntry> {
             let models = check::MODELS.iter().map(|it| entry(it.name, it.summary));
             models.chain(check::OBJECTS.iter().map(|it| entry(it.name, it.summary))).collect()
         }
-        Category::Plans => run::plans::PLANS.iter().map(|it| entry(it.name, &it.about())).collect(),
+        Category::Plans => registry::plans::PLANS.iter().map(|it| entry(it.name, &it.about())).collect(),
     }
 }
 
 fn testbed_problems(name: &str) -> Vec<String> {
     Vec::from_iter(match name {
         "namespaces" => testbed::Namespaces::check().err().map(|error| error.to_string()),
-        run::traced::NAME => crate::virtual_probe::run().err(),
+        virtual_backend::NAME => crate::virtual_probe::run().err(),
         _ => None,
     })
 }

@@ -4,13 +4,13 @@
 use std::fmt::Write as _;
 use std::io::IsTerminal;
 
-use ::run::url::{Order, Outcome, Target, basic_authorization, redacted, rush};
 use ::run::{Event, RunError};
 use base::Seed;
 use base::units::{parse_count, parse_duration, parse_rate, parse_share, show_count, show_duration};
 use history::ErrorKind;
 use load::{Authorities, Control};
 use measure::{Histogram, Latency, Trust};
+use url_load::{LoadConfig, LoadOutcome, LoadTarget, basic_authorization, redacted, run_load};
 use workload::{Arrivals, Profile, Shape, Spacing};
 
 use crate::arguments::LoadOptions;
@@ -37,8 +37,8 @@ pub fn command(urls: &[String], options: &LoadOptions) -> CliResult {
 }
 
 /// Parses the URLs. They are replicas, so all must have the same scheme.
-fn servers(urls: &[String]) -> Result<Vec<Target>, String> {
-    let targets: Vec<Target> = urls.iter().map(|url| Target::parse(url)).collect::<Result<_, _>>()?;
+fn servers(urls: &[String]) -> Result<Vec<LoadTarget>, String> {
+    let targets: Vec<LoadTarget> = urls.iter().map(|url| LoadTarget::parse(url)).collect::<Result<_, _>>()?;
     match targets.iter().position(|target| target.secure != targets[0].secure) {
         Some(other) => Err(format!("`{}` and `{}` differ in their scheme", redacted(&urls[0]), redacted(&urls[other]))),
         None => Ok(targets),
@@ -46,11 +46,11 @@ fn servers(urls: &[String]) -> Result<Vec<Target>, String> {
 }
 
 fn config<'a>(
-    mut targets: Vec<Target>,
+    mut targets: Vec<LoadTarget>,
     urls: &[String],
     options: &LoadOptions,
     control: &'a Control,
-) -> Result<Order<'a>, String> {
+) -> Result<LoadConfig<'a>, String> {
     let body = match options.data.as_deref().map(|data| (data, data.strip_prefix('@'))) {
         None => Vec::new(),
         Some((_, Some(file))) => {
@@ -82,12 +82,12 @@ fn config<'a>(
             options.threads
         ));
     }
-    if let Some(text) = ::run::threads::too_many(options.threads) {
+    if let Some(text) = runner::threads::too_many(options.threads) {
         eprintln!("note: {text}");
     }
     let others = targets.split_off(1);
     let target = targets.remove(0);
-    Ok(Order {
+    Ok(LoadConfig {
         target,
         others,
         balance: options.balance,
@@ -141,7 +141,7 @@ fn headers(typed: &[String], urls: &[String]) -> Result<String, String> {
 }
 
 /// Runs the load and shows its progress. Ends early on Ctrl-C.
-fn run_with_progress(url: &str, config: &Order<'_>, options: &LoadOptions) -> Result<Outcome, RunError> {
+fn run_with_progress(url: &str, config: &LoadConfig<'_>, options: &LoadOptions) -> Result<LoadOutcome, RunError> {
     let stop = ::run::Stop::on_signals()?;
     let mut view: Option<Box<dyn View>> = match (options.json || options.quiet, std::io::stdout().is_terminal()) {
         (true, _) => None,
@@ -163,12 +163,12 @@ fn run_with_progress(url: &str, config: &Order<'_>, options: &LoadOptions) -> Re
             seconds,
         });
     }
-    rush(config, |tick| {
+    run_load(config, |tick| {
         if stop.is_set() {
             config.control.stop();
         }
         if let Some(view) = &mut view {
-            view.show(&Event::Tick(::run::tick_of(tick)));
+            view.show(&Event::Tick(::run::tick_event(tick)));
         }
     })
 }
@@ -226,7 +226,7 @@ impl LoadObjective {
     }
 
     /// Returns the measured value as text, and whether it meets the objective.
-    fn evaluate(&self, outcome: &Outcome) -> (String, bool) {
+    fn evaluate(&self, outcome: &LoadOutcome) -> (String, bool) {
         let report = &outcome.report;
         let (measured, shown) = match self.metric {
             Metric::Rate => (outcome.good_per_s(), show_rate(outcome.good_per_s())),
@@ -241,7 +241,7 @@ impl LoadObjective {
     }
 }
 
-fn exit(outcome: &Outcome, objectives: &[LoadObjective]) -> Exit {
+fn exit(outcome: &LoadOutcome, objectives: &[LoadObjective]) -> Exit {
     if outcome.good() == 0 {
         return Exit::Invalid;
     }
@@ -270,7 +270,7 @@ fn percentiles(histogram: &Histogram) -> Vec<(&'static str, Option<Latency>)> {
     PERCENTILES.iter().map(|(name, quantile)| (*name, histogram.percentile(*quantile))).collect()
 }
 
-fn summary(url: &str, config: &Order<'_>, outcome: &Outcome, objectives: &[LoadObjective]) -> String {
+fn summary(url: &str, config: &LoadConfig<'_>, outcome: &LoadOutcome, objectives: &[LoadObjective]) -> String {
     let report = &outcome.report;
     let how = match &config.profile {
         Profile::Open(_) => format!("{} offered", show_rate(report.asked_per_s())),
@@ -317,7 +317,7 @@ fn summary(url: &str, config: &Order<'_>, outcome: &Outcome, objectives: &[LoadO
 }
 
 /// Why requests got no response. Error statuses are listed with the statuses.
-fn unanswered(outcome: &Outcome) -> impl Iterator<Item = (ErrorKind, u64)> {
+fn unanswered(outcome: &LoadOutcome) -> impl Iterator<Item = (ErrorKind, u64)> {
     outcome.report.counts.errors().filter(|(kind, _)| *kind != ErrorKind::Unexpected)
 }
 
@@ -329,7 +329,7 @@ fn size(bytes: u64) -> String {
     }
 }
 
-fn json(url: &str, config: &Order<'_>, outcome: &Outcome, objectives: &[LoadObjective]) -> serde_json::Value {
+fn json(url: &str, config: &LoadConfig<'_>, outcome: &LoadOutcome, objectives: &[LoadObjective]) -> serde_json::Value {
     let report = &outcome.report;
     let micros = |latency: Option<Latency>| match latency.map(Latency::micros) {
         Some(micros) if micros.is_finite() => serde_json::json!(micros),

@@ -103,7 +103,7 @@ fn dispatch(arguments: Arguments) -> CliResult {
 
 fn report(run: &Path, open: bool) -> CliResult {
     let folder = ::run::Folder::open(run).map_err(RunError::from)?;
-    let results = ::run::judge::judge(&folder)?;
+    let results = runner::analysis::write_reports(&::run::REGISTRY, &folder)?;
     let file = folder.file("report.html");
     println!("{}", file.display());
     if open {

@@ -4,23 +4,30 @@
 use std::net::SocketAddr;
 
 use base::NodeId;
-use system::specimen::{self, Node};
+use reference_system::NodeOptions as NodeSettings;
 
 use crate::arguments::NodeOptions;
 use crate::exit::{CliResult, Exit};
 
 /// Serves the node.
 pub fn command(options: NodeOptions) -> CliResult {
-    let name = options.system.clone();
-    read(options).and_then(|node| specimen::serve(&name, node)).map_err(|error| Exit::Unavailable.error(error))?;
+    let Some(protocol) = registry::find_protocol(&options.system) else {
+        let known = registry::PROTOCOLS.iter().map(|protocol| protocol.name).collect::<Vec<_>>().join("`, `");
+        return Err(
+            Exit::Unavailable.error(format!("no system `{}` can be served; there is `{known}`", options.system))
+        );
+    };
+    read(options)
+        .and_then(|node| reference_system::serve(protocol, node))
+        .map_err(|error| Exit::Unavailable.error(error))?;
     Ok(Exit::Success)
 }
 
-fn read(options: NodeOptions) -> Result<Node, String> {
+fn read(options: NodeOptions) -> Result<NodeSettings, String> {
     let address = |text: &str| {
         text.parse::<SocketAddr>().map_err(|_| format!("`{text}` is not an address like `127.0.0.1:7001`"))
     };
-    Ok(Node {
+    Ok(NodeSettings {
         id: options.id.parse::<NodeId>()?,
         listen: address(&options.listen)?,
         peers: options.peers.split(',').map(address).collect::<Result<_, _>>()?,

@@ -3,7 +3,7 @@
 use std::net::{SocketAddr, ToSocketAddrs};
 use std::time::Instant;
 
-use ::run::proxy::Proxy;
+use ::proxy::Proxy;
 use base::trouble::explain;
 use base::units::{parse_duration, show_count};
 

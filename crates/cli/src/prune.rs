@@ -68,7 +68,7 @@ pub fn prune(runs: &Path, keep: usize, is_in_use: impl Fn(u64) -> bool) -> bool 
 }
 
 /// Marks the runs of a baseline, so that [`prune`] spares them. `folder` is one run or holds several.
-pub fn protect_baseline(folder: &Path, baseline: &[report::Results]) {
+pub fn protect_baseline(folder: &Path, baseline: &[report::RunResults]) {
     let seeds: Vec<u64> = baseline.iter().map(|results| results.seed).collect();
     let runs = FinishedRun::open(folder.to_path_buf()).into_iter().chain(FinishedRun::all_in(folder));
     for run in runs.filter(|run| seeds.contains(&run.outcome.seed) && !run.folder.join(KEEP_FILE).exists()) {

@@ -3,14 +3,15 @@
 use std::io::{IsTerminal, Write};
 use std::path::Path;
 
-use run::plan::{Source, TestbedKind};
-use run::{Event, Order, RunError, Stop};
+use run::PlanSource;
+use run::{Event, RunError, RunRequest, Stop};
+use runner::seeds::{self, SeedJob};
 
 use crate::arguments::{RunOptions, Setting};
 use crate::exit::{CliResult, Exit, exit_of, failed, stop_on_signals, worse};
 use crate::view::{LiveView, PlainView, View, width};
 
-mod hunt;
+mod search;
 
 /// The plan that is run when none is named.
 const DEFAULT_PLAN: &str = "plans/raft-kv.toml";
@@ -41,15 +42,15 @@ struct Series<'a> {
 
 impl Series<'_> {
     fn once(&self, seed: Option<u64>, summary: bool) -> Exit {
-        let source = Source { name: self.name, text: self.text, set: self.set, seed };
-        let plan = match run::plan::read(&source) {
-            Ok(plan) => run::plan::Plan { strict: self.options.strict, ..plan },
+        let source = PlanSource { name: self.name, text: self.text, set: self.set, seed };
+        let mut plan = match run::read_plan(&source) {
+            Ok(plan) => plan,
             Err(diagnostics) => return failed(&RunError::Plan(diagnostics)),
         };
-        let command = std::env::args().collect();
-        let order = Order { plan, runs: &self.options.runs, stop: self.stop, command };
+        plan.strict = self.options.strict;
         let mut view = self.view();
-        let done = run::conduct(order, &mut |event: &Event| view.show(event));
+        let done =
+            run::execute(RunRequest::new(plan, &self.options.runs, self.stop), &mut |event: &Event| view.show(event));
         drop(view);
         match done {
             Ok(results) => {
@@ -82,7 +83,7 @@ impl Series<'_> {
         }
     }
 
-    fn summarize(&self, results: &report::Results, whole: bool) {
+    fn summarize(&self, results: &report::RunResults, whole: bool) {
         if self.options.quiet || !whole {
             let without = results.without().map(|without| format!(", {without}")).unwrap_or_default();
             let reason = results.reasons.first().map(|reason| format!(": {reason}")).unwrap_or_default();
@@ -94,35 +95,29 @@ impl Series<'_> {
         }
         let terminal = std::io::stdout().is_terminal();
         let colour = if terminal && console::colors_enabled() { report::Colour::On } else { report::Colour::Off };
-        print!("{}", report::terminal(&with_program(results), width(), colour));
+        print!("{}", with_program(results).to_terminal(width(), colour));
     }
 
     /// Runs consecutive seeds, prints how often each verdict came, and returns the worst.
     fn many(&self) -> Exit {
-        let source = Source { name: self.name, text: self.text, set: self.set, seed: Some(1) };
-        match run::plan::read(&source) {
-            Ok(plan) if plan.testbed == TestbedKind::Virtual => return self.hunt(),
+        let source = PlanSource { name: self.name, text: self.text, set: self.set, seed: Some(1) };
+        match run::read_plan(&source) {
+            Ok(plan) if plan.testbed == virtual_backend::NAME => return self.search(),
             Ok(_) => {}
             Err(diagnostics) => return failed(&RunError::Plan(diagnostics)),
         }
-        let first = self.options.seed.unwrap_or(1);
-        let times = self.options.times.map_or(u64::MAX, u64::from);
-        let mut counts = Counts::default();
-        let mut worst = Exit::Success;
-        for seed in (first..).take(times as usize) {
-            let exit = self.once(Some(seed), false);
-            match exit {
-                Exit::Success | Exit::Invalid | Exit::Unknown => counts.add(exit),
-                _ => {
-                    worst = exit;
-                    break;
-                }
+        let (first, times) = (self.options.seed.unwrap_or(1), self.options.times.map_or(u64::MAX, u64::from));
+        let has_verdict = |exit: &Exit| matches!(exit, Exit::Success | Exit::Invalid | Exit::Unknown);
+        let is_last = |exit: &Exit| !has_verdict(exit) || (self.options.until_invalid && *exit == Exit::Invalid);
+        let run = |job: &SeedJob<'_>| (job.seed - first < times).then(|| self.once(Some(job.seed), false));
+        let (mut counts, mut worst) = (Counts::default(), Exit::Success);
+        // Runs by the wall clock would disturb each other, so there is one worker.
+        seeds::search(first..=u64::MAX, 1, &run, &is_last, &mut |exit| {
+            if has_verdict(&exit) {
+                counts.add(exit);
             }
             worst = worse(worst, exit);
-            if self.options.until_invalid && exit == Exit::Invalid {
-                break;
-            }
-        }
+        });
         if !self.options.json && counts.all() > 0 {
             println!("{counts}");
         }
@@ -162,7 +157,7 @@ impl std::fmt::Display for Counts {
 
 /// Rewrites the commands in the results so that they can be pasted: unless `assize` is installed,
 /// they name the program as it was called now.
-fn with_program(results: &report::Results) -> report::Results {
+fn with_program(results: &report::RunResults) -> report::RunResults {
     let mut results = results.clone();
     let called = std::env::args().next().unwrap_or_default();
     let path = std::env::var_os("PATH").unwrap_or_default();
@@ -184,7 +179,7 @@ fn with_program(results: &report::Results) -> report::Results {
 pub fn plan_text(name: &str) -> Result<(String, String), RunError> {
     match std::fs::read(name).and_then(base::text::decode) {
         Ok(text) => Ok((name.to_string(), text)),
-        Err(error) => match run::plans::find(name) {
+        Err(error) => match registry::plans::find(name) {
             Some(plan) => Ok((format!("{}.toml", plan.name), plan.text.to_string())),
             None => Err(RunError::NotFound(unreadable(Path::new(name), &error).unwrap_or_else(|| unknown_plan(name)))),
         },
@@ -202,7 +197,7 @@ fn unreadable(path: &Path, error: &std::io::Error) -> Option<String> {
 }
 
 fn unknown_plan(name: &str) -> String {
-    let names = || run::plans::PLANS.iter().map(|plan| plan.name);
+    let names = || registry::plans::PLANS.iter().map(|plan| plan.name);
     let help = match plan::nearest(name, names()) {
         Some(near) => format!("did you mean `{near}`?"),
         None => "`assize list plans` shows the built-in ones".to_string(),

@@ -10,9 +10,11 @@ use ::sim::Transcript;
 use ::sim::explore::{Case, Finding, Judgement, Level, Run, Scope, Shrunk, Specimen, shrink};
 use base::trouble;
 use base::units::{parse_duration, show_count, show_duration};
+use reference_system::ObjectWorkload;
+use reference_system::ReferenceProtocol;
+use registry::PROTOCOLS;
 use run::Stop;
-use run::hunt::{Asking, Bag, Hunt};
-use system::specimen::{self, SPECIMENS, SpecimenInfo};
+use simulated_backend::search::{SearchResult, SimulationSearch};
 
 use crate::arguments::SimOptions;
 use crate::exit::{CliResult, Exit, stop_on_signals, unwritable, usage, write_file};
@@ -49,7 +51,7 @@ fn seed_search(options: &SimOptions) -> CliResult {
     let stop = stop_on_signals()?;
     let target = with_workload(info, options.workload.as_deref(), options.bug.as_deref())?;
     let search = new_search(&target, info, options, options.bug.as_deref(), &stop)?;
-    let search = Hunt { runs: options.runs().unwrap_or(u64::MAX), ..search };
+    let search = SimulationSearch { runs: options.runs().unwrap_or(u64::MAX), ..search };
     let live = std::io::stderr().is_terminal() && !options.json;
     let result = search
         .run(&mut |result| {
@@ -89,7 +91,7 @@ fn seed_search(options: &SimOptions) -> CliResult {
 }
 
 /// The verdict of a search that found no counterexample.
-fn verdict_without_finding(result: &Bag) -> String {
+fn verdict_without_finding(result: &SearchResult) -> String {
     match result.undecided {
         0 if result.runs == 0 => "UNKNOWN · no run came to its end in this time; give it more with `--for`".into(),
         0 => "VALID · nothing was found".into(),
@@ -109,7 +111,7 @@ struct OutputFiles {
 
 impl OutputFiles {
     /// Uses `--save` if it was given, and otherwise creates a folder under `runs`.
-    fn create(info: &SpecimenInfo, options: &SimOptions) -> CliResult<OutputFiles> {
+    fn create(info: &ReferenceProtocol, options: &SimOptions) -> CliResult<OutputFiles> {
         if let Some(case) = &options.save {
             return Ok(OutputFiles { case: case.clone(), page: case.with_extension("html") });
         }
@@ -134,13 +136,13 @@ fn set_aside(folder: &Path) -> std::io::Result<()> {
     Ok(())
 }
 
-fn title(info: &SpecimenInfo, options: &SimOptions) -> String {
+fn title(info: &ReferenceProtocol, options: &SimOptions) -> String {
     let bug = options.bug.as_ref().map_or(String::new(), |bug| format!(" with the bug `{bug}`"));
     format!("Seed search in {}{bug}, from seed {} on", info.name, options.seed)
 }
 
 /// The progress line of a seed search.
-fn progress(info: &SpecimenInfo, result: &Bag) -> String {
+fn progress(info: &ReferenceProtocol, result: &SearchResult) -> String {
     let missed = result.missed(info.marks);
     let seconds = result.took.as_secs_f64().max(1e-9);
     format!(
@@ -156,19 +158,23 @@ fn progress(info: &SpecimenInfo, result: &Bag) -> String {
 }
 
 /// The protocol with a workload: the given one, else the one that reveals the bug, else its own.
-fn with_workload(info: &'static SpecimenInfo, workload: Option<&str>, bug: Option<&str>) -> CliResult<Asking> {
-    let revealing = || bug.and_then(|bug| Asking::workload_of(info, bug));
+fn with_workload(
+    info: &'static ReferenceProtocol,
+    workload: Option<&str>,
+    bug: Option<&str>,
+) -> CliResult<ObjectWorkload> {
+    let revealing = || bug.and_then(|bug| ObjectWorkload::workload_of(info, bug));
     let workload = workload.or_else(revealing).unwrap_or(info.workload);
-    Asking::new(info, workload).map_err(usage)
+    ObjectWorkload::new(info, workload).map_err(usage)
 }
 
 fn new_search<'a>(
-    target: &'a Asking,
-    info: &'static SpecimenInfo,
+    target: &'a ObjectWorkload,
+    info: &'static ReferenceProtocol,
     options: &SimOptions,
     bug: Option<&str>,
     stop: &'a Stop,
-) -> CliResult<Hunt<'a>> {
+) -> CliResult<SimulationSearch<'a>> {
     let mut scope = Scope::default();
     if options.whole {
         scope.level = Level::Triggers;
@@ -191,7 +197,7 @@ fn new_search<'a>(
     } else {
         Duration::from_secs(10)
     });
-    Ok(Hunt {
+    Ok(SimulationSearch {
         specimen: target,
         scope,
         first_seed: options.seed,
@@ -205,29 +211,29 @@ fn new_search<'a>(
 }
 
 /// The protocol of this name, or the only one whose name begins with it: `raft`.
-fn find(name: &str) -> CliResult<&'static SpecimenInfo> {
-    let mut like = SPECIMENS.iter().filter(|info| info.name.starts_with(name));
+fn find(name: &str) -> CliResult<&'static ReferenceProtocol> {
+    let mut like = PROTOCOLS.iter().filter(|info| info.name.starts_with(name));
     let only = like.next().filter(|_| like.next().is_none());
-    specimen::find(name).or(only).ok_or_else(|| {
-        let known: Vec<&str> = SPECIMENS.iter().map(|info| info.name).collect();
+    registry::find_protocol(name).or(only).ok_or_else(|| {
+        let known: Vec<&str> = PROTOCOLS.iter().map(|info| info.name).collect();
         usage(format!("there is no protocol `{name}`; there are {}", known.join(", ")))
     })
 }
 
 /// The protocol that the options name, or else all.
-fn chosen_protocols(options: &SimOptions) -> CliResult<Vec<&'static SpecimenInfo>> {
+fn chosen_protocols(options: &SimOptions) -> CliResult<Vec<&'static ReferenceProtocol>> {
     Ok(match &options.protocol {
         Some(name) => vec![find(name)?],
-        None => SPECIMENS.iter().collect(),
+        None => PROTOCOLS.iter().collect(),
     })
 }
 
 /// Shrinks the counterexample, saves it and prints it.
 fn report_finding(
-    info: &'static SpecimenInfo,
-    target: &Asking,
+    info: &'static ReferenceProtocol,
+    target: &ObjectWorkload,
     (case, finding): (&Case, &Finding),
-    result: &Bag,
+    result: &SearchResult,
     options: &SimOptions,
     stop: &Stop,
 ) -> CliResult {
@@ -299,7 +305,7 @@ struct CaseFile {
 
 const CASE_FORMAT: u32 = 2;
 
-fn save_case(file: &Path, info: &SpecimenInfo, target: &Asking, case: &Case) -> CliResult<()> {
+fn save_case(file: &Path, info: &ReferenceProtocol, target: &ObjectWorkload, case: &Case) -> CliResult<()> {
     let workload = Some(target.workload().name).filter(|name| *name != info.workload).map(str::to_string);
     let saved = CaseFile { format: CASE_FORMAT, protocol: info.name.into(), workload, case: case.clone() };
     let text = serde_json::to_string_pretty(&saved).map_err(|error| Exit::Bug.error(error))?;
@@ -360,7 +366,7 @@ fn step_through(run: &Run) {
     }
 }
 
-fn statistics(name: &str, result: &Bag) -> String {
+fn statistics(name: &str, result: &SearchResult) -> String {
     let seconds = result.took.as_secs_f64().max(1e-9);
     format!(
         "{name}: {} runs and {} futures in {}; {} events, {} events/s; {:.0} simulated seconds, {:.0} per CPU-second; {} operations; {} edges between states",
@@ -376,7 +382,7 @@ fn statistics(name: &str, result: &Bag) -> String {
     )
 }
 
-fn json(info: &SpecimenInfo, result: &Bag) -> String {
+fn json(info: &ReferenceProtocol, result: &SearchResult) -> String {
     let found = result.found.as_ref().map(
         |(case, finding)| serde_json::json!({ "seed": case.seed, "by": finding.by, "sentence": finding.sentence }),
     );

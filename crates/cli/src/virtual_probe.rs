@@ -14,7 +14,7 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The child process: tries virtual time, and prints to standard error why it does not work.
 pub fn command(folder: &Path) -> Exit {
-    match run::traced::try_here(folder) {
+    match virtual_backend::check_support(folder) {
         Ok(()) => Exit::Success,
         Err(why) => {
             eprintln!("{why}");

@@ -10,8 +10,8 @@ use check::Question;
 use history::{Answer, Claim, ClockDomain, Invocation, Phase, Recorder, Slot};
 use proto::kv::Kv;
 use proto::{Access, Service, StateMachine};
-use run::Terms;
-use run::plan::{Plan, Source, read};
+use run::{PlanSource, RunPlan, read_plan};
+use runner::HistoryChecker;
 
 const PROCESSES: usize = 20;
 
@@ -22,7 +22,7 @@ fn main() {
     for workload in workload::WORKLOADS.iter().filter(|workload| workload.stands_alone()) {
         let _ = std::fs::remove_dir_all(&folder);
         let plan = plan(workload.name);
-        let terms = Terms::of_plan(&plan);
+        let terms = HistoryChecker::from_plan(&plan);
         let done = ask(plan, operations);
         let recorded = record(&folder.join("history"), &done) / operations as u32;
         let length = |entry: std::fs::DirEntry| entry.metadata().map_or(0, |data| data.len());
@@ -45,14 +45,14 @@ fn main() {
     let _ = std::fs::remove_dir_all(&folder);
 }
 
-fn plan(workload: &str) -> Plan {
+fn plan(workload: &str) -> RunPlan {
     let text = format!("system.kind = 'raft-kv'\nworkload.kind = '{workload}'\nload.rate = '1k/s'");
-    read(&Source { name: "cost.toml", text: &text, seed: Some(1), ..Source::default() })
+    read_plan(&PlanSource { name: "cost.toml", text: &text, seed: Some(1), ..PlanSource::default() })
         .unwrap_or_else(|wrong| panic!("{wrong}"))
 }
 
 /// Asks a store in memory, one operation after another, and then what is asked last.
-fn ask(mut plan: Plan, operations: usize) -> Vec<(Invocation, Answer)> {
+fn ask(mut plan: RunPlan, operations: usize) -> Vec<(Invocation, Answer)> {
     let mut store = Kv::default();
     let mut answer = |asked: &Invocation| {
         let reply = match Kv::access_to(asked).expect("the store serves it") {

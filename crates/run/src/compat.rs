@@ -76,10 +76,6 @@ impl Terms {
     }
 }
 
-pub fn step_names(folder: &Path) -> Vec<String> {
-    runner::analysis::step_names(&REGISTRY, folder)
-}
-
 pub(crate) mod compare_aliases {
     pub use report::compare::{Comparison, PairedMetric as Figure, PlanSummary as Side, RatioEstimate as Found};
 
@@ -119,10 +115,6 @@ pub mod judge {
         analysis::write_reports(&REGISTRY, folder).map(Results::from)
     }
 
-    pub fn missing_evidence(path: &std::path::Path) -> Option<String> {
-        analysis::missing_evidence(&REGISTRY, path)
-    }
-
     pub fn results_of(folder: &Folder) -> Result<Results, RunError> {
         analysis::results(&REGISTRY, folder).map(Results::from)
     }
@@ -143,10 +135,7 @@ pub mod proxy {
 }
 
 pub mod url {
-    pub use url_load::{
-        LoadConfig as Order, LoadOutcome as Outcome, LoadTarget as Target, basic_authorization, redacted,
-        run_load as rush,
-    };
+    pub use url_load::{LoadConfig as Order, LoadOutcome as Outcome, LoadTarget as Target, run_load as rush};
 }
 
 pub mod trail {

@@ -3,15 +3,15 @@
 
 use std::path::Path;
 
-use run::trail::Likeness;
 use run::{Folder, RunError};
+use virtual_backend::checkpoints::RunDifference;
 
 use crate::exit::{CliResult, Exit};
 
 /// Compares two run folders. Ends as `cmp` does: 0 the same, 1 not.
 pub fn command(run: &Path, other: &Path, json: bool) -> CliResult {
     let open = |path: &Path| Folder::open(path).map_err(RunError::from);
-    let found = Likeness::of(&open(run)?, &open(other)?)?;
+    let found = RunDifference::between(&open(run)?, &open(other)?)?;
     match serde_json::to_string(&found) {
         Ok(line) if json => println!("{line}"),
         _ => println!("{found}"),

@@ -3,8 +3,8 @@
 
 use std::fmt::Write as _;
 
+use ::maelstrom::{LatencyDistribution, MaelstromWorkload, Topology};
 use check::txn::Level;
-use system::maelstrom::{Dialect, Spread, Topology};
 
 use super::nemesis;
 use crate::arguments::MaelstromOptions;
@@ -32,7 +32,7 @@ pub struct Translation {
 /// The first option that makes no sense.
 pub fn translate(options: &MaelstromOptions) -> Result<Translation, String> {
     check_numbers(options)?;
-    let dialect = choice("workload", &options.workload, Dialect::NAMES)?;
+    let dialect = choice("workload", &options.workload, MaelstromWorkload::NAMES)?;
     let names = names(options)?;
     let mut writer = PlanWriter { options, dialect, names, text: String::new(), warnings: Vec::new() };
     let kinds = writer.nemesis_kinds()?;
@@ -47,7 +47,7 @@ pub fn translate(options: &MaelstromOptions) -> Result<Translation, String> {
 
 struct PlanWriter<'a> {
     options: &'a MaelstromOptions,
-    dialect: Dialect,
+    dialect: MaelstromWorkload,
     names: Vec<String>,
     text: String,
     warnings: Vec<String>,
@@ -71,7 +71,7 @@ impl PlanWriter<'_> {
     }
 
     fn has_transactions(&self) -> bool {
-        matches!(self.dialect, Dialect::TxnListAppend | Dialect::TxnRwRegister)
+        matches!(self.dialect, MaelstromWorkload::TxnListAppend | MaelstromWorkload::TxnRwRegister)
     }
 
     fn nemesis_kinds(&mut self) -> Result<Vec<&'static str>, String> {
@@ -92,13 +92,13 @@ impl PlanWriter<'_> {
         self.line(format!("name = {workload}\ntestbed = \"{testbed}\"\n\n[system]\nkind = \"maelstrom\""));
         self.line(format!("workload = {workload}\nbin = {}", quoted(&options.bin)));
         self.line(format!("args = {}\nnames = {}", list(&options.arguments), list(&self.names)));
-        choice("latency distribution", &options.latency_dist, Spread::NAMES)?;
+        choice("latency distribution", &options.latency_dist, LatencyDistribution::NAMES)?;
         self.line(format!("latency = \"{}us\"", (options.latency * 1000.0).round()));
         self.line(format!("latency_dist = {}", quoted(&options.latency_dist)));
         if let Some(topology) = &options.topology {
             choice("topology", topology, Topology::NAMES)?;
             match self.dialect {
-                Dialect::Broadcast => self.line(format!("topology = {}", quoted(topology))),
+                MaelstromWorkload::Broadcast => self.line(format!("topology = {}", quoted(topology))),
                 _ => self.ignore_for_workload("--topology"),
             }
         }
@@ -122,7 +122,8 @@ impl PlanWriter<'_> {
     fn availability(&self, kinds: &[&str]) -> Result<Option<f64>, String> {
         match self.options.availability.as_deref() {
             // Maelstrom's checker wants every echo back. A node that is down cannot send one.
-            None => Ok((self.dialect == Dialect::Echo && kinds.iter().all(|kind| *kind == "partition")).then_some(1.0)),
+            None => Ok((self.dialect == MaelstromWorkload::Echo && kinds.iter().all(|kind| *kind == "partition"))
+                .then_some(1.0)),
             Some("total") => Ok(Some(1.0)),
             Some(share) => match share.parse::<f64>() {
                 Ok(share) if (0.0..=1.0).contains(&share) => Ok(Some(share)),
@@ -140,7 +141,7 @@ impl PlanWriter<'_> {
         })?;
         // Maelstrom's timeouts.
         let timeout_ms =
-            if self.dialect == Dialect::LinKv { (10.0 * self.options.latency).max(1000.0) } else { 5000.0 };
+            if self.dialect == MaelstromWorkload::LinKv { (10.0 * self.options.latency).max(1000.0) } else { 5000.0 };
         self.line(format!("\n[client]\nprocesses = {processes}\ntimeout = \"{}ms\"", timeout_ms.round()));
         Ok(())
     }
@@ -148,12 +149,12 @@ impl PlanWriter<'_> {
     fn workload(&mut self) {
         let (options, dialect, has_transactions) = (self.options, self.dialect, self.has_transactions());
         self.line(format!("\n[workload]\nkind = \"{}\"", dialect.workload()));
-        if dialect == Dialect::GCounter {
+        if dialect == MaelstromWorkload::GCounter {
             self.line("least = 0");
         }
-        let has_keys = has_transactions || matches!(dialect, Dialect::LinKv | Dialect::Kafka);
+        let has_keys = has_transactions || matches!(dialect, MaelstromWorkload::LinKv | MaelstromWorkload::Kafka);
         // With more registers, clients would hardly ever meet.
-        let few_keys = (dialect == Dialect::LinKv).then_some(2);
+        let few_keys = (dialect == MaelstromWorkload::LinKv).then_some(2);
         let settings = [
             ("--key-count", "keys", has_keys, options.key_count, few_keys),
             ("--max-txn-length", "length", has_transactions, options.max_txn_length, Some(4)),
@@ -166,7 +167,7 @@ impl PlanWriter<'_> {
                 _ => {}
             }
         }
-        if dialect == Dialect::Kafka {
+        if dialect == MaelstromWorkload::Kafka {
             self.text.push_str(KAFKA_MIX);
         }
     }
@@ -180,8 +181,11 @@ impl PlanWriter<'_> {
         }
         self.line(format!("\n[phases]\nwarmup = \"0s\"\nload = \"{load_ms}ms\""));
         // Without faults, Maelstrom waits for none of these. Ten seconds cost nothing in virtual time.
-        let answers_at_once =
-            self.has_transactions() || matches!(self.dialect, Dialect::Echo | Dialect::UniqueIds | Dialect::LinKv);
+        let answers_at_once = self.has_transactions()
+            || matches!(
+                self.dialect,
+                MaelstromWorkload::Echo | MaelstromWorkload::UniqueIds | MaelstromWorkload::LinKv
+            );
         if self.is_real() && answers_at_once && kinds.is_empty() {
             self.line("settle = \"300ms\"");
         }

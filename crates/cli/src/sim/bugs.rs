@@ -13,9 +13,10 @@ use ::sim::exhaust::{Limits, Scope, climb};
 use ::sim::explore::{Level, Shrunk, shrink};
 use base::units::parse_duration;
 use proto::{Bug, Parameters};
+use reference_system::ObjectWorkload;
+use reference_system::ReferenceProtocol;
 use run::Stop;
-use run::hunt::{Asking, process_cpu, thread_cpu};
-use system::specimen::SpecimenInfo;
+use runner::machine::{process_cpu, thread_cpu};
 
 use crate::arguments::SimOptions;
 use crate::exit::{CliResult, Exit, stop_on_signals, unwritable, usage, write_file};
@@ -95,10 +96,10 @@ pub fn command(options: &SimOptions) -> CliResult {
             // Exhaustive search supports only registers, and only protocols that can hash their
             // state.
             let supports_exhaustive =
-                |info: &SpecimenInfo| info.cluster(&Parameters::new(), Scope::new(3, Vec::new())).is_ok();
+                |info: &ReferenceProtocol| info.cluster(&Parameters::new(), Scope::new(3, Vec::new())).is_ok();
             let can = |bug: &str, info| {
                 *strategy != Strategy::Exhaustive
-                    || Asking::workload_of(info, bug).is_none() && supports_exhaustive(info)
+                    || ObjectWorkload::workload_of(info, bug).is_none() && supports_exhaustive(info)
             };
             for &(info, bug) in bugs.iter().filter(|(info, bug)| !enough && can(bug.name, info)) {
                 if rows.iter().any(|row| row.is(info.name, bug.name, name, base)) {
@@ -120,7 +121,7 @@ pub fn command(options: &SimOptions) -> CliResult {
 }
 
 /// Prints the results of the guided search, and writes the page for `--table`.
-fn summary(options: &SimOptions, bugs: &[(&SpecimenInfo, &Bug)], rows: &[BugMeasurement]) -> CliResult {
+fn summary(options: &SimOptions, bugs: &[(&ReferenceProtocol, &Bug)], rows: &[BugMeasurement]) -> CliResult {
     println!("\n{:<16} {:<26} {:>7} {:>10} {:>6}  by", "protocol", "bug", "found", "median", "steps");
     for (info, bug) in bugs {
         println!("{}", BugSummary::from_rows(rows, info.name, bug.name, "guided").line(info.name, bug.name));
@@ -139,7 +140,7 @@ fn summary(options: &SimOptions, bugs: &[(&SpecimenInfo, &Bug)], rows: &[BugMeas
 
 fn measure(
     options: &SimOptions,
-    info: &'static SpecimenInfo,
+    info: &'static ReferenceProtocol,
     bug: &str,
     (strategy, name): (Strategy, &str),
     base: u64,
@@ -182,7 +183,7 @@ fn measure(
 /// Searches every state of small scopes: at first few of each scope, then more.
 fn search_exhaustively(
     row: &mut BugMeasurement,
-    info: &'static SpecimenInfo,
+    info: &'static ReferenceProtocol,
     bug: &str,
     limit: Duration,
 ) -> Result<(), String> {

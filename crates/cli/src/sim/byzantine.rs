@@ -11,7 +11,7 @@ use ::sim::{Failure, FaultMix, Network, Options, Trial, World};
 use base::{Lie, Lies, NodeId, Rng, Seed};
 use history::{Function, Request};
 use proto::Target;
-use system::specimen::SpecimenInfo;
+use reference_system::ReferenceProtocol;
 
 use crate::arguments::SimOptions;
 use crate::exit::{CliResult, Exit, usage, write_file};
@@ -73,7 +73,7 @@ fn name(lies: Lies) -> String {
 }
 
 impl ByzantineTally {
-    fn measure(info: &SpecimenInfo, lies: Lies, options: &SimOptions) -> Result<ByzantineTally, String> {
+    fn measure(info: &ReferenceProtocol, lies: Lies, options: &SimOptions) -> Result<ByzantineTally, String> {
         let runs = options.runs().unwrap_or(DEFAULT_RUNS);
         let mut tally = ByzantineTally { runs, ..ByzantineTally::default() };
         for seed in options.seed..options.seed + runs {
@@ -93,7 +93,7 @@ impl ByzantineTally {
 }
 
 /// Runs one seed, and returns the violation if there is one.
-fn run_seed(info: &SpecimenInfo, lies: Lies, seed: u64, options: &SimOptions) -> Result<Option<Finding>, String> {
+fn run_seed(info: &ReferenceProtocol, lies: Lies, seed: u64, options: &SimOptions) -> Result<Option<Finding>, String> {
     let mut scope = Scope { nodes: vec![NODES], level: Level::Clock, ..Scope::default() };
     scope.parameters.extend(options.set.iter().cloned());
     let parameters = scope.parameters.clone();
@@ -132,8 +132,12 @@ fn load(seed: u64) -> impl Fn(u64) -> Option<(Request, Target)> {
     }
 }
 
-fn page(protocols: &[&SpecimenInfo], behaviours: &[Lies], tallies: &[(&SpecimenInfo, Lies, ByzantineTally)]) -> String {
-    let tally = |info: &SpecimenInfo, lies: Lies| {
+fn page(
+    protocols: &[&ReferenceProtocol],
+    behaviours: &[Lies],
+    tallies: &[(&ReferenceProtocol, Lies, ByzantineTally)],
+) -> String {
+    let tally = |info: &ReferenceProtocol, lies: Lies| {
         let found = tallies.iter().find(|(other, of, _)| other.name == info.name && *of == lies);
         found.map(|(.., tally)| tally)
     };

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use ::sim::explore::{Finding, Shrunk, diagram};
 use base::units::{show_count, show_duration};
 use draw::{Axis, Chart, Markup, html, markup};
-use run::hunt::Bag;
+use simulated_backend::search::SearchResult;
 
 use crate::exit::{CliResult, write_file};
 
@@ -15,7 +15,7 @@ pub struct SearchReport<'a> {
     /// What was searched, in words.
     pub title: &'a str,
     /// The statistics of the search.
-    pub result: &'a Bag,
+    pub result: &'a SearchResult,
     /// The names of the rare code paths that the protocol marks.
     pub marks: &'static [&'static str],
     /// The violation, its shrunk counterexample, and the file that replays it.
@@ -60,7 +60,7 @@ fn counterexample(shrunk: &Shrunk, case: &Path) -> CliResult<Markup> {
     Ok(sections + html::section("trace", "Trace", trace))
 }
 
-fn statistics(result: &Bag) -> Markup {
+fn statistics(result: &SearchResult) -> Markup {
     let (took, cpu) = (result.took.as_secs_f64().max(1e-9), result.cpu.as_secs_f64().max(1e-9));
     let rows = [
         ("runs", show_count(result.runs)),
@@ -91,7 +91,7 @@ fn marks(report: &SearchReport<'_>) -> Markup {
 }
 
 /// Plots how many transitions between abstract server states were known after how many runs.
-fn coverage(result: &Bag) -> Markup {
+fn coverage(result: &SearchResult) -> Markup {
     let (runs, edges) = (result.runs, result.edges);
     let about = format!(
         "{} edges between abstract states of servers in {} runs. While the line climbs, the search still finds new ones.",

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use base::units::show_count;
 use draw::{Markup, html};
-use system::epidemic::{Detection, Epidemic, Mistakes, WAYS, expected};
+use epidemic::{Detection, Epidemic, Mistakes, WAYS, expected};
 
 use crate::arguments::SimOptions;
 use crate::exit::{CliResult, Exit, unwritable, usage, write_file};

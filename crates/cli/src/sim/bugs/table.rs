@@ -1,7 +1,7 @@
 //! Writes the measurements of `assize sim --bugs --table` as a Markdown page, with one table for
 //! each protocol.
 
-use system::specimen::SPECIMENS;
+use registry::PROTOCOLS;
 
 use crate::arguments::SimOptions;
 
@@ -16,7 +16,7 @@ pub fn page(rows: &[BugMeasurement], options: &SimOptions, before: &str) -> Stri
     let measured = |protocol: &str, bug: &str| rows.iter().any(|row| row.protocol == protocol && row.bug == bug);
     let mut kept = false;
     let mut text = String::new();
-    for info in SPECIMENS {
+    for info in PROTOCOLS {
         text.push_str(&format!(
             "## {}\n\n| bug | clock | swarm | triggers | guided | exhaustive | steps | found by | happened in |\n\
              | --- | ---: | ---: | ---: | ---: | ---: | ---: | --- | --- |\n",
@@ -117,11 +117,11 @@ mod tests {
         let arguments = Arguments::parse_from(["assize", "sim", "--bugs"]);
         let Some(Command::Sim(options)) = arguments.command else { panic!("sim") };
         let all: Vec<BugMeasurement> =
-            SPECIMENS.iter().flat_map(|info| info.bugs.iter().map(|bug| row(info.name, bug.name))).collect();
+            PROTOCOLS.iter().flat_map(|info| info.bugs.iter().map(|bug| row(info.name, bug.name))).collect();
         let whole = page(&all, &options, "");
         assert_eq!(page(&[], &options, &whole), whole, "nothing was measured");
 
-        let (protocol, bug) = (SPECIMENS[1].name, SPECIMENS[1].bugs[0].name);
+        let (protocol, bug) = (PROTOCOLS[1].name, PROTOCOLS[1].bugs[0].name);
         let old = row_of(&whole, protocol, bug).expect("its row");
         let without = whole.replacen(old, "", 1);
         let again = page(&[row(protocol, bug)], &options, &without);

@@ -4,7 +4,7 @@
 use std::f64::consts::TAU;
 
 use draw::{Axis, Chart, Markup, Point, Svg, markup};
-use system::epidemic::{Epidemic, Heard, Way, expected};
+use epidemic::{Epidemic, Heard, Way, expected};
 
 pub const TITLE: &str = "How a rumour spreads";
 /// The side of the square that holds one tree, and the height of the heading above it.

@@ -1,6 +1,6 @@
 //! One mistake in a plan gives one message, wherever it is.
 
-use run::plan::{Source, read};
+use run::{PlanSource, read_plan};
 
 /// Every section of a plan for a system of one's own, with settings that depend on each other.
 const PLAN: &str = r#"name = "full"
@@ -53,8 +53,8 @@ p99 = "10ms"
 
 /// What is wrong with a plan, a line for each.
 fn told(text: &str) -> Vec<String> {
-    let source = Source { name: "my.toml", text, ..Source::default() };
-    let found = read(&source).err().unwrap_or_default();
+    let source = PlanSource { name: "my.toml", text, ..PlanSource::default() };
+    let found = read_plan(&source).err().unwrap_or_default();
     found.list.iter().map(|it| format!("{}; {}", it.message, it.help)).collect()
 }
 
@@ -120,8 +120,8 @@ fn a_program_and_its_place_go_together() {
 #[test]
 fn a_plan_saved_on_windows_is_the_same_plan() {
     let effective = |text: &str| {
-        let source = Source { name: "my.toml", text, seed: Some(1), ..Source::default() };
-        read(&source).unwrap_or_else(|wrong| panic!("{wrong}")).effective
+        let source = PlanSource { name: "my.toml", text, seed: Some(1), ..PlanSource::default() };
+        read_plan(&source).unwrap_or_else(|wrong| panic!("{wrong}")).effective
     };
     assert_eq!(effective(&format!("\u{feff}{}", PLAN.replace('\n', "\r\n"))), effective(PLAN));
 }

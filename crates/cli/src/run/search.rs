@@ -1,6 +1,6 @@
-//! Many runs in virtual time, side by side, and the smallest that fails.
+//! `assize run --times` in virtual time: runs seeds in parallel, and shrinks the first run that fails.
 
-use run::traced::hunt::{Hunt, Ran, Step};
+use run::search::{FinishedRun, ShrinkStep, VirtualSearch};
 
 use super::{Counts, Series, worse};
 use crate::exit::Exit;
@@ -10,27 +10,27 @@ use crate::{exit_of, failed};
 const THREADS: &str = "virtual.threads";
 
 impl Series<'_> {
-    /// As [`many`](Series::many), on all cores. What was looked for until it was found is then cut
-    /// down.
-    pub(super) fn hunt(&self) -> Exit {
+    /// Like [`many`](Series::many), on all cores. With `--until-invalid` the failing run is shrunk.
+    pub(super) fn search(&self) -> Exit {
         let mut set = self.set.to_vec();
-        // Other orders of threads are other chances, unless somebody wants them in turn.
+        // Random thread schedules find more bugs, unless the user has chosen.
         if !set.iter().any(|(key, _)| key == THREADS) && !self.text.contains("threads") {
             set.push((THREADS.into(), "drawn".into()));
         }
         let (plan, options) = (self.plan, self.options);
-        let hunt = Hunt { plan, set, runs: &options.runs, strict: options.strict, stop: self.stop };
+        let mut search = VirtualSearch::new(plan, &options.runs, self.stop);
+        (search.set, search.strict) = (set, options.strict);
         let (mut counts, mut worst) = (Counts::default(), Exit::Success);
-        let mut told = |ran: &Ran| {
-            let exit = exit_of(ran.results.exit_code);
+        let mut on_progress = |run: &FinishedRun| {
+            let exit = exit_of(run.results.exit_code);
             counts.add(exit);
             worst = worse(worst, exit);
-            self.tell(ran);
+            self.print_run(run);
             // Runs of later seeds may have ended without having been read yet.
-            self.prune(|seed| seed > ran.seed);
+            self.prune(|seed| seed > run.seed);
         };
         let times = options.times.map_or(u64::MAX, u64::from);
-        let found = hunt.run(options.seed.unwrap_or(1), times, options.until_invalid, &mut told);
+        let found = search.run(options.seed.unwrap_or(1), times, options.until_invalid, &mut on_progress);
         let found = match found {
             Ok(found) => found,
             Err(error) => return failed(&error),
@@ -39,41 +39,41 @@ impl Series<'_> {
             println!("{counts}");
         }
         let exit = match found {
-            Some(found) if options.until_invalid => self.cut_down(&hunt, found),
+            Some(found) if options.until_invalid => self.shrink(&search, found),
             _ => worst,
         };
         self.prune(|_| false);
         exit
     }
 
-    fn tell(&self, ran: &Ran) {
+    fn print_run(&self, run: &FinishedRun) {
         if self.options.json {
-            let folder = ran.folder.display().to_string();
-            let verdict = ran.results.verdict.name().to_string();
-            let finished = run::Event::Finished { verdict, exit_code: ran.results.exit_code, folder };
+            let folder = run.folder.display().to_string();
+            let verdict = run.results.verdict.name().to_string();
+            let finished = ::run::Event::Finished { verdict, exit_code: run.results.exit_code, folder };
             println!("{}", serde_json::to_string(&finished).unwrap_or_default());
         } else {
-            self.summarize(&ran.results, false);
+            self.summarize(&run.results, false);
         }
     }
 
-    fn cut_down(&self, hunt: &Hunt<'_>, found: Ran) -> Exit {
+    fn shrink(&self, search: &VirtualSearch<'_>, found: FinishedRun) -> Exit {
         let quiet = self.options.json || self.options.quiet;
         if !quiet {
             println!("seed {} fails; looking for a smaller run that does", found.seed);
         }
-        let mut told = |step: &Step| match step.seed {
+        let mut on_progress = |step: &ShrinkStep| match step.seed {
             _ if quiet => {}
             Some(seed) => println!("  {}: still fails (seed {seed})", step.what),
             None => println!("  {}: no longer", step.what),
         };
-        let smallest = match hunt.shrink(found, &mut told) {
+        let smallest = match search.shrink(found, &mut on_progress) {
             Ok(smallest) => smallest,
             Err(error) => return failed(&error),
         };
-        let repeats = hunt.repeats(&smallest);
+        let repeats = search.repeats(&smallest);
         if self.options.json {
-            self.tell(&smallest);
+            self.print_run(&smallest);
             return exit_of(smallest.results.exit_code);
         }
         self.summarize(&smallest.results, !self.options.quiet);

@@ -3,14 +3,16 @@
 
 use std::time::Duration;
 
+use reference_system::ObjectWorkload;
+use reference_system::ReferenceProtocol;
+use registry::PROTOCOLS;
 use run::Stop;
-use run::hunt::{Asking, Bag, Hunt};
 use sim::Transcript;
 use sim::explore::{Case, Finding, Fork, Judgement, Scope, Specimen, shrink};
-use system::specimen::{SPECIMENS, SpecimenInfo};
+use simulated_backend::search::{SearchResult, SimulationSearch};
 
 /// A specimen of whose histories nobody can tell anything in a hurry, and this with patience.
-struct Unsure(&'static SpecimenInfo, Judgement);
+struct Unsure(&'static ReferenceProtocol, Judgement);
 
 impl Specimen for Unsure {
     fn world(&self, case: &Case, options: sim::Options) -> Result<sim::World, String> {
@@ -26,19 +28,34 @@ impl Specimen for Unsure {
     }
 }
 
-fn hunt(info: &(dyn Specimen + Sync), bug: Option<&str>, runs: u64, threads: usize) -> Bag {
+fn hunt(info: &(dyn Specimen + Sync), bug: Option<&str>, runs: u64, threads: usize) -> SearchResult {
     hunt_in(Scope::default(), info, bug, runs, threads)
 }
 
-fn hunt_in(mut scope: Scope, info: &(dyn Specimen + Sync), bug: Option<&str>, runs: u64, threads: usize) -> Bag {
+fn hunt_in(
+    mut scope: Scope,
+    info: &(dyn Specimen + Sync),
+    bug: Option<&str>,
+    runs: u64,
+    threads: usize,
+) -> SearchResult {
     if let Some(bug) = bug {
         scope.parameters.insert("bug".into(), bug.into());
         scope.calm = Duration::ZERO;
     }
     let stop = Stop::default();
     let time = Duration::from_secs(600);
-    let hunt =
-        Hunt { specimen: info, scope, first_seed: 1, runs, time, cpu: time, until_marks: false, threads, stop: &stop };
+    let hunt = SimulationSearch {
+        specimen: info,
+        scope,
+        first_seed: 1,
+        runs,
+        time,
+        cpu: time,
+        until_marks: false,
+        threads,
+        stop: &stop,
+    };
     hunt.run(&mut |_| {}).expect("the settings are right")
 }
 
@@ -46,10 +63,10 @@ fn hunt_in(mut scope: Scope, info: &(dyn Specimen + Sync), bug: Option<&str>, ru
 #[test]
 fn correct_specimens_raise_no_alarm() {
     let runs = std::env::var("RUNS").ok().and_then(|text| text.parse().ok()).unwrap_or(150);
-    for info in SPECIMENS {
+    for info in PROTOCOLS {
         // Registers of members that may lag behind each other are not linearizable. They are left
         // alone for a while at the end of each run, which takes longer.
-        let asking = info.promise.map(|_| Asking::new(info, info.workload).expect("it is served"));
+        let asking = info.promise.map(|_| ObjectWorkload::new(info, info.workload).expect("it is served"));
         let runs = if asking.is_some() { runs / 5 } else { runs };
         let bag = asking.as_ref().map_or_else(|| hunt(info, None, runs, 2), |asking| hunt(asking, None, runs, 2));
         assert_eq!((bag.runs, bag.found, bag.undecided), (runs, None, 0), "{}", info.name);
@@ -67,9 +84,9 @@ fn a_history_that_nobody_could_decide_is_looked_at_again() {
     assert_eq!((case.seed, found), (1, finding));
 }
 
-fn hunt_unsure(patiently: Judgement) -> Bag {
-    let (specimen, stop, time) = (Unsure(&SPECIMENS[0], patiently), Stop::default(), Duration::from_secs(600));
-    let hunt = Hunt {
+fn hunt_unsure(patiently: Judgement) -> SearchResult {
+    let (specimen, stop, time) = (Unsure(&PROTOCOLS[0], patiently), Stop::default(), Duration::from_secs(600));
+    let hunt = SimulationSearch {
         specimen: &specimen,
         scope: Scope { level: sim::explore::Level::Triggers, ..Scope::default() },
         first_seed: 1,
@@ -88,7 +105,7 @@ fn planted_bugs_are_found_shrunk_and_repeated() {
     for (name, bug) in
         [("raft-kv", "stale-read"), ("raft-kv", "truncates-always"), ("paxos-register", "own-value-first")]
     {
-        let info = system::specimen::find(name).expect("a specimen");
+        let info = registry::find_protocol(name).expect("a specimen");
         let (case, finding) = hunt(info, Some(bug), 2_000, 1).found.unwrap_or_else(|| panic!("{bug} is not found"));
         let shrunk = shrink(&case, &finding, info, 1_000_000, &|| false).expect("the settings are right");
         let again = shrunk.run.finding.as_ref().map(|finding| finding.by.clone());
@@ -104,13 +121,13 @@ fn planted_bugs_are_found_shrunk_and_repeated() {
 /// registers does.
 #[test]
 fn bugs_of_other_objects_are_found_by_their_workloads_alone() {
-    let info = system::specimen::find("raft-kv").expect("a specimen");
+    let info = registry::find_protocol("raft-kv").expect("a specimen");
     for (bug, workload, told) in
         [("write-skew", "list-append", "(write skew)"), ("lost-element", "total-queue", "never came out")]
     {
-        assert_eq!(Asking::workload_of(info, bug), Some(workload));
+        assert_eq!(ObjectWorkload::workload_of(info, bug), Some(workload));
         assert_eq!(hunt(info, Some(bug), 40, 2).found, None, "{bug}: registers show nothing");
-        let asking = Asking::new(info, workload).expect("it is served");
+        let asking = ObjectWorkload::new(info, workload).expect("it is served");
         assert_eq!(hunt(&asking, None, 10, 2).found, None, "{workload}: nothing is wrong without the bug");
         let (case, finding) = hunt(&asking, Some(bug), 500, 1).found.unwrap_or_else(|| panic!("{bug} is not found"));
         assert_eq!(finding.by, workload);
@@ -123,12 +140,12 @@ fn bugs_of_other_objects_are_found_by_their_workloads_alone() {
 /// What a lock is worth shows in the file that it guards.
 #[test]
 fn the_bugs_of_the_lock_service_are_found_in_guarded_files() {
-    let info = system::specimen::find("locks").expect("a specimen");
-    let asking = Asking::new(info, info.workload).expect("it is served");
+    let info = registry::find_protocol("locks").expect("a specimen");
+    let asking = ObjectWorkload::new(info, info.workload).expect("it is served");
     let whole = || Scope { level: sim::explore::Level::Triggers, ..Scope::default() };
     assert_eq!(hunt_in(whole(), &asking, None, 30, 2).found, None, "nothing is wrong without a bug");
     for bug in info.bugs {
-        assert_eq!(Asking::workload_of(info, bug.name), Some(info.workload));
+        assert_eq!(ObjectWorkload::workload_of(info, bug.name), Some(info.workload));
         let found = hunt_in(whole(), &asking, Some(bug.name), 1_000, 1).found;
         let (_, finding) = found.unwrap_or_else(|| panic!("{} is not found", bug.name));
         assert!(bug.caught_by.split(", ").any(|name| name == finding.by), "{}: {finding:?}", bug.name);
@@ -138,8 +155,8 @@ fn the_bugs_of_the_lock_service_are_found_in_guarded_files() {
 /// What members forget shows in what each of them answers when all has been well for a while.
 #[test]
 fn the_bugs_of_gossip_that_only_clients_see_are_found() {
-    let info = system::specimen::find("gossip").expect("a specimen");
-    let asking = Asking::new(info, info.workload).expect("it is served");
+    let info = registry::find_protocol("gossip").expect("a specimen");
+    let asking = ObjectWorkload::new(info, info.workload).expect("it is served");
     let (_, finding) = hunt(&asking, Some("answers-from-memory"), 2_000, 1).found.expect("it is found");
     assert_eq!(finding.by, "set");
 }
@@ -147,7 +164,7 @@ fn the_bugs_of_gossip_that_only_clients_see_are_found() {
 #[test]
 fn a_workload_that_nobody_serves_is_refused() {
     let refusal = |name: &str, workload: &str| {
-        Asking::new(system::specimen::find(name).expect("a specimen"), workload).err().unwrap_or_default()
+        ObjectWorkload::new(registry::find_protocol(name).expect("a specimen"), workload).err().unwrap_or_default()
     };
     assert!(refusal("paxos-register", "total-queue").contains("`paxos-register` cannot `enqueue`"));
     assert!(refusal("raft-kv", "no-such").contains("there is no workload `no-such`; there are register, "));
@@ -155,11 +172,11 @@ fn a_workload_that_nobody_serves_is_refused() {
 
 #[test]
 fn a_wrong_setting_is_told() {
-    let info = system::specimen::find("raft-kv").expect("a specimen");
+    let info = registry::find_protocol("raft-kv").expect("a specimen");
     let scope = Scope { parameters: [("bug".to_string(), "no-such".to_string())].into(), ..Scope::default() };
     let stop = Stop::default();
     let time = Duration::from_secs(10);
-    let error = Hunt {
+    let error = SimulationSearch {
         specimen: info,
         scope,
         first_seed: 1,
@@ -187,7 +204,7 @@ fn kept_finds_fail_with_their_bug_and_pass_without() {
     for file in files {
         let text = std::fs::read_to_string(&file).expect("text");
         let kept: serde_json::Value = serde_json::from_str(&text).expect("JSON");
-        let info = system::specimen::find(kept["specimen"].as_str().unwrap_or_default()).expect("a specimen");
+        let info = registry::find_protocol(kept["specimen"].as_str().unwrap_or_default()).expect("a specimen");
         let mut case: Case = serde_json::from_value(kept["case"].clone()).expect("a case");
         let with = case.run(info, Transcript::Off).expect("the settings are right");
         assert!(with.finding.is_some(), "{} no longer fails", file.display());
@@ -204,7 +221,7 @@ const MEASURE: &str = "`assize sim SPECIMEN --bugs --table docs/measurements/bug
 #[test]
 fn every_planted_bug_is_in_the_table_with_who_found_it_and_where_it_happened() {
     let page = include_str!("../../../docs/measurements/bugs.md");
-    for info in SPECIMENS {
+    for info in PROTOCOLS {
         let section = page.split("\n## ").find(|section| section.starts_with(info.name)).unwrap_or_default();
         for bug in info.bugs {
             let start = format!("| `{}` | ", bug.name);
@@ -224,7 +241,7 @@ fn every_planted_bug_is_in_the_table_with_who_found_it_and_where_it_happened() {
 /// This case fells all servers whenever the first of them is up again, which is microseconds later.
 #[test]
 fn a_storm_that_feeds_itself_ends() {
-    let info = system::specimen::find("paxos-register").expect("a specimen");
+    let info = registry::find_protocol("paxos-register").expect("a specimen");
     let run = Case::draw(99_041, &Scope::default(), info).run(info, Transcript::Off).expect("the settings are right");
     assert!(run.finding.is_none() && (10_000..20_000).contains(&run.acts.len()), "{} acts", run.acts.len());
 }
@@ -233,7 +250,7 @@ fn a_storm_that_feeds_itself_ends() {
 /// again.
 #[test]
 fn a_copied_world_goes_on_as_one_that_was_run_again() {
-    for info in SPECIMENS {
+    for info in PROTOCOLS {
         let past = Case::draw(7, &Scope { calm: Duration::ZERO, ..Scope::default() }, info);
         let future = |salt: u64| {
             let fork = Fork { at: 2_000_000_000, salt, anew: salt % 2 == 1 };
