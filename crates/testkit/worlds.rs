@@ -10,7 +10,7 @@ use base::{NodeId, Rng, Seed};
 use check::Verdict;
 use history::{History, Outcome, Request};
 use proto::Target;
-use sim::{Disk, FaultMix, Network, Options, Trial, Unsynced, World};
+use sim::{CrashRetention, Disk, FaultMix, Network, Options, TwoPhaseRun, World};
 
 pub fn ms(millis: u64) -> Duration {
     Duration::from_millis(millis)
@@ -21,7 +21,7 @@ pub fn lossy(seed: u64) -> Options {
     Options {
         seed: Seed(seed),
         network: Network { remembered: 0.05, ..Network::lossy() },
-        disk: Disk { unsynced: Unsynced::Any, ..Disk::default() },
+        disk: Disk { unsynced: CrashRetention::Any, ..Disk::default() },
         codec_share: 0.02,
         operation_timeout: ms(500),
         ..Options::default()
@@ -74,7 +74,7 @@ pub fn endure(
     judge: impl Fn(&World) -> check::Report,
 ) -> BTreeMap<Outcome, usize> {
     let nodes = world.servers();
-    let trial = Trial { faults, storm: ms(6_000), progress_within: ms(4_000) };
+    let trial = TwoPhaseRun { faults, storm: ms(6_000), progress_within: ms(4_000) };
     world.trial(&trial).unwrap_or_else(|failure| panic!("{nodes} nodes, seed {seed}: {failure}"));
     let report = judge(world);
     assert_eq!(report.verdict, Verdict::Valid, "{nodes} nodes, seed {seed}: {:#?}", report.anomalies);

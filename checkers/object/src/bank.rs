@@ -3,7 +3,7 @@
 //! Every read must have the total of the first complete read, and no missing or negative balance.
 
 use check_types::Options;
-use history::object::{Action, NOTHING, Objects};
+use history::object::{NOTHING, ObjectAction, Objects};
 
 use super::{Exactness, Findings, Object};
 
@@ -19,7 +19,7 @@ fn decide(history: &Objects, _options: &Options) -> Findings {
     let mut findings = Findings::default();
     let mut first: Option<(usize, i128)> = None;
     for (i, call) in history.calls.iter().enumerate() {
-        if call.action != Action::Read || !call.is_ok() {
+        if call.action != ObjectAction::Read || !call.is_ok() {
             continue;
         }
         let mut total: i128 = 0;

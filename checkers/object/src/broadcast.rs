@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use check_types::Options;
-use history::object::{Action, NOTHING, Objects};
+use history::object::{NOTHING, ObjectAction, Objects};
 
 use super::{Exactness, Findings, KeyHistory, Object, each_key};
 
@@ -22,10 +22,10 @@ pub static BROADCAST: Object = Object {
 fn check_key(part: KeyHistory<'_>) -> Findings {
     let mut findings = Findings::default();
     let adds = additions(part);
-    let acknowledged = part.happened().filter(|(_, call)| call.action == Action::Add && call.is_ok());
+    let acknowledged = part.happened().filter(|(_, call)| call.action == ObjectAction::Add && call.is_ok());
     let quiet = acknowledged.map(|(_, call)| call.completed).max().unwrap_or(0);
     let mut last: BTreeMap<u32, usize> = BTreeMap::new();
-    for (i, call) in part.happened().filter(|(_, call)| call.action == Action::Read && call.is_ok()) {
+    for (i, call) in part.happened().filter(|(_, call)| call.action == ObjectAction::Read && call.is_ok()) {
         seen_too_early(part, &adds, i, &mut findings);
         if call.invoked >= quiet {
             last.insert(call.process, i);
@@ -55,7 +55,7 @@ fn check_key(part: KeyHistory<'_>) -> Findings {
 /// The addition of each element: the first acknowledged one, else the first possible one.
 fn additions(part: KeyHistory<'_>) -> BTreeMap<i64, usize> {
     let mut adds: BTreeMap<i64, usize> = BTreeMap::new();
-    for (i, call) in part.happened().filter(|(_, call)| call.action == Action::Add) {
+    for (i, call) in part.happened().filter(|(_, call)| call.action == ObjectAction::Add) {
         let known = adds.entry(call.argument).or_insert(i);
         if call.is_ok() && !part.history.calls[*known].is_ok() {
             *known = i;
@@ -69,7 +69,7 @@ fn seen_too_early(part: KeyHistory<'_>, adds: &BTreeMap<i64, usize>, read: usize
     for element in part.history.list(call).iter().filter(|element| **element != NOTHING) {
         let begun = |i: &u32| {
             let add = &part.history.calls[*i as usize];
-            add.action == Action::Add
+            add.action == ObjectAction::Add
                 && add.argument == *element
                 && add.may_have_happened()
                 && add.invoked <= call.completed

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 use check_types::Options;
 use check_types::sort::sort_by_key;
-use history::object::{Action, NOTHING, Objects};
+use history::object::{NOTHING, ObjectAction, Objects};
 
 use super::{Exactness, Findings, KeyHistory, Object, each_key};
 
@@ -26,7 +26,7 @@ fn decide(history: &Objects, options: &Options) -> Findings {
 
 fn of_key(part: KeyHistory<'_>) -> Findings {
     let (history, mut findings) = (part.history, Findings::default());
-    let insertions = part.happened().filter(|(_, call)| call.action == Action::Add && call.argument != NOTHING);
+    let insertions = part.happened().filter(|(_, call)| call.action == ObjectAction::Add && call.argument != NOTHING);
     let insertions: Vec<usize> = insertions.map(|(i, _)| i).collect();
     // For a row inserted twice, the earlier insertion counts, because it may be the one seen.
     let mut first: BTreeMap<i64, usize> = BTreeMap::new();
@@ -36,7 +36,7 @@ fn of_key(part: KeyHistory<'_>) -> Findings {
     let mut acknowledged: Vec<usize> = insertions.into_iter().filter(|&i| history.calls[i].is_ok()).collect();
     sort_by_key(&mut acknowledged, |&i| history.calls[i].completed);
     for (read, call) in part.happened() {
-        if call.action != Action::Read || !call.is_ok() {
+        if call.action != ObjectAction::Read || !call.is_ok() {
             continue;
         }
         let mut seen: Vec<i64> = history.list(call).to_vec();

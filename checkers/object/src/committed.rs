@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use check_report::words::client;
-use history::object::{Action, Call, NOTHING, Objects};
+use history::object::{Call, NOTHING, ObjectAction, Objects};
 
 use super::Findings;
 
@@ -12,8 +12,8 @@ use super::Findings;
 pub(super) fn check_offsets(history: &Objects, findings: &mut Findings) {
     // A commit counts from its invocation, and a resume from its completion.
     let moment = |(i, call): (usize, &Call)| match call.action {
-        Action::Commit => Some((call.invoked, i)),
-        Action::Assign if call.is_ok() && call.result != NOTHING => Some((call.completed, i)),
+        ObjectAction::Commit => Some((call.invoked, i)),
+        ObjectAction::Assign if call.is_ok() && call.result != NOTHING => Some((call.completed, i)),
         _ => None,
     };
     let mut moments: Vec<(u64, usize)> = history.calls.iter().enumerate().filter_map(moment).collect();
@@ -23,7 +23,7 @@ pub(super) fn check_offsets(history: &Objects, findings: &mut Findings) {
     for (_, i) in moments {
         let call = &history.calls[i];
         let list = history.list(call);
-        if call.action == Action::Commit {
+        if call.action == ObjectAction::Commit {
             for pair in list.chunks_exact(2) {
                 let most = most.entry(pair[0]).or_default();
                 *most = (*most).max(pair[1]);

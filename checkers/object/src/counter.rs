@@ -13,7 +13,7 @@ use std::collections::BinaryHeap;
 
 use check_types::Options;
 use check_types::sort::sort_nearly_sorted;
-use history::object::{Action, NEVER, NOTHING, Objects};
+use history::object::{NEVER, NOTHING, ObjectAction, Objects};
 
 use super::model::Counter;
 use super::search::decide as search;
@@ -57,7 +57,8 @@ fn linearizable(history: &Objects, options: &Options) -> Findings {
         if !findings.is_empty() {
             return findings;
         }
-        let amounts = part.happened().filter(|(_, call)| call.action == Action::Add).map(|(_, call)| call.argument);
+        let amounts =
+            part.happened().filter(|(_, call)| call.action == ObjectAction::Add).map(|(_, call)| call.argument);
         if amounts.map(|amount| i128::from(amount).abs()).sum::<i128>() > i128::from(i64::MAX) {
             findings.undecided("the additions may exceed 64 bits".to_string());
             return findings;
@@ -99,7 +100,7 @@ fn bounds(part: KeyHistory<'_>) -> Findings {
     let mut findings = Findings::default();
     let added = |sign: i64, end: bool| {
         let of_sign = part.happened().filter(move |(_, call)| {
-            call.action == Action::Add && call.argument.signum() == sign && (call.is_ok() || !end)
+            call.action == ObjectAction::Add && call.argument.signum() == sign && (call.is_ok() || !end)
         });
         PrefixSums::from_additions(
             of_sign.map(|(_, call)| (if end { call.completed } else { call.invoked }, call.argument)).collect(),
@@ -108,7 +109,7 @@ fn bounds(part: KeyHistory<'_>) -> Findings {
     let (more_begun, more_ended, less_begun, less_ended) =
         (added(1, false), added(1, true), added(-1, false), added(-1, true));
     for (i, call) in part.happened() {
-        if call.action != Action::Read || !call.is_ok() || call.result == NOTHING {
+        if call.action != ObjectAction::Read || !call.is_ok() || call.result == NOTHING {
             continue;
         }
         let low = more_ended.before(call.invoked) + less_begun.until(call.completed);
@@ -129,7 +130,7 @@ fn reads_in_order(part: KeyHistory<'_>) -> Findings {
     let (history, mut findings) = (part.history, Findings::default());
     let mut reads: Vec<(i64, usize)> = part
         .happened()
-        .filter(|(_, call)| call.action == Action::Read && call.is_ok())
+        .filter(|(_, call)| call.action == ObjectAction::Read && call.is_ok())
         .map(|(i, call)| (call.result, i))
         .collect();
     reads.sort_unstable();
@@ -164,11 +165,11 @@ impl IncrementWindows {
         let mut adds = Vec::with_capacity(part.places.len() / 2);
         for (_, call) in part.happened() {
             match call.action {
-                Action::Add if call.argument == 1 && call.result == NOTHING => {
+                ObjectAction::Add if call.argument == 1 && call.result == NOTHING => {
                     adds.push((call.invoked, if call.is_ok() { call.completed } else { NEVER }));
                 }
-                Action::Read if !call.is_ok() => {}
-                Action::Read => {
+                ObjectAction::Read if !call.is_ok() => {}
+                ObjectAction::Read => {
                     let value = usize::try_from(call.result).ok().filter(|value| *value <= part.places.len())?;
                     if value + 2 > began.len() {
                         began.resize(value + 2, 0);
@@ -214,7 +215,7 @@ const MAX_SUMS: usize = 1 << 16;
 
 fn converged(part: KeyHistory<'_>) -> Findings {
     let mut findings = Findings::default();
-    let adds = || part.happened().filter(|(_, call)| call.action == Action::Add);
+    let adds = || part.happened().filter(|(_, call)| call.action == ObjectAction::Add);
     let quiet = adds().filter(|(_, call)| call.is_ok()).map(|(_, call)| call.completed).max().unwrap_or(0);
     // A read that merely follows the last addition may still lag, if there are marked final reads.
     let quiet = quiet.max(part.history.settled.unwrap_or(0));
@@ -229,7 +230,7 @@ fn converged(part: KeyHistory<'_>) -> Findings {
             .filter(|s: &std::collections::BTreeSet<_>| s.len() <= MAX_SUMS);
     }
     for (i, call) in part.happened() {
-        if call.action != Action::Read || !call.is_ok() || call.invoked < quiet {
+        if call.action != ObjectAction::Read || !call.is_ok() || call.invoked < quiet {
             continue;
         }
         let value = i128::from(call.result);

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use check_report::words::client;
 use check_types::Options;
 use history::Outcome;
-use history::object::{Action, NOTHING};
+use history::object::{NOTHING, ObjectAction};
 
 use super::{Exactness, Findings, KeyHistory, Object, each_key};
 
@@ -38,13 +38,13 @@ fn check_key(part: KeyHistory<'_>, in_order: bool) -> Findings {
     let acknowledged = |value: &Value| value.enqueues.iter().any(|&i| history.calls[i].is_ok());
     let lost = values.values().filter(|value| acknowledged(value) && value.deliveries.is_empty()).count();
     // Each dequeue with unknown outcome may have taken one value.
-    let mut explained = lost <= count(part, Action::Dequeue, Outcome::Info);
-    let drains = || part.places.iter().map(|&i| i as usize).filter(|&i| history.calls[i].action == Action::Drain);
+    let mut explained = lost <= count(part, ObjectAction::Dequeue, Outcome::Info);
+    let drains = || part.places.iter().map(|&i| i as usize).filter(|&i| history.calls[i].action == ObjectAction::Drain);
     let last_drain = drains().rfind(|&i| history.calls[i].is_ok());
     if !explained && last_drain.is_none() && drains().next().is_some() {
         findings.undecided("no drain succeeded: what never came out may still be in the queue".into());
         explained = true;
-    } else if !explained && count(part, Action::Drain, Outcome::Info) > 0 {
+    } else if !explained && count(part, ObjectAction::Drain, Outcome::Info) > 0 {
         findings.undecided("a drain has an unknown outcome: it may have taken what never came out".into());
         explained = true;
     }
@@ -71,7 +71,7 @@ fn check_key(part: KeyHistory<'_>, in_order: bool) -> Findings {
     findings
 }
 
-fn count(part: KeyHistory<'_>, action: Action, outcome: Outcome) -> usize {
+fn count(part: KeyHistory<'_>, action: ObjectAction, outcome: Outcome) -> usize {
     let calls = part.places.iter().map(|&i| &part.history.calls[i as usize]);
     calls.filter(|call| call.action == action && call.outcome == outcome).count()
 }
@@ -82,11 +82,11 @@ fn gather(part: KeyHistory<'_>) -> BTreeMap<i64, Value> {
     for i in part.places.iter().map(|&i| i as usize) {
         let call = &history.calls[i];
         match call.action {
-            Action::Enqueue => values.entry(call.argument).or_default().enqueues.push(i),
-            Action::Dequeue if call.is_ok() && call.result != NOTHING => {
+            ObjectAction::Enqueue => values.entry(call.argument).or_default().enqueues.push(i),
+            ObjectAction::Dequeue if call.is_ok() && call.result != NOTHING => {
                 values.entry(call.result).or_default().deliveries.push(i);
             }
-            Action::Drain => {
+            ObjectAction::Drain => {
                 for &value in history.list(call) {
                     values.entry(value).or_default().deliveries.push(i);
                 }

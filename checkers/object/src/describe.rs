@@ -3,7 +3,7 @@
 use base::Time;
 use check_report::words::client;
 use history::Outcome;
-use history::object::{Action, Call, NOTHING, Objects};
+use history::object::{Call, NOTHING, ObjectAction, Objects};
 
 /// What a process did and when, in a sentence.
 pub fn sentence(history: &Objects, call: &Call) -> String {
@@ -23,46 +23,50 @@ fn describe_action(history: &Objects, call: &Call) -> String {
     let result = history.show(call.result);
     let elements = history.list(call);
     match call.action {
-        Action::Read if is_bank(history) => format!("read {}", balances(history, elements)),
-        Action::Read if call.list.len > 0 || call.result == NOTHING => format!("read {}", list(history, elements)),
-        Action::Read => format!("read {result}"),
-        Action::Enqueue => format!("enqueued {argument}"),
-        Action::Dequeue | Action::Pop if !known => format!("asked to {} a value", call.action),
-        Action::Dequeue | Action::Pop if call.result == NOTHING => format!("found nothing to {}", call.action),
-        Action::Dequeue => format!("dequeued {result}"),
-        Action::Pop => format!("popped {result}"),
-        Action::Drain => format!("drained {}", list(history, elements)),
-        Action::Push => format!("pushed {argument}"),
-        Action::Add => format!("added {argument}"),
-        Action::Remove => format!("removed {argument}"),
-        Action::Contains if call.result == 1 => format!("found {argument}"),
-        Action::Contains => format!("did not find {argument}"),
-        Action::Acquire if call.result != NOTHING => format!("acquired with token {result}"),
-        Action::Acquire => "acquired".into(),
-        Action::Write => format!("wrote {argument} with token {result}"),
-        Action::Release => "released".into(),
-        Action::Generate => format!("was given the id {result}"),
-        Action::Transfer => format!("transferred (from, to, amount) {}", list(history, elements)),
-        Action::Assign if call.result != NOTHING => {
+        ObjectAction::Read if is_bank(history) => format!("read {}", balances(history, elements)),
+        ObjectAction::Read if call.list.len > 0 || call.result == NOTHING => {
+            format!("read {}", list(history, elements))
+        }
+        ObjectAction::Read => format!("read {result}"),
+        ObjectAction::Enqueue => format!("enqueued {argument}"),
+        ObjectAction::Dequeue | ObjectAction::Pop if !known => format!("asked to {} a value", call.action),
+        ObjectAction::Dequeue | ObjectAction::Pop if call.result == NOTHING => {
+            format!("found nothing to {}", call.action)
+        }
+        ObjectAction::Dequeue => format!("dequeued {result}"),
+        ObjectAction::Pop => format!("popped {result}"),
+        ObjectAction::Drain => format!("drained {}", list(history, elements)),
+        ObjectAction::Push => format!("pushed {argument}"),
+        ObjectAction::Add => format!("added {argument}"),
+        ObjectAction::Remove => format!("removed {argument}"),
+        ObjectAction::Contains if call.result == 1 => format!("found {argument}"),
+        ObjectAction::Contains => format!("did not find {argument}"),
+        ObjectAction::Acquire if call.result != NOTHING => format!("acquired with token {result}"),
+        ObjectAction::Acquire => "acquired".into(),
+        ObjectAction::Write => format!("wrote {argument} with token {result}"),
+        ObjectAction::Release => "released".into(),
+        ObjectAction::Generate => format!("was given the id {result}"),
+        ObjectAction::Transfer => format!("transferred (from, to, amount) {}", list(history, elements)),
+        ObjectAction::Assign if call.result != NOTHING => {
             let (_, offsets) = elements.split_at(elements.len().min(call.result as usize));
             format!("began anew, and was to go on from {}", places(history, offsets))
         }
-        Action::Assign => format!("chose the logs {}", list(history, elements)),
-        Action::Commit => format!("committed what comes before {}", places(history, elements)),
-        Action::Inspect => format!("saw {argument} lead term {result}"),
-        Action::Watch => format!("saw {}", list(history, elements)),
-        Action::Get if !known => "asked to get the string".into(),
-        Action::Get => format!("got `{result}`"),
-        Action::Put => format!("put `{argument}`"),
-        Action::Append => format!("appended `{argument}`"),
-        Action::Log => quads(history, elements),
-        Action::Transact => triples(history, elements),
+        ObjectAction::Assign => format!("chose the logs {}", list(history, elements)),
+        ObjectAction::Commit => format!("committed what comes before {}", places(history, elements)),
+        ObjectAction::Inspect => format!("saw {argument} lead term {result}"),
+        ObjectAction::Watch => format!("saw {}", list(history, elements)),
+        ObjectAction::Get if !known => "asked to get the string".into(),
+        ObjectAction::Get => format!("got `{result}`"),
+        ObjectAction::Put => format!("put `{argument}`"),
+        ObjectAction::Append => format!("appended `{argument}`"),
+        ObjectAction::Log => quads(history, elements),
+        ObjectAction::Transact => triples(history, elements),
     }
 }
 
 /// Whether reads are of accounts. A history with transfers has one near its start.
 fn is_bank(history: &Objects) -> bool {
-    history.calls.iter().take(100).any(|call| call.action == Action::Transfer)
+    history.calls.iter().take(100).any(|call| call.action == ObjectAction::Transfer)
 }
 
 /// `1597 in all (0: 100, 1: 97, ...)`.

@@ -3,7 +3,7 @@
 use base::Time;
 use check_report::picture::{Bar, draw_in};
 use history::Outcome;
-use history::object::{Action, Call, NEVER, NOTHING, Objects};
+use history::object::{Call, NEVER, NOTHING, ObjectAction, Objects};
 
 use super::describe::sentence;
 
@@ -36,17 +36,17 @@ fn label(history: &Objects, call: &Call) -> String {
     let show = |value: i64| if value == NOTHING { "∅".to_string() } else { history.show(value) };
     let list = history.list(call);
     let what = match call.action {
-        Action::Transact if !list.is_empty() => joined(list.chunks_exact(3).map(|part| access(part, &show))),
-        Action::Commit => format!("commit {}", offsets(list, &show)),
-        Action::Assign if call.result != NOTHING => {
+        ObjectAction::Transact if !list.is_empty() => joined(list.chunks_exact(3).map(|part| access(part, &show))),
+        ObjectAction::Commit => format!("commit {}", offsets(list, &show)),
+        ObjectAction::Assign if call.result != NOTHING => {
             format!("assign {}", offsets(&list[list.len().min(call.result as usize)..], &show))
         }
-        Action::Log => joined(list.chunks_exact(4).map(|part| record(part, &show))),
-        Action::Contains if call.result == 1 => format!("has {}", show(call.argument)),
-        Action::Contains => format!("has not {}", show(call.argument)),
-        Action::Transact => format!("write {}", show(call.argument)),
-        Action::Release => call.action.to_string(),
-        Action::Acquire if call.result == NOTHING => call.action.to_string(),
+        ObjectAction::Log => joined(list.chunks_exact(4).map(|part| record(part, &show))),
+        ObjectAction::Contains if call.result == 1 => format!("has {}", show(call.argument)),
+        ObjectAction::Contains => format!("has not {}", show(call.argument)),
+        ObjectAction::Transact => format!("write {}", show(call.argument)),
+        ObjectAction::Release => call.action.to_string(),
+        ObjectAction::Acquire if call.result == NOTHING => call.action.to_string(),
         action if !list.is_empty() => format!("{action} [{}]", joined(list.iter().map(|value| show(*value)))),
         action if call.argument != NOTHING => format!("{action} {}", show(call.argument)),
         action if call.is_ok() => format!("{action} {}", show(call.result)),

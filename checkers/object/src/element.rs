@@ -7,7 +7,7 @@
 //! are best. If `r` comes first, it has no effect.
 
 use check_types::Options;
-use history::object::{Action, Call, NEVER};
+use history::object::{Call, NEVER, ObjectAction};
 
 use super::model::Set;
 use super::search::decide as search;
@@ -30,7 +30,7 @@ pub(super) fn each_element(part: KeyHistory<'_>, options: &Options) -> Findings 
     }
     elements.iter_mut().for_each(Element::place);
     for ((_, call), number) in part.happened().zip(&numbers) {
-        if call.action == Action::Contains && call.is_ok() && call.result == 0 {
+        if call.action == ObjectAction::Contains && call.is_ok() && call.result == 0 {
             elements[*number as usize].was_absent(call);
         }
     }
@@ -85,15 +85,15 @@ impl Default for Element {
 impl Element {
     fn gather(&mut self, call: &Call) {
         match call.action {
-            Action::Add => {
+            ObjectAction::Add => {
                 self.add = (call.invoked, call.completed);
                 self.adds += 1;
             }
-            Action::Remove => {
+            ObjectAction::Remove => {
                 self.remove = (call.invoked, call.completed);
                 self.removes += 1;
             }
-            Action::Contains if call.is_ok() && call.result != 0 => {
+            ObjectAction::Contains if call.is_ok() && call.result != 0 => {
                 self.found_end = self.found_end.min(call.completed);
                 self.found_begin = self.found_begin.max(call.invoked);
             }

@@ -15,7 +15,7 @@ use std::collections::BTreeMap;
 
 use check_search::{BestFirstQueue, Budget, Interner, Interval, Map, SearchResult};
 use check_types::sort::sort_by_key;
-use history::object::{Action, NOTHING};
+use history::object::{NOTHING, ObjectAction};
 
 use super::cut::Cut;
 use super::search::ObjectCall;
@@ -110,16 +110,16 @@ impl FifoProblem {
             let op = &operations[i as usize];
             let seen = op.answer.as_ref().and_then(|answer| answer.first()).copied();
             let value = match op.call.1 {
-                Action::Enqueue => op.call.2,
-                Action::Dequeue => seen.unwrap_or(NOTHING),
+                ObjectAction::Enqueue => op.call.2,
+                ObjectAction::Dequeue => seen.unwrap_or(NOTHING),
                 _ => return None,
             };
             let next = names.len() as u32;
             let name = *names.entry(value).or_insert(next);
             pending.resize_with(names.len(), Vec::new);
             match (op.call.1, op.completed, seen) {
-                (Action::Enqueue, None, _) => pending[name as usize].push((op.invoked, i)),
-                (Action::Enqueue, Some(_), _) => enqueues.push(op, name, i),
+                (ObjectAction::Enqueue, None, _) => pending[name as usize].push((op.invoked, i)),
+                (ObjectAction::Enqueue, Some(_), _) => enqueues.push(op, name, i),
                 (_, None, _) => unknown_takes.push((op.invoked, i)),
                 (_, Some(_), None) => return None,
                 (_, Some(_), Some(NOTHING)) => empties.push(op, name, i),

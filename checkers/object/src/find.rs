@@ -13,7 +13,7 @@ use std::borrow::Cow;
 
 use check_search::{Interval, Linearization, SequentialModel, linearize};
 use check_types::Options;
-use history::object::{Action, Call, NEVER, Objects};
+use history::object::{Call, NEVER, ObjectAction, Objects};
 use verifier::definition::ObjectState;
 use verifier::{Flaw, replay};
 
@@ -195,7 +195,7 @@ impl SequentialModel for DefinitionModel<'_> {
 
     fn is_read(&self, call: &u32, _answer: Option<&()>) -> bool {
         let call = &self.history.calls[*call as usize];
-        matches!(call.action, Action::Read | Action::Contains | Action::Get)
+        matches!(call.action, ObjectAction::Read | ObjectAction::Contains | ObjectAction::Get)
     }
 }
 

@@ -14,7 +14,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use check_report::words::client;
 use check_types::Options;
 use check_types::sort::sort_by_key;
-use history::object::{Action, Call, NOTHING, Objects};
+use history::object::{Call, NOTHING, ObjectAction, Objects};
 
 use super::{Exactness, Findings, KeyHistory, Object, each_key};
 
@@ -37,10 +37,10 @@ struct Placed<'a> {
 fn check_key(part: KeyHistory<'_>) -> Findings {
     let mut findings = Findings::default();
     let calls: Vec<(usize, &Call)> = part.happened().collect();
-    let acquires = calls.iter().filter(|(_, call)| call.action == Action::Acquire && call.is_ok());
+    let acquires = calls.iter().filter(|(_, call)| call.action == ObjectAction::Acquire && call.is_ok());
     let acquires: Vec<Placed<'_>> = acquires.map(|&(at, call)| Placed { place: (call.result, 0), at, call }).collect();
     let reads: Vec<(usize, &Call)> =
-        calls.iter().copied().filter(|(_, call)| call.action == Action::Read && call.is_ok()).collect();
+        calls.iter().copied().filter(|(_, call)| call.action == ObjectAction::Read && call.is_ok()).collect();
     let Some(writes) = writes_in_order(part, &calls, &reads, &mut findings) else { return findings };
     given_twice(part, &acquires, &mut findings);
     let taken = acquires.iter().copied().chain(writes.values().copied()).collect();
@@ -73,7 +73,7 @@ fn writes_in_order<'a>(
     findings: &mut Findings,
 ) -> Option<BTreeMap<i64, Placed<'a>>> {
     let read: BTreeSet<i64> = reads.iter().map(|(_, call)| call.result).collect();
-    let is_taken = |call: &Call| call.action == Action::Write && (call.is_ok() || read.contains(&call.argument));
+    let is_taken = |call: &Call| call.action == ObjectAction::Write && (call.is_ok() || read.contains(&call.argument));
     let mut writes: Vec<(usize, &Call)> = calls.iter().copied().filter(|(_, call)| is_taken(call)).collect();
     sort_by_key(&mut writes, |(_, call)| (call.result, call.invoked));
     let at_once =
@@ -145,8 +145,8 @@ fn report_order(
 ) {
     let [own, other] = [early, late].map(|placed| client(&part.history.labels, placed.call.process));
     let [token, newer] = [early, late].map(|placed| part.history.show(placed.call.result));
-    let had = if late.call.action == Action::Acquire { "been given" } else { "written with" };
-    let (title, because) = if early.call.action == Action::Write {
+    let had = if late.call.action == ObjectAction::Acquire { "been given" } else { "written with" };
+    let (title, because) = if early.call.action == ObjectAction::Write {
         let value = part.history.show(early.call.argument);
         let because =
             format!("{own} wrote {value} with token {token} after {other} had {had} token {newer}, and it was taken");
@@ -167,7 +167,7 @@ fn report_read(
     late: Placed<'_>,
     findings: &mut Findings,
 ) {
-    let reads = |placed: Placed<'_>| placed.call.action == Action::Read;
+    let reads = |placed: Placed<'_>| placed.call.action == ObjectAction::Read;
     let value = |placed: Placed<'_>| if reads(placed) { placed.call.result } else { placed.call.argument };
     let [own, other] = [early, late].map(|placed| client(&part.history.labels, placed.call.process));
     let [old, new] = [early, late].map(|placed| part.history.show(value(placed)));

@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 
 use check_types::Options;
-use history::object::{Action, NOTHING, Objects};
+use history::object::{NOTHING, ObjectAction, Objects};
 
 use super::{Exactness, Findings, KeyHistory, Object, each_key};
 
@@ -21,7 +21,7 @@ fn check_key(part: KeyHistory<'_>) -> Findings {
     let mut findings = Findings::default();
     let mut terms: BTreeMap<i64, usize> = BTreeMap::new();
     for (i, call) in part.happened() {
-        if call.action != Action::Inspect || !call.is_ok() || call.argument == NOTHING || call.result == NOTHING {
+        if call.action != ObjectAction::Inspect || !call.is_ok() || call.argument == NOTHING || call.result == NOTHING {
             continue;
         }
         let first = *terms.entry(call.result).or_insert(i);

@@ -13,7 +13,7 @@ use check_report::words::client;
 use check_search::SequentialModel;
 use check_types::Options;
 use check_types::sort::sort_nearly_sorted;
-use history::object::{Action, Call, NEVER, NOTHING, Objects};
+use history::object::{Call, NEVER, NOTHING, ObjectAction, Objects};
 
 use super::model::{Fenced, Reentrant, Semaphore};
 use super::search::{ObjectCall, decide as search};
@@ -116,9 +116,9 @@ where
 fn reword_for_locks(history: &Objects, found: &mut Violation) {
     let calls: Vec<&Call> = found.witness.iter().map(|&i| &history.calls[i as usize]).collect();
     let acquired: Vec<&Call> =
-        calls.iter().copied().filter(|call| call.action == Action::Acquire && call.is_ok()).collect();
+        calls.iter().copied().filter(|call| call.action == ObjectAction::Acquire && call.is_ok()).collect();
     let released = |by: &Call| {
-        let own = calls.iter().filter(|call| call.action == Action::Release && call.process == by.process);
+        let own = calls.iter().filter(|call| call.action == ObjectAction::Release && call.process == by.process);
         own.map(|call| call.invoked).filter(|at| *at > by.completed).min().unwrap_or(NEVER)
     };
     for (place, later) in acquired.iter().enumerate() {
@@ -197,8 +197,8 @@ impl Holds {
         let span = (call.invoked, call.completed);
         match call.action {
             // An acquire that may not have happened is best left out.
-            Action::Acquire if !call.is_ok() => {}
-            Action::Acquire => {
+            ObjectAction::Acquire if !call.is_ok() => {}
+            ObjectAction::Acquire => {
                 process.depth += 1;
                 if process.depth > rule.most || (rule.tokens && call.result == NOTHING) {
                     return None;
@@ -210,8 +210,8 @@ impl Holds {
                     self.all.push(hold);
                 }
             }
-            Action::Release if process.depth == 0 => return if call.is_ok() { None } else { Some(()) },
-            Action::Release => {
+            ObjectAction::Release if process.depth == 0 => return if call.is_ok() { None } else { Some(()) },
+            ObjectAction::Release => {
                 process.depth -= 1;
                 if process.depth == 0 || !rule.nested {
                     self.all[self.open[number].pop()?].release = span;

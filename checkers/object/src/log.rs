@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use check_report::words::client;
 use check_types::Options;
-use history::object::{Action, NOTHING, Objects};
+use history::object::{NOTHING, ObjectAction, Objects};
 
 use super::{Exactness, Findings, Object, committed};
 
@@ -39,7 +39,7 @@ fn decide(history: &Objects, _options: &Options) -> Findings {
 
 fn records(history: &Objects) -> Vec<Record> {
     let mut records = Vec::new();
-    for (call, operation) in history.calls.iter().enumerate().filter(|(_, call)| call.action == Action::Log) {
+    for (call, operation) in history.calls.iter().enumerate().filter(|(_, call)| call.action == ObjectAction::Log) {
         for quad in history.list(operation).chunks_exact(4) {
             let polled = quad[0] != 0;
             if !polled || operation.is_ok() {
@@ -123,7 +123,7 @@ fn positions(
 ) {
     let mut at: BTreeMap<(u32, i64, bool), Record> = BTreeMap::new();
     let mut assigned: BTreeMap<u32, Vec<usize>> = BTreeMap::new();
-    for (i, call) in history.calls.iter().enumerate().filter(|(_, call)| call.action == Action::Assign) {
+    for (i, call) in history.calls.iter().enumerate().filter(|(_, call)| call.action == ObjectAction::Assign) {
         assigned.entry(call.process).or_default().push(i);
     }
     for record in records.iter().filter(|record| record.offset != NOTHING && history.calls[record.call].is_ok()) {

@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 
 use check_types::Options;
-use history::object::{Action, NOTHING, Objects};
+use history::object::{NOTHING, ObjectAction, Objects};
 
 use super::{Exactness, Findings, Object};
 
@@ -22,7 +22,7 @@ fn decide(history: &Objects, _options: &Options) -> Findings {
     for (i, call) in history.calls.iter().enumerate() {
         let list = history.list(call);
         let reads_only = !list.is_empty() && list.chunks_exact(3).all(|part| part[0] == 0);
-        if call.action != Action::Transact || !call.is_ok() || !reads_only {
+        if call.action != ObjectAction::Transact || !call.is_ok() || !reads_only {
             continue;
         }
         let mut seen: Vec<(i64, bool)> = list.chunks_exact(3).map(|part| (part[1], part[2] != NOTHING)).collect();

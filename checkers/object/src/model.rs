@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::hash::Hash;
 
 use check_search::{Budget, IntervalOf, SearchResult, SequentialModel};
-use history::object::{Action, NOTHING};
+use history::object::{NOTHING, ObjectAction};
 
 use super::search::{ObjectCall, by_search};
 use super::{Exactness, Object, fifo, priority, stack};
@@ -67,8 +67,8 @@ impl<C: Container> SequentialModel for ContainerModel<C> {
     fn step(&self, state: &C::Values, call: &ObjectCall, answer: Option<&Vec<i64>>) -> Option<C::Values> {
         let mut next = state.clone();
         match call.1 {
-            Action::Enqueue | Action::Push => C::put(&mut next, call.2),
-            Action::Dequeue | Action::Pop => {
+            ObjectAction::Enqueue | ObjectAction::Push => C::put(&mut next, call.2),
+            ObjectAction::Dequeue | ObjectAction::Pop => {
                 let taken = C::take(&mut next).unwrap_or(NOTHING);
                 return fits(answer, taken).then_some(next);
             }
@@ -82,12 +82,12 @@ impl<C: Container> SequentialModel for ContainerModel<C> {
     }
 
     fn is_read(&self, call: &ObjectCall, answer: Option<&Vec<i64>>) -> bool {
-        matches!(call.1, Action::Dequeue | Action::Pop) && is_nothing(answer)
+        matches!(call.1, ObjectAction::Dequeue | ObjectAction::Pop) && is_nothing(answer)
     }
 
     fn value(&self, call: &ObjectCall, answer: Option<&Vec<i64>>) -> Option<u64> {
         match call.1 {
-            Action::Enqueue | Action::Push => Some(call.2 as u64),
+            ObjectAction::Enqueue | ObjectAction::Push => Some(call.2 as u64),
             _ => answer.and_then(|answer| answer.first()).filter(|value| **value != NOTHING).map(|value| *value as u64),
         }
     }
@@ -171,25 +171,25 @@ impl SequentialModel for Set {
     fn step(&self, state: &BTreeSet<i64>, call: &ObjectCall, answer: Option<&Vec<i64>>) -> Option<BTreeSet<i64>> {
         let mut next = state.clone();
         match call.1 {
-            Action::Add => drop(next.insert(call.2)),
-            Action::Remove => drop(next.remove(&call.2)),
-            Action::Contains => return fits(answer, i64::from(state.contains(&call.2))).then_some(next),
-            Action::Read => return answer.is_none_or(|seen| is_all(state, seen)).then_some(next),
+            ObjectAction::Add => drop(next.insert(call.2)),
+            ObjectAction::Remove => drop(next.remove(&call.2)),
+            ObjectAction::Contains => return fits(answer, i64::from(state.contains(&call.2))).then_some(next),
+            ObjectAction::Read => return answer.is_none_or(|seen| is_all(state, seen)).then_some(next),
             _ => return None,
         }
         Some(next)
     }
 
     fn is_read(&self, call: &ObjectCall, _answer: Option<&Vec<i64>>) -> bool {
-        matches!(call.1, Action::Contains | Action::Read)
+        matches!(call.1, ObjectAction::Contains | ObjectAction::Read)
     }
 
     fn value(&self, call: &ObjectCall, _answer: Option<&Vec<i64>>) -> Option<u64> {
-        (call.1 != Action::Read).then_some(call.2 as u64)
+        (call.1 != ObjectAction::Read).then_some(call.2 as u64)
     }
 
     fn sees(&self, call: &ObjectCall, answer: Option<&Vec<i64>>) -> Vec<u64> {
-        let elements = answer.filter(|_| call.1 == Action::Read).into_iter().flatten();
+        let elements = answer.filter(|_| call.1 == ObjectAction::Read).into_iter().flatten();
         elements.filter(|element| **element != NOTHING).map(|element| *element as u64).collect()
     }
 }
@@ -214,14 +214,16 @@ impl SequentialModel for Counter {
     fn step(&self, state: &i64, call: &ObjectCall, answer: Option<&Vec<i64>>) -> Option<i64> {
         match call.1 {
             // An increment may answer with the new value.
-            Action::Add => state.checked_add(call.2).filter(|next| is_nothing_or_none(answer) || fits(answer, *next)),
-            Action::Read => fits(answer, *state).then_some(*state),
+            ObjectAction::Add => {
+                state.checked_add(call.2).filter(|next| is_nothing_or_none(answer) || fits(answer, *next))
+            }
+            ObjectAction::Read => fits(answer, *state).then_some(*state),
             _ => None,
         }
     }
 
     fn is_read(&self, call: &ObjectCall, _answer: Option<&Vec<i64>>) -> bool {
-        call.1 == Action::Read
+        call.1 == ObjectAction::Read
     }
 }
 
@@ -239,8 +241,8 @@ impl SequentialModel for Mutex {
 
     fn step(&self, held: &bool, call: &ObjectCall, _answer: Option<&Vec<i64>>) -> Option<bool> {
         match call.1 {
-            Action::Acquire => (!held).then_some(true),
-            Action::Release => held.then_some(false),
+            ObjectAction::Acquire => (!held).then_some(true),
+            ObjectAction::Release => held.then_some(false),
             _ => None,
         }
     }
@@ -265,11 +267,11 @@ impl SequentialModel for Reentrant {
     fn step(&self, state: &(u32, u32), call: &ObjectCall, _answer: Option<&Vec<i64>>) -> Option<(u32, u32)> {
         let (process, (owner, times)) = (call.0, *state);
         match call.1 {
-            Action::Acquire if times == 0 => Some((process, 1)),
-            Action::Acquire => (owner == process && times < self.most).then_some((owner, times + 1)),
-            Action::Release if times == 0 || owner != process => None,
-            Action::Release if times == 1 => Some((0, 0)),
-            Action::Release => Some((owner, times - 1)),
+            ObjectAction::Acquire if times == 0 => Some((process, 1)),
+            ObjectAction::Acquire => (owner == process && times < self.most).then_some((owner, times + 1)),
+            ObjectAction::Release if times == 0 || owner != process => None,
+            ObjectAction::Release if times == 1 => Some((0, 0)),
+            ObjectAction::Release => Some((owner, times - 1)),
             _ => None,
         }
     }
@@ -292,13 +294,13 @@ impl SequentialModel for Fenced {
     fn step(&self, state: &Self::State, call: &ObjectCall, answer: Option<&Vec<i64>>) -> Option<Self::State> {
         let (holder, last) = *state;
         match call.1 {
-            Action::Acquire if holder.is_none() => {
+            ObjectAction::Acquire if holder.is_none() => {
                 let token = answer.and_then(|answer| answer.first()).copied().filter(|token| *token != NOTHING);
                 // Without a result, assume the least token, which allows the most afterwards.
                 let token = token.unwrap_or(last);
                 (token > last || is_nothing_or_none(answer)).then_some((Some(call.0), token))
             }
-            Action::Release => (holder == Some(call.0)).then_some((None, last)),
+            ObjectAction::Release => (holder == Some(call.0)).then_some((None, last)),
             _ => None,
         }
     }
@@ -323,11 +325,11 @@ impl SequentialModel for Semaphore {
     fn step(&self, state: &Self::State, call: &ObjectCall, _answer: Option<&Vec<i64>>) -> Option<Self::State> {
         let mut next = state.clone();
         match call.1 {
-            Action::Acquire => {
+            ObjectAction::Acquire => {
                 *next.entry(call.0).or_insert(0) += 1;
                 (next.values().sum::<u32>() <= self.permits).then_some(next)
             }
-            Action::Release => {
+            ObjectAction::Release => {
                 let held = next.get_mut(&call.0)?;
                 *held -= 1;
                 if *held == 0 {

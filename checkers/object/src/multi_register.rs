@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 
 use check_search::{Interval, Linearization, SequentialModel, linearize};
 use check_types::Options;
-use history::object::{Action, Call, NEVER, Objects};
+use history::object::{Call, NEVER, ObjectAction, Objects};
 
 use super::needs::shrink_with_needs;
 use super::search::conclude;
@@ -61,7 +61,7 @@ impl<'a> MultiRegisterHistory<'a> {
     fn new(history: &'a Objects) -> MultiRegisterHistory<'a> {
         let mut keys = BTreeMap::new();
         let mut written = Vec::new();
-        for call in history.calls.iter().filter(|call| call.action == Action::Transact) {
+        for call in history.calls.iter().filter(|call| call.action == ObjectAction::Transact) {
             for access in history.list(call).chunks_exact(3) {
                 let next = keys.len() as u32;
                 let key = *keys.entry(access[1]).or_insert(next) as usize;
@@ -77,7 +77,7 @@ impl<'a> MultiRegisterHistory<'a> {
     /// Whether the operation matters: it happened, or may have and writes.
     fn has(&self, i: usize) -> bool {
         let call = &self.history.calls[i];
-        call.action == Action::Transact && call.may_have_happened()
+        call.action == ObjectAction::Transact && call.may_have_happened()
     }
 
     fn accesses(&self, call: &Call) -> impl Iterator<Item = (bool, u32, i64)> {

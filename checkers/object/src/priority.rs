@@ -14,7 +14,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use check_search::{Budget, Interval, SearchResult};
 use check_types::sort::sort_by_key;
-use history::object::{Action, NOTHING};
+use history::object::{NOTHING, ObjectAction};
 
 use super::search::ObjectCall;
 
@@ -82,10 +82,12 @@ impl PriorityProblem {
             let done = TimedOperation { invoked: op.invoked, returned: op.completed.unwrap_or(u64::MAX), operation };
             let seen = op.answer.as_ref().and_then(|answer| answer.first()).copied();
             match (op.call.1, op.completed, seen) {
-                (Action::Enqueue, ..) => problem.values.entry(op.call.2).or_default().puts.push(done),
-                (Action::Dequeue, None, _) => problem.unknown_takes.push(done),
-                (Action::Dequeue, Some(_), Some(NOTHING)) => problem.empties.push(done),
-                (Action::Dequeue, Some(_), Some(value)) => problem.values.entry(value).or_default().takes.push(done),
+                (ObjectAction::Enqueue, ..) => problem.values.entry(op.call.2).or_default().puts.push(done),
+                (ObjectAction::Dequeue, None, _) => problem.unknown_takes.push(done),
+                (ObjectAction::Dequeue, Some(_), Some(NOTHING)) => problem.empties.push(done),
+                (ObjectAction::Dequeue, Some(_), Some(value)) => {
+                    problem.values.entry(value).or_default().takes.push(done)
+                }
                 _ => return None,
             }
         }

@@ -18,7 +18,7 @@ use check_report::words::client;
 use check_types::Options;
 use check_types::prefetch::prefetch_for_write;
 use check_types::sort::sort_nearly_sorted;
-use history::object::{Action, Call, NEVER, NOTHING, Objects};
+use history::object::{Call, NEVER, NOTHING, ObjectAction, Objects};
 
 use super::model::{ContainerModel, Fifo};
 use super::search::decide as search;
@@ -97,16 +97,16 @@ impl<'a> Queue<'a> {
     #[inline]
     fn see(&mut self, values: &mut Values, again: &mut Vec<(usize, usize)>, i: usize, call: &Call) -> Option<()> {
         match call.action {
-            Action::Enqueue => {
+            ObjectAction::Enqueue => {
                 let item = self.item(values.number(call.argument));
                 if item.enqueue != NONE {
                     return None;
                 }
                 (item.enqueue, item.ei, item.er) = (i as u32, call.invoked, call.completed);
             }
-            Action::Dequeue if !call.is_ok() => self.pending.push(call.invoked),
-            Action::Dequeue if call.result == NOTHING => self.empties.push(i as u32),
-            Action::Dequeue => {
+            ObjectAction::Dequeue if !call.is_ok() => self.pending.push(call.invoked),
+            ObjectAction::Dequeue if call.result == NOTHING => self.empties.push(i as u32),
+            ObjectAction::Dequeue => {
                 let number = values.number(call.result);
                 let item = self.item(number);
                 if item.dequeue == NONE {
@@ -141,7 +141,7 @@ impl<'a> Queue<'a> {
                 let value = self.call(item.dequeue).result;
                 let failed = self.part.places.iter().map(|&i| i as usize).find(|&i| {
                     let call = &self.part.history.calls[i];
-                    call.action == Action::Enqueue && call.argument == value
+                    call.action == ObjectAction::Enqueue && call.argument == value
                 });
                 let because = format!("{value} was dequeued, but nobody put it there");
                 let witness = failed.into_iter().chain(item.operations());

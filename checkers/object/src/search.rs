@@ -3,12 +3,12 @@
 use base::Time;
 use check_search::{Interval, IntervalOf, Linearization, SequentialModel, contradiction, linearize};
 use check_types::{BUG, Options};
-use history::object::{Action, Call, NEVER, Objects};
+use history::object::{Call, NEVER, ObjectAction, Objects};
 
 use super::{Findings, KeyHistory, each_key};
 
 /// The input of a call: process, action and argument. The process is 0 if it does not matter.
-pub type ObjectCall = (u32, Action, i64);
+pub type ObjectCall = (u32, ObjectAction, i64);
 
 /// Checks each key by search. `owned`: the process matters.
 pub(crate) fn by_search<M>(history: &Objects, options: &Options, model: &M, owned: bool) -> Findings

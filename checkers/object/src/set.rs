@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use base::Time;
 use check_types::Options;
 use check_types::sort::sort_by_key;
-use history::object::{Action, NOTHING, Objects};
+use history::object::{NOTHING, ObjectAction, Objects};
 
 use super::element::each_element;
 use super::model::Set;
@@ -53,7 +53,7 @@ fn linearizable(history: &Objects, options: &Options) -> Findings {
     each_key(history, options, &|part| {
         let mut calls = part.happened();
         let mut findings = Findings::default();
-        if !calls.any(|(_, call)| call.action == Action::Read && call.is_ok()) {
+        if !calls.any(|(_, call)| call.action == ObjectAction::Read && call.is_ok()) {
             return each_element(part, options);
         }
         let Some(chain) = Chain::from_key(part) else { return search(part, options, &Set, false) };
@@ -77,13 +77,13 @@ impl Chain {
         let mut chain = Chain { adds: BTreeMap::new(), reads: Vec::new() };
         for (i, call) in part.happened() {
             match call.action {
-                Action::Add => {
+                ObjectAction::Add => {
                     if chain.adds.insert(call.argument, i).is_some() {
                         return None;
                     }
                 }
-                Action::Read if call.is_ok() => chain.reads.push(i),
-                Action::Read => {}
+                ObjectAction::Read if call.is_ok() => chain.reads.push(i),
+                ObjectAction::Read => {}
                 _ => return None,
             }
         }
@@ -164,7 +164,7 @@ fn elements(history: &Objects, read: usize) -> &[i64] {
 }
 
 fn reads_of(part: KeyHistory<'_>) -> Vec<usize> {
-    let reads = part.happened().filter(|(_, call)| call.action == Action::Read && call.is_ok());
+    let reads = part.happened().filter(|(_, call)| call.action == ObjectAction::Read && call.is_ok());
     reads.map(|(i, _)| i).collect()
 }
 
@@ -178,7 +178,7 @@ fn final_read(part: KeyHistory<'_>) -> Findings {
     let mut attempted: BTreeSet<i64> = BTreeSet::new();
     for i in part.places.iter().map(|&i| i as usize) {
         let call = &history.calls[i];
-        if call.action != Action::Add {
+        if call.action != ObjectAction::Add {
             continue;
         }
         attempted.insert(call.argument);
@@ -248,7 +248,7 @@ fn every_read(part: KeyHistory<'_>, linearizable: bool) -> Findings {
 fn elements_of(part: KeyHistory<'_>, reads: &[usize], findings: &mut Findings) -> BTreeMap<i64, Element> {
     let (history, place) = (part.history, part.name());
     let mut all: BTreeMap<i64, Element> = BTreeMap::new();
-    for i in part.places.iter().map(|&i| i as usize).filter(|&i| history.calls[i].action == Action::Add) {
+    for i in part.places.iter().map(|&i| i as usize).filter(|&i| history.calls[i].action == ObjectAction::Add) {
         let call = &history.calls[i];
         let element = all.entry(call.argument).or_default();
         element.add.get_or_insert(i);

@@ -13,7 +13,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use check_search::{Budget, Interval, SearchResult};
 use check_types::sort::sort_by_key;
-use history::object::{Action, NOTHING};
+use history::object::{NOTHING, ObjectAction};
 
 use self::nest::{Value, nest};
 use super::search::ObjectCall;
@@ -66,17 +66,17 @@ impl StackProblem {
         let mut names: BTreeMap<i64, u32> = BTreeMap::new();
         for (operation, op) in (0..).zip(operations) {
             let seen = op.answer.as_ref().and_then(|answer| answer.first()).copied();
-            let value = if op.call.1 == Action::Push { op.call.2 } else { seen.unwrap_or(NOTHING) };
+            let value = if op.call.1 == ObjectAction::Push { op.call.2 } else { seen.unwrap_or(NOTHING) };
             let next = names.len() as u32;
             let value = *names.entry(value).or_insert(next);
             problem.pending.resize_with(names.len(), Vec::new);
             let returned = op.completed.unwrap_or(u64::MAX);
             let list = match (op.call.1, op.completed, seen) {
-                (Action::Push, None, _) => &mut problem.pending[value as usize],
-                (Action::Push, Some(_), _) => &mut problem.pushes,
-                (Action::Pop, None, _) => &mut problem.unknown_takes,
-                (Action::Pop, Some(_), Some(NOTHING)) => &mut problem.empties,
-                (Action::Pop, Some(_), Some(_)) => &mut problem.pops,
+                (ObjectAction::Push, None, _) => &mut problem.pending[value as usize],
+                (ObjectAction::Push, Some(_), _) => &mut problem.pushes,
+                (ObjectAction::Pop, None, _) => &mut problem.unknown_takes,
+                (ObjectAction::Pop, Some(_), Some(NOTHING)) => &mut problem.empties,
+                (ObjectAction::Pop, Some(_), Some(_)) => &mut problem.pops,
                 _ => return None,
             };
             list.push(TimedOperation { invoked: op.invoked, returned, value, operation });

@@ -11,7 +11,7 @@ use std::hash::BuildHasherDefault;
 use base::Fingerprint;
 use check_search::{Interval, Linearization, SequentialModel, linearize};
 use check_types::Options;
-use history::object::{Action, Call, NOTHING, Objects};
+use history::object::{Call, NOTHING, ObjectAction, Objects};
 
 use super::needs::shrink_with_needs;
 use super::search::{ObjectCall, conclude, interval};
@@ -51,12 +51,13 @@ fn of_key(part: KeyHistory<'_>, options: &Options) -> Findings {
 }
 
 fn is_get(call: &Call) -> bool {
-    call.action == Action::Get && call.is_ok()
+    call.action == ObjectAction::Get && call.is_ok()
 }
 
 /// Per get: the operations that may have contributed to its result.
 fn sources(history: &Objects, places: &[usize]) -> Vec<Vec<u32>> {
-    let written = |i: usize| (history.calls[i].action != Action::Get).then(|| text(history, history.calls[i].argument));
+    let written =
+        |i: usize| (history.calls[i].action != ObjectAction::Get).then(|| text(history, history.calls[i].argument));
     let pieces: Vec<Option<String>> = places.iter().map(|&i| written(i)).collect();
     let of = |&i: &usize| {
         if !is_get(&history.calls[i]) {
@@ -102,7 +103,7 @@ impl Strings {
             longest = longest.max((model.texts[&value].len(), node));
             model.wholes.insert(value, node);
         }
-        let mut puts = calls().filter(|call| call.action == Action::Put).map(|call| call.argument).peekable();
+        let mut puts = calls().filter(|call| call.action == ObjectAction::Put).map(|call| call.argument).peekable();
         model.longest = puts.peek().is_none().then_some(longest.1);
         for value in puts {
             let node = model.walk(EMPTY, value);
@@ -138,22 +139,22 @@ impl SequentialModel for Strings {
 
     fn step(&self, state: &u32, call: &ObjectCall, answer: Option<&Vec<i64>>) -> Option<u32> {
         match call.1 {
-            Action::Put => self.wholes.get(&call.2).copied(),
-            Action::Append => {
+            ObjectAction::Put => self.wholes.get(&call.2).copied(),
+            ObjectAction::Append => {
                 let next = self.walk(*state, call.2);
                 let astray = next == LOST && self.longest.is_some_and(|longest| *state != longest && *state != LOST);
                 (!astray).then_some(next)
             }
-            Action::Get => answer.is_none_or(|seen| self.wholes.get(&seen[0]) == Some(state)).then_some(*state),
+            ObjectAction::Get => answer.is_none_or(|seen| self.wholes.get(&seen[0]) == Some(state)).then_some(*state),
             _ => None,
         }
     }
 
     fn is_read(&self, call: &ObjectCall, _answer: Option<&Vec<i64>>) -> bool {
-        call.1 == Action::Get
+        call.1 == ObjectAction::Get
     }
 
     fn overwrites(&self, call: &ObjectCall, _answer: Option<&Vec<i64>>) -> bool {
-        call.1 == Action::Put
+        call.1 == ObjectAction::Put
     }
 }

@@ -1,7 +1,7 @@
 //! Checks that generated ids are unique. `null` counts as an id, as in Jepsen. `O(n log n)`.
 
 use check_types::Options;
-use history::object::{Action, NOTHING, Objects};
+use history::object::{NOTHING, ObjectAction, Objects};
 
 use super::{Exactness, Findings, Object};
 
@@ -10,7 +10,8 @@ pub static UNIQUE_IDS: Object =
     Object { name: "unique-ids", summary: "no id is given out twice", exactness: Exactness::Exact, decide };
 
 fn decide(history: &Objects, _options: &Options) -> Findings {
-    let given = history.calls.iter().enumerate().filter(|(_, call)| call.action == Action::Generate && call.is_ok());
+    let given =
+        history.calls.iter().enumerate().filter(|(_, call)| call.action == ObjectAction::Generate && call.is_ok());
     let mut given: Vec<(i64, usize)> = given.map(|(i, call)| (call.result, i)).collect();
     given.sort_unstable();
     let mut findings = Findings::default();

@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 
 use check_types::Options;
-use history::object::{Action, NOTHING, Objects};
+use history::object::{NOTHING, ObjectAction, Objects};
 
 use super::{Exactness, Findings, KeyHistory, Object, each_key};
 
@@ -68,7 +68,7 @@ fn check_key(part: KeyHistory<'_>) -> Findings {
 /// The values that each process received, in order.
 fn logs(part: KeyHistory<'_>) -> BTreeMap<u32, Vec<Notification>> {
     let mut logs: BTreeMap<u32, Vec<Notification>> = BTreeMap::new();
-    for (i, call) in part.happened().filter(|(_, call)| call.action == Action::Watch && call.is_ok()) {
+    for (i, call) in part.happened().filter(|(_, call)| call.action == ObjectAction::Watch && call.is_ok()) {
         let received = part.history.list(call).iter().map(|&value| (value, i));
         logs.entry(call.process).or_default().extend(received);
     }
@@ -77,7 +77,7 @@ fn logs(part: KeyHistory<'_>) -> BTreeMap<u32, Vec<Notification>> {
 
 /// Reports values that nobody wrote (if the history has writes), or received before their write.
 fn phantoms(part: KeyHistory<'_>, logs: &BTreeMap<u32, Vec<Notification>>, findings: &mut Findings) {
-    let writes = part.happened().filter(|(_, call)| call.action == Action::Transact && call.argument != NOTHING);
+    let writes = part.happened().filter(|(_, call)| call.action == ObjectAction::Transact && call.argument != NOTHING);
     let mut written: BTreeMap<i64, usize> = BTreeMap::new();
     for (i, call) in writes {
         written.entry(call.argument).or_insert(i);

@@ -2,7 +2,7 @@
 //! may be what the registers started with.
 
 use check_types::Class;
-use history::txn::{INITIAL, Kind, Micro, NEVER, Transactions};
+use history::txn::{INITIAL, MicroOp, MicroOpKind, NEVER, Transactions};
 use history::{Columns, Function, History, NIL, Outcome};
 
 use crate::{Anomaly, AnomalyKind, Report};
@@ -56,23 +56,25 @@ pub fn suggest_initial_of_transactions(report: &mut Report, history: &Transactio
     let Some(anomaly) = report.anomalies.iter_mut().find(|anomaly| anomaly.title == Class::GarbageRead.name()) else {
         return;
     };
-    let reads = anomaly.indices.iter().flat_map(|t| history.ops(*t)).filter(|op| op.kind == Kind::Read);
-    let unwritten = |op: &&Micro| op.value < INITIAL && is_read_first(history, op);
+    let reads = anomaly.indices.iter().flat_map(|t| history.ops(*t)).filter(|op| op.kind == MicroOpKind::Read);
+    let unwritten = |op: &&MicroOp| op.value < INITIAL && is_read_first(history, op);
     if let Some(op) = reads.clone().find(unwritten) {
         anomaly.story.push(InitialSetting::Option.hint(&history.value(op.value)));
     }
 }
 
 /// Whether nobody wrote the version, and all its readers began before the key's first write ended.
-fn is_read_first(history: &Transactions, seen: &Micro) -> bool {
+fn is_read_first(history: &Transactions, seen: &MicroOp) -> bool {
     let (mut first_write, mut last_read) = (NEVER, 0);
     for t in 0..history.len() as u32 {
         let ok = history.outcome[t as usize] == Outcome::Ok;
         for op in history.ops(t).iter().filter(|op| op.key == seen.key) {
             match op.kind {
-                Kind::Write if op.value == seen.value => return false,
-                Kind::Write if ok => first_write = first_write.min(history.completed[t as usize]),
-                Kind::Read if ok && op.value == seen.value => last_read = last_read.max(history.invoked[t as usize]),
+                MicroOpKind::Write if op.value == seen.value => return false,
+                MicroOpKind::Write if ok => first_write = first_write.min(history.completed[t as usize]),
+                MicroOpKind::Read if ok && op.value == seen.value => {
+                    last_read = last_read.max(history.invoked[t as usize])
+                }
                 _ => {}
             }
         }

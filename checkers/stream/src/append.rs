@@ -18,7 +18,7 @@ use base::{Fingerprint, Time};
 use check_txn::{TxnReport, check_transactions};
 use check_types::Verdict;
 use history::Outcome;
-use history::txn::{Builder, Kind, Transactions};
+use history::txn::{Builder, MicroOpKind, Transactions};
 
 use super::open::OpenOperations;
 use super::{Alarm, Progress, Ticket};
@@ -257,7 +257,7 @@ impl AppendStream {
                                 let rest: Vec<u32> = rest.iter().map(|value| builder.version(key, *value)).collect();
                                 builder.read_list(key, &rest);
                             }
-                            None => builder.unread(Kind::ReadList, key),
+                            None => builder.unread(MicroOpKind::ReadList, key),
                         }
                     }
                 }

@@ -8,7 +8,7 @@
 //! This is exact for increments by one without a result. Other amounts are still bounded, but leave
 //! the counter undecided.
 
-use history::object::{Action, NOTHING};
+use history::object::{NOTHING, ObjectAction};
 
 use super::Span;
 use super::object::{KeyChecker, OpenCall, Reply, StopReason};
@@ -91,27 +91,27 @@ impl Counter {
 impl KeyChecker for Counter {
     fn begin(&mut self, open_call: &OpenCall, _now: u64) -> Result<i64, StopReason> {
         match open_call.action {
-            Action::Read => Ok(self.floor()),
-            Action::Add if open_call.argument >= 0 => {
+            ObjectAction::Read => Ok(self.floor()),
+            ObjectAction::Add if open_call.argument >= 0 => {
                 self.other |= open_call.argument != 1;
                 let sum = self.attempted.checked_add(open_call.argument);
                 self.attempted = sum.ok_or_else(|| StopReason::Undecided("it leaves the numbers".to_string()))?;
                 Ok(0)
             }
-            Action::Add => Err(StopReason::Undecided("it is decremented".to_string())),
+            ObjectAction::Add => Err(StopReason::Undecided("it is decremented".to_string())),
             action => Err(StopReason::Undecided(format!("`{action}` of a counter"))),
         }
     }
 
     fn end(&mut self, open_call: &OpenCall, answer: &Reply<'_>, span: Span) -> Result<(), StopReason> {
         match (open_call.action, answer.outcome) {
-            (Action::Add, history::Outcome::Fail) => self.fail(open_call.argument, span.invoked),
-            (Action::Add, history::Outcome::Ok) => {
+            (ObjectAction::Add, history::Outcome::Fail) => self.fail(open_call.argument, span.invoked),
+            (ObjectAction::Add, history::Outcome::Ok) => {
                 self.add(open_call.argument, span.invoked);
                 self.other |= answer.result != NOTHING;
                 Ok(())
             }
-            (Action::Read, history::Outcome::Ok) if answer.result != NOTHING => {
+            (ObjectAction::Read, history::Outcome::Ok) if answer.result != NOTHING => {
                 self.see(answer.result, open_call.note, span.now)
             }
             _ => Ok(()),

@@ -80,9 +80,9 @@ impl OnlineChecker {
     }
 }
 
-fn action(function: Function) -> object::Action {
+fn action(function: Function) -> object::ObjectAction {
     // An unknown function leaves the object undecided.
-    object::Action::find(function.name()).unwrap_or(object::Action::Watch)
+    object::ObjectAction::find(function.name()).unwrap_or(object::ObjectAction::Watch)
 }
 
 /// `["append", 3, 7]` or `["r", 3, null]`.

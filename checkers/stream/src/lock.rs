@@ -1,7 +1,7 @@
 //! The online checker of locks and semaphores, by exact search over their few states.
 
 use history::Outcome;
-use history::object::{Action, NOTHING};
+use history::object::{NOTHING, ObjectAction};
 
 use super::Span;
 use super::frontier::{Frontier, SmallModel};
@@ -32,13 +32,13 @@ const ANYONE: u32 = 0;
 
 impl SmallModel for Kind {
     type State = LockState;
-    type Call = (u32, Action);
+    type Call = (u32, ObjectAction);
 
-    fn step(&self, held: &LockState, &(process, action): &(u32, Action), _now: u64) -> Option<LockState> {
+    fn step(&self, held: &LockState, &(process, action): &(u32, ObjectAction), _now: u64) -> Option<LockState> {
         let process = if matches!(self, Kind::Mutex) { ANYONE } else { process };
         let mut next = held.clone();
         let place = next.by.binary_search_by_key(&process, |(holder, _)| *holder);
-        if action == Action::Release {
+        if action == ObjectAction::Release {
             let place = place.ok()?;
             next.by[place].1 -= 1;
             if next.by[place].1 == 0 {
@@ -76,7 +76,7 @@ pub(super) fn lock(kind: Kind) -> Lock {
 
 impl KeyChecker for Lock {
     fn begin(&mut self, open_call: &OpenCall, _now: u64) -> Result<i64, StopReason> {
-        if !matches!(open_call.action, Action::Acquire | Action::Release) {
+        if !matches!(open_call.action, ObjectAction::Acquire | ObjectAction::Release) {
             return Err(StopReason::Undecided(format!("`{}` of a lock", open_call.action)));
         }
         if matches!(self.kind, Kind::Fenced) && self.frontier.calls().any(|(process, _)| *process == open_call.process)
@@ -90,7 +90,7 @@ impl KeyChecker for Lock {
     fn end(&mut self, open_call: &OpenCall, answer: &Reply<'_>, span: Span) -> Result<(), StopReason> {
         let slot = open_call.note as usize;
         let token = match (self.kind, open_call.action) {
-            (Kind::Fenced, Action::Acquire) => answer.result,
+            (Kind::Fenced, ObjectAction::Acquire) => answer.result,
             _ => NOTHING,
         };
         let answered = |held: &LockState| match token {

@@ -5,7 +5,7 @@ use std::hash::BuildHasherDefault;
 
 use base::Fingerprint;
 use history::Outcome;
-use history::object::Action;
+use history::object::ObjectAction;
 
 use super::open::OpenOperations;
 use super::{Alarm, Progress, Span, Ticket, counter, lock, queue, set};
@@ -52,7 +52,7 @@ pub(super) trait KeyChecker: Send {
 pub(super) struct OpenCall {
     pub(super) process: u32,
     key: u32,
-    pub(super) action: Action,
+    pub(super) action: ObjectAction,
     pub(super) argument: i64,
     /// The note that [`KeyChecker::begin`] returned.
     pub(super) note: i64,
@@ -108,7 +108,7 @@ impl ObjectStream {
     }
 
     /// An operation is invoked. Arguments mean what they mean in [`history::object::Call`].
-    pub fn invoke(&mut self, process: u32, key: u32, action: Action, argument: i64) -> Ticket {
+    pub fn invoke(&mut self, process: u32, key: u32, action: ObjectAction, argument: i64) -> Ticket {
         self.now += 1;
         let place = *self.index.entry(key).or_insert(self.keys.len() as u32);
         if place as usize == self.keys.len() {

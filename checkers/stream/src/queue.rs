@@ -15,7 +15,7 @@ use std::hash::BuildHasherDefault;
 
 use base::Fingerprint;
 use history::Outcome;
-use history::object::{Action, NOTHING};
+use history::object::{NOTHING, ObjectAction};
 
 use super::Span;
 use super::object::{KeyChecker, OpenCall, Reply, StopReason};
@@ -158,14 +158,14 @@ impl Occupancy {
 impl KeyChecker for Queue {
     fn begin(&mut self, open_call: &OpenCall, now: u64) -> Result<i64, StopReason> {
         match open_call.action {
-            Action::Enqueue => {
+            ObjectAction::Enqueue => {
                 let value = Value { enqueued: now, there: None, gone: false };
                 match self.values.insert(open_call.argument, value) {
                     Some(_) => Err(StopReason::Undecided(format!("{} is enqueued twice", open_call.argument))),
                     None => Ok(0),
                 }
             }
-            Action::Dequeue => {
+            ObjectAction::Dequeue => {
                 self.dequeues.insert(now);
                 Ok(0)
             }
@@ -174,7 +174,7 @@ impl KeyChecker for Queue {
     }
 
     fn end(&mut self, open_call: &OpenCall, answer: &Reply<'_>, span: Span) -> Result<(), StopReason> {
-        if open_call.action == Action::Enqueue {
+        if open_call.action == ObjectAction::Enqueue {
             return self.enqueue_ended(open_call.argument, answer.outcome, span.now);
         }
         if answer.outcome == Outcome::Info {

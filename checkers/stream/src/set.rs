@@ -9,7 +9,7 @@
 use std::collections::BTreeMap;
 
 use history::Outcome;
-use history::object::{Action, NOTHING};
+use history::object::{NOTHING, ObjectAction};
 
 use super::Span;
 use super::frontier::{Frontier, SmallModel};
@@ -50,10 +50,10 @@ struct Presence;
 
 impl SmallModel for Presence {
     type State = (bool, u64);
-    type Call = Action;
+    type Call = ObjectAction;
 
-    fn step(&self, &(there, otherwise): &(bool, u64), action: &Action, now: u64) -> Option<(bool, u64)> {
-        let next = *action == Action::Add;
+    fn step(&self, &(there, otherwise): &(bool, u64), action: &ObjectAction, now: u64) -> Option<(bool, u64)> {
+        let next = *action == ObjectAction::Add;
         Some((next, if next == there { otherwise } else { now }))
     }
 
@@ -82,11 +82,11 @@ impl Set {
         let frontier = &mut element.frontier;
         let slot = open_call.note as usize;
         let possible = match (open_call.action, answer.outcome) {
-            (Action::Contains, Outcome::Ok) => {
+            (ObjectAction::Contains, Outcome::Ok) => {
                 let there = answer.result == 1;
                 frontier.observe(span.now, |state| state.0 == there || state.1 >= span.invoked)?
             }
-            (Action::Contains, _) => true,
+            (ObjectAction::Contains, _) => true,
             (_, Outcome::Ok) => frontier.complete(slot, span.now, |state| Some(*state))?,
             (_, Outcome::Fail) => frontier.fail(slot),
             (_, Outcome::Info) => {
@@ -115,7 +115,7 @@ impl Set {
             return Err(StopReason::Undecided(format!("{value} is added twice")));
         }
         element.added = now;
-        element.begin(Action::Add)
+        element.begin(ObjectAction::Add)
     }
 }
 
@@ -124,9 +124,9 @@ impl Element {
         Element { frontier: Frontier::new(Presence, (false, 0)), added: NEVER, known: NEVER, group: None, open: 0 }
     }
 
-    fn begin(&mut self, action: Action) -> Result<i64, StopReason> {
+    fn begin(&mut self, action: ObjectAction) -> Result<i64, StopReason> {
         self.open += 1;
-        let slot = if action == Action::Contains { 0 } else { self.frontier.begin(action)? };
+        let slot = if action == ObjectAction::Contains { 0 } else { self.frontier.begin(action)? };
         Ok(slot as i64)
     }
 }
@@ -134,9 +134,9 @@ impl Element {
 impl KeyChecker for Set {
     fn begin(&mut self, open_call: &OpenCall, now: u64) -> Result<i64, StopReason> {
         match open_call.action {
-            Action::Add => self.add(open_call.argument, now),
-            Action::Read => self.ask(Usage::WholeReads).map(|()| 0),
-            Action::Contains | Action::Remove => {
+            ObjectAction::Add => self.add(open_call.argument, now),
+            ObjectAction::Read => self.ask(Usage::WholeReads).map(|()| 0),
+            ObjectAction::Contains | ObjectAction::Remove => {
                 self.ask(Usage::Elements)?;
                 self.elements.entry(open_call.argument).or_insert_with(Element::new).begin(open_call.action)
             }
@@ -145,10 +145,10 @@ impl KeyChecker for Set {
     }
 
     fn end(&mut self, open_call: &OpenCall, answer: &Reply<'_>, span: Span) -> Result<(), StopReason> {
-        if open_call.action == Action::Read {
+        if open_call.action == ObjectAction::Read {
             return if answer.is_ok() { self.whole.read(&mut self.elements, answer.list, span) } else { Ok(()) };
         }
-        if open_call.action == Action::Add && self.way != Usage::Elements {
+        if open_call.action == ObjectAction::Add && self.way != Usage::Elements {
             self.whole.added(&mut self.elements, open_call.argument, answer.outcome, span.now)?;
         }
         if self.way == Usage::WholeReads { Ok(()) } else { self.of_element(open_call, answer, span) }

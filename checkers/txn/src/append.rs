@@ -7,7 +7,7 @@
 
 use check_types::{Class, Edge, EdgeKind};
 use history::Outcome;
-use history::txn::{Kind, Micro, Transactions, UNREAD};
+use history::txn::{MicroOp, MicroOpKind, Transactions, UNREAD};
 
 use super::facts::Facts;
 use super::weak::{NOBODY, Reads};
@@ -104,14 +104,16 @@ impl<'a> ListAnalysis<'a> {
             for op in self.transactions.ops(transaction) {
                 let view = self.view(transaction, op.key);
                 match op.kind {
-                    Kind::Append => {
+                    MicroOpKind::Append => {
                         let before = std::mem::replace(&mut view.base, op.value);
                         if before != NONE && self.versions[before as usize].writer() == Some(transaction) {
                             self.versions[before as usize].writer &= !FINAL;
                         }
                         self.set_writer(op, transaction);
                     }
-                    Kind::ReadList if ok && op.value != UNREAD && op.length > self.longest[op.key as usize].1 => {
+                    MicroOpKind::ReadList
+                        if ok && op.value != UNREAD && op.length > self.longest[op.key as usize].1 =>
+                    {
                         self.longest[op.key as usize] = (op.value, op.length, transaction);
                     }
                     _ => {}
@@ -131,12 +133,12 @@ impl<'a> ListAnalysis<'a> {
     }
 
     /// A list that was read, without the transaction's own appends at its end.
-    fn foreign(&self, transaction: u32, op: &Micro) -> &'a [u32] {
+    fn foreign(&self, transaction: u32, op: &MicroOp) -> &'a [u32] {
         let (list, own) = (self.transactions.list(op), self.views[op.key as usize].own as usize);
         if own > 0 && self.ends_with_own(transaction, op, own, list) { &list[..list.len() - own] } else { list }
     }
 
-    fn set_writer(&mut self, op: &Micro, transaction: u32) {
+    fn set_writer(&mut self, op: &MicroOp, transaction: u32) {
         let version = self.versions[op.value as usize];
         if let Some(other) = version.writer() {
             if self.outcome(transaction) == Outcome::Fail {
@@ -222,7 +224,7 @@ impl<'a> ListAnalysis<'a> {
     /// Checks that two adjacent appends of one transaction are in program order.
     fn program_order(&mut self, key: u32, writer: u32, earlier: u32, later: u32) {
         let transactions = self.transactions;
-        let appends = || transactions.ops(writer).iter().filter(|op| op.kind == Kind::Append);
+        let appends = || transactions.ops(writer).iter().filter(|op| op.kind == MicroOpKind::Append);
         let place = |version| appends().position(|op| op.value == version);
         if place(earlier) > place(later) {
             self.facts.note(Class::IncompatibleOrder, &[writer], || {
@@ -243,7 +245,7 @@ impl<'a> ListAnalysis<'a> {
                 continue;
             }
             for (place, op) in self.transactions.ops(transaction).iter().enumerate() {
-                if op.kind == Kind::Append && self.versions[op.value as usize].position == NONE {
+                if op.kind == MicroOpKind::Append && self.versions[op.value as usize].position == NONE {
                     self.unread.push((op.key, transaction));
                     self.has_unread[op.key as usize] = true;
                     self.skipped(transaction, place, op);
@@ -255,10 +257,10 @@ impl<'a> ListAnalysis<'a> {
     }
 
     /// A list that shows a later append of a transaction shows the earlier ones.
-    fn skipped(&mut self, t: u32, place: usize, op: &Micro) {
+    fn skipped(&mut self, t: u32, place: usize, op: &MicroOp) {
         let transactions = self.transactions;
-        let shown = |later: &&Micro| {
-            let version = later.kind == Kind::Append && later.key == op.key;
+        let shown = |later: &&MicroOp| {
+            let version = later.kind == MicroOpKind::Append && later.key == op.key;
             version && self.versions[later.value as usize].position != NONE
         };
         let Some(later) = transactions.ops(t)[place + 1..].iter().find(shown) else { return };
@@ -301,15 +303,15 @@ impl<'a> ListAnalysis<'a> {
             for op in self.transactions.ops(transaction) {
                 let view = self.view(transaction, op.key);
                 match op.kind {
-                    Kind::Append => view.own += 1,
-                    Kind::ReadList if op.value != UNREAD => self.compare_read(transaction, op),
+                    MicroOpKind::Append => view.own += 1,
+                    MicroOpKind::ReadList if op.value != UNREAD => self.compare_read(transaction, op),
                     _ => {}
                 }
             }
         }
     }
 
-    fn compare_read(&mut self, transaction: u32, op: &Micro) {
+    fn compare_read(&mut self, transaction: u32, op: &MicroOp) {
         let (view, list) = (self.views[op.key as usize], self.transactions.list(op));
         let base = self.foreign(transaction, op);
         let whole = list.len() == base.len() + view.own as usize;
@@ -339,14 +341,14 @@ impl<'a> ListAnalysis<'a> {
         self.depend(transaction, op, base, fits);
     }
 
-    fn ends_with_own(&self, transaction: u32, op: &Micro, own: usize, list: &[u32]) -> bool {
+    fn ends_with_own(&self, transaction: u32, op: &MicroOp, own: usize, list: &[u32]) -> bool {
         let ops = self.transactions.ops(transaction);
-        let appends = ops.iter().filter(|other| other.kind == Kind::Append && other.key == op.key);
+        let appends = ops.iter().filter(|other| other.kind == MicroOpKind::Append && other.key == op.key);
         list.len() >= own && appends.take(own).map(|append| &append.value).eq(&list[list.len() - own..])
     }
 
     /// Adds the edges of a read; `base` is the list without its own appends.
-    fn depend(&mut self, transaction: u32, op: &Micro, base: &[u32], fits: bool) {
+    fn depend(&mut self, transaction: u32, op: &MicroOp, base: &[u32], fits: bool) {
         if let Some(last) = base.last() {
             let version = self.versions[*last as usize];
             match version.writer() {
@@ -401,7 +403,7 @@ impl<'a> ListAnalysis<'a> {
         }
     }
 
-    fn intermediate(&mut self, writer: u32, reader: u32, op: &Micro, base: &[u32]) {
+    fn intermediate(&mut self, writer: u32, reader: u32, op: &MicroOp, base: &[u32]) {
         let transactions = self.transactions;
         self.facts.note(Class::G1b, &[writer, reader], || {
             let (key, list) = (&transactions.keys[op.key as usize], transactions.show_list(base));
@@ -410,11 +412,11 @@ impl<'a> ListAnalysis<'a> {
     }
 
     /// Reports a list that ends with an own element which the transaction appended only later.
-    fn own_element(&mut self, transaction: u32, op: &Micro, base: &[u32]) {
+    fn own_element(&mut self, transaction: u32, op: &MicroOp, base: &[u32]) {
         let transactions = self.transactions;
         let own = self.views[op.key as usize].own as usize;
         let mut earlier =
-            transactions.ops(transaction).iter().filter(|o| o.kind == Kind::Append && o.key == op.key).take(own);
+            transactions.ops(transaction).iter().filter(|o| o.kind == MicroOpKind::Append && o.key == op.key).take(own);
         if earlier.any(|append| base.last() == Some(&append.value)) {
             return; // Told as a contradiction inside the transaction.
         }
@@ -424,7 +426,7 @@ impl<'a> ListAnalysis<'a> {
         });
     }
 
-    fn internal(&mut self, transaction: u32, op: &Micro, list: &[u32]) {
+    fn internal(&mut self, transaction: u32, op: &MicroOp, list: &[u32]) {
         let transactions = self.transactions;
         self.facts.note(Class::Internal, &[transaction], || {
             let (key, list) = (&transactions.keys[op.key as usize], transactions.show_list(list));
@@ -433,10 +435,10 @@ impl<'a> ListAnalysis<'a> {
     }
 
     /// A list without an append that the transaction had made before.
-    fn own_missed(&mut self, transaction: u32, op: &Micro, own: usize) {
+    fn own_missed(&mut self, transaction: u32, op: &MicroOp, own: usize) {
         let (transactions, list) = (self.transactions, self.transactions.list(op));
         let ops = transactions.ops(transaction).iter();
-        let mut appends = ops.filter(|other| other.kind == Kind::Append && other.key == op.key).take(own);
+        let mut appends = ops.filter(|other| other.kind == MicroOpKind::Append && other.key == op.key).take(own);
         let Some(missed) = appends.find(|append| !list.contains(&append.value)) else { return };
         self.facts.note(Class::OwnWriteMissed, &[transaction], || {
             let (key, value) = (&transactions.keys[op.key as usize], transactions.value(missed.value));
@@ -445,7 +447,7 @@ impl<'a> ListAnalysis<'a> {
         });
     }
 
-    fn stray(&mut self, transaction: u32, op: &Micro, list: &[u32]) {
+    fn stray(&mut self, transaction: u32, op: &MicroOp, list: &[u32]) {
         let mut sorted = list.to_vec();
         sorted.sort_unstable();
         if let Some(pair) = sorted.windows(2).find(|pair| pair[0] == pair[1]) {
@@ -493,8 +495,8 @@ impl<'a> ListAnalysis<'a> {
         let mut last = vec![NONE; self.longest.len()];
         for t in (0..self.transactions.len() as u32).filter(|t| self.transactions.outcome[*t as usize] == Outcome::Ok) {
             let ops = self.transactions.ops(t);
-            for (place, op) in ops.iter().enumerate().filter(|(_, op)| op.kind == Kind::Append) {
-                let first = !ops[..place].iter().any(|other| other.kind == Kind::Append && other.key == op.key);
+            for (place, op) in ops.iter().enumerate().filter(|(_, op)| op.kind == MicroOpKind::Append) {
+                let first = !ops[..place].iter().any(|other| other.kind == MicroOpKind::Append && other.key == op.key);
                 let Some(base) = self.base(t, op.key).filter(|_| first) else { continue };
                 let longest = self.longest_list(op.key);
                 if !longest.starts_with(base) {
@@ -516,8 +518,8 @@ impl<'a> ListAnalysis<'a> {
     /// The list that a transaction read first, as others had made it.
     fn base(&self, t: u32, key: u32) -> Option<&'a [u32]> {
         let ops = self.transactions.ops(t);
-        let read = ops.iter().position(|op| op.kind == Kind::ReadList && op.key == key && op.value != UNREAD)?;
-        let own = ops[..read].iter().filter(|op| op.kind == Kind::Append && op.key == key).map(|op| op.value);
+        let read = ops.iter().position(|op| op.kind == MicroOpKind::ReadList && op.key == key && op.value != UNREAD)?;
+        let own = ops[..read].iter().filter(|op| op.kind == MicroOpKind::Append && op.key == key).map(|op| op.value);
         let (list, own): (_, Vec<u32>) = (self.transactions.list(&ops[read]), own.collect());
         Some(list.strip_suffix(&own[..]).unwrap_or(list))
     }
@@ -541,14 +543,14 @@ impl<'a> ListAnalysis<'a> {
 pub fn reads(transactions: &Transactions, facts: &Facts) -> Reads {
     let mut writer = vec![NONE; transactions.sizes().1];
     for t in (0..transactions.len() as u32).filter(|t| facts.live[*t as usize]) {
-        let appends = transactions.ops(t).iter().filter(|op| op.kind == Kind::Append);
+        let appends = transactions.ops(t).iter().filter(|op| op.kind == MicroOpKind::Append);
         appends.for_each(|op| writer[op.value as usize] = t);
     }
     let mut reads = Reads::with_capacity(transactions);
     for t in 0..transactions.len() as u32 {
         reads.first_read.push(reads.reads.len() as u32);
         let ok = transactions.outcome[t as usize] == Outcome::Ok;
-        for op in transactions.ops(t).iter().filter(|op| ok && op.kind == Kind::ReadList && op.value != UNREAD) {
+        for op in transactions.ops(t).iter().filter(|op| ok && op.kind == MicroOpKind::ReadList && op.value != UNREAD) {
             let foreign = |version: &&u32| writer[**version as usize] != t;
             match transactions.list(op).iter().rfind(foreign) {
                 None => reads.reads.push((op.key, NOBODY)),

@@ -2,7 +2,7 @@
 
 use check_report::words;
 use check_types::{Edge, EdgeKind, TxnAnomaly};
-use history::txn::{INITIAL, Kind, Micro, Transactions, UNREAD};
+use history::txn::{INITIAL, MicroOp, MicroOpKind, Transactions, UNREAD};
 
 use super::cycles::FoundCycle;
 use super::overwrites;
@@ -67,10 +67,12 @@ pub fn reason(transactions: &Transactions, edge: &Edge) -> String {
 fn saw(transactions: &Transactions, edge: &Edge) -> String {
     let (from, to, name) = described(transactions, edge);
     let versions = written(transactions, edge.from, edge.key());
-    let shown = |op: &&Micro| versions.iter().rfind(|version| sees(transactions, op, **version)).copied();
+    let shown = |op: &&MicroOp| versions.iter().rfind(|version| sees(transactions, op, **version)).copied();
     let read = reads(transactions, edge.to, edge.key()).find_map(|op| Some((op, shown(&op)?)));
     match read {
-        Some((op, _)) if op.kind == Kind::Read => format!("{to} read {name} = {} of {from}", seen(transactions, op)),
+        Some((op, _)) if op.kind == MicroOpKind::Read => {
+            format!("{to} read {name} = {} of {from}", seen(transactions, op))
+        }
         Some((op, version)) => {
             format!("{to} read {name} = {}, with {} of {from}", seen(transactions, op), transactions.value(version))
         }
@@ -82,9 +84,10 @@ fn saw(transactions: &Transactions, edge: &Edge) -> String {
 fn missed(transactions: &Transactions, edge: &Edge) -> String {
     let (from, to, name) = described(transactions, edge);
     let versions = written(transactions, edge.to, edge.key());
-    let unseen = |op: &&Micro| versions.iter().find(|version| !sees(transactions, op, **version)).copied();
-    let own =
-        |op: &Micro| matches!(op.kind, Kind::Read) && op.value != INITIAL && replaced(transactions, edge, op.value);
+    let unseen = |op: &&MicroOp| versions.iter().find(|version| !sees(transactions, op, **version)).copied();
+    let own = |op: &MicroOp| {
+        matches!(op.kind, MicroOpKind::Read) && op.value != INITIAL && replaced(transactions, edge, op.value)
+    };
     let mut all = reads(transactions, edge.from, edge.key());
     let Some((op, version)) = all.find_map(|op| Some((op, unseen(&op)?))) else {
         return format!("{from} read {name} before {to} wrote to it");
@@ -107,21 +110,23 @@ fn described<'a>(transactions: &'a Transactions, edge: &Edge) -> (String, String
 
 fn written(transactions: &Transactions, t: u32, key: u32) -> Vec<u32> {
     let ops = transactions.ops(t).iter();
-    ops.filter(|op| op.key == key && matches!(op.kind, Kind::Append | Kind::Write)).map(|op| op.value).collect()
+    ops.filter(|op| op.key == key && matches!(op.kind, MicroOpKind::Append | MicroOpKind::Write))
+        .map(|op| op.value)
+        .collect()
 }
 
-fn sees(transactions: &Transactions, op: &Micro, version: u32) -> bool {
-    op.kind == Kind::Read && op.value == version || transactions.list(op).contains(&version)
+fn sees(transactions: &Transactions, op: &MicroOp, version: u32) -> bool {
+    op.kind == MicroOpKind::Read && op.value == version || transactions.list(op).contains(&version)
 }
 
-fn reads(transactions: &Transactions, t: u32, key: u32) -> impl Iterator<Item = &Micro> {
+fn reads(transactions: &Transactions, t: u32, key: u32) -> impl Iterator<Item = &MicroOp> {
     let ops = transactions.ops(t).iter();
     ops.filter(move |op| op.key == key && op.kind.is_read() && op.value != UNREAD)
 }
 
-fn seen(transactions: &Transactions, op: &Micro) -> String {
+fn seen(transactions: &Transactions, op: &MicroOp) -> String {
     match op.kind {
-        Kind::ReadList => transactions.show_list(transactions.list(op)),
+        MicroOpKind::ReadList => transactions.show_list(transactions.list(op)),
         _ => transactions.value(op.value),
     }
 }

@@ -39,7 +39,7 @@ mod witness;
 use std::collections::{BTreeMap, BTreeSet};
 
 use check_types::sort::sort_by_key;
-use history::txn::{Kind, Transactions};
+use history::txn::{MicroOpKind, Transactions};
 
 pub use check_types::{Class, TxnAnomaly, Variant};
 pub use check_types::{Edge, EdgeKind};
@@ -445,5 +445,5 @@ fn report(transactions: &Transactions, facts: Facts, undecided: Undecided, order
 
 /// Whether any transaction works on lists, rather than registers.
 pub fn is_list_append(transactions: &Transactions) -> bool {
-    transactions.ops.iter().any(|op| matches!(op.kind, Kind::Append | Kind::ReadList))
+    transactions.ops.iter().any(|op| matches!(op.kind, MicroOpKind::Append | MicroOpKind::ReadList))
 }

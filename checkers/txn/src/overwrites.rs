@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, VecDeque};
 
 use check_types::Edge;
 use history::Outcome;
-use history::txn::{INITIAL, Kind, Micro, Transactions, UNREAD};
+use history::txn::{INITIAL, MicroOp, MicroOpKind, Transactions, UNREAD};
 
 /// Why one version of a key precedes the other. Linear in the history, so pass a small one.
 pub fn reason(transactions: &Transactions, edge: &Edge) -> String {
@@ -30,7 +30,7 @@ impl<'a> VersionOrder<'a> {
     fn new(transactions: &'a Transactions, edge: &'a Edge) -> VersionOrder<'a> {
         let writes = |t: u32| -> Vec<u32> {
             let ops = transactions.ops(t).iter().filter(|op| op.key == edge.key());
-            ops.filter(|op| matches!(op.kind, Kind::Append | Kind::Write)).map(|op| op.value).collect()
+            ops.filter(|op| matches!(op.kind, MicroOpKind::Append | MicroOpKind::Write)).map(|op| op.value).collect()
         };
         let key = &transactions.keys[edge.key() as usize];
         VersionOrder { transactions, edge, key, first: writes(edge.from), second: writes(edge.to) }
@@ -41,11 +41,11 @@ impl<'a> VersionOrder<'a> {
     }
 
     /// All reads of the key.
-    fn reads(&self) -> impl Iterator<Item = (u32, &'a Micro)> {
+    fn reads(&self) -> impl Iterator<Item = (u32, &'a MicroOp)> {
         let ok = |t: &u32| self.transactions.outcome[*t as usize] == Outcome::Ok;
         let key = self.edge.key();
         (0..self.transactions.len() as u32).filter(ok).flat_map(move |t| {
-            let read = move |op: &&Micro| op.key == key && op.kind.is_read() && op.value != UNREAD;
+            let read = move |op: &&MicroOp| op.key == key && op.kind.is_read() && op.value != UNREAD;
             self.transactions.ops(t).iter().filter(read).map(move |op| (t, op))
         })
     }
@@ -53,9 +53,9 @@ impl<'a> VersionOrder<'a> {
     /// The second transaction read what the first wrote, and replaced it.
     fn by_replacement(&self) -> Option<String> {
         let ops = self.transactions.ops(self.edge.to).iter().filter(|op| op.key == self.edge.key());
-        let ops: Vec<&Micro> = ops.collect();
-        let read = ops.iter().position(|op| op.kind == Kind::Read && self.first.contains(&op.value))?;
-        let write = ops[read..].iter().find(|op| op.kind == Kind::Write)?;
+        let ops: Vec<&MicroOp> = ops.collect();
+        let read = ops.iter().position(|op| op.kind == MicroOpKind::Read && self.first.contains(&op.value))?;
+        let write = ops[read..].iter().find(|op| op.kind == MicroOpKind::Write)?;
         let (from, to) = self.names();
         let (old, new) = (self.transactions.value(ops[read].value), self.transactions.value(write.value));
         Some(format!("{to} read {} = {old} of {from} and replaced it by {new}", self.key))
@@ -89,15 +89,15 @@ impl<'a> VersionOrder<'a> {
 
     /// A transaction that depends on the first writer read the second version, so that came later.
     fn by_reader(&self) -> Option<String> {
-        let saw = |op: &Micro| match op.kind {
-            Kind::Read => self.second.contains(&op.value),
+        let saw = |op: &MicroOp| match op.kind {
+            MicroOpKind::Read => self.second.contains(&op.value),
             _ => self.transactions.list(op).last().is_some_and(|last| self.second.contains(last)),
         };
-        let readers: BTreeMap<u32, &Micro> = self.reads().filter(|(t, op)| *t != self.edge.from && saw(op)).collect();
+        let readers: BTreeMap<u32, &MicroOp> = self.reads().filter(|(t, op)| *t != self.edge.from && saw(op)).collect();
         let (dependency, reader) = self.dependency(&readers)?;
         let op = readers[&reader];
         let read = match op.kind {
-            Kind::Read => self.transactions.value(op.value),
+            MicroOpKind::Read => self.transactions.value(op.value),
             _ => self.transactions.show_list(self.transactions.list(op)),
         };
         let (from, to) = self.names();
@@ -109,7 +109,7 @@ impl<'a> VersionOrder<'a> {
     }
 
     /// The nearest of `readers` that depends on the first writer, and how it does.
-    fn dependency(&self, readers: &BTreeMap<u32, &Micro>) -> Option<(String, u32)> {
+    fn dependency(&self, readers: &BTreeMap<u32, &MicroOp>) -> Option<(String, u32)> {
         let mut steps: BTreeMap<u32, String> = BTreeMap::new();
         let mut queue = VecDeque::from([(self.edge.from, String::new())]);
         while let Some((t, dependency)) = queue.pop_front() {
@@ -138,11 +138,12 @@ impl<'a> VersionOrder<'a> {
         }
         let wrote = |version: &u32| {
             let mut ops = transactions.ops(before).iter();
-            ops.any(|op| matches!(op.kind, Kind::Append | Kind::Write) && op.value == *version)
+            ops.any(|op| matches!(op.kind, MicroOpKind::Append | MicroOpKind::Write) && op.value == *version)
         };
         let (a, b) = (transactions.name(before), transactions.name(after));
         let seen = transactions.ops(after).iter().filter(|op| op.kind.is_read()).find_map(|op| {
-            let versions = if op.kind == Kind::Read { std::slice::from_ref(&op.value) } else { transactions.list(op) };
+            let versions =
+                if op.kind == MicroOpKind::Read { std::slice::from_ref(&op.value) } else { transactions.list(op) };
             let version = versions.iter().rfind(|version| **version < INITIAL && wrote(version))?;
             Some((&transactions.keys[op.key as usize], transactions.value(*version)))
         });

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use check_types::{Edge, TxnAnomaly};
-use history::txn::{INITIAL, Kind, Micro, NEVER, Transactions, UNREAD};
+use history::txn::{INITIAL, MicroOp, MicroOpKind, NEVER, Transactions, UNREAD};
 
 /// A sub-history, and the mapping back to the whole.
 pub struct SubHistory {
@@ -84,12 +84,12 @@ struct Numbering<'a> {
 }
 
 impl Numbering<'_> {
-    fn micro(&mut self, op: &Micro, keep: &impl Fn(u32) -> bool, elements: &mut Vec<u32>) -> Micro {
+    fn micro(&mut self, op: &MicroOp, keep: &impl Fn(u32) -> bool, elements: &mut Vec<u32>) -> MicroOp {
         let key = self.keys.of(op.key);
         let (value, length) = match op.kind {
-            _ if op.value == UNREAD || op.kind == Kind::Read && op.value == INITIAL => (op.value, op.length),
-            Kind::Read if !keep(op.value) => (UNREAD, 0),
-            Kind::ReadList => {
+            _ if op.value == UNREAD || op.kind == MicroOpKind::Read && op.value == INITIAL => (op.value, op.length),
+            MicroOpKind::Read if !keep(op.value) => (UNREAD, 0),
+            MicroOpKind::ReadList => {
                 let at = elements.len();
                 let kept = self.whole.list(op).iter().filter(|version| keep(**version));
                 elements.extend(kept.map(|version| self.versions.of(*version)));
@@ -97,7 +97,7 @@ impl Numbering<'_> {
             }
             _ => (self.versions.of(op.value), 0),
         };
-        Micro { kind: op.kind, key, value, length }
+        MicroOp { kind: op.kind, key, value, length }
     }
 
     /// Copies the names of keys and values.

@@ -7,7 +7,7 @@
 //! checkers and the solver.
 
 use check_types::{Class, Classes, Commits, Edge, EdgeKind, Rule, Variant, class_bit};
-use history::txn::{Kind, NEVER, Transactions};
+use history::txn::{MicroOpKind, NEVER, Transactions};
 use verifier::isolation::{NONE, Replay, excluded, previous, replay};
 
 use super::statements;
@@ -161,7 +161,9 @@ impl Nodes<'_> {
 
     #[inline(always)]
     fn edges(&self, edges: &[Edge], mut visit: impl FnMut(Edge, bool)) {
-        let writes = |t: u32| self.transactions.ops(t).iter().any(|op| matches!(op.kind, Kind::Append | Kind::Write));
+        let writes = |t: u32| {
+            self.transactions.ops(t).iter().any(|op| matches!(op.kind, MicroOpKind::Append | MicroOpKind::Write))
+        };
         // A table of endpoints (start or commit) by edge kind avoids an unpredictable branch.
         let (start, commit) = (0, self.width - 1);
         let ends = [EdgeKind::Ww, EdgeKind::Wr, EdgeKind::Rw, EdgeKind::So, EdgeKind::Rt].map(|kind| match kind {

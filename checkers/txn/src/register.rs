@@ -8,7 +8,7 @@
 
 use check_types::{Class, Edge, EdgeKind};
 use history::Outcome;
-use history::txn::{INITIAL, Kind, Micro, Transactions, UNREAD};
+use history::txn::{INITIAL, MicroOp, MicroOpKind, Transactions, UNREAD};
 
 use super::facts::Facts;
 use super::weak::{NOBODY, Reads};
@@ -63,7 +63,7 @@ impl<'a> RegisterAnalysis<'a> {
     fn find_writers(&mut self) {
         let mut before = vec![(NONE, NONE); self.transactions.keys.len()];
         for t in 0..self.transactions.len() as u32 {
-            for op in self.transactions.ops(t).iter().filter(|op| op.kind == Kind::Write) {
+            for op in self.transactions.ops(t).iter().filter(|op| op.kind == MicroOpKind::Write) {
                 let (of, version) = std::mem::replace(&mut before[op.key as usize], (t, op.value));
                 if of == t {
                     // In this order: a value may be written again.
@@ -98,8 +98,8 @@ impl<'a> RegisterAnalysis<'a> {
                     *view = (t, UNREAD, false);
                 }
                 match op.kind {
-                    Kind::Write => *view = (t, op.value, true),
-                    Kind::Read if op.value != UNREAD => {
+                    MicroOpKind::Write => *view = (t, op.value, true),
+                    MicroOpKind::Read if op.value != UNREAD => {
                         let (_, expected, own) = *view;
                         if expected != UNREAD && expected != op.value {
                             self.internal(t, op, expected, own);
@@ -118,7 +118,7 @@ impl<'a> RegisterAnalysis<'a> {
         self.reads.first_read.push(self.reads.reads.len() as u32);
     }
 
-    fn check_read(&mut self, reader: u32, op: &Micro, own: bool) {
+    fn check_read(&mut self, reader: u32, op: &MicroOp, own: bool) {
         let (key, version) = (op.key, op.value);
         if version == INITIAL {
             self.see(key, version, NOBODY);
@@ -154,7 +154,7 @@ impl<'a> RegisterAnalysis<'a> {
         self.versions.push(version);
     }
 
-    fn internal(&mut self, t: u32, op: &Micro, expected: u32, own: bool) {
+    fn internal(&mut self, t: u32, op: &MicroOp, expected: u32, own: bool) {
         let transactions = self.transactions;
         let story = || {
             let (key, value) = (&transactions.keys[op.key as usize], transactions.value(op.value));
@@ -195,9 +195,9 @@ impl<'a> RegisterAnalysis<'a> {
             for op in self.transactions.ops(t) {
                 let view = &mut views[op.key as usize];
                 if view.0 != t {
-                    *view = (t, if op.kind == Kind::Read && ok { op.value } else { UNREAD });
+                    *view = (t, if op.kind == MicroOpKind::Read && ok { op.value } else { UNREAD });
                 }
-                if op.kind != Kind::Write || !self.last[op.value as usize] {
+                if op.kind != MicroOpKind::Write || !self.last[op.value as usize] {
                     continue;
                 }
                 match view.1 {

@@ -15,7 +15,7 @@ use std::collections::BTreeMap;
 use std::hint::select_unpredictable;
 
 use history::Outcome;
-use history::txn::{INITIAL, Kind, Micro, NEVER, Transactions, UNREAD};
+use history::txn::{INITIAL, MicroOp, MicroOpKind, NEVER, Transactions, UNREAD};
 
 const NONE: u32 = u32::MAX;
 /// In `needs`: the micro-operation needs nothing.
@@ -109,10 +109,12 @@ impl<'a> ScheduleStore<'a> {
             for op in self.transactions.ops(t) {
                 let need = match op.kind {
                     _ if outcome == Outcome::Fail => NOTHING,
-                    Kind::Append | Kind::Write => self.read_write(t, op)?,
-                    Kind::Read | Kind::ReadList if outcome != Outcome::Ok || op.value == UNREAD => NOTHING,
-                    Kind::ReadList => self.read_list(t, op)?,
-                    Kind::Read => self.read_register(t, op)?,
+                    MicroOpKind::Append | MicroOpKind::Write => self.read_write(t, op)?,
+                    MicroOpKind::Read | MicroOpKind::ReadList if outcome != Outcome::Ok || op.value == UNREAD => {
+                        NOTHING
+                    }
+                    MicroOpKind::ReadList => self.read_list(t, op)?,
+                    MicroOpKind::Read => self.read_register(t, op)?,
                 };
                 self.needs.push(need);
             }
@@ -128,7 +130,7 @@ impl<'a> ScheduleStore<'a> {
         slot
     }
 
-    fn read_write(&mut self, t: u32, op: &Micro) -> Option<u32> {
+    fn read_write(&mut self, t: u32, op: &MicroOp) -> Option<u32> {
         let at = self.needs.len() as u32;
         let slot = self.slot(t, op.key);
         let previous = std::mem::replace(&mut slot.last, op.value);
@@ -138,7 +140,7 @@ impl<'a> ScheduleStore<'a> {
             slot.first = at;
         }
         let base = slot.base;
-        if op.kind == Kind::Write {
+        if op.kind == MicroOpKind::Write {
             return self.replace(t, op.value, base, first);
         }
         Some(match (first, base) {
@@ -161,7 +163,7 @@ impl<'a> ScheduleStore<'a> {
         Some(if first { FIRST | READER } else { NOTHING })
     }
 
-    fn read_register(&mut self, t: u32, op: &Micro) -> Option<u32> {
+    fn read_register(&mut self, t: u32, op: &MicroOp) -> Option<u32> {
         let version = if op.value == INITIAL { self.versions + op.key } else { op.value };
         let slot = self.slot(t, op.key);
         if slot.own > 0 {
@@ -170,7 +172,7 @@ impl<'a> ScheduleStore<'a> {
         self.need(op.key, version)
     }
 
-    fn read_list(&mut self, t: u32, op: &Micro) -> Option<u32> {
+    fn read_list(&mut self, t: u32, op: &MicroOp) -> Option<u32> {
         let (transactions, initial) = (self.transactions, self.versions + op.key);
         let slot = self.slot(t, op.key);
         let own = slot.own as usize;
@@ -222,11 +224,11 @@ impl<'a> ScheduleStore<'a> {
             Outcome::Fail => Some(false),
             Outcome::Info => {
                 let ops = || self.transactions.ops(t).iter();
-                let node = |op: &Micro| self.nodes[op.value as usize];
-                if ops().any(|op| op.kind == Kind::Write && node(op).readers > 0) {
+                let node = |op: &MicroOp| self.nodes[op.value as usize];
+                if ops().any(|op| op.kind == MicroOpKind::Write && node(op).readers > 0) {
                     return None;
                 }
-                Some(ops().any(|op| op.kind == Kind::Append && node(op).before != NONE))
+                Some(ops().any(|op| op.kind == MicroOpKind::Append && node(op).before != NONE))
             }
         }
     }
@@ -337,7 +339,7 @@ impl<'a> ScheduleStore<'a> {
     }
 
     /// Whether an append does not follow its transaction's previous one, which was read.
-    fn strays(&self, op: &Micro, previous: u32) -> bool {
+    fn strays(&self, op: &MicroOp, previous: u32) -> bool {
         let before = self.nodes[op.value as usize].before;
         before != previous && (before != NONE || self.nodes[previous as usize].before != NONE)
     }
@@ -394,7 +396,7 @@ impl Runner {
 /// A list without the transaction's own appends at its end; `None` if they are not there.
 fn without_own<'a>(transactions: &Transactions, t: u32, key: u32, own: usize, list: &'a [u32]) -> Option<&'a [u32]> {
     let (base, end) = list.split_at_checked(list.len().checked_sub(own)?)?;
-    let appends = transactions.ops(t).iter().filter(|op| op.kind == Kind::Append && op.key == key);
+    let appends = transactions.ops(t).iter().filter(|op| op.kind == MicroOpKind::Append && op.key == key);
     appends.take(own).map(|op| &op.value).eq(end).then_some(base)
 }
 

@@ -9,7 +9,7 @@
 
 use check_types::sort::sort_by_key;
 use check_types::{Class, Edge, EdgeKind, Variant};
-use history::txn::{Kind, Micro, Transactions};
+use history::txn::{MicroOp, MicroOpKind, Transactions};
 
 use super::cycles::{CycleGraph, FoundCycle, OutOfBudget};
 use crate::graph::{components_of, topological};
@@ -111,42 +111,42 @@ impl<'a> Unfolded<'a> {
         unfolded
     }
 
-    fn ops(&self, member: u32) -> &[Micro] {
+    fn ops(&self, member: u32) -> &[MicroOp] {
         self.transactions.ops(self.members[member as usize])
     }
 
     /// The first read that saw anything of the writer.
     fn saw(&self, edge: &Edge) -> u32 {
-        let saw = |op: &Micro| self.shows(op, edge.from, edge.key());
+        let saw = |op: &MicroOp| self.shows(op, edge.from, edge.key());
         self.ops(edge.to).iter().position(saw).unwrap_or(0) as u32
     }
 
     /// The last read that missed the writer; for registers, before the reader's own write.
     fn missed(&self, edge: &Edge) -> u32 {
         let ops = self.ops(edge.from);
-        let own = |op: &Micro| op.kind == Kind::Write && op.key == edge.key();
+        let own = |op: &MicroOp| op.kind == MicroOpKind::Write && op.key == edge.key();
         let before = ops.iter().position(own).unwrap_or(ops.len());
-        let is_read = |op: &Micro| op.kind.is_read() && op.key == edge.key();
-        let missed = |op: &Micro| is_read(op) && !self.shows(op, edge.to, edge.key());
+        let is_read = |op: &MicroOp| op.kind.is_read() && op.key == edge.key();
+        let missed = |op: &MicroOp| is_read(op) && !self.shows(op, edge.to, edge.key());
         ops[..before].iter().rposition(missed).unwrap_or(0) as u32
     }
 
     /// The first write to the key.
     fn wrote(&self, edge: &Edge) -> u32 {
-        let wrote = |op: &Micro| matches!(op.kind, Kind::Append | Kind::Write) && op.key == edge.key();
+        let wrote = |op: &MicroOp| matches!(op.kind, MicroOpKind::Append | MicroOpKind::Write) && op.key == edge.key();
         self.ops(edge.to).iter().position(wrote).unwrap_or(0) as u32
     }
 
     /// Whether a read of the key shows a version of a writer.
-    fn shows(&self, op: &Micro, writer: u32, key: u32) -> bool {
+    fn shows(&self, op: &MicroOp, writer: u32, key: u32) -> bool {
         let of_writer = |version: u32| {
             let mut ops = self.ops(writer).iter();
-            ops.any(|op| matches!(op.kind, Kind::Append | Kind::Write) && op.value == version)
+            ops.any(|op| matches!(op.kind, MicroOpKind::Append | MicroOpKind::Write) && op.value == version)
         };
         op.key == key
             && match op.kind {
-                Kind::Read => of_writer(op.value),
-                Kind::ReadList => self.transactions.list(op).iter().any(|version| of_writer(*version)),
+                MicroOpKind::Read => of_writer(op.value),
+                MicroOpKind::ReadList => self.transactions.list(op).iter().any(|version| of_writer(*version)),
                 _ => false,
             }
     }

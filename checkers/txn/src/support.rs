@@ -11,7 +11,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use check_types::sort::sort_by_key;
 use check_types::{EdgeKind, TxnAnomaly};
 use history::Outcome;
-use history::txn::{INITIAL, Kind, Micro, Transactions, UNREAD};
+use history::txn::{INITIAL, MicroOp, MicroOpKind, Transactions, UNREAD};
 
 use crate::graph::Adjacency;
 
@@ -82,7 +82,7 @@ impl<'a> Support<'a> {
         while let Some(t) = open.pop_front() {
             let reads = self.transactions.ops(t).iter().filter(|op| is_known_read(op));
             let versions = reads.flat_map(|op| match op.kind {
-                Kind::Read => std::slice::from_ref(&op.value),
+                MicroOpKind::Read => std::slice::from_ref(&op.value),
                 _ => self.transactions.list(op),
             });
             for writer in versions.filter(|version| **version != INITIAL).filter_map(|version| self.writer(*version)) {
@@ -137,8 +137,8 @@ impl<'a> Support<'a> {
     }
 
     /// Who read these keys, and what.
-    fn readers(&self, keys: &BTreeSet<u32>) -> BTreeMap<u32, Vec<(u32, &'a Micro)>> {
-        let mut readers: BTreeMap<u32, Vec<(u32, &Micro)>> = BTreeMap::new();
+    fn readers(&self, keys: &BTreeSet<u32>) -> BTreeMap<u32, Vec<(u32, &'a MicroOp)>> {
+        let mut readers: BTreeMap<u32, Vec<(u32, &MicroOp)>> = BTreeMap::new();
         for t in (0..self.transactions.len() as u32).filter(|t| self.transactions.outcome[*t as usize] == Outcome::Ok) {
             for op in self.transactions.ops(t).iter().filter(|op| is_known_read(op) && keys.contains(&op.key)) {
                 readers.entry(op.key).or_default().push((t, op));
@@ -153,9 +153,9 @@ impl<'a> Support<'a> {
     }
 
     /// The shortest list that shows both versions in order, or else only the earlier one.
-    fn list_with_both(&self, order: Precedes, reads: &[(u32, &Micro)]) -> Option<u32> {
+    fn list_with_both(&self, order: Precedes, reads: &[(u32, &MicroOp)]) -> Option<u32> {
         let (first, second) = (self.written(order.before, order.key), self.written(order.after, order.key));
-        let rank = |(reader, op): &(u32, &Micro)| {
+        let rank = |(reader, op): &(u32, &MicroOp)| {
             let list = self.transactions.list(op);
             let early = list.iter().position(|version| first.contains(version))?;
             let late = list.iter().rposition(|version| second.contains(version));
@@ -166,10 +166,10 @@ impl<'a> Support<'a> {
     }
 
     /// A path from the earlier writer to a reader of the later version.
-    fn path_to_reader(&self, order: Precedes, reads: &[(u32, &Micro)]) -> Vec<u32> {
+    fn path_to_reader(&self, order: Precedes, reads: &[(u32, &MicroOp)]) -> Vec<u32> {
         let versions = self.written(order.after, order.key);
-        let saw = |op: &Micro| match op.kind {
-            Kind::Read => versions.contains(&op.value),
+        let saw = |op: &MicroOp| match op.kind {
+            MicroOpKind::Read => versions.contains(&op.value),
             _ => self.transactions.list(op).last().is_some_and(|last| versions.contains(last)),
         };
         let mut found = Vec::new();
@@ -210,8 +210,11 @@ impl<'a> Support<'a> {
             let before = last.insert(self.transactions.process[t as usize], t);
             edges.extend(before.map(|before| (before, t)));
             for op in self.transactions.ops(t).iter().filter(|op| is_known_read(op)) {
-                let seen =
-                    if op.kind == Kind::Read { Some(op.value) } else { self.transactions.list(op).last().copied() };
+                let seen = if op.kind == MicroOpKind::Read {
+                    Some(op.value)
+                } else {
+                    self.transactions.list(op).last().copied()
+                };
                 let writer = seen.filter(|seen| *seen != INITIAL).and_then(|seen| self.writer(seen));
                 edges.extend(writer.filter(|writer| *writer != t).map(|writer| (writer, t)));
             }
@@ -220,17 +223,17 @@ impl<'a> Support<'a> {
     }
 
     /// Whether a read shows anything that a transaction wrote.
-    fn shows(&self, op: &Micro, writer: u32) -> bool {
+    fn shows(&self, op: &MicroOp, writer: u32) -> bool {
         let of_writer = |version: &u32| *version != INITIAL && self.writers[*version as usize] == writer;
         match op.kind {
-            Kind::Read => op.value != UNREAD && of_writer(&op.value),
+            MicroOpKind::Read => op.value != UNREAD && of_writer(&op.value),
             _ => self.transactions.list(op).iter().any(of_writer),
         }
     }
 
     /// The smallest read that saw a write of `t`.
-    fn witness_of(&self, t: u32, readers: &BTreeMap<u32, Vec<(u32, &Micro)>>) -> Option<u32> {
-        let saw = |(_, op): &&(u32, &Micro)| self.shows(op, t);
+    fn witness_of(&self, t: u32, readers: &BTreeMap<u32, Vec<(u32, &MicroOp)>>) -> Option<u32> {
+        let saw = |(_, op): &&(u32, &MicroOp)| self.shows(op, t);
         readers.values().flatten().filter(saw).min_by_key(|(_, op)| op.length).map(|(reader, _)| *reader)
     }
 
@@ -238,7 +241,7 @@ impl<'a> Support<'a> {
     fn forks(&self, found: &TxnAnomaly, keys: &BTreeSet<u32>) -> Vec<u32> {
         let ops = found.transactions.iter().flat_map(|t| self.transactions.ops(*t));
         let lists: Vec<(u32, &[u32])> = ops
-            .filter(|op| op.kind == Kind::ReadList && op.value != UNREAD && keys.contains(&op.key))
+            .filter(|op| op.kind == MicroOpKind::ReadList && op.value != UNREAD && keys.contains(&op.key))
             .map(|op| (op.key, self.transactions.list(op)))
             .collect();
         let mut writers = Vec::new();
@@ -256,17 +259,17 @@ impl<'a> Support<'a> {
     fn sources(&self, t: u32, keys: &BTreeSet<u32>) -> Vec<u32> {
         let reads = self.transactions.ops(t).iter().filter(|op| is_known_read(op) && keys.contains(&op.key));
         let last = reads.filter_map(|op| match op.kind {
-            Kind::Read => Some(op.value).filter(|version| *version != INITIAL),
+            MicroOpKind::Read => Some(op.value).filter(|version| *version != INITIAL),
             _ => self.transactions.list(op).last().copied(),
         });
         last.filter_map(|version| self.writer(version)).collect()
     }
 }
 
-fn writes(op: &Micro) -> bool {
-    matches!(op.kind, Kind::Append | Kind::Write)
+fn writes(op: &MicroOp) -> bool {
+    matches!(op.kind, MicroOpKind::Append | MicroOpKind::Write)
 }
 
-fn is_known_read(op: &Micro) -> bool {
+fn is_known_read(op: &MicroOp) -> bool {
     op.kind.is_read() && op.value != UNREAD
 }

@@ -2,7 +2,7 @@
 //! and each read-only transaction is serializable together with them.
 
 use check_types::{Class, Edge, EdgeKind, Variant};
-use history::txn::{Kind, Transactions};
+use history::txn::{MicroOpKind, Transactions};
 
 use super::cycles::{CycleGraph, FoundCycle, OutOfBudget};
 
@@ -17,7 +17,7 @@ pub fn update_serializable(
     members: &[u32],
     edges: &[Edge],
 ) -> Result<Option<FoundCycle>, Class> {
-    let is_write = |kind: Kind| matches!(kind, Kind::Append | Kind::Write);
+    let is_write = |kind: MicroOpKind| matches!(kind, MicroOpKind::Append | MicroOpKind::Write);
     let writes = |t: &u32| transactions.ops(*t).iter().any(|op| is_write(op.kind));
     let updates: Vec<bool> = members.iter().map(writes).collect();
     let update = |member: u32| updates[member as usize];

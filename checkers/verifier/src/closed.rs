@@ -15,7 +15,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use check_types::sort::sort_by_key;
-use history::object::{Action, Call, Objects};
+use history::object::{Call, ObjectAction, Objects};
 use history::{Columns, ErrorKind, Function, NIL, Outcome};
 
 use super::definition::{ObjectState, elements, words};
@@ -168,13 +168,15 @@ impl<'a> ObjectWitness<'a> {
                 let (values, nothing) = (values(), history::object::NOTHING);
                 let of = |value: i64| value != nothing && values.contains(&value);
                 pick(&|call| match call.action {
-                    Action::Dequeue | Action::Pop => !call.is_ok() || of(call.result),
+                    ObjectAction::Dequeue | ObjectAction::Pop => !call.is_ok() || of(call.result),
                     _ => of(call.argument),
                 })
             }
             ObjectState::Set(_) => {
                 let elements = self.elements();
-                pick(&|call| matches!(call.action, Action::Add | Action::Remove) && elements.contains(&call.argument))
+                pick(&|call| {
+                    matches!(call.action, ObjectAction::Add | ObjectAction::Remove) && elements.contains(&call.argument)
+                })
             }
             ObjectState::Registers(..) => {
                 let read: BTreeSet<(i64, i64)> = self
@@ -186,10 +188,10 @@ impl<'a> ObjectWitness<'a> {
                 pick(&|call| self.accesses(call, 1).any(|access| read.contains(&access)))
             }
             ObjectState::Text(_) => {
-                let gets = self.calls.iter().filter(|(_, call)| call.action == Action::Get && call.is_ok());
+                let gets = self.calls.iter().filter(|(_, call)| call.action == ObjectAction::Get && call.is_ok());
                 let seen: Vec<String> = gets.map(|(_, call)| words(self.history, call.result)).collect();
                 let inside = |text: &str| seen.iter().any(|seen| seen.contains(text));
-                pick(&|call| call.action != Action::Get && inside(&words(self.history, call.argument)))
+                pick(&|call| call.action != ObjectAction::Get && inside(&words(self.history, call.argument)))
             }
             ObjectState::Owned { .. } | ObjectState::Fenced(..) | ObjectState::Permits { .. } => self.unpaired(),
             ObjectState::Counter(_) | ObjectState::Lock(_) | ObjectState::Element(_) => pick(&|_| true),
@@ -205,13 +207,15 @@ impl<'a> ObjectWitness<'a> {
     /// The set elements that the witness is about: those that its operations name, and those that a
     /// read saw although nobody added them or another read missed them.
     fn elements(&self) -> BTreeSet<i64> {
-        let named = self.calls.iter().filter(|(_, call)| call.action != Action::Read).map(|(_, call)| call.argument);
+        let named =
+            self.calls.iter().filter(|(_, call)| call.action != ObjectAction::Read).map(|(_, call)| call.argument);
         let mut all: BTreeSet<i64> = named.collect();
-        let reads = self.calls.iter().filter(|(_, call)| call.action == Action::Read && call.is_ok());
+        let reads = self.calls.iter().filter(|(_, call)| call.action == ObjectAction::Read && call.is_ok());
         for (_, read) in reads {
             let mut phantoms: BTreeSet<i64> = elements(self.history, read).iter().copied().collect();
             let before = |call: &&Call| call.invoked <= read.completed && Some(call.key) == self.key;
-            let adds = self.history.calls.iter().filter(|call| call.action == Action::Add && call.may_have_happened());
+            let adds =
+                self.history.calls.iter().filter(|call| call.action == ObjectAction::Add && call.may_have_happened());
             adds.filter(before).for_each(|call| _ = phantoms.remove(&call.argument));
             all.append(&mut phantoms);
         }
@@ -221,11 +225,11 @@ impl<'a> ObjectWitness<'a> {
 
     /// The elements that only some whole reads saw; in a grow-only set, one per pair.
     fn differences(&self) -> BTreeSet<i64> {
-        let reads = self.calls.iter().filter(|(_, call)| call.action == Action::Read && call.is_ok());
+        let reads = self.calls.iter().filter(|(_, call)| call.action == ObjectAction::Read && call.is_ok());
         let mut reads: Vec<BTreeSet<i64>> =
             reads.map(|(_, call)| elements(self.history, call).iter().copied().collect()).collect();
         sort_by_key(&mut reads, BTreeSet::len);
-        let grows = self.history.calls.iter().all(|call| call.action != Action::Remove);
+        let grows = self.history.calls.iter().all(|call| call.action != ObjectAction::Remove);
         let most = if grows { 1 } else { usize::MAX };
         let between = reads.windows(2).flat_map(|pair| [(&pair[0], &pair[1]), (&pair[1], &pair[0])]);
         between.flat_map(|(one, other)| one.difference(other).copied().take(most)).collect()
@@ -246,9 +250,9 @@ impl<'a> ObjectWitness<'a> {
         for (i, call, inside) in all {
             let before = open.remove(&call.process);
             match (before, call.action) {
-                (None, Action::Release) if !inside => lacks.push(i),
-                (None, Action::Acquire) if !inside => _ = open.insert(call.process, i),
-                (Some(_), Action::Release) if !inside => {}
+                (None, ObjectAction::Release) if !inside => lacks.push(i),
+                (None, ObjectAction::Acquire) if !inside => _ = open.insert(call.process, i),
+                (Some(_), ObjectAction::Release) if !inside => {}
                 (Some(before), _) => {
                     lacks.push(before);
                     lacks.extend((!inside).then_some(i));
@@ -266,8 +270,9 @@ impl<'a> ObjectWitness<'a> {
         if !matches!(self.first, ObjectState::Counter(_)) {
             return None;
         }
-        let reads =
-            || self.calls.iter().map(|(_, call)| *call).filter(|call| call.action == Action::Read && call.is_ok());
+        let reads = || {
+            self.calls.iter().map(|(_, call)| *call).filter(|call| call.action == ObjectAction::Read && call.is_ok())
+        };
         let only_grows = || self.additions().all(|call| call.argument >= 0);
         let back = reads().any(|a| reads().any(|b| a.completed < b.invoked && b.result < a.result));
         let wrong = reads().any(|read| !self.bounds(read).contains(&i128::from(read.result)));
@@ -276,7 +281,8 @@ impl<'a> ObjectWitness<'a> {
 
     fn additions(&self) -> impl Iterator<Item = &'a Call> {
         let key = self.key;
-        let adds = self.history.calls.iter().filter(|call| call.action == Action::Add && call.may_have_happened());
+        let adds =
+            self.history.calls.iter().filter(|call| call.action == ObjectAction::Add && call.may_have_happened());
         adds.filter(move |call| Some(call.key) == key)
     }
 
@@ -303,7 +309,7 @@ impl<'a> ObjectWitness<'a> {
             let list = elements(self.history, call);
             list.iter().copied().collect::<BTreeSet<_>>().len() < list.len()
         };
-        let reads = || self.calls.iter().filter(|(_, call)| call.action == Action::Read && call.is_ok());
+        let reads = || self.calls.iter().filter(|(_, call)| call.action == ObjectAction::Read && call.is_ok());
         if set.is_some() && reads().any(|(_, call)| twice(call)) {
             return WitnessStatus::Contradiction;
         }
@@ -313,7 +319,7 @@ impl<'a> ObjectWitness<'a> {
             let call = self.calls[at].1;
             let mut next = state.clone();
             match (&mut next, &set) {
-                (ObjectState::Set(held), Some(about)) if call.action == Action::Read => {
+                (ObjectState::Set(held), Some(about)) if call.action == ObjectAction::Read => {
                     let shown = elements(self.history, call).iter().filter(|element| about.contains(element));
                     return (!call.is_ok() || shown.copied().collect::<BTreeSet<i64>>() == *held).then_some(next);
                 }

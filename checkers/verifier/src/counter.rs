@@ -3,7 +3,7 @@
 //! Reads of `k` belong between the `k`-th increment and the next. So their earliest completion and
 //! latest invocation suffice: the latest invocation so far must never exceed the next completion.
 
-use history::object::{Action, Call, NEVER, NOTHING};
+use history::object::{Call, NEVER, NOTHING, ObjectAction};
 
 /// The operations on one counter that may have happened.
 pub struct Counts {
@@ -25,12 +25,12 @@ impl Counts {
         let mut counts = Counts { adds: Vec::with_capacity(count / 2), reads: vec![UNREAD], happened: 0 };
         for call in calls {
             match call.action {
-                Action::Add if call.argument == 1 && call.result == NOTHING => {
+                ObjectAction::Add if call.argument == 1 && call.result == NOTHING => {
                     counts.adds.push((call.invoked, if call.is_ok() { call.completed } else { NEVER }));
                     counts.happened += usize::from(call.is_ok());
                 }
-                Action::Read if !call.is_ok() => {}
-                Action::Read if (0..=count as i64).contains(&call.result) => {
+                ObjectAction::Read if !call.is_ok() => {}
+                ObjectAction::Read if (0..=count as i64).contains(&call.result) => {
                     let value = call.result as usize;
                     if value >= counts.reads.len() {
                         counts.reads.resize(value + 1, UNREAD);
@@ -81,7 +81,7 @@ mod tests {
 
     const MIX: ObjectMix = ObjectMix {
         rule: brute::counter,
-        actions: &[Action::Add, Action::Read],
+        actions: &[ObjectAction::Add, ObjectAction::Read],
         operations: 7,
         unique: true,
         pending: 0.2,

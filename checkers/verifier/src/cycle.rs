@@ -15,7 +15,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use check_types::{Class, Edge, EdgeKind, TxnAnomaly};
 use history::Outcome;
-use history::txn::{INITIAL, Kind, Micro, NEVER, Transactions, UNREAD};
+use history::txn::{INITIAL, MicroOp, MicroOpKind, NEVER, Transactions, UNREAD};
 
 use super::single;
 
@@ -82,13 +82,13 @@ pub(super) fn weakest_order(transactions: &Transactions, cycle: &[Edge]) -> Opti
 struct CycleReads<'a> {
     transactions: &'a Transactions,
     /// Per key: each reader and its read.
-    reads: BTreeMap<u32, Vec<(u32, &'a Micro)>>,
+    reads: BTreeMap<u32, Vec<(u32, &'a MicroOp)>>,
 }
 
 impl<'a> CycleReads<'a> {
     fn for_cycle(transactions: &'a Transactions, cycle: &[Edge]) -> CycleReads<'a> {
         let wants = |edge: &&Edge| matches!(edge.kind(), EdgeKind::Ww);
-        let mut reads: BTreeMap<u32, Vec<(u32, &Micro)>> =
+        let mut reads: BTreeMap<u32, Vec<(u32, &MicroOp)>> =
             cycle.iter().filter(wants).map(|edge| (edge.key(), Vec::new())).collect();
         if reads.is_empty() {
             return CycleReads { transactions, reads };
@@ -141,11 +141,11 @@ impl<'a> CycleReads<'a> {
     }
 
     fn writes(&self, t: u32, key: u32) -> impl Iterator<Item = u32> + '_ {
-        let written = move |op: &&Micro| op.key == key && matches!(op.kind, Kind::Append | Kind::Write);
+        let written = move |op: &&MicroOp| op.key == key && matches!(op.kind, MicroOpKind::Append | MicroOpKind::Write);
         self.transactions.ops(t).iter().filter(written).map(|op| op.value)
     }
 
-    fn reads_of(&self, t: u32, key: u32) -> impl Iterator<Item = &'a Micro> {
+    fn reads_of(&self, t: u32, key: u32) -> impl Iterator<Item = &'a MicroOp> {
         let ok = self.transactions.outcome[t as usize] == Outcome::Ok;
         self.transactions.ops(t).iter().filter(move |op| ok && op.key == key && is_read(op))
     }
@@ -160,7 +160,7 @@ impl<'a> CycleReads<'a> {
     fn missed(&self, reader: u32, writer: u32, key: u32) -> bool {
         let written: Vec<u32> = self.writes(writer, key).collect();
         self.reads_of(reader, key).any(|op| match op.kind {
-            Kind::ReadList => {
+            MicroOpKind::ReadList => {
                 let list = self.transactions.list(op);
                 written.iter().any(|version| !list.contains(version))
             }
@@ -174,8 +174,8 @@ impl<'a> CycleReads<'a> {
         let mut found = version == INITIAL;
         for op in of_key {
             match op.kind {
-                Kind::Read if op.value == version => found = true,
-                Kind::Write if op.value != version => return found,
+                MicroOpKind::Read if op.value == version => found = true,
+                MicroOpKind::Write if op.value != version => return found,
                 _ => {}
             }
         }
@@ -191,7 +191,7 @@ impl<'a> CycleReads<'a> {
         if first.iter().any(|version| self.replaced(*version, after, key)) {
             return true;
         }
-        let shows = |(_, op): &(u32, &Micro)| {
+        let shows = |(_, op): &(u32, &MicroOp)| {
             let list = self.transactions.list(op);
             let early = list.iter().position(|version| first.contains(version));
             let late = match second.iter().all(|version| list.contains(version)) {
@@ -223,7 +223,7 @@ impl<'a> CycleReads<'a> {
     }
 
     /// Whether a read shows what `seen` wrote to its key, and nothing that `missed` did.
-    fn stops_at(&self, op: &'a Micro, seen: u32, missed: u32) -> bool {
+    fn stops_at(&self, op: &'a MicroOp, seen: u32, missed: u32) -> bool {
         let wrote = |writer: u32, version| self.writes(writer, op.key).any(|own| own == version);
         self.versions(op).any(|version| wrote(seen, version))
             && !self.versions(op).any(|version| wrote(missed, version))
@@ -231,7 +231,7 @@ impl<'a> CycleReads<'a> {
 
     /// Whether a transaction read from `first`, and after that the key from `then`.
     fn saw_before(&self, reader: u32, first: u32, then: u32, key: u32) -> bool {
-        let wrote = |writer: u32, op: &'a Micro| {
+        let wrote = |writer: u32, op: &'a MicroOp| {
             self.versions(op).any(|version| self.writes(writer, op.key).any(|own| own == version))
         };
         let reads = || self.transactions.ops(reader).iter().filter(|op| is_read(op));
@@ -250,7 +250,7 @@ impl<'a> CycleReads<'a> {
         let mut writer: BTreeSet<u32> = BTreeSet::new();
         let (mut found, mut processes) = (BTreeSet::from([start]), BTreeSet::from([t.process[start as usize]]));
         let note = |of: u32, writer: &mut BTreeSet<u32>| {
-            let written = t.ops(of).iter().filter(|op| matches!(op.kind, Kind::Append | Kind::Write));
+            let written = t.ops(of).iter().filter(|op| matches!(op.kind, MicroOpKind::Append | MicroOpKind::Write));
             written.for_each(|op| _ = writer.insert(op.value));
         };
         note(start, &mut writer);
@@ -282,13 +282,13 @@ impl<'a> CycleReads<'a> {
         found.range(..next).rev().any(|t| self.transactions.process[*t as usize] == process)
     }
 
-    fn versions(&self, op: &'a Micro) -> impl Iterator<Item = u32> + use<'a> {
-        let single = (op.kind == Kind::Read && op.value != UNREAD && op.value != INITIAL).then_some(op.value);
+    fn versions(&self, op: &'a MicroOp) -> impl Iterator<Item = u32> + use<'a> {
+        let single = (op.kind == MicroOpKind::Read && op.value != UNREAD && op.value != INITIAL).then_some(op.value);
         self.transactions.list(op).iter().copied().chain(single)
     }
 }
 
 /// Whether a micro-operation is a read of known result.
-pub(super) fn is_read(op: &Micro) -> bool {
+pub(super) fn is_read(op: &MicroOp) -> bool {
     op.kind.is_read() && op.value != UNREAD
 }

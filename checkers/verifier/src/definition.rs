@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use history::object::{Action, Call, NOTHING, Objects};
+use history::object::{Call, NOTHING, ObjectAction, Objects};
 
 /// The state of an object.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -76,40 +76,40 @@ impl ObjectState {
     pub fn run(&mut self, history: &Objects, call: &Call) -> bool {
         let ok = call.is_ok();
         match (self, call.action) {
-            (ObjectState::Queue(queue), Action::Enqueue) => queue.push_back(call.argument),
-            (ObjectState::Queue(queue), Action::Dequeue) => {
+            (ObjectState::Queue(queue), ObjectAction::Enqueue) => queue.push_back(call.argument),
+            (ObjectState::Queue(queue), ObjectAction::Dequeue) => {
                 let first = queue.pop_front().unwrap_or(NOTHING);
                 return !ok || first == call.result;
             }
-            (ObjectState::Stack(stack), Action::Push) => stack.push(call.argument),
-            (ObjectState::Stack(stack), Action::Pop) => {
+            (ObjectState::Stack(stack), ObjectAction::Push) => stack.push(call.argument),
+            (ObjectState::Stack(stack), ObjectAction::Pop) => {
                 let top = stack.pop().unwrap_or(NOTHING);
                 return !ok || top == call.result;
             }
-            (ObjectState::Least(queue), Action::Enqueue) => *queue.entry(call.argument).or_insert(0) += 1,
-            (ObjectState::Least(queue), Action::Dequeue) => return take_least(queue, call),
-            (ObjectState::Set(set), Action::Add) => _ = set.insert(call.argument),
-            (ObjectState::Set(set), Action::Remove) => _ = set.remove(&call.argument),
-            (ObjectState::Set(set), Action::Contains) => {
+            (ObjectState::Least(queue), ObjectAction::Enqueue) => *queue.entry(call.argument).or_insert(0) += 1,
+            (ObjectState::Least(queue), ObjectAction::Dequeue) => return take_least(queue, call),
+            (ObjectState::Set(set), ObjectAction::Add) => _ = set.insert(call.argument),
+            (ObjectState::Set(set), ObjectAction::Remove) => _ = set.remove(&call.argument),
+            (ObjectState::Set(set), ObjectAction::Contains) => {
                 return !ok || (call.result != 0) == set.contains(&call.argument);
             }
-            (ObjectState::Set(set), Action::Read) => return !ok || sees(history, call, set),
-            (ObjectState::Element(there), Action::Add) => *there = true,
-            (ObjectState::Element(there), Action::Remove) => *there = false,
-            (ObjectState::Element(there), Action::Contains) => return !ok || (call.result != 0) == *there,
-            (ObjectState::Counter(sum), Action::Add) => {
+            (ObjectState::Set(set), ObjectAction::Read) => return !ok || sees(history, call, set),
+            (ObjectState::Element(there), ObjectAction::Add) => *there = true,
+            (ObjectState::Element(there), ObjectAction::Remove) => *there = false,
+            (ObjectState::Element(there), ObjectAction::Contains) => return !ok || (call.result != 0) == *there,
+            (ObjectState::Counter(sum), ObjectAction::Add) => {
                 *sum += i128::from(call.argument);
                 return !ok || call.result == NOTHING || *sum == i128::from(call.result);
             }
-            (ObjectState::Counter(sum), Action::Read) => return !ok || *sum == i128::from(call.result),
-            (ObjectState::Lock(held), Action::Acquire) => return !std::mem::replace(held, true),
-            (ObjectState::Lock(held), Action::Release) => return std::mem::replace(held, false),
-            (ObjectState::Registers(known, others), Action::Transact) => {
+            (ObjectState::Counter(sum), ObjectAction::Read) => return !ok || *sum == i128::from(call.result),
+            (ObjectState::Lock(held), ObjectAction::Acquire) => return !std::mem::replace(held, true),
+            (ObjectState::Lock(held), ObjectAction::Release) => return std::mem::replace(held, false),
+            (ObjectState::Registers(known, others), ObjectAction::Transact) => {
                 return transact(known, *others, history, call);
             }
-            (ObjectState::Text(text), Action::Put) => *text = words(history, call.argument),
-            (ObjectState::Text(text), Action::Append) => text.push_str(&words(history, call.argument)),
-            (ObjectState::Text(text), Action::Get) => return !ok || *text == words(history, call.result),
+            (ObjectState::Text(text), ObjectAction::Put) => *text = words(history, call.argument),
+            (ObjectState::Text(text), ObjectAction::Append) => text.push_str(&words(history, call.argument)),
+            (ObjectState::Text(text), ObjectAction::Get) => return !ok || *text == words(history, call.result),
             (ObjectState::Owned { owner, times, most }, action) => {
                 return hold(owner, times, *most, action, call.process);
             }
@@ -145,15 +145,15 @@ fn sees(history: &Objects, call: &Call, set: &BTreeSet<i64>) -> bool {
     list.len() == set.len() && list.iter().all(|element| set.contains(element))
 }
 
-fn hold(owner: &mut u32, times: &mut u32, most: u32, action: Action, process: u32) -> bool {
+fn hold(owner: &mut u32, times: &mut u32, most: u32, action: ObjectAction, process: u32) -> bool {
     let fits = match action {
-        Action::Acquire => *times == 0 || *owner == process && *times < most,
-        Action::Release => *times > 0 && *owner == process,
+        ObjectAction::Acquire => *times == 0 || *owner == process && *times < most,
+        ObjectAction::Release => *times > 0 && *owner == process,
         _ => false,
     };
     if fits {
         *owner = process;
-        *times = if action == Action::Acquire { *times + 1 } else { *times - 1 };
+        *times = if action == ObjectAction::Acquire { *times + 1 } else { *times - 1 };
     }
     if fits && *times == 0 {
         *owner = 0;
@@ -161,28 +161,28 @@ fn hold(owner: &mut u32, times: &mut u32, most: u32, action: Action, process: u3
     fits
 }
 
-fn fence(holder: &mut Option<u32>, last: &mut i64, action: Action, call: &Call) -> bool {
+fn fence(holder: &mut Option<u32>, last: &mut i64, action: ObjectAction, call: &Call) -> bool {
     match action {
-        Action::Acquire if holder.is_none() => {
+        ObjectAction::Acquire if holder.is_none() => {
             *holder = Some(call.process);
             if !call.is_ok() || call.result == NOTHING {
                 return true;
             }
             call.result > std::mem::replace(last, call.result)
         }
-        Action::Release => holder.take() == Some(call.process),
+        ObjectAction::Release => holder.take() == Some(call.process),
         _ => false,
     }
 }
 
-fn permit(held: &mut BTreeMap<u32, u32>, all: &mut u32, most: u32, action: Action, process: u32) -> bool {
+fn permit(held: &mut BTreeMap<u32, u32>, all: &mut u32, most: u32, action: ObjectAction, process: u32) -> bool {
     match action {
-        Action::Acquire => {
+        ObjectAction::Acquire => {
             *held.entry(process).or_insert(0) += 1;
             *all += 1;
             *all <= most
         }
-        Action::Release => {
+        ObjectAction::Release => {
             let Some(times) = held.get_mut(&process) else { return false };
             *times -= 1;
             *all -= 1;

@@ -14,7 +14,7 @@ use std::hint::select_unpredictable;
 use std::ops::Range;
 
 use base::Fingerprint;
-use history::object::{Action, Call, NEVER, NOTHING, Objects};
+use history::object::{Call, NEVER, NOTHING, ObjectAction, Objects};
 
 /// No operation.
 pub const NONE: u32 = u32::MAX;
@@ -129,11 +129,11 @@ impl<'a> Queues<'a> {
     fn see(&mut self, i: u32, call: &Call) -> Result<(), NotDense> {
         let key = self.key(call.key)?;
         self.happened += usize::from(call.is_ok());
-        let enters = call.action == Action::Enqueue;
+        let enters = call.action == ObjectAction::Enqueue;
         // The result of a dequeue with unknown outcome means nothing.
         let value =
             select_unpredictable(enters, call.argument, select_unpredictable(call.is_ok(), call.result, NOTHING));
-        if value == NOTHING || !(enters | (call.action == Action::Dequeue)) {
+        if value == NOTHING || !(enters | (call.action == ObjectAction::Dequeue)) {
             self.see_no_value(i, key, call);
             return Ok(());
         }
@@ -159,8 +159,8 @@ impl<'a> Queues<'a> {
 
     fn see_no_value(&mut self, i: u32, key: usize, call: &Call) {
         match call.action {
-            Action::Dequeue if call.is_ok() => self.keys[key].empties.push(i),
-            Action::Dequeue => self.keys[key].pending.push(i),
+            ObjectAction::Dequeue if call.is_ok() => self.keys[key].empties.push(i),
+            ObjectAction::Dequeue => self.keys[key].pending.push(i),
             _ => _ = self.others.insert(call.key),
         }
     }
@@ -279,7 +279,7 @@ impl Queues<'_> {
             let [enqueue, other] = item.operations;
             let enqueued = self.history.calls.get(enqueue as usize)?;
             let call = self.history.calls.get(dequeue as usize)?;
-            let pending = call.action == Action::Dequeue && call.may_have_happened() && !call.is_ok();
+            let pending = call.action == ObjectAction::Dequeue && call.may_have_happened() && !call.is_ok();
             if other != NONE || !pending || enqueued.key != call.key || !used.insert(dequeue) {
                 return None;
             }
@@ -299,7 +299,7 @@ impl Queues<'_> {
 
     fn finds_nothing(&self, key: usize, dequeue: u32, used: &mut BTreeSet<u32>, queue: &mut QueueReplay) -> bool {
         let Some(call) = self.history.calls.get(dequeue as usize) else { return false };
-        let nothing = call.action == Action::Dequeue && call.is_ok() && call.result == NOTHING;
+        let nothing = call.action == ObjectAction::Dequeue && call.is_ok() && call.result == NOTHING;
         nothing && used.insert(dequeue) && self.is_of(key, dequeue) && queue.is_empty(self.span(dequeue))
     }
 
@@ -357,7 +357,7 @@ mod tests {
     /// Without unknown outcomes, the values that pass are known, and only their order is open.
     #[test]
     fn some_order_of_passages_holds_if_and_only_if_the_queue_is_linearizable() {
-        let actions = &[Action::Enqueue, Action::Dequeue];
+        let actions = &[ObjectAction::Enqueue, ObjectAction::Dequeue];
         let mix = ObjectMix {
             rule: brute::fifo,
             actions,

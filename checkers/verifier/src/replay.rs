@@ -5,7 +5,7 @@ use std::collections::HashMap;
 use std::hash::BuildHasherDefault;
 
 use base::Fingerprint;
-use history::object::{Action, Call, Objects};
+use history::object::{Call, ObjectAction, Objects};
 
 use super::definition::ObjectState;
 use super::file::Flaw;
@@ -70,8 +70,8 @@ impl Parts {
         let (greatest, answered) = all().fold((0, 0), look);
         let greatest = greatest as usize;
         let room = 4 * history.len() + 1024;
-        let elements =
-            matches!(first, ObjectState::Set(_)) && !all().any(|call| call.action == Action::Read && call.is_ok());
+        let elements = matches!(first, ObjectState::Set(_))
+            && !all().any(|call| call.action == ObjectAction::Read && call.is_ok());
         let small = || all().all(|call| (0..room as i64).contains(&call.argument));
         let name = match elements {
             true if greatest == 0 && small() => PartIndex::Element,

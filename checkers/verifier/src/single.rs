@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use check_types::{Class, TxnAnomaly};
 use history::Outcome;
-use history::txn::{Kind, Micro, Transactions};
+use history::txn::{MicroOp, MicroOpKind, Transactions};
 
 use super::cycle::is_read;
 
@@ -55,18 +55,18 @@ impl<'a> AnomalyContext<'a> {
         self.transactions.outcome[t as usize] == Outcome::Fail
     }
 
-    fn reads(&self, t: u32) -> impl Iterator<Item = &'a Micro> {
+    fn reads(&self, t: u32) -> impl Iterator<Item = &'a MicroOp> {
         let ok = self.transactions.outcome[t as usize] == Outcome::Ok;
         self.transactions.ops(t).iter().filter(move |op| ok && is_read(op))
     }
 
-    fn writes(&self, t: u32) -> impl Iterator<Item = &'a Micro> {
-        self.transactions.ops(t).iter().filter(|op| matches!(op.kind, Kind::Append | Kind::Write))
+    fn writes(&self, t: u32) -> impl Iterator<Item = &'a MicroOp> {
+        self.transactions.ops(t).iter().filter(|op| matches!(op.kind, MicroOpKind::Append | MicroOpKind::Write))
     }
 
     /// The versions that a read shows, oldest first.
-    fn shows(&self, op: &'a Micro) -> &'a [u32] {
-        if op.kind == Kind::Read { std::slice::from_ref(&op.value) } else { self.transactions.list(op) }
+    fn shows(&self, op: &'a MicroOp) -> &'a [u32] {
+        if op.kind == MicroOpKind::Read { std::slice::from_ref(&op.value) } else { self.transactions.list(op) }
     }
 
     fn reads_twice(&self, t: u32) -> bool {
@@ -89,7 +89,9 @@ impl<'a> AnomalyContext<'a> {
         read.into_iter().any(|(at, op)| {
             self.shows(op).iter().any(|version| {
                 ops[at..].iter().any(|later| {
-                    !is_read(later) && later.value == *version && matches!(later.kind, Kind::Append | Kind::Write)
+                    !is_read(later)
+                        && later.value == *version
+                        && matches!(later.kind, MicroOpKind::Append | MicroOpKind::Write)
                 })
             })
         })
@@ -101,8 +103,8 @@ impl<'a> AnomalyContext<'a> {
         for op in self.transactions.ops(t) {
             let (whole, list) = known.entry(op.key).or_default();
             match op.kind {
-                Kind::Append => list.push(op.value),
-                Kind::Write => (*whole, *list) = (true, vec![op.value]),
+                MicroOpKind::Append => list.push(op.value),
+                MicroOpKind::Write => (*whole, *list) = (true, vec![op.value]),
                 _ if !is_read(op) => {}
                 _ => {
                     let shown = self.shows(op);
@@ -135,14 +137,14 @@ impl<'a> AnomalyContext<'a> {
     /// Whether a read shows a version of `second` after one of `first`, or `second` overwrote what
     /// it read from `first`.
     fn saw_both(&self, reader: u32, first: u32, second: u32) -> bool {
-        let in_order = |op: &'a Micro| {
+        let in_order = |op: &'a MicroOp| {
             let by = |writer, version: &u32| self.writes(writer).any(|write| write.value == *version);
             let shown = self.shows(op);
             let one = shown.iter().position(|version| by(first, version));
             one.is_some_and(|one| shown[one..].iter().any(|version| by(second, version)))
         };
         let replaced = || {
-            let read = |op: &&Micro| self.writes(first).any(|write| write.value == op.value);
+            let read = |op: &&MicroOp| self.writes(first).any(|write| write.value == op.value);
             reader == second
                 && self.reads(second).filter(read).any(|op| self.writes(second).any(|write| write.key == op.key))
         };
@@ -157,13 +159,15 @@ impl<'a> AnomalyContext<'a> {
     }
 
     /// The reads of keys that the transaction had not touched before, and wrote to later.
-    fn updates(&self, t: u32) -> impl Iterator<Item = &'a Micro> {
+    fn updates(&self, t: u32) -> impl Iterator<Item = &'a MicroOp> {
         let ops = self.transactions.ops(t);
         let live = self.transactions.outcome[t as usize] == Outcome::Ok;
         ops.iter()
             .enumerate()
             .filter(move |(at, op)| {
-                let writes = |later: &Micro| later.key == op.key && matches!(later.kind, Kind::Append | Kind::Write);
+                let writes = |later: &MicroOp| {
+                    later.key == op.key && matches!(later.kind, MicroOpKind::Append | MicroOpKind::Write)
+                };
                 live && is_read(op)
                     && !ops[..*at].iter().any(|before| before.key == op.key)
                     && ops[*at..].iter().any(writes)
@@ -174,14 +178,14 @@ impl<'a> AnomalyContext<'a> {
     /// Whether two reads of a list are not prefixes of each other, or one reverses the appends of a
     /// transaction.
     fn disagree(&self, those: &[u32]) -> bool {
-        let reads = || those.iter().flat_map(|&t| self.reads(t)).filter(|op| op.kind == Kind::ReadList);
-        let forks = |a: &Micro, b: &Micro| {
+        let reads = || those.iter().flat_map(|&t| self.reads(t)).filter(|op| op.kind == MicroOpKind::ReadList);
+        let forks = |a: &MicroOp, b: &MicroOp| {
             let (a, b) = (self.transactions.list(a), self.transactions.list(b));
             a.iter().zip(b).any(|(one, other)| one != other)
         };
-        let turned = |op: &&'a Micro| {
+        let turned = |op: &&'a MicroOp| {
             let list = self.shows(op);
-            let place = |write: &Micro| list.iter().position(|version| *version == write.value);
+            let place = |write: &MicroOp| list.iter().position(|version| *version == write.value);
             those.iter().any(|&t| {
                 let places: Vec<usize> = self.writes(t).filter_map(place).collect();
                 !places.is_sorted()

@@ -5,7 +5,7 @@
 
 use check_types::Variant;
 use history::Outcome;
-use history::txn::{INITIAL, Kind, Micro, Transactions, UNREAD};
+use history::txn::{INITIAL, MicroOp, MicroOpKind, Transactions, UNREAD};
 
 use super::file::Flaw;
 use super::isolation::OrderConstraints;
@@ -50,7 +50,7 @@ impl<'a> SerialStore<'a> {
     fn new(transactions: &'a Transactions) -> SerialStore<'a> {
         let keys = transactions.keys.len();
         let mut lists = vec![(0, 0); keys];
-        let appends = transactions.ops.iter().filter(|op| op.kind == Kind::Append);
+        let appends = transactions.ops.iter().filter(|op| op.kind == MicroOpKind::Append);
         appends.for_each(|op| lists[op.key as usize].1 += 1);
         let mut end = 0;
         for list in &mut lists {
@@ -63,18 +63,18 @@ impl<'a> SerialStore<'a> {
 
     /// Applies a micro-operation. Returns false if a read returned something else.
     #[inline]
-    fn run(&mut self, op: &Micro) -> bool {
+    fn run(&mut self, op: &MicroOp) -> bool {
         let key = op.key as usize;
         match op.kind {
-            Kind::Append => {
+            MicroOpKind::Append => {
                 let (_, end) = &mut self.lists[key];
                 self.elements[*end as usize] = op.value;
                 *end += 1;
             }
-            Kind::Write => self.registers[key] = op.value,
-            Kind::Read | Kind::ReadList if op.value == UNREAD => {}
-            Kind::Read => return self.registers[key] == op.value,
-            Kind::ReadList => {
+            MicroOpKind::Write => self.registers[key] = op.value,
+            MicroOpKind::Read | MicroOpKind::ReadList if op.value == UNREAD => {}
+            MicroOpKind::Read => return self.registers[key] == op.value,
+            MicroOpKind::ReadList => {
                 let (begin, end) = self.lists[key];
                 return self.elements[begin as usize..end as usize] == *self.transactions.list(op);
             }

@@ -45,7 +45,7 @@ impl HistoryChecker {
         described: bool,
     ) -> HistoryChecker {
         let model = Some(crate::plan::model(objectives).to_string());
-        let workload = check::Workload::find(workload.judged_as()).filter(|_| !workload.is_of_registers());
+        let workload = check::Workload::find(workload.checked_as()).filter(|_| !workload.is_of_registers());
         HistoryChecker { initial: initial.map(|value| value.to_string()), described, workload, model }
     }
 

@@ -342,7 +342,7 @@ fn client(table: &Table<'_>, profile: Option<&Profile>, system: Option<&System>)
 
 /// The models that a workload can be checked against, the default first.
 fn models(workload: &Workload, generator: &dyn Generator) -> Vec<&'static str> {
-    let known = check::Workload::find(workload.judged_as()).map_or(&[][..], |workload| workload.models);
+    let known = check::Workload::find(workload.checked_as()).map_or(&[][..], |workload| workload.models);
     let first = generator.model().or(known.first().copied());
     first.into_iter().chain(known.iter().copied().filter(|name| Some(*name) != first)).collect()
 }

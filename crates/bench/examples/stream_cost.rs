@@ -6,7 +6,7 @@
 //! the checker and dropped. The cost of generating is measured first and subtracted.
 
 use base::{Rng, Seed};
-use check::stream::Registers;
+use check::stream::RegisterStream;
 use history::{Completion, NIL, Request};
 
 fn main() {
@@ -20,7 +20,7 @@ fn main() {
     let making = (cpu_seconds() - start) / (operations / 10) as f64;
     println!("making {:.1} ns per operation (checksum {checksum})", making * 1e9);
 
-    let registers = std::cell::RefCell::new(Registers::new());
+    let registers = std::cell::RefCell::new(RegisterStream::new());
     let mut load = Load::new(keys, processes);
     let start = cpu_seconds();
     for part in 1..=10 {

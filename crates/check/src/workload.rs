@@ -21,7 +21,7 @@ use std::collections::BTreeMap;
 
 use check_report::Report;
 use check_types::{Options, Verdict, level};
-use history::event::{Events, Wrong};
+use history::event::{EventError, Events};
 
 use shape::Shape;
 
@@ -68,13 +68,13 @@ impl CheckRequest {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum CheckError {
     /// An event that means nothing to this workload.
-    Malformed(Wrong),
+    Malformed(EventError),
     /// The workload has no such model or setting, or there is no such workload.
     Unsupported(String),
 }
 
-impl From<Wrong> for CheckError {
-    fn from(wrong: Wrong) -> CheckError {
+impl From<EventError> for CheckError {
+    fn from(wrong: EventError) -> CheckError {
         CheckError::Malformed(wrong)
     }
 }

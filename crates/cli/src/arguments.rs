@@ -235,7 +235,7 @@ pub struct CompareOptions {
     #[arg(long, value_name = "CHANGE")]
     pub fail_if: Vec<String>,
     /// Run each plan N times; with fewer than six, no difference is significant
-    #[arg(long, value_name = "N", default_value_t = 6, value_parser = clap::value_parser!(u32).range(1..=measure::MOST_PAIRS as i64))]
+    #[arg(long, value_name = "N", default_value_t = 6, value_parser = clap::value_parser!(u32).range(1..=measure::MAX_PAIRS as i64))]
     pub times: u32,
     /// The seed of the first round; those of the others follow
     #[arg(long)]

@@ -4,7 +4,7 @@
 use std::fmt::Write as _;
 use std::time::Duration;
 
-use ::balance::{Queues, Rule, Waited, theory};
+use ::balance::{QueueResults, Queues, Rule, theory};
 use base::Seed;
 use base::units::parse_share;
 use draw::{Axis, Chart, Markup, html};
@@ -18,7 +18,7 @@ const MAX_SERVERS: usize = 1000;
 /// The results of one rule.
 struct RuleRow {
     rule: Rule,
-    waited: Waited,
+    waited: QueueResults,
     /// Whether a server is overloaded, so that its queue grows without bound.
     grows: bool,
     /// The 99th percentile by theory, in units of the work of a request.
@@ -70,7 +70,7 @@ fn queues(options: &BalanceOptions) -> Result<Queues, String> {
         return Err(format!("`--slow` takes 1 to 1000, not {}", options.slow));
     }
     if let Some(file) = &options.html {
-        base::trouble::has_folder(file)?;
+        base::io_error::has_folder(file)?;
     }
     let mut queues = Queues { seed: Seed(options.seed), ..Queues::equal(options.servers, load) };
     queues.work[0] *= options.slow;
@@ -177,7 +177,7 @@ fn page(options: &BalanceOptions, queues: &Queues, rows: &[RuleRow]) -> String {
 }
 
 /// The queue length of each server over time. The first server has the top row.
-fn queue_lengths(queues: &Queues, waited: &Waited) -> Chart {
+fn queue_lengths(queues: &Queues, waited: &QueueResults) -> Chart {
     let (servers, end) = (queues.work.len().min(MAX_ROWS), units(queues.watched));
     let base = |server: usize| (servers - 1 - server) as f64;
     let label = |axis: Axis, server| axis.with_tick(base(server), &(server + 1).to_string());

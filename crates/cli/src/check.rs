@@ -154,7 +154,7 @@ impl CheckRequest {
             let workload = Workload::find(&certificate.workload);
             let workload =
                 workload.ok_or_else(|| file_error(file, Exit::BadData, &no_workload(&certificate.workload)))?;
-            Subject::with(&import.events, workload, &certificate.settings)
+            Subject::from_events_with(&import.events, workload, &certificate.settings)
                 .map_err(|refusal| refused(path, &import, refusal))?
         } else {
             Subject::Registers(Box::new(self.read_own(path)?.0))
@@ -246,8 +246,10 @@ impl CheckRequest {
         let verdict = FileVerdict::imported(path, workload.name, &import, report, seconds, skipped)
             .with_remark(lost.or_else(|| workload.remark(&import.events, &self.question)));
         let settings = &self.question.settings;
-        let subject =
-            || Subject::with(&import.events, workload, settings).map_err(|refusal| refused(path, &import, refusal));
+        let subject = || {
+            Subject::from_events_with(&import.events, workload, settings)
+                .map_err(|refusal| refused(path, &import, refusal))
+        };
         self.certified(verdict, workload.name, &self.question, subject)
     }
 

@@ -65,7 +65,7 @@ impl<'a> CompareRequest<'a> {
             _ => {}
         }
         let gates = options.fail_if.iter().map(|gate| CompareGate::parse(gate)).collect::<Result<_, _>>()?;
-        options.html.as_deref().map_or(Ok(()), base::trouble::has_folder)?;
+        options.html.as_deref().map_or(Ok(()), base::io_error::has_folder)?;
         Ok(CompareRequest { plans, over, gates, options })
     }
 
@@ -139,9 +139,9 @@ impl<'a> CompareRequest<'a> {
             write_file(file, table.page())?;
         }
         Ok(match table.standing() {
-            report::Standing::Met => Exit::Success,
-            report::Standing::Unknown => Exit::Unknown,
-            report::Standing::Missed => Exit::Invalid,
+            report::ObjectiveStatus::Met => Exit::Success,
+            report::ObjectiveStatus::Unknown => Exit::Unknown,
+            report::ObjectiveStatus::Missed => Exit::Invalid,
         })
     }
 }

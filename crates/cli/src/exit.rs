@@ -111,7 +111,7 @@ pub fn usage(message: impl Display) -> CliError {
 
 /// A file or folder that cannot be written.
 pub fn unwritable(path: &Path, error: std::io::Error) -> CliError {
-    Exit::Unavailable.error(base::trouble::at(path, error))
+    Exit::Unavailable.error(base::io_error::at(path, error))
 }
 
 pub fn write_file(path: &Path, text: impl AsRef<[u8]>) -> CliResult<()> {

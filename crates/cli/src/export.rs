@@ -21,7 +21,7 @@ pub fn command(history: &Path, format: ExportFormat) -> CliResult {
     match export(history, format, &mut out)?.and_then(|()| out.flush()) {
         // `assize export | head` closes the pipe: nothing is wrong.
         Err(error) if error.kind() != io::ErrorKind::BrokenPipe => {
-            Err(Exit::Unavailable.error(format!("the history cannot be written: {}", base::trouble::explain(&error))))
+            Err(Exit::Unavailable.error(format!("the history cannot be written: {}", base::io_error::explain(&error))))
         }
         _ => Ok(Exit::Success),
     }

@@ -4,9 +4,9 @@
 use std::fmt::Write as _;
 use std::time::Instant;
 
-use ::hashing::{Comparison, Group, Member, Planted, SCHEMES, Scheme, Settings, compare, find, picture};
+use ::hashing::{Member, MemberGroup, Planted, SCHEMES, Scheme, SchemeMetrics, Settings, compare, find, picture};
 use base::units::{show_count, show_duration};
-use base::{Seed, trouble};
+use base::{Seed, io_error};
 use serde_json::{Value, json};
 
 use crate::arguments::HashingOptions;
@@ -15,8 +15,8 @@ use crate::exit::{CliResult, Exit, usage, write_file};
 /// The results of one scheme: the median and the worst of the repetitions.
 struct SchemeRow {
     scheme: &'static Scheme,
-    median: Comparison,
-    worst: Comparison,
+    median: SchemeMetrics,
+    worst: SchemeMetrics,
     /// Time of one look-up, in seconds.
     lookup: f64,
 }
@@ -24,8 +24,9 @@ struct SchemeRow {
 /// Compares the schemes, and draws them if that is wanted.
 pub fn command(options: &HashingOptions) -> CliResult {
     let (settings, schemes, weights) = read(options).map_err(usage)?;
-    let groups: Vec<Group> =
-        (0..options.times).map(|round| Group::draw(Seed(options.seed).nth(round), &weights, options.keys)).collect();
+    let groups: Vec<MemberGroup> = (0..options.times)
+        .map(|round| MemberGroup::draw(Seed(options.seed).nth(round), &weights, options.keys))
+        .collect();
     let rows: Vec<SchemeRow> = schemes.iter().map(|scheme| row(scheme, &settings, &groups)).collect();
     if options.json {
         println!("{}", Value::from_iter(rows.iter().map(to_json)));
@@ -62,7 +63,7 @@ fn read(options: &HashingOptions) -> Result<(Settings, Vec<&'static Scheme>, Vec
         if ["png", "jpg", "jpeg", "pdf", "gif"].contains(&ending.as_str()) {
             return Err(format!("the picture is SVG: `--draw {}`", file.with_extension("svg").display()));
         }
-        trouble::has_folder(file)?;
+        io_error::has_folder(file)?;
     }
     let nodes = if options.weights.is_empty() { options.nodes } else { options.weights.len() };
     let within = [
@@ -91,14 +92,14 @@ fn read(options: &HashingOptions) -> Result<(Settings, Vec<&'static Scheme>, Vec
     Ok((Settings { points, limit, slots, bits, bug }, schemes, weights))
 }
 
-fn row(scheme: &'static Scheme, settings: &Settings, groups: &[Group]) -> SchemeRow {
-    let found: Vec<Comparison> = groups.iter().map(|group| compare(scheme, settings, group)).collect();
-    let sorted = |of: fn(&Comparison) -> f64| {
+fn row(scheme: &'static Scheme, settings: &Settings, groups: &[MemberGroup]) -> SchemeRow {
+    let found: Vec<SchemeMetrics> = groups.iter().map(|group| compare(scheme, settings, group)).collect();
+    let sorted = |of: fn(&SchemeMetrics) -> f64| {
         let mut values: Vec<f64> = found.iter().map(of).collect();
         values.sort_by(f64::total_cmp);
         values
     };
-    let taken = |place: fn(&[f64]) -> f64, worst_is_least: fn(&[f64]) -> f64| Comparison {
+    let taken = |place: fn(&[f64]) -> f64, worst_is_least: fn(&[f64]) -> f64| SchemeMetrics {
         fullest: place(&sorted(|found| found.fullest)),
         emptiest: worst_is_least(&sorted(|found| found.emptiest)),
         joined: place(&sorted(|found| found.joined)),
@@ -118,7 +119,7 @@ fn row(scheme: &'static Scheme, settings: &Settings, groups: &[Group]) -> Scheme
 
 /// The time of a look-up: the minimum of several passes over the keys, because noise only adds
 /// time.
-fn time(scheme: &Scheme, settings: &Settings, group: &Group) -> f64 {
+fn time(scheme: &Scheme, settings: &Settings, group: &MemberGroup) -> f64 {
     let placement = scheme.build(settings, &group.members);
     let keys = &group.keys[..group.keys.len().min(100_000)];
     let pass = |_| {
@@ -204,7 +205,7 @@ fn bytes(count: usize) -> String {
 }
 
 fn to_json(row: &SchemeRow) -> Value {
-    let metrics = |of: &Comparison| {
+    let metrics = |of: &SchemeMetrics| {
         json!({
             "fullest": of.fullest, "emptiest": of.emptiest, "joined": of.joined, "left": of.left, "needless": of.needless,
             "disputed": of.disputed,

@@ -54,7 +54,7 @@ fn config<'a>(
     let body = match options.data.as_deref().map(|data| (data, data.strip_prefix('@'))) {
         None => Vec::new(),
         Some((_, Some(file))) => {
-            std::fs::read(file).map_err(|error| format!("`{file}`: {}", base::trouble::explain(&error)))?
+            std::fs::read(file).map_err(|error| format!("`{file}`: {}", base::io_error::explain(&error)))?
         }
         Some((data, None)) => data.as_bytes().to_vec(),
     };

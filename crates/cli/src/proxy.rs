@@ -4,7 +4,7 @@ use std::net::{SocketAddr, ToSocketAddrs};
 use std::time::Instant;
 
 use ::proxy::Proxy;
-use base::trouble::explain;
+use base::io_error::explain;
 use base::units::{parse_duration, show_count};
 
 use crate::arguments::ProxyOptions;

@@ -55,7 +55,7 @@ pub fn prune(runs: &Path, keep: usize, is_in_use: impl Fn(u64) -> bool) -> bool 
         match fs::remove_dir_all(&folder) {
             Ok(()) => eprintln!("removed {}", folder.display()),
             Err(error) => {
-                eprintln!("warning: cannot remove {}", base::trouble::at(&folder, error));
+                eprintln!("warning: cannot remove {}", base::io_error::at(&folder, error));
                 removed_all = false;
             }
         }

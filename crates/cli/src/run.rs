@@ -192,7 +192,9 @@ fn unreadable(path: &Path, error: &std::io::Error) -> Option<String> {
     match path.is_dir() {
         true if inside.exists() => Some(format!("`{shown}` is a folder; its plan is `{}`", inside.display())),
         true => Some(format!("`{shown}` is a folder, not a plan")),
-        false => path.exists().then(|| format!("the plan `{shown}` cannot be read: {}", base::trouble::explain(error))),
+        false => {
+            path.exists().then(|| format!("the plan `{shown}` cannot be read: {}", base::io_error::explain(error)))
+        }
     }
 }
 

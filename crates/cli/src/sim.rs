@@ -7,8 +7,8 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use ::sim::Transcript;
-use ::sim::explore::{Case, Finding, Judgement, Level, Run, Scope, Shrunk, Specimen, shrink};
-use base::trouble;
+use ::sim::explore::{Case, Finding, HistoryVerdict, Level, Run, Scope, SearchSubject, ShrinkResult, shrink};
+use base::io_error;
 use base::units::{parse_duration, show_count, show_duration};
 use reference_system::ObjectWorkload;
 use reference_system::ReferenceProtocol;
@@ -269,15 +269,15 @@ fn report_finding(
     Ok(Exit::Invalid)
 }
 
-fn size(shrunk: &Shrunk) -> String {
-    let Shrunk { case, run, .. } = shrunk;
+fn size(shrunk: &ShrinkResult) -> String {
+    let ShrinkResult { case, run, .. } = shrunk;
     match run.steps.len() {
         0 => format!("{} servers, {} clients, {} faults", case.nodes, case.clients, run.acts.len()),
         steps => format!("{steps} steps of {} servers", case.nodes),
     }
 }
 
-fn print_trace(shrunk: &Shrunk) {
+fn print_trace(shrunk: &ShrinkResult) {
     let lines = &shrunk.run.story;
     println!("          ms");
     let hidden = lines.len().saturating_sub(MAX_TRACE_LINES);
@@ -315,7 +315,7 @@ fn save_case(file: &Path, info: &ReferenceProtocol, target: &ObjectWorkload, cas
 fn replay(file: &Path, options: &SimOptions) -> CliResult {
     let inside = file.join("case.json");
     let file = if inside.exists() { &inside } else { file };
-    let text = std::fs::read_to_string(file).map_err(|error| Exit::NoInput.error(trouble::at(file, error)))?;
+    let text = std::fs::read_to_string(file).map_err(|error| Exit::NoInput.error(io_error::at(file, error)))?;
     let bad = |what: String| Exit::BadData.error(format!("{}: {what}", file.display()));
     let saved: CaseFile = serde_json::from_str(&text).map_err(|error| bad(error.to_string()))?;
     if saved.format != CASE_FORMAT {
@@ -335,20 +335,20 @@ fn replay(file: &Path, options: &SimOptions) -> CliResult {
     }
     println!("{} events, trace {:016x}", show_count(run.events), run.hash);
     let judgement = match (run.finding, run.undecided) {
-        (Some(finding), _) => Judgement::Broken(finding),
+        (Some(finding), _) => HistoryVerdict::Broken(finding),
         (None, Some(history)) => target.judge_patiently(&history),
-        (None, None) => Judgement::Holds,
+        (None, None) => HistoryVerdict::Holds,
     };
     match judgement {
-        Judgement::Broken(finding) => {
+        HistoryVerdict::Broken(finding) => {
             println!("INVALID · {}: {}", finding.by, finding.sentence);
             Ok(Exit::Invalid)
         }
-        Judgement::Undecided => {
+        HistoryVerdict::Undecided => {
             println!("UNKNOWN · nothing was found, but the checker could not decide the history");
             Ok(Exit::Unknown)
         }
-        Judgement::Holds => {
+        HistoryVerdict::Holds => {
             println!("VALID · nothing was found");
             Ok(Exit::Success)
         }

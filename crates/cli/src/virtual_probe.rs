@@ -41,7 +41,7 @@ fn folder() -> Result<(Guard, PathBuf), String> {
         Ok(guard)
     });
     let guard = made.map_err(|error| error.to_string())?;
-    std::fs::create_dir_all(&folder).map_err(|error| base::trouble::at(&folder, error).to_string())?;
+    std::fs::create_dir_all(&folder).map_err(|error| base::io_error::at(&folder, error).to_string())?;
     Ok((guard, folder))
 }
 

@@ -1,7 +1,7 @@
 //! Selects the nodes that a fault affects: the leader, a follower, a minority and so on.
 
 use base::{NodeId, Rng};
-use plan::{FromValue, Item, Wrong, nearest};
+use plan::{FromValue, Item, ValueError, nearest};
 use std::fmt;
 use std::str::FromStr;
 
@@ -128,11 +128,11 @@ impl FromValue for Selector {
         "a target like `leader` or `n1`".to_owned()
     }
 
-    fn from_value(item: &Item) -> Result<Self, Wrong> {
-        let text = item.as_str().ok_or_else(|| Wrong::kind::<Self>(item))?;
+    fn from_value(item: &Item) -> Result<Self, ValueError> {
+        let text = item.as_str().ok_or_else(|| ValueError::kind::<Self>(item))?;
         text.parse().map_err(|reason: String| {
             let (message, help) = reason.split_once("; ").unwrap_or((&reason, ""));
-            Wrong::new(item, message, help)
+            ValueError::new(item, message, help)
         })
     }
 

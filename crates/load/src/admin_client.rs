@@ -18,7 +18,7 @@ use crate::transport::Transport;
 /// # use load::{Solo, Wires};
 /// # fn ask(solo: &mut Solo<impl Wires>) -> std::io::Result<()> {
 /// let token = proto::Token(1);
-/// solo.administer(token, history::Action::Compact, proto::Target::Leader)?;
+/// solo.administer(token, history::AdminAction::Compact, proto::Target::Leader)?;
 /// while solo.poll()?.is_none_or(|(of, _)| of != token) {
 ///     // Let time pass, at most until `solo.next_timer()`.
 /// }

@@ -8,7 +8,7 @@ use std::time::Duration;
 use base::Time;
 use history::{Invocation, Request};
 use proto::Target;
-use workload::{Cursor, Generator, Profile, Rest};
+use workload::{ArrivalCursor, Continuation, Generator, Profile};
 
 use crate::pauses::Pauses;
 use crate::shard::Shard;
@@ -61,7 +61,7 @@ pub enum Source<'a> {
 
 /// An arrival schedule, and the queue of operations that wait for a free process.
 pub struct OpenLoop {
-    cursor: Cursor,
+    cursor: ArrivalCursor,
     start: Time,
     end: Time,
     /// The index of the operation that is this schedule's first.
@@ -106,7 +106,7 @@ struct LoadBounds {
 }
 
 impl OpenLoop {
-    fn new(mut cursor: Cursor, span: LoadBounds, processes: usize) -> Self {
+    fn new(mut cursor: ArrivalCursor, span: LoadBounds, processes: usize) -> Self {
         let LoadBounds { start, end, most, base, shard } = span;
         let next = cursor.due(shard.nth(0)).map(|after| start + after);
         let free = (0..processes as u32).collect();
@@ -217,7 +217,9 @@ impl<'a> Source<'a> {
         };
         let span = LoadBounds { start, end, most, base, shard };
         let source = match profile {
-            Profile::Open(arrivals) => Source::Open(OpenLoop::new(Cursor::new(arrivals.clone()), span, processes)),
+            Profile::Open(arrivals) => {
+                Source::Open(OpenLoop::new(ArrivalCursor::new(arrivals.clone()), span, processes))
+            }
             &Profile::Closed { processes: wanted, .. } if shard.share(wanted as u64) > processes as u64 => {
                 let message = format!("a closed loop of {wanted} processes, but the engine has {processes}");
                 return Err(io::Error::new(io::ErrorKind::InvalidInput, message));
@@ -299,7 +301,7 @@ impl Source<'_> {
     }
 
     /// A process has its response, and reports what it does next.
-    pub fn rests(&mut self, process: u32, now: Time, rest: Rest) {
+    pub fn rests(&mut self, process: u32, now: Time, rest: Continuation) {
         match (rest.then, self.pauses()) {
             (Some(index), Some(pauses)) => pauses.add(now + rest.pause, process, index),
             _ => self.freed(process, now + rest.pause),

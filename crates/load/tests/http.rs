@@ -10,7 +10,7 @@ use load::{Control, Engine, EngineOptions, Limit, OutcomeCounts, Stage, Work};
 use proto::Target;
 use system::http_client::HttpClient;
 use system::http_template::{TemplateExchange, Templates};
-use testkit::http::{Asked, Server, Store, Then};
+use testkit::http::{HttpRequest, Server, Store, Then};
 use workload::Profile;
 use workload::register::{Options, Register};
 
@@ -19,7 +19,7 @@ get = { request = 'GET /{key}', missing = [404] }
 put = { request = 'PUT /{key}', body = '{value}' }";
 
 /// An answer's bytes for a status and a body.
-type Responder = fn(&Asked, u16, &str) -> (String, Then);
+type Responder = fn(&HttpRequest, u16, &str) -> (String, Then);
 
 fn engine(speak: Responder) -> (Server, Engine) {
     let store = Store::default();
@@ -64,48 +64,48 @@ fn ask(speak: Responder, requests: &[Request]) -> Vec<Completion> {
     answers.into_iter().map(|answer| answer.expect("an answer")).collect()
 }
 
-fn plain(_: &Asked, status: u16, body: &str) -> (String, Then) {
+fn plain(_: &HttpRequest, status: u16, body: &str) -> (String, Then) {
     (format!("HTTP/1.1 {status} X\r\nContent-Length: {}\r\n\r\n{body}", body.len()), Then::Keep)
 }
 
-fn one_dot_zero(_: &Asked, status: u16, body: &str) -> (String, Then) {
+fn one_dot_zero(_: &HttpRequest, status: u16, body: &str) -> (String, Then) {
     (format!("HTTP/1.0 {status} X\r\nContent-Length: {}\r\n\r\n{body}", body.len()), Then::Close)
 }
 
-fn one_dot_zero_kept(_: &Asked, status: u16, body: &str) -> (String, Then) {
+fn one_dot_zero_kept(_: &HttpRequest, status: u16, body: &str) -> (String, Then) {
     let head = format!("HTTP/1.0 {status} X\r\nconnection: Keep-Alive\r\ncontent-length:{}", body.len());
     (format!("{head}\r\n\r\n{body}"), Then::Keep)
 }
 
-fn announced_close(_: &Asked, status: u16, body: &str) -> (String, Then) {
+fn announced_close(_: &HttpRequest, status: u16, body: &str) -> (String, Then) {
     let head = format!("HTTP/1.1 {status} X\r\nConnection: close\r\nContent-Length: {}", body.len());
     (format!("{head}\r\n\r\n{body}"), Then::Close)
 }
 
-fn until_close(_: &Asked, status: u16, body: &str) -> (String, Then) {
+fn until_close(_: &HttpRequest, status: u16, body: &str) -> (String, Then) {
     (format!("HTTP/1.1 {status} X\r\n\r\n{body}"), Then::Close)
 }
 
-fn chunked(_: &Asked, status: u16, body: &str) -> (String, Then) {
+fn chunked(_: &HttpRequest, status: u16, body: &str) -> (String, Then) {
     let chunks: String = body.chars().map(|c| format!("1;x=y\r\n{c}\r\n")).collect();
     let head = format!("HTTP/1.1 {status} X\r\nTransfer-Encoding: chunked\r\nContent-Length: 999");
     (format!("{head}\r\n\r\n{chunks}0\r\nA: b\r\n\r\n"), Then::Keep)
 }
 
-fn informed(asked: &Asked, status: u16, body: &str) -> (String, Then) {
+fn informed(asked: &HttpRequest, status: u16, body: &str) -> (String, Then) {
     let early = "HTTP/1.1 100 Continue\r\n\r\nHTTP/1.1 103 Early Hints\r\nLink: </x>\r\n\r\n";
     (early.to_string() + &plain(asked, status, body).0, Then::Keep)
 }
 
-fn no_content(asked: &Asked, status: u16, body: &str) -> (String, Then) {
+fn no_content(asked: &HttpRequest, status: u16, body: &str) -> (String, Then) {
     if asked.method == "PUT" { ("HTTP/1.1 204 X\r\n\r\n".into(), Then::Keep) } else { plain(asked, status, body) }
 }
 
-fn silent_close(asked: &Asked, status: u16, body: &str) -> (String, Then) {
+fn silent_close(asked: &HttpRequest, status: u16, body: &str) -> (String, Then) {
     (plain(asked, status, body).0, Then::Close)
 }
 
-fn close_after_three(asked: &Asked, status: u16, body: &str) -> (String, Then) {
+fn close_after_three(asked: &HttpRequest, status: u16, body: &str) -> (String, Then) {
     (plain(asked, status, body).0, if asked.before == 2 { Then::Close } else { Then::Keep })
 }
 

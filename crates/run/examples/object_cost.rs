@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use base::{NodeId, ProcessId, Time};
-use check::Question;
+use check::CheckRequest;
 use history::{Answer, Claim, ClockDomain, Invocation, Phase, Recorder, Slot};
 use proto::kv::Kv;
 use proto::{Access, Service, StateMachine};
@@ -31,7 +31,7 @@ fn main() {
         let report = match terms.workload {
             Some(_) => {
                 let events = history::recorded::events(&folder).expect("readable");
-                terms.check_events(&events, &Question::default()).expect("a question that it knows")
+                terms.check_events(&events, &CheckRequest::default()).expect("a question that it knows")
             }
             None => {
                 let history = history::History::open(&folder).expect("readable");

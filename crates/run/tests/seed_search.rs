@@ -8,33 +8,33 @@ use reference_system::ReferenceProtocol;
 use registry::PROTOCOLS;
 use run::Stop;
 use sim::Transcript;
-use sim::explore::{Case, Finding, Fork, Judgement, Scope, Specimen, shrink};
+use sim::explore::{Case, Finding, Fork, HistoryVerdict, Scope, SearchSubject, shrink};
 use simulated_backend::search::{SearchResult, SimulationSearch};
 
 /// A specimen of whose histories nobody can tell anything in a hurry, and this with patience.
-struct Unsure(&'static ReferenceProtocol, Judgement);
+struct Unsure(&'static ReferenceProtocol, HistoryVerdict);
 
-impl Specimen for Unsure {
+impl SearchSubject for Unsure {
     fn world(&self, case: &Case, options: sim::Options) -> Result<sim::World, String> {
         self.0.world(case, options)
     }
 
-    fn judge(&self, _history: &[history::Operation]) -> Judgement {
-        Judgement::Undecided
+    fn judge(&self, _history: &[history::Operation]) -> HistoryVerdict {
+        HistoryVerdict::Undecided
     }
 
-    fn judge_patiently(&self, _history: &[history::Operation]) -> Judgement {
+    fn judge_patiently(&self, _history: &[history::Operation]) -> HistoryVerdict {
         self.1.clone()
     }
 }
 
-fn hunt(info: &(dyn Specimen + Sync), bug: Option<&str>, runs: u64, threads: usize) -> SearchResult {
+fn hunt(info: &(dyn SearchSubject + Sync), bug: Option<&str>, runs: u64, threads: usize) -> SearchResult {
     hunt_in(Scope::default(), info, bug, runs, threads)
 }
 
 fn hunt_in(
     mut scope: Scope,
-    info: &(dyn Specimen + Sync),
+    info: &(dyn SearchSubject + Sync),
     bug: Option<&str>,
     runs: u64,
     threads: usize,
@@ -76,15 +76,15 @@ fn correct_specimens_raise_no_alarm() {
 #[test]
 fn a_history_that_nobody_could_decide_is_looked_at_again() {
     let finding = Finding { by: "patience".into(), sentence: String::new() };
-    let bag = hunt_unsure(Judgement::Undecided);
+    let bag = hunt_unsure(HistoryVerdict::Undecided);
     assert_eq!((bag.runs, bag.undecided, bag.found), (3, 3, None));
-    let bag = hunt_unsure(Judgement::Holds);
+    let bag = hunt_unsure(HistoryVerdict::Holds);
     assert_eq!((bag.runs, bag.undecided, bag.found), (3, 0, None));
-    let (case, found) = hunt_unsure(Judgement::Broken(finding.clone())).found.expect("it was looked at again");
+    let (case, found) = hunt_unsure(HistoryVerdict::Broken(finding.clone())).found.expect("it was looked at again");
     assert_eq!((case.seed, found), (1, finding));
 }
 
-fn hunt_unsure(patiently: Judgement) -> SearchResult {
+fn hunt_unsure(patiently: HistoryVerdict) -> SearchResult {
     let (specimen, stop, time) = (Unsure(&PROTOCOLS[0], patiently), Stop::default(), Duration::from_secs(600));
     let hunt = SimulationSearch {
         specimen: &specimen,

@@ -333,7 +333,7 @@ impl World {
     /// Whether something that the server had made durable is unreadable, so that it cannot boot (or
     /// could not, if it crashed now): the checksums of its log find it, and the runtime does not
     /// start a server with less than it promised to keep. Only another disk helps
-    /// ([`SimFault::Replace`]), if the protocol can live with that ([`proto::Survives`]).
+    /// ([`SimFault::Replace`]), if the protocol can live with that ([`proto::FaultTolerance`]).
     pub fn is_lost(&self, node: NodeId) -> bool {
         self.core.participants[node.index()].disk.is_rotten()
     }

@@ -2,7 +2,7 @@
 
 use base::Rng;
 use history::Outcome;
-use history::object::{Action, Call, NOTHING, Objects};
+use history::object::{Call, NOTHING, ObjectAction, Objects};
 
 use crate::brute_objects::Contents;
 
@@ -11,18 +11,18 @@ use crate::brute_objects::Contents;
 pub fn guarded(contents: &mut Contents, call: &Call, _list: &[i64]) -> bool {
     let known = call.outcome == Outcome::Ok;
     match call.action {
-        Action::Acquire if known => {
+        ObjectAction::Acquire if known => {
             let grows = call.result > contents.number;
             contents.number = call.result;
             grows
         }
-        Action::Write => {
+        ObjectAction::Write => {
             // A greater token was given to somebody, whom the history does not know.
             let is_last = call.result >= contents.number;
             (contents.number, contents.values) = (call.result, vec![call.argument]);
             is_last
         }
-        Action::Read => !known || call.result == contents.values.first().copied().unwrap_or(NOTHING),
+        ObjectAction::Read => !known || call.result == contents.values.first().copied().unwrap_or(NOTHING),
         _ => true,
     }
 }
@@ -40,27 +40,27 @@ pub fn random_guarded(rng: &mut Rng, lies: f64) -> Objects {
             continue;
         }
         let begin = (at - rng.within(0..=8)).max(*busy + 1);
-        let mut call = Call::new(*name, Action::Read, begin, at + rng.within(0..=8));
+        let mut call = Call::new(*name, ObjectAction::Read, begin, at + rng.within(0..=8));
         *busy = call.completed;
         match rng.below(4) {
             0 => call.result = content,
             1 if *token > 0 => {
-                (call.action, call.result, call.argument) = (Action::Write, *token, i as i64 + 1);
+                (call.action, call.result, call.argument) = (ObjectAction::Write, *token, i as i64 + 1);
                 if *token < last {
                     call.outcome = Outcome::Fail;
                 } else {
                     content = call.argument;
                 }
             }
-            2 if *token > 0 => (call.action, *token) = (Action::Release, 0),
+            2 if *token > 0 => (call.action, *token) = (ObjectAction::Release, 0),
             _ => {
                 last += rng.within(1..=2) as i64;
-                (call.action, call.result, *token) = (Action::Acquire, last, last);
+                (call.action, call.result, *token) = (ObjectAction::Acquire, last, last);
             }
         }
         if call.outcome == Outcome::Ok && rng.chance(0.15) {
             call.outcome = Outcome::Info;
-            call.result = if call.action == Action::Write { call.result } else { NOTHING };
+            call.result = if call.action == ObjectAction::Write { call.result } else { NOTHING };
             (*name, *token) = (*name + 3, 0);
         }
         made.push(call);
@@ -68,7 +68,7 @@ pub fn random_guarded(rng: &mut Rng, lies: f64) -> Objects {
     for call in &mut made {
         match call.action {
             _ if !rng.chance(lies) => {}
-            Action::Read | Action::Acquire | Action::Write if call.outcome == Outcome::Ok => {
+            ObjectAction::Read | ObjectAction::Acquire | ObjectAction::Write if call.outcome == Outcome::Ok => {
                 call.result = rng.within(1..=last.max(9) as u64) as i64;
             }
             _ => (call.invoked, call.completed) = (call.invoked + 6, call.completed.saturating_add(6)),

@@ -3,20 +3,20 @@
 
 use base::Rng;
 use history::Outcome;
-use history::object::{Action, Call, NOTHING, Objects};
+use history::object::{Call, NOTHING, ObjectAction, Objects};
 
-fn ok(history: &Objects, action: Action) -> Vec<&Call> {
+fn ok(history: &Objects, action: ObjectAction) -> Vec<&Call> {
     history.calls.iter().filter(|call| call.action == action && call.outcome == Outcome::Ok).collect()
 }
 
-fn happened(history: &Objects, action: Action) -> impl Iterator<Item = &Call> {
+fn happened(history: &Objects, action: ObjectAction) -> impl Iterator<Item = &Call> {
     history.calls.iter().filter(move |call| call.action == action && call.outcome != Outcome::Fail)
 }
 
 /// Whether every read has all balances, none below zero, and any two reads make the same total.
 pub fn bank(history: &Objects) -> bool {
     let balances = |read: &Call| -> Vec<i64> { history.list(read).chunks(2).map(|account| account[1]).collect() };
-    let reads: Vec<Vec<i64>> = ok(history, Action::Read).into_iter().map(balances).collect();
+    let reads: Vec<Vec<i64>> = ok(history, ObjectAction::Read).into_iter().map(balances).collect();
     let total = |read: &Vec<i64>| read.iter().sum::<i64>();
     let sound = |read: &Vec<i64>| read.iter().all(|balance| *balance >= 0);
     // What is missing is the least number, and so below zero.
@@ -25,14 +25,14 @@ pub fn bank(history: &Objects) -> bool {
 
 /// Whether no two requests were given one id.
 pub fn unique_ids(history: &Objects) -> bool {
-    let given = ok(history, Action::Generate);
+    let given = ok(history, ObjectAction::Generate);
     let same = |a: &Call, b: &Call| a.result == b.result;
     (0..given.len()).all(|i| (0..i).all(|j| !same(given[i], given[j])))
 }
 
 /// Whether no two reads of the same keys see, of some two keys, one each and not the other's.
 pub fn long_fork(history: &Objects) -> bool {
-    let reads = ok(history, Action::Transact).into_iter().map(|call| history.list(call));
+    let reads = ok(history, ObjectAction::Transact).into_iter().map(|call| history.list(call));
     let reads: Vec<&[i64]> = reads.filter(|list| list.chunks(3).all(|access| access[0] == 0)).collect();
     let sees = |read: &[i64], key: i64| read.chunks(3).any(|access| access[1] == key && access[2] != NOTHING);
     let keys = |read: &[i64]| -> Vec<i64> { read.chunks(3).map(|access| access[1]).collect() };
@@ -47,8 +47,8 @@ pub fn long_fork(history: &Objects) -> bool {
 /// Every time that a value came out.
 fn deliveries(history: &Objects, value: i64) -> Vec<&Call> {
     let delivers = |call: &&Call| match call.action {
-        Action::Dequeue => call.outcome == Outcome::Ok && call.result == value,
-        Action::Drain => history.list(call).contains(&value),
+        ObjectAction::Dequeue => call.outcome == Outcome::Ok && call.result == value,
+        ObjectAction::Drain => history.list(call).contains(&value),
         _ => false,
     };
     history.calls.iter().filter(delivers).collect()
@@ -57,18 +57,19 @@ fn deliveries(history: &Objects, value: i64) -> Vec<&Call> {
 /// Whether what was acknowledged came out, and nothing did that nobody tried to put in.
 pub fn total_queue(history: &Objects) -> bool {
     let came_out = |call: &&Call| !deliveries(history, call.argument).is_empty();
-    let tried = |value: i64| happened(history, Action::Enqueue).any(|call| call.argument == value);
-    let single = ok(history, Action::Dequeue).into_iter().map(|call| call.result).filter(|value| *value != NOTHING);
-    let drained = ok(history, Action::Drain).into_iter().flat_map(|call| history.list(call).iter().copied());
-    ok(history, Action::Enqueue).iter().all(came_out) && single.chain(drained).all(tried)
+    let tried = |value: i64| happened(history, ObjectAction::Enqueue).any(|call| call.argument == value);
+    let single =
+        ok(history, ObjectAction::Dequeue).into_iter().map(|call| call.result).filter(|value| *value != NOTHING);
+    let drained = ok(history, ObjectAction::Drain).into_iter().flat_map(|call| history.list(call).iter().copied());
+    ok(history, ObjectAction::Enqueue).iter().all(came_out) && single.chain(drained).all(tried)
 }
 
 /// The same, and of two values that a producer sent one after the other, none of the second was out
 /// before anybody began to take the first.
 pub fn at_least_once(history: &Objects) -> bool {
-    let sent = ok(history, Action::Enqueue);
+    let sent = ok(history, ObjectAction::Enqueue);
     let once = |call: &Call| {
-        history.calls.iter().filter(|c| c.action == Action::Enqueue && c.argument == call.argument).count() == 1
+        history.calls.iter().filter(|c| c.action == ObjectAction::Enqueue && c.argument == call.argument).count() == 1
     };
     let reordered = |a: &Call, b: &Call| {
         let (first, second) = (deliveries(history, a.argument), deliveries(history, b.argument));
@@ -82,8 +83,9 @@ pub fn at_least_once(history: &Objects) -> bool {
 /// Whether every read after all acknowledged additions is what these make, with some of those of
 /// unknown outcome.
 pub fn pn_counter(history: &Objects) -> bool {
-    let certain = ok(history, Action::Add);
-    let unknown: Vec<&Call> = happened(history, Action::Add).filter(|call| call.outcome == Outcome::Info).collect();
+    let certain = ok(history, ObjectAction::Add);
+    let unknown: Vec<&Call> =
+        happened(history, ObjectAction::Add).filter(|call| call.outcome == Outcome::Info).collect();
     let sum: i64 = certain.iter().map(|call| call.argument).sum();
     let made = |value: i64| {
         (0..1u32 << unknown.len()).any(|chosen| {
@@ -92,7 +94,7 @@ pub fn pn_counter(history: &Objects) -> bool {
         })
     };
     let late = |read: &&Call| certain.iter().all(|add| add.completed <= read.invoked);
-    ok(history, Action::Read).into_iter().filter(late).all(|read| made(read.result))
+    ok(history, ObjectAction::Read).into_iter().filter(late).all(|read| made(read.result))
 }
 
 /// A record of a log: (log, offset, value), with the process that sent or polled it.
@@ -103,7 +105,7 @@ fn records(history: &Objects, kind: i64, wanted: impl Fn(&Call) -> bool) -> Vec<
         let parts = history.list(call).chunks(4).filter(|part| part[0] == kind);
         parts.map(|part| (call.process, part[1], part[2], part[3])).collect()
     };
-    history.calls.iter().filter(|call| call.action == Action::Log && wanted(call)).flat_map(of).collect()
+    history.calls.iter().filter(|call| call.action == ObjectAction::Log && wanted(call)).flat_map(of).collect()
 }
 
 /// Whether offsets hold one value and values one offset, what was polled was sent and did not fail,
@@ -148,7 +150,7 @@ pub fn random_bank(rng: &mut Rng) -> Objects {
             2 => a += 1,
             _ => {}
         }
-        let mut call = Call::new(rng.below(3) as u32, Action::Read, at * 2, at * 2 + 1);
+        let mut call = Call::new(rng.below(3) as u32, ObjectAction::Read, at * 2, at * 2 + 1);
         call.outcome = if rng.chance(0.15) { Outcome::Info } else { Outcome::Ok };
         history.push(call, &[1, a, 2, b]);
     }
@@ -159,7 +161,7 @@ pub fn random_bank(rng: &mut Rng) -> Objects {
 pub fn random_ids(rng: &mut Rng) -> Objects {
     let mut history = Objects::default();
     for at in 0..rng.within(2..=6) {
-        let mut call = Call::new(rng.below(3) as u32, Action::Generate, at * 2, at * 2 + 1);
+        let mut call = Call::new(rng.below(3) as u32, ObjectAction::Generate, at * 2, at * 2 + 1);
         call.result = if rng.chance(0.1) { NOTHING } else { rng.below(20) as i64 };
         call.outcome = *rng.pick(&[Outcome::Ok, Outcome::Ok, Outcome::Ok, Outcome::Info, Outcome::Fail]);
         history.push(call, &[]);
@@ -178,7 +180,7 @@ pub fn random_forks(rng: &mut Rng) -> Objects {
             let value = if seen != rng.chance(0.06) { key } else { NOTHING };
             list.extend([i64::from(rng.chance(0.02)), group + key, value]);
         }
-        let mut call = Call::new(rng.below(3) as u32, Action::Transact, at * 2, at * 2 + 1);
+        let mut call = Call::new(rng.below(3) as u32, ObjectAction::Transact, at * 2, at * 2 + 1);
         call.outcome = if rng.chance(0.1) { Outcome::Info } else { Outcome::Ok };
         history.push(call, &list);
     }
@@ -193,7 +195,7 @@ pub fn random_deliveries(rng: &mut Rng) -> Objects {
     let mut left = Vec::new();
     for value in 1..=count {
         let at = value as u64 * 4;
-        let mut call = Call::new(rng.below(2) as u32, Action::Enqueue, at, at + rng.below(4));
+        let mut call = Call::new(rng.below(2) as u32, ObjectAction::Enqueue, at, at + rng.below(4));
         call.argument = value;
         call.outcome = *rng.pick(&[Outcome::Ok, Outcome::Ok, Outcome::Ok, Outcome::Info, Outcome::Fail]);
         if call.outcome == Outcome::Ok || rng.chance(0.3) {
@@ -204,7 +206,7 @@ pub fn random_deliveries(rng: &mut Rng) -> Objects {
     let mut at = 30;
     for _ in 0..rng.within(0..=4) {
         let begin = at + rng.below(4);
-        let mut call = Call::new(2 + rng.below(2) as u32, Action::Dequeue, begin, begin + rng.below(6));
+        let mut call = Call::new(2 + rng.below(2) as u32, ObjectAction::Dequeue, begin, begin + rng.below(6));
         call.result = if left.is_empty() { NOTHING } else { left[rng.below(left.len().min(2) as u64) as usize] };
         if rng.chance(0.8) {
             left.retain(|value| *value != call.result);
@@ -213,7 +215,7 @@ pub fn random_deliveries(rng: &mut Rng) -> Objects {
         at += rng.below(6);
     }
     left.retain(|_| !rng.chance(0.05));
-    history.push(Call::new(4, Action::Drain, 60, 70), &left);
+    history.push(Call::new(4, ObjectAction::Drain, 60, 70), &left);
     history.sort();
     history
 }
@@ -223,7 +225,7 @@ pub fn random_sums(rng: &mut Rng) -> Objects {
     let mut history = Objects::default();
     let mut sum = 0;
     for at in 0..rng.within(1..=5) {
-        let mut call = Call::new(rng.below(3) as u32, Action::Add, at * 3, at * 3 + rng.below(6));
+        let mut call = Call::new(rng.below(3) as u32, ObjectAction::Add, at * 3, at * 3 + rng.below(6));
         call.argument = rng.below(9) as i64 - 4;
         call.outcome = *rng.pick(&[Outcome::Ok, Outcome::Ok, Outcome::Info, Outcome::Fail]);
         let applied = call.outcome == Outcome::Ok || (call.outcome == Outcome::Info && rng.chance(0.5));
@@ -232,7 +234,7 @@ pub fn random_sums(rng: &mut Rng) -> Objects {
     }
     for _ in 0..rng.within(1..=3) {
         let at = rng.within(8..=30);
-        let mut call = Call::new(3, Action::Read, at, at + 2);
+        let mut call = Call::new(3, ObjectAction::Read, at, at + 2);
         call.result = sum + if rng.chance(0.15) { rng.below(7) as i64 - 3 } else { 0 };
         history.push(call, &[]);
     }
@@ -247,7 +249,7 @@ pub fn random_logs(rng: &mut Rng) -> Objects {
     let mut at: [[usize; 2]; 2] = [[0; 2]; 2];
     for i in 0..rng.within(2..=9) {
         let (log, process) = (rng.below(2) as usize, rng.below(2) as usize);
-        let mut call = Call::new(process as u32, Action::Log, i * 2, i * 2 + 1);
+        let mut call = Call::new(process as u32, ObjectAction::Log, i * 2, i * 2 + 1);
         if rng.chance(0.5) {
             let (value, offset) = (i as i64 + 1, logs[log].len() as i64);
             call.outcome = *rng.pick(&[Outcome::Ok, Outcome::Ok, Outcome::Ok, Outcome::Info, Outcome::Fail]);

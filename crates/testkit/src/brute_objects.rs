@@ -3,7 +3,7 @@
 
 use base::Rng;
 use history::Outcome;
-use history::object::{Action, Call, NEVER, NOTHING, Objects};
+use history::object::{Call, NEVER, NOTHING, ObjectAction, Objects};
 
 /// The state of an object: enough for every object there is.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -47,7 +47,7 @@ fn answers(call: &Call, value: i64) -> bool {
 
 /// First in, first out.
 pub fn fifo(contents: &mut Contents, call: &Call, _list: &[i64]) -> bool {
-    if call.action == Action::Enqueue {
+    if call.action == ObjectAction::Enqueue {
         contents.values.push(call.argument);
         return true;
     }
@@ -57,7 +57,7 @@ pub fn fifo(contents: &mut Contents, call: &Call, _list: &[i64]) -> bool {
 
 /// Last in, first out.
 pub fn stack(contents: &mut Contents, call: &Call, _list: &[i64]) -> bool {
-    if call.action == Action::Push {
+    if call.action == ObjectAction::Push {
         contents.values.push(call.argument);
         return true;
     }
@@ -74,16 +74,16 @@ pub fn priority_queue(contents: &mut Contents, call: &Call, list: &[i64]) -> boo
 pub fn set(contents: &mut Contents, call: &Call, list: &[i64]) -> bool {
     let has = contents.values.contains(&call.argument);
     match call.action {
-        Action::Add => {
+        ObjectAction::Add => {
             contents.values.retain(|value| *value != call.argument);
             contents.values.push(call.argument);
             true
         }
-        Action::Remove => {
+        ObjectAction::Remove => {
             contents.values.retain(|value| *value != call.argument);
             true
         }
-        Action::Contains => answers(call, i64::from(has)),
+        ObjectAction::Contains => answers(call, i64::from(has)),
         _ => {
             let (mut all, mut seen) = (contents.values.clone(), list.to_vec());
             all.sort_unstable();
@@ -95,7 +95,7 @@ pub fn set(contents: &mut Contents, call: &Call, list: &[i64]) -> bool {
 
 /// A counter.
 pub fn counter(contents: &mut Contents, call: &Call, _list: &[i64]) -> bool {
-    if call.action == Action::Add {
+    if call.action == ObjectAction::Add {
         contents.number += call.argument;
         return true;
     }
@@ -105,21 +105,21 @@ pub fn counter(contents: &mut Contents, call: &Call, _list: &[i64]) -> bool {
 /// Whether this is the rule of a counter. A function may have several addresses, so it is told by
 /// what it does.
 fn sums(rule: Rule) -> bool {
-    let (mut contents, add) = (Contents::default(), Call { argument: 7, ..Call::new(0, Action::Add, 0, 0) });
+    let (mut contents, add) = (Contents::default(), Call { argument: 7, ..Call::new(0, ObjectAction::Add, 0, 0) });
     rule(&mut contents, &add, &[]) && contents.number == 7
 }
 
 /// A lock that anyone may release.
 pub fn mutex(contents: &mut Contents, call: &Call, _list: &[i64]) -> bool {
     let free = contents.number == 0;
-    contents.number = i64::from(call.action == Action::Acquire);
-    free == (call.action == Action::Acquire)
+    contents.number = i64::from(call.action == ObjectAction::Acquire);
+    free == (call.action == ObjectAction::Acquire)
 }
 
 /// A lock that its holder may take again.
 pub fn reentrant(contents: &mut Contents, call: &Call, _list: &[i64]) -> bool {
     let process = i64::from(call.process);
-    if call.action == Action::Acquire {
+    if call.action == ObjectAction::Acquire {
         contents.values.push(process);
         return contents.values.iter().all(|holder| *holder == process);
     }
@@ -133,7 +133,7 @@ pub fn owned(contents: &mut Contents, call: &Call, list: &[i64]) -> bool {
 
 /// A lock of an owner whose tokens grow; an unknown token may have been as little as can be.
 pub fn fenced(contents: &mut Contents, call: &Call, list: &[i64]) -> bool {
-    let known = call.action == Action::Acquire && call.outcome == Outcome::Ok && call.result != NOTHING;
+    let known = call.action == ObjectAction::Acquire && call.outcome == Outcome::Ok && call.result != NOTHING;
     // `number`: the least token that may come, as tokens are natural numbers.
     let grows = !known || call.result >= contents.number;
     contents.number = if known { call.result + 1 } else { contents.number };
@@ -143,7 +143,7 @@ pub fn fenced(contents: &mut Contents, call: &Call, list: &[i64]) -> bool {
 /// Two permits.
 pub fn semaphore(contents: &mut Contents, call: &Call, _list: &[i64]) -> bool {
     let process = i64::from(call.process);
-    if call.action == Action::Acquire {
+    if call.action == ObjectAction::Acquire {
         contents.values.push(process);
         return contents.values.len() <= 2;
     }
@@ -154,8 +154,8 @@ pub fn semaphore(contents: &mut Contents, call: &Call, _list: &[i64]) -> bool {
 /// A string of digits, as the number that they write; arguments have no zeros.
 pub fn digits(contents: &mut Contents, call: &Call, _list: &[i64]) -> bool {
     match call.action {
-        Action::Put => contents.number = call.argument,
-        Action::Append => contents.number = format!("{}{}", contents.number, call.argument).parse().unwrap_or(-1),
+        ObjectAction::Put => contents.number = call.argument,
+        ObjectAction::Append => contents.number = format!("{}{}", contents.number, call.argument).parse().unwrap_or(-1),
         _ => return answers(call, if contents.number == 0 { NOTHING } else { contents.number }),
     }
     true
@@ -184,7 +184,7 @@ pub struct ObjectMix {
     /// The rule of the object.
     pub rule: Rule,
     /// The actions to draw from.
-    pub actions: &'static [Action],
+    pub actions: &'static [ObjectAction],
     /// Operations, at most.
     pub operations: u64,
     /// Values put in are unique; otherwise drawn from three.
@@ -218,10 +218,10 @@ pub fn random_objects(rng: &mut Rng, mix: ObjectMix) -> Objects {
             processes[free].1 = call.completed;
         }
         call.argument = match call.action {
-            Action::Contains | Action::Remove => rng.within(1..=count) as i64,
-            Action::Enqueue | Action::Push | Action::Add if unit => 1,
-            Action::Enqueue | Action::Push | Action::Add if mix.unique => i as i64 + 1,
-            Action::Enqueue | Action::Push | Action::Add => rng.within(1..=3) as i64,
+            ObjectAction::Contains | ObjectAction::Remove => rng.within(1..=count) as i64,
+            ObjectAction::Enqueue | ObjectAction::Push | ObjectAction::Add if unit => 1,
+            ObjectAction::Enqueue | ObjectAction::Push | ObjectAction::Add if mix.unique => i as i64 + 1,
+            ObjectAction::Enqueue | ObjectAction::Push | ObjectAction::Add => rng.within(1..=3) as i64,
             _ => NOTHING,
         };
         let pending = rng.chance(mix.pending);
@@ -251,18 +251,19 @@ pub fn random_objects(rng: &mut Rng, mix: ObjectMix) -> Objects {
 /// Finds the answer that fits now. `None`: there is none, so the operation is not possible.
 fn execute(contents: &mut Contents, call: &mut Call, rule: Rule) -> Option<Vec<i64>> {
     let mut list = Vec::new();
-    if call.action == Action::Read && contents.number == 0 {
+    if call.action == ObjectAction::Read && contents.number == 0 {
         list.clone_from(&contents.values);
     }
     // A fenced lock gives the least token there is, where it could also give none.
-    let token = (rule as usize == fenced as Rule as usize && call.action == Action::Acquire).then_some(contents.number);
+    let token =
+        (rule as usize == fenced as Rule as usize && call.action == ObjectAction::Acquire).then_some(contents.number);
     let answers = [NOTHING, 0, 1, contents.number].into_iter().chain(contents.values.clone());
     let answers = token.into_iter().chain(answers);
     for answer in answers {
         let mut after = contents.clone();
         call.result = answer;
         if rule(&mut after, call, &list) {
-            if rule as usize == set as Rule as usize && call.action == Action::Read {
+            if rule as usize == set as Rule as usize && call.action == ObjectAction::Read {
                 call.result = NOTHING;
             }
             *contents = after;
@@ -275,17 +276,17 @@ fn execute(contents: &mut Contents, call: &mut Call, rule: Rule) -> Option<Vec<i
 fn falsify(rng: &mut Rng, call: &mut Call, list: &mut Vec<i64>, count: u64) {
     let other = rng.below(count + 1) as i64;
     match call.action {
-        Action::Dequeue | Action::Pop => call.result = if other == 0 { NOTHING } else { other },
+        ObjectAction::Dequeue | ObjectAction::Pop => call.result = if other == 0 { NOTHING } else { other },
         // What was not answered says nothing that could be false.
-        Action::Contains if call.result == NOTHING => {}
-        Action::Contains => call.result = 1 - call.result,
-        Action::Acquire if call.result > 0 && rng.chance(0.7) => call.result = other,
-        Action::Acquire => call.action = Action::Release,
-        Action::Release => call.action = Action::Acquire,
-        Action::Read if call.outcome != Outcome::Ok => {}
-        Action::Read if call.result != NOTHING => call.result = other,
-        Action::Read if list.is_empty() => list.push(other),
-        Action::Read => drop(list.pop()),
+        ObjectAction::Contains if call.result == NOTHING => {}
+        ObjectAction::Contains => call.result = 1 - call.result,
+        ObjectAction::Acquire if call.result > 0 && rng.chance(0.7) => call.result = other,
+        ObjectAction::Acquire => call.action = ObjectAction::Release,
+        ObjectAction::Release => call.action = ObjectAction::Acquire,
+        ObjectAction::Read if call.outcome != Outcome::Ok => {}
+        ObjectAction::Read if call.result != NOTHING => call.result = other,
+        ObjectAction::Read if list.is_empty() => list.push(other),
+        ObjectAction::Read => drop(list.pop()),
         _ => {
             let later = rng.within(0..=6);
             call.invoked += later;

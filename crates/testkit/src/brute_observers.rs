@@ -2,19 +2,21 @@
 
 use base::Rng;
 use history::Outcome;
-use history::object::{Action, Call, NOTHING, Objects};
+use history::object::{Call, NOTHING, ObjectAction, Objects};
 
-fn ok(history: &Objects, action: Action) -> Vec<&Call> {
+fn ok(history: &Objects, action: ObjectAction) -> Vec<&Call> {
     history.calls.iter().filter(|call| call.action == action && call.outcome == Outcome::Ok).collect()
 }
 
 /// Whether nothing was seen before its addition began, and every process's last read after all
 /// acknowledged additions sees them all, and the same as the others. `None`: nobody read then.
 pub fn broadcast(history: &Objects) -> Option<bool> {
-    let (added, reads) = (ok(history, Action::Add), ok(history, Action::Read));
+    let (added, reads) = (ok(history, ObjectAction::Add), ok(history, ObjectAction::Read));
     let explained = |read: &&Call| {
         let tried = |element: i64| {
-            let of = |add: &&Call| add.action == Action::Add && add.outcome != Outcome::Fail && add.argument == element;
+            let of = |add: &&Call| {
+                add.action == ObjectAction::Add && add.outcome != Outcome::Fail && add.argument == element
+            };
             history.calls.iter().filter(of).any(|add| add.invoked <= read.completed)
         };
         history.list(read).iter().all(|element| tried(*element))
@@ -27,7 +29,7 @@ pub fn broadcast(history: &Objects) -> Option<bool> {
         |read: &&&&Call| !late.iter().any(|other| other.process == read.process && other.invoked > read.invoked);
     let last: Vec<&&&Call> = late.iter().filter(is_last).collect();
     if last.is_empty() {
-        return if history.calls.iter().any(|call| call.action == Action::Add && call.outcome != Outcome::Fail) {
+        return if history.calls.iter().any(|call| call.action == ObjectAction::Add && call.outcome != Outcome::Fail) {
             None
         } else {
             Some(true)
@@ -41,7 +43,7 @@ pub fn broadcast(history: &Objects) -> Option<bool> {
 
 /// Whether no two inspections saw different leaders of a term.
 pub fn leader(history: &Objects) -> bool {
-    let seen = ok(history, Action::Inspect);
+    let seen = ok(history, ObjectAction::Inspect);
     seen.iter().all(|a| seen.iter().all(|b| a.result != b.result || a.argument == b.argument))
 }
 
@@ -49,7 +51,7 @@ pub fn leader(history: &Objects) -> bool {
 /// tries every order.
 pub fn watch(history: &Objects) -> bool {
     let mut logs: Vec<(u32, Vec<i64>)> = Vec::new();
-    for call in ok(history, Action::Watch) {
+    for call in ok(history, ObjectAction::Watch) {
         match logs.iter_mut().find(|(process, _)| *process == call.process) {
             Some((_, log)) => log.extend(history.list(call)),
             None => logs.push((call.process, history.list(call).to_vec())),
@@ -84,7 +86,7 @@ pub fn random_broadcast(rng: &mut Rng) -> Objects {
     for i in 0..count {
         let at = i * 2 + 4;
         let adding = i < adds || rng.chance(0.05);
-        let action = if adding { Action::Add } else { Action::Read };
+        let action = if adding { ObjectAction::Add } else { ObjectAction::Read };
         let mut call = Call::new(rng.below(3) as u32, action, at - rng.within(0..=3), at + rng.within(0..=3));
         let mut list = Vec::new();
         if adding {
@@ -111,7 +113,7 @@ pub fn random_broadcast(rng: &mut Rng) -> Objects {
 pub fn random_leaders(rng: &mut Rng) -> Objects {
     let mut history = Objects::default();
     for i in 0..rng.within(1..=6) {
-        let mut call = Call::new(rng.below(3) as u32, Action::Inspect, i * 2, i * 2 + 1);
+        let mut call = Call::new(rng.below(3) as u32, ObjectAction::Inspect, i * 2, i * 2 + 1);
         call.result = rng.below(4) as i64;
         call.argument = if rng.chance(0.85) { call.result * 10 } else { rng.below(3) as i64 };
         history.push(call, &[]);
@@ -136,7 +138,7 @@ pub fn random_watchers(rng: &mut Rng) -> Objects {
             2 => list.push(rng.within(1..=order.len() as u64) as i64),
             _ => {}
         }
-        history.push(Call::new(process as u32, Action::Watch, i * 2, i * 2 + 1), &list);
+        history.push(Call::new(process as u32, ObjectAction::Watch, i * 2, i * 2 + 1), &list);
     }
     debug_assert!(history.calls.iter().all(|call| call.argument == NOTHING));
     history

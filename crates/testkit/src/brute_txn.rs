@@ -8,7 +8,7 @@
 use std::collections::BTreeMap;
 
 use history::Outcome;
-use history::txn::{INITIAL, Kind, Micro, NEVER, Transactions, UNREAD};
+use history::txn::{INITIAL, MicroOp, MicroOpKind, NEVER, Transactions, UNREAD};
 
 mod adya;
 mod every;
@@ -128,7 +128,7 @@ impl Sees {
             for (place, op) in history.ops(*t).iter().enumerate().filter(|(_, op)| is_known_read(op)) {
                 let own: Vec<u32> =
                     history.ops(*t)[..place].iter().filter(|o| writes(o) && o.key == op.key).map(|o| o.value).collect();
-                let last = if op.kind == Kind::Read {
+                let last = if op.kind == MicroOpKind::Read {
                     if let Some(own) = own.last() {
                         if *own != op.value {
                             return None;
@@ -204,7 +204,7 @@ impl Sees {
 /// the commits append in this order.
 fn lists_agree(history: &Transactions, order: &[u32]) -> bool {
     let mut lists: BTreeMap<u32, Vec<u32>> = BTreeMap::new();
-    let appends = order.iter().flat_map(|t| history.ops(*t)).filter(|op| op.kind == Kind::Append);
+    let appends = order.iter().flat_map(|t| history.ops(*t)).filter(|op| op.kind == MicroOpKind::Append);
     appends.for_each(|op| lists.entry(op.key).or_default().push(op.value));
     shows_beginnings(history, &lists)
 }
@@ -213,7 +213,7 @@ fn lists_agree(history: &Transactions, order: &[u32]) -> bool {
 /// order of its versions, to whomever it was shown.
 fn shows_beginnings(history: &Transactions, lists: &BTreeMap<u32, Vec<u32>>) -> bool {
     let ok = (0..history.len() as u32).filter(|t| history.outcome[*t as usize] == Outcome::Ok);
-    ok.flat_map(|t| history.ops(t)).filter(|op| op.kind == Kind::ReadList && op.value != UNREAD).all(|op| {
+    ok.flat_map(|t| history.ops(t)).filter(|op| op.kind == MicroOpKind::ReadList && op.value != UNREAD).all(|op| {
         let list = history.list(op);
         list.is_empty() || lists.get(&op.key).is_some_and(|all| all.starts_with(list))
     })
@@ -227,12 +227,12 @@ fn final_writer(history: &Transactions, members: &[u32], version: u32) -> Option
     })
 }
 
-fn writes(op: &Micro) -> bool {
-    matches!(op.kind, Kind::Append | Kind::Write)
+fn writes(op: &MicroOp) -> bool {
+    matches!(op.kind, MicroOpKind::Append | MicroOpKind::Write)
 }
 
-fn is_known_read(op: &Micro) -> bool {
-    matches!(op.kind, Kind::Read | Kind::ReadList) && op.value != UNREAD
+fn is_known_read(op: &MicroOp) -> bool {
+    matches!(op.kind, MicroOpKind::Read | MicroOpKind::ReadList) && op.value != UNREAD
 }
 
 fn must_precede(history: &Transactions, keep: Keep, a: u32, b: u32) -> bool {
@@ -308,7 +308,7 @@ impl Store {
                 self.0.entry(op.key).or_default().push(op.value);
             } else if history.outcome[t as usize] == Outcome::Ok && op.value != UNREAD {
                 let fits = match op.kind {
-                    Kind::Read => versions.last().copied().unwrap_or(INITIAL) == op.value,
+                    MicroOpKind::Read => versions.last().copied().unwrap_or(INITIAL) == op.value,
                     _ => versions == history.list(op),
                 };
                 if !fits {

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use base::{Rng, Seed, Time};
 use history::Outcome;
-use history::txn::{Builder, Kind, Transactions};
+use history::txn::{Builder, MicroOpKind, Transactions};
 
 /// How transactions are run: four micro-operations each, half of them writes that follow no read,
 /// by twenty processes.
@@ -82,7 +82,7 @@ impl Store {
                 builder.write(version);
                 own.insert(*key, version);
             } else if outcome == Outcome::Info {
-                builder.unread(Kind::Read, self.keys[*key]);
+                builder.unread(MicroOpKind::Read, self.keys[*key]);
             } else {
                 let older = self.versions[*key].iter().rev().find(|(at, _)| *at < seen).map(|(_, version)| *version);
                 builder.read(self.keys[*key], own.get(key).copied().or(older));

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use base::{NodeId, Time};
 use history::{Answer, Completion, Datum, ErrorKind, Function, Invocation, Outcome, Request};
-use proto::client::{Client, Effects, End};
+use proto::client::{Client, ConnectionEnd, Effects};
 use proto::{Target, TimerId, Token};
 
 use crate::http::{self, Download, Response, ResponseContext, ResponseHead};
@@ -348,14 +348,14 @@ impl<E: Exchange> Client for HttpClient<E> {
     }
 
     fn lost(&mut self, now: Time, node: NodeId, unsent: bool, effects: &mut Effects) {
-        self.ended(now, node, &End { unsent, last_unsent: unsent, ..End::default() }, effects);
+        self.ended(now, node, &ConnectionEnd { unsent, last_unsent: unsent, ..ConnectionEnd::default() }, effects);
     }
 
     /// A server may close a connection that it kept at any time, also while a request is on its
     /// way. Then no byte of an answer comes, and the request is sent again on a new connection if
     /// that is safe: a read always; a write only if nothing of it had left, for the server may have
     /// carried it out before it went away.
-    fn ended(&mut self, now: Time, node: NodeId, end: &End<'_>, effects: &mut Effects) {
+    fn ended(&mut self, now: Time, node: NodeId, end: &ConnectionEnd<'_>, effects: &mut Effects) {
         let used = self.note_close(now, node);
         let nothing_came = end.rest.is_empty() && self.download.is_none();
         // A response may be complete only because the connection ended.
@@ -485,7 +485,7 @@ mod tests {
 
     /// What becomes of a request on a connection that was kept for a second and then ends this way:
     /// how often it was written, and its completion.
-    fn when_it_ends(request: Request, end: End<'_>) -> (usize, Vec<(Outcome, ErrorKind)>) {
+    fn when_it_ends(request: Request, end: ConnectionEnd<'_>) -> (usize, Vec<(Outcome, ErrorKind)>) {
         let (mut client, mut effects) = (kept(), Effects::default());
         client.invoke(at(1000), Token(2), &request, Target::Only(NODE), &mut effects);
         client.ended(at(1001), NODE, &end, &mut effects);
@@ -494,12 +494,12 @@ mod tests {
 
     #[test]
     fn only_what_is_safe_is_sent_again_when_a_kept_connection_ends() {
-        let closed = End { orderly: true, ..End::default() };
+        let closed = ConnectionEnd { orderly: true, ..ConnectionEnd::default() };
         assert_eq!(when_it_ends(Request::read(0), closed), (2, vec![]));
         let perhaps = vec![(Outcome::Info, ErrorKind::Disconnected)];
         assert_eq!(when_it_ends(Request::write(0, 1), closed), (1, perhaps.clone()), "it may have happened");
-        assert_eq!(when_it_ends(Request::write(0, 1), End { last_unsent: true, ..closed }), (2, vec![]));
-        let begun = End { rest: b"HTTP/1.1 200", ..closed };
+        assert_eq!(when_it_ends(Request::write(0, 1), ConnectionEnd { last_unsent: true, ..closed }), (2, vec![]));
+        let begun = ConnectionEnd { rest: b"HTTP/1.1 200", ..closed };
         assert_eq!(when_it_ends(Request::write(0, 1), begun), (1, perhaps));
         let broken_off = vec![(Outcome::Fail, ErrorKind::Disconnected)];
         assert_eq!(when_it_ends(Request::read(0), begun), (1, broken_off));
@@ -508,10 +508,11 @@ mod tests {
     #[test]
     fn the_end_of_a_connection_completes_an_answer_only_if_it_is_in_order() {
         let rest = b"HTTP/1.1 200 OK\r\n\r\nhello";
-        let ended = |orderly| when_it_ends(Request::write(0, 1), End { orderly, rest, ..End::default() }).1;
+        let ended =
+            |orderly| when_it_ends(Request::write(0, 1), ConnectionEnd { orderly, rest, ..ConnectionEnd::default() }).1;
         assert_eq!(ended(true), [(Outcome::Ok, ErrorKind::None)]);
         assert_eq!(ended(false), [(Outcome::Info, ErrorKind::Disconnected)], "it was reset");
-        let no_body = End { orderly: true, rest: b"HTTP/1.1 200 OK\r\n\r\n", ..End::default() };
+        let no_body = ConnectionEnd { orderly: true, rest: b"HTTP/1.1 200 OK\r\n\r\n", ..ConnectionEnd::default() };
         let read = when_it_ends(Request::read(0), no_body).1;
         assert_eq!(read, [(Outcome::Fail, ErrorKind::Disconnected)], "the server may have died before the body");
     }
@@ -521,7 +522,7 @@ mod tests {
         let (mut client, mut effects) = (kept(), Effects::default());
         client.invoke(at(1), Token(2), &Request::write(0, 1), Target::Only(NODE), &mut effects);
         assert_eq!(effects.effects, [Effect::SetTimer(HELD_WRITE_TIMER, Duration::from_millis(4))]);
-        client.ended(at(2), NODE, &End { orderly: true, ..End::default() }, &mut effects);
+        client.ended(at(2), NODE, &ConnectionEnd { orderly: true, ..ConnectionEnd::default() }, &mut effects);
         assert_eq!(writes(&effects), 1, "on a new connection");
         effects.clear();
         client.receive(at(3), NODE, ANSWER, &mut effects);

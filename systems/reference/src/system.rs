@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use base::{ByzantineModes, NodeId};
 use history::Function;
-use plan::{Plain, Table};
+use plan::{Scalar, Table};
 use proto::Parameters;
 use proto::client::Client;
 use sut::{
@@ -37,7 +37,7 @@ impl ReferenceProtocol {
         }
         let mut parameters = Parameters::new();
         for parameter in self.parameters {
-            if let Some(Plain(value)) = table.get(parameter.key) {
+            if let Some(Scalar(value)) = table.get(parameter.key) {
                 parameters.insert(parameter.key.to_string(), value);
             }
         }

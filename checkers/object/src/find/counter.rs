@@ -8,7 +8,7 @@ use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 
 use check_types::sort::sort_nearly_sorted;
-use history::object::{Action, NEVER};
+use history::object::{NEVER, ObjectAction};
 use verifier::counter::Counts;
 
 use super::KeyHistory;
@@ -22,8 +22,8 @@ pub(super) fn refute(part: KeyHistory<'_>) -> Result<Option<String>, ()> {
 /// An order of the operations.
 pub(super) fn order(part: KeyHistory<'_>) -> Option<Vec<u32>> {
     let counts = Counts::from_calls(part.calls().map(|(_, call)| call), part.places.len())?;
-    let places: Vec<u32> = part.calls().filter(|(_, call)| call.action == Action::Add).map(|(i, _)| i).collect();
-    let reads = part.calls().filter(|(_, call)| call.action == Action::Read && call.is_ok());
+    let places: Vec<u32> = part.calls().filter(|(_, call)| call.action == ObjectAction::Add).map(|(i, _)| i).collect();
+    let reads = part.calls().filter(|(_, call)| call.action == ObjectAction::Read && call.is_ok());
     let mut reads: Vec<(i64, u64, u32)> = reads.map(|(i, call)| (call.result, call.invoked, i)).collect();
     sort_nearly_sorted(&mut reads, |read| *read);
     let adds: Vec<u32> = increments(&counts).into_iter().map(|at| places[at as usize]).collect();

@@ -1,7 +1,7 @@
 //! Builds the order of an owned lock or a semaphore: late acquires and early releases.
 
 use check_types::sort::sort_nearly_sorted;
-use history::object::{Action, NEVER, NOTHING};
+use history::object::{NEVER, NOTHING, ObjectAction};
 
 use super::KeyHistory;
 use crate::Values;
@@ -21,7 +21,7 @@ pub(super) fn order(part: KeyHistory<'_>) -> Option<Vec<u32>> {
             return None;
         }
         *busy = call.completed;
-        let acquires = call.action == Action::Acquire;
+        let acquires = call.action == ObjectAction::Acquire;
         if acquires && call.is_ok() {
             *held += 1;
             instants.push((call.completed, true, i));
@@ -44,9 +44,9 @@ pub(super) fn order_by_token(part: KeyHistory<'_>) -> Option<Vec<u32>> {
         let process = processes.number(call.process.into());
         holding.resize(holding.len().max(process + 1), None);
         match call.action {
-            Action::Acquire if !call.is_ok() => {}
-            Action::Acquire if call.result == NOTHING || call.completed == NEVER => return None,
-            Action::Acquire => {
+            ObjectAction::Acquire if !call.is_ok() => {}
+            ObjectAction::Acquire if call.result == NOTHING || call.completed == NEVER => return None,
+            ObjectAction::Acquire => {
                 holding[process] = Some(holds.len());
                 holds.push((call.result, i, None));
             }

@@ -286,14 +286,14 @@ fn operations(queues: &Queues, order: QueueOrder) -> Vec<u32> {
 #[cfg(test)]
 mod tests {
     use base::{Rng, Seed};
-    use history::object::{Action, Call};
+    use history::object::{Call, ObjectAction};
     use testkit::brute_objects::{self as brute, ObjectMix, random_objects};
 
     use super::*;
 
     const MIX: ObjectMix = ObjectMix {
         rule: brute::fifo,
-        actions: &[Action::Enqueue, Action::Dequeue],
+        actions: &[ObjectAction::Enqueue, ObjectAction::Dequeue],
         operations: 8,
         unique: true,
         pending: 0.2,
@@ -376,9 +376,9 @@ mod tests {
     /// Ten thousand concurrent dequeues are proven too, and a late value is detected.
     #[test]
     fn many_open_dequeues_are_looked_at() {
-        let enqueue = |value: i64, at: u64| Call { argument: value, ..Call::new(0, Action::Enqueue, at, at + 1) };
+        let enqueue = |value: i64, at: u64| Call { argument: value, ..Call::new(0, ObjectAction::Enqueue, at, at + 1) };
         let dequeue =
-            |value: i64, from, to| Call { result: value, ..Call::new(value as u32, Action::Dequeue, from, to) };
+            |value: i64, from, to| Call { result: value, ..Call::new(value as u32, ObjectAction::Dequeue, from, to) };
         let mut history = Objects::default();
         (1..=10_000).for_each(|value| history.push(dequeue(value, 1, 1_000_000), &[]));
         (1..=10_000).for_each(|value| history.push(enqueue(value, 10 * value as u64), &[]));

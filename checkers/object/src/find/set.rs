@@ -1,14 +1,14 @@
 //! Builds the order of a set: element by element if there are no whole reads and each is added and
 //! removed at most once, or of a grow-only set with whole reads.
 
-use history::object::{Action, Call, NEVER};
+use history::object::{Call, NEVER, ObjectAction};
 use verifier::definition::elements;
 
 use super::KeyHistory;
 use crate::Values;
 
 pub(super) fn order(part: KeyHistory<'_>) -> Option<Vec<u32>> {
-    let whole = part.calls().any(|(_, call)| call.action == Action::Read && call.is_ok());
+    let whole = part.calls().any(|(_, call)| call.action == ObjectAction::Read && call.is_ok());
     if whole { growing(part) } else { each_element(part) }
 }
 
@@ -21,9 +21,9 @@ fn each_element(part: KeyHistory<'_>) -> Option<Vec<u32>> {
         let number = values.number(call.argument);
         changed.resize(changed.len().max(number + 1), [false; 2]);
         let again = match call.action {
-            Action::Add => std::mem::replace(&mut changed[number][0], true),
-            Action::Remove => std::mem::replace(&mut changed[number][1], true),
-            action => action == Action::Read,
+            ObjectAction::Add => std::mem::replace(&mut changed[number][0], true),
+            ObjectAction::Remove => std::mem::replace(&mut changed[number][1], true),
+            action => action == ObjectAction::Read,
         };
         if again {
             return None;
@@ -49,10 +49,10 @@ fn each_element(part: KeyHistory<'_>) -> Option<Vec<u32>> {
 /// One element, added and removed at most once, whose operations stand in order of invocation.
 fn element(part: KeyHistory<'_>, places: &[u32], order: &mut Vec<u32>) {
     let calls = || places.iter().map(|&i| (i, &part.history.calls[i as usize]));
-    let only = |action: Action| calls().map(|(_, call)| call).find(|call| call.action == action);
-    let (add, remove) = (only(Action::Add), only(Action::Remove));
-    let found = |call: &Call| call.action == Action::Contains && call.is_ok() && call.result != 0;
-    let absent = |call: &Call| call.action == Action::Contains && call.is_ok() && call.result == 0;
+    let only = |action: ObjectAction| calls().map(|(_, call)| call).find(|call| call.action == action);
+    let (add, remove) = (only(ObjectAction::Add), only(ObjectAction::Remove));
+    let found = |call: &Call| call.action == ObjectAction::Contains && call.is_ok() && call.result != 0;
+    let absent = |call: &Call| call.action == ObjectAction::Contains && call.is_ok() && call.result == 0;
     let those = || calls().filter(|(_, call)| found(call)).map(|(_, call)| call);
     let found_begin = those().map(|call| call.invoked).max().unwrap_or(0);
     let found_end = those().map(|call| call.completed).min().unwrap_or(NEVER);
@@ -65,15 +65,15 @@ fn element(part: KeyHistory<'_>, places: &[u32], order: &mut Vec<u32>) {
     let late = |call: &Call| absent(call) && call.invoked > added;
     let fits = calls().all(|(_, call)| !late(call) || call.completed >= removed);
     let mut take = |some: &dyn Fn(&Call) -> bool| order.extend(calls().filter(|(_, call)| some(call)).map(|(i, _)| i));
-    let adds = |call: &Call| call.action == Action::Add && add.is_some();
+    let adds = |call: &Call| call.action == ObjectAction::Add && add.is_some();
     if add.is_some() && begin <= added && removed <= last && fits {
         take(&|call| absent(call) && !late(call));
         take(&adds);
         take(&found);
-        take(&|call| call.action == Action::Remove);
+        take(&|call| call.action == ObjectAction::Remove);
         take(&late);
     } else {
-        take(&|call| absent(call) || call.action == Action::Remove);
+        take(&|call| absent(call) || call.action == ObjectAction::Remove);
         take(&adds);
         take(&found);
     }
@@ -87,9 +87,9 @@ fn growing(part: KeyHistory<'_>) -> Option<Vec<u32>> {
     let mut reads: Vec<(usize, u64, u32)> = Vec::new();
     for (i, call) in part.calls() {
         match call.action {
-            Action::Add if values.number(call.argument) == adds.len() => adds.push(i),
-            Action::Read if call.is_ok() => reads.push((elements(history, call).len(), call.invoked, i)),
-            Action::Read => {}
+            ObjectAction::Add if values.number(call.argument) == adds.len() => adds.push(i),
+            ObjectAction::Read if call.is_ok() => reads.push((elements(history, call).len(), call.invoked, i)),
+            ObjectAction::Read => {}
             _ => return None,
         }
     }

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use check_types::{Edge, EdgeKind, Variant};
 use history::Outcome;
-use history::txn::{Kind, NEVER, Transactions, UNREAD};
+use history::txn::{MicroOpKind, NEVER, Transactions, UNREAD};
 
 use crate::facts::Facts;
 use crate::weak::{NOBODY, Reads};
@@ -42,11 +42,11 @@ impl Data {
         data.edges = facts.edges.clone();
         let mut writer = vec![u32::MAX; transactions.sizes().1];
         for t in &data.members {
-            let appends = transactions.ops(*t).iter().filter(|op| op.kind == Kind::Append);
+            let appends = transactions.ops(*t).iter().filter(|op| op.kind == MicroOpKind::Append);
             appends.for_each(|op| writer[op.value as usize] = *t);
         }
         for t in data.members.iter().filter(|t| transactions.outcome[**t as usize] == Outcome::Ok) {
-            for op in transactions.ops(*t).iter().filter(|op| op.kind == Kind::ReadList && op.value != UNREAD) {
+            for op in transactions.ops(*t).iter().filter(|op| op.kind == MicroOpKind::ReadList && op.value != UNREAD) {
                 transactions.list(op).iter().for_each(|version| writer[*version as usize] = u32::MAX);
             }
         }

@@ -6,7 +6,7 @@ use std::collections::HashMap;
 use check_types::sort::sort_by_key;
 use check_types::{Limit, Variant};
 use history::Outcome;
-use history::txn::{INITIAL, Kind, Micro, NEVER, Transactions, UNREAD};
+use history::txn::{INITIAL, MicroOp, MicroOpKind, NEVER, Transactions, UNREAD};
 
 /// The maximum number of words in the clocks of [`parallel`] (1 GB).
 const MAX_CLOCK_WORDS: usize = 1 << 28;
@@ -64,8 +64,8 @@ fn reads_fit(transactions: &Transactions, events: &[u32], place: &[u32], conflic
     })
 }
 
-fn is_write(op: &Micro) -> bool {
-    matches!(op.kind, Kind::Append | Kind::Write)
+fn is_write(op: &MicroOp) -> bool {
+    matches!(op.kind, MicroOpKind::Append | MicroOpKind::Write)
 }
 
 /// What is committed.
@@ -80,9 +80,9 @@ impl ReplayStore {
         ReplayStore { registers: vec![INITIAL; keys], lists: vec![Vec::new(); keys] }
     }
 
-    fn write(&mut self, op: &Micro) {
+    fn write(&mut self, op: &MicroOp) {
         match op.kind {
-            Kind::Append => self.lists[op.key as usize].push(op.value),
+            MicroOpKind::Append => self.lists[op.key as usize].push(op.value),
             _ => self.registers[op.key as usize] = op.value,
         }
     }
@@ -99,7 +99,7 @@ impl ReplayStore {
         ops.iter().enumerate().filter(|(_, op)| !is_write(op) && op.value != UNREAD).all(|(place, op)| {
             let own =
                 || ops[..place].iter().filter(|other| is_write(other) && other.key == op.key).map(|other| other.value);
-            if op.kind == Kind::Read {
+            if op.kind == MicroOpKind::Read {
                 return own().next_back().unwrap_or(self.registers[op.key as usize]) == op.value;
             }
             self.lists[op.key as usize].iter().copied().chain(own()).eq(transactions.list(op).iter().copied())
@@ -276,7 +276,7 @@ impl<'a> Pasts<'a> {
             }
             let own = |version: &u32| ops[..at].iter().any(|other| is_write(other) && other.value == *version);
             let version = match op.kind {
-                Kind::Read => Some(op.value).filter(|version| *version != INITIAL),
+                MicroOpKind::Read => Some(op.value).filter(|version| *version != INITIAL),
                 _ => transactions.list(op).iter().copied().rfind(|version| !own(version)),
             };
             let known = transactions.outcome[t as usize] == Outcome::Ok && op.value != UNREAD;
@@ -296,7 +296,7 @@ impl<'a> Pasts<'a> {
             let written = &self.written[op.key as usize];
             let seen = written.iter().rposition(|(writer, _)| self.sees(place, *writer)).map_or(0, |last| last + 1);
             let versions = written[..seen].iter().map(|(_, version)| *version);
-            if op.kind == Kind::Read {
+            if op.kind == MicroOpKind::Read {
                 return versions.chain(own()).next_back().unwrap_or(INITIAL) == op.value;
             }
             versions.chain(own()).eq(self.transactions.list(op).iter().copied())

@@ -1,7 +1,7 @@
 //! The input of the weak levels: sessions, the reads-from relation, and the keys written.
 
 use history::Outcome;
-use history::txn::{Kind, Transactions};
+use history::txn::{MicroOpKind, Transactions};
 
 const NONE: u32 = u32::MAX;
 /// The writer of the initial versions.
@@ -66,7 +66,9 @@ impl Reads {
         for t in 0..transactions.len() as u32 {
             let begin = self.writes.len();
             self.first_write.push(begin as u32);
-            for op in transactions.ops(t).iter().filter(|op| matches!(op.kind, Kind::Write | Kind::Append)) {
+            for op in
+                transactions.ops(t).iter().filter(|op| matches!(op.kind, MicroOpKind::Write | MicroOpKind::Append))
+            {
                 if !self.writes[begin..].iter().rev().take(8).any(|key| *key == op.key) {
                     self.writes.push(op.key);
                 }

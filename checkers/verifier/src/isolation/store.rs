@@ -1,6 +1,6 @@
 //! A multi-version store for replays: the versions of each key, in commit order.
 
-use history::txn::{INITIAL, Kind, Micro, Transactions};
+use history::txn::{INITIAL, MicroOp, MicroOpKind, Transactions};
 
 const NONE: u32 = u32::MAX;
 
@@ -104,7 +104,7 @@ impl<'a> VersionStore<'a> {
 
     /// Applies a write of the current transaction.
     #[inline]
-    pub(super) fn write(&mut self, t: u32, op: &Micro) {
+    pub(super) fn write(&mut self, t: u32, op: &MicroOp) {
         let slot = self.slot(t, op.key);
         let at = (slot.end + slot.own) as usize;
         slot.own += 1;
@@ -116,12 +116,12 @@ impl<'a> VersionStore<'a> {
     /// Applies a read of the current transaction, which must see its own writes. With `strict`,
     /// they must follow what it read of others before.
     #[inline]
-    pub(super) fn read(&mut self, t: u32, op: &Micro, strict: bool) -> ReadState {
+    pub(super) fn read(&mut self, t: u32, op: &MicroOp, strict: bool) -> ReadState {
         self.slot(t, op.key);
         // Not copied: loading fields that were just stored would stall store forwarding.
         let slot = &self.slots[op.key as usize];
         let state = match op.kind {
-            Kind::ReadList => self.list(op, slot, strict),
+            MicroOpKind::ReadList => self.list(op, slot, strict),
             _ => self.register(t, op, slot),
         };
         match state {
@@ -143,7 +143,7 @@ impl<'a> VersionStore<'a> {
         slot
     }
 
-    fn list(&self, op: &Micro, slot: &Slot, strict: bool) -> ReadState {
+    fn list(&self, op: &MicroOp, slot: &Slot, strict: bool) -> ReadState {
         let mut base = self.transactions.list(op);
         let own = &self.versions[slot.end as usize..(slot.end + slot.own) as usize];
         match base.strip_suffix(own) {
@@ -159,7 +159,7 @@ impl<'a> VersionStore<'a> {
         if whole { ReadState::Committed(state) } else { ReadState::Never }
     }
 
-    fn register(&self, t: u32, op: &Micro, slot: &Slot) -> ReadState {
+    fn register(&self, t: u32, op: &MicroOp, slot: &Slot) -> ReadState {
         if slot.own > 0 {
             let last = self.versions[(slot.end + slot.own - 1) as usize];
             return if last == op.value { ReadState::Own } else { ReadState::Never };
@@ -194,6 +194,6 @@ impl<'a> VersionStore<'a> {
     }
 }
 
-pub(super) fn is_write(op: &Micro) -> bool {
-    matches!(op.kind, Kind::Append | Kind::Write)
+pub(super) fn is_write(op: &MicroOp) -> bool {
+    matches!(op.kind, MicroOpKind::Append | MicroOpKind::Write)
 }

@@ -7,7 +7,7 @@
 
 use check_types::Variant;
 use history::Outcome;
-use history::txn::{Micro, Transactions, UNREAD};
+use history::txn::{MicroOp, Transactions, UNREAD};
 
 use super::super::file::Flaw;
 use super::sessions::OrderConstraints;
@@ -169,7 +169,7 @@ impl<'a> VisibilityReplay<'a> {
             }
             let is_ok = self.transactions.outcome[earlier as usize] == Outcome::Ok;
             let ops = self.transactions.ops(earlier).iter().filter(|op| is_write(op) || is_ok && op.value != UNREAD);
-            let touched = |op: &Micro| {
+            let touched = |op: &MicroOp| {
                 let (written, read) = self.touched[op.key as usize];
                 written == t + 1 || is_write(op) && read == t + 1
             };
@@ -268,9 +268,9 @@ impl<'a> VisibilityReplay<'a> {
     }
 
     /// The last writer, other than the reader, of the versions that a read shows.
-    fn read_from(&self, reader: u32, op: &Micro) -> Option<u32> {
+    fn read_from(&self, reader: u32, op: &MicroOp) -> Option<u32> {
         let single = std::slice::from_ref(&op.value);
-        let list = if op.kind == history::txn::Kind::ReadList { self.transactions.list(op) } else { single };
+        let list = if op.kind == history::txn::MicroOpKind::ReadList { self.transactions.list(op) } else { single };
         let writers = list.iter().rev().map(|version| self.store.writer_of(*version));
         writers.flatten().find(|writer| *writer != reader)
     }

@@ -6,7 +6,7 @@
 
 use check_types::Variant;
 use history::Outcome;
-use history::txn::{INITIAL, Kind, Transactions, UNREAD};
+use history::txn::{INITIAL, MicroOpKind, Transactions, UNREAD};
 
 use super::super::file::Flaw;
 use super::sessions::OrderConstraints;
@@ -71,7 +71,7 @@ impl<'a> WriteOrderReplay<'a> {
             if list.len() > self.longest[op.key as usize].len() {
                 self.longest[op.key as usize] = list;
             }
-            let single = op.kind == Kind::Read && op.value != UNREAD && op.value != INITIAL;
+            let single = op.kind == MicroOpKind::Read && op.value != UNREAD && op.value != INITIAL;
             !single || self.writer[op.value as usize] != NONE
         })
     }
@@ -99,12 +99,13 @@ impl<'a> WriteOrderReplay<'a> {
             let place = self.place[op.value as usize];
             let before = std::mem::replace(&mut self.last[op.key as usize], place);
             // Its first access to the key, if that is a read.
-            let replaced = ops.iter().find(|first| first.key == op.key).filter(|first| ok && first.kind == Kind::Read);
+            let replaced =
+                ops.iter().find(|first| first.key == op.key).filter(|first| ok && first.kind == MicroOpKind::Read);
             let writer = replaced.and_then(|read| self.writer.get(read.value as usize));
             let known = |writer: &u32| {
                 self.passed[*writer as usize] || self.transactions.outcome[*writer as usize] == Outcome::Fail
             };
-            (op.kind == Kind::Write || before <= place) && writer.is_none_or(known)
+            (op.kind == MicroOpKind::Write || before <= place) && writer.is_none_or(known)
         })
     }
 }

@@ -41,7 +41,7 @@ fn foreign(document: &Document, workload: &Workload) -> Vec<String> {
         foreign.extend(root.table("load").map(|_| "load".to_string()));
         foreign.extend(phases.iter().filter(|key| ["warmup", "load"].contains(key)).map(|key| format!("phases.{key}")));
     }
-    let models = check::Workload::find(workload.judged_as()).map_or(&[][..], |workload| workload.models);
+    let models = check::Workload::find(workload.checked_as()).map_or(&[][..], |workload| workload.models);
     let model = root.table("objectives").and_then(|objectives| objectives.get::<String>("model"));
     if model.is_some_and(|model| !models.contains(&model.as_str())) {
         foreign.push("objectives.model".into());

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use history::History;
 use history::event::Events;
-use history::object::{Action, Objects};
+use history::object::{ObjectAction, Objects};
 use history::txn::Transactions;
 use verifier::HistoryRef;
 
@@ -49,8 +49,8 @@ impl Subject {
                 let mut objects = history::object::from_events(events)?;
                 if name == "comments" {
                     // The rows are a set that only grows.
-                    let writes = objects.calls.iter_mut().filter(|call| call.action == Action::Transact);
-                    writes.for_each(|call| call.action = Action::Add);
+                    let writes = objects.calls.iter_mut().filter(|call| call.action == ObjectAction::Transact);
+                    writes.for_each(|call| call.action = ObjectAction::Add);
                 }
                 Subject::Objects(objects)
             }

@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use history::event::{Events, Paired, Value};
+use history::event::{EventPair, Events, Value};
 use history::{Outcome, Phase};
 
 /// Acknowledged writes to one key that the final reads contradict.
@@ -31,13 +31,13 @@ pub fn losses(events: &Events, workload: &str) -> Option<Vec<Loss>> {
         "bank" => accounts,
         _ => return None,
     };
-    let operations: Vec<Paired<'_>> = events.operations().ok()?.iter().collect();
+    let operations: Vec<EventPair<'_>> = events.operations().ok()?.iter().collect();
     if operations.iter().any(is_final_read) { find(&operations) } else { None }
 }
 
 type Keyed<T> = BTreeMap<i64, T>;
 
-fn lists(operations: &[Paired<'_>]) -> Option<Vec<Loss>> {
+fn lists(operations: &[EventPair<'_>]) -> Option<Vec<Loss>> {
     let acknowledged = operations.iter().filter(|operation| is_ok(operation));
     let appends = acknowledged.flat_map(|operation| steps(operation.invoke.value(), "append"));
     let reads = operations.iter().filter(|operation| is_final_read(operation));
@@ -45,7 +45,7 @@ fn lists(operations: &[Paired<'_>]) -> Option<Vec<Loss>> {
     Some(missing_elements(appends, reads))
 }
 
-fn sets(operations: &[Paired<'_>]) -> Option<Vec<Loss>> {
+fn sets(operations: &[EventPair<'_>]) -> Option<Vec<Loss>> {
     let adds = with_function(operations, "add").filter(|add| is_ok(add)).map(|add| (key(add), add.invoke.value()));
     let reads = with_function(operations, "read").filter(|read| is_final_read(read));
     Some(missing_elements(adds, reads.map(|read| (key(read), read.value(), read))))
@@ -54,7 +54,7 @@ fn sets(operations: &[Paired<'_>]) -> Option<Vec<Loss>> {
 /// Elements that were added to a collection and that a final read of it lacks.
 fn missing_elements<'o, 'e: 'o>(
     added: impl Iterator<Item = (i64, Value<'e>)>,
-    reads: impl Iterator<Item = (i64, Value<'e>, &'o Paired<'e>)>,
+    reads: impl Iterator<Item = (i64, Value<'e>, &'o EventPair<'e>)>,
 ) -> Vec<Loss> {
     let mut acknowledged: Keyed<BTreeSet<i64>> = Keyed::new();
     added.for_each(|(key, element)| acknowledged.entry(key).or_default().extend(element.integer()));
@@ -72,7 +72,7 @@ fn missing_elements<'o, 'e: 'o>(
 }
 
 /// A write is lost if the final value was there before that write began.
-fn registers(operations: &[Paired<'_>]) -> Option<Vec<Loss>> {
+fn registers(operations: &[EventPair<'_>]) -> Option<Vec<Loss>> {
     // By key and value: the rank of the first completion that shows the value to be written.
     let mut known_since: BTreeMap<(i64, i64), u32> = BTreeMap::new();
     let mut writes: Keyed<Vec<(u32, i64)>> = Keyed::new();
@@ -103,7 +103,10 @@ fn registers(operations: &[Paired<'_>]) -> Option<Vec<Loss>> {
 }
 
 /// The keys and values that a transaction or a guarded file reads (`r`) or writes (`w`).
-fn register_accesses<'e>(operation: &Paired<'e>, kind: &'static str) -> impl Iterator<Item = (i64, Option<i64>)> + 'e {
+fn register_accesses<'e>(
+    operation: &EventPair<'e>,
+    kind: &'static str,
+) -> impl Iterator<Item = (i64, Option<i64>)> + 'e {
     let of_file = match (operation.function(), kind) {
         ("read", "r") => Some(operation.value()),
         ("write", "w") => operation.invoke.value().tuple().map(|[_token, value]| value),
@@ -115,7 +118,7 @@ fn register_accesses<'e>(operation: &Paired<'e>, kind: &'static str) -> impl Ite
 
 /// A counter that only grows has lost what its final value lacks. If it also shrinks, a wrong value
 /// may as well come from an addition that was applied twice.
-fn counters(operations: &[Paired<'_>]) -> Option<Vec<Loss>> {
+fn counters(operations: &[EventPair<'_>]) -> Option<Vec<Loss>> {
     let mut ranges: Keyed<Range> = Keyed::new();
     for add in with_function(operations, "add") {
         ranges.entry(key(add)).or_default().add(add.invoke.value().integer()?, add.outcome);
@@ -138,9 +141,9 @@ fn counters(operations: &[Paired<'_>]) -> Option<Vec<Loss>> {
 }
 
 /// Follows the balances from the first read that overlaps no transfer to the final reads.
-fn accounts(operations: &[Paired<'_>]) -> Option<Vec<Loss>> {
+fn accounts(operations: &[EventPair<'_>]) -> Option<Vec<Loss>> {
     let mut busy_until = 0;
-    let is_quiet = |(at, operation): &(usize, &Paired<'_>)| {
+    let is_quiet = |(at, operation): &(usize, &EventPair<'_>)| {
         if operation.function() == "transfer" && operation.outcome != Outcome::Fail {
             busy_until = busy_until.max(operation.completed);
         }
@@ -171,7 +174,7 @@ fn accounts(operations: &[Paired<'_>]) -> Option<Vec<Loss>> {
     Some(wrong.max_by_key(|loss| loss.writes).into_iter().collect())
 }
 
-fn balances<'e>(read: &Paired<'e>) -> impl Iterator<Item = (i64, i64)> + 'e {
+fn balances<'e>(read: &EventPair<'e>) -> impl Iterator<Item = (i64, i64)> + 'e {
     read.value().pairs().filter_map(|(account, balance)| Some((account.integer()?, balance.integer()?)))
 }
 
@@ -205,7 +208,7 @@ impl Range {
 
 /// A value is lost if its queue was empty in the end and nobody received it. Each dequeue of
 /// unknown outcome may have taken one value, and such a drain all of them.
-fn queues(operations: &[Paired<'_>]) -> Option<Vec<Loss>> {
+fn queues(operations: &[EventPair<'_>]) -> Option<Vec<Loss>> {
     #[derive(Default)]
     struct Queue {
         enqueued: BTreeSet<i64>,
@@ -241,7 +244,7 @@ fn queues(operations: &[Paired<'_>]) -> Option<Vec<Loss>> {
 }
 
 /// A record is lost if the final polls reached the end of its log without returning it.
-fn logs(operations: &[Paired<'_>]) -> Option<Vec<Loss>> {
+fn logs(operations: &[EventPair<'_>]) -> Option<Vec<Loss>> {
     let mut missing: Keyed<BTreeSet<i64>> = Keyed::new();
     let sends = with_function(operations, "send").filter(|send| is_ok(send));
     for (log, value) in sends.flat_map(|send| steps(send.invoke.value(), "send")) {
@@ -288,25 +291,25 @@ fn steps<'e>(list: Value<'e>, kind: &'static str) -> impl Iterator<Item = (i64, 
     all.filter(move |[name, ..]| name.word() == Some(kind)).filter_map(|[_, key, value]| Some((key.integer()?, value)))
 }
 
-fn with_function<'o, 'e>(all: &'o [Paired<'e>], function: &'static str) -> impl Iterator<Item = &'o Paired<'e>> {
+fn with_function<'o, 'e>(all: &'o [EventPair<'e>], function: &'static str) -> impl Iterator<Item = &'o EventPair<'e>> {
     all.iter().filter(move |operation| operation.function() == function)
 }
 
 /// A history with one key leaves it out.
-fn key(operation: &Paired<'_>) -> i64 {
+fn key(operation: &EventPair<'_>) -> i64 {
     operation.invoke.key().integer().unwrap_or(0)
 }
 
-fn is_ok(operation: &Paired<'_>) -> bool {
+fn is_ok(operation: &EventPair<'_>) -> bool {
     operation.outcome == Outcome::Ok
 }
 
-fn is_final_read(operation: &Paired<'_>) -> bool {
+fn is_final_read(operation: &EventPair<'_>) -> bool {
     is_ok(operation) && operation.invoke.extra().get("phase").and_then(Value::word) == Some(Phase::Final.name())
 }
 
 /// ` on n2`, if the history names the node.
-fn node(operation: &Paired<'_>) -> String {
+fn node(operation: &EventPair<'_>) -> String {
     operation.invoke.extra().get("node").and_then(Value::word).map(|node| format!(" on {node}")).unwrap_or_default()
 }
 

@@ -3,7 +3,7 @@
 use check_object::{self as object, Findings, Object, check_object, conclude};
 use check_report::Report;
 use history::event::Events;
-use history::object::{Action, Objects, from_events};
+use history::object::{ObjectAction, Objects, from_events};
 
 use super::{CheckError, CheckRequest, JEPSEN, Workload, observed, unread};
 
@@ -82,8 +82,8 @@ pub(super) static COMMENTS: Workload = Workload {
     decide: |events, model, request| {
         let mut history = from_events(events)?;
         // The rows are a set that only grows.
-        let writes = history.calls.iter_mut().filter(|call| call.action == Action::Transact);
-        writes.for_each(|call| call.action = Action::Add);
+        let writes = history.calls.iter_mut().filter(|call| call.action == ObjectAction::Transact);
+        writes.for_each(|call| call.action = ObjectAction::Add);
         let object = if model == JEPSEN { &object::comments::COMMENTS } else { &object::set::LINEARIZABLE_SET };
         Ok(with_evidence(check_object(&history, object, &request.options), &history, object.name, request))
     },

@@ -6,7 +6,7 @@
 
 use std::collections::BTreeSet;
 
-use history::event::{Event, Events, Interner, Kind, Value};
+use history::event::{Event, EventKind, Events, Interner, Value};
 use history::register;
 
 /// A workload that a history may belong to.
@@ -167,7 +167,7 @@ fn values<'a>(events: &'a Events, function: &'a str) -> impl Iterator<Item = Val
 
 /// The results of a function.
 fn answers<'a>(events: &'a Events, function: &'a str) -> impl Iterator<Item = Value<'a>> {
-    events.iter().filter(move |event| event.function() == function && event.kind() == Kind::Ok).map(Event::value)
+    events.iter().filter(move |event| event.function() == function && event.kind() == EventKind::Ok).map(Event::value)
 }
 
 fn acquires_give_tokens(events: &Events) -> bool {

@@ -2,7 +2,7 @@
 //! skip unknown operations, and so call a history of something else valid.
 
 use history::Outcome;
-use history::event::{Event, Events, Kind, Value, Wrong};
+use history::event::{Event, EventError, EventKind, Events, Value};
 use history::object::is_keyed;
 
 /// The functions and result types of an object.
@@ -62,28 +62,28 @@ impl Shape {
     }
 
     /// Fails at the first event that does not fit the object.
-    pub(super) fn check(&self, events: &Events, workload: &str) -> Result<(), Wrong> {
+    pub(super) fn check(&self, events: &Events, workload: &str) -> Result<(), EventError> {
         let foreign = events.functions().find(|function| !self.functions.contains(function));
         if let Some(event) = foreign.and_then(|name| events.iter().find(|event| event.function() == name)) {
             let known = self.functions.join("`, `");
             let message = format!("`{}` is not an operation of a `{workload}`, which has `{known}`", event.function());
-            return Err(Wrong::new(event.at(), message));
+            return Err(EventError::new(event.at(), message));
         }
         self.check_arguments(events)?;
         let Some((expected, is_so)) = self.reads else { return Ok(()) };
         let keyed = is_keyed(events);
-        for event in events.iter().filter(|event| event.kind() == Kind::Ok && event.function() == "read") {
+        for event in events.iter().filter(|event| event.kind() == EventKind::Ok && event.function() == "read") {
             let value = event.value().tuple().filter(|_| keyed).map_or(event.value(), |[_, value]| value);
             if !value.is_nil() && !is_so(value) {
                 let message = format!("expected {expected}, which a `{workload}` is read as, not {}", value.describe());
-                return Err(Wrong::new(event.value_at(), message));
+                return Err(EventError::new(event.value_at(), message));
             }
         }
         Ok(())
     }
 
     /// Refuses an amount that is no number, and nil in a queue or stack, where it means "empty".
-    fn check_arguments(&self, events: &Events) -> Result<(), Wrong> {
+    fn check_arguments(&self, events: &Events) -> Result<(), EventError> {
         let (function, expected, is_so): (&str, &str, ValueTest) = match self.functions[0] {
             function @ ("enqueue" | "push") => (function, "a value", |value| !value.is_nil()),
             "add" if self.functions.contains(&"increment") => ("add", "a number", |value| value.integer().is_some()),
@@ -91,7 +91,7 @@ impl Shape {
         };
         let keyed = is_keyed(events);
         let argument = |value| Value::tuple(value).filter(|_| keyed).map_or(value, |[_, value]| value);
-        let is_suspect = |event: Event<'_>| event.kind() == Kind::Invoke && event.function() == function;
+        let is_suspect = |event: Event<'_>| event.kind() == EventKind::Invoke && event.function() == function;
         if events.iter().all(|event| !is_suspect(event) || is_so(argument(event.value()))) {
             return Ok(());
         }
@@ -103,7 +103,7 @@ impl Shape {
             let is_chosen_late = invoked.is_nil() && completed.integer().is_some();
             if !is_so(invoked) && !is_chosen_late {
                 let message = format!("expected {expected} to {function}, not {}", invoked.describe());
-                return Err(Wrong::new(operation.invoke.value_at(), message));
+                return Err(EventError::new(operation.invoke.value_at(), message));
             }
         }
         Ok(())

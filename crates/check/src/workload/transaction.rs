@@ -7,7 +7,7 @@ use check_report::initial::suggest_initial_of_transactions;
 use check_txn::check_transactions_with;
 use check_types::{Verdict, level};
 use history::event::Events;
-use history::txn::{Kind, Transactions, from_events};
+use history::txn::{MicroOpKind, Transactions, from_events};
 
 use super::{CheckError, CheckRequest, INITIAL_SETTING, Workload, observed, unread};
 
@@ -61,7 +61,7 @@ fn decide(events: &Events, level: &str, request: &CheckRequest, lists: bool) -> 
 /// A value that was written to a key twice, in words.
 fn written_twice(transactions: &Transactions) -> Option<String> {
     let mut seen = BTreeSet::new();
-    let writes = transactions.ops.iter().filter(|op| matches!(op.kind, Kind::Append | Kind::Write));
+    let writes = transactions.ops.iter().filter(|op| matches!(op.kind, MicroOpKind::Append | MicroOpKind::Write));
     let twice = writes.map(|op| op.value).find(|version| !seen.insert(*version))?;
     let key = &transactions.keys[transactions.version_key[twice as usize] as usize];
     Some(format!("{} was written to {key} twice", transactions.value(twice)))

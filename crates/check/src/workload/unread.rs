@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use history::object::{Action, Call, NOTHING, Objects};
+use history::object::{Call, NOTHING, ObjectAction, Objects};
 use history::txn::Transactions;
 use history::{Columns, ErrorKind, Function, Outcome};
 
@@ -44,7 +44,7 @@ enum Need {
 /// Any other object, by its name in the registry of objects.
 pub(super) fn objects(history: &Objects, object: &str) -> Option<String> {
     // Jepsen calls a counter valid that nobody tries to read; `Workload::remark` says what that is worth.
-    if object == "counter" && !history.calls.iter().any(|call| call.action == Action::Read) {
+    if object == "counter" && !history.calls.iter().any(|call| call.action == ObjectAction::Read) {
         return None;
     }
     let need = match object {
@@ -118,17 +118,22 @@ impl Evidence {
 
 fn writes(history: &Objects, call: &Call) -> bool {
     match call.action {
-        Action::Enqueue | Action::Push | Action::Add | Action::Transfer | Action::Put | Action::Append => true,
-        Action::Transact => call.argument != NOTHING || micro_operations(history, call).any(|kind| kind == 1),
+        ObjectAction::Enqueue
+        | ObjectAction::Push
+        | ObjectAction::Add
+        | ObjectAction::Transfer
+        | ObjectAction::Put
+        | ObjectAction::Append => true,
+        ObjectAction::Transact => call.argument != NOTHING || micro_operations(history, call).any(|kind| kind == 1),
         _ => false,
     }
 }
 
 fn reads(history: &Objects, call: &Call) -> bool {
     match call.action {
-        Action::Read | Action::Dequeue | Action::Drain | Action::Pop => true,
-        Action::Contains | Action::Get | Action::Watch => true,
-        Action::Transact => micro_operations(history, call).any(|kind| kind == 0),
+        ObjectAction::Read | ObjectAction::Dequeue | ObjectAction::Drain | ObjectAction::Pop => true,
+        ObjectAction::Contains | ObjectAction::Get | ObjectAction::Watch => true,
+        ObjectAction::Transact => micro_operations(history, call).any(|kind| kind == 0),
         _ => false,
     }
 }

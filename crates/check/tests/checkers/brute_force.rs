@@ -9,7 +9,14 @@ use testkit::{Mix, Small, brute, every_history, random_history};
 /// One line per operation.
 fn show(operations: &[Operation]) -> String {
     let line = |op: &Operation| {
-        format!("{} [{}, {}] key {}: {}\n", op.process, op.sent.0, op.done.0 as i64, op.request.key, explain::deed(op))
+        format!(
+            "{} [{}, {}] key {}: {}\n",
+            op.process,
+            op.sent.0,
+            op.done.0 as i64,
+            op.request.key,
+            explain::describe(op)
+        )
     };
     operations.iter().map(line).collect()
 }

@@ -9,7 +9,7 @@ use check::certificate::{Certificate, Proof, ProofStatus, Subject, certify, veri
 use check::txn::{LEVELS, check_transactions_with};
 use check::workload::{CheckError, CheckRequest, Workload};
 use check::{LINEARIZABLE, Object, Options, Report, Verdict, check, check_object};
-use history::object::Action;
+use history::object::ObjectAction;
 use history::{History, import};
 use testkit::brute;
 use testkit::brute_objects::{self, ObjectMix, Rule, random_objects};
@@ -109,20 +109,20 @@ fn registers_are_proven_both_ways() {
     }
 }
 
-const LOCK: &[Action] = &[Action::Acquire, Action::Release];
-const QUEUE: &[Action] = &[Action::Enqueue, Action::Dequeue];
-const SET: &[Action] = &[Action::Add, Action::Remove, Action::Contains];
+const LOCK: &[ObjectAction] = &[ObjectAction::Acquire, ObjectAction::Release];
+const QUEUE: &[ObjectAction] = &[ObjectAction::Enqueue, ObjectAction::Dequeue];
+const SET: &[ObjectAction] = &[ObjectAction::Add, ObjectAction::Remove, ObjectAction::Contains];
 
 #[test]
 fn objects_are_proven_both_ways() {
-    let mut kinds: Vec<(&str, &str, Rule, &'static [Action])> = vec![
+    let mut kinds: Vec<(&str, &str, Rule, &'static [ObjectAction])> = vec![
         ("fifo-queue", "fifo-queue", brute_objects::fifo, QUEUE),
-        ("stack", "stack", brute_objects::stack, &[Action::Push, Action::Pop]),
+        ("stack", "stack", brute_objects::stack, &[ObjectAction::Push, ObjectAction::Pop]),
         ("priority-queue", "priority-queue", brute_objects::priority_queue, QUEUE),
         ("set", "linearizable-set", brute_objects::set, SET),
-        ("set", "linearizable-set", brute_objects::set, &[Action::Add, Action::Read]),
-        ("set", "linearizable-set", brute_objects::set, &[Action::Add, Action::Remove, Action::Read]),
-        ("counter", "linearizable-counter", brute_objects::counter, &[Action::Add, Action::Read]),
+        ("set", "linearizable-set", brute_objects::set, &[ObjectAction::Add, ObjectAction::Read]),
+        ("set", "linearizable-set", brute_objects::set, &[ObjectAction::Add, ObjectAction::Remove, ObjectAction::Read]),
+        ("counter", "linearizable-counter", brute_objects::counter, &[ObjectAction::Add, ObjectAction::Read]),
     ];
     kinds.extend([
         ("mutex", "mutex", brute_objects::mutex as Rule, LOCK),

@@ -3,7 +3,7 @@
 use base::{Rng, Seed};
 use check::{Object, Options, Verdict, check_object};
 use history::Outcome;
-use history::object::{Action, Call, NOTHING, Objects};
+use history::object::{Call, NOTHING, ObjectAction, Objects};
 use testkit::brute_objects::{self as brute, Contents, Rule};
 
 fn rounds() -> u64 {
@@ -29,7 +29,7 @@ fn random(rng: &mut Rng, rule: Rule, ask: fn(&mut Rng) -> (Call, Vec<i64>)) -> O
             if let Some(last) = list.last_mut() {
                 *last = rng.within(0..=3) as i64;
             }
-            if call.action == Action::Get {
+            if call.action == ObjectAction::Get {
                 call.result = *rng.pick(&[NOTHING, 1, 12, 121]);
             }
         }
@@ -81,9 +81,15 @@ fn agrees(name: &str, rule: Rule, ask: fn(&mut Rng) -> (Call, Vec<i64>)) {
 #[test]
 fn strings_agree() {
     agrees("kv", brute::digits, |rng| {
-        let action = *rng.pick(&[Action::Append, Action::Append, Action::Put, Action::Get, Action::Get]);
+        let action = *rng.pick(&[
+            ObjectAction::Append,
+            ObjectAction::Append,
+            ObjectAction::Put,
+            ObjectAction::Get,
+            ObjectAction::Get,
+        ]);
         let mut call = Call::new(rng.below(3) as u32, action, 0, 0);
-        if action != Action::Get {
+        if action != ObjectAction::Get {
             call.argument = *rng.pick(&[1, 2, 12, 21]);
         }
         (call, Vec::new())
@@ -94,9 +100,9 @@ fn strings_agree() {
 #[test]
 fn strings_that_grow_agree() {
     agrees("kv", brute::digits, |rng| {
-        let action = *rng.pick(&[Action::Append, Action::Get]);
+        let action = *rng.pick(&[ObjectAction::Append, ObjectAction::Get]);
         let mut call = Call::new(rng.below(3) as u32, action, 0, 0);
-        if action == Action::Append {
+        if action == ObjectAction::Append {
             call.argument = *rng.pick(&[1, 2, 12]);
         }
         (call, Vec::new())
@@ -108,7 +114,7 @@ fn registers_agree() {
     agrees("multi-register", brute::registers, |rng| {
         let access = |rng: &mut Rng| [rng.below(2) as i64, rng.below(3) as i64, rng.within(0..=3) as i64];
         let list = (0..rng.within(1..=3)).flat_map(|_| access(rng)).collect();
-        (Call::new(rng.below(3) as u32, Action::Transact, 0, 0), list)
+        (Call::new(rng.below(3) as u32, ObjectAction::Transact, 0, 0), list)
     });
 }
 
@@ -116,8 +122,8 @@ fn registers_agree() {
 /// was inserted.
 fn reversed(history: &Objects) -> bool {
     let calls = &history.calls;
-    let adds = || calls.iter().filter(|call| call.action == Action::Add && call.outcome != Outcome::Fail);
-    calls.iter().filter(|call| call.action == Action::Read && call.is_ok()).any(|read| {
+    let adds = || calls.iter().filter(|call| call.action == ObjectAction::Add && call.outcome != Outcome::Fail);
+    calls.iter().filter(|call| call.action == ObjectAction::Read && call.is_ok()).any(|read| {
         let seen = |call: &Call| history.list(read).contains(&call.argument);
         adds()
             .filter(|reply| seen(reply))
@@ -134,14 +140,14 @@ fn comments_agree() {
         let mut history = Objects::default();
         for row in 1..=rng.within(2..=6) {
             let at = row * 4;
-            let mut call = Call::new(0, Action::Add, at, at + rng.within(0..=9));
+            let mut call = Call::new(0, ObjectAction::Add, at, at + rng.within(0..=9));
             call.argument = row as i64;
             call.outcome = *rng.pick(&[Outcome::Ok, Outcome::Ok, Outcome::Info, Outcome::Fail]);
             history.push(call, &[]);
         }
         for _ in 0..2 {
             let seen: Vec<i64> = (1..=6).filter(|_| rng.chance(0.6)).collect();
-            history.push(Call::new(1, Action::Read, 40, 50), &seen);
+            history.push(Call::new(1, ObjectAction::Read, 40, 50), &seen);
         }
         let expected = reversed(&history);
         let report = check_object(&history, checker, &Options::default());

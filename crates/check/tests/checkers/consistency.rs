@@ -25,7 +25,14 @@ const PAIRS: &[Pair] = &[
 
 fn show(operations: &[Operation]) -> String {
     let line = |op: &Operation| {
-        format!("{} [{}, {}] key {}: {}\n", op.process, op.sent.0, op.done.0 as i64, op.request.key, explain::deed(op))
+        format!(
+            "{} [{}, {}] key {}: {}\n",
+            op.process,
+            op.sent.0,
+            op.done.0 as i64,
+            op.request.key,
+            explain::describe(op)
+        )
     };
     operations.iter().map(line).collect()
 }

@@ -262,7 +262,13 @@ fn loses(drawing: &str, expected: &Expect) {
     let history = timeline(drawing);
     let explained = |lost: check::LostWrite| {
         let (write, read) = (history.operations.get(lost.write as usize), history.operations.get(lost.read as usize));
-        format!("{} of {} by {}, final read {}\n", check::explain::deed(&write), lost.key, write.process, read.process)
+        format!(
+            "{} of {} by {}, final read {}\n",
+            check::explain::describe(&write),
+            lost.key,
+            write.process,
+            read.process
+        )
     };
     expected.assert_eq(&lost_writes(&history).into_iter().map(explained).collect::<String>());
 }

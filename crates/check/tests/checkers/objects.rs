@@ -4,7 +4,7 @@ use base::{Rng, Seed};
 use check::{Object, Options, Verdict, check_object, object};
 use expect_test::expect;
 use history::Outcome;
-use history::object::{Action, Call, NOTHING, Objects};
+use history::object::{Call, NOTHING, ObjectAction, Objects};
 use testkit::brute_guarded::{guarded, random_guarded};
 use testkit::brute_objects::{self as brute, ObjectMix, Rule, random_objects};
 use testkit::{brute_invariants as promises, brute_observers as seen};
@@ -21,7 +21,7 @@ fn rounds() -> u64 {
 }
 
 /// Random histories with and without pending operations, unique values and lies.
-fn agrees(name: &str, rule: Rule, actions: &'static [Action]) {
+fn agrees(name: &str, rule: Rule, actions: &'static [ObjectAction]) {
     let checker = Object::find(name).expect("the object is in the registry");
     let base = ObjectMix { rule, actions, operations: 8, unique: true, pending: 0.0, lies: 0.15, sequential: false };
     let mixes = [
@@ -73,18 +73,18 @@ fn alone(checker: &Object) -> bool {
 
 #[test]
 fn fifo_queue_agrees() {
-    agrees("fifo-queue", brute::fifo, &[Action::Enqueue, Action::Dequeue]);
+    agrees("fifo-queue", brute::fifo, &[ObjectAction::Enqueue, ObjectAction::Dequeue]);
 }
 
 #[test]
 fn stack_agrees() {
-    agrees("stack", brute::stack, &[Action::Push, Action::Pop]);
+    agrees("stack", brute::stack, &[ObjectAction::Push, ObjectAction::Pop]);
 }
 
 #[test]
 fn long_histories_of_a_stack_with_few_values_are_decided() {
     let stack = Object::find("stack").expect("the object is in the registry");
-    let actions = &[Action::Push, Action::Pop];
+    let actions = &[ObjectAction::Push, ObjectAction::Pop];
     let mix = ObjectMix {
         rule: brute::stack,
         actions,
@@ -103,28 +103,32 @@ fn long_histories_of_a_stack_with_few_values_are_decided() {
 
 #[test]
 fn priority_queue_agrees() {
-    agrees("priority-queue", brute::priority_queue, &[Action::Enqueue, Action::Dequeue]);
+    agrees("priority-queue", brute::priority_queue, &[ObjectAction::Enqueue, ObjectAction::Dequeue]);
 }
 
 #[test]
 fn set_agrees() {
-    agrees("linearizable-set", brute::set, &[Action::Add, Action::Remove, Action::Contains]);
-    agrees("linearizable-set", brute::set, &[Action::Add, Action::Remove, Action::Contains, Action::Read]);
+    agrees("linearizable-set", brute::set, &[ObjectAction::Add, ObjectAction::Remove, ObjectAction::Contains]);
+    agrees(
+        "linearizable-set",
+        brute::set,
+        &[ObjectAction::Add, ObjectAction::Remove, ObjectAction::Contains, ObjectAction::Read],
+    );
 }
 
 #[test]
 fn growing_set_agrees() {
-    agrees("linearizable-set", brute::set, &[Action::Add, Action::Read]);
+    agrees("linearizable-set", brute::set, &[ObjectAction::Add, ObjectAction::Read]);
 }
 
 #[test]
 fn counter_agrees() {
-    agrees("linearizable-counter", brute::counter, &[Action::Add, Action::Read]);
+    agrees("linearizable-counter", brute::counter, &[ObjectAction::Add, ObjectAction::Read]);
 }
 
 #[test]
 fn locks_agree() {
-    const LOCK: &[Action] = &[Action::Acquire, Action::Release];
+    const LOCK: &[ObjectAction] = &[ObjectAction::Acquire, ObjectAction::Release];
     agrees("mutex", brute::mutex, LOCK);
     agrees("owned-mutex", brute::owned, LOCK);
     agrees("fenced-mutex", brute::fenced, LOCK);
@@ -225,13 +229,13 @@ fn logs_agree() {
 
 /// Every history of up to so many operations, each of one of these kinds; a kind is an action, an
 /// argument and an answer (`None`: unknown).
-fn every(count: usize, kinds: &[(Action, i64, Option<i64>)], each: &mut dyn FnMut(&Objects)) {
+fn every(count: usize, kinds: &[(ObjectAction, i64, Option<i64>)], each: &mut dyn FnMut(&Objects)) {
     fn extend(
         calls: &mut Vec<Call>,
         open: &[usize],
         at: u64,
         count: usize,
-        kinds: &[(Action, i64, Option<i64>)],
+        kinds: &[(ObjectAction, i64, Option<i64>)],
         each: &mut dyn FnMut(&Objects),
     ) {
         if calls.len() == count && open.is_empty() {
@@ -265,7 +269,7 @@ fn every(count: usize, kinds: &[(Action, i64, Option<i64>)], each: &mut dyn FnMu
 }
 
 /// Every history of up to three operations, and of four when a million random ones are asked for.
-fn exhaust(name: &str, rule: Rule, kinds: &[(Action, i64, Option<i64>)]) {
+fn exhaust(name: &str, rule: Rule, kinds: &[(ObjectAction, i64, Option<i64>)]) {
     let checker = Object::find(name).expect("the object is in the registry");
     let (mut valid, mut invalid) = (0, 0);
     every(if rounds() > 100_000 { 4 } else { 3 }, kinds, &mut |history| {
@@ -276,7 +280,7 @@ fn exhaust(name: &str, rule: Rule, kinds: &[(Action, i64, Option<i64>)]) {
 }
 
 /// What can be put in (1 or 2) and taken out (those, or nothing), with and without an answer.
-fn put_and_take(put: Action, take: Action) -> [(Action, i64, Option<i64>); 8] {
+fn put_and_take(put: ObjectAction, take: ObjectAction) -> [(ObjectAction, i64, Option<i64>); 8] {
     let none = Some(NOTHING);
     [
         (put, 1, none),
@@ -293,17 +297,21 @@ fn put_and_take(put: Action, take: Action) -> [(Action, i64, Option<i64>); 8] {
 #[test]
 fn every_small_history_agrees() {
     let none = Some(NOTHING);
-    exhaust("fifo-queue", brute::fifo, &put_and_take(Action::Enqueue, Action::Dequeue));
-    exhaust("stack", brute::stack, &put_and_take(Action::Push, Action::Pop));
-    exhaust("priority-queue", brute::priority_queue, &put_and_take(Action::Enqueue, Action::Dequeue));
-    let add_and_ask =
-        [(Action::Add, 1, none), (Action::Add, 1, None), (Action::Remove, 1, none), (Action::Remove, 1, None)];
-    let asked = [(Action::Contains, 1, Some(0)), (Action::Contains, 1, Some(1))];
+    exhaust("fifo-queue", brute::fifo, &put_and_take(ObjectAction::Enqueue, ObjectAction::Dequeue));
+    exhaust("stack", brute::stack, &put_and_take(ObjectAction::Push, ObjectAction::Pop));
+    exhaust("priority-queue", brute::priority_queue, &put_and_take(ObjectAction::Enqueue, ObjectAction::Dequeue));
+    let add_and_ask = [
+        (ObjectAction::Add, 1, none),
+        (ObjectAction::Add, 1, None),
+        (ObjectAction::Remove, 1, none),
+        (ObjectAction::Remove, 1, None),
+    ];
+    let asked = [(ObjectAction::Contains, 1, Some(0)), (ObjectAction::Contains, 1, Some(1))];
     exhaust("linearizable-set", brute::set, &[&add_and_ask[..], &asked].concat());
-    let adds = [1, -1, 2].map(|amount| [(Action::Add, amount, none), (Action::Add, amount, None)]);
-    let reads = [0, 1, 2, -1].map(|sum| (Action::Read, NOTHING, Some(sum)));
+    let adds = [1, -1, 2].map(|amount| [(ObjectAction::Add, amount, none), (ObjectAction::Add, amount, None)]);
+    let reads = [0, 1, 2, -1].map(|sum| (ObjectAction::Read, NOTHING, Some(sum)));
     exhaust("linearizable-counter", brute::counter, &[adds.as_flattened(), &reads].concat());
-    let lock = [(Action::Acquire, NOTHING), (Action::Release, NOTHING)];
+    let lock = [(ObjectAction::Acquire, NOTHING), (ObjectAction::Release, NOTHING)];
     let lock: Vec<_> =
         lock.iter().flat_map(|(action, argument)| [(*action, *argument, none), (*action, *argument, None)]).collect();
     for (name, rule) in [
@@ -314,7 +322,7 @@ fn every_small_history_agrees() {
     ] {
         exhaust(name, rule, &lock);
     }
-    let tokens = [1, 2].map(|token| (Action::Acquire, NOTHING, Some(token)));
+    let tokens = [1, 2].map(|token| (ObjectAction::Acquire, NOTHING, Some(token)));
     exhaust("fenced-mutex", brute::fenced, &[&lock[..], &tokens].concat());
 }
 

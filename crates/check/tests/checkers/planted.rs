@@ -4,14 +4,14 @@
 use base::{Rng, Seed};
 use check::{Object, Options, Verdict, check_object};
 use history::Outcome;
-use history::object::{Action, Call, NEVER, NOTHING, Objects};
+use history::object::{Call, NEVER, NOTHING, ObjectAction, Objects};
 use testkit::brute_objects::{self as brute, ObjectMix, Rule, random_objects};
 
-const QUEUE: &[Action] = &[Action::Enqueue, Action::Dequeue];
-const SET: &[Action] = &[Action::Add, Action::Remove, Action::Contains];
-const LOCK: &[Action] = &[Action::Acquire, Action::Release];
+const QUEUE: &[ObjectAction] = &[ObjectAction::Enqueue, ObjectAction::Dequeue];
+const SET: &[ObjectAction] = &[ObjectAction::Add, ObjectAction::Remove, ObjectAction::Contains];
+const LOCK: &[ObjectAction] = &[ObjectAction::Acquire, ObjectAction::Release];
 
-fn large(rule: Rule, actions: &'static [Action], sequential: bool, operations: u64) -> Objects {
+fn large(rule: Rule, actions: &'static [ObjectAction], sequential: bool, operations: u64) -> Objects {
     let mix = ObjectMix { rule, actions, operations, unique: true, pending: 0.0, lies: 0.0, sequential };
     let histories = (0..).map(|seed| random_objects(&mut Rng::new(Seed(seed).derive("large")), mix));
     histories.take(64).find(|history| history.len() as u64 > operations / 8).expect("most are long enough")
@@ -44,7 +44,7 @@ fn nth(calls: &[Call], n: usize, fits: impl Fn(&Call) -> bool) -> usize {
 fn what_is_wrong_with_a_queue_is_found() {
     let history = large(brute::fifo, QUEUE, false, 4_000);
     assert_eq!(verdict_of("fifo-queue", &history).0, Verdict::Valid);
-    let taken = |call: &Call| call.action == Action::Dequeue && call.result != NOTHING;
+    let taken = |call: &Call| call.action == ObjectAction::Dequeue && call.result != NOTHING;
     planted("fifo-queue", &history, &["phantom value"], |calls| {
         let i = nth(calls, 0, taken);
         calls[i].result = -7;
@@ -66,7 +66,7 @@ fn what_is_wrong_with_a_queue_is_found() {
         calls[i].result = NOTHING;
     });
     planted("fifo-queue", &history, &["value from the future"], |calls| {
-        let i = nth(calls, 0, |call| call.action == Action::Enqueue);
+        let i = nth(calls, 0, |call| call.action == ObjectAction::Enqueue);
         let value = calls[i].argument;
         let j = calls.iter().position(|call| call.result == value).expect("it was dequeued");
         (calls[i].invoked, calls[i].completed) = (calls[j].completed + 1, calls[j].completed + 9);
@@ -78,13 +78,13 @@ fn what_is_wrong_with_a_set_a_counter_or_a_lock_is_found() {
     let history = large(brute::set, SET, false, 4_000);
     assert_eq!(verdict_of("linearizable-set", &history).0, Verdict::Valid);
     planted("linearizable-set", &history, &["no order"], |calls| {
-        let i = nth(calls, 0, |call| call.action == Action::Contains);
+        let i = nth(calls, 0, |call| call.action == ObjectAction::Contains);
         // Of an element that nobody ever touched.
         (calls[i].argument, calls[i].result) = (-1, 1);
     });
-    let history = large(brute::counter, &[Action::Add, Action::Read], false, 4_000);
+    let history = large(brute::counter, &[ObjectAction::Add, ObjectAction::Read], false, 4_000);
     assert_eq!(verdict_of("linearizable-counter", &history).0, Verdict::Valid);
-    let read = |call: &Call| call.action == Action::Read;
+    let read = |call: &Call| call.action == ObjectAction::Read;
     for (more, title) in [(100, "counter too high"), (-100, "counter too low")] {
         planted("linearizable-counter", &history, &[title], |calls| {
             let i = nth(calls, 0, read);
@@ -97,31 +97,31 @@ fn what_is_wrong_with_a_set_a_counter_or_a_lock_is_found() {
         let history = large(rule, LOCK, true, 2_000);
         assert_eq!(verdict_of(name, &history).0, Verdict::Valid, "{name}");
         planted(name, &history, &["no order"], |calls| {
-            let i = nth(calls, 0, |call| call.action == Action::Release);
+            let i = nth(calls, 0, |call| call.action == ObjectAction::Release);
             // One more release, by somebody who holds nothing, and before that another.
             let at = calls[i].completed;
             for process in [90, 91] {
-                calls.push(Call::new(process, Action::Release, at, at));
+                calls.push(Call::new(process, ObjectAction::Release, at, at));
             }
         });
     }
     let history = large(brute::fenced, LOCK, true, 2_000);
     assert_eq!(verdict_of("fenced-mutex", &history).0, Verdict::Valid);
     planted("fenced-mutex", &history, &["token did not grow"], |calls| {
-        let acquired = |call: &Call| call.action == Action::Acquire;
+        let acquired = |call: &Call| call.action == ObjectAction::Acquire;
         let (i, j) = (nth(calls, 0, acquired), nth(calls, 20, acquired));
         calls[j].result = calls[i].result;
     });
 }
 
 /// Everything that a fast checker decides, with what makes its histories.
-const TYPES: &[(&str, Rule, &[Action], bool)] = &[
+const TYPES: &[(&str, Rule, &[ObjectAction], bool)] = &[
     ("fifo-queue", brute::fifo, QUEUE, false),
-    ("stack", brute::stack, &[Action::Push, Action::Pop], false),
+    ("stack", brute::stack, &[ObjectAction::Push, ObjectAction::Pop], false),
     ("priority-queue", brute::priority_queue, QUEUE, false),
     ("linearizable-set", brute::set, SET, false),
-    ("linearizable-set", brute::set, &[Action::Add, Action::Read], false),
-    ("linearizable-counter", brute::counter, &[Action::Add, Action::Read], false),
+    ("linearizable-set", brute::set, &[ObjectAction::Add, ObjectAction::Read], false),
+    ("linearizable-counter", brute::counter, &[ObjectAction::Add, ObjectAction::Read], false),
     ("mutex", brute::mutex, LOCK, true),
     ("owned-mutex", brute::owned, LOCK, true),
     ("reentrant-mutex", brute::reentrant, LOCK, true),
@@ -167,7 +167,7 @@ fn forget(history: &Objects, mut lost: impl FnMut(&Call) -> bool) -> Objects {
             (call.outcome, call.result, call.completed) = (Outcome::Info, NOTHING, NEVER);
             call.list.len = 0;
             // An owner must stay who it is for its later releases; others go on under another name.
-            if !matches!(call.action, Action::Acquire | Action::Release) {
+            if !matches!(call.action, ObjectAction::Acquire | ObjectAction::Release) {
                 call.process = process + 1 + i as u32;
             }
         }

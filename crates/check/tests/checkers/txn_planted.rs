@@ -7,7 +7,7 @@ use base::{Rng, Seed, Time};
 use check::Verdict;
 use check::txn::{LEVELS, check_transactions};
 use history::Outcome;
-use history::txn::{Builder, INITIAL, Kind, Micro, NEVER, Transactions, UNREAD, notation};
+use history::txn::{Builder, INITIAL, MicroOp, MicroOpKind, NEVER, Transactions, UNREAD, notation};
 
 /// Its name, the fewest transactions that show it, the weakest levels that forbid it, and how it is
 /// drawn.
@@ -142,14 +142,14 @@ fn copy(builder: &mut Builder, from: &Transactions, prefix: &str, process: u32, 
     }
 }
 
-fn copy_op(builder: &mut Builder, from: &Transactions, op: &Micro, keys: &[u32], versions: &[u32]) {
+fn copy_op(builder: &mut Builder, from: &Transactions, op: &MicroOp, keys: &[u32], versions: &[u32]) {
     let key = keys[op.key as usize];
     match op.kind {
-        Kind::Append => builder.append(versions[op.value as usize]),
-        Kind::Write => builder.write(versions[op.value as usize]),
+        MicroOpKind::Append => builder.append(versions[op.value as usize]),
+        MicroOpKind::Write => builder.write(versions[op.value as usize]),
         _ if op.value == UNREAD => builder.unread(op.kind, key),
-        Kind::Read => builder.read(key, (op.value != INITIAL).then(|| versions[op.value as usize])),
-        Kind::ReadList => {
+        MicroOpKind::Read => builder.read(key, (op.value != INITIAL).then(|| versions[op.value as usize])),
+        MicroOpKind::ReadList => {
             let list: Vec<u32> = from.list(op).iter().map(|version| versions[*version as usize]).collect();
             builder.read_list(key, &list);
         }

@@ -7,7 +7,7 @@ use check::txn::solve::{Data, Effort, Solution, decide, greedy, replay, solve, w
 use check::txn::{LEVELS, Level, Variant, check_transactions, register};
 use expect_test::{Expect, expect};
 use history::Outcome;
-use history::txn::{INITIAL, Kind, Transactions, UNREAD, notation};
+use history::txn::{INITIAL, MicroOpKind, Transactions, UNREAD, notation};
 use testkit::brute_txn::{Keep, Shape, parallel, random_transactions, serializable, snapshot};
 use testkit::store_txn::Run;
 
@@ -193,7 +193,7 @@ fn witnesses_of_blind_writes_stand_alone_and_are_minimal() {
         if !facts.counts.is_empty() {
             continue;
         }
-        let data = Data::of_registers(&facts, &reads);
+        let data = Data::from_registers(&facts, &reads);
         let levels: Vec<&'static Level> = LEVELS.iter().collect();
         let effort = Effort { steps: 1_000_000, ..Effort::default() };
         for (form, variant, witness) in decide(&history, &data, &levels, &effort).broken {
@@ -224,9 +224,13 @@ fn alone(history: &Transactions, members: &[u32]) -> Transactions {
     let mut alone = history.clone();
     let mut gone = vec![true; history.sizes().1];
     for t in members {
-        history.ops(*t).iter().filter(|op| op.kind == Kind::Write).for_each(|op| gone[op.value as usize] = false);
+        history
+            .ops(*t)
+            .iter()
+            .filter(|op| op.kind == MicroOpKind::Write)
+            .for_each(|op| gone[op.value as usize] = false);
     }
-    for op in alone.ops.iter_mut().filter(|op| op.kind == Kind::Read && op.value < INITIAL) {
+    for op in alone.ops.iter_mut().filter(|op| op.kind == MicroOpKind::Read && op.value < INITIAL) {
         if gone[op.value as usize] {
             op.value = UNREAD;
         }
@@ -255,7 +259,7 @@ fn what_a_good_store_does_is_proved_by_a_guess() {
         let proved = |seed: &u64| {
             let history = Run { seed: *seed, ..run }.history();
             let (facts, reads) = register::facts(&history);
-            let data = Data::of_registers(&facts, &reads);
+            let data = Data::from_registers(&facts, &reads);
             let order = greedy::schedule(&history, &data, form, variant, &Limit::default());
             order.is_some_and(|order| replay::events(&history, &data.members, &order, form != Form::Prefix, variant))
         };
@@ -282,8 +286,8 @@ fn windows_mend_or_refute() {
         ] {
             let history = Run { seed, ..run }.history();
             let (facts, reads) = register::facts(&history);
-            let data = Data::of_registers(&facts, &reads);
-            match windows::mend(&history, &data, form, variant, &effort) {
+            let data = Data::from_registers(&facts, &reads);
+            match windows::repair(&history, &data, form, variant, &effort) {
                 Some(Solution::Order(order)) => {
                     let both = |t: &u32| [t * 2, t * 2 + 1];
                     let events = |order: &[u32]| replay::events(&history, &data.members, order, true, variant);
@@ -315,7 +319,7 @@ fn windows_mend_or_refute() {
 fn long_orders_are_replayed_for_parallel_snapshot_isolation() {
     let history = Run { transactions: 40_000, ..Run::SERIAL }.history();
     let (facts, reads) = register::facts(&history);
-    let data = Data::of_registers(&facts, &reads);
+    let data = Data::from_registers(&facts, &reads);
     let events = greedy::schedule(&history, &data, Form::Serial, Variant::Realtime, &Limit::default());
     let order: Vec<u32> = events.expect("an order").into_iter().step_by(2).map(|event| event / 2).collect();
     let replayed =

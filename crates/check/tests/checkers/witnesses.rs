@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use check::AnomalyKind::{NoOrder, SplitBrain, StaleRead};
 use check::workload::{CheckRequest, Workload};
 use check::{Anomaly, Options, Report, Verdict};
-use history::event::{Events, Kind, Notation, export};
+use history::event::{EventKind, Events, Notation, export};
 use history::import::{self, Format, ImportOptions};
 
 /// A history of the table and how it is to be read, each once.
@@ -56,7 +56,7 @@ fn part(events: &Events, operations: &[u32]) -> Events {
         chosen.insert(operation.invoked as usize);
         let completes = |&event: &usize| {
             let of_same = events.get(event).process() == operation.invoke.process();
-            of_same && events.get(event).kind() != Kind::Invoke
+            of_same && events.get(event).kind() != EventKind::Invoke
         };
         match operation.complete {
             Some(_) if events.real_time && operation.completed != u32::MAX => {

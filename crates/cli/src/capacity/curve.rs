@@ -6,7 +6,7 @@ use std::ops::RangeInclusive;
 
 use base::Seed;
 use measure::capacity::Capacity;
-use measure::scalability::{LEAST_SIZES, ScalabilityFit, ScalabilityPeak};
+use measure::scalability::{MIN_SIZES, ScalabilityFit, ScalabilityPeak};
 
 use super::{CapacityRequest, CapacityRunner, bracket, show_rate};
 use crate::exit::{Exit, failed, worse};
@@ -75,7 +75,7 @@ fn curve(over: &Over, points: &[CurvePoint<'_>]) -> String {
 
 fn law(fit: Option<&ScalabilityFit>) -> String {
     let Some(fit) = fit else {
-        return format!("\nno law of growth: it takes {LEAST_SIZES} different numbers, each with a rate that passed\n");
+        return format!("\nno law of growth: it takes {MIN_SIZES} different numbers, each with a rate that passed\n");
     };
     let (law, reach) = (fit.law, fit.reach());
     let mut text = format!(

@@ -4,10 +4,10 @@
 use std::path::Path;
 use std::time::Instant;
 
-use ::check::certificate::{Certificate, Proof, Standing, Subject, certify, verify};
+use ::check::certificate::{Certificate, Proof, ProofStatus, Subject, certify, verify};
 use ::check::workload::{Question, WORKLOADS, Workload};
 use ::check::{Report, Verdict};
-use base::trouble::explain;
+use base::io_error::explain;
 
 use super::output::{CertificateSummary, FileVerdict, operations};
 use crate::exit::{CliResult, Exit};
@@ -44,8 +44,8 @@ pub fn check(history: &Path, file: &Path, subject: &Subject, certificate: &Certi
         Exit::BadData.error(format!("{}{place}: the certificate is refused: {}", file.display(), refused.why))
     })?;
     let verdict = match standing {
-        Standing::Proven => certificate.verdict.clone(),
-        Standing::Unproven(why) => match &certificate.verdict {
+        ProofStatus::Proven => certificate.verdict.clone(),
+        ProofStatus::Unproven(why) => match &certificate.verdict {
             unknown @ Verdict::Unknown { .. } => unknown.clone(),
             claimed => Verdict::unknown(format!("`{}` is claimed without a proof: {why}", claimed.name())),
         },

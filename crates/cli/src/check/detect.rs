@@ -2,7 +2,7 @@
 //! history.
 
 use ::check::Report;
-use ::check::workload::{Question, Reading, Refusal, WORKLOADS, Workload, readings};
+use ::check::workload::{Interpretation, Question, Refusal, WORKLOADS, Workload, interpretations};
 use history::import::Import;
 
 /// Returns the workload and the result of the check.
@@ -23,18 +23,18 @@ pub fn check(import: &Import, question: &Question) -> Result<(&'static Workload,
 }
 
 /// The workloads that fit the history: at least one.
-fn candidates(import: &Import) -> Result<Vec<(Reading, &'static Workload)>, String> {
+fn candidates(import: &Import) -> Result<Vec<(Interpretation, &'static Workload)>, String> {
     if import.events.is_empty() {
         let skipped = import.first_skipped.as_ref().map(|first| format!("; the first mistake is {first}"));
         return Err(format!("no event is left to check{}", skipped.unwrap_or_default()));
     }
-    let named = |reading: Reading| {
+    let named = |reading: Interpretation| {
         let name = reading.workload;
         let workload = Workload::find(name)
             .ok_or_else(|| format!("this is a history of `{name}`, which cannot be checked yet"))?;
         Ok((reading, workload))
     };
-    let all = readings(&import.events).into_iter().map(named).collect::<Result<Vec<_>, String>>()?;
+    let all = interpretations(&import.events).into_iter().map(named).collect::<Result<Vec<_>, String>>()?;
     if all.is_empty() {
         let functions: Vec<&str> = import.events.functions().collect();
         let known = WORKLOADS.iter().map(|workload| workload.name).collect::<Vec<_>>().join(", ");
@@ -44,7 +44,7 @@ fn candidates(import: &Import) -> Result<Vec<(Reading, &'static Workload)>, Stri
     Ok(all)
 }
 
-fn ambiguity_message(readings: &[Reading]) -> String {
+fn ambiguity_message(readings: &[Interpretation]) -> String {
     let choices = readings.iter().map(|reading| format!("`--workload {}` ({})", reading.workload, reading.because));
     format!("this may be a history of several workloads; say which it is: {}", choices.collect::<Vec<_>>().join(" or "))
 }

@@ -6,8 +6,8 @@ use std::path::{Path, PathBuf};
 
 use ::check::txn::level;
 use ::check::{Anomaly, AnomalyKind, Report, Verdict, picture};
-use base::trouble;
-use history::event::{Events, Paired, Value};
+use base::io_error;
+use history::event::{EventPair, Events, Value};
 use history::import::Import;
 use history::{NIL, Operation, Outcome, excerpt};
 use serde::Serialize;
@@ -201,7 +201,8 @@ impl FileVerdict {
         let mut steps = BTreeMap::new();
         if let (false, Ok(operations)) = (places.is_empty(), import.events.operations()) {
             let known = places.into_iter().filter(|&place| (place as usize) < operations.len());
-            let known: BTreeMap<u32, Paired<'_>> = known.map(|place| (place, operations.get(place as usize))).collect();
+            let known: BTreeMap<u32, EventPair<'_>> =
+                known.map(|place| (place, operations.get(place as usize))).collect();
             steps.extend(
                 known.iter().map(|(place, pair)| (*place, WitnessStep::from_event(*place, pair, &import.events))),
             );
@@ -284,7 +285,7 @@ impl FileVerdict {
 
     fn print_isolation(&self) {
         let Some(isolation) = &self.report.isolation else { return };
-        if let (Some(tool), Some(theirs)) = (self.levels_with_sessions, level::of_tools(self.report.model)) {
+        if let (Some(tool), Some(theirs)) = (self.levels_with_sessions, level::tool_name(self.report.model)) {
             println!("  the levels of {tool} keep the order of sessions: its `{theirs}` is `{}`", self.report.model);
         }
         let list = |names: &[&str]| if names.is_empty() { "none".to_string() } else { names.join(", ") };
@@ -301,9 +302,9 @@ impl FileVerdict {
     fn draw(&self, folder: &Path, print_paths: bool) -> std::io::Result<()> {
         let name = self.path.to_string_lossy().replace(['/', '\\', ' '], "-");
         for (number, anomaly) in self.report.anomalies.iter().enumerate() {
-            std::fs::create_dir_all(folder).map_err(|error| trouble::at(folder, error))?;
+            std::fs::create_dir_all(folder).map_err(|error| io_error::at(folder, error))?;
             let path = folder.join(format!("{}-{}.svg", name.trim_start_matches(['.', '-']), number + 1));
-            std::fs::write(&path, picture::standalone(&anomaly.svg())).map_err(|error| trouble::at(&path, error))?;
+            std::fs::write(&path, picture::standalone(&anomaly.svg())).map_err(|error| io_error::at(&path, error))?;
             if print_paths {
                 println!("  drawn: {}", path.display());
             }
@@ -381,7 +382,7 @@ impl WitnessStep {
         }
     }
 
-    fn from_event(place: u32, pair: &Paired<'_>, events: &Events) -> WitnessStep {
+    fn from_event(place: u32, pair: &EventPair<'_>, events: &Events) -> WitnessStep {
         let completed = pair.complete.filter(|_| pair.outcome != Outcome::Info);
         let name = pair.invoke.process().map(|process| excerpt(&events.process_name(process)).into_owned());
         let (mut argument, mut result) = (JsonBudget::new(), JsonBudget::new());
@@ -415,8 +416,8 @@ impl WitnessStep {
 }
 
 /// Looks up where the operations stand in their file.
-fn add_lines(import: &Import, operations: &BTreeMap<u32, Paired<'_>>, steps: &mut BTreeMap<u32, WitnessStep>) {
-    let events = |pair: &Paired<'_>| -> Vec<usize> {
+fn add_lines(import: &Import, operations: &BTreeMap<u32, EventPair<'_>>, steps: &mut BTreeMap<u32, WitnessStep>) {
+    let events = |pair: &EventPair<'_>| -> Vec<usize> {
         [Some(pair.invoke), pair.complete].into_iter().flatten().map(|event| event.at()).collect()
     };
     let places: Vec<usize> = operations.values().flat_map(events).collect();

@@ -48,7 +48,7 @@ pub fn command(table: &Path, corrections: Option<&Path>, lenient: bool, limits: 
 }
 
 fn read<T>(table: &Path, parse: fn(&str) -> Result<T, String>) -> Result<T, String> {
-    let text = std::fs::read_to_string(table).map_err(|error| base::trouble::explain(&error));
+    let text = std::fs::read_to_string(table).map_err(|error| base::io_error::explain(&error));
     text.and_then(|text| parse(&text)).map_err(|message| format!("{}: {message}", table.display()))
 }
 

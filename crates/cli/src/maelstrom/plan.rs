@@ -288,7 +288,7 @@ fn names(options: &MaelstromOptions) -> Result<Vec<String>, String> {
             let read = |file: &std::path::PathBuf| {
                 std::fs::read(file)
                     .and_then(base::text::decode)
-                    .map_err(|error| base::trouble::at(file, error).to_string())
+                    .map_err(|error| base::io_error::at(file, error).to_string())
             };
             let listed = file.as_ref().map(read).transpose()?.unwrap_or_default();
             listed.split_whitespace().chain(words(&options.nodes)).map(str::to_string).collect()

@@ -9,8 +9,8 @@ use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use ::sim::exhaust::{Limits, Scope, climb};
-use ::sim::explore::{Level, Shrunk, shrink};
+use ::sim::exhaust::{Limits, Scope, search_presets};
+use ::sim::explore::{Level, ShrinkResult, shrink};
 use base::units::parse_duration;
 use proto::{Bug, Parameters};
 use reference_system::ObjectWorkload;
@@ -172,7 +172,7 @@ fn measure(
     (row.seconds, row.by) = (Some(result.cpu.as_secs_f64()), Some(finding.by.clone()));
     if level == Level::Guided {
         let before = thread_cpu();
-        let Shrunk { run, .. } =
+        let ShrinkResult { run, .. } =
             shrink(case, finding, &target, SHRINK_BUDGET_EVENTS, &|| stop.is_set()).map_err(usage)?;
         row.steps = Some(run.steps.len()).filter(|steps| *steps > 0);
         row.shrinking = Some(thread_cpu().saturating_sub(before).as_secs_f64());
@@ -192,7 +192,7 @@ fn search_exhaustively(
     let (before, mut states) = (process_cpu(), STATES.0);
     loop {
         let limits = Limits { states, bytes: 2 << 30, ..Limits::default() };
-        let found = climb(|scope| info.cluster(&parameters, scope), &limits)?;
+        let found = search_presets(|scope| info.cluster(&parameters, scope), &limits)?;
         let took = process_cpu().saturating_sub(before);
         if let Some(counterexample) = found.and_then(|(_, report)| report.counterexample) {
             (row.seconds, row.by) = (Some(took.as_secs_f64()), Some(counterexample.broken.property));

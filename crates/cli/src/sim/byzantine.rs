@@ -6,9 +6,9 @@ use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Duration;
 
-use ::sim::explore::{Case, Finding, Judgement, Level, Scope, Specimen};
-use ::sim::{Failure, FaultMix, Network, Options, Trial, World};
-use base::{Lie, Lies, NodeId, Rng, Seed};
+use ::sim::explore::{Case, Finding, HistoryVerdict, Level, Scope, SearchSubject};
+use ::sim::{Failure, FaultMix, Network, Options, TwoPhaseRun, World};
+use base::{ByzantineMode, ByzantineModes, NodeId, Rng, Seed};
 use history::{Function, Request};
 use proto::Target;
 use reference_system::ReferenceProtocol;
@@ -46,7 +46,8 @@ pub fn command(options: &SimOptions) -> CliResult {
     if protocols.is_empty() {
         return Err(usage(format!("`--liars` needs linearizable registers, which `{first}` does not serve")));
     }
-    let behaviours: Vec<Lies> = Lie::ALL.map(|lie| Lies::NONE.with(lie)).into_iter().chain([Lies::ALL]).collect();
+    let behaviours: Vec<ByzantineModes> =
+        ByzantineMode::ALL.map(|lie| ByzantineModes::NONE.with(lie)).into_iter().chain([ByzantineModes::ALL]).collect();
     let mut tallies = Vec::new();
     println!("{:<16} {:<12} {:>10}  what breaks", "protocol", "lie", "holds in");
     for &info in &protocols {
@@ -68,12 +69,12 @@ pub fn command(options: &SimOptions) -> CliResult {
     Ok(Exit::Success)
 }
 
-fn name(lies: Lies) -> String {
-    if lies == Lies::ALL { "all of them".into() } else { lies.to_string() }
+fn name(lies: ByzantineModes) -> String {
+    if lies == ByzantineModes::ALL { "all of them".into() } else { lies.to_string() }
 }
 
 impl ByzantineTally {
-    fn measure(info: &ReferenceProtocol, lies: Lies, options: &SimOptions) -> Result<ByzantineTally, String> {
+    fn measure(info: &ReferenceProtocol, lies: ByzantineModes, options: &SimOptions) -> Result<ByzantineTally, String> {
         let runs = options.runs().unwrap_or(DEFAULT_RUNS);
         let mut tally = ByzantineTally { runs, ..ByzantineTally::default() };
         for seed in options.seed..options.seed + runs {
@@ -93,7 +94,12 @@ impl ByzantineTally {
 }
 
 /// Runs one seed, and returns the violation if there is one.
-fn run_seed(info: &ReferenceProtocol, lies: Lies, seed: u64, options: &SimOptions) -> Result<Option<Finding>, String> {
+fn run_seed(
+    info: &ReferenceProtocol,
+    lies: ByzantineModes,
+    seed: u64,
+    options: &SimOptions,
+) -> Result<Option<Finding>, String> {
     let mut scope = Scope { nodes: vec![NODES], level: Level::Clock, ..Scope::default() };
     scope.parameters.extend(options.set.iter().cloned());
     let parameters = scope.parameters.clone();
@@ -104,9 +110,9 @@ fn run_seed(info: &ReferenceProtocol, lies: Lies, seed: u64, options: &SimOption
     let outcome = catch_unwind(AssertUnwindSafe(|| inject(&mut world, lies, seed)));
     let finding = match outcome {
         Ok(Ok(())) => match info.judge_patiently(&world.history()) {
-            Judgement::Broken(finding) => Some(finding),
-            Judgement::Holds => None,
-            Judgement::Undecided => {
+            HistoryVerdict::Broken(finding) => Some(finding),
+            HistoryVerdict::Holds => None,
+            HistoryVerdict::Undecided => {
                 Some(Finding { by: "undecided".into(), sentence: "the checker could not decide".into() })
             }
         },
@@ -117,10 +123,10 @@ fn run_seed(info: &ReferenceProtocol, lies: Lies, seed: u64, options: &SimOption
     Ok(finding)
 }
 
-fn inject(world: &mut World, lies: Lies, seed: u64) -> Result<(), Failure> {
+fn inject(world: &mut World, lies: ByzantineModes, seed: u64) -> Result<(), Failure> {
     world.run_for(Duration::from_secs(1))?;
     world.lie(NodeId((seed % NODES as u64) as u16), lies);
-    world.trial(&Trial { faults: FaultMix::none(), storm: FAULT_DURATION, progress_within: PROGRESS_TIMEOUT })
+    world.trial(&TwoPhaseRun { faults: FaultMix::none(), storm: FAULT_DURATION, progress_within: PROGRESS_TIMEOUT })
 }
 
 fn load(seed: u64) -> impl Fn(u64) -> Option<(Request, Target)> {
@@ -134,10 +140,10 @@ fn load(seed: u64) -> impl Fn(u64) -> Option<(Request, Target)> {
 
 fn page(
     protocols: &[&ReferenceProtocol],
-    behaviours: &[Lies],
-    tallies: &[(&ReferenceProtocol, Lies, ByzantineTally)],
+    behaviours: &[ByzantineModes],
+    tallies: &[(&ReferenceProtocol, ByzantineModes, ByzantineTally)],
 ) -> String {
-    let tally = |info: &ReferenceProtocol, lies: Lies| {
+    let tally = |info: &ReferenceProtocol, lies: ByzantineModes| {
         let found = tallies.iter().find(|(other, of, _)| other.name == info.name && *of == lies);
         found.map(|(.., tally)| tally)
     };

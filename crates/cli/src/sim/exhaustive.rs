@@ -3,7 +3,7 @@
 
 use std::time::Instant;
 
-use ::sim::exhaust::{Cluster, Disk, Invocations, Limits, Network, Order, Report, Scope, Stopped, search};
+use ::sim::exhaust::{Cluster, Disk, Invocations, Limits, Network, Order, Report, Scope, StopReason, search};
 use base::NodeId;
 use base::units::{show_count, show_duration};
 use history::Request;
@@ -26,7 +26,7 @@ pub fn command(options: &SimOptions) -> CliResult {
     }
     Ok(match report.stopped {
         None => Exit::Success,
-        Some(Stopped::Broken) => Exit::Invalid,
+        Some(StopReason::Broken) => Exit::Invalid,
         Some(_) => Exit::Unknown,
     })
 }
@@ -94,10 +94,10 @@ fn print_verdict(report: &Report) {
             found.lines.iter().for_each(|line| println!("  {line}"));
         }
         (None, None) => println!("VALID · every state within this scope was seen"),
-        (None, Some(Stopped::Depth)) => {
+        (None, Some(StopReason::Depth)) => {
             println!("UNKNOWN · no violation so far; there are states beyond `--depth`")
         }
-        (None, Some(Stopped::States)) => {
+        (None, Some(StopReason::States)) => {
             println!("UNKNOWN · no violation so far; there are more states than `--states`")
         }
         (None, Some(_)) => println!("UNKNOWN · no violation so far; memory is used up"),

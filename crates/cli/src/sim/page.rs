@@ -3,7 +3,7 @@
 
 use std::path::{Path, PathBuf};
 
-use ::sim::explore::{Finding, Shrunk, diagram};
+use ::sim::explore::{Finding, ShrinkResult, diagram};
 use base::units::{show_count, show_duration};
 use draw::{Axis, Chart, Markup, html, markup};
 use simulated_backend::search::SearchResult;
@@ -19,7 +19,7 @@ pub struct SearchReport<'a> {
     /// The names of the rare code paths that the protocol marks.
     pub marks: &'static [&'static str],
     /// The violation, its shrunk counterexample, and the file that replays it.
-    pub found: Option<(&'a Finding, &'a Shrunk, &'a Path)>,
+    pub found: Option<(&'a Finding, &'a ShrinkResult, &'a Path)>,
 }
 
 /// Writes the page to `file` and returns that path. The diagram goes beside the replay file; a
@@ -47,7 +47,7 @@ pub fn write(file: PathBuf, report: &SearchReport<'_>) -> CliResult<PathBuf> {
 
 const STYLE: &str = "h1 { font-size: 40px; } .marks { columns: 2; padding-left: 1.25em; } .numbers { width: auto; }\n";
 
-fn counterexample(shrunk: &Shrunk, case: &Path) -> CliResult<Markup> {
+fn counterexample(shrunk: &ShrinkResult, case: &Path) -> CliResult<Markup> {
     let mut sections = Markup::default();
     if !shrunk.run.steps.is_empty() {
         let svg = diagram(shrunk.case.nodes, &shrunk.run);

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use base::units::show_count;
 use draw::{Markup, html};
-use epidemic::{Detection, Epidemic, Mistakes, WAYS, expected};
+use epidemic::{Detection, Epidemic, FalsePositives, SPREAD_MODES, expected};
 
 use crate::arguments::SimOptions;
 use crate::exit::{CliResult, Exit, unwritable, usage, write_file};
@@ -47,7 +47,8 @@ pub fn command(options: &SimOptions) -> CliResult {
         false_positives(largest.min(MAX_FALSE_POSITIVE_MEMBERS), options.seed, progress),
     ];
     let tables = tables.into_iter().collect::<Result<Vec<_>, _>>().map_err(usage)?;
-    let epidemics = WAYS.map(|(name, way)| Epidemic::run(largest, way, 0.0, options.seed).map(|it| (name, way, it)));
+    let epidemics =
+        SPREAD_MODES.map(|(name, way)| Epidemic::run(largest, way, 0.0, options.seed).map(|it| (name, way, it)));
     let epidemics = epidemics.into_iter().collect::<Result<Vec<_>, _>>().map_err(usage)?;
     let page = write(options, &picture::draw(&epidemics), &tables)?;
     println!("drawn in {}", page.display());
@@ -112,7 +113,7 @@ fn rumours(sizes: &[usize], seed: u64, progress: ProgressLine) -> Result<ResultT
     let mut table =
         ResultTable::begin(title, &["members", "      way", "rounds", "expected", "messages a member"], progress);
     for &members in sizes {
-        for (name, way) in WAYS {
+        for (name, way) in SPREAD_MODES {
             let run = |number| {
                 progress.show(&format!(
                     "{} members, {name}, rumour {} of {RUMOURS}",
@@ -169,7 +170,7 @@ fn false_positives(members: usize, seed: u64, progress: ProgressLine) -> Result<
     for (name, loss, slow) in conditions {
         for lifeguard in [false, true] {
             progress.show(name);
-            let (accused, buried) = Mistakes { loss, slow, lifeguard }.count(members, PERIODS, seed)?;
+            let (accused, buried) = FalsePositives { loss, slow, lifeguard }.count(members, PERIODS, seed)?;
             let minds = if lifeguard { "with" } else { "without" };
             table.add(vec![name.into(), minds.into(), show_count(accused as u64), show_count(buried as u64)]);
         }

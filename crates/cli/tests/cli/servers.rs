@@ -4,12 +4,12 @@
 use std::sync::{Arc, Mutex};
 
 use serde_json::{Value, json};
-use testkit::http::{Asked, Server, Store, Then};
+use testkit::http::{HttpRequest, Server, Store, Then};
 
 use crate::bench::{Bench, exclusive, read_json, root};
 
 /// A store that keeps JSON and closes after each answer, as HTTP/1.0 has it, and what it was asked.
-fn json_store() -> (Server, Arc<Mutex<Vec<Asked>>>) {
+fn json_store() -> (Server, Arc<Mutex<Vec<HttpRequest>>>) {
     let (store, asked) = (Store::default(), Arc::new(Mutex::new(Vec::new())));
     let seen = asked.clone();
     let server = Server::start(move |asked| {

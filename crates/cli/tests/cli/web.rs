@@ -6,19 +6,19 @@ use std::path::Path;
 use std::sync::{Arc, Mutex};
 
 use flate2::write::GzEncoder;
-use testkit::http::{Asked, Server, Then};
+use testkit::http::{HttpRequest, Server, Then};
 
 use crate::bench::{Bench, CommandOutput};
 
 /// A server, and the requests that it got.
 struct Site {
     server: Server,
-    seen: Arc<Mutex<Vec<Asked>>>,
+    seen: Arc<Mutex<Vec<HttpRequest>>>,
 }
 
 impl Site {
     /// `answer` gives the status with any header lines, and the body.
-    fn start(answer: impl Fn(&Asked) -> (String, Vec<u8>) + Send + Sync + 'static) -> Site {
+    fn start(answer: impl Fn(&HttpRequest) -> (String, Vec<u8>) + Send + Sync + 'static) -> Site {
         let seen = Arc::new(Mutex::new(Vec::new()));
         let log = Arc::clone(&seen);
         let server = Server::start(move |asked| {
@@ -38,7 +38,7 @@ impl Site {
         })
     }
 
-    fn seen(&self) -> Vec<Asked> {
+    fn seen(&self) -> Vec<HttpRequest> {
         self.seen.lock().expect("no panic").clone()
     }
 
@@ -94,8 +94,9 @@ fn a_user_keeps_cookies_and_follows_redirects_and_links_like_a_browser() {
         [log_in, "request = 'GET {next}'\nheaders = ['Cookie: copy={id}']", "request = 'PUT /buy'\nrefused = 302"];
     site.plan(&bench, "", &steps);
     run(&bench, &[]);
-    let line =
-        |asked: &Asked| format!("{} {} {}", asked.method, asked.path, asked.headers.get("cookie").map_or("-", |it| it));
+    let line = |asked: &HttpRequest| {
+        format!("{} {} {}", asked.method, asked.path, asked.headers.get("cookie").map_or("-", |it| it))
+    };
     let once =
         ["POST /in -", "GET /app/in sid=1; old=1", "GET /app/list?a=1&b=2 sid=1; here=2; old=1; copy=1", "PUT /buy -"];
     assert_eq!(site.seen().iter().map(line).collect::<Vec<_>>(), [once, once].concat());

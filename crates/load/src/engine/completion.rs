@@ -6,7 +6,7 @@ use std::time::Duration;
 use base::{NodeId, ProcessId, Time};
 use history::{Claim, Completion, Datum, ErrorKind, Outcome};
 use proto::Token;
-use workload::Rest;
+use workload::Continuation;
 
 use super::ActiveStage;
 use crate::network::ClientCompletion;
@@ -53,7 +53,7 @@ impl<W: Transport> ActiveStage<'_, '_, W> {
             self.report.answers[place as usize] = Some(completion);
             self.engine.answers[place as usize] = Some(answer.clone());
         }
-        let mut rest = Rest::default();
+        let mut rest = Continuation::default();
         if let (Some(generator), Some(asked)) = (&mut self.generator, &operation.asked) {
             let number = self.engine.processes.get(process).number;
             generator.heard(number, asked, &answer);

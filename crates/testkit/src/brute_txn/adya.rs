@@ -1,7 +1,7 @@
 //! Decides Adya's isolation levels by trying every version order and looking for forbidden cycles.
 
 use history::Outcome;
-use history::txn::{INITIAL, Kind, Micro, Transactions, UNREAD};
+use history::txn::{INITIAL, MicroOp, MicroOpKind, Transactions, UNREAD};
 
 use super::{Keep, must_precede, some_subset, writes};
 
@@ -51,12 +51,12 @@ pub fn agrees_with_itself(history: &Transactions) -> bool {
         let reads = || ops.iter().enumerate().filter(|(_, op)| is_read(op));
         reads().all(|(place, op)| {
             let own: Vec<u32> = ops[..place].iter().filter(|o| writes(o) && o.key == op.key).map(|o| o.value).collect();
-            let same = |(_, earlier): (usize, &Micro)| {
+            let same = |(_, earlier): (usize, &MicroOp)| {
                 earlier.key != op.key || base(history, t, earlier) == base(history, t, op)
             };
             match op.kind {
-                Kind::Read if !own.is_empty() => own.last() == Some(&op.value),
-                Kind::Read => {
+                MicroOpKind::Read if !own.is_empty() => own.last() == Some(&op.value),
+                MicroOpKind::Read => {
                     reads().take_while(|(p, _)| *p < place).all(|(_, o)| o.key != op.key || o.value == op.value)
                 }
                 _ => history.list(op).ends_with(&own) && reads().take_while(|(p, _)| *p < place).all(same),
@@ -65,13 +65,14 @@ pub fn agrees_with_itself(history: &Transactions) -> bool {
     })
 }
 
-fn is_read(op: &Micro) -> bool {
-    matches!(op.kind, Kind::Read | Kind::ReadList) && op.value != UNREAD
+fn is_read(op: &MicroOp) -> bool {
+    matches!(op.kind, MicroOpKind::Read | MicroOpKind::ReadList) && op.value != UNREAD
 }
 
 fn observed(history: &Transactions, t: u32) -> bool {
-    let shows =
-        |op: &Micro, version: u32| op.kind == Kind::Read && op.value == version || history.list(op).contains(&version);
+    let shows = |op: &MicroOp, version: u32| {
+        op.kind == MicroOpKind::Read && op.value == version || history.list(op).contains(&version)
+    };
     let seen = |version: u32| {
         (0..history.len() as u32)
             .filter(|r| history.outcome[*r as usize] == Outcome::Ok)
@@ -81,7 +82,7 @@ fn observed(history: &Transactions, t: u32) -> bool {
 }
 
 /// A list as others had made it: without the transaction's own appends at its end.
-fn base<'a>(history: &'a Transactions, t: u32, op: &Micro) -> &'a [u32] {
+fn base<'a>(history: &'a Transactions, t: u32, op: &MicroOp) -> &'a [u32] {
     let list = history.list(op);
     let before = history.ops(t).iter().take_while(|other| !std::ptr::eq(*other, op));
     let own: Vec<u32> = before.filter(|o| writes(o) && o.key == op.key).map(|o| o.value).collect();
@@ -106,7 +107,7 @@ impl<'a> World<'a> {
         self.members.iter().copied().filter(|t| self.history.outcome[*t as usize] == Outcome::Ok)
     }
 
-    fn reads(&self) -> impl Iterator<Item = (u32, usize, &'a Micro)> {
+    fn reads(&self) -> impl Iterator<Item = (u32, usize, &'a MicroOp)> {
         self.readers().flat_map(|t| {
             self.history.ops(t).iter().enumerate().filter(|(_, op)| is_read(op)).map(move |(at, op)| (t, at, op))
         })
@@ -131,19 +132,19 @@ impl<'a> World<'a> {
         let key = key as u32;
         let lists: Vec<&[u32]> = self
             .reads()
-            .filter(|(_, _, op)| op.kind == Kind::ReadList && op.key == key)
+            .filter(|(_, _, op)| op.kind == MicroOpKind::ReadList && op.key == key)
             .map(|(_, _, op)| self.history.list(op))
             .collect();
-        let wanted = |op: &&Micro| match op.kind {
-            Kind::Append => op.key == key,
-            Kind::Write => op.key == key && self.is_final(op.value),
+        let wanted = |op: &&MicroOp| match op.kind {
+            MicroOpKind::Append => op.key == key,
+            MicroOpKind::Write => op.key == key && self.is_final(op.value),
             _ => false,
         };
         let ops = |t: u32| self.history.ops(t).iter();
         let mut versions: Vec<u32> =
             self.members.iter().flat_map(|t| ops(*t).filter(wanted)).map(|op| op.value).collect();
         let failed = (0..self.history.len() as u32).filter(|t| self.history.outcome[*t as usize] == Outcome::Fail);
-        let shown = |op: &&Micro| op.kind == Kind::Append && lists.iter().any(|list| list.contains(&op.value));
+        let shown = |op: &&MicroOp| op.kind == MicroOpKind::Append && lists.iter().any(|list| list.contains(&op.value));
         versions.extend(failed.flat_map(ops).filter(shown).map(|op| op.value));
         self.extend(key as usize, &lists, &mut versions, &mut Vec::new(), made, holds)
     }
@@ -191,7 +192,8 @@ impl<'a> World<'a> {
     fn replaced(&self, version: u32) -> Option<u32> {
         let (t, _) = self.writer(version)?;
         let first = self.history.ops(t).iter().find(|op| op.key == self.history.version_key[version as usize])?;
-        let known = self.history.outcome[t as usize] == Outcome::Ok && first.kind == Kind::Read && is_read(first);
+        let known =
+            self.history.outcome[t as usize] == Outcome::Ok && first.kind == MicroOpKind::Read && is_read(first);
         self.writer(first.value).map(|(writer, _)| writer).filter(|writer| known && *writer != t)
     }
 
@@ -215,9 +217,9 @@ impl<'a> World<'a> {
         Some(graph)
     }
 
-    fn read(&self, t: u32, at: usize, op: &Micro, order: &[u32], graph: &mut Graph) -> Option<()> {
+    fn read(&self, t: u32, at: usize, op: &MicroOp, order: &[u32], graph: &mut Graph) -> Option<()> {
         let (version, length) = match op.kind {
-            Kind::Read => {
+            MicroOpKind::Read => {
                 let own = self.history.ops(t)[..at].iter().rfind(|o| writes(o) && o.key == op.key);
                 if let Some(own) = own {
                     graph.bad |= own.value != op.value;

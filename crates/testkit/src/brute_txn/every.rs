@@ -2,7 +2,7 @@
 
 use base::Time;
 use history::Outcome;
-use history::txn::{Builder, Kind, Transactions};
+use history::txn::{Builder, MicroOpKind, Transactions};
 
 /// How large all small histories are.
 #[derive(Clone, Copy, Debug)]
@@ -97,7 +97,7 @@ fn build(small: Small, ops: &[(bool, usize)], reads: &[&Vec<i64>], layout: (bool
                 let version = builder.version(key, at as i64);
                 if small.lists { builder.append(version) } else { builder.write(version) }
             } else if outcome != Outcome::Ok {
-                builder.unread(if small.lists { Kind::ReadList } else { Kind::Read }, key);
+                builder.unread(if small.lists { MicroOpKind::ReadList } else { MicroOpKind::Read }, key);
             } else {
                 let versions: Vec<u32> = reads[at].iter().map(|value| builder.version(key, *value)).collect();
                 if small.lists {

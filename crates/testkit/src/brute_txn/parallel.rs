@@ -1,7 +1,7 @@
 //! Decides parallel snapshot isolation by trying every arbitration order and visibility relation.
 
 use history::Outcome;
-use history::txn::{INITIAL, Kind, Transactions};
+use history::txn::{INITIAL, MicroOpKind, Transactions};
 
 use super::{Keep, is_known_read, must_precede, orders, some_subset, writes};
 
@@ -44,7 +44,7 @@ fn explains(history: &Transactions, order: &[u32], sees: &dyn Fn(usize, usize) -
             let mut versions: Vec<u32> = (0..at).filter(|a| sees(*a, at)).flat_map(|a| written(order[a])).collect();
             versions.extend(ops[..place].iter().filter(|o| writes(o) && o.key == op.key).map(|o| o.value));
             match op.kind {
-                Kind::Read => versions.last().copied().unwrap_or(INITIAL) == op.value,
+                MicroOpKind::Read => versions.last().copied().unwrap_or(INITIAL) == op.value,
                 _ => versions == history.list(op),
             }
         })

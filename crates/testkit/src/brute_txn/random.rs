@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use base::{Rng, Time};
 use history::Outcome;
-use history::txn::{Builder, Kind, Transactions};
+use history::txn::{Builder, MicroOpKind, Transactions};
 
 /// The parameters of [`random_transactions`].
 #[derive(Clone, Copy, Debug)]
@@ -172,7 +172,7 @@ fn build(shape: Shape, drafts: &[Draft]) -> Transactions {
                     let version = read.last().map(|value| builder.version(key, *value));
                     builder.read(key, version);
                 }
-                (false, lists) => builder.unread(if lists { Kind::ReadList } else { Kind::Read }, key),
+                (false, lists) => builder.unread(if lists { MicroOpKind::ReadList } else { MicroOpKind::Read }, key),
             }
         }
         builder.end(draft.span.1, Time(draft.span.1), draft.outcome);

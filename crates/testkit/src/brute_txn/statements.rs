@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use history::Outcome;
-use history::txn::{INITIAL, Kind, Transactions, UNREAD};
+use history::txn::{INITIAL, MicroOpKind, Transactions, UNREAD};
 
 use super::{shows_beginnings, some_subset, writes};
 
@@ -51,7 +51,7 @@ fn runs(history: &Transactions, t: u32, at: usize, store: &BTreeMap<u32, Vec<u32
     let own = history.ops(t)[..at].iter().filter(|o| writes(o) && o.key == op.key).map(|o| o.value);
     let seen: Vec<u32> = store.get(&op.key).into_iter().flatten().copied().chain(own).collect();
     match op.kind {
-        Kind::Read => seen.last().copied().unwrap_or(INITIAL) == op.value,
+        MicroOpKind::Read => seen.last().copied().unwrap_or(INITIAL) == op.value,
         _ => seen == history.list(&op),
     }
 }

@@ -3,11 +3,11 @@
 use base::Time;
 use check_report::picture::Bar;
 use history::Outcome;
-use history::event::{Events, Paired, Value};
+use history::event::{EventPair, Events, Value};
 
 /// A step that a user took.
 pub(super) struct Step<'a> {
-    pub pair: Paired<'a>,
+    pub pair: EventPair<'a>,
     /// Its index among all steps, in order of invocation.
     pub place: u32,
     /// The name of the user, as in all reports.
@@ -29,7 +29,7 @@ pub(super) struct StepOperation<'a> {
 const NEVER: u64 = u64::MAX;
 
 impl<'a> Step<'a> {
-    pub(super) fn new(events: &Events, place: u32, pair: Paired<'a>) -> Step<'a> {
+    pub(super) fn new(events: &Events, place: u32, pair: EventPair<'a>) -> Step<'a> {
         // Without times, the order of events says the same.
         let sent = pair.invoke.time().unwrap_or(u64::from(pair.invoked));
         let done = pair.complete.filter(|_| pair.outcome != Outcome::Info);

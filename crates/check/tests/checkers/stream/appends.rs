@@ -5,7 +5,7 @@ use check::Verdict;
 use check::stream::{AppendStream, Step};
 use check::txn::check_transactions;
 use history::Outcome;
-use history::txn::{Builder, Kind, NEVER, Transactions};
+use history::txn::{Builder, MicroOpKind, NEVER, Transactions};
 use testkit::brute_txn::{Keep, Shape, random_transactions, serializable};
 
 use super::{Played, Tally, rounds};
@@ -25,15 +25,15 @@ fn events(history: &Transactions) -> Vec<Event> {
 }
 
 fn steps(history: &Transactions, t: u32) -> Vec<Step> {
-    let step = |op: &history::txn::Micro| match op.kind {
-        Kind::Append => Step::Append { key: op.key, value: history.version_value[op.value as usize] },
+    let step = |op: &history::txn::MicroOp| match op.kind {
+        MicroOpKind::Append => Step::Append { key: op.key, value: history.version_value[op.value as usize] },
         _ => Step::Read { key: op.key },
     };
     history.ops(t).iter().map(step).collect()
 }
 
 fn lists(history: &Transactions, t: u32) -> Vec<Vec<i64>> {
-    let reads = history.ops(t).iter().filter(|op| op.kind == Kind::ReadList);
+    let reads = history.ops(t).iter().filter(|op| op.kind == MicroOpKind::ReadList);
     let values = |op| history.list(op).iter().map(|version| history.version_value[*version as usize]).collect();
     reads.map(values).collect()
 }
@@ -75,7 +75,7 @@ fn prefix(history: &Transactions, events: &[Event]) -> Transactions {
             let key = builder.key(&history.keys[op.key as usize]);
             let mut version = |version: u32| builder.version(key, history.version_value[version as usize]);
             match op.kind {
-                Kind::Append => {
+                MicroOpKind::Append => {
                     let version = version(op.value);
                     builder.append(version);
                 }
@@ -83,7 +83,7 @@ fn prefix(history: &Transactions, events: &[Event]) -> Transactions {
                     let list: Vec<u32> = history.list(op).iter().map(|v| version(*v)).collect();
                     builder.read_list(key, &list);
                 }
-                _ => builder.unread(Kind::ReadList, key),
+                _ => builder.unread(MicroOpKind::ReadList, key),
             }
         }
         builder.end(u64::from(history.completed[t as usize]), Time(0), outcome);

@@ -5,7 +5,7 @@ use base::{Rng, Seed};
 use check::stream::ObjectStream;
 use check::{Object, Options, Verdict, check_object, object};
 use history::Outcome;
-use history::object::{Action, Call, NEVER, NOTHING, Objects};
+use history::object::{Call, NEVER, NOTHING, ObjectAction, Objects};
 use testkit::brute_objects::{self as brute, ObjectMix, Rule, random_objects};
 
 use super::{Played, Tally, rounds};
@@ -101,7 +101,8 @@ impl Pair<'_> {
 /// Some calls certainly did not happen.
 fn with_failures(rng: &mut Rng, mut history: Objects) -> Objects {
     for call in &mut history.calls {
-        let can = call.outcome == Outcome::Ok && call.action != Action::Read && call.action != Action::Contains;
+        let can =
+            call.outcome == Outcome::Ok && call.action != ObjectAction::Read && call.action != ObjectAction::Contains;
         if can && rng.chance(0.04) {
             call.outcome = Outcome::Fail;
         }
@@ -109,7 +110,7 @@ fn with_failures(rng: &mut Rng, mut history: Objects) -> Objects {
     history
 }
 
-fn agrees(name: &str, rule: Rule, actions: &'static [Action], earliest: fn(&Objects) -> bool, unit: bool) {
+fn agrees(name: &str, rule: Rule, actions: &'static [ObjectAction], earliest: fn(&Objects) -> bool, unit: bool) {
     let base = ObjectMix { rule, actions, operations: 9, unique: true, pending: 0.0, lies: 0.12, sequential: false };
     let mixes = [base, ObjectMix { pending: 0.25, ..base }, ObjectMix { unique: false, pending: 0.2, ..base }];
     for (i, mix) in mixes.into_iter().enumerate() {
@@ -133,37 +134,43 @@ fn always(_: &Objects) -> bool {
 
 /// A dequeue that found nothing is checked later.
 fn no_empties(history: &Objects) -> bool {
-    !history.calls.iter().any(|call| call.action == Action::Dequeue && call.is_ok() && call.result == NOTHING)
+    !history.calls.iter().any(|call| call.action == ObjectAction::Dequeue && call.is_ok() && call.result == NOTHING)
 }
 
 /// Other amounts than one have only bounds.
 fn by_one(history: &Objects) -> bool {
-    history.calls.iter().all(|call| call.action == Action::Read || call.argument == 1)
+    history.calls.iter().all(|call| call.action == ObjectAction::Read || call.argument == 1)
 }
 
 #[test]
 fn queue_agrees() {
-    agrees("fifo-queue", brute::fifo, &[Action::Enqueue, Action::Dequeue], no_empties, false);
+    agrees("fifo-queue", brute::fifo, &[ObjectAction::Enqueue, ObjectAction::Dequeue], no_empties, false);
 }
 
 #[test]
 fn set_of_elements_agrees() {
-    agrees("linearizable-set", brute::set, &[Action::Add, Action::Remove, Action::Contains], always, true);
+    agrees(
+        "linearizable-set",
+        brute::set,
+        &[ObjectAction::Add, ObjectAction::Remove, ObjectAction::Contains],
+        always,
+        true,
+    );
 }
 
 #[test]
 fn growing_set_agrees() {
-    agrees("linearizable-set", brute::set, &[Action::Add, Action::Read], always, false);
+    agrees("linearizable-set", brute::set, &[ObjectAction::Add, ObjectAction::Read], always, false);
 }
 
 #[test]
 fn counter_agrees() {
-    agrees("linearizable-counter", brute::counter, &[Action::Add, Action::Read], by_one, false);
+    agrees("linearizable-counter", brute::counter, &[ObjectAction::Add, ObjectAction::Read], by_one, false);
 }
 
 #[test]
 fn locks_agree() {
-    const LOCK: &[Action] = &[Action::Acquire, Action::Release];
+    const LOCK: &[ObjectAction] = &[ObjectAction::Acquire, ObjectAction::Release];
     agrees("mutex", brute::mutex, LOCK, always, true);
     agrees("reentrant-mutex", brute::reentrant, LOCK, always, true);
     agrees("semaphore", brute::semaphore, LOCK, always, true);
@@ -192,14 +199,14 @@ fn sessions(rng: &mut Rng, tokens: bool) -> Objects {
     let (mut now, mut token, mut ids) = (10, 0, [0, 1, 2]);
     for _ in 0..rng.within(2..=4) {
         let process = rng.below(3) as u32;
-        for action in [Action::Acquire, Action::Release] {
+        for action in [ObjectAction::Acquire, ObjectAction::Release] {
             now += rng.within(0..=4);
             let invoked = now.saturating_sub(rng.within(0..=5)).max(free_at[process as usize] + 1);
             let completed = now.max(invoked) + rng.within(0..=5);
             free_at[process as usize] = completed;
             let mut call = Call::new(ids[process as usize], action, invoked, completed);
             token += 1;
-            if tokens && action == Action::Acquire {
+            if tokens && action == ObjectAction::Acquire {
                 call.result = if rng.chance(0.1) { rng.below(8) as i64 } else { token };
             }
             if rng.chance(0.08) {
@@ -225,10 +232,10 @@ fn every_online_checker_has_an_offline_one() {
 #[test]
 fn keeps_only_what_can_still_be_contradicted() {
     for (name, put, take) in [
-        ("fifo-queue", Action::Enqueue, Action::Dequeue),
-        ("linearizable-set", Action::Add, Action::Remove),
-        ("mutex", Action::Acquire, Action::Release),
-        ("linearizable-counter", Action::Add, Action::Read),
+        ("fifo-queue", ObjectAction::Enqueue, ObjectAction::Dequeue),
+        ("linearizable-set", ObjectAction::Add, ObjectAction::Remove),
+        ("mutex", ObjectAction::Acquire, ObjectAction::Release),
+        ("linearizable-counter", ObjectAction::Add, ObjectAction::Read),
     ] {
         let mut calls = ObjectStream::for_object(name).expect("it can be streamed");
         let mut most = [0, 0];

@@ -68,7 +68,7 @@ fn is_valid(operations: &[Operation]) -> bool {
 }
 
 fn show(operations: &[Operation]) -> String {
-    let deed = check::explain::deed;
+    let deed = check::explain::describe;
     let line = |op: &Operation| {
         format!("{} [{}, {}] key {}: {}\n", op.process, op.sent.0, op.done.0 as i64, op.request.key, deed(op))
     };

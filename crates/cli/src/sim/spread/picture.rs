@@ -4,7 +4,7 @@
 use std::f64::consts::TAU;
 
 use draw::{Axis, Chart, Markup, Point, Svg, markup};
-use epidemic::{Epidemic, Heard, Way, expected};
+use epidemic::{Epidemic, Infection, SpreadMode, expected};
 
 pub const TITLE: &str = "How a rumour spreads";
 /// The side of the square that holds one tree, and the height of the heading above it.
@@ -13,7 +13,7 @@ const HEAD: f64 = 44.0;
 const CHART_SIZE: Point = (3.0 * SIDE - 200.0, 240.0);
 
 /// The trees and the chart as one SVG file.
-pub fn draw(epidemics: &[(&str, Way, Epidemic)]) -> String {
+pub fn draw(epidemics: &[(&str, SpreadMode, Epidemic)]) -> String {
     let (width, height) = (SIDE * epidemics.len() as f64, HEAD + SIDE + CHART_SIZE.1 + 90.0);
     let last = epidemics.iter().map(|(.., epidemic)| epidemic.knew().len()).max().unwrap_or(2) - 1;
     let mut svg = Svg::default();
@@ -33,7 +33,7 @@ pub fn draw(epidemics: &[(&str, Way, Epidemic)]) -> String {
 /// Each round is a ring. A member's sector is proportional to the size of its subtree.
 fn tree(epidemic: &Epidemic, last: u32) -> Svg {
     let members = epidemic.heard.len();
-    let mut order: Vec<(Heard, usize)> =
+    let mut order: Vec<(Infection, usize)> =
         epidemic.heard.iter().enumerate().filter_map(|(member, heard)| Some(((*heard)?, member))).collect();
     order.sort_by_key(|(heard, member)| (heard.after, *member));
     // Subtree sizes, summed from the leaves up.
@@ -73,7 +73,7 @@ fn tree(epidemic: &Epidemic, last: u32) -> Svg {
 }
 
 /// The percentage of members that knew after each round, measured and in theory.
-fn chart(epidemics: &[(&str, Way, Epidemic)], last: usize) -> Chart {
+fn chart(epidemics: &[(&str, SpreadMode, Epidemic)], last: usize) -> Chart {
     let members = epidemics.first().map_or(1, |(.., epidemic)| epidemic.heard.len());
     let last = epidemics.iter().map(|(_, way, _)| expected(members, *way).len() - 1).fold(last, usize::max);
     let y = Axis::linear(0.0, 100.0).with_round_ticks(2, &|percent| format!("{percent} %"));
