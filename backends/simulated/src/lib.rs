@@ -140,6 +140,7 @@ const START_TIMEOUT: Duration = Duration::from_secs(20);
 
 impl Backend for SimulatedBackend {
     fn run(&self, plan: &mut RunPlan, stop: &Stop, journal: &mut Journal<'_>) -> Result<(), RunError> {
+        let _guard = local_backend::claim(journal)?;
         let left_out = runner::leave_out(plan, &|injection, _| {
             let (reason, hint) = (
                 "simulated disks can be slow or full, but do not fail",

@@ -26,6 +26,7 @@ pub trait Backend {
     /// ends. The backend
     ///
     /// - takes the faults that it cannot inject out of the plan ([`leave_out`](crate::leave_out));
+    /// - announces the run with [`Journal::started`];
     /// - records the operations in `history/` of the journal's folder;
     /// - keeps or copies each node's log in `nodes/NAME/log` there.
     ///

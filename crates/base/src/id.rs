@@ -1,3 +1,5 @@
+//! The ids of nodes and of client processes.
+
 use std::fmt;
 use std::str::FromStr;
 

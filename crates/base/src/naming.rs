@@ -1,4 +1,4 @@
-//! What nodes are called whose system names them itself.
+//! Custom node names, for systems that do not call their nodes `n1`, `n2`, ...
 
 use std::cell::RefCell;
 
