@@ -1,7 +1,11 @@
 //! Building blocks for message encodings: LEB128 varints, so that small numbers take one byte, and
-//! payloads that share the buffer of the frame they arrived in.
+//! payloads that share the buffer of the frame they arrived in. [`Codec`] builds on them.
 
-use base::Bytes;
+mod table;
+
+#[doc(hidden)] // for `impl_message!`
+pub use base::Bytes;
+pub use table::{Codec, Trailing, flag_and_number, put_list};
 
 use crate::actor::DecodeError;
 
@@ -44,6 +48,11 @@ impl<'a> Reader<'a> {
     /// How many bytes are left.
     pub fn left(&self) -> usize {
         self.bytes.len() - self.at
+    }
+
+    /// One value of any type that has a codec.
+    pub fn read<T: Codec>(&mut self) -> Result<T, DecodeError> {
+        T::read_from(self)
     }
 
     /// One byte.

@@ -19,7 +19,9 @@
 //! - [`EncodedActor`]: an actor whose messages are bytes, so that runtimes are compiled once
 //!   instead of once per protocol.
 //! - [`client`]: the interface between the load engine and the clients of a system.
-//! - [`codec`]: varints and shared payloads, for message encodings.
+//! - [`codec`]: varints and shared payloads, for message encodings. [`impl_message!`] and
+//!   [`impl_codec!`] derive an encoding from a table of fields.
+//! - [`retry`]: the pending operations of a client that retries at the next server.
 //! - [`wire`]: the frame format that hosts, clients and the testbed's relays share.
 
 #![forbid(unsafe_code)]
@@ -38,6 +40,7 @@ mod out;
 mod protocol;
 mod records;
 mod reference_protocol;
+pub mod retry;
 mod state_machine;
 pub mod wire;
 

@@ -3,8 +3,6 @@
 use std::fmt;
 
 use base::NodeId;
-use proto::DecodeError;
-use proto::codec::{Reader, put};
 
 /// The low bits of a sequence number, which count the transactions since the last boot.
 const COUNT_BITS: u32 = 40;
@@ -23,14 +21,6 @@ impl TxnId {
     /// The sequence number before the first one of a boot.
     pub(crate) fn first_of_life(life: u64) -> u64 {
         life << COUNT_BITS
-    }
-
-    pub(crate) fn encode(self, buffer: &mut Vec<u8>) {
-        put(buffer, &[u64::from(self.node.0), self.sequence]);
-    }
-
-    pub(crate) fn decode(reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
-        Ok(TxnId { node: NodeId(reader.small("node")?), sequence: reader.number()? })
     }
 }
 
@@ -54,16 +44,6 @@ pub struct Age {
     pub count: u64,
 }
 
-impl Age {
-    pub(crate) fn encode(self, buffer: &mut Vec<u8>) {
-        put(buffer, &[self.stamp, u64::from(self.node.0), self.count]);
-    }
-
-    pub(crate) fn decode(reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
-        Ok(Age { stamp: reader.number()?, node: NodeId(reader.small("node")?), count: reader.number()? })
-    }
-}
-
 /// The outcome of a transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Decision {
@@ -77,17 +57,6 @@ impl Decision {
     /// Whether it happened.
     pub fn is_commit(self) -> bool {
         matches!(self, Decision::Commit(_))
-    }
-
-    pub(crate) fn encode(self, buffer: &mut Vec<u8>) {
-        match self {
-            Decision::Abort => put(buffer, &[0]),
-            Decision::Commit(at) => put(buffer, &[1, at]),
-        }
-    }
-
-    pub(crate) fn decode(reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
-        Ok(if reader.flag()? { Decision::Commit(reader.number()?) } else { Decision::Abort })
     }
 }
 

@@ -5,20 +5,19 @@
 //! recovery skips log records that the checkpoint already covers.
 
 use base::{Bytes, NodeId, NodeSet};
-use proto::codec::{Reader, put, put_bytes};
+use proto::codec::{Codec, Reader, put, put_bytes};
 use proto::{Barrier, DecodeError, RecoveredState};
 
 use crate::bugs::PlantedBug;
 use crate::coordinator::{CoordinatorPhase, CoordinatorTxn};
 use crate::id::{Decision, TxnId};
 use crate::marks::Mark;
-use crate::message::{Ballot, Work};
+use crate::message::Work;
 use crate::participant::{ParticipantPhase, ParticipantTxn};
 use crate::replicated::Instance;
 use crate::server::{Ctx, Server};
 use crate::settings::Commitment;
 use crate::step::{Key, Value};
-use crate::wire::{accepted, put_accepted};
 
 /// The blob that counts the server's boots.
 const BOOT_COUNT: &str = "life";
@@ -71,74 +70,23 @@ impl Journal {
     }
 }
 
-impl Record {
-    fn encode(&self, buffer: &mut Vec<u8>) {
-        match self {
-            Record::Prepared { id, work, at } => {
-                buffer.push(1);
-                id.encode(buffer);
-                work.encode(buffer);
-                put(buffer, &[*at]);
-            }
-            Record::PreCommitted { id, at } => {
-                buffer.push(2);
-                id.encode(buffer);
-                put(buffer, &[*at]);
-            }
-            Record::Decided { id, decision } => {
-                buffer.push(3);
-                id.encode(buffer);
-                decision.encode(buffer);
-            }
-            Record::Ready { id, participants, at } => {
-                buffer.push(4);
-                id.encode(buffer);
-                put(buffer, &[participants.0, *at]);
-            }
-            Record::Ended { id } => {
-                buffer.push(5);
-                id.encode(buffer);
-            }
-            Record::Accepted { id, instance } => {
-                buffer.push(6);
-                id.encode(buffer);
-                instance.promised.encode(buffer);
-                put_accepted(buffer, instance.accepted);
-            }
-            Record::Cell { key, value, at } => {
-                buffer.push(7);
-                key.encode(buffer);
-                value.encode(buffer);
-                put(buffer, &[*at]);
-            }
-            Record::Oldest { node, sequence } => {
-                buffer.push(8);
-                put(buffer, &[u64::from(node.0), *sequence]);
-            }
-        }
-    }
+proto::impl_codec!(struct Instance { promised, accepted });
+proto::impl_codec!(enum Record by byte {
+    1 => Prepared { id, work, at },
+    2 => PreCommitted { id, at },
+    3 => Decided { id, decision },
+    4 => Ready { id, participants, at },
+    5 => Ended { id },
+    6 => Accepted { id, instance },
+    7 => Cell { key, value, at },
+    8 => Oldest { node, sequence },
+});
 
+impl Record {
+    /// Reads a record after which nothing may be left.
     fn decode(reader: &mut Reader<'_>) -> Result<Record, DecodeError> {
-        let record = match reader.byte()? {
-            1 => Record::Prepared { id: TxnId::decode(reader)?, work: Work::decode(reader)?, at: reader.number()? },
-            2 => Record::PreCommitted { id: TxnId::decode(reader)?, at: reader.number()? },
-            3 => Record::Decided { id: TxnId::decode(reader)?, decision: Decision::decode(reader)? },
-            4 => {
-                let id = TxnId::decode(reader)?;
-                Record::Ready { id, participants: NodeSet(reader.number()?), at: reader.number()? }
-            }
-            5 => Record::Ended { id: TxnId::decode(reader)? },
-            6 => {
-                let id = TxnId::decode(reader)?;
-                let instance = Instance { promised: Ballot::decode(reader)?, accepted: accepted(reader)? };
-                Record::Accepted { id, instance }
-            }
-            7 => Record::Cell { key: Key::decode(reader)?, value: Value::decode(reader)?, at: reader.number()? },
-            8 => Record::Oldest { node: NodeId(reader.small("node")?), sequence: reader.number()? },
-            other => return Err(DecodeError(format!("record of kind {other}"))),
-        };
-        reader.finish("record")?;
-        Ok(record)
+        let record = reader.read()?;
+        reader.finish("record").map(|()| record)
     }
 }
 
@@ -150,7 +98,7 @@ impl Server {
         self.journal.records += 1;
         let mut buffer = Vec::with_capacity(64);
         put(&mut buffer, &[self.journal.number]);
-        record.encode(&mut buffer);
+        record.write_to(&mut buffer);
         ctx.out.append(buffer.into());
     }
 
@@ -161,7 +109,7 @@ impl Server {
         put(&mut bytes, &[self.journal.number]);
         self.for_all_records(&mut |record| {
             buffer.clear();
-            record.encode(&mut buffer);
+            record.write_to(&mut buffer);
             put_bytes(&mut bytes, &buffer);
         });
         let saved = ctx.out.put(CHECKPOINT, Bytes::from(bytes));
@@ -289,6 +237,7 @@ mod tests {
     use history::Datum;
 
     use super::*;
+    use crate::message::Ballot;
     use crate::step::Object;
 
     #[test]
@@ -306,7 +255,7 @@ mod tests {
             Record::Oldest { node: NodeId(3), sequence: 300 },
         ] {
             let mut buffer = Vec::new();
-            record.encode(&mut buffer);
+            record.write_to(&mut buffer);
             let bytes = Bytes::from(buffer);
             assert_eq!(Record::decode(&mut Reader::new(&bytes)).as_ref(), Ok(&record));
             for end in 0..bytes.len() {

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use base::{Fingerprint, NodeId, NodeSet};
 use history::Datum;
 use proto::DecodeError;
-use proto::codec::{Reader, put, put_bytes};
+use proto::codec::{Codec, Reader};
 
 /// One thing that the store keeps a value for.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -84,21 +84,6 @@ impl Key {
         };
         NodeId((cell.wrapping_add(u64::from(self.part)) % nodes as u64) as u16)
     }
-
-    pub(crate) fn encode(&self, buffer: &mut Vec<u8>) {
-        put(buffer, &[self.object as u64, u64::from(self.part)]);
-        put_datum(buffer, &self.cell);
-    }
-
-    pub(crate) fn decode(reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
-        let object = match reader.number()? {
-            0 => Object::Register,
-            1 => Object::Cells,
-            2 => Object::Bank,
-            other => return Err(DecodeError(format!("key of an object {other}"))),
-        };
-        Ok(Key { object, part: reader.small("part")?, cell: datum(reader)? })
-    }
 }
 
 impl fmt::Display for Key {
@@ -115,16 +100,18 @@ impl Value {
     pub(crate) fn bare(datum: Datum) -> Self {
         Value { datum, size: 0 }
     }
+}
 
-    pub(crate) fn encode(&self, buffer: &mut Vec<u8>) {
-        put_datum(buffer, &self.datum);
-        put(buffer, &[u64::from(self.size)]);
+impl Codec for Value {
+    fn write_to(&self, buffer: &mut Vec<u8>) {
+        datum::write(buffer, &self.datum);
+        self.size.write_to(buffer);
         // What a workload's value weighs has to be carried, or a benchmark of it would flatter.
         buffer.resize(buffer.len() + padding(self.size), b'.');
     }
 
-    pub(crate) fn decode(reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
-        let value = Value { datum: datum(reader)?, size: reader.small("size")? };
+    fn read_from(reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
+        let value = Value { datum: datum::read(reader)?, size: reader.small("size")? };
         reader.take(padding(value.size) as u64)?;
         Ok(value)
     }
@@ -142,47 +129,6 @@ impl KeyOperation {
     }
 }
 
-impl Step {
-    pub(crate) fn encode(&self, buffer: &mut Vec<u8>) {
-        self.key.encode(buffer);
-        match &self.act {
-            KeyOperation::Read => put(buffer, &[0]),
-            KeyOperation::Write(value) => {
-                put(buffer, &[1]);
-                value.encode(buffer);
-            }
-            KeyOperation::Append(element) => {
-                put(buffer, &[2]);
-                put_datum(buffer, element);
-            }
-            KeyOperation::Cas(expected, value) => {
-                put(buffer, &[3]);
-                put_datum(buffer, expected);
-                value.encode(buffer);
-            }
-            KeyOperation::Move(amount) => {
-                put(buffer, &[4]);
-                put_datum(buffer, &Datum::Integer(*amount));
-            }
-        }
-    }
-
-    pub(crate) fn decode(reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
-        let key = Key::decode(reader)?;
-        let act = match reader.number()? {
-            0 => KeyOperation::Read,
-            1 => KeyOperation::Write(Value::decode(reader)?),
-            2 => KeyOperation::Append(datum(reader)?),
-            3 => KeyOperation::Cas(datum(reader)?, Value::decode(reader)?),
-            4 => KeyOperation::Move(
-                datum(reader)?.integer().ok_or_else(|| DecodeError("an amount that is not a number".into()))?,
-            ),
-            other => return Err(DecodeError(format!("step of kind {other}"))),
-        };
-        Ok(Step { key, act })
-    }
-}
-
 /// `append 3 17`, `read k0`.
 impl fmt::Debug for Step {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -197,46 +143,63 @@ impl fmt::Debug for Step {
     }
 }
 
-pub(crate) fn put_steps(buffer: &mut Vec<u8>, steps: &[(u16, Step)]) {
-    put(buffer, &[steps.len() as u64]);
-    for (place, step) in steps {
-        put(buffer, &[u64::from(*place)]);
-        step.encode(buffer);
-    }
-}
+proto::impl_codec!(enum Object by number { 0 => Register, 1 => Cells, 2 => Bank });
+proto::impl_codec!(struct Key { object, part, cell as datum });
+proto::impl_codec!(struct Step { key, act });
+proto::impl_codec!(enum KeyOperation by number {
+    0 => Read,
+    1 => Write(value),
+    2 => Append(element as datum),
+    3 => Cas(expected as datum, value),
+    4 => Move(amount as integer_datum),
+});
 
-pub(crate) fn steps(reader: &mut Reader<'_>) -> Result<Steps, DecodeError> {
-    let count: u16 = reader.small("number of steps")?;
-    (0..count).map(|_| Ok((reader.small("place")?, Step::decode(reader)?))).collect()
+/// A number, encoded as the datum that holds it.
+mod integer_datum {
+    use super::{Datum, DecodeError, Reader, datum};
+
+    pub(super) fn write(buffer: &mut Vec<u8>, number: &i64) {
+        datum::write(buffer, &Datum::Integer(*number));
+    }
+
+    pub(super) fn read(reader: &mut Reader<'_>) -> Result<i64, DecodeError> {
+        datum::read(reader)?.integer().ok_or_else(|| DecodeError("an amount that is not a number".into()))
+    }
 }
 
 /// Numbers take a few bytes; anything else travels as JSON.
-fn put_datum(buffer: &mut Vec<u8>, datum: &Datum) {
-    match datum {
-        Datum::Nil => buffer.push(0),
-        Datum::Integer(number) => {
-            buffer.push(1);
-            put(buffer, &[(number << 1 ^ number >> 63) as u64]);
-        }
-        other => {
-            buffer.push(2);
-            put_bytes(buffer, other.to_string().as_bytes());
+mod datum {
+    use proto::codec::{put, put_bytes};
+
+    use super::{Datum, DecodeError, Reader};
+
+    pub(super) fn write(buffer: &mut Vec<u8>, datum: &Datum) {
+        match datum {
+            Datum::Nil => buffer.push(0),
+            Datum::Integer(number) => {
+                buffer.push(1);
+                put(buffer, &[(number << 1 ^ number >> 63) as u64]);
+            }
+            other => {
+                buffer.push(2);
+                put_bytes(buffer, other.to_string().as_bytes());
+            }
         }
     }
-}
 
-fn datum(reader: &mut Reader<'_>) -> Result<Datum, DecodeError> {
-    match reader.byte()? {
-        0 => Ok(Datum::Nil),
-        1 => {
-            let number = reader.number()?;
-            Ok(Datum::Integer((number >> 1) as i64 ^ -((number & 1) as i64)))
+    pub(super) fn read(reader: &mut Reader<'_>) -> Result<Datum, DecodeError> {
+        match reader.byte()? {
+            0 => Ok(Datum::Nil),
+            1 => {
+                let number = reader.number()?;
+                Ok(Datum::Integer((number >> 1) as i64 ^ -((number & 1) as i64)))
+            }
+            2 => {
+                let bytes = reader.bytes()?;
+                let text = std::str::from_utf8(&bytes).map_err(|_| DecodeError("a value that is not text".into()))?;
+                Datum::parse(text).map_err(|wrong| DecodeError(format!("a value that is not JSON: {}", wrong.message)))
+            }
+            other => Err(DecodeError(format!("value of kind {other}"))),
         }
-        2 => {
-            let bytes = reader.bytes()?;
-            let text = std::str::from_utf8(&bytes).map_err(|_| DecodeError("a value that is not text".into()))?;
-            Datum::parse(text).map_err(|wrong| DecodeError(format!("a value that is not JSON: {}", wrong.message)))
-        }
-        other => Err(DecodeError(format!("value of kind {other}"))),
     }
 }

@@ -1,235 +1,54 @@
 //! The wire encoding of the commit protocols' messages.
 
-use std::sync::Arc;
-
-use base::{Bytes, NodeId, NodeSet};
-use proto::DecodeError;
-use proto::codec::{Reader, put};
-
 use crate::id::{Age, Decision, TxnId};
 use crate::message::{Answer, Ballot, Message, Work};
-use crate::step::{Value, put_steps, steps};
 
-impl Work {
-    pub(crate) fn encode(&self, buffer: &mut Vec<u8>) {
-        self.age.encode(buffer);
-        put(buffer, &[self.oldest, self.participants.0]);
-        put_steps(buffer, &self.steps);
-    }
+proto::impl_message!(Message {
+    1 => Request { id, steps } = "request",
+    2 => Reply { id, answer } = "reply",
+    3 => Prepare { id, work } = "prepare",
+    4 => Yes { id, at, reads } = "yes",
+    5 => No { id, precondition } = "no",
+    6 => Wound { id } = "wound",
+    7 => PreCommit { id, at } = "pre-commit",
+    8 => PreCommitted { id } = "pre-committed",
+    9 => Decided { id, decision } = if decision.is_commit() { "commit" } else { "abort" },
+    10 => Done { id } = "done",
+    11 => Inquire { id } = "inquire",
+    12 => Wait { id } = "wait",
+    13 => Collect { id } = "collect",
+    14 => Stage { id, pre_committed } = "stage",
+    15 => Recover { id, ballot } = "recover",
+    16 => Promise { id, ballot, accepted } = "promise",
+    17 => Accept { id, ballot, decision, oldest } = "accept",
+    18 => Accepted { id, ballot } = "accepted",
+    19 => Refused { id, promised } = "refused",
+});
 
-    pub(crate) fn decode(reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
-        let (age, oldest) = (Age::decode(reader)?, reader.number()?);
-        Ok(Work { age, oldest, participants: NodeSet(reader.number()?), steps: steps(reader)? })
-    }
-}
+proto::impl_codec!(enum Answer by number {
+    0 => Done(reads),
+    1 => Precondition,
+    2 => Unavailable,
+    3 => Unknown,
+    4 => Overloaded,
+});
 
-impl Ballot {
-    pub(crate) fn encode(self, buffer: &mut Vec<u8>) {
-        put(buffer, &[self.round, u64::from(self.node.0), self.life]);
-    }
-
-    pub(crate) fn decode(reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
-        Ok(Ballot { round: reader.number()?, node: NodeId(reader.small("node")?), life: reader.number()? })
-    }
-}
-
-pub(crate) fn put_accepted(buffer: &mut Vec<u8>, accepted: Option<(Ballot, Decision)>) {
-    put(buffer, &[u64::from(accepted.is_some())]);
-    if let Some((ballot, decision)) = accepted {
-        ballot.encode(buffer);
-        decision.encode(buffer);
-    }
-}
-
-pub(crate) fn accepted(reader: &mut Reader<'_>) -> Result<Option<(Ballot, Decision)>, DecodeError> {
-    Ok(if reader.flag()? { Some((Ballot::decode(reader)?, Decision::decode(reader)?)) } else { None })
-}
-
-fn put_reads(buffer: &mut Vec<u8>, reads: &[(u16, Value)]) {
-    put(buffer, &[reads.len() as u64]);
-    for (place, value) in reads {
-        put(buffer, &[u64::from(*place)]);
-        value.encode(buffer);
-    }
-}
-
-fn reads(reader: &mut Reader<'_>) -> Result<Arc<[(u16, Value)]>, DecodeError> {
-    let count: u16 = reader.small("number of reads")?;
-    (0..count).map(|_| Ok((reader.small("place")?, Value::decode(reader)?))).collect()
-}
-
-impl Message {
-    /// The first byte on the wire. Never reuse one.
-    fn tag(&self) -> u8 {
-        match self {
-            Message::Request { .. } => 1,
-            Message::Reply { .. } => 2,
-            Message::Prepare { .. } => 3,
-            Message::Yes { .. } => 4,
-            Message::No { .. } => 5,
-            Message::Wound { .. } => 6,
-            Message::PreCommit { .. } => 7,
-            Message::PreCommitted { .. } => 8,
-            Message::Decided { .. } => 9,
-            Message::Done { .. } => 10,
-            Message::Inquire { .. } => 11,
-            Message::Wait { .. } => 12,
-            Message::Collect { .. } => 13,
-            Message::Stage { .. } => 14,
-            Message::Recover { .. } => 15,
-            Message::Promise { .. } => 16,
-            Message::Accept { .. } => 17,
-            Message::Accepted { .. } => 18,
-            Message::Refused { .. } => 19,
-        }
-    }
-}
-
-impl proto::Message for Message {
-    fn encode(&self, buffer: &mut Vec<u8>) {
-        buffer.push(self.tag());
-        self.transaction().iter().for_each(|id| id.encode(buffer));
-        match self {
-            Message::Request { id, steps } => {
-                put(buffer, &[*id]);
-                put_steps(buffer, steps);
-            }
-            Message::Reply { id, answer } => {
-                put(buffer, &[*id]);
-                answer.encode(buffer);
-            }
-            Message::Prepare { work, .. } => work.encode(buffer),
-            Message::Yes { at, reads, .. } => {
-                put(buffer, &[*at]);
-                put_reads(buffer, reads);
-            }
-            Message::No { precondition, .. } => put(buffer, &[u64::from(*precondition)]),
-            Message::PreCommit { at, .. } => put(buffer, &[*at]),
-            Message::Decided { decision, .. } => decision.encode(buffer),
-            Message::Stage { pre_committed, .. } => match pre_committed {
-                Some(at) => put(buffer, &[1, *at]),
-                None => put(buffer, &[0]),
-            },
-            Message::Recover { ballot, .. }
-            | Message::Accepted { ballot, .. }
-            | Message::Refused { promised: ballot, .. } => ballot.encode(buffer),
-            Message::Promise { ballot, accepted, .. } => {
-                ballot.encode(buffer);
-                put_accepted(buffer, *accepted);
-            }
-            Message::Accept { ballot, decision, oldest, .. } => {
-                ballot.encode(buffer);
-                decision.encode(buffer);
-                put(buffer, &[*oldest]);
-            }
-            Message::Wound { .. }
-            | Message::PreCommitted { .. }
-            | Message::Done { .. }
-            | Message::Inquire { .. }
-            | Message::Wait { .. }
-            | Message::Collect { .. } => {}
-        }
-    }
-
-    fn decode(bytes: &Bytes) -> Result<Self, DecodeError> {
-        let mut reader = Reader::new(bytes);
-        let message = match reader.byte()? {
-            1 => Message::Request { id: reader.number()?, steps: steps(&mut reader)? },
-            2 => Message::Reply { id: reader.number()?, answer: Answer::decode(&mut reader)? },
-            tag => decode_of_servers(&mut reader, tag)?,
-        };
-        reader.finish(message.kind())?;
-        Ok(message)
-    }
-
-    fn kind(&self) -> &'static str {
-        match self {
-            Message::Request { .. } => "request",
-            Message::Reply { .. } => "reply",
-            Message::Prepare { .. } => "prepare",
-            Message::Yes { .. } => "yes",
-            Message::No { .. } => "no",
-            Message::Wound { .. } => "wound",
-            Message::PreCommit { .. } => "pre-commit",
-            Message::PreCommitted { .. } => "pre-committed",
-            Message::Decided { decision: Decision::Commit(_), .. } => "commit",
-            Message::Decided { decision: Decision::Abort, .. } => "abort",
-            Message::Done { .. } => "done",
-            Message::Inquire { .. } => "inquire",
-            Message::Wait { .. } => "wait",
-            Message::Collect { .. } => "collect",
-            Message::Stage { .. } => "stage",
-            Message::Recover { .. } => "recover",
-            Message::Promise { .. } => "promise",
-            Message::Refused { .. } => "refused",
-            Message::Accept { .. } => "accept",
-            Message::Accepted { .. } => "accepted",
-        }
-    }
-}
-
-fn decode_of_servers(reader: &mut Reader<'_>, tag: u8) -> Result<Message, DecodeError> {
-    if !(3..=19).contains(&tag) {
-        return Err(DecodeError(format!("message of tag {tag}")));
-    }
-    let id = TxnId::decode(reader)?;
-    Ok(match tag {
-        3 => Message::Prepare { id, work: Work::decode(reader)? },
-        4 => Message::Yes { id, at: reader.number()?, reads: reads(reader)? },
-        5 => Message::No { id, precondition: reader.flag()? },
-        6 => Message::Wound { id },
-        7 => Message::PreCommit { id, at: reader.number()? },
-        8 => Message::PreCommitted { id },
-        9 => Message::Decided { id, decision: Decision::decode(reader)? },
-        10 => Message::Done { id },
-        11 => Message::Inquire { id },
-        12 => Message::Wait { id },
-        13 => Message::Collect { id },
-        14 => Message::Stage { id, pre_committed: if reader.flag()? { Some(reader.number()?) } else { None } },
-        15 => Message::Recover { id, ballot: Ballot::decode(reader)? },
-        16 => Message::Promise { id, ballot: Ballot::decode(reader)?, accepted: accepted(reader)? },
-        17 => {
-            let (ballot, decision) = (Ballot::decode(reader)?, Decision::decode(reader)?);
-            Message::Accept { id, ballot, decision, oldest: reader.number()? }
-        }
-        18 => Message::Accepted { id, ballot: Ballot::decode(reader)? },
-        _ => Message::Refused { id, promised: Ballot::decode(reader)? },
-    })
-}
-
-impl Answer {
-    fn encode(&self, buffer: &mut Vec<u8>) {
-        match self {
-            Answer::Done(read) => {
-                put(buffer, &[0]);
-                put_reads(buffer, read);
-            }
-            Answer::Precondition => put(buffer, &[1]),
-            Answer::Unavailable => put(buffer, &[2]),
-            Answer::Unknown => put(buffer, &[3]),
-            Answer::Overloaded => put(buffer, &[4]),
-        }
-    }
-
-    fn decode(reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
-        Ok(match reader.number()? {
-            0 => Answer::Done(reads(reader)?),
-            1 => Answer::Precondition,
-            2 => Answer::Unavailable,
-            3 => Answer::Unknown,
-            4 => Answer::Overloaded,
-            code => return Err(DecodeError(format!("reply of code {code}"))),
-        })
-    }
-}
+proto::impl_codec!(enum Decision by byte { 0 => Abort, 1 => Commit(at) });
+proto::impl_codec!(struct TxnId { node, sequence });
+proto::impl_codec!(struct Age { stamp, node, count });
+proto::impl_codec!(struct Ballot { round, node, life });
+proto::impl_codec!(struct Work { age, oldest, participants, steps });
 
 #[cfg(test)]
 mod tests {
+    use std::sync::Arc;
+
+    use base::{Bytes, NodeId, NodeSet};
     use history::Datum;
     use proto::Message as _;
 
     use super::*;
-    use crate::step::{Key, KeyOperation, Object, Step, Steps};
+    use crate::step::{Key, KeyOperation, Object, Step, Steps, Value};
 
     fn samples() -> Vec<Message> {
         let id = TxnId { node: NodeId(4), sequence: TxnId::first_of_life(3) + 17 };

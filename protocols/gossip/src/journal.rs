@@ -5,11 +5,10 @@
 //! records.
 
 use base::Bytes;
-use proto::codec::Reader;
+use proto::codec::{Reader, put_list};
 use proto::{Barrier, DecodeError, RecoveredState};
 
 use crate::marks::Mark;
-use crate::message::{items, put_items};
 use crate::server::{Ctx, Server};
 use crate::status::MemberStatus;
 use crate::store::Item;
@@ -49,7 +48,7 @@ impl Server {
         self.journal.records = disk.log.len() as u64;
         for record in disk.blobs.get(CHECKPOINT).into_iter().chain(&disk.log) {
             let mut reader = Reader::new(record);
-            for (id, value) in items(&mut reader)? {
+            for (id, value) in reader.read::<Vec<Item>>()? {
                 self.store.set(id, value.max(self.store.get(id)));
             }
             reader.finish("record")?;
@@ -76,6 +75,6 @@ impl Server {
 
 fn encoded(items: &[Item]) -> Bytes {
     let mut buffer = Vec::with_capacity(16 * items.len() + 8);
-    put_items(&mut buffer, items);
+    put_list(&mut buffer, items);
     buffer.into()
 }

@@ -2,9 +2,8 @@
 
 use std::sync::Arc;
 
-use base::{Bytes, NodeId};
-use proto::DecodeError;
-use proto::codec::{Reader, put};
+use base::NodeId;
+use proto::codec::flag_and_number;
 
 use crate::status::MemberStatus;
 use crate::store::{Branch, Item, ItemId, ItemValue, Object};
@@ -130,194 +129,38 @@ pub enum Message {
     },
 }
 
-impl proto::Message for Message {
-    fn encode(&self, buffer: &mut Vec<u8>) {
-        match self {
-            Message::Request { id, ask } => {
-                put(buffer, &[1, *id]);
-                put_ask(buffer, *ask);
-            }
-            Message::Reply { id, reply } => {
-                put(buffer, &[2, *id]);
-                put_reply(buffer, reply);
-            }
-            Message::Ping { number, news } => {
-                put(buffer, &[3, *number]);
-                put_news(buffer, news);
-            }
-            Message::Ack { number, news } => {
-                put(buffer, &[4, *number]);
-                put_news(buffer, news);
-            }
-            Message::Relay { number, node, news } => {
-                put(buffer, &[5, *number, u64::from(node.0)]);
-                put_news(buffer, news);
-            }
-            Message::Nack { number } => put(buffer, &[6, *number]),
-            Message::Rumours { news, items, asks } => {
-                put(buffer, &[7, u64::from(*asks)]);
-                put_news(buffer, news);
-                put_items(buffer, items);
-            }
-            Message::Compare { view, branches } => {
-                put(buffer, &[8, u64::from(view.is_some()), view.unwrap_or(0), branches.len() as u64]);
-                branches.iter().for_each(|(branch, digest)| put(buffer, &[u64::from(*branch), *digest]));
-            }
-            Message::Members { all, asks } => {
-                put(buffer, &[9, u64::from(*asks), all.len() as u64]);
-                all.iter().for_each(|standing| put(buffer, &[standing.word()]));
-            }
-            Message::Items { items, wanted } => {
-                put(buffer, &[10]);
-                put_items(buffer, items);
-                put(buffer, &[wanted.len() as u64]);
-                wanted.iter().for_each(|leaf| put(buffer, &[u64::from(*leaf)]));
-            }
-        }
-    }
+proto::impl_message!(Message {
+    1 => Request { id, ask } = "request",
+    2 => Reply { id, reply } = "reply",
+    3 => Ping { number, news } = "ping",
+    4 => Ack { number, news } = "ack",
+    5 => Relay { number, node, news } = "relay",
+    6 => Nack { number } = "nack",
+    7 => Rumours { asks, news, items } = "rumours",
+    8 => Compare { view as flag_and_number, branches } = "compare",
+    9 => Members { asks, all } = "members",
+    10 => Items { items, wanted } = "items",
+});
 
-    fn decode(bytes: &Bytes) -> Result<Self, DecodeError> {
-        let mut reader = Reader::new(bytes);
-        let reader = &mut reader;
-        let message = match reader.byte()? {
-            1 => Message::Request { id: reader.number()?, ask: ask(reader)? },
-            2 => Message::Reply { id: reader.number()?, reply: reply(reader)? },
-            3 => Message::Ping { number: reader.number()?, news: news(reader)? },
-            4 => Message::Ack { number: reader.number()?, news: news(reader)? },
-            5 => Message::Relay { number: reader.number()?, node: node(reader)?, news: news(reader)? },
-            6 => Message::Nack { number: reader.number()? },
-            7 => {
-                let asks = reader.flag()?;
-                Message::Rumours { news: news(reader)?, items: items(reader)?, asks }
-            }
-            8 => {
-                let (is_told, view) = (reader.flag()?, reader.number()?);
-                let branches = list(reader, |reader| Ok((reader.small("branch")?, reader.number()?)))?;
-                Message::Compare { view: is_told.then_some(view), branches }
-            }
-            9 => {
-                let asks = reader.flag()?;
-                let all = list(reader, |reader| MemberStatus::from_word(reader.number()?))?;
-                Message::Members { all: all.into(), asks }
-            }
-            10 => Message::Items { items: items(reader)?, wanted: list(reader, |reader| reader.small("leaf"))? },
-            other => return Err(DecodeError(format!("message of kind {other}"))),
-        };
-        reader.finish(message.kind())?;
-        Ok(message)
-    }
+proto::impl_codec!(enum ClientRequest by byte {
+    0 => Read(object, key),
+    1 => Add(object, key, value),
+    2 => Remove(key, value),
+    3 => Contains(key, value),
+    4 => Write(key, value),
+});
 
-    fn kind(&self) -> &'static str {
-        match self {
-            Message::Request { .. } => "request",
-            Message::Reply { .. } => "reply",
-            Message::Ping { .. } => "ping",
-            Message::Ack { .. } => "ack",
-            Message::Relay { .. } => "relay",
-            Message::Nack { .. } => "nack",
-            Message::Rumours { .. } => "rumours",
-            Message::Compare { .. } => "compare",
-            Message::Members { .. } => "members",
-            Message::Items { .. } => "items",
-        }
-    }
-}
+proto::impl_codec!(enum Reply by byte { 0 => Nothing, 1 => Number(number), 2 => Elements(elements) });
+proto::impl_codec!(struct News { node, standing, accusers });
 
-/// A list behind its length. Each thing takes a byte at least, so a wrong length ends with the
-/// message.
-fn list<T>(
-    reader: &mut Reader<'_>,
-    mut read: impl FnMut(&mut Reader<'_>) -> Result<T, DecodeError>,
-) -> Result<Vec<T>, DecodeError> {
-    let length = reader.number()?;
-    if length > reader.left() as u64 {
-        return Err(DecodeError(format!("a list of {length} in {} bytes", reader.left())));
-    }
-    (0..length).map(|_| read(reader)).collect()
-}
-
-fn node(reader: &mut Reader<'_>) -> Result<NodeId, DecodeError> {
-    Ok(NodeId(reader.small("node")?))
-}
-
-fn put_news(buffer: &mut Vec<u8>, news: &[News]) {
-    put(buffer, &[news.len() as u64]);
-    for News { node, standing, accusers } in news {
-        put(buffer, &[u64::from(node.0), standing.word(), accusers.len() as u64]);
-        accusers.iter().for_each(|accuser| put(buffer, &[u64::from(accuser.0)]));
-    }
-}
-
-fn news(reader: &mut Reader<'_>) -> Result<Vec<News>, DecodeError> {
-    list(reader, |reader| {
-        let (of, standing) = (node(reader)?, MemberStatus::from_word(reader.number()?)?);
-        Ok(News { node: of, standing, accusers: list(reader, node)? })
-    })
-}
-
-/// Also what the log and checkpoints of a server are made of.
-pub(crate) fn put_items(buffer: &mut Vec<u8>, items: &[Item]) {
-    put(buffer, &[items.len() as u64]);
-    for (ItemId { object, key, part }, ItemValue { rank, content }) in items {
-        put(buffer, &[*object as u64, u64::from(*key), *part, *rank, *content]);
-    }
-}
-
-pub(crate) fn items(reader: &mut Reader<'_>) -> Result<Vec<Item>, DecodeError> {
-    list(reader, |reader| {
-        let id = ItemId { object: object(reader)?, key: reader.small("key")?, part: reader.number()? };
-        Ok((id, ItemValue { rank: reader.number()?, content: reader.number()? }))
-    })
-}
-
-fn object(reader: &mut Reader<'_>) -> Result<Object, DecodeError> {
-    let number = reader.byte()?;
-    Object::ALL.get(usize::from(number)).copied().ok_or_else(|| DecodeError(format!("object of kind {number}")))
-}
-
-fn put_ask(buffer: &mut Vec<u8>, ask: ClientRequest) {
-    match ask {
-        ClientRequest::Read(object, key) => put(buffer, &[0, object as u64, u64::from(key)]),
-        ClientRequest::Add(object, key, value) => put(buffer, &[1, object as u64, u64::from(key), value as u64]),
-        ClientRequest::Remove(key, value) => put(buffer, &[2, u64::from(key), value as u64]),
-        ClientRequest::Contains(key, value) => put(buffer, &[3, u64::from(key), value as u64]),
-        ClientRequest::Write(key, value) => put(buffer, &[4, u64::from(key), value]),
-    }
-}
-
-fn ask(reader: &mut Reader<'_>) -> Result<ClientRequest, DecodeError> {
-    Ok(match reader.byte()? {
-        0 => ClientRequest::Read(object(reader)?, reader.small("key")?),
-        1 => ClientRequest::Add(object(reader)?, reader.small("key")?, reader.number()? as i64),
-        2 => ClientRequest::Remove(reader.small("key")?, reader.number()? as i64),
-        3 => ClientRequest::Contains(reader.small("key")?, reader.number()? as i64),
-        4 => ClientRequest::Write(reader.small("key")?, reader.number()?),
-        other => return Err(DecodeError(format!("request of kind {other}"))),
-    })
-}
-
-fn put_reply(buffer: &mut Vec<u8>, reply: &Reply) {
-    match reply {
-        Reply::Nothing => put(buffer, &[0]),
-        Reply::Number(number) => put(buffer, &[1, *number as u64]),
-        Reply::Elements(elements) => {
-            put(buffer, &[2, elements.len() as u64]);
-            elements.iter().for_each(|element| put(buffer, &[*element as u64]));
-        }
-    }
-}
-
-fn reply(reader: &mut Reader<'_>) -> Result<Reply, DecodeError> {
-    Ok(match reader.byte()? {
-        0 => Reply::Nothing,
-        1 => Reply::Number(reader.number()? as i64),
-        2 => Reply::Elements(list(reader, |reader| Ok(reader.number()? as i64))?.into()),
-        other => return Err(DecodeError(format!("reply of kind {other}"))),
-    })
-}
+// A server's log and checkpoints are made of items too.
+proto::impl_codec!(enum Object by byte { 0 => Counter, 1 => Set, 2 => Register });
+proto::impl_codec!(struct ItemId { object, key, part });
+proto::impl_codec!(struct ItemValue { rank, content });
 
 #[cfg(test)]
 mod tests {
+    use base::Bytes;
     use proto::Message as _;
 
     use super::*;

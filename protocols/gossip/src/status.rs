@@ -6,6 +6,7 @@
 //! repetition.
 
 use proto::DecodeError;
+use proto::codec::{Codec, Reader};
 
 /// Whether a member is considered alive, suspect or dead.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -77,6 +78,16 @@ impl MemberStatus {
             Some(condition) => *standing == standing.held_for(condition),
         };
         standing.filter(is_one).ok_or_else(|| DecodeError(format!("standing {word}")))
+    }
+}
+
+impl Codec for MemberStatus {
+    fn write_to(&self, buffer: &mut Vec<u8>) {
+        self.word().write_to(buffer);
+    }
+
+    fn read_from(reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
+        MemberStatus::from_word(reader.number()?)
     }
 }
 

@@ -26,10 +26,6 @@ pub enum Object {
     Register,
 }
 
-impl Object {
-    pub(crate) const ALL: [Object; 3] = [Object::Counter, Object::Set, Object::Register];
-}
-
 /// The name of an item: an object, its number, and a part of it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ItemId {

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use base::{Bytes, Time};
 use proto::DecodeError;
-use proto::codec::{Reader, put, put_bytes};
+use proto::codec::{Codec, Reader, Trailing, flag_and_number, put};
 
 /// Whether a lock is exclusive or shared.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -134,44 +134,57 @@ pub enum Reply {
     Ended(u64),
 }
 
+proto::impl_codec!(enum Command by byte {
+    0 => Tell(time),
+    1 => Open { session, listener, lease, planted },
+    2 => KeepAlive { listener, sessions as Trailing },
+    3 => Close { session },
+    4 => Acquire { session, mode, delay, path as Trailing },
+    5 => Release { session, path as Trailing },
+    6 => Write { condition, ephemeral as flag_and_number, path, content as Trailing },
+    7 => Remove { path as Trailing },
+});
+
+proto::impl_codec!(enum Reply by byte {
+    0 => Done,
+    1 => Refused,
+    2 => NoSession,
+    3 => Granted(token, content as Trailing),
+    4 => Waiting(token),
+    5 => Alive(sessions, locks as held_locks),
+    6 => Content(content as Trailing),
+    7 => Missing,
+    8 => Names(names as Trailing),
+    9 => Got(session & path & token as held_lock, content as Trailing),
+    10 => Ended(session),
+});
+
+proto::impl_codec!(enum Query by byte { 0 => Read(path as Trailing), 1 => List(path as Trailing) });
+proto::impl_codec!(enum Mode by byte { 0 => Exclusive, 1 => Shared });
+
+impl Codec for Condition {
+    fn write_to(&self, buffer: &mut Vec<u8>) {
+        match self {
+            Condition::None => put(buffer, &[0, 0]),
+            Condition::Holds(number) => put(buffer, &[1, *number]),
+            Condition::Sequencer(token) => put(buffer, &[2, *token]),
+        }
+    }
+
+    fn read_from(reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
+        match (reader.byte()?, reader.number()?) {
+            (0, _) => Ok(Condition::None),
+            (1, number) => Ok(Condition::Holds(number)),
+            (2, token) => Ok(Condition::Sequencer(token)),
+            (kind, _) => Err(DecodeError(format!("condition of kind {kind}"))),
+        }
+    }
+}
+
 impl Command {
     /// As bytes.
     pub fn encode(&self) -> Bytes {
-        let mut buffer = Vec::with_capacity(32);
-        match self {
-            Command::Tell(time) => put(&mut buffer, &[0, time.0]),
-            Command::Open { session, listener, lease, planted } => {
-                put(&mut buffer, &[1, *session, *listener, nanos(*lease), u64::from(*planted)]);
-            }
-            Command::KeepAlive { listener, sessions } => {
-                put(&mut buffer, &[2, *listener]);
-                put(&mut buffer, sessions);
-            }
-            Command::Close { session } => put(&mut buffer, &[3, *session]),
-            Command::Acquire { session, path, mode, delay } => {
-                put(&mut buffer, &[4, *session, u64::from(*mode == Mode::Shared), nanos(*delay)]);
-                buffer.extend_from_slice(path.as_bytes());
-            }
-            Command::Release { session, path } => {
-                put(&mut buffer, &[5, *session]);
-                buffer.extend_from_slice(path.as_bytes());
-            }
-            Command::Write { path, content, condition, ephemeral } => {
-                let (kind, value) = match condition {
-                    Condition::None => (0, 0),
-                    Condition::Holds(number) => (1, *number),
-                    Condition::Sequencer(token) => (2, *token),
-                };
-                put(&mut buffer, &[6, kind, value, u64::from(ephemeral.is_some()), ephemeral.unwrap_or(0)]);
-                put_bytes(&mut buffer, path.as_bytes());
-                buffer.extend_from_slice(content);
-            }
-            Command::Remove { path } => {
-                buffer.push(7);
-                buffer.extend_from_slice(path.as_bytes());
-            }
-        }
-        buffer.into()
+        encoded(self)
     }
 
     /// Whether these bytes are an `Open` or a `KeepAlive`, which few commands are.
@@ -184,57 +197,14 @@ impl Command {
     /// # Errors
     /// What is wrong with the bytes.
     pub fn decode(bytes: &[u8]) -> Result<Command, DecodeError> {
-        let bytes = Bytes::copy_from_slice(bytes);
-        let reader = &mut Reader::new(&bytes);
-        let command = match reader.byte()? {
-            0 => Command::Tell(Time(reader.number()?)),
-            1 => Command::Open {
-                session: reader.number()?,
-                listener: reader.number()?,
-                lease: Duration::from_nanos(reader.number()?),
-                planted: reader.small("set of bugs")?,
-            },
-            2 => {
-                let (listener, mut sessions) = (reader.number()?, Vec::new());
-                while reader.left() > 0 {
-                    sessions.push(reader.number()?);
-                }
-                Command::KeepAlive { listener, sessions }
-            }
-            3 => Command::Close { session: reader.number()? },
-            4 => Command::Acquire {
-                session: reader.number()?,
-                mode: if reader.flag()? { Mode::Shared } else { Mode::Exclusive },
-                delay: Duration::from_nanos(reader.number()?),
-                path: text(&reader.rest())?,
-            },
-            5 => Command::Release { session: reader.number()?, path: text(&reader.rest())? },
-            6 => {
-                let condition = match (reader.byte()?, reader.number()?) {
-                    (0, _) => Condition::None,
-                    (1, number) => Condition::Holds(number),
-                    (2, token) => Condition::Sequencer(token),
-                    (kind, _) => return Err(DecodeError(format!("condition of kind {kind}"))),
-                };
-                let ephemeral = (reader.flag()?, reader.number()?);
-                let ephemeral = ephemeral.0.then_some(ephemeral.1);
-                Command::Write { path: text(&reader.bytes()?)?, content: reader.rest(), condition, ephemeral }
-            }
-            7 => Command::Remove { path: text(&reader.rest())? },
-            kind => return Err(DecodeError(format!("command of kind {kind}"))),
-        };
-        reader.finish("command").map(|()| command)
+        decoded(&Bytes::copy_from_slice(bytes), "command")
     }
 }
 
 impl Query {
     /// As bytes.
     pub fn encode(&self) -> Bytes {
-        let (kind, path) = match self {
-            Query::Read(path) => (0, path),
-            Query::List(path) => (1, path),
-        };
-        [&[kind], path.as_bytes()].concat().into()
+        encoded(self)
     }
 
     /// Reads a question back.
@@ -242,51 +212,14 @@ impl Query {
     /// # Errors
     /// What is wrong with the bytes.
     pub fn decode(bytes: &Bytes) -> Result<Query, DecodeError> {
-        let reader = &mut Reader::new(bytes);
-        let (kind, path) = (reader.byte()?, text(&reader.rest())?);
-        match kind {
-            0 => Ok(Query::Read(path)),
-            1 => Ok(Query::List(path)),
-            _ => Err(DecodeError(format!("query of kind {kind}"))),
-        }
+        decoded(bytes, "query")
     }
 }
 
 impl Reply {
     /// As bytes.
     pub fn encode(&self) -> Bytes {
-        let mut buffer = Vec::new();
-        match self {
-            Reply::Done => buffer.push(0),
-            Reply::Refused => buffer.push(1),
-            Reply::NoSession => buffer.push(2),
-            Reply::Granted(token, content) => {
-                put(&mut buffer, &[3, *token]);
-                buffer.extend_from_slice(content);
-            }
-            Reply::Waiting(token) => put(&mut buffer, &[4, *token]),
-            Reply::Alive(sessions, locks) => {
-                put(&mut buffer, &[5, sessions.len() as u64]);
-                put(&mut buffer, sessions);
-                locks.iter().for_each(|lock| put_lock(&mut buffer, lock));
-            }
-            Reply::Content(content) => {
-                buffer.push(6);
-                buffer.extend_from_slice(content);
-            }
-            Reply::Missing => buffer.push(7),
-            Reply::Names(names) => {
-                buffer.push(8);
-                names.iter().for_each(|name| put_bytes(&mut buffer, name.as_bytes()));
-            }
-            Reply::Got(session, path, token, content) => {
-                buffer.push(9);
-                put_lock(&mut buffer, &(*session, path.clone(), *token));
-                buffer.extend_from_slice(content);
-            }
-            Reply::Ended(session) => put(&mut buffer, &[10, *session]),
-        }
-        buffer.into()
+        encoded(self)
     }
 
     /// Reads a reply back.
@@ -294,40 +227,7 @@ impl Reply {
     /// # Errors
     /// What is wrong with the bytes.
     pub fn decode(bytes: &Bytes) -> Result<Reply, DecodeError> {
-        let reader = &mut Reader::new(bytes);
-        let reply = match reader.byte()? {
-            0 => Reply::Done,
-            1 => Reply::Refused,
-            2 => Reply::NoSession,
-            3 => Reply::Granted(reader.number()?, reader.rest()),
-            4 => Reply::Waiting(reader.number()?),
-            5 => {
-                let (mut sessions, mut locks) = (Vec::new(), Vec::new());
-                for _ in 0..reader.number()? {
-                    sessions.push(reader.number()?);
-                }
-                while reader.left() > 0 {
-                    locks.push(read_lock(reader)?);
-                }
-                Reply::Alive(sessions, locks)
-            }
-            6 => Reply::Content(reader.rest()),
-            7 => Reply::Missing,
-            8 => {
-                let mut names = Vec::new();
-                while reader.left() > 0 {
-                    names.push(text(&reader.bytes()?)?);
-                }
-                Reply::Names(names)
-            }
-            9 => {
-                let (session, path, token) = read_lock(reader)?;
-                Reply::Got(session, path, token, reader.rest())
-            }
-            10 => Reply::Ended(reader.number()?),
-            kind => return Err(DecodeError(format!("reply of kind {kind}"))),
-        };
-        reader.finish("reply").map(|()| reply)
+        decoded(bytes, "reply")
     }
 
     /// Whether these bytes are an event (`Got` or `Ended`) rather than a reply.
@@ -336,14 +236,44 @@ impl Reply {
     }
 }
 
-fn put_lock(buffer: &mut Vec<u8>, (session, path, token): &(u64, String, u64)) {
-    put(buffer, &[*session, *token]);
-    put_bytes(buffer, path.as_bytes());
+fn encoded(value: &impl Codec) -> Bytes {
+    let mut buffer = Vec::with_capacity(32);
+    value.write_to(&mut buffer);
+    buffer.into()
 }
 
-fn read_lock(reader: &mut Reader<'_>) -> Result<(u64, String, u64), DecodeError> {
-    let (session, token) = (reader.number()?, reader.number()?);
-    Ok((session, text(&reader.bytes()?)?, token))
+fn decoded<T: Codec>(bytes: &Bytes, kind: &str) -> Result<T, DecodeError> {
+    let mut reader = Reader::new(bytes);
+    let value = reader.read()?;
+    reader.finish(kind).map(|()| value)
+}
+
+/// A lock as its session, its sequencer and its path.
+mod held_lock {
+    use super::{DecodeError, Reader, put};
+
+    pub(super) fn write(buffer: &mut Vec<u8>, session: &u64, path: &str, token: &u64) {
+        put(buffer, &[*session, *token]);
+        proto::codec::put_bytes(buffer, path.as_bytes());
+    }
+
+    pub(super) fn read(reader: &mut Reader<'_>) -> Result<(u64, String, u64), DecodeError> {
+        let (session, token) = reader.read()?;
+        Ok((session, reader.read()?, token))
+    }
+}
+
+/// Locks up to the end of the reply.
+mod held_locks {
+    use super::{DecodeError, Reader, held_lock};
+
+    pub(super) fn write(buffer: &mut Vec<u8>, locks: &[(u64, String, u64)]) {
+        locks.iter().for_each(|(session, path, token)| held_lock::write(buffer, session, path, token));
+    }
+
+    pub(super) fn read(reader: &mut Reader<'_>) -> Result<Vec<(u64, String, u64)>, DecodeError> {
+        std::iter::from_fn(|| (reader.left() > 0).then(|| held_lock::read(reader))).collect()
+    }
 }
 
 pub(crate) fn nanos(span: Duration) -> u64 {
@@ -353,10 +283,6 @@ pub(crate) fn nanos(span: Duration) -> u64 {
 /// The number at the start of a file, or [`history::NIL`] if there is none.
 pub(crate) fn number(content: &Bytes) -> u64 {
     content.first_chunk::<8>().map_or(history::NIL, |bytes| u64::from_le_bytes(*bytes))
-}
-
-pub(crate) fn text(bytes: &Bytes) -> Result<String, DecodeError> {
-    String::from_utf8(bytes.to_vec()).map_err(|_| DecodeError("a path that is not text".into()))
 }
 
 #[cfg(test)]

@@ -2,10 +2,8 @@
 //!
 //! It is pure. It returns its reply and what changed, and the server handles disk and network.
 
-use proto::DecodeError;
-use proto::codec::{Reader, put};
-
 use base::Bytes;
+use proto::codec::Codec;
 
 use crate::ballot::{Ballot, Value};
 use crate::bugs::PlantedBug;
@@ -117,32 +115,18 @@ impl Register {
     }
 
     pub(crate) fn encode(&self, key: u32, buffer: &mut Vec<u8>) {
-        put(buffer, &[u64::from(key), self.version]);
-        self.value.encode(buffer);
-        self.promised.encode(buffer);
-        put(buffer, &[u64::from(self.accepted.is_some())]);
-        if let Some((ballot, value)) = &self.accepted {
-            ballot.encode(buffer);
-            value.encode(buffer);
-        }
-    }
-
-    pub(crate) fn decode(reader: &mut Reader<'_>) -> Result<(u32, Register), DecodeError> {
-        let key = reader.small("key")?;
-        let (version, value) = (reader.number()?, Value::decode(reader)?);
-        let promised = Ballot::decode(reader)?;
-        let accepted = match reader.flag()? {
-            true => Some((Ballot::decode(reader)?, Value::decode(reader)?)),
-            false => None,
-        };
-        Ok((key, Register { version, value, promised, accepted }))
+        key.write_to(buffer);
+        self.write_to(buffer);
     }
 }
+
+proto::impl_codec!(struct Register { version, value, promised, accepted });
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use base::NodeId;
+    use proto::codec::Reader;
 
     fn ballot(round: u64, node: u16) -> Ballot {
         Ballot { round, node: NodeId(node), life: 1 }
@@ -191,10 +175,10 @@ mod tests {
         register.accept(&settings, 8, ballot(4, 1), &Value::after(&register.value.clone(), ballot(4, 1), Bytes::new()));
         let bytes = register.record(42);
         let mut reader = Reader::new(&bytes);
-        assert_eq!(Register::decode(&mut reader), Ok((42, register)));
+        assert_eq!(reader.read(), Ok((42u32, register)));
         assert_eq!(reader.finish("register"), Ok(()));
         for end in 0..bytes.len() {
-            assert!(Register::decode(&mut Reader::new(&bytes.slice(..end))).is_err(), "cut at {end}");
+            assert!(Reader::new(&bytes.slice(..end)).read::<(u32, Register)>().is_err(), "cut at {end}");
         }
     }
 

@@ -5,7 +5,7 @@ use std::fmt;
 use base::{Bytes, NodeId};
 use history::NIL;
 use proto::DecodeError;
-use proto::codec::{Reader, put, put_bytes};
+use proto::codec::{Codec, Reader};
 
 /// The number of an attempt: no two attempts of a key have the same, and any two can be compared.
 ///
@@ -23,15 +23,9 @@ pub struct Ballot {
 impl Ballot {
     /// Below every attempt.
     pub const ZERO: Ballot = Ballot { round: 0, node: NodeId(0), life: 0 };
-
-    pub(crate) fn encode(self, buffer: &mut Vec<u8>) {
-        put(buffer, &[self.round, u64::from(self.node.0), self.life]);
-    }
-
-    pub(crate) fn decode(reader: &mut Reader<'_>) -> Result<Ballot, DecodeError> {
-        Ok(Ballot { round: reader.number()?, node: NodeId(reader.small("node")?), life: reader.number()? })
-    }
 }
+
+proto::impl_codec!(struct Ballot { round, node, life });
 
 impl fmt::Display for Ballot {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -75,21 +69,20 @@ impl Value {
     pub fn number(&self) -> u64 {
         self.payload.first_chunk::<8>().map_or(NIL, |bytes| u64::from_le_bytes(*bytes))
     }
+}
 
-    pub(crate) fn encode(&self, buffer: &mut Vec<u8>) {
-        self.author.encode(buffer);
-        put(buffer, &[self.trail.len() as u64]);
-        self.trail.iter().for_each(|author| author.encode(buffer));
-        put_bytes(buffer, &self.payload);
+impl Codec for Value {
+    fn write_to(&self, buffer: &mut Vec<u8>) {
+        self.author.write_to(buffer);
+        self.trail.write_to(buffer);
+        self.payload.write_to(buffer);
     }
 
-    pub(crate) fn decode(reader: &mut Reader<'_>) -> Result<Value, DecodeError> {
-        let author = Ballot::decode(reader)?;
-        let length = reader.number()?;
-        if length > AUTHOR_HISTORY_LEN as u64 {
-            return Err(DecodeError(format!("value with {length} authors")));
+    fn read_from(reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
+        let value = Value { author: reader.read()?, trail: reader.read()?, payload: reader.read()? };
+        match value.trail.len() {
+            ..=AUTHOR_HISTORY_LEN => Ok(value),
+            length => Err(DecodeError(format!("value with {length} authors"))),
         }
-        let trail = (0..length).map(|_| Ballot::decode(reader)).collect::<Result<_, _>>()?;
-        Ok(Value { author, trail, payload: reader.bytes()? })
     }
 }

@@ -3,9 +3,8 @@
 use std::fmt;
 
 use base::Bytes;
-use history::{Function, Request};
-use proto::DecodeError;
-use proto::codec::{Reader, put};
+use history::Request;
+use proto::codec::Trailing;
 
 use crate::ballot::{Ballot, Value};
 
@@ -141,75 +140,47 @@ pub enum Answer {
     Overloaded,
 }
 
-impl proto::Message for Message {
-    fn encode(&self, buffer: &mut Vec<u8>) {
-        buffer.push(self.tag());
-        match self {
-            Message::Request { id, request } => encode_request(buffer, *id, request),
-            Message::Reply { id, answer } => encode_reply(buffer, *id, answer),
-            Message::Prepare { key, version, ballot }
-            | Message::Accepted { key, version, ballot }
-            | Message::Chosen { key, version, ballot } => {
-                put(buffer, &[u64::from(*key), *version]);
-                ballot.encode(buffer);
-            }
-            Message::Promise { key, version, ballot, accepted } => {
-                put(buffer, &[u64::from(*key), *version]);
-                ballot.encode(buffer);
-                put(buffer, &[u64::from(accepted.is_some())]);
-                if let Some((at, value)) = accepted {
-                    at.encode(buffer);
-                    value.encode(buffer);
-                }
-            }
-            Message::Accept { key, version, ballot, value } => {
-                put(buffer, &[u64::from(*key), *version]);
-                ballot.encode(buffer);
-                value.encode(buffer);
-            }
-            Message::Refused { key, ballot, promised } => {
-                put(buffer, &[u64::from(*key)]);
-                ballot.encode(buffer);
-                promised.encode(buffer);
-            }
-            Message::Behind { key, ballot } => {
-                put(buffer, &[u64::from(*key)]);
-                ballot.encode(buffer);
-            }
-            Message::Decided { key, version, value } => {
-                put(buffer, &[u64::from(*key), *version]);
-                value.encode(buffer);
-            }
-            Message::Query { key, id, version } => put(buffer, &[u64::from(*key), *id, *version]),
-            Message::Current { key, id, version, value, in_flight } => {
-                let flags = u64::from(*in_flight) | u64::from(value.is_some()) << 1;
-                put(buffer, &[u64::from(*key), *id, *version, flags]);
-                value.iter().for_each(|value| value.encode(buffer));
-            }
-        }
+proto::impl_message!(Message {
+    1 => Request { id, request } = "request",
+    2 => Reply { id, answer } = "reply",
+    3 => Prepare { key, version, ballot } = "prepare",
+    4 => Promise { key, version, ballot, accepted } = "promise",
+    5 => Accept { key, version, ballot, value } = "accept",
+    6 => Accepted { key, version, ballot } = "accepted",
+    7 => Refused { key, ballot, promised } = "refused",
+    8 => Behind { key, ballot } = "behind",
+    9 => Chosen { key, version, ballot } = "chosen",
+    10 => Decided { key, version, value } = "decided",
+    11 => Query { key, id, version } = "query",
+    12 => Current { key, id, version, value & in_flight as flagged_value } = "current",
+});
+
+proto::impl_codec!(enum Answer by number {
+    0 => Done,
+    1 => Holds(payload as Trailing),
+    2 => Precondition,
+    3 => Unavailable,
+    4 => Unknown,
+    5 => Overloaded,
+});
+
+/// The end of a `Current`: one number for both flags, then the value if there is one.
+mod flagged_value {
+    use proto::DecodeError;
+    use proto::codec::{Codec, Reader, put};
+
+    use crate::ballot::Value;
+
+    pub(super) fn write(buffer: &mut Vec<u8>, value: &Option<Value>, in_flight: &bool) {
+        put(buffer, &[u64::from(*in_flight) | u64::from(value.is_some()) << 1]);
+        value.iter().for_each(|value| value.write_to(buffer));
     }
 
-    fn decode(bytes: &Bytes) -> Result<Self, DecodeError> {
-        let mut reader = Reader::new(bytes);
-        let message = decode(&mut reader)?;
-        reader.finish(message.kind())?;
-        Ok(message)
-    }
-
-    fn kind(&self) -> &'static str {
-        match self {
-            Message::Request { .. } => "request",
-            Message::Reply { .. } => "reply",
-            Message::Prepare { .. } => "prepare",
-            Message::Promise { .. } => "promise",
-            Message::Accept { .. } => "accept",
-            Message::Accepted { .. } => "accepted",
-            Message::Refused { .. } => "refused",
-            Message::Behind { .. } => "behind",
-            Message::Chosen { .. } => "chosen",
-            Message::Decided { .. } => "decided",
-            Message::Query { .. } => "query",
-            Message::Current { .. } => "current",
+    pub(super) fn read(reader: &mut Reader<'_>) -> Result<(Option<Value>, bool), DecodeError> {
+        match reader.number()? {
+            flags @ 0..=1 => Ok((None, flags == 1)),
+            flags @ 2..=3 => Ok((Some(reader.read()?), flags == 3)),
+            flags => Err(DecodeError(format!("current with flags {flags}"))),
         }
     }
 }
@@ -242,125 +213,6 @@ impl fmt::Debug for Message {
             }
         }
     }
-}
-
-impl Message {
-    /// The first byte on the wire. Never reuse one.
-    fn tag(&self) -> u8 {
-        match self {
-            Message::Request { .. } => 1,
-            Message::Reply { .. } => 2,
-            Message::Prepare { .. } => 3,
-            Message::Promise { .. } => 4,
-            Message::Accept { .. } => 5,
-            Message::Accepted { .. } => 6,
-            Message::Refused { .. } => 7,
-            Message::Behind { .. } => 8,
-            Message::Chosen { .. } => 9,
-            Message::Decided { .. } => 10,
-            Message::Query { .. } => 11,
-            Message::Current { .. } => 12,
-        }
-    }
-}
-
-fn encode_request(buffer: &mut Vec<u8>, id: u64, request: &Request) {
-    let Request { function, key, argument, expected, size } = request;
-    let function = Function::ALL.iter().position(|known| known == function).unwrap_or(0) as u64;
-    put(buffer, &[id, function, u64::from(*key), *argument, *expected, u64::from(*size)]);
-    // What a workload's value weighs has to be carried, or a benchmark of it would flatter.
-    if request.function.is_mutation() {
-        buffer.resize(buffer.len() + (*size as usize).saturating_sub(8), b'.');
-    }
-}
-
-fn encode_reply(buffer: &mut Vec<u8>, id: u64, answer: &Answer) {
-    let code = match answer {
-        Answer::Done => 0,
-        Answer::Holds(_) => 1,
-        Answer::Precondition => 2,
-        Answer::Unavailable => 3,
-        Answer::Unknown => 4,
-        Answer::Overloaded => 5,
-    };
-    put(buffer, &[id, code]);
-    if let Answer::Holds(payload) = answer {
-        buffer.extend_from_slice(payload);
-    }
-}
-
-fn decode(reader: &mut Reader<'_>) -> Result<Message, DecodeError> {
-    let tag = reader.byte()?;
-    match tag {
-        1 => return decode_request(reader),
-        2 => return decode_reply(reader),
-        3..=12 => {}
-        _ => return Err(DecodeError(format!("message of tag {tag}"))),
-    }
-    let key = reader.small("key")?;
-    Ok(match tag {
-        3 => Message::Prepare { key, version: reader.number()?, ballot: Ballot::decode(reader)? },
-        4 => Message::Promise {
-            key,
-            version: reader.number()?,
-            ballot: Ballot::decode(reader)?,
-            accepted: match reader.flag()? {
-                true => Some((Ballot::decode(reader)?, Value::decode(reader)?)),
-                false => None,
-            },
-        },
-        5 => Message::Accept {
-            key,
-            version: reader.number()?,
-            ballot: Ballot::decode(reader)?,
-            value: Value::decode(reader)?,
-        },
-        6 => Message::Accepted { key, version: reader.number()?, ballot: Ballot::decode(reader)? },
-        7 => Message::Refused { key, ballot: Ballot::decode(reader)?, promised: Ballot::decode(reader)? },
-        8 => Message::Behind { key, ballot: Ballot::decode(reader)? },
-        9 => Message::Chosen { key, version: reader.number()?, ballot: Ballot::decode(reader)? },
-        10 => Message::Decided { key, version: reader.number()?, value: Value::decode(reader)? },
-        11 => Message::Query { key, id: reader.number()?, version: reader.number()? },
-        _ => decode_current(reader, key)?,
-    })
-}
-
-fn decode_current(reader: &mut Reader<'_>, key: u32) -> Result<Message, DecodeError> {
-    let (id, version, flags) = (reader.number()?, reader.number()?, reader.number()?);
-    if flags > 3 {
-        return Err(DecodeError(format!("current with flags {flags}")));
-    }
-    let value = if flags & 2 != 0 { Some(Value::decode(reader)?) } else { None };
-    Ok(Message::Current { key, id, version, value, in_flight: flags & 1 != 0 })
-}
-
-fn decode_request(reader: &mut Reader<'_>) -> Result<Message, DecodeError> {
-    let id = reader.number()?;
-    let function: usize = reader.small("function")?;
-    let function =
-        *Function::ALL.get(function).ok_or_else(|| DecodeError(format!("request of function {function}")))?;
-    let key = reader.small("key")?;
-    let (argument, expected) = (reader.number()?, reader.number()?);
-    let size: u32 = reader.small("size")?;
-    let padding = if function.is_mutation() { (size as usize).saturating_sub(8) } else { 0 };
-    if reader.rest().len() != padding {
-        return Err(DecodeError(format!("request of {size} bytes, padded otherwise")));
-    }
-    Ok(Message::Request { id, request: Request { function, key, argument, expected, size } })
-}
-
-fn decode_reply(reader: &mut Reader<'_>) -> Result<Message, DecodeError> {
-    let id = reader.number()?;
-    let answer = match reader.number()? {
-        0 => Answer::Done,
-        1 => Answer::Holds(reader.rest()),
-        2 => Answer::Precondition,
-        3 => Answer::Unavailable,
-        4 => Answer::Unknown,
-        5 => Answer::Overloaded,
-        code => return Err(DecodeError(format!("reply of code {code}"))),
-    };
-    Ok(Message::Reply { id, answer })
 }
 
 #[cfg(test)]

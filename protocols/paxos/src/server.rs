@@ -225,7 +225,7 @@ impl Server {
 
     /// Takes over a register as the disk has it, unless a later record had it too.
     fn recover_register(&mut self, reader: &mut Reader<'_>) -> Result<(), DecodeError> {
-        let (key, register) = Register::decode(reader)?;
+        let (key, register): (u32, Register) = reader.read()?;
         if let Entry::Vacant(place) = self.keys.entry(key) {
             place.insert(KeyState::default()).register = register;
         }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use base::{Bytes, NodeId};
-use proto::codec::{Reader, put, put_bytes};
+use proto::codec::{Codec, Reader, Trailing, put, put_bytes};
 use proto::{Access, DecodeError};
 
 use crate::keys::{Digest, Keys, Signature, Signer};
@@ -84,22 +84,24 @@ impl Request {
         let text = Request::text(self.client, self.number, &self.access);
         keys.is_signed(Signer::Client(self.client), &text, &self.signature)
     }
+}
 
-    fn encode(&self, buffer: &mut Vec<u8>) {
+impl Codec for Request {
+    fn write_to(&self, buffer: &mut Vec<u8>) {
         let (kind, bytes) = parts(&self.access);
         put(buffer, &[self.client, self.number, kind]);
         put_bytes(buffer, bytes);
-        put_bytes(buffer, &self.signature);
+        self.signature.write_to(buffer);
     }
 
-    fn decode(reader: &mut Reader<'_>) -> Result<Request, DecodeError> {
+    fn read_from(reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
         let (client, number, kind, bytes) = (reader.number()?, reader.number()?, reader.number()?, reader.bytes()?);
         let access = match kind {
             0 => Access::Command(bytes),
             1 => Access::Query(bytes),
             other => return Err(DecodeError(format!("access of kind {other}"))),
         };
-        Ok(Request { client, number, access, signature: signature(reader)? })
+        Ok(Request { client, number, access, signature: reader.read()? })
     }
 }
 
@@ -118,18 +120,13 @@ impl Batch {
     /// Puts requests together.
     pub fn of(requests: &[Request]) -> Batch {
         let mut bytes = Vec::new();
-        requests.iter().for_each(|request| request.encode(&mut bytes));
+        requests.iter().for_each(|request| request.write_to(&mut bytes));
         Batch(bytes.into())
     }
 
     /// Takes them apart.
     pub fn requests(&self) -> Result<Vec<Request>, DecodeError> {
-        let mut reader = Reader::new(&self.0);
-        let mut requests = Vec::new();
-        while reader.left() > 0 {
-            requests.push(Request::decode(&mut reader)?);
-        }
-        Ok(requests)
+        Trailing::read(&mut Reader::new(&self.0))
     }
 }
 
@@ -232,247 +229,69 @@ pub struct Status {
     pub helper: NodeId,
 }
 
-impl Checkpoint {
-    pub(crate) fn encode(&self, buffer: &mut Vec<u8>) {
-        put(buffer, &[self.slot, u64::from(self.node.0)]);
-        buffer.extend_from_slice(&self.digest.0);
-        put_bytes(buffer, &self.signature);
-    }
-
-    fn decode(reader: &mut Reader<'_>) -> Result<Checkpoint, DecodeError> {
-        let (slot, node) = (reader.number()?, NodeId(reader.small("node")?));
-        Ok(Checkpoint { slot, node, digest: digest(reader)?, signature: signature(reader)? })
-    }
-}
-
-impl Proposal {
-    fn encode(&self, buffer: &mut Vec<u8>) {
-        put(buffer, &[self.view, self.slot]);
-        buffer.extend_from_slice(&self.digest.0);
-        put_bytes(buffer, &self.signature);
-    }
-
-    fn decode(reader: &mut Reader<'_>) -> Result<Proposal, DecodeError> {
-        let (view, slot) = (reader.number()?, reader.number()?);
-        Ok(Proposal { view, slot, digest: digest(reader)?, signature: signature(reader)? })
-    }
-}
-
-impl Vote {
-    fn encode(&self, buffer: &mut Vec<u8>) {
-        put(buffer, &[self.view, self.slot, u64::from(self.node.0)]);
-        buffer.extend_from_slice(&self.digest.0);
-        put_bytes(buffer, &self.signature);
-    }
-
-    fn decode(reader: &mut Reader<'_>) -> Result<Vote, DecodeError> {
-        let (view, slot, node) = (reader.number()?, reader.number()?, NodeId(reader.small("node")?));
-        Ok(Vote { view, slot, node, digest: digest(reader)?, signature: signature(reader)? })
-    }
-}
-
 impl Proof {
     /// Appends its bytes.
     pub fn encode(&self, buffer: &mut Vec<u8>) {
-        self.proposal.encode(buffer);
-        put_list(buffer, &self.votes, Vote::encode);
+        self.write_to(buffer);
     }
 
     /// Reads it back.
     pub fn decode(reader: &mut Reader<'_>) -> Result<Proof, DecodeError> {
-        Ok(Proof { proposal: Proposal::decode(reader)?, votes: list(reader, Vote::decode)? })
+        reader.read()
     }
 }
 
-impl ViewChange {
-    fn encode(&self, buffer: &mut Vec<u8>) {
-        put(buffer, &[self.view, u64::from(self.node.0)]);
-        put_list(buffer, &self.stable, Checkpoint::encode);
-        put_list(buffer, &self.prepared, Proof::encode);
-        put_bytes(buffer, &self.signature);
+proto::impl_message!(Message {
+    0 => Request(request) = "request",
+    1 => Reply { client, number, reply } = "reply",
+    2 => PrePrepare(proposal, batch) = "pre-prepare",
+    3 => Prepare(vote) = "prepare",
+    4 => Commit(vote) = "commit",
+    5 => Checkpoint(checkpoint) = "checkpoint",
+    6 => ViewChange(change) = "view-change",
+    7 => NewView(new) = "new-view",
+    8 => Status(status) = "status",
+    9 => Committed(proof, batch) = "committed",
+    10 => Missing { slot, digest } = "missing",
+    11 => Found { slot, batch } = "found",
+    12 => State(proof, state) = "state",
+});
+
+proto::impl_codec!(struct Checkpoint { slot, node, digest, signature });
+proto::impl_codec!(struct Proposal { view, slot, digest, signature });
+proto::impl_codec!(struct Vote { view, slot, node, digest, signature });
+proto::impl_codec!(struct Proof { proposal, votes });
+proto::impl_codec!(struct ViewChange { view, node, stable, prepared, signature });
+proto::impl_codec!(struct NewView { view, changes, proposals, signature });
+proto::impl_codec!(struct Status { view, changing, executed, helper });
+
+impl Codec for Batch {
+    fn write_to(&self, buffer: &mut Vec<u8>) {
+        self.0.write_to(buffer);
     }
 
-    fn decode(reader: &mut Reader<'_>) -> Result<ViewChange, DecodeError> {
-        let (view, node) = (reader.number()?, NodeId(reader.small("node")?));
-        let (stable, prepared) = (list(reader, Checkpoint::decode)?, list(reader, Proof::decode)?);
-        Ok(ViewChange { view, node, stable, prepared, signature: signature(reader)? })
-    }
-}
-
-/// Puts a list behind its length.
-pub(crate) fn put_list<T>(buffer: &mut Vec<u8>, items: &[T], encode: impl Fn(&T, &mut Vec<u8>)) {
-    put(buffer, &[items.len() as u64]);
-    items.iter().for_each(|item| encode(item, buffer));
-}
-
-fn list<T>(
-    reader: &mut Reader<'_>,
-    decode: impl Fn(&mut Reader<'_>) -> Result<T, DecodeError>,
-) -> Result<Vec<T>, DecodeError> {
-    let count = reader.number()?;
-    // No item takes less than a byte: a length that cannot be is refused before room is made for
-    // it.
-    if count > reader.left() as u64 {
-        return Err(DecodeError(format!("list of {count} items in {} bytes", reader.left())));
-    }
-    (0..count).map(|_| decode(reader)).collect()
-}
-
-fn digest(reader: &mut Reader<'_>) -> Result<Digest, DecodeError> {
-    Ok(Digest(reader.slice(32)?.try_into().expect("32 bytes")))
-}
-
-fn signature(reader: &mut Reader<'_>) -> Result<Signature, DecodeError> {
-    let length = reader.number()?;
-    Ok(Signature::new(reader.slice(length)?))
-}
-
-/// The state at a checkpoint with its proof, as it is sent and kept.
-pub(crate) fn put_state(buffer: &mut Vec<u8>, proof: &[Checkpoint], state: &[u8]) {
-    put_list(buffer, proof, Checkpoint::encode);
-    put_bytes(buffer, state);
-}
-
-pub(crate) fn state(reader: &mut Reader<'_>) -> Result<(Vec<Checkpoint>, Bytes), DecodeError> {
-    Ok((list(reader, Checkpoint::decode)?, reader.bytes()?))
-}
-
-/// A proposal with its batch, as it is sent and kept.
-pub(crate) fn put_proposal(buffer: &mut Vec<u8>, proposal: &Proposal, batch: &Batch) {
-    proposal.encode(buffer);
-    put_bytes(buffer, &batch.0);
-}
-
-pub(crate) fn proposal(reader: &mut Reader<'_>) -> Result<(Proposal, Batch), DecodeError> {
-    Ok((Proposal::decode(reader)?, Batch(reader.bytes()?)))
-}
-
-/// Proposals without their batches.
-pub(crate) fn put_proposals(buffer: &mut Vec<u8>, proposals: &[Proposal]) {
-    put_list(buffer, proposals, Proposal::encode);
-}
-
-pub(crate) fn proposals(reader: &mut Reader<'_>) -> Result<Vec<Proposal>, DecodeError> {
-    list(reader, Proposal::decode)
-}
-
-impl proto::Message for Message {
-    fn encode(&self, buffer: &mut Vec<u8>) {
-        buffer.push(self.tag());
-        match self {
-            Message::Request(request) => request.encode(buffer),
-            Message::Reply { client, number, reply } => {
-                put(buffer, &[*client, *number]);
-                put_bytes(buffer, reply);
-            }
-            Message::PrePrepare(proposal, batch) => put_proposal(buffer, proposal, batch),
-            Message::Prepare(vote) | Message::Commit(vote) => vote.encode(buffer),
-            Message::Checkpoint(checkpoint) => checkpoint.encode(buffer),
-            Message::ViewChange(change) => change.encode(buffer),
-            Message::NewView(new) => {
-                put(buffer, &[new.view]);
-                put_list(buffer, &new.changes, |change, buffer| change.encode(buffer));
-                put_proposals(buffer, &new.proposals);
-                put_bytes(buffer, &new.signature);
-            }
-            Message::Status(Status { view, changing, executed, helper }) => {
-                put(buffer, &[*view, u64::from(*changing), *executed, u64::from(helper.0)]);
-            }
-            Message::Committed(proof, batch) => {
-                proof.encode(buffer);
-                put_bytes(buffer, &batch.0);
-            }
-            Message::Missing { slot, digest } => {
-                put(buffer, &[*slot]);
-                buffer.extend_from_slice(&digest.0);
-            }
-            Message::Found { slot, batch } => {
-                put(buffer, &[*slot]);
-                put_bytes(buffer, &batch.0);
-            }
-            Message::State(proof, state) => put_state(buffer, proof, state),
-        }
-    }
-
-    fn decode(bytes: &Bytes) -> Result<Self, DecodeError> {
-        let mut reader = Reader::new(bytes);
-        let message = decode(&mut reader)?;
-        reader.finish(message.kind())?;
-        Ok(message)
-    }
-
-    fn kind(&self) -> &'static str {
-        KINDS[usize::from(self.tag())]
+    fn read_from(reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
+        reader.read().map(Batch)
     }
 }
 
-const KINDS: [&str; 13] = [
-    "request",
-    "reply",
-    "pre-prepare",
-    "prepare",
-    "commit",
-    "checkpoint",
-    "view-change",
-    "new-view",
-    "status",
-    "committed",
-    "missing",
-    "found",
-    "state",
-];
+impl Codec for Digest {
+    fn write_to(&self, buffer: &mut Vec<u8>) {
+        buffer.extend_from_slice(&self.0);
+    }
 
-impl Message {
-    fn tag(&self) -> u8 {
-        match self {
-            Message::Request(_) => 0,
-            Message::Reply { .. } => 1,
-            Message::PrePrepare(..) => 2,
-            Message::Prepare(_) => 3,
-            Message::Commit(_) => 4,
-            Message::Checkpoint(_) => 5,
-            Message::ViewChange(_) => 6,
-            Message::NewView(_) => 7,
-            Message::Status(_) => 8,
-            Message::Committed(..) => 9,
-            Message::Missing { .. } => 10,
-            Message::Found { .. } => 11,
-            Message::State(..) => 12,
-        }
+    fn read_from(reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
+        Ok(Digest(reader.slice(32)?.try_into().expect("32 bytes")))
     }
 }
 
-fn decode(reader: &mut Reader<'_>) -> Result<Message, DecodeError> {
-    Ok(match reader.byte()? {
-        0 => Message::Request(Request::decode(reader)?),
-        1 => Message::Reply { client: reader.number()?, number: reader.number()?, reply: reader.bytes()? },
-        2 => {
-            let (proposal, batch) = proposal(reader)?;
-            Message::PrePrepare(proposal, batch)
-        }
-        3 => Message::Prepare(Vote::decode(reader)?),
-        4 => Message::Commit(Vote::decode(reader)?),
-        5 => Message::Checkpoint(Checkpoint::decode(reader)?),
-        6 => Message::ViewChange(Arc::new(ViewChange::decode(reader)?)),
-        7 => {
-            let view = reader.number()?;
-            let changes = list(reader, |reader| ViewChange::decode(reader).map(Arc::new))?;
-            let proposals = proposals(reader)?;
-            Message::NewView(Arc::new(NewView { view, changes, proposals, signature: signature(reader)? }))
-        }
-        8 => Message::Status(Status {
-            view: reader.number()?,
-            changing: reader.flag()?,
-            executed: reader.number()?,
-            helper: NodeId(reader.small("node")?),
-        }),
-        9 => Message::Committed(Proof::decode(reader)?, Batch(reader.bytes()?)),
-        10 => Message::Missing { slot: reader.number()?, digest: digest(reader)? },
-        11 => Message::Found { slot: reader.number()?, batch: Batch(reader.bytes()?) },
-        12 => {
-            let (proof, state) = state(reader)?;
-            Message::State(proof, state)
-        }
-        other => return Err(DecodeError(format!("message of kind {other}"))),
-    })
+impl Codec for Signature {
+    fn write_to(&self, buffer: &mut Vec<u8>) {
+        put_bytes(buffer, self);
+    }
+
+    fn read_from(reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
+        let length = reader.number()?;
+        reader.slice(length).map(Signature::new)
+    }
 }

@@ -7,14 +7,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use base::{Bytes, NodeId, Rng, Time, mix};
-use proto::codec::{Reader, put};
+use proto::codec::{Codec, Reader, put, put_list};
 use proto::{Access, Actor, Address, Barrier, Context, Input, Observation, RecoveredState, StateMachine, TimerId};
 
 use crate::bugs::PlantedBug;
 use crate::checkpoint::{Application, StableCheckpoint};
 use crate::keys::{Digest, Signature, Signer};
 use crate::marks::Mark;
-use crate::message::{self, Batch, Checkpoint, Message, NewView, Proof, Proposal, Request, ViewChange, Vote};
+use crate::message::{Batch, Checkpoint, Message, NewView, Proof, Proposal, Request, ViewChange, Vote};
 use crate::settings::Settings;
 
 pub(crate) type Ctx<'c, 'a> = &'c mut Context<'a, Message>;
@@ -256,10 +256,10 @@ impl<S: StateMachine> Replica<S> {
             let mut reader = Reader::new(bytes);
             (self.view, self.changing, self.next) = (reader.number()?, reader.flag()?, reader.number()?);
             self.base = reader.number()?;
-            self.take_over(&message::proposals(&mut reader)?);
+            self.take_over(&reader.read::<Vec<_>>()?);
         }
         if let Some(bytes) = disk.blobs.get(STABLE) {
-            let (proof, state) = message::state(&mut Reader::new(bytes))?;
+            let (proof, state): (_, Bytes) = Reader::new(bytes).read()?;
             self.application = Application::restore(&state)?;
             self.stable = StableCheckpoint { proof, state };
             self.executed = self.stable.slot();
@@ -269,7 +269,7 @@ impl<S: StateMachine> Replica<S> {
             let mut reader = Reader::new(record);
             let place = match reader.byte()? {
                 ACCEPTED => {
-                    let (proposal, batch) = message::proposal(&mut reader)?;
+                    let (proposal, batch) = reader.read()?;
                     self.remember_accepted(proposal, batch)
                 }
                 _ => {
@@ -437,7 +437,8 @@ impl<S: StateMachine> Replica<S> {
     pub(crate) fn record_accepted(&mut self, ctx: Ctx<'_, '_>, proposal: &Proposal, batch: &Batch) {
         let mut record = Vec::with_capacity(MAX_VOTE_BYTES + batch.0.len());
         record.push(ACCEPTED);
-        message::put_proposal(&mut record, proposal, batch);
+        proposal.write_to(&mut record);
+        batch.write_to(&mut record);
         self.record(ctx, proposal.slot, record);
         self.events.push(Event::Proposed(proposal.slot, proposal.digest.short()));
     }
@@ -462,14 +463,15 @@ impl<S: StateMachine> Replica<S> {
     pub(crate) fn record_view(&self, ctx: Ctx<'_, '_>, again: &[Proposal]) {
         let mut bytes = Vec::new();
         put(&mut bytes, &[self.view, u64::from(self.changing), self.next, self.base]);
-        message::put_proposals(&mut bytes, again);
+        put_list(&mut bytes, again);
         ctx.out.put(VIEW, bytes.into());
     }
 
     /// Writes down the stable checkpoint, and forgets what came before it.
     pub(crate) fn record_stable(&mut self, ctx: Ctx<'_, '_>) {
         let mut bytes = Vec::new();
-        message::put_state(&mut bytes, &self.stable.proof, &self.stable.state);
+        self.stable.proof.write_to(&mut bytes);
+        self.stable.state.write_to(&mut bytes);
         let saved = ctx.out.put(STABLE, bytes.into());
         let stable = self.stable.slot();
         while self.records.front().is_some_and(|(place, _)| *place <= stable) {

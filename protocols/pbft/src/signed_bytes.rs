@@ -5,10 +5,10 @@ use std::ops::Deref;
 use std::sync::Arc;
 
 use base::NodeId;
-use proto::codec::{put, varint};
+use proto::codec::{put, put_list, varint};
 
 use crate::keys::Digest;
-use crate::message::{Checkpoint, NewView, Proof, ViewChange, put_list};
+use crate::message::{Checkpoint, NewView, Proof, ViewChange};
 
 /// Most bytes of three numbers and a digest.
 const MAX_SHORT_BYTES: usize = 3 * 10 + 32;
@@ -51,8 +51,8 @@ pub fn checkpoint(slot: u64, digest: &Digest) -> impl Deref<Target = [u8]> + use
 pub fn view_change(view: u64, node: NodeId, stable: &[Checkpoint], prepared: &[Proof]) -> Vec<u8> {
     let mut text = Vec::with_capacity(64 + 256 * prepared.len());
     put(&mut text, &[5, view, u64::from(node.0)]);
-    put_list(&mut text, stable, Checkpoint::encode);
-    put_list(&mut text, prepared, Proof::encode);
+    put_list(&mut text, stable);
+    put_list(&mut text, prepared);
     text
 }
 

@@ -7,7 +7,7 @@ use std::fmt;
 
 use base::{Bytes, NodeId, NodeSet};
 use history::AdminAction;
-use proto::codec::{Reader, put, put_bytes};
+use proto::codec::{Codec, Reader, Trailing, put, put_bytes};
 use proto::{Access, DecodeError, Records};
 
 use crate::log::Entry;
@@ -196,80 +196,25 @@ pub enum Answer {
     Refused,
 }
 
-impl proto::Message for Message {
-    fn encode(&self, buffer: &mut Vec<u8>) {
-        buffer.push(self.tag());
-        match self {
-            Message::Request { id, here, access } => encode_request(buffer, *id, *here, access),
-            Message::Admin { id, action } => {
-                let (what, argument) = match action {
-                    AdminAction::Members(nodes) => (0, nodes.0),
-                    AdminAction::Transfer(node) => (1, u64::from(node.0)),
-                    AdminAction::Compact => (2, 0),
-                };
-                put(buffer, &[*id, what, argument]);
-            }
-            Message::Reply { id, answer } => encode_reply(buffer, *id, answer),
-            Message::PreVote { term, last_index, last_term } => put(buffer, &[*term, *last_index, *last_term]),
-            Message::Vote { term, last_index, last_term, asked } => {
-                put(buffer, &[*term, *last_index, *last_term, u64::from(*asked)]);
-            }
-            Message::PreVoteReply { term, granted } | Message::VoteReply { term, granted } => {
-                put(buffer, &[*term, u64::from(*granted)]);
-            }
-            Message::Append { term, prev_index, prev_term, commit, entries, session } => {
-                put(buffer, &[*term, *prev_index, *prev_term, *commit, *session, entries.len() as u64]);
-                entries.iter().for_each(|record| put_bytes(buffer, record));
-            }
-            Message::Accepted { term, index, session } => put(buffer, &[*term, *index, *session]),
-            Message::Rejected { term, index, hint_index, hint_term, session } => {
-                put(buffer, &[*term, *index, *hint_index, *hint_term, *session]);
-            }
-            Message::Snapshot { term, session, index, last_term, size, offset, chunk } => {
-                put(buffer, &[*term, *session, *index, *last_term, *size, *offset]);
-                buffer.extend_from_slice(chunk);
-            }
-            Message::SnapshotReply { term, session, index, offset } => {
-                put(buffer, &[*term, *session, *index, *offset]);
-            }
-            Message::TimeoutNow { term } => put(buffer, &[*term]),
-            Message::Heartbeat { term, commit, context } => put(buffer, &[*term, *commit, *context]),
-            Message::HeartbeatReply { term, context } | Message::ReadIndex { term, context } => {
-                put(buffer, &[*term, *context]);
-            }
-            Message::ReadIndexReply { term, context, index } => put(buffer, &[*term, *context, *index]),
-        }
-    }
-
-    fn decode(bytes: &Bytes) -> Result<Self, DecodeError> {
-        let mut reader = Reader::new(bytes);
-        let message = read_message(&mut reader)?;
-        reader.finish(message.kind())?;
-        Ok(message)
-    }
-
-    fn kind(&self) -> &'static str {
-        match self {
-            Message::Request { .. } => "request",
-            Message::Admin { .. } => "admin",
-            Message::Reply { .. } => "reply",
-            Message::PreVote { .. } => "pre-vote",
-            Message::PreVoteReply { .. } => "pre-vote-reply",
-            Message::Vote { .. } => "vote",
-            Message::VoteReply { .. } => "vote-reply",
-            Message::Append { .. } => "append",
-            Message::Accepted { .. } => "accepted",
-            Message::Rejected { .. } => "rejected",
-            Message::Snapshot { .. } => "snapshot",
-            Message::SnapshotReply { .. } => "snapshot-reply",
-            Message::TimeoutNow { .. } => "timeout-now",
-            Message::Heartbeat { .. } => "heartbeat",
-            Message::HeartbeatReply { .. } => "heartbeat-reply",
-            Message::ReadIndex { .. } => "read-index",
-            Message::ReadIndexReply { .. } => "read-index-reply",
-        }
-    }
-}
+proto::impl_message!(Message {
+    1 => Request { id, here & access as flagged_access } = "request",
+    2 => Reply { id, answer } = "reply",
+    3 => PreVote { term, last_index, last_term } = "pre-vote",
+    4 => PreVoteReply { term, granted } = "pre-vote-reply",
+    5 => Vote { term, last_index, last_term, asked } = "vote",
+    6 => VoteReply { term, granted } = "vote-reply",
+    7 => Append { term, prev_index, prev_term, commit, session, entries as log_entries } = "append",
+    8 => Accepted { term, index, session } = "accepted",
+    9 => Rejected { term, index, hint_index, hint_term, session } = "rejected",
+    10 => Heartbeat { term, commit, context } = "heartbeat",
+    11 => HeartbeatReply { term, context } = "heartbeat-reply",
+    12 => ReadIndex { term, context } = "read-index",
+    13 => ReadIndexReply { term, context, index } = "read-index-reply",
+    14 => Admin { id, action as admin_action } = "admin",
+    15 => Snapshot { term, session, index, last_term, size, offset, chunk as Trailing } = "snapshot",
+    16 => SnapshotReply { term, session, index, offset } = "snapshot-reply",
+    17 => TimeoutNow { term } = "timeout-now",
+});
 
 impl fmt::Debug for Message {
     /// One short line for transcripts: `append 4@2 +2 commit 3 (term 2)` means two entries after
@@ -346,162 +291,109 @@ impl Message {
             | Message::ReadIndexReply { term, .. } => Some(*term),
         }
     }
+}
 
-    /// The first byte on the wire. Never reuse one.
-    fn tag(&self) -> u8 {
+impl Codec for Answer {
+    fn write_to(&self, buffer: &mut Vec<u8>) {
         match self {
-            Message::Request { .. } => 1,
-            Message::Reply { .. } => 2,
-            Message::PreVote { .. } => 3,
-            Message::PreVoteReply { .. } => 4,
-            Message::Vote { .. } => 5,
-            Message::VoteReply { .. } => 6,
-            Message::Append { .. } => 7,
-            Message::Accepted { .. } => 8,
-            Message::Rejected { .. } => 9,
-            Message::Heartbeat { .. } => 10,
-            Message::HeartbeatReply { .. } => 11,
-            Message::ReadIndex { .. } => 12,
-            Message::ReadIndexReply { .. } => 13,
-            Message::Admin { .. } => 14,
-            Message::Snapshot { .. } => 15,
-            Message::SnapshotReply { .. } => 16,
-            Message::TimeoutNow { .. } => 17,
+            Answer::Done(reply) => {
+                buffer.push(0);
+                buffer.extend_from_slice(reply);
+            }
+            Answer::NotLeader(None) => buffer.push(1),
+            Answer::NotLeader(Some(hint)) => put(buffer, &[2, u64::from(hint.0)]),
+            Answer::Overloaded => buffer.push(3),
+            Answer::Unavailable => buffer.push(4),
+            Answer::LeaderChanged => buffer.push(5),
+            Answer::Refused => buffer.push(6),
+        }
+    }
+
+    fn read_from(reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
+        Ok(match reader.number()? {
+            0 => Answer::Done(reader.rest()),
+            1 => Answer::NotLeader(None),
+            2 => Answer::NotLeader(Some(reader.read()?)),
+            3 => Answer::Overloaded,
+            4 => Answer::Unavailable,
+            5 => Answer::LeaderChanged,
+            6 => Answer::Refused,
+            code => return Err(DecodeError(format!("reply of code {code}"))),
+        })
+    }
+}
+
+/// The end of a `Request`: one number for both flags, then the command or query.
+mod flagged_access {
+    use super::{Access, DecodeError, Reader, put};
+
+    const HERE: u64 = 1;
+    const QUERY: u64 = 2;
+
+    pub(super) fn write(buffer: &mut Vec<u8>, here: &bool, access: &Access) {
+        let (query, bytes) = match access {
+            Access::Command(bytes) => (0, bytes),
+            Access::Query(bytes) => (QUERY, bytes),
+        };
+        put(buffer, &[(u64::from(*here) * HERE) | query]);
+        buffer.extend_from_slice(bytes);
+    }
+
+    pub(super) fn read(reader: &mut Reader<'_>) -> Result<(bool, Access), DecodeError> {
+        let (flags, bytes) = (reader.number()?, reader.rest());
+        if flags > (HERE | QUERY) {
+            return Err(DecodeError(format!("request with flags {flags}")));
+        }
+        Ok((flags & HERE != 0, if flags & QUERY != 0 { Access::Query(bytes) } else { Access::Command(bytes) }))
+    }
+}
+
+/// An admin operation as its kind and one argument.
+mod admin_action {
+    use super::{AdminAction, DecodeError, NodeSet, Reader, put};
+
+    pub(super) fn write(buffer: &mut Vec<u8>, action: &AdminAction) {
+        match action {
+            AdminAction::Members(NodeSet(nodes)) => put(buffer, &[0, *nodes]),
+            AdminAction::Transfer(node) => put(buffer, &[1, u64::from(node.0)]),
+            AdminAction::Compact => put(buffer, &[2, 0]),
+        }
+    }
+
+    pub(super) fn read(reader: &mut Reader<'_>) -> Result<AdminAction, DecodeError> {
+        match reader.number()? {
+            0 => reader.read().map(AdminAction::Members),
+            1 => reader.read().map(AdminAction::Transfer),
+            2 if reader.number()? == 0 => Ok(AdminAction::Compact),
+            kind => Err(DecodeError(format!("action of kind {kind}"))),
         }
     }
 }
 
-const HERE: u64 = 1;
-const QUERY: u64 = 2;
+/// A list of log records, each of which must be a valid entry.
+mod log_entries {
+    use super::{DecodeError, Entry, Reader, Records, put, put_bytes};
 
-fn encode_request(buffer: &mut Vec<u8>, id: u64, here: bool, access: &Access) {
-    let (query, bytes) = match access {
-        Access::Command(bytes) => (0, bytes),
-        Access::Query(bytes) => (QUERY, bytes),
-    };
-    put(buffer, &[id, (u64::from(here) * HERE) | query]);
-    buffer.extend_from_slice(bytes);
-}
+    pub(super) fn write(buffer: &mut Vec<u8>, entries: &Records) {
+        put(buffer, &[entries.len() as u64]);
+        entries.iter().for_each(|record| put_bytes(buffer, record));
+    }
 
-fn encode_reply(buffer: &mut Vec<u8>, id: u64, answer: &Answer) {
-    match answer {
-        Answer::Done(reply) => {
-            put(buffer, &[id, 0]);
-            buffer.extend_from_slice(reply);
+    pub(super) fn read(reader: &mut Reader<'_>) -> Result<Records, DecodeError> {
+        let count = reader.number()?;
+        // An entry takes at least its length and a record header. A larger count is invalid and
+        // must not allocate memory.
+        if count > reader.left() as u64 / (1 + crate::log::RECORD_HEADER as u64) {
+            return Err(DecodeError(format!("append of {count} entries in {} bytes", reader.left())));
         }
-        Answer::NotLeader(None) => put(buffer, &[id, 1]),
-        Answer::NotLeader(Some(hint)) => put(buffer, &[id, 2, u64::from(hint.0)]),
-        Answer::Overloaded => put(buffer, &[id, 3]),
-        Answer::Unavailable => put(buffer, &[id, 4]),
-        Answer::LeaderChanged => put(buffer, &[id, 5]),
-        Answer::Refused => put(buffer, &[id, 6]),
+        let mut entries = Vec::with_capacity(count as usize);
+        for _ in 0..count {
+            let record = reader.bytes()?;
+            Entry::decode(&record)?;
+            entries.push(record);
+        }
+        Ok(entries.into())
     }
-}
-
-fn read_message(reader: &mut Reader<'_>) -> Result<Message, DecodeError> {
-    Ok(match reader.byte()? {
-        1 => read_request(reader)?,
-        2 => read_reply(reader)?,
-        3 => Message::PreVote { term: reader.number()?, last_index: reader.number()?, last_term: reader.number()? },
-        4 => Message::PreVoteReply { term: reader.number()?, granted: reader.flag()? },
-        5 => Message::Vote {
-            term: reader.number()?,
-            last_index: reader.number()?,
-            last_term: reader.number()?,
-            asked: reader.flag()?,
-        },
-        6 => Message::VoteReply { term: reader.number()?, granted: reader.flag()? },
-        7 => read_append(reader)?,
-        8 => Message::Accepted { term: reader.number()?, index: reader.number()?, session: reader.number()? },
-        9 => Message::Rejected {
-            term: reader.number()?,
-            index: reader.number()?,
-            hint_index: reader.number()?,
-            hint_term: reader.number()?,
-            session: reader.number()?,
-        },
-        10 => Message::Heartbeat { term: reader.number()?, commit: reader.number()?, context: reader.number()? },
-        11 => Message::HeartbeatReply { term: reader.number()?, context: reader.number()? },
-        12 => Message::ReadIndex { term: reader.number()?, context: reader.number()? },
-        13 => Message::ReadIndexReply { term: reader.number()?, context: reader.number()?, index: reader.number()? },
-        14 => read_admin(reader)?,
-        15 => Message::Snapshot {
-            term: reader.number()?,
-            session: reader.number()?,
-            index: reader.number()?,
-            last_term: reader.number()?,
-            size: reader.number()?,
-            offset: reader.number()?,
-            chunk: reader.rest(),
-        },
-        16 => Message::SnapshotReply {
-            term: reader.number()?,
-            session: reader.number()?,
-            index: reader.number()?,
-            offset: reader.number()?,
-        },
-        17 => Message::TimeoutNow { term: reader.number()? },
-        tag => return Err(DecodeError(format!("message of tag {tag}"))),
-    })
-}
-
-fn read_request(reader: &mut Reader<'_>) -> Result<Message, DecodeError> {
-    let id = reader.number()?;
-    let flags = reader.number()?;
-    if flags > (HERE | QUERY) {
-        return Err(DecodeError(format!("request with flags {flags}")));
-    }
-    let bytes = reader.rest();
-    let access = if flags & QUERY != 0 { Access::Query(bytes) } else { Access::Command(bytes) };
-    Ok(Message::Request { id, here: flags & HERE != 0, access })
-}
-
-fn read_admin(reader: &mut Reader<'_>) -> Result<Message, DecodeError> {
-    let id = reader.number()?;
-    let action = match (reader.number()?, reader.number()?) {
-        (0, nodes) => AdminAction::Members(NodeSet(nodes)),
-        (1, node) => AdminAction::Transfer(NodeId(
-            u16::try_from(node).map_err(|_| DecodeError(format!("transfer to node {node}")))?,
-        )),
-        (2, 0) => AdminAction::Compact,
-        (what, argument) => return Err(DecodeError(format!("action {what} of {argument}"))),
-    };
-    Ok(Message::Admin { id, action })
-}
-
-fn read_reply(reader: &mut Reader<'_>) -> Result<Message, DecodeError> {
-    let id = reader.number()?;
-    let answer = match reader.number()? {
-        0 => Answer::Done(reader.rest()),
-        1 => Answer::NotLeader(None),
-        2 => Answer::NotLeader(Some(NodeId(reader.small("hint to node")?))),
-        3 => Answer::Overloaded,
-        4 => Answer::Unavailable,
-        5 => Answer::LeaderChanged,
-        6 => Answer::Refused,
-        code => return Err(DecodeError(format!("reply of code {code}"))),
-    };
-    Ok(Message::Reply { id, answer })
-}
-
-fn read_append(reader: &mut Reader<'_>) -> Result<Message, DecodeError> {
-    let mut numbers = [0; 6];
-    for number in &mut numbers {
-        *number = reader.number()?;
-    }
-    let [term, prev_index, prev_term, commit, session, count] = numbers;
-    // An entry takes at least its length and a record header. A larger count is invalid and must
-    // not allocate memory.
-    if count > reader.left() as u64 / (1 + crate::log::RECORD_HEADER as u64) {
-        return Err(DecodeError(format!("append of {count} entries in {} bytes", reader.left())));
-    }
-    let mut entries = Vec::with_capacity(count as usize);
-    for _ in 0..count {
-        let record = reader.bytes()?;
-        Entry::decode(&record)?;
-        entries.push(record);
-    }
-    Ok(Message::Append { term, prev_index, prev_term, commit, entries: entries.into(), session })
 }
 
 #[cfg(test)]

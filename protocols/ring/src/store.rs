@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 
 use base::{Bytes, NodeId};
-use proto::codec::{Reader, put};
+use proto::codec::{Codec, Reader, put};
 use proto::{Barrier, DecodeError, RecoveredState};
 
 use crate::marks::Mark;
@@ -139,11 +139,11 @@ impl Store {
 fn encode(key: u32, cell: &Cell, buffer: &mut Vec<u8>) {
     put(buffer, &[u64::from(key), cell.owed.len() as u64]);
     cell.owed.iter().for_each(|node| put(buffer, &[u64::from(node.0)]));
-    cell.versions.encode(buffer);
+    cell.versions.write_to(buffer);
 }
 
 fn decode(reader: &mut Reader<'_>) -> Result<(u32, Cell), DecodeError> {
     let (key, count) = (reader.small("key")?, reader.number()?);
     let owed = (0..count).map(|_| reader.small("node").map(NodeId)).collect::<Result<_, _>>()?;
-    Ok((key, Cell { owed, versions: Versions::decode(reader)? }))
+    Ok((key, Cell { owed, versions: reader.read()? }))
 }

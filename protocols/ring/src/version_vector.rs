@@ -5,7 +5,7 @@ use std::fmt;
 use base::{Bytes, NodeId};
 use history::NIL;
 use proto::DecodeError;
-use proto::codec::{Reader, put, put_bytes};
+use proto::codec::{Codec, Reader, put};
 
 /// How many versions of each coordinator went into a version: a version vector (Parker et al.,
 /// 1983).
@@ -45,13 +45,15 @@ impl VersionVector {
     fn sum(&self) -> u128 {
         self.0.iter().map(|(_, count)| u128::from(*count)).sum()
     }
+}
 
-    pub(crate) fn encode(&self, buffer: &mut Vec<u8>) {
+impl Codec for VersionVector {
+    fn write_to(&self, buffer: &mut Vec<u8>) {
         put(buffer, &[self.0.len() as u64]);
         self.0.iter().for_each(|(node, count)| put(buffer, &[u64::from(node.0), *count]));
     }
 
-    pub(crate) fn decode(reader: &mut Reader<'_>) -> Result<VersionVector, DecodeError> {
+    fn read_from(reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
         let length = reader.number()?;
         let mut clock = VersionVector::default();
         for _ in 0..length {
@@ -133,19 +135,17 @@ impl Versions {
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
+}
 
-    pub(crate) fn encode(&self, buffer: &mut Vec<u8>) {
-        put(buffer, &[self.0.len() as u64]);
-        for Version { clock, value } in &self.0 {
-            clock.encode(buffer);
-            put_bytes(buffer, value);
-        }
+proto::impl_codec!(struct Version { clock, value });
+
+impl Codec for Versions {
+    fn write_to(&self, buffer: &mut Vec<u8>) {
+        self.0.write_to(buffer);
     }
 
-    pub(crate) fn decode(reader: &mut Reader<'_>) -> Result<Versions, DecodeError> {
-        let length = reader.number()?;
-        let version = |_| Ok(Version { clock: VersionVector::decode(reader)?, value: reader.bytes()? });
-        (0..length).map(version).collect::<Result<_, _>>().map(Versions)
+    fn read_from(reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
+        reader.read().map(Versions)
     }
 }
 

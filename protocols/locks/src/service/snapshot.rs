@@ -1,13 +1,11 @@
 //! Encodes and decodes the lock service's whole state for Raft snapshots.
 
-use std::time::Duration;
-
 use base::{Bytes, Time};
 use proto::DecodeError;
-use proto::codec::{Reader, put, put_bytes};
+use proto::codec::{Codec, Reader, put, put_bytes};
 
 use super::{Lock, LockService, Node, Session};
-use crate::command::{Mode, nanos, text};
+use crate::command::{Mode, nanos};
 
 type Read<T> = Result<T, DecodeError>;
 
@@ -19,9 +17,8 @@ pub(super) fn write(service: &LockService) -> Bytes {
     for (path, Node { instance, content_generation, content, ephemeral }) in nodes.iter() {
         put_bytes(&mut buffer, path.as_bytes());
         put(&mut buffer, &[*instance, *content_generation]);
-        put_option(&mut buffer, *ephemeral);
-        buffer.push(u8::from(content.is_some()));
-        content.iter().for_each(|content| put_bytes(&mut buffer, content));
+        ephemeral.write_to(&mut buffer);
+        content.write_to(&mut buffer);
     }
     put(&mut buffer, &[locks.len() as u64]);
     for (path, Lock { generation, mode, holders, waiters, free_from, delay }) in locks.iter() {
@@ -51,40 +48,31 @@ pub(super) fn read(bytes: &Bytes) -> Read<LockService> {
         ..LockService::default()
     };
     for _ in 0..reader.number()? {
-        let path = text(&reader.bytes()?)?;
+        let path: String = reader.read()?;
         let (instance, content_generation) = (reader.number()?, reader.number()?);
-        let ephemeral = if reader.flag()? { Some(reader.number()?) } else { None };
+        let ephemeral = reader.read()?;
         // Of its own: the snapshot's bytes need not stay for it.
         let content = if reader.flag()? { Some(Bytes::copy_from_slice(&reader.bytes()?)) } else { None };
         service.nodes.insert(path, Node { instance, content_generation, content, ephemeral });
     }
     for _ in 0..reader.number()? {
-        let path = text(&reader.bytes()?)?;
-        let (generation, mode) = (reader.number()?, read_mode(reader)?);
-        let (free_from, delay) = (Time(reader.number()?), Duration::from_nanos(reader.number()?));
+        let path: String = reader.read()?;
+        let (generation, mode) = (reader.number()?, reader.read()?);
+        let (free_from, delay) = (reader.read()?, reader.read()?);
         let holders = (0..reader.number()?).map(|_| reader.number()).collect::<Read<_>>()?;
-        let waiters = (0..reader.number()?).map(|_| Ok((reader.number()?, read_mode(reader)?))).collect::<Read<_>>()?;
+        let waiters = (0..reader.number()?).map(|_| reader.read()).collect::<Read<_>>()?;
         service.locks.insert(path, Lock { generation, mode, holders, waiters, free_from, delay });
     }
     for _ in 0..reader.number()? {
-        let (id, listener, lease) = (reader.number()?, reader.number()?, Duration::from_nanos(reader.number()?));
+        let (id, listener, lease) = (reader.number()?, reader.number()?, reader.read()?);
         let (ends, planted) = (Time(reader.number()?), reader.small("set of bugs")?);
-        let mut paths = || (0..reader.number()?).map(|_| text(&reader.bytes()?)).collect::<Read<_>>();
+        let mut paths = || (0..reader.number()?).map(|_| reader.read::<String>()).collect::<Read<_>>();
         let (locks, files) = (paths()?, paths()?);
         service.sessions.insert(id, Session { listener, lease, ends, planted, locks, files });
     }
     reader.finish("snapshot").map(|()| service)
 }
 
-fn put_option(buffer: &mut Vec<u8>, number: Option<u64>) {
-    buffer.push(u8::from(number.is_some()));
-    number.iter().for_each(|number| put(buffer, &[*number]));
-}
-
 fn is_shared(mode: Mode) -> u64 {
     u64::from(mode == Mode::Shared)
-}
-
-fn read_mode(reader: &mut Reader<'_>) -> Read<Mode> {
-    Ok(if reader.flag()? { Mode::Shared } else { Mode::Exclusive })
 }

@@ -6,12 +6,12 @@
 mod worlds;
 
 use base::{NodeId, NodeSet, Rng, Seed};
-use history::{AdminAction, History, Request};
+use history::{AdminAction, Request};
 use proto::Target;
 use raft::{PlantedBug, RaftKv, Settings};
 use sim::{Network, Options, World};
 
-pub use worlds::{all_caught, ms};
+pub use worlds::{all_caught, endure, judge, many, ms};
 
 /// The timeouts of the workload *raft-faults*: a few times the network's latency.
 pub fn settings(nodes: usize, bug: Option<PlantedBug>) -> Settings {
@@ -76,10 +76,4 @@ pub fn actions(seed: u64, nodes: usize, count: u64) -> Vec<(AdminAction, Target)
         }
     };
     (0..count).map(action).collect()
-}
-
-/// What the linearizability checker says of the history of a world.
-pub fn judge(world: &World) -> check::Report {
-    let history = History::from_operations(world.history());
-    check::check(&history, &check::LINEARIZABLE, &check::Options::default())
 }
