@@ -96,7 +96,8 @@ fn ctrl_c_ends_it_at_once_while_a_server_that_never_calls_starts() {
 fn kill_minus_nine_leaves_no_process() {
     let bench = Bench::new();
     plan_of(&bench, "sleep 100000 & while :; do :; done");
-    let mut run = bench.start(&["own.toml", "--set", "system.start_limit=1h"], &[]);
+    // Processes are counted by the run's id, which no test that starts in the same second may share.
+    let mut run = bench.start(&["own.toml", "--set", "system.start_limit=1h", "--set", "name=kill-9"], &[]);
     // Its programs see the run folder as a mount of their own.
     let folder = run.run.clone();
     let left = || {

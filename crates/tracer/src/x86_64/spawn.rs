@@ -165,6 +165,8 @@ impl SpawnPlan {
         // on memory prepared above.
         let pid = unsafe { libc::syscall(libc::SYS_clone, libc::CLONE_NEWPID | libc::SIGCHLD, 0, 0, 0, 0) } as i32;
         if pid == 0 {
+            // If we are killed before we trace it, the child must see the end of the pipe and exit.
+            drop(go);
             // SAFETY: this is the child, and the pointers are those of living arrays that end with
             // null.
             unsafe { self.begin(files, wait.as_raw_fd(), clock, args.as_ptr(), env.as_ptr()) }
