@@ -1,6 +1,8 @@
 //! Benchmarks assize's model checker against stateright. Each case runs in its own process and
 //! reports states, CPU seconds and memory.
 
+#![forbid(unsafe_code)]
+
 #[path = "../../../crates/sim/tests/exhaust/paxos.rs"]
 mod paxos;
 #[path = "../../../crates/sim/tests/exhaust/two_phase.rs"]

@@ -5,6 +5,8 @@
 //! with one process each, and prints the medians. `--check` fails unless assize's is fastest for
 //! every workload. With a system name, clients, size and count, it runs that one measurement.
 
+#![forbid(unsafe_code)]
+
 mod assize;
 mod omnipaxos;
 mod openraft;

@@ -153,14 +153,7 @@ impl FaultScheduler {
             injection: injection.clone(),
         });
         if matches!(injection.fault.target, Selector::Leader | Selector::Follower) && leader.is_none() {
-            let why = match cluster.expects_leader() {
-                true => "no single node said that it leads",
-                false => "assize cannot see who leads this system (for `kind = \"command\"`, set `system.leader`)",
-            };
-            journal.note(format!(
-                "fault #{} hits a random node instead of the {}: {why}",
-                injection.id, injection.fault.target
-            ))?;
+            journal.note(random_target_note(&injection, cluster.expects_leader()))?;
             injection.fault.target = Selector::Random;
         }
         let actions = injection.actions(&fault::ClusterView::new(cluster.nodes(), leader));
@@ -370,6 +363,15 @@ fn affected_nodes(actions: &[FaultAction]) -> Vec<String> {
     // Each node of the smaller side loses more links than each of the larger.
     let most = touched.values().max().copied().unwrap_or(0);
     touched.into_iter().filter(|(_, count)| *count == most).map(|(node, _)| node.to_string()).collect()
+}
+
+/// Says why a fault that aims at the leader or a follower hits a random node.
+fn random_target_note(injection: &Injection, expects_leader: bool) -> String {
+    let why = match expects_leader {
+        true => "no single node said that it leads",
+        false => "assize cannot see who leads this system (for `kind = \"command\"`, set `system.leader`)",
+    };
+    format!("fault #{} hits a random node instead of the {}: {why}", injection.id, injection.fault.target)
 }
 
 #[cfg(test)]

@@ -80,7 +80,7 @@ impl Timeline {
 mod tests {
     use super::*;
 
-    fn told(intervals: &[(u32, u64, Option<u64>)]) -> String {
+    fn describe(intervals: &[(u32, u64, Option<u64>)]) -> String {
         let intervals: Vec<Interval> = intervals
             .iter()
             .map(|(process, sent, done)| Interval { process: *process, sent: *sent, done: *done })
@@ -91,13 +91,13 @@ mod tests {
 
     #[test]
     fn operations_that_touch_are_concurrent_but_within_a_process() {
-        assert_eq!(told(&[(0, 10, Some(20)), (1, 20, Some(30))]), "0( 1( 0) 1)");
-        assert_eq!(told(&[(0, 10, Some(20)), (0, 20, Some(30))]), "0( 0) 1( 1)");
-        assert_eq!(told(&[(0, 10, Some(10)), (0, 10, Some(10)), (0, 10, Some(12))]), "0( 0) 1( 1) 2( 2)");
+        assert_eq!(describe(&[(0, 10, Some(20)), (1, 20, Some(30))]), "0( 1( 0) 1)");
+        assert_eq!(describe(&[(0, 10, Some(20)), (0, 20, Some(30))]), "0( 0) 1( 1)");
+        assert_eq!(describe(&[(0, 10, Some(10)), (0, 10, Some(10)), (0, 10, Some(12))]), "0( 0) 1( 1) 2( 2)");
     }
 
     #[test]
     fn an_unknown_outcome_ends_before_its_process_goes_on() {
-        assert_eq!(told(&[(0, 10, None), (0, 20, Some(30)), (1, 10, None)]), "0( 2( 0) 1( 1) 2)");
+        assert_eq!(describe(&[(0, 10, None), (0, 20, Some(30)), (1, 10, None)]), "0( 2( 0) 1( 1) 2)");
     }
 }

@@ -122,7 +122,7 @@ fn run(inbox: &Receiver<(ProgramKey, Command)>, failure: &Mutex<Option<String>>)
         }
         running.retain(|_, child| match child.try_wait() {
             Ok(Some(status)) => {
-                fail(format!("it ended with {}", told(status)));
+                fail(format!("it ended with {}", describe_exit(status)));
                 false
             }
             _ => true,
@@ -131,7 +131,7 @@ fn run(inbox: &Receiver<(ProgramKey, Command)>, failure: &Mutex<Option<String>>)
     running.into_values().for_each(end);
 }
 
-fn told(status: ExitStatus) -> String {
+fn describe_exit(status: ExitStatus) -> String {
     match status.code() {
         Some(127) => "exit code 127: the program was not found".to_string(),
         Some(code) => format!("exit code {code}"),

@@ -77,19 +77,19 @@ mod tests {
         histogram
     }
 
-    fn told(lateness: &Histogram, latency: &Histogram) -> String {
+    fn describe(lateness: &Histogram, latency: &Histogram) -> String {
         trust(lateness, latency).warning().unwrap_or("trusted").into()
     }
 
     #[test]
     fn a_late_generator_is_not_believed() {
-        assert_eq!(told(&always(90_000), &always(1_000_000)), "trusted");
+        assert_eq!(describe(&always(90_000), &always(1_000_000)), "trusted");
         assert_eq!(
-            told(&always(200_000), &always(1_000_000)),
+            describe(&always(200_000), &always(1_000_000)),
             "the load generator was late: p99 200 us, more than 10 % of the reported p99 of 1.00 ms"
         );
         assert_eq!(
-            told(&always(1_100_000), &always(1_000_000_000)),
+            describe(&always(1_100_000), &always(1_000_000_000)),
             "the load generator was late: p99 1.10 ms (the limit is 1.00 ms)"
         );
     }
@@ -98,7 +98,7 @@ mod tests {
     fn a_dead_server_does_not_excuse_a_late_generator_and_silence_is_not_trust() {
         let mut dead = Histogram::new();
         dead.record_infinite();
-        assert_eq!(told(&always(900_000), &dead), "trusted");
+        assert_eq!(describe(&always(900_000), &dead), "trusted");
         assert!(!trust(&always(2_000_000), &dead).is_trusted());
         assert!(!trust(&Histogram::new(), &always(1)).is_trusted());
         assert!(!trust(&always(1), &Histogram::new()).is_trusted());

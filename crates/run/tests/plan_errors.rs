@@ -52,7 +52,7 @@ p99 = "10ms"
 "#;
 
 /// What is wrong with a plan, a line for each.
-fn told(text: &str) -> Vec<String> {
+fn errors_of(text: &str) -> Vec<String> {
     let source = PlanSource { name: "my.toml", text, ..PlanSource::default() };
     let found = read_plan(&source).err().unwrap_or_default();
     found.list.iter().map(|it| format!("{}; {}", it.message, it.help)).collect()
@@ -68,13 +68,13 @@ fn with(line: usize, new: &str) -> String {
 
 #[track_caller]
 fn one(line: usize, new: &str) {
-    let told = told(&with(line, new));
+    let told = errors_of(&with(line, new));
     assert_eq!(told.len(), 1, "`{new}` in line {}: {told:#?}", line + 1);
 }
 
 #[test]
 fn a_misspelt_name_or_an_impossible_value_is_told_alone() {
-    assert_eq!(told(PLAN), Vec::<String>::new());
+    assert_eq!(errors_of(PLAN), Vec::<String>::new());
     for (at, line) in PLAN.lines().enumerate() {
         let Some((key, value)) = line.split_once(" = ") else {
             // `[system]` becomes `[syste]`.
@@ -104,12 +104,12 @@ fn a_wrong_word_is_told_alone() {
         one(PLAN.lines().position(|line| line == old).expect("a line of the plan"), new);
     }
     let attached = "system.endpoints = ['not an address']\nclient.get.request = 'GET /{key}'\nload.rate = '5/s'\n";
-    assert_eq!(told(attached).len(), 1, "{:#?}", told(attached));
+    assert_eq!(errors_of(attached).len(), 1, "{:#?}", errors_of(attached));
 }
 
 #[test]
 fn a_program_and_its_place_go_together() {
-    let start = |lines: &str| told(&PLAN.replace("start = \"server {addr}\"", lines));
+    let start = |lines: &str| errors_of(&PLAN.replace("start = \"server {addr}\"", lines));
     assert_eq!(start("bin = \"./new\"\nstart = \"{bin} {addr}\""), [""; 0]);
     let unused = start("bin = \"./new\"\nstart = \"server {addr}\"");
     assert!(unused.len() == 1 && unused[0].contains("`start` does not use it"), "{unused:?}");

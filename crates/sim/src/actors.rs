@@ -569,7 +569,7 @@ fn perform_all<M: Message>(out: &mut Out<M>, mail: &mut Slab<M>, core: &mut SimC
             Output::SetTimer { timer, after } => core.set_timer(who, timer, after),
             Output::CancelTimer(timer) => core.cancel_timer(who, timer),
             Output::Busy(span) => core.busy(who, span),
-            Output::Label(text) => tell(core, who, &text),
+            Output::Label(text) => trace_line(core, who, &text),
             Output::Mark(mark) => core.trace.mark(mark, core.now),
             Output::Halt(reason) => core.halt(who, reason),
             _ => debug_assert!(false, "the simulator does not support an output of this step"),
@@ -658,7 +658,7 @@ fn through_codec<M: Message>(core: &mut SimCore, from: ParticipantId, message: M
     }
 }
 
-fn tell(core: &mut SimCore, who: ParticipantId, text: &str) {
+fn trace_line(core: &mut SimCore, who: ParticipantId, text: &str) {
     if core.trace.tells(Transcript::Story) {
         let line = format!("{}: {text}", core.name(who));
         core.trace.say(core.now, line);
@@ -672,7 +672,7 @@ fn log_role(core: &mut SimCore, who: ParticipantId, seen: Observation) {
     if before.role != seen.role && !seen.role.is_empty() {
         let from = if before.role.is_empty() { "boots as" } else { before.role };
         let arrow = if before.role.is_empty() { " " } else { " → " };
-        tell(core, who, &format!("{from}{arrow}{}, epoch {}", seen.role, seen.epoch));
+        trace_line(core, who, &format!("{from}{arrow}{}, epoch {}", seen.role, seen.epoch));
     }
 }
 

@@ -356,14 +356,14 @@ impl Operations {
     pub(crate) fn told_invocation(&self, token: Token, by_process: bool) -> String {
         let (entry, asker) = (&self.all[token.0 as usize], self.asker(token, by_process));
         match self.beyond(token) {
-            None => format!("{asker} asks {}", told(entry)),
+            None => format!("{asker} asks {}", describe_entry(entry)),
             Some(asked) => format!("{asker} asks {} {}", asked.request.function, asked.value()),
         }
     }
 
     pub(crate) fn told_completion(&self, token: Token, by_process: bool) -> String {
         let (entry, asker) = (&self.all[token.0 as usize], self.asker(token, by_process));
-        let (OperationEntry { operation, .. }, request) = (entry, told(entry));
+        let (OperationEntry { operation, .. }, request) = (entry, describe_entry(entry));
         let Completion { outcome, result, error } = operation.completion;
         if let (Some(asked), Some(answer)) = (self.beyond(token), self.answer(token)) {
             let (function, asked) = (asked.request.function, asked.value());
@@ -389,7 +389,7 @@ impl Operations {
     }
 }
 
-fn told(entry: &OperationEntry) -> String {
+fn describe_entry(entry: &OperationEntry) -> String {
     entry.action.map_or_else(|| told_request(&entry.operation.request), |action| action.to_string())
 }
 

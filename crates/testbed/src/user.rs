@@ -21,10 +21,10 @@ pub struct User {
 impl User {
     /// Looks up a user by name or number in the system's user database.
     pub fn find(name: &str) -> Option<User> {
-        let entry = tell("getent", &["passwd", "--", name])?;
+        let entry = output_of("getent", &["passwd", "--", name])?;
         let fields: Vec<&str> = entry.trim_end().split(':').collect();
         let [name, _, uid, gid, _, home, ..] = fields[..] else { return None };
-        let groups = tell("id", &["-G", "--", name])?;
+        let groups = output_of("id", &["-G", "--", name])?;
         let groups: Option<Vec<Gid>> =
             groups.split_whitespace().map(|group| group.parse().ok().map(Gid::from_raw)).collect();
         Some(User {
@@ -85,7 +85,7 @@ pub fn is_root() -> bool {
 }
 
 /// A tool's output, if it succeeds.
-fn tell(tool: &str, arguments: &[&str]) -> Option<String> {
+fn output_of(tool: &str, arguments: &[&str]) -> Option<String> {
     let output = Command::new(tool).args(arguments).stdin(Stdio::null()).output().ok()?;
     output.status.success().then(|| String::from_utf8_lossy(&output.stdout).into_owned())
 }

@@ -3,6 +3,8 @@
 //! First some of 1000 members (or as many as the argument says) crash, and it measures detection.
 //! Then it counts false positives among a hundred members, none of which crashes.
 
+#![forbid(unsafe_code)]
+
 mod member;
 
 use epidemic::{Detection, EventLog, FalsePositives, WatchedWorld, quiet};

@@ -4,6 +4,8 @@
 //! An operation completes once every earlier write is durable on every server, so acknowledged
 //! writes are never lost. Nothing completes while any server is down, which makes it impractical.
 
+#![forbid(unsafe_code)]
+
 use std::collections::{BTreeSet, VecDeque};
 
 use base::{Bytes, NodeId};

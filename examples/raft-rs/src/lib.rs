@@ -13,6 +13,8 @@
 //! - [`settings`]: what varies between runs.
 //! - [`subject`]: the cluster as the subject of a seed search, which `main.rs` runs.
 
+#![forbid(unsafe_code)]
+
 pub mod client;
 pub mod journal;
 pub mod members;

@@ -8,6 +8,8 @@
 //! It exits with 0 if nothing was found, 1 if something was, and 2 if it could not start.
 //! `--seconds` is CPU time. With `--json` it prints a one-line summary and does not shrink.
 
+#![forbid(unsafe_code)]
+
 use std::process::ExitCode;
 
 use raft_rs_in_the_world::subject::RaftRsSubject;

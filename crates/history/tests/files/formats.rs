@@ -9,7 +9,7 @@ fn read(text: &str) -> Events {
 }
 
 /// Each operation: process, function, value and outcome.
-fn told(events: &Events) -> Vec<String> {
+fn describe(events: &Events) -> Vec<String> {
     let operations = events.operations().unwrap_or_else(|wrong| panic!("{wrong:?}"));
     let told = operations.iter().map(|pair| {
         let process = events.process_name(pair.process);
@@ -23,7 +23,7 @@ fn characters_and_symbolic_numbers_of_edn_are_values() {
     let text =
         r#"{:type :ok, :f :read, :value [\{ \" \newline \a \u0041 \; ##NaN ##-Inf ##Inf], :process 0, :other \}}"#;
     let events = read(&format!("{}\n{text}", text.replace(":ok", ":invoke")));
-    assert_eq!(told(&events), [r#"0 read [{ " \n a A ; NaN -Inf Inf] ok"#.replace("\\n", "\n")]);
+    assert_eq!(describe(&events), [r#"0 read [{ " \n a A ; NaN -Inf Inf] ok"#.replace("\\n", "\n")]);
 }
 
 #[test]
@@ -32,10 +32,10 @@ fn logs_and_tables_are_read_however_their_columns_are_parted() {
     let lines = ["0 :invoke :write 3", "0 :ok :write 3", "1 :invoke :read nil", "1 :ok :read nil"];
     let table = |parted: &str| lines.map(|line| line.replace(' ', parted)).join("\n");
     let quoted = lines.map(|line| format!("\"{}\"", line.replace(' ', "\"\t\""))).join("\n");
-    assert_eq!(told(&read(&quoted)), expected);
+    assert_eq!(describe(&read(&quoted)), expected);
     for parted in ["\t", "   ", " \t"] {
-        assert_eq!(told(&read(&table(parted))), expected, "{parted:?}");
-        assert_eq!(told(&read(&table(parted).replace('\n', "\r"))), expected, "{parted:?}");
+        assert_eq!(describe(&read(&table(parted))), expected, "{parted:?}");
+        assert_eq!(describe(&read(&table(parted).replace('\n', "\r"))), expected, "{parted:?}");
         for logger in [
             "INFO [2025-01-02 03:04:05,678] jepsen worker 0 - jepsen.util ",
             "2025-01-02 03:04:05,678{GMT}\tINFO\t[jepsen worker 0] jepsen.util: ",
@@ -43,8 +43,8 @@ fn logs_and_tables_are_read_however_their_columns_are_parted() {
         ] {
             let log: Vec<String> = table(parted).lines().map(|line| format!("{logger}{line}")).collect();
             let told_first = "2025-01-02 03:04:05,678{GMT}\tINFO\t[main] jepsen.core: begins\n";
-            assert_eq!(told(&read(&log.join("\n"))), expected, "{log:?}");
-            assert_eq!(told(&read(&[told_first, &log.join("\r\n")].concat())), expected, "{log:?}");
+            assert_eq!(describe(&read(&log.join("\n"))), expected, "{log:?}");
+            assert_eq!(describe(&read(&[told_first, &log.join("\r\n")].concat())), expected, "{log:?}");
         }
     }
 }
@@ -53,7 +53,7 @@ fn logs_and_tables_are_read_however_their_columns_are_parted() {
 fn an_error_may_take_several_lines_of_a_table() {
     let text = "0\t:invoke\t:write\t1\n0\t:info\t:write\t1\tERROR: can't (restart\n  Detail: retry\n\n  at 12:30\n1\t:invoke\t:read\tnil\n1\t:ok\t:read\t1\n";
     let events = read(text);
-    assert_eq!(told(&events), ["0 write 1 info", "1 read 1 ok"]);
+    assert_eq!(describe(&events), ["0 write 1 info", "1 read 1 ok"]);
     assert_eq!(events.get(1).error().word(), Some("ERROR: can't (restart"));
     let wrong = import::read("0\t:invoke\t:write\t1\n  Detail: retry\n".as_bytes(), Format::JepsenTable);
     assert!(wrong.is_err(), "an invocation has no error that could go on");
@@ -62,10 +62,10 @@ fn an_error_may_take_several_lines_of_a_table() {
 #[test]
 fn events_without_any_invocation_are_operations_without_times() {
     let events = read("{:type :ok, :value [[:append :x 1]]}\n{:type :fail, :value [[:append :x 2]]}\n");
-    assert_eq!(told(&events), ["0 txn [[append x 1]] ok", "0 txn [[append x 2]] fail"]);
+    assert_eq!(describe(&events), ["0 txn [[append x 1]] ok", "0 txn [[append x 2]] fail"]);
     assert!(!events.real_time);
     let events = read("{:type :ok, :f :write, :value 1, :process 4}\n{:type :ok, :f :read, :value 1, :process 4}\n");
-    assert_eq!(told(&events), ["4 write 1 ok", "4 read 1 ok"]);
+    assert_eq!(describe(&events), ["4 write 1 ok", "4 read 1 ok"]);
 }
 
 #[test]
@@ -80,16 +80,16 @@ fn a_drain_may_be_recorded_as_the_dequeues_that_it_is_made_of() {
         [&enqueued, &event("invoke", "drain", "nil"), &ok("1"), again, &ok("2"), &event("ok", "drain", ":exhausted")]
             .concat::<str>()
     };
-    assert_eq!(told(&read(&begin(&event("invoke", "drain", "nil")))), expected);
-    assert_eq!(told(&read(&begin(""))), expected);
-    assert_eq!(told(&read(&begin(&event("invoke", "dequeue", "nil")))), expected);
+    assert_eq!(describe(&read(&begin(&event("invoke", "drain", "nil")))), expected);
+    assert_eq!(describe(&read(&begin(""))), expected);
+    assert_eq!(describe(&read(&begin(&event("invoke", "dequeue", "nil")))), expected);
 
     // What is invoked within the drain.
     let one = |value| [event("invoke", "dequeue", "nil"), event("ok", "dequeue", value)].concat();
     let nested =
         [enqueued.clone(), event("invoke", "drain", "nil"), one("1"), one("2"), event("ok", "drain", ":exhausted")]
             .concat();
-    assert_eq!(told(&read(&nested)), expected);
+    assert_eq!(describe(&read(&nested)), expected);
 
     // Without a drain that it could be a part of, a completion is still a mistake.
     let wrong = [enqueued, event("ok", "dequeue", "1"), event("invoke", "drain", "nil")].concat();
@@ -100,7 +100,7 @@ fn a_drain_may_be_recorded_as_the_dequeues_that_it_is_made_of() {
 fn a_transaction_of_plume_is_all_lines_of_its_id() {
     let events = read("w(1,5,0,-1)\nw(1,6,0,1)\nr(1,0,1,2)\nw(2,7,0,1)\nr(2,99,1,2)\nw(3,0,0,1)\nr(3,0,1,3)\n");
     assert_eq!(
-        told(&events),
+        describe(&events),
         [
             "0 txn [[w 1 5]] fail",
             "0 txn [[w 1 6] [w 2 7] [w 3 0]] ok",
@@ -115,7 +115,7 @@ fn zero_is_the_initial_version_of_dbcop_unless_it_was_written() {
     let sessions = r#"[[{"events":[{"Write":{"variable":0,"version":0}},{"Read":{"variable":1,"version":0}}],"committed":true}],
         [{"events":[{"Read":{"variable":0,"version":0}}],"committed":true}]]"#;
     for text in [sessions.to_string(), format!("{{\"params\":{{}},\"data\":{sessions}}}")] {
-        assert_eq!(told(&read(&text)), ["0 txn [[w 0 0] [r 1 nil]] ok", "1 txn [[r 0 0]] ok"]);
+        assert_eq!(describe(&read(&text)), ["0 txn [[w 0 0] [r 1 nil]] ok", "1 txn [[r 0 0]] ok"]);
     }
 }
 
@@ -139,7 +139,7 @@ fn an_answer_that_is_not_of_its_transaction_is_refused_at_its_line() {
         let wrong = read(&text).operations().expect_err(answered);
         assert_eq!(text[..wrong.at].lines().count(), 3, "{}", wrong.message);
         let (lenient, skipped) = import::read_lenient(text.as_bytes(), Format::JepsenEdn).expect("lenient");
-        assert_eq!((told(&lenient)[1].ends_with(" info"), skipped), (true, 1), "{answered}");
+        assert_eq!((describe(&lenient)[1].ends_with(" info"), skipped), (true, 1), "{answered}");
     }
     let good = [("[[:send 1 6] [:poll]]", "[[:send 1 [0 6]] [:poll {1 [[0 6]]}]]"), ("[[\"r\" 1]]", "[[:r 1 3]]")];
     for (asked, answered) in good {
@@ -178,10 +178,10 @@ fn a_lenient_import_skips_what_means_nothing_among_the_others() {
     let line = |kind: &str, value: &str| format!("{{:type :{kind}, :f :write, {value}, :process 0}}\n");
     let text = [line("invoke", ":value [8 1]"), line("ok", ":value [8 1]"), line("invoke", ":vlue [6 2]")].concat();
     let (events, skipped) = import::read_lenient(text.as_bytes(), Format::JepsenEdn).expect("lenient");
-    assert_eq!((told(&events), skipped), (vec!["0 write [8 1] ok".to_string()], 1));
+    assert_eq!((describe(&events), skipped), (vec!["0 write [8 1] ok".to_string()], 1));
     let text = "{:type :ok, :value [[:r 1 2]]}\n{:type :ok, :value [[:r 1]]}\n";
     let (events, skipped) = import::read_lenient(text.as_bytes(), Format::JepsenEdn).expect("lenient");
-    assert_eq!((told(&events), skipped), (vec!["0 txn [[r 1 2]] ok".to_string()], 1));
+    assert_eq!((describe(&events), skipped), (vec!["0 txn [[r 1 2]] ok".to_string()], 1));
 }
 
 #[test]
@@ -189,6 +189,6 @@ fn a_whole_number_is_one_however_it_is_written() {
     let events = read(
         "{\"type\":\"invoke\",\"f\":\"write\",\"value\":5.0,\"process\":1.0}\n{\"type\":\"ok\",\"f\":\"write\",\"value\":5,\"process\":\"1\"}\n",
     );
-    assert_eq!(told(&events), ["1 write 5 ok"]);
+    assert_eq!(describe(&events), ["1 write 5 ok"]);
     assert!(events.get(0).value().same(events.get(1).value()));
 }
