@@ -23,6 +23,11 @@ pub(crate) fn record(world: &ProgramHost, nodes: usize, journal: &mut Journal<'_
     if let Some(why) = journal.metrics.may_differ.clone() {
         journal.note(format!("the same seed may give another run: {why}"))?;
     }
+    let unmodelled = world.world().map(tracer::World::unmodelled).unwrap_or_default();
+    for users in unmodelled.chunk_by(|a, b| a.0 == b.0) {
+        let names: Vec<String> = users.iter().map(|(_, node)| tracer::name(*node, nodes)).collect();
+        journal.note(format!("not modelled in virtual time: {} used {}", names.join(", "), users[0].0))?;
+    }
     let (step, marks) = world.checkpoints();
     let checkpoints = Checkpoints {
         step,

@@ -50,6 +50,7 @@ methods! {
     effort(&Self) -> TracerStats;
     marks(&Self) -> (u64, &[Checkpoint]);
     doubt(&Self) -> Option<(Time, usize, Nondeterminism)>;
+    unmodelled(&Self) -> Vec<(String, usize)>;
     take_event(&mut Self) -> Option<Event>;
     take_said(&mut Self) -> Vec<LogLine>;
     start(&mut Self, usize, &Program) -> io::Result<ProgramId>;

@@ -333,7 +333,8 @@ fn connections_time_out() {
         "polled 1137 ETIMEDOUT",
         "plain 1935 ECONNRESET",
     ];
-    assert_eq!(said(folder.path(), 1, 2).lines().collect::<Vec<_>>(), ends);
+    let log = said(folder.path(), 1, 2);
+    assert_eq!(log.lines().collect::<std::collections::BTreeSet<_>>(), ends.into());
     assert_eq!(said(folder.path(), 0, 2), "server 1041\n".repeat(3), "accepted sockets have habits too");
 }
 

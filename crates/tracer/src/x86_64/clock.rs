@@ -12,6 +12,7 @@ use std::os::fd::{AsRawFd, OwnedFd};
 use fault::MachineRule;
 
 use super::kernel;
+use super::thread::NEVER;
 
 /// The wall-clock time at which every run starts, in Unix nanoseconds: 2030-06-15T15:06:40Z. It is
 /// later than any file on the machine, or build tools would consider every file changed.
@@ -31,12 +32,12 @@ std::arch::global_asm!(
     ".pushsection .rodata",
     ".globl assize_clock_code",
     ".hidden assize_clock_code",
-    ".globl assize_any_call",
-    ".hidden assize_any_call",
     ".globl assize_clock_code_end",
     ".hidden assize_clock_code_end",
     "assize_clock_code:",
     "movabs r8, 0x6ff000000000",
+    "dec qword ptr [r8 + 8]", // the reads that are left until the tracer may preempt the thread
+    "js 6f",
     "mov rax, [r8]",
     "add rax, 50", // a look takes so many nanoseconds, or a loop that waits for time to pass would never end
     "mov [r8], rax",
@@ -64,6 +65,7 @@ std::arch::global_asm!(
     "je 4f",
     "cmp edi, 7", // CLOCK_BOOTTIME
     "je 4f",
+    "6:",
     "mov eax, 228", // the others are for the tracer
     "syscall",
     "ret",
@@ -78,14 +80,15 @@ std::arch::global_asm!(
     "mov [rsi + 8], rdx",
     "xor eax, eax",
     "ret",
-    "assize_any_call:", // for calls that the tracer lets a program make
-    "syscall",
-    "int3",
-    // Replaces gettimeofday(rdi: struct timeval *, rsi: a time zone, which is ignored).
+    // Replaces gettimeofday(rdi: struct timeval *, rsi: struct timezone *).
     ".globl assize_day_code",
     ".hidden assize_day_code",
     "assize_day_code:",
     "xor eax, eax",
+    "test rsi, rsi",
+    "je 7f",
+    "mov [rsi], rax",
+    "7:",
     "test rdi, rdi",
     "je 5f",
     "push rdi",
@@ -101,6 +104,35 @@ std::arch::global_asm!(
     "xor eax, eax",
     "5:",
     "ret",
+    // Replaces time(rdi: time_t *).
+    ".globl assize_time_code",
+    ".hidden assize_time_code",
+    "assize_time_code:",
+    "push rdi",
+    "sub rsp, 16",
+    "mov rsi, rsp",
+    "xor edi, edi",
+    "call assize_clock_code",
+    "pop rax",
+    "pop rdi",
+    "pop rdi",
+    "test rdi, rdi",
+    "je 5b",
+    "mov [rdi], rax",
+    "ret",
+    // Replaces getcpu(rdi: unsigned *cpu, rsi: unsigned *node).
+    ".globl assize_cpu_code",
+    ".hidden assize_cpu_code",
+    "assize_cpu_code:",
+    "xor eax, eax",
+    "test rdi, rdi",
+    "je 8f",
+    "mov [rdi], eax",
+    "8:",
+    "test rsi, rsi",
+    "je 5b",
+    "mov [rsi], eax",
+    "ret",
     "assize_clock_code_end:",
     ".popsection",
 );
@@ -109,17 +141,13 @@ unsafe extern "C" {
     static assize_clock_code: u8;
     static assize_day_code: u8;
     static assize_clock_code_end: u8;
-    static assize_any_call: u8;
+    static assize_time_code: u8;
+    static assize_cpu_code: u8;
 }
 
 /// Where a program that has our clock finds a part of the code.
 fn address_of(label: *const u8) -> u64 {
     PAGE + (SIZE + label.addr() - (&raw const assize_clock_code).addr()) as u64
-}
-
-/// Where it finds an instruction that makes a system call.
-pub fn any_call() -> u64 {
-    address_of(&raw const assize_any_call)
 }
 
 fn code() -> &'static [u8] {
@@ -139,10 +167,34 @@ enum SkewField {
     Reads,
 }
 
+/// A thread that reads the clock this often without a system call is taken to be spinning.
+const MAX_READS_WITHOUT_CALL: i64 = 2_000;
+
+/// A reading of a node's clock at which something happens. The true time of that moment changes
+/// when the clock is stepped or drifts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Deadline {
+    Never,
+    Monotonic(i64),
+    Realtime(i64),
+}
+
+impl Deadline {
+    pub fn plus(self, span: i64) -> Deadline {
+        match self {
+            Deadline::Never => Deadline::Never,
+            Deadline::Monotonic(time) => Deadline::Monotonic(time.saturating_add(span)),
+            Deadline::Realtime(time) => Deadline::Realtime(time.saturating_add(span)),
+        }
+    }
+}
+
 /// The shared memory as the tracer sees it.
 pub struct Clock {
     memory: *mut i64,
     nodes: usize,
+    /// The wall clock of a healthy node, minus true time.
+    epoch: i64,
     _file: OwnedFd,
 }
 
@@ -159,7 +211,7 @@ impl Clock {
         if memory == libc::MAP_FAILED {
             return Err(io::Error::last_os_error());
         }
-        let clock = Clock { memory: memory.cast(), nodes, _file: file };
+        let clock = Clock { memory: memory.cast(), nodes, epoch: WALL_CLOCK_START, _file: file };
         // SAFETY: the second page is ours and larger than the code; no program runs yet.
         unsafe { memory.cast::<u8>().add(SIZE).copy_from_nonoverlapping(code().as_ptr(), code().len()) };
         clock.set(MONOTONIC_START);
@@ -185,6 +237,18 @@ impl Clock {
         unsafe { self.memory.write_volatile(now) }
     }
 
+    /// Renews the number of reads that the next thread may make without a system call.
+    pub fn allow_reads(&self) {
+        // SAFETY: as in `now`; the count is the second word.
+        unsafe { self.memory.add(1).write_volatile(MAX_READS_WITHOUT_CALL) }
+    }
+
+    /// Whether the last thread has used them up.
+    pub fn reads_used_up(&self) -> bool {
+        // SAFETY: as in `allow_reads`.
+        unsafe { self.memory.add(1).read_volatile() < 0 }
+    }
+
     fn place(&self, node: usize, word: SkewField) -> *mut i64 {
         assert!(node < self.nodes, "the world has so many nodes");
         self.memory.wrapping_add((2 + node) * SIZE / 8 + word as usize)
@@ -201,44 +265,60 @@ impl Clock {
     }
 
     /// The reading of a node's monotonic clock at this true time.
-    pub fn shown(&self, node: usize, at: i64) -> i64 {
+    pub fn monotonic(&self, node: usize, at: i64) -> i64 {
         let drifted = i128::from(at - self.get(node, SkewField::Since)) * i128::from(self.get(node, SkewField::Drift))
             / 1_000_000;
         at + drifted as i64 + self.get(node, SkewField::Shift)
     }
 
     /// The reading of its wall clock at this true time.
-    pub fn shown_day(&self, node: usize, at: i64) -> i64 {
-        self.shown(node, at) + self.get(node, SkewField::Real)
+    pub fn realtime(&self, node: usize, at: i64) -> i64 {
+        self.monotonic(node, at) + self.get(node, SkewField::Real)
     }
 
-    /// The true time at which the monotonic clock of a node will show this.
-    pub fn truth(&self, node: usize, shown: i64) -> i64 {
+    /// The deadline of a timeout that starts now.
+    pub fn after(&self, node: usize, span: i64) -> Deadline {
+        Deadline::Monotonic(self.monotonic(node, self.now())).plus(span)
+    }
+
+    /// By how much a node's clock is past a deadline; negative before it.
+    pub fn overdue(&self, node: usize, deadline: Deadline) -> i64 {
+        match deadline {
+            Deadline::Never => -NEVER,
+            Deadline::Monotonic(time) => self.monotonic(node, self.now()) - time,
+            Deadline::Realtime(time) => self.realtime(node, self.now()).saturating_sub(time),
+        }
+    }
+
+    /// The time until a deadline, by the node's clock.
+    pub fn time_left(&self, node: usize, deadline: Deadline) -> i64 {
+        self.overdue(node, deadline).saturating_neg().max(0)
+    }
+
+    /// The first true time at which a node's clock has reached a deadline, if its rule stays.
+    pub fn due(&self, node: usize, deadline: Deadline) -> i64 {
+        let monotonic = match deadline {
+            Deadline::Never => return NEVER,
+            Deadline::Monotonic(time) => time,
+            Deadline::Realtime(time) => time.saturating_sub(self.get(node, SkewField::Real)),
+        };
         let (since, drift) = (self.get(node, SkewField::Since), self.get(node, SkewField::Drift));
-        let passed = i128::from(shown.saturating_sub(self.get(node, SkewField::Shift)).saturating_sub(since));
-        since.saturating_add(i64::try_from(passed * 1_000_000 / i128::from(1_000_000 + drift)).unwrap_or(i64::MAX))
-    }
-
-    /// The true time at which its wall clock will show this.
-    pub fn truth_of_day(&self, node: usize, shown: i64) -> i64 {
-        self.truth(node, shown.saturating_sub(self.get(node, SkewField::Real)))
-    }
-
-    /// How long a node truly waits when it means to wait for a span by its own clock.
-    pub fn span(&self, node: usize, span: i64) -> i64 {
-        let drift = i128::from(self.get(node, SkewField::Drift));
-        i64::try_from(i128::from(span) * 1_000_000 / (1_000_000 + drift)).unwrap_or(i64::MAX)
+        let shown = monotonic.saturating_sub(self.get(node, SkewField::Shift)).saturating_sub(since);
+        // The readings are rounded, so under drift this errs on the late side.
+        let passed =
+            if drift == 0 { shown.into() } else { (i128::from(shown) + 2) * 1_000_000 / i128::from(1_000_000 + drift) };
+        (i128::from(since) + passed).clamp(0, i128::from(NEVER - 1)) as i64
     }
 
     /// Makes the clocks of a node wrong, or right again: they go on from what they show, and the
     /// wall clock jumps.
     pub fn set_rule(&self, node: usize, rule: &MachineRule) {
         let now = self.now();
-        let shift = self.shown(node, now) - now;
+        let shift = self.monotonic(node, now) - now;
         self.put(node, SkewField::Shift, shift);
         self.put(node, SkewField::Since, now);
         self.put(node, SkewField::Drift, i64::from(rule.drift_ppm).max(-900_000));
-        self.put(node, SkewField::Real, WALL_CLOCK_START - shift + rule.ahead_ns);
+        self.put(node, SkewField::Real, self.epoch - shift + rule.ahead_ns);
     }
 
     /// How often the node's clocks were read.
@@ -287,8 +367,8 @@ pub fn redirect(tid: i32, vdso: u64, node: usize, mut run: impl FnMut() -> bool)
         let call = match name.as_str() {
             "clock_gettime" => jump(&raw const assize_clock_code),
             "gettimeofday" => jump(&raw const assize_day_code),
-            "time" => libc::SYS_time,
-            "getcpu" => libc::SYS_getcpu,
+            "time" => jump(&raw const assize_time_code),
+            "getcpu" => jump(&raw const assize_cpu_code),
             "clock_getres" => libc::SYS_clock_getres,
             _ => {
                 put(0, b"\xb8\xda\xff\xff\xff\xc3"); // return -ENOSYS

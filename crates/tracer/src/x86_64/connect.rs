@@ -1,7 +1,6 @@
 //! Emulates the TCP handshake between nodes: carries a `connect` to the other node, and its result
 //! back.
 
-use std::io;
 use std::net::{Ipv4Addr, SocketAddrV4};
 use std::os::fd::{AsFd, OwnedFd};
 
@@ -9,7 +8,10 @@ use rustix::event::PollFlags;
 use rustix::io::Errno;
 use rustix::net::{self, SocketFlags, SocketType, sockopt};
 
-use super::kernel::{self, Registers};
+use super::blocking::{Wait, WakeOn};
+use super::call::{CallResult, Outcome, failure};
+use super::clock::Deadline;
+use super::kernel;
 use super::network::{CONNECT_TIMEOUT_NS, Caller, ConnectAttempt, Endpoint};
 use super::sockets::{bind, connect, is_ready, local_address, node_at, read_address, socket};
 use super::tcp_timeouts::SocketTimeouts;
@@ -18,21 +20,31 @@ use super::world::World;
 use crate::{Event, address};
 
 impl World {
+    pub(super) fn connect_call(&mut self, index: usize) -> CallResult {
+        let [fd, address, length, ..] = self.threads[index].arguments();
+        self.dial(index, fd as i32, address, length).map_or_else(|| self.opaque_call(index), Ok)
+    }
+
+    fn wait_for_connection(&mut self, index: usize) -> Outcome {
+        self.wait(index, Wait { wake_on: WakeOn::Timeout, deadline: Deadline::Never, restartable: true }).or_return(0)
+    }
+
     /// Handles connect() to another node. The socket is pointed at a black hole until the tracer
-    /// has reached that node. Returns true if the system call was handled.
-    pub(crate) fn dial(&mut self, thread: usize, fd: i32, at: u64, length: u64) -> bool {
-        let (tid, process, from) = self.who(thread);
-        let Some(there) = read_address(tid, at, length) else { return false };
-        let Some(socket) = kernel::grab(process, fd) else { return false };
+    /// has reached that node.
+    fn dial(&mut self, thread: usize, fd: i32, at: u64, length: u64) -> Option<Outcome> {
+        let (tid, process, from) = self.ids(thread);
+        let there = read_address(tid, at, length)?;
+        let socket = self.copy_fd(process, fd)?;
         if sockopt::socket_type(&socket) != Ok(SocketType::STREAM) || net::getpeername(&socket).is_ok() {
-            return false;
+            return None;
         }
         let mut me = local_address(&socket).unwrap_or(SocketAddrV4::new(Ipv4Addr::UNSPECIFIED, 0));
         let known = self.traffic.attempts.iter().any(
             |attempt| matches!(attempt.caller, Caller::Program { process: by, fd: of, .. } if by == process && of == fd),
         );
         if known {
-            return false; // the kernel says that it is on its way
+            let blocks = !rustix::fs::fcntl_getfl(&socket).ok()?.contains(rustix::fs::OFlags::NONBLOCK);
+            return blocks.then(|| self.wait_for_connection(thread));
         }
         if me.port() == 0 {
             // The kernel would draw a port.
@@ -40,19 +52,17 @@ impl World {
             me = SocketAddrV4::new(ip, self.port(from));
             let _ = bind(&socket, me);
         }
-        let Some(to) = node_at(*there.ip(), self.nodes.len()).filter(|to| *to != from) else { return false };
-        let Ok(flags) = rustix::fs::fcntl_getfl(&socket) else { return false };
+        let to = node_at(*there.ip(), self.nodes.len()).filter(|to| *to != from)?;
+        let flags = rustix::fs::fcntl_getfl(&socket).ok()?;
         let _ = rustix::io::ioctl_fionbio(&socket, true);
         let limit = self.clock.now() + SocketTimeouts::of(&socket).give_up_after().min(CONNECT_TIMEOUT_NS);
         let begun = connect(&socket, self.nodes[from].void.address);
         let _ = rustix::fs::fcntl_setfl(&socket, flags);
         let inode = rustix::fs::fstat(&socket).map_or(0, |found| found.st_ino);
-        match begun {
-            Err(Errno::INPROGRESS) if !flags.contains(rustix::fs::OFlags::NONBLOCK) => {
-                self.block(thread, ThreadState::Connect, limit);
-            }
-            begun => self.answer(thread, begun.map_or_else(|error| -i64::from(error.raw_os_error()), |()| 0)),
-        }
+        let outcome = match begun {
+            Err(Errno::INPROGRESS) if !flags.contains(rustix::fs::OFlags::NONBLOCK) => self.wait_for_connection(thread),
+            begun => Outcome::Return(begun.map_or_else(failure, |()| 0)),
+        };
         let caller = Caller::Program { tid, process, fd, inode };
         let at = self.clock.now() + self.passage(from, to).0;
         let me = SocketAddrV4::new(*address(from, 0).ip(), me.port());
@@ -68,7 +78,7 @@ impl World {
             me,
             there,
         });
-        true
+        Some(outcome)
     }
 
     /// The next step of a call.
@@ -93,7 +103,7 @@ impl World {
             attempt.other = self.knock(&attempt);
             attempt.answered = true;
             attempt.at = now + self.passage(attempt.to, attempt.from).0;
-            self.nodes[attempt.to].active += 1;
+            self.nodes[attempt.to].activity += 1;
             return self.traffic.attempts.push(attempt);
         }
         self.arrive(attempt);
@@ -118,18 +128,20 @@ impl World {
                 self.events.push_back(event);
             }
             Caller::Program { tid, process, fd, inode } => {
-                let socket = kernel::grab(process, fd)
+                let socket = self
+                    .copy_fd(process, fd)
                     .filter(|socket| rustix::fs::fstat(socket).is_ok_and(|found| found.st_ino == inode));
                 let Some(caller) = socket else { return }; // it gave up
                 let joined = self.connect_here(&caller, from, there, other.is_some());
-                self.nodes[from].active += 1;
-                if let Some(thread) =
-                    self.find(tid).filter(|thread| self.threads[*thread].state == ThreadState::Connect)
-                {
+                self.nodes[from].activity += 1;
+                if let Some(thread) = self.find(tid).filter(|thread| {
+                    matches!(self.threads[*thread].state, ThreadState::Blocked(_))
+                        && self.threads[*thread].call() == libc::SYS_connect
+                }) {
                     // A waiting caller gets the result now, so the socket must not report it again.
                     let refused = other.is_none() && sockopt::socket_error(&caller).is_ok();
                     let why = if self.traffic.unanswered.remove(&inode) { libc::ETIMEDOUT } else { libc::ECONNREFUSED };
-                    self.finish(thread, if refused { -i64::from(why) } else { 0 });
+                    self.complete(thread, if refused { -i64::from(why) } else { 0 });
                 }
                 if let (Some(socket), Some(other)) = (joined, other) {
                     let _ = self.join([Endpoint::Socket(socket), Endpoint::Socket(other)], [from, to]);
@@ -140,14 +152,16 @@ impl World {
 
     /// Handles `getsockopt` of `SO_ERROR` for a connection attempt that timed out. The kernel would
     /// report it as refused, because the tracer pointed it at a closed port.
-    pub(crate) fn report_connect_error(&mut self, place: usize, registers: &Registers) -> io::Result<()> {
-        let (tid, process, _) = self.who(place);
-        let socket = kernel::grab(process, registers.rdi as i32).and_then(|socket| rustix::fs::fstat(socket).ok());
-        let unanswered = socket.is_some_and(|socket| self.traffic.unanswered.remove(&socket.st_ino));
-        if unanswered && self.make_call(place)? == Some(0) {
-            kernel::write(tid, registers.r10, &libc::ETIMEDOUT.to_le_bytes());
+    pub(super) fn report_connect_error(&mut self, index: usize) -> CallResult {
+        let thread = &self.threads[index];
+        let (tid, [fd, level, _, value, ..]) = (thread.tid, thread.arguments());
+        let socket = thread.copy_fd(fd as i32).and_then(|socket| rustix::fs::fstat(socket).ok());
+        if level as i32 != libc::SOL_SOCKET || !socket.is_some_and(|it| self.traffic.unanswered.remove(&it.st_ino)) {
+            return Ok(Outcome::Run);
         }
-        Ok(())
+        let result = self.execute(index);
+        kernel::write(tid, value, &libc::ETIMEDOUT.to_le_bytes());
+        Ok(result.into())
     }
 
     /// Connects a program's socket to a tracer socket with the requested address, or to a closed
@@ -178,13 +192,14 @@ impl World {
     }
 
     /// bind(): a port that the kernel would draw becomes one that repeats, and others may share
-    /// theirs with our sockets. True if it was answered.
-    pub(crate) fn listen(&mut self, thread: usize, fd: i32, at: u64, length: u64) -> bool {
-        let (tid, process, node) = self.who(thread);
+    /// theirs with our sockets.
+    pub(super) fn bind_call(&mut self, thread: usize) -> CallResult {
+        let [fd, at, length, ..] = self.threads[thread].arguments();
+        let (tid, process, node) = self.ids(thread);
         let mut family = [0; 2];
         let inet = kernel::read(tid, at, &mut family)
             && matches!(i32::from(u16::from_le_bytes(family)), libc::AF_INET | libc::AF_INET6);
-        let Some(socket) = kernel::grab(process, fd).filter(|_| inet) else { return false };
+        let Some(socket) = self.copy_fd(process, fd as i32).filter(|_| inet) else { return Ok(Outcome::Run) };
         match sockopt::socket_type(&socket) {
             Ok(SocketType::DGRAM) => _ = sockopt::set_socket_reuseaddr(&socket, true),
             Ok(SocketType::STREAM) => {
@@ -192,12 +207,11 @@ impl World {
                 if let Some(wish) = read_address(tid, at, length).filter(|wish| wish.port() == 0) {
                     let port = self.port(node);
                     let bound = bind(&socket, SocketAddrV4::new(*wish.ip(), port));
-                    self.answer(thread, bound.map_or_else(|error| -i64::from(error.raw_os_error()), |()| 0));
-                    return true;
+                    return bound.map(|()| Outcome::Return(0));
                 }
             }
             _ => {}
         }
-        false
+        Ok(Outcome::Run)
     }
 }

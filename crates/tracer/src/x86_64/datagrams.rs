@@ -4,22 +4,38 @@ use std::net::{Ipv4Addr, SocketAddrV4};
 
 use rustix::net::{self, SendFlags, SocketType, sockopt};
 
+use super::call::{CallResult, Outcome};
 use super::kernel;
 use super::network::Datagram;
 use super::sockets::{bind, local_address, node_at, read_address, socket};
+use super::transfer::{Transfer, buffers};
 use super::world::World;
 use crate::address;
 
 impl World {
-    /// A datagram to another node: we carry it. True if it was answered.
-    pub(crate) fn post(&mut self, thread: usize, fd: i32, address_at: (u64, u64), parts: &[(u64, u64)]) -> bool {
-        let (tid, process, from) = self.who(thread);
-        let Some(there) = read_address(tid, address_at.0, address_at.1) else { return false };
-        let Some(to) = node_at(*there.ip(), self.nodes.len()).filter(|to| *to != from) else { return false };
+    /// A read or write of a socket. The tracer carries datagrams for other nodes.
+    pub(super) fn socket_transfer(&mut self, index: usize, transfer: Transfer) -> CallResult {
+        let thread = &self.threads[index];
+        let [fd, header, _, _, address, length] = thread.arguments();
+        let target = match thread.call() {
+            libc::SYS_sendto if address != 0 => Some([address, length]),
+            libc::SYS_sendmsg => kernel::read_words(thread.tid, header),
+            _ => None,
+        };
+        let sent = target.and_then(|[address, length]| {
+            self.post(index, fd as i32, (address, length & 0xffff_ffff), &buffers(&self.threads[index]))
+        });
+        sent.map_or_else(|| self.stream_transfer(index, transfer), |length| Ok(Outcome::Return(length)))
+    }
+
+    fn post(&mut self, thread: usize, fd: i32, address_at: (u64, u64), parts: &[(u64, u64)]) -> Option<i64> {
+        let (tid, process, from) = self.ids(thread);
+        let there = read_address(tid, address_at.0, address_at.1)?;
+        let to = node_at(*there.ip(), self.nodes.len()).filter(|to| *to != from)?;
         let length: u64 = parts.iter().map(|(_, length)| length).sum();
-        let Some(socket) = kernel::grab(process, fd).filter(|_| length <= 65_507) else { return false };
+        let socket = self.copy_fd(process, fd).filter(|_| length <= 65_507)?;
         if sockopt::socket_type(&socket) != Ok(SocketType::DGRAM) {
-            return false;
+            return None;
         }
         let mut port = local_address(&socket).map_or(0, |me| me.port());
         if port == 0 {
@@ -38,8 +54,7 @@ impl World {
         let datagram = Datagram { at: self.clock.now() + took, from, to, me: address(from, port), there, bytes };
         let place = self.traffic.datagrams.partition_point(|other| other.at <= datagram.at);
         self.traffic.datagrams.insert(place, datagram);
-        self.answer(thread, length as i64);
-        true
+        Some(length as i64)
     }
 
     /// A datagram arrives.
@@ -50,7 +65,7 @@ impl World {
             return;
         }
         self.link(from, to).counts.passed += 1;
-        self.nodes[to].active += 1;
+        self.nodes[to].activity += 1;
         let sent = self.enter(to).and_then(|()| {
             let socket = socket(SocketType::DGRAM)?;
             net::bind(&socket, &datagram.me)?;

@@ -1,19 +1,18 @@
 //! Intercepts file system calls to hide real timestamps and the real disk, and to simulate slow,
 //! full and failing disks.
 
-use std::io;
+use rustix::io::Errno;
 
+use super::call::{CallResult, Outcome};
 use super::clock::WALL_CLOCK_START;
-use super::filter::SYNCED;
 use super::kernel::{self, Registers};
 use super::thread::ThreadState;
 use super::world::World;
-use crate::{HOME, name};
 
 const SECOND: i64 = 1_000_000_000;
 
-/// What programs read in place of /dev/urandom, in their node's folder.
-pub const RANDOM_FILE: &str = ".random";
+/// `RWF_DSYNC` and `RWF_SYNC`.
+const SYNCED: u64 = 2 | 4;
 
 /// The calls that read or write one file.
 const TRANSFERS: &[i64] = &[
@@ -35,31 +34,28 @@ const TRANSFERS: &[i64] = &[
 impl World {
     /// A sync takes the virtual time that the plan sets. It does not reach the real disk, because
     /// durability is simulated.
-    pub(crate) fn sync(&mut self, place: usize, registers: &Registers) {
-        if self.fails_sync(place) {
-            return;
-        }
-        self.begin_sync(place, registers);
-        let due = self.synced_at(place);
-        self.block(place, ThreadState::Served(0), due);
+    pub(super) fn sync(&mut self, place: usize) -> CallResult {
+        self.check_sync(place)?;
+        Ok(self.wait_for_sync(place, 0))
     }
 
-    /// On a full or failing disk, ends the sync that a thread has stopped at.
-    fn fails_sync(&mut self, place: usize) -> bool {
+    fn wait_for_sync(&mut self, place: usize, result: i64) -> Outcome {
+        let registers = self.threads[place].registers;
+        self.begin_sync(place, &registers);
+        let due = self.synced_at(place);
+        self.suspend(place, ThreadState::Disk(result), due);
+        Outcome::Suspended
+    }
+
+    /// A sync fails on a full or failing disk.
+    fn check_sync(&mut self, place: usize) -> Result<(), Errno> {
         let node = &mut self.nodes[self.threads[place].node];
-        let error = match (node.disk_fails, node.rule.full) {
-            (true, _) => {
-                node.disk_errors += 1;
-                libc::EIO
-            }
-            (_, true) => {
-                node.struck.failed += 1;
-                libc::ENOSPC
-            }
-            _ => return false,
-        };
-        self.answer(place, -i64::from(error));
-        true
+        if node.disk_fails {
+            node.disk_errors += 1;
+            return Err(Errno::IO);
+        }
+        node.struck.failed += u64::from(node.rule.full);
+        if node.rule.full { Err(Errno::NOSPC) } else { Ok(()) }
     }
 
     /// From now on reads, writes and syncs of files in the node's folder fail, or no longer. What
@@ -75,47 +71,36 @@ impl World {
 
     /// When a sync that begins now is over.
     fn synced_at(&mut self, place: usize) -> i64 {
-        let rule = self.rule(place);
+        let rule = self.nodes[self.threads[place].node].rule;
         self.nodes[self.threads[place].node].struck.slowed += u64::from(rule.slower > 1);
         let took = self.rng.duration(self.options.sync.0..=self.options.sync.1).as_nanos() as i64;
         self.clock.now() + took.saturating_mul(i64::from(rule.slower.max(1)))
     }
 
-    /// A write that is to be synced: it happens now, and returns when a sync would be over.
-    pub(crate) fn write_and_sync(&mut self, place: usize, registers: &Registers) -> io::Result<()> {
-        let tid = self.threads[place].tid;
-        if self.fails_sync(place) {
-            return Ok(());
-        }
-        kernel::set_registers(tid, &Registers { r9: registers.r9 & !u64::from(SYNCED), ..*registers });
-        let change = if self.options.power_cuts { self.before_change(place, registers) } else { None };
-        let written = self.make_call(place)?;
-        if let Some(change) = change {
-            self.after_change(self.threads[place].node, change, written);
-        }
-        let Some(written) = written else { return Ok(()) };
-        self.begin_sync(place, registers);
-        let due = self.synced_at(place);
-        self.block(place, ThreadState::Served(written), due);
-        Ok(())
-    }
-
-    /// Every call of a node whose disk is full or fails stops here, before and after. Those that
-    /// need the disk fail.
-    pub(crate) fn on_bad_disk(&mut self, place: usize) -> io::Result<()> {
-        let (tid, _, node) = self.who(place);
-        let Some(registers) = kernel::registers(tid) else { return Ok(()) };
-        if registers.rax as i64 != -i64::from(libc::ENOSYS) {
-            return Ok(()); // it is over
-        }
+    /// Handles a call that reads or changes a file. It fails if the disk does, and its change is
+    /// recorded if power may be cut.
+    pub(super) fn file_call(&mut self, place: usize) -> CallResult {
+        let (node, registers) = (self.threads[place].node, self.threads[place].registers);
         if self.nodes[node].disk_fails && self.uses_disk(place, &registers) {
             self.nodes[node].disk_errors += 1;
-            self.answer(place, -i64::from(libc::EIO));
+            return Err(Errno::IO);
         } else if self.nodes[node].rule.full && self.needs_room(place, &registers) {
             self.nodes[node].struck.failed += 1;
-            self.answer(place, -i64::from(libc::ENOSPC));
+            return Err(Errno::NOSPC);
         }
-        Ok(())
+        let syncs = registers.orig_rax as i64 == libc::SYS_pwritev2 && registers.r9 & SYNCED != 0;
+        let change = if self.options.power_cuts { self.before_change(place, &registers) } else { None };
+        if change.is_none() && !syncs {
+            return Ok(Outcome::Run);
+        }
+        let result = self.execute_as(place, &Registers { r9: registers.r9 & !SYNCED, ..registers });
+        if let Some(change) = change {
+            self.after_change(node, change, result);
+        }
+        if let Some(file) = self.file(place, registers.rdi).filter(|file| file.is_synced) {
+            self.nodes[node].unsynced.synced(file.id);
+        }
+        Ok(result.filter(|_| syncs).map_or(result.into(), |written| self.wait_for_sync(place, written)))
     }
 
     /// Whether a call needs room on a disk.
@@ -124,7 +109,7 @@ impl World {
             libc::SYS_write | libc::SYS_pwrite64 | libc::SYS_writev | libc::SYS_pwritev | libc::SYS_fallocate => {
                 let file = rustix::fs::stat(format!("/proc/{}/fd/{}", self.threads[place].tid, registers.rdi as i32));
                 let log = self.roots[self.threads[place].root].log;
-                file.is_ok_and(|file| file.st_mode & libc::S_IFMT == libc::S_IFREG && file.st_ino != log)
+                file.is_ok_and(|file| file.st_mode & libc::S_IFMT == libc::S_IFREG && (file.st_dev, file.st_ino) != log)
             }
             libc::SYS_mkdir | libc::SYS_mkdirat => true,
             _ => false,
@@ -142,34 +127,12 @@ impl World {
         }
     }
 
-    /// /dev/urandom would differ from run to run: programs open a file of ours instead.
-    pub(crate) fn open(&mut self, place: usize, registers: &Registers, path: u64) {
-        let (tid, _, node) = self.who(place);
-        let mut named = [0; 13];
-        if !kernel::read(tid, path, &mut named) || !matches!(&named, b"/dev/urandom\0" | b"/dev/random\0\0") {
-            let short = kernel::read(tid, path, &mut named[..12]) && named[..12] == *b"/dev/random\0";
-            if !short {
-                return;
-            }
-        }
-        let bytes = self.random(place, 1 << 16);
-        let host = name(node, self.options.nodes);
-        if std::fs::write(self.options.folder.join("nodes").join(&host).join(RANDOM_FILE), bytes).is_err() {
-            return;
-        }
-        let ours = format!("{HOME}/nodes/{host}/{RANDOM_FILE}\0");
-        let scratch = registers.rsp.wrapping_sub(1024) & !15;
-        kernel::write(tid, scratch, ours.as_bytes());
-        let mut changed = *registers;
-        *(if registers.orig_rax as i64 == libc::SYS_open { &mut changed.rdi } else { &mut changed.rsi }) = scratch;
-        kernel::set_registers(tid, &changed);
-    }
-
     /// Lets the call happen, then puts times and free space that repeat into its answer.
-    pub(crate) fn describe_file(&mut self, place: usize, registers: &Registers) -> io::Result<()> {
-        let tid = self.threads[place].tid;
-        if self.make_call(place)? != Some(0) {
-            return Ok(());
+    pub(crate) fn describe_file(&mut self, place: usize) -> CallResult {
+        let (tid, registers) = (self.threads[place].tid, self.threads[place].registers);
+        let result = self.execute(place);
+        if result != Some(0) {
+            return Ok(result.into());
         }
         let (rsi, rdx, r8) = (registers.rsi, registers.rdx, registers.r8);
         match registers.orig_rax as i64 {
@@ -183,7 +146,7 @@ impl World {
             libc::SYS_newfstatat => self.stamp_stat(tid, rdx),
             _ => self.stamp_stat(tid, rsi),
         }
-        Ok(())
+        Ok(Outcome::Return(0))
     }
 
     /// `struct stat`: device, number, ... access, change of content and change of status from byte

@@ -38,7 +38,6 @@ const PTRACE_OPTIONS: i32 = libc::PTRACE_O_TRACESECCOMP
     | libc::PTRACE_O_TRACECLONE
     | libc::PTRACE_O_TRACEFORK
     | libc::PTRACE_O_TRACEVFORK
-    | libc::PTRACE_O_TRACEVFORKDONE
     | libc::PTRACE_O_TRACEEXEC
     | libc::PTRACE_O_TRACESYSGOOD
     | libc::PTRACE_O_EXITKILL;
@@ -50,12 +49,12 @@ pub fn seize(pid: i32) -> io::Result<()> {
 }
 
 /// Resumes a thread, with a signal or 0.
-pub fn go_on(tid: i32, signal: i32) {
+pub fn resume(tid: i32, signal: i32) {
     trace(libc::PTRACE_CONT, tid, 0, signal as usize);
 }
 
 /// Resumes a thread until its next system call entry or exit.
-pub fn go_on_to_call(tid: i32, signal: i32) {
+pub fn resume_until_call(tid: i32, signal: i32) {
     trace(libc::PTRACE_SYSCALL, tid, 0, signal as usize);
 }
 
@@ -114,17 +113,16 @@ pub fn write(tid: i32, address: u64, bytes: &[u8]) -> bool {
     unsafe { libc::process_vm_writev(tid, &raw const ours, 1, &raw const theirs, 1, 0) == bytes.len() as isize }
 }
 
+/// So many bytes of a program's memory.
+pub fn read_bytes(tid: i32, address: u64, length: usize) -> Option<Vec<u8>> {
+    let mut bytes = vec![0; length];
+    (length == 0 || read(tid, address, &mut bytes)).then_some(bytes)
+}
+
 /// Words of a program's memory.
 pub fn read_words<const N: usize>(tid: i32, address: u64) -> Option<[u64; N]> {
-    let mut words = [0; N];
-    for (at, word) in words.iter_mut().enumerate() {
-        let mut bytes = [0; 8];
-        if !read(tid, address + 8 * at as u64, &mut bytes) {
-            return None;
-        }
-        *word = u64::from_le_bytes(bytes);
-    }
-    Some(words)
+    let mut words = [[0; 8]; N];
+    read(tid, address, words.as_flattened_mut()).then(|| words.map(u64::from_le_bytes))
 }
 
 /// A text that ends with a null character, without it. Longer ones than a path can be are none.
@@ -178,25 +176,110 @@ pub fn signal(pid: i32, signal: i32) -> bool {
     unsafe { libc::kill(pid, signal) == 0 }
 }
 
-/// A process as a descriptor.
-pub fn open_process(pid: i32) -> Option<OwnedFd> {
+/// A pidfd for a process, or with `PIDFD_THREAD` for a thread.
+pub fn open_pidfd(pid: i32, flags: u32) -> Option<OwnedFd> {
     // SAFETY: takes numbers only.
-    let process = unsafe { libc::syscall(libc::SYS_pidfd_open, pid, 0) } as i32;
+    let process = unsafe { libc::syscall(libc::SYS_pidfd_open, pid, flags) } as i32;
     // SAFETY: the kernel has just made this descriptor for us.
     (process >= 0).then(|| unsafe { OwnedFd::from_raw_fd(process) })
 }
 
-/// A second descriptor, of ours, for one of a process.
-pub fn grab_from(process: &OwnedFd, fd: i32) -> Option<OwnedFd> {
+/// Duplicates a descriptor of another process into this one.
+pub fn copy_fd(pidfd: &OwnedFd, fd: i32) -> Option<OwnedFd> {
     // SAFETY: takes numbers only.
-    let fd = unsafe { libc::syscall(libc::SYS_pidfd_getfd, process.as_raw_fd(), fd, 0) } as i32;
+    let fd = unsafe { libc::syscall(libc::SYS_pidfd_getfd, pidfd.as_raw_fd(), fd, 0) } as i32;
     // SAFETY: as above; it is closed on exec.
     (fd >= 0).then(|| unsafe { OwnedFd::from_raw_fd(fd) })
 }
 
-/// The same by the number of the process.
-pub fn grab(pid: i32, fd: i32) -> Option<OwnedFd> {
-    grab_from(&open_process(pid)?, fd)
+/// The signal mask of a stopped thread; `None` if it has been killed.
+fn signal_mask(tid: i32) -> Option<u64> {
+    let mut mask = 0u64;
+    // SAFETY: the kernel writes eight bytes to `mask`, which lives on.
+    (unsafe { libc::ptrace(libc::PTRACE_GETSIGMASK, tid, 8usize, &raw mut mask) } == 0).then_some(mask)
+}
+
+/// Whether a thread is in a ptrace stop, and has not been killed.
+pub fn is_stopped(tid: i32) -> bool {
+    signal_mask(tid).is_some()
+}
+
+/// Whether a stopped thread blocks a signal.
+pub fn blocks(tid: i32, signal: i32) -> bool {
+    signal_mask(tid).is_none_or(|mask| mask >> (signal - 1) & 1 == 1)
+}
+
+/// A `siginfo_t`: the signal, an error number, the code, padding, and fields that depend on the code.
+pub type SignalInfo = [i32; 32];
+
+/// The first signals that are pending for a stopped thread and for its process.
+pub fn pending_signals(tid: i32) -> Vec<SignalInfo> {
+    let peek = |flags: u32| {
+        let mut infos = [[0; 32]; 32];
+        let request = libc::ptrace_peeksiginfo_args { off: 0, flags, nr: infos.len() as i32 };
+        // SAFETY: the kernel reads `request`, and writes at most `nr` structures to `infos`.
+        let count = unsafe { libc::ptrace(libc::PTRACE_PEEKSIGINFO, tid, &raw const request, infos.as_mut_ptr()) };
+        infos[..count.max(0) as usize].to_vec()
+    };
+    const SHARED: u32 = 1;
+    [peek(0), peek(SHARED)].concat()
+}
+
+/// The signal of a POSIX timer.
+pub struct TimerSignal {
+    pub process: i32,
+    /// Set if the signal is for one thread.
+    pub tid: Option<i32>,
+    pub signal: i32,
+    pub id: i32,
+    pub value: u64,
+}
+
+impl TimerSignal {
+    /// Queues the signal as the kernel's timer would.
+    pub fn send(&self, overruns: u64) {
+        let mut info: SignalInfo = [0; 32];
+        let (low, high) = (self.value as i32, (self.value >> 32) as i32);
+        info[..8].copy_from_slice(&[self.signal, 0, libc::SI_TIMER, 0, self.id, overruns as i32, low, high]);
+        // SAFETY: the kernel reads `info`, which has the size of a `siginfo_t`.
+        unsafe {
+            match self.tid {
+                Some(tid) => libc::syscall(libc::SYS_rt_tgsigqueueinfo, self.process, tid, self.signal, info.as_ptr()),
+                None => libc::syscall(libc::SYS_rt_sigqueueinfo, self.process, self.signal, info.as_ptr()),
+            };
+        }
+    }
+
+    /// Whether a pending signal came from this timer.
+    pub fn sent(&self, info: &SignalInfo) -> bool {
+        (info[0], info[2], info[4]) == (self.signal, libc::SI_TIMER, self.id)
+    }
+}
+
+/// Sets the expirations that the next read of a timerfd returns, and wakes its readers.
+pub fn set_timerfd_ticks(timer: &OwnedFd, ticks: u64) -> bool {
+    const TFD_IOC_SET_TICKS: libc::Ioctl = 0x4008_5400;
+    // SAFETY: the kernel reads one number, which lives on.
+    unsafe { libc::ioctl(timer.as_raw_fd(), TFD_IOC_SET_TICKS, &raw const ticks) == 0 }
+}
+
+/// The text of `/proc/TID/status`.
+pub fn status(tid: i32) -> String {
+    String::from_utf8_lossy(&std::fs::read(format!("/proc/{tid}/status")).unwrap_or_default()).into_owned()
+}
+
+/// One value in that text.
+pub fn status_field<'a>(status: &'a str, name: &str) -> Option<&'a str> {
+    status.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(':')).map(str::trim)
+}
+
+/// A thread's state (`R`, `S`, `D`, `t` or `Z`) and its CPU time in hundredths of a second.
+pub fn state_and_cpu_ticks(tid: i32) -> Option<(char, u64)> {
+    let stat = std::fs::read(format!("/proc/{tid}/task/{tid}/stat")).ok()?;
+    let stat = String::from_utf8_lossy(&stat);
+    let mut fields = stat.rsplit_once(')')?.1.split_whitespace();
+    let state = fields.next()?.chars().next()?;
+    Some((state, fields.skip(10).take(2).filter_map(|ticks| ticks.parse::<u64>().ok()).sum()))
 }
 
 /// A timer that interrupts the waits of this thread every ten milliseconds.

@@ -1,189 +1,248 @@
-//! Tracks the creation and exit of traced threads and processes.
+//! Tracks the creation, `exec` and exit of traced threads and processes.
+//!
+//! A traced thread that dies stays a zombie until the tracer reaps it. Its process is reported to
+//! the parent, and `execve` completes, only after that.
 
-use std::os::fd::OwnedFd;
 use std::rc::Rc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
+use super::call::{CallResult, Outcome};
 use super::kernel::{self, WaitResult};
-use super::thread::{NEVER, Thread, ThreadState};
+use super::schedule::Stop;
+use super::thread::{NEVER, Process, Thread, ThreadState};
 use super::world::World;
 use crate::{Event, Exit, ProgramId};
 
+/// How long a killed thread may take to die. It dies with the tracer at the latest.
+const MAX_EXIT_WAIT: Duration = Duration::from_secs(20);
+
 impl World {
-    /// A thread, process or program begins.
-    pub(super) fn born(&mut self, place: usize, tid: i32, event: i32) {
-        let mut beats = 0;
-        while kernel::wait(tid, false) == WaitResult::Interrupted && beats < 1000 {
-            beats += 1;
-        }
-        let Thread { process, node, root, tid: lender, .. } = self.threads[place];
-        let child = self.add(tid, if event == libc::PTRACE_EVENT_CLONE { process } else { tid }, node, root);
-        if self.closely.contains(&process) {
-            self.closely.insert(self.threads[child].process);
-        }
-        self.threads[child].parent = process;
+    /// A thread has created a thread or a process.
+    pub(super) fn cloned(&mut self, index: usize, event: i32) {
+        let Thread { tid: creator, process: parent, node, root, .. } = self.threads[index];
+        let tid = kernel::event_message(creator);
+        while kernel::wait(tid, false) == WaitResult::Interrupted {}
+        let child = self.add_thread(tid, parent, node, root);
         if !self.roots[root].begun {
             // Process 1 has forked the program.
             self.roots[root].process = tid;
-            self.threads[place].state = ThreadState::Parked;
-        }
-        if event == libc::PTRACE_EVENT_VFORK {
-            kernel::go_on(lender, 0);
-            self.threads[place].state = ThreadState::Native;
-            self.natives += 1;
-            self.threads[child].lender = lender;
+            self.suspend(index, ThreadState::Parked, NEVER);
+        } else if event == libc::PTRACE_EVENT_VFORK {
+            self.threads[child].vfork_parent = creator;
+            self.suspend(index, ThreadState::Vfork, NEVER);
         }
     }
 
-    pub(crate) fn add(&mut self, tid: i32, process: i32, node: usize, root: usize) -> usize {
-        self.turns += 1;
-        let thread = Thread {
-            tid,
-            own_tid: own_number(tid).unwrap_or(tid),
-            process,
-            parent: 0,
-            opened: self.open_process(tid, process),
-            lender: 0,
-            node,
-            root,
-            state: ThreadState::Ready,
-            due: NEVER,
-            // SAFETY: registers are plain numbers.
-            registers: unsafe { std::mem::zeroed() },
-            forced: 0,
-            struck: 0,
-            signal: 0,
-            again: false,
-            left: 0,
-            looks: 0,
-            turn: self.turns,
-            rests: 0,
-            seen: 0,
-            signals: 0,
-            used: 0,
-            sets: [[0; 128]; 3],
-        };
-        match self.threads.iter().position(|thread| thread.state == ThreadState::Dead) {
-            Some(place) => {
-                self.threads[place] = thread;
-                place
-            }
-            None => {
-                self.threads.push(thread);
-                self.threads.len() - 1
-            }
+    /// Registers a new, stopped thread. `creator` is the process that created it.
+    pub(super) fn add_thread(&mut self, tid: i32, creator: i32, node: usize, root: usize) -> usize {
+        let status = kernel::status(tid);
+        let id = |field: &str| kernel::status_field(&status, field)?.split_whitespace().last()?.parse().ok();
+        let mut thread = Thread::new(tid, id("NSpid").unwrap_or(tid), id("Tgid").unwrap_or(tid), node, root);
+        if thread.process == tid {
+            let has_signalfd = self.processes.get(&creator).is_some_and(|parent| parent.has_signalfd);
+            let (own_pid, started) = (thread.own_tid, self.clock.now());
+            self.processes
+                .insert(tid, Process { own_pid, parent: creator, has_signalfd, started, ..Process::default() });
+            thread.pidfd = kernel::open_pidfd(tid, 0).map(Rc::new);
+        } else {
+            thread.pidfd = match self.find(thread.process).map(|leader| &self.threads[leader]) {
+                Some(leader) if leader.is_live() => leader.pidfd.clone(),
+                _ => kernel::open_pidfd(tid, libc::PIDFD_THREAD).map(Rc::new),
+            };
         }
+        let index = self.threads.iter().position(Thread::is_dead).unwrap_or(self.threads.len());
+        match self.threads.get_mut(index) {
+            Some(slot) => *slot = thread,
+            None => self.threads.push(thread),
+        }
+        self.run_queue.push_back(index);
+        index
     }
 
-    /// The threads of a process share one descriptor for it.
-    pub(super) fn open_process(&self, tid: i32, process: i32) -> Option<Rc<OwnedFd>> {
-        let known = self.threads.iter().find(|thread| thread.process == process && thread.state != ThreadState::Dead);
-        known
-            .filter(|_| tid != process)
-            .map_or_else(|| kernel::open_process(process).map(Rc::new), |thread| thread.opened.clone())
+    /// `execve` and `execveat`. On success the kernel kills the other threads, and the caller takes
+    /// the id of the main thread.
+    pub(super) fn exec(&mut self, index: usize) -> CallResult {
+        let Thread { tid, process, node, .. } = self.threads[index];
+        let mut others = self.threads_of(process);
+        others.retain(|other| *other != index);
+        kernel::resume_until_call(tid, 0);
+        let stop = if others.is_empty() { self.next_stop(index) } else { self.wait_for_threaded_exec(index, &others) };
+        match stop {
+            Stop::Stopped(status) if status >> 16 == libc::PTRACE_EVENT_EXEC => {}
+            Stop::Stopped(_) => return Ok(kernel::registers(tid).map(|after| after.rax as i64).into()),
+            Stop::Exited(status) => {
+                self.thread_exited(index, status);
+                return Ok(Outcome::Suspended);
+            }
+        }
+        others.into_iter().for_each(|other| self.forget_thread(other));
+        let own_pid = self.processes.get(&process).map_or(0, |process| process.own_pid);
+        let thread = &mut self.threads[index];
+        (thread.tid, thread.own_tid, thread.pidfd) = (process, own_pid, kernel::open_pidfd(process, 0).map(Rc::new));
+        self.delete_timers(process, false);
+        self.release_vfork_parent(index);
+        self.wake_after_exit(node);
+        self.prepare_program(index);
+        Ok(Outcome::Suspended)
     }
 
-    /// The thread that waited in vfork() goes on.
-    pub(super) fn repay(&mut self, place: usize) {
-        let lender = std::mem::take(&mut self.threads[place].lender);
-        if lender == 0 {
-            return;
-        }
-        if let Some(lender) = self.find(lender).filter(|lender| self.threads[*lender].state == ThreadState::Native) {
-            let mut beats = 0;
-            while kernel::wait(self.threads[lender].tid, false) == WaitResult::Interrupted && beats < 1000 {
-                beats += 1;
+    fn wait_for_threaded_exec(&self, index: usize, others: &[usize]) -> Stop {
+        let (Thread { tid, process, .. }, start) = (&self.threads[index], Instant::now());
+        while start.elapsed() < MAX_EXIT_WAIT {
+            let tids = others.iter().map(|other| self.threads[*other].tid);
+            tids.filter(|other| other != process).for_each(|other| _ = kernel::wait(other, true));
+            let waited = match kernel::wait(*tid, true) {
+                WaitResult::Gone => kernel::wait(*process, true),
+                waited => waited,
+            };
+            match waited {
+                WaitResult::Status(status) if kernel::ended(status) => return Stop::Exited(Some(status)),
+                WaitResult::Status(status) => return Stop::Stopped(status),
+                _ => std::thread::yield_now(),
             }
-            self.natives -= 1;
-            self.wake(lender);
         }
+        Stop::Exited(None)
     }
 
-    /// A thread has ended.
-    pub(super) fn gone(&mut self, place: usize, status: Option<i32>) {
-        self.natives -= usize::from(self.threads[place].state == ThreadState::Native);
-        self.threads[place].state = ThreadState::Dead;
-        self.repay(place);
-        let Thread { tid, process, parent, node, root, .. } = self.threads[place];
-        // The kernel clears a word that others wait on to see it end.
-        for other in 0..self.threads.len() {
-            let thread = &self.threads[other];
-            if let ThreadState::Futex { address, value, .. } = thread.state
-                && thread.process == process
-                && kernel::read_u32(thread.tid, address).is_some_and(|found| found != value)
-            {
-                self.finish(other, 0);
-            }
+    pub(super) fn exit_group(&mut self, index: usize) -> CallResult {
+        let Thread { tid, process, root, registers, .. } = self.threads[index];
+        if process == self.roots[root].process {
+            self.program_exited(root, Exit::Code(registers.rdi as i32 & 255));
+        } else {
+            kernel::resume(tid, 0);
+            self.reap_process(process, None);
+        }
+        Ok(Outcome::Suspended)
+    }
+
+    /// A thread has exited or was killed. `status` is there if it has been reaped.
+    pub(super) fn thread_exited(&mut self, index: usize, status: Option<i32>) {
+        let Thread { tid, process, node, .. } = self.threads[index];
+        let threads = self.threads_of(process).into_iter();
+        let others: Vec<usize> = threads.filter(|other| *other != index && self.threads[*other].is_live()).collect();
+        // A thread that has been killed is no longer stopped.
+        if others.iter().all(|other| !kernel::is_stopped(self.threads[*other].tid)) {
+            return self.reap_process(process, status.filter(|_| tid == process));
         }
         if tid == process {
-            self.closely.remove(&process);
+            self.suspend(index, ThreadState::Parked, NEVER);
+            // A pidfd finds descriptors through its thread, and the main thread has lost them.
+            for other in others {
+                self.threads[other].pidfd =
+                    kernel::open_pidfd(self.threads[other].tid, libc::PIDFD_THREAD).map(Rc::new);
+                if self.threads[other].pidfd.is_none() {
+                    self.note_unmodelled(other, "threads that outlive the main thread, which need Linux 6.9");
+                }
+            }
+        } else {
+            status.or_else(|| reap(tid));
+            self.forget_thread(index);
         }
-        if tid == process && parent != 0 {
-            self.signalled(node, 0, parent, libc::SIGCHLD);
+        self.wake_after_exit(node);
+    }
+
+    /// Reaps all threads of a dying process, and notifies its parent.
+    fn reap_process(&mut self, process: i32, mut status: Option<i32>) {
+        let mut threads = self.threads_of(process);
+        threads.sort_by_key(|index| self.threads[*index].tid == process);
+        let Some(&Thread { node, root, .. }) = threads.first().map(|index| &self.threads[*index]) else { return };
+        for index in threads {
+            let tid = self.threads[index].tid;
+            if tid != process {
+                reap(tid);
+            } else if status.is_none() {
+                status = reap(tid);
+            }
+            self.forget_thread(index);
         }
-        self.nodes[node].active += 1;
-        if tid == self.roots[root].process {
+        self.delete_timers(process, true);
+        let parent = self.processes.remove(&process).map_or(0, |process| process.parent);
+        if process == self.roots[root].process {
             let exit = match status {
-                Some(status) if libc::WIFSIGNALED(status) => Exit::Signal(libc::WTERMSIG(status)),
-                Some(status) => Exit::Code(libc::WEXITSTATUS(status)),
-                None => Exit::Signal(libc::SIGKILL),
+                Some(status) if libc::WIFEXITED(status) => Exit::Code(libc::WEXITSTATUS(status)),
+                status => Exit::Signal(status.map_or(libc::SIGKILL, |status| libc::WTERMSIG(status))),
             };
-            self.over(root, exit);
+            return self.program_exited(root, exit);
+        }
+        self.wake_after_exit(node);
+        // An orphan was adopted by process 1 or by a subreaper, and a child may have a death signal.
+        let relatives = self.processes_of(root).into_iter().filter(|other| {
+            !self.processes.contains_key(&parent) || *other == parent || self.processes[other].parent == process
+        });
+        for relative in relatives.collect::<Vec<_>>() {
+            self.signal_process(relative, libc::SIGCHLD);
+        }
+        self.reap_killed(root);
+    }
+
+    /// Reaps the processes of a program that `SIGKILL` has reached.
+    pub(super) fn reap_killed(&mut self, root: usize) {
+        for process in self.processes_of(root) {
+            let live = self.threads_of(process).into_iter().find(|index| self.threads[*index].is_live());
+            if live.is_some_and(|index| !kernel::is_stopped(self.threads[index].tid)) {
+                self.reap_process(process, None);
+            }
         }
     }
 
-    /// A program has ended: whatever it has started ends with it.
-    pub(crate) fn over(&mut self, root: usize, exit: Exit) {
+    fn forget_thread(&mut self, index: usize) {
+        self.suspend(index, ThreadState::Dead, NEVER);
+        self.release_vfork_parent(index);
+        let thread = &mut self.threads[index];
+        (thread.pending, thread.pidfd) = (None, None);
+        self.nodes[thread.node].activity += 1;
+        if let Some(process) = self.processes.get_mut(&thread.process) {
+            process.exited_cpu_ns += thread.cpu_ns;
+        }
+    }
+
+    fn release_vfork_parent(&mut self, index: usize) {
+        let parent = std::mem::take(&mut self.threads[index].vfork_parent);
+        if let Some(parent) = self.find(parent) {
+            self.wake(parent);
+        }
+    }
+
+    /// A program has ended, and whatever it has started ends with it.
+    pub(super) fn program_exited(&mut self, root: usize, exit: Exit) {
         if self.roots[root].exit.is_none() {
             self.roots[root].exit = Some(exit);
             self.events.push_back(Event::Ended(ProgramId(root as u32)));
         }
-        self.bury(root);
+        self.kill_program(root);
     }
 
-    /// Ends all processes of a program, and waits until the kernel has closed their sockets.
-    pub(crate) fn bury(&mut self, root: usize) {
-        if self.roots[root].exit.is_none() {
-            self.roots[root].exit = Some(Exit::Signal(libc::SIGKILL));
-        }
+    /// Kills all processes of a program, and waits until the kernel has closed their descriptors.
+    pub(super) fn kill_program(&mut self, root: usize) {
+        self.roots[root].exit.get_or_insert(Exit::Signal(libc::SIGKILL));
         let init = self.roots[root].init;
-        let ours = |thread: &Thread| thread.root == root && thread.state != ThreadState::Dead;
-        if !self.threads.iter().any(ours) {
-            return;
+        let belongs = |index: &usize| self.threads[*index].root == root && !self.threads[*index].is_dead();
+        let mut threads: Vec<usize> = (0..self.threads.len()).filter(belongs).collect();
+        // A main thread is reported after its other threads, and process 1 after all others.
+        threads.sort_by_key(|index| {
+            let thread = &self.threads[*index];
+            (thread.tid == init, thread.tid == thread.process)
+        });
+        let leaders = threads.iter().map(|index| &self.threads[*index]).filter(|it| it.tid == it.process);
+        leaders.for_each(|leader| _ = kernel::signal(leader.tid, libc::SIGKILL));
+        for index in threads {
+            reap(self.threads[index].tid);
+            self.forget_thread(index);
+            self.processes.remove(&self.threads[index].tid);
         }
-        kernel::signal(init, libc::SIGKILL);
-        let start = std::time::Instant::now();
-        // It dies with us at the latest.
-        while start.elapsed() < Duration::from_secs(20) {
-            let mut left = false;
-            for place in 0..self.threads.len() {
-                if !ours(&self.threads[place]) {
-                    continue;
-                }
-                match kernel::wait(self.threads[place].tid, true) {
-                    WaitResult::Status(status) if kernel::ended(status) => {}
-                    WaitResult::Gone => {}
-                    _ => {
-                        left = true;
-                        continue;
-                    }
-                }
-                self.natives -= usize::from(self.threads[place].state == ThreadState::Native);
-                self.threads[place].state = ThreadState::Dead;
-            }
-            if !left {
-                break;
-            }
-            std::thread::yield_now();
-        }
-        self.timers.retain(|timer| timer.root != root);
-        self.nodes[self.roots[root].node].active += 1;
-        self.pump();
+        self.timers.retain(|_, timer| timer.root != root);
     }
 }
 
-/// A thread's number in its own namespace.
-pub(super) fn own_number(tid: i32) -> Option<i32> {
-    let text = std::fs::read_to_string(format!("/proc/{tid}/status")).ok()?;
-    text.lines().find_map(|line| line.strip_prefix("NSpid:"))?.split_whitespace().last()?.parse().ok()
+/// Waits for a dying thread and returns its status.
+fn reap(tid: i32) -> Option<i32> {
+    let start = Instant::now();
+    while start.elapsed() < MAX_EXIT_WAIT {
+        match kernel::wait(tid, false) {
+            WaitResult::Status(status) if kernel::ended(status) => return Some(status),
+            WaitResult::Gone => break,
+            _ => {}
+        }
+    }
+    None
 }

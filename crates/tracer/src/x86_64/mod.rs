@@ -2,28 +2,37 @@
 //! or machine code.
 
 mod binds;
+mod blocking;
+mod call;
 mod checkpoints;
 mod clock;
 mod connect;
 mod datagrams;
 mod files;
 mod filter;
+mod futex;
 mod kernel;
 mod lifecycle;
+mod machine;
 mod network;
+mod open;
+mod output;
+mod poll;
 mod power;
+mod program;
 mod route;
 mod schedule;
 mod setup_error;
+mod signals;
 mod sockets;
 mod spawn;
-mod strict_filter;
 mod syscalls;
 mod tcp_timeouts;
 mod thread;
+mod time;
 mod timers;
+mod transfer;
 mod unsynced;
-mod waits;
 mod world;
 
 pub use setup_error::setup_hint;

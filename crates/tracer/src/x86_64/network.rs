@@ -318,6 +318,13 @@ impl World {
         flow.queue.push_back(Chunk { at: flow.last, piece, done: 0, late });
     }
 
+    /// Collects what the programs have sent, delivers what is due, and returns the time of the next
+    /// event.
+    pub(super) fn advance_network(&mut self) -> i64 {
+        self.pump();
+        self.flow()
+    }
+
     /// Takes what the programs have written since, the oldest connection first. How many had
     /// something.
     pub(crate) fn pump(&mut self) -> usize {
@@ -348,7 +355,7 @@ impl World {
                 Ok((0, _)) => Segment::End,
                 Ok((length, _)) => {
                     if length > 65536 {
-                        self.nodes[node].active += 1; // it may have waited for room
+                        self.nodes[node].activity += 1; // it may have waited for room
                     }
                     self.checkpoint_log.note_bytes(node, &scratch[..length]);
                     Segment::Bytes(scratch[..length].to_vec())
@@ -407,7 +414,7 @@ impl World {
                 counts.passed += 1;
                 counts.delayed += u64::from(late);
             }
-            self.nodes[to].active += 1;
+            self.nodes[to].activity += 1;
             self.checkpoint_log.note(to, wire as u64, now);
             match self.hand_over(wire, side) {
                 DeliveryResult::Whole => {}
@@ -518,7 +525,7 @@ impl World {
     }
 
     pub(super) fn close(&mut self, end: Endpoint, node: usize, broken: bool) {
-        self.nodes[node].active += 1;
+        self.nodes[node].activity += 1;
         match end {
             Endpoint::Socket(socket) if broken => _ = sockopt::set_socket_linger(&socket, Some(Duration::ZERO)),
             Endpoint::Socket(_) | Endpoint::Gone => {}

@@ -1,12 +1,12 @@
 //! Simulates power cuts. It intercepts the system calls that change a node's files, so that
 //! unsynced changes can be rolled back.
 //!
-//! Only files below the node's folder are tracked, through the calls in [`MUTATING_CALLS`]. Writes
+//! Only files below the node's folder are tracked, through the calls in the table. Writes
 //! through mapped memory or `io_submit` always survive.
 
 use std::ffi::OsString;
 use std::fs::{File, Metadata};
-use std::io::{self, Seek};
+use std::io::Seek;
 use std::os::fd::AsRawFd;
 use std::os::unix::ffi::OsStringExt;
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
@@ -14,40 +14,11 @@ use std::path::{Path, PathBuf};
 
 use rustix::fs::OFlags;
 
-use super::files::RANDOM_FILE;
 use super::kernel::{self, Registers};
-use super::syscalls::read_parts;
+use super::transfer::read_iovecs;
 use super::unsynced::{DiskChange, FileId, SyncScope, UndoLog};
 use super::world::World;
 use crate::{HOME, PowerCutStats, name};
-
-/// The calls that change files, beside those that open them. They stop programs only in worlds with
-/// power cuts.
-pub const MUTATING_CALLS: &[i64] = &[
-    libc::SYS_write,
-    libc::SYS_writev,
-    libc::SYS_pwrite64,
-    libc::SYS_pwritev,
-    libc::SYS_pwritev2,
-    libc::SYS_copy_file_range,
-    libc::SYS_sendfile,
-    libc::SYS_ftruncate,
-    libc::SYS_truncate,
-    libc::SYS_fallocate,
-    libc::SYS_creat,
-    libc::SYS_mkdir,
-    libc::SYS_mkdirat,
-    libc::SYS_link,
-    libc::SYS_linkat,
-    libc::SYS_symlink,
-    libc::SYS_symlinkat,
-    libc::SYS_unlink,
-    libc::SYS_unlinkat,
-    libc::SYS_rmdir,
-    libc::SYS_rename,
-    libc::SYS_renameat,
-    libc::SYS_renameat2,
-];
 
 /// As a folder to start from: the current one.
 const CWD_FD: u64 = libc::AT_FDCWD as u64;
@@ -60,7 +31,7 @@ impl World {
     pub fn cut_power(&mut self, node: usize) -> PowerCutStats {
         for root in 0..self.roots.len() {
             if self.roots[root].node == node {
-                self.bury(root);
+                self.kill_program(root);
             }
         }
         // Shared memory is no disk at all.
@@ -78,20 +49,6 @@ impl World {
         self.options.folder.join("nodes").join(name(node, self.options.nodes))
     }
 
-    /// A thread is about to make a call. If that changes the disk of its node, it happens here, and
-    /// what was there before is kept.
-    pub(crate) fn change_disk(&mut self, place: usize) -> io::Result<()> {
-        let node = self.threads[place].node;
-        let Some(registers) = kernel::registers(self.threads[place].tid) else { return Ok(()) };
-        let Some(change) = self.before_change(place, &registers) else { return Ok(()) };
-        let result = self.make_call(place)?;
-        self.after_change(node, change, result);
-        if let Some(file) = self.file(place, registers.rdi).filter(|file| file.is_synced) {
-            self.nodes[node].unsynced.synced(file.id);
-        }
-        Ok(())
-    }
-
     /// The call returned this.
     pub(crate) fn after_change(&mut self, node: usize, change: DiskChange, result: Option<i64>) {
         let now = self.clock.now();
@@ -106,7 +63,7 @@ impl World {
     pub(crate) fn before_change(&mut self, place: usize, registers: &Registers) -> Option<DiskChange> {
         let Registers { rdi, rsi, rdx, r10, r8, .. } = *registers;
         let tid = self.threads[place].tid;
-        let total = || read_parts(tid, rsi, rdx).iter().map(|(_, length)| length).sum();
+        let total = || read_iovecs(tid, rsi, rdx).iter().map(|(_, length)| length).sum();
         // Where a call may say at which offset it writes.
         let told = |at: u64| kernel::read_words::<1>(tid, at).filter(|_| at != 0).map(|[offset]| offset);
         match registers.orig_rax as i64 {
@@ -211,23 +168,21 @@ impl World {
     }
 
     /// The call of a thread is over that waited for its disk.
-    pub(crate) fn end_sync(&mut self, place: usize) {
+    pub(crate) fn disk_wait_ended(&mut self, place: usize, result: i64) -> i64 {
         let tid = self.threads[place].tid;
         self.unsynced(place).end_sync(tid);
+        result
     }
 
     /// The file behind a descriptor, if it is one on the disk of the node and not ours, as the log
     /// and the random bytes are.
     pub(crate) fn file(&self, place: usize, fd: u64) -> Option<OpenFile> {
-        let (_, process, node) = self.who(place);
-        let file = File::from(kernel::grab(process, fd as i32)?);
+        let (_, process, node) = self.ids(place);
+        let file = File::from(self.copy_fd(process, fd as i32)?);
         let found = file.metadata().ok().filter(Metadata::is_file)?;
         let called = std::fs::read_link(format!("/proc/self/fd/{}", file.as_raw_fd())).ok()?;
         let home = Path::new(HOME).join("nodes").join(name(node, self.options.nodes));
-        if found.ino() == self.roots[self.threads[place].root].log
-            || called == home.join(RANDOM_FILE)
-            || !called.starts_with(home)
-        {
+        if (found.dev(), found.ino()) == self.roots[self.threads[place].root].log || !called.starts_with(home) {
             return None;
         }
         let flags = rustix::fs::fcntl_getfl(&file).ok()?;
@@ -242,7 +197,7 @@ impl World {
 
     /// Where a path that a program names is for us, if it is on the disk of its node.
     fn outside(&self, place: usize, folder: u64, at: u64) -> Option<PathBuf> {
-        let (tid, _, node) = self.who(place);
+        let (tid, _, node) = self.ids(place);
         let path = PathBuf::from(OsString::from_vec(kernel::read_text(tid, at)?));
         let start = match folder as i32 {
             _ if path.is_absolute() => "root".to_string(),
@@ -263,12 +218,12 @@ impl World {
 
 /// A file that a program has open.
 pub(crate) struct OpenFile {
-    id: FileId,
+    pub id: FileId,
     file: File,
     position: Option<u64>,
     appends: bool,
     /// Every write is synced.
-    is_synced: bool,
+    pub is_synced: bool,
 }
 
 impl OpenFile {

@@ -2,26 +2,47 @@
 //! blocked, the virtual clock jumps to the next event.
 
 use std::io;
-use std::time::Duration;
 
 use base::Time;
 
+use super::blocking::WakeOn;
+use super::call::was_interrupted;
 use super::clock::MONOTONIC_START;
 use super::kernel::{self, WaitResult};
 use super::thread::{NEVER, ThreadState};
+use super::time::MILLISECOND;
 use super::world::World;
-use super::{syscalls, waits};
-use crate::{Exit, Nondeterminism, name};
+use crate::{Nondeterminism, name};
 
-/// Calls that a thread may make before others have their turn.
-pub(super) const CALLS_PER_TURN: u32 = 500;
+/// The stops after which a thread lets the others run.
+const TIME_SLICE: u32 = 500;
 
 /// With a shuffled schedule, a thread may be preempted for up to this long, as on a busy machine.
 /// Computation takes no virtual time, so threads would otherwise rarely interleave.
-pub(super) const MAX_PREEMPTION_NS: u64 = 1_000_000;
+const MAX_PREEMPTION_NS: u64 = 1_000_000;
 
 /// The virtual time that an intercepted system call takes.
-pub(super) const SYSCALL_COST_NS: i64 = 1_000;
+const SYSCALL_COST_NS: i64 = 1_000;
+
+/// While threads are runnable, the network, timers and descriptors are checked this often.
+const CHECK_INTERVAL_NS: i64 = 50_000;
+
+/// After this many idle calls in a row a thread is spinning. Each further one preempts it, for
+/// longer each time, because virtual time would otherwise crawl.
+const MAX_IDLE_CALLS: u32 = 50;
+
+/// The watchdog's ticks of CPU time after which a thread that makes no call is interrupted.
+const MAX_COMPUTING_TICKS: u64 = 200;
+/// Its ticks after which a thread that neither stops nor computes ends the run.
+const MAX_STUCK_TICKS: u64 = 6_000;
+
+/// How a running thread came to a halt.
+pub enum Stop {
+    /// In a ptrace stop, with this wait status.
+    Stopped(i32),
+    /// With this wait status, if it could be reaped already.
+    Exited(Option<i32>),
+}
 
 impl World {
     /// Advances time until `until`, or until there is an event for the caller.
@@ -30,377 +51,281 @@ impl World {
     /// If a program can neither go on nor be ended.
     pub fn run_until(&mut self, until: Time) -> io::Result<()> {
         let until = i64::try_from(until.0).unwrap_or(NEVER).saturating_add(MONOTONIC_START);
-        while self.events.is_empty() && self.clock.now() < until && !(self.stop)() {
-            self.checkpoint_log.pass(self.clock.now());
-            let soon = self.flow().min(self.ring()).min(until);
-            let (next, soon) = self.choose(soon);
-            if let Some(thread) = next.or_else(|| self.look_again()) {
-                self.run(thread)?;
-                self.pump();
-            } else if self.natives > 0 && self.settle()? {
-            } else if self.pump() > 0 {
-                self.effort.late += 1;
-            } else if soon > self.clock.now() && self.events.is_empty() {
-                self.clock.set(soon);
+        let (mut next_check, mut next_event) = (0, NEVER);
+        while self.events.is_empty() && self.error.is_none() && self.clock.now() < until && !(self.stop)() {
+            let now = self.clock.now();
+            self.checkpoint_log.pass(now);
+            let checks = self.run_queue.is_empty() || now >= next_check || self.options.shuffle;
+            if checks {
+                next_check = now + CHECK_INTERVAL_NS;
+                next_event = self.advance_network().min(self.fire_timers());
+                self.poll_blocked();
+                self.wake_due(now);
             }
-        }
-        Ok(())
-    }
-
-    /// Ends the waits that have timed out, and returns the next thread to run. If there is none, it
-    /// returns when the next wait ends.
-    pub(super) fn choose(&mut self, mut soon: i64) -> (Option<usize>, i64) {
-        // Who has been waiting for a descriptor may come between those who go on, too.
-        while self.options.shuffle && self.look_again().is_some() {}
-        let now = self.clock.now();
-        let (mut next, mut able) = (None::<usize>, 0);
-        for place in 0..self.threads.len() {
-            let thread = &self.threads[place];
-            if self.nodes[thread.node].paused {
-                continue;
-            }
-            if thread.is_waiting() && thread.due != NEVER {
-                if thread.due <= now {
-                    self.time_out(place);
-                } else {
-                    soon = soon.min(thread.due);
+            match self.pick() {
+                Some(index) => self.run(index),
+                None if checks && self.events.is_empty() => {
+                    let next_due = self.due_threads.first().map_or(NEVER, |(due, _)| *due);
+                    self.clock.set(next_event.min(next_due).min(until).max(now));
                 }
-            }
-            let thread = &self.threads[place];
-            if thread.state != ThreadState::Ready {
-                continue;
-            }
-            if thread.rests > now {
-                soon = soon.min(thread.rests);
-                continue;
-            }
-            able += 1;
-            let first = match next {
-                None => true,
-                Some(_) if self.options.shuffle => self.rng.below(able) == 0,
-                Some(next) => self.threads[place].turn < self.threads[next].turn,
-            };
-            if first {
-                next = Some(place);
+                None => {}
             }
         }
-        self.picks += 1;
-        // Threads that wait for descriptors are polled periodically, however busy the others are.
-        let next = if self.picks.is_multiple_of(32) { self.look_again().or(next) } else { next };
-        (next, soon)
+        self.error.take().map_or(Ok(()), Err)
     }
 
-    pub(super) fn time_out(&mut self, place: usize) {
-        let thread = &self.threads[place];
-        if thread.state == ThreadState::Computes {
-            return self.wake(place);
+    fn wake_due(&mut self, now: i64) {
+        while let Some(&(_, index)) = self.due_threads.first().filter(|(due, _)| *due <= now) {
+            match self.threads[index].state {
+                ThreadState::Disk(result) => {
+                    let result = self.disk_wait_ended(index, result);
+                    self.complete(index, result);
+                }
+                _ => self.wake(index),
+            }
         }
-        let result = match thread.state {
-            ThreadState::Futex { .. } | ThreadState::Connect => -i64::from(libc::ETIMEDOUT),
-            ThreadState::Held if syscalls::receives(thread.registers.orig_rax as i64) => -i64::from(libc::EAGAIN),
-            ThreadState::Held if thread.registers.orig_rax as i64 == libc::SYS_rt_sigtimedwait => {
-                -i64::from(libc::EAGAIN)
+    }
+
+    /// Takes the next thread from the run queue. Those that are paused or stopped are set aside.
+    fn pick(&mut self) -> Option<usize> {
+        loop {
+            let shuffles = self.options.shuffle && self.run_queue.len() > 1 && !self.signal_is_waiting;
+            let position = if shuffles { self.rng.below(self.run_queue.len() as u64) as usize } else { 0 };
+            self.signal_is_waiting = false;
+            let index = self.run_queue.remove(position)?;
+            let thread = &self.threads[index];
+            if !self.nodes[thread.node].paused && !self.processes.get(&thread.process).is_some_and(|it| it.stopped) {
+                return Some(index);
             }
-            ThreadState::Served(result) => {
-                self.end_sync(place);
-                result
-            }
-            _ => 0,
+            self.held.push(index);
+        }
+    }
+
+    /// Returns the threads that were set aside to the run queue.
+    pub(super) fn release_held(&mut self) {
+        self.run_queue.extend(self.held.drain(..));
+    }
+
+    /// Moves a runnable thread to the front of the run queue.
+    pub(super) fn run_next(&mut self, index: usize) {
+        if let Some(position) = self.run_queue.iter().position(|queued| *queued == index) {
+            self.run_queue.remove(position);
+            self.run_queue.push_front(index);
+            self.signal_is_waiting = true;
+        }
+    }
+
+    /// Runs a thread until it blocks or its time slice ends.
+    fn run(&mut self, index: usize) {
+        self.stats.switches += 1;
+        self.threads[index].slice = match self.options.shuffle {
+            true => 1 + self.rng.below(u64::from(TIME_SLICE)).min(self.rng.below(64)) as u32,
+            false => TIME_SLICE,
         };
-        self.finish(place, result);
+        // A call that is being restarted must reach its entry before anything else happens.
+        let restarts = |world: &World| world.threads[index].pending.as_ref().is_some_and(|it| it.would_block);
+        while self.threads[index].is_ready() && self.error.is_none() {
+            if self.threads[index].slice == 0 && !restarts(self) {
+                if self.options.shuffle && self.rng.below(4) == 0 {
+                    let span = self.rng.below(MAX_PREEMPTION_NS) as i64;
+                    return self.preempt(index, span);
+                }
+                return self.run_queue.push_back(index);
+            }
+            self.step(index);
+        }
     }
 
-    /// A thread that waits for descriptors on a node where something has happened since its last
-    /// poll.
-    pub(super) fn look_again(&mut self) -> Option<usize> {
-        for place in 0..self.threads.len() {
-            let thread = &self.threads[place];
-            let node = &self.nodes[thread.node];
-            if !matches!(thread.state, ThreadState::Poll | ThreadState::Held)
-                || node.paused
-                || thread.seen == node.active
-            {
-                continue;
-            }
-            let (state, call) = (thread.state, thread.registers.orig_rax as i64);
-            self.threads[place].seen = self.nodes[self.threads[place].node].active;
-            match state {
-                _ if self.looks_itself(place, call) => self.retry(place),
-                ThreadState::Poll if !waits::can_be_seen(call) || self.is_ready(place) => self.retry(place),
-                ThreadState::Held if self.is_ready(place) => self.wake(place),
-                _ => continue,
-            }
-            return Some(place);
+    /// Dispatches the call at which a thread is stopped, if any, and lets it run to its next stop.
+    pub(super) fn step(&mut self, index: usize) {
+        if std::mem::take(&mut self.threads[index].at_call) && !self.dispatch(index) {
+            return;
         }
-        None
+        let thread = &mut self.threads[index];
+        // A call that only comes back to its entry changes nothing.
+        self.nodes[thread.node].activity += u64::from(thread.pending.is_none());
+        thread.signalled = false;
+        self.clock.allow_reads();
+        kernel::resume(thread.tid, std::mem::take(&mut thread.signal));
+        match self.next_stop(index) {
+            Stop::Stopped(status) => self.stopped(index, status),
+            Stop::Exited(status) => self.thread_exited(index, status),
+        }
     }
 
-    /// Lets a thread run until it waits, or until others have their turn.
-    pub(super) fn run(&mut self, place: usize) -> io::Result<()> {
-        self.effort.switches += 1;
-        let turn = if self.options.shuffle {
-            1 + self.rng.below(u64::from(CALLS_PER_TURN)).min(self.rng.below(64)) as u32
-        } else {
-            CALLS_PER_TURN
-        };
-        let thread = &mut self.threads[place];
-        thread.left = turn;
-        let node = thread.node;
-        self.nodes[node].active += u64::from(!thread.again);
-        while self.threads[place].state == ThreadState::Ready && self.threads[place].left > 0 {
-            let again = self.threads[place].again;
-            self.step(place)?;
-            if again && self.threads[place].state == ThreadState::Ready {
-                self.nodes[node].active += 1; // a look that found something
-            }
-        }
-        if self.threads[place].state == ThreadState::Ready {
-            self.turns += 1;
-            self.threads[place].turn = self.turns;
-            if self.options.shuffle && self.rng.below(4) == 0 {
-                self.threads[place].rests = self.clock.now() + self.rng.below(MAX_PREEMPTION_NS) as i64;
-            }
-        }
-        Ok(())
-    }
-
-    /// Lets a thread run to its next stop.
-    pub(crate) fn step(&mut self, place: usize) -> io::Result<()> {
-        let thread = &mut self.threads[place];
-        let signal = std::mem::take(&mut thread.signal);
-        // On a full or failing disk every call may be one that fails.
-        let node = &self.nodes[thread.node];
-        match node.rule.full || node.disk_fails {
-            true => kernel::go_on_to_call(thread.tid, signal),
-            false => kernel::go_on(thread.tid, signal),
-        }
-        let stop = self.next_stop(place)?;
-        if self.natives > 0 {
-            self.let_natives_rest();
-        }
-        match stop {
-            StopReason::At(status) => self.stopped(place, status)?,
-            StopReason::Asleep if self.sleeps_reading(place) => self.watch_closely(place)?,
-            StopReason::Asleep => {
-                self.threads[place].state = ThreadState::Native;
-                self.natives += 1;
-                self.effort.native += 1;
-                self.checkpoint_log.doubt(self.threads[place].node, Nondeterminism::Slept, self.clock.now());
-            }
-            StopReason::Gone => self.gone(place, None),
-        }
-        Ok(())
-    }
-
-    /// Waits for a thread to stop. It may fall asleep in the kernel, or compute for ever: then it
-    /// is interrupted.
-    ///
-    /// # Errors
-    /// If it does neither stop nor go on for a minute.
-    pub(crate) fn next_stop(&mut self, place: usize) -> io::Result<StopReason> {
-        let tid = self.threads[place].tid;
-        let (mut beats, mut computed) = (0, 0);
+    /// Waits for a running thread to stop. The watchdog interrupts one that sleeps in the kernel or
+    /// computes for too long.
+    pub(super) fn next_stop(&mut self, index: usize) -> Stop {
+        let tid = self.threads[index].tid;
+        let (mut ticks, mut cpu_before) = (0, 0);
         loop {
             match kernel::wait(tid, false) {
-                WaitResult::Status(status) => return Ok(StopReason::At(status)),
-                WaitResult::Gone => return Ok(StopReason::Gone),
-                WaitResult::Nothing | WaitResult::Interrupted => beats += 1,
+                WaitResult::Status(status) if kernel::ended(status) => return Stop::Exited(Some(status)),
+                WaitResult::Status(status) => return Stop::Stopped(status),
+                WaitResult::Gone => return Stop::Exited(None),
+                WaitResult::Nothing | WaitResult::Interrupted => ticks += 1,
             }
-            match state_of(tid) {
-                // It ended just now: unless it is taken away its namespace never ends.
-                None | Some('Z' | 'X') => {
-                    return Ok(match kernel::wait(tid, true) {
-                        WaitResult::Status(status) => StopReason::At(status),
-                        _ => StopReason::Gone,
-                    });
+            if ticks == 1 {
+                continue;
+            }
+            let (state, cpu) = kernel::state_and_cpu_ticks(tid).unwrap_or(('X', 0));
+            if ticks == 2 {
+                cpu_before = cpu;
+            }
+            let limit =
+                if self.threads[index].interruptions > 0 { MAX_COMPUTING_TICKS / 10 } else { MAX_COMPUTING_TICKS };
+            match state {
+                // A main thread is reported only after all other threads.
+                'Z' | 'X' => return Stop::Exited(None),
+                _ if ticks > MAX_STUCK_TICKS => {
+                    let node = name(self.threads[index].node, self.options.nodes);
+                    let text = format!("a program on {node} has been blocked in a system call for a minute");
+                    self.error = Some(io::Error::other(text));
+                    kernel::signal(tid, libc::SIGKILL);
+                    return Stop::Exited(None);
                 }
-                // What it waits for may come from a thread that the kernel has woken.
-                Some('S') if beats % 200 >= 2 && (beats > 1000 || !self.a_native_runs()) => {
-                    return Ok(StopReason::Asleep);
+                't' => {}
+                _ if state == 'S' || cpu - cpu_before > limit || (self.stop)() => {
+                    self.interrupted = Some(tid);
+                    kernel::interrupt(tid);
                 }
                 _ => {}
             }
-            if (self.stop)() {
-                kernel::interrupt(tid);
-            }
-            if beats == 1 {
-                computed = computing_time(tid);
-            }
-            // Two seconds without a call, then a fifth each time. On a busy machine it may have had
-            // less of the processor, and is let be.
-            let give_up_after = if self.threads[place].forced > 0 { 20 } else { 200 };
-            if beats % give_up_after == 0 && computing_time(tid) - computed > give_up_after * 3 / 4 {
-                kernel::interrupt(tid);
-                self.threads[place].forced += 1;
-                self.effort.forced += 1;
-                self.checkpoint_log.doubt(self.threads[place].node, Nondeterminism::Computed, self.clock.now());
-            }
-            if beats > 6000 {
-                let node = name(self.threads[place].node, self.options.nodes);
-                return Err(io::Error::other(format!(
-                    "a program on {node} has been blocked in a system call for a minute"
-                )));
-            }
         }
     }
 
-    /// Whether the kernel has woken a thread besides the scheduled one, such as a writer to a pipe
-    /// that has space again.
-    fn a_native_runs(&self) -> bool {
-        let waits_for_child = |tid: i32| self.threads.iter().any(|thread| thread.lender == tid);
-        let runs = |tid: i32| matches!(state_of(tid), Some('R' | 'D')) && !waits_for_child(tid);
-        self.natives > 0 && self.threads.iter().any(|thread| thread.state == ThreadState::Native && runs(thread.tid))
-    }
-
-    /// Waits until they block. Their progress would otherwise depend on the machine's load, and so
-    /// would what other threads observe.
-    fn let_natives_rest(&self) {
-        let start = std::time::Instant::now();
-        while self.a_native_runs() && start.elapsed() < Duration::from_secs(10) {
-            std::thread::yield_now();
-        }
-    }
-
-    /// A thread has stopped.
-    pub(crate) fn stopped(&mut self, place: usize, status: i32) -> io::Result<()> {
-        if kernel::ended(status) {
-            self.gone(place, Some(status));
-            return Ok(());
-        }
+    fn stopped(&mut self, index: usize, status: i32) {
         let (event, signal) = (status >> 16, status >> 8 & 255);
-        let tid = self.threads[place].tid;
+        let interrupted = self.interrupted.take() == Some(self.threads[index].tid);
         match event {
-            0 => {}
-            libc::PTRACE_EVENT_SECCOMP => {
-                self.effort.calls += 1;
-                (self.threads[place].forced, self.threads[place].struck) = (0, 0);
-                self.spend(place, SYSCALL_COST_NS);
-                self.on_call(place)?;
-                return match self.options.power_cuts && self.threads[place].state == ThreadState::Ready {
-                    true => self.change_disk(place),
-                    false => Ok(()),
-                };
-            }
-            libc::PTRACE_EVENT_CLONE | libc::PTRACE_EVENT_FORK | libc::PTRACE_EVENT_VFORK => {
-                self.born(place, kernel::event_message(tid), event);
-                return Ok(());
-            }
-            libc::PTRACE_EVENT_EXEC => {
-                self.repay(place);
-                return self.began(place);
-            }
-            // It was interrupted: others may have to run before it goes on. If it never makes a
-            // call again, that takes longer and longer, or the run would last for ever.
-            _ if self.threads[place].forced > 0 => {
-                let span = 10_000_000 << self.threads[place].forced.min(9);
-                self.block(place, ThreadState::Computes, self.clock.now() + span);
-                return Ok(());
-            }
-            _ => {
-                self.threads[place].left = 0;
-                self.clock.set(self.clock.now() + 10_000_000);
-                return self.add_filter(place);
-            }
+            libc::PTRACE_EVENT_SECCOMP => self.entered_call(index),
+            libc::PTRACE_EVENT_CLONE | libc::PTRACE_EVENT_FORK | libc::PTRACE_EVENT_VFORK => self.cloned(index, event),
+            libc::PTRACE_EVENT_STOP if signal != libc::SIGTRAP => self.process_stopped(index),
+            libc::PTRACE_EVENT_STOP if interrupted => self.watchdog_stopped(index),
+            0 if signal == libc::SIGSEGV && self.emulate_instruction(index) => self.spend(index, SYSCALL_COST_NS),
+            0 => self.deliver_signal(index, signal),
+            _ => {}
         }
-        if signal == libc::SIGTRAP | 0x80 {
-            return self.on_bad_disk(place);
-        }
-        if signal == libc::SIGSEGV && self.reads_cycles(place) {
-            return Ok(());
-        }
-        let root = self.threads[place].root;
-        if self.threads[place].process == self.roots[root].process && waits::is_deadly(tid, signal) {
-            self.over(root, Exit::Signal(signal));
-            return Ok(());
-        }
-        self.threads[place].signal = if signal == libc::SIGTRAP { 0 } else { signal };
-        // A handler that returns to what went wrong does so for ever, and time would stand still.
-        self.threads[place].struck += 1;
-        if self.threads[place].struck > 1_000 {
-            self.spend(place, 10_000_000);
-        }
-        Ok(())
     }
 
-    /// Time that a thread takes.
-    pub(crate) fn spend(&mut self, place: usize, span: i64) {
-        self.clock.set(self.clock.now() + span);
-        let thread = &mut self.threads[place];
-        thread.used += span;
-        thread.left = thread.left.saturating_sub(1);
-    }
-
-    /// No scheduled thread is running. Handles threads that the kernel has woken meanwhile, and
-    /// returns false if all are asleep.
-    pub(super) fn settle(&mut self) -> io::Result<bool> {
-        for place in 0..self.threads.len() {
-            if self.threads[place].state != ThreadState::Native {
-                continue;
-            }
-            let tid = self.threads[place].tid;
-            let start = std::time::Instant::now();
-            let found = loop {
-                match kernel::wait(tid, true) {
-                    WaitResult::Status(status) => break Some(StopReason::At(status)),
-                    WaitResult::Gone => break Some(StopReason::Gone),
-                    _ => {}
-                }
-                match state_of(tid) {
-                    Some('S' | 't') => break None,
-                    None | Some('Z') if start.elapsed() > Duration::from_millis(100) => break Some(StopReason::Gone),
-                    _ if start.elapsed() > Duration::from_secs(60) => break None,
-                    _ => {}
-                }
-            };
-            let Some(found) = found else { continue };
-            match found {
-                StopReason::At(status) => {
-                    self.natives -= 1;
-                    self.wake(place);
-                    self.stopped(place, status)?;
-                }
-                _ => self.gone(place, None),
-            }
-            return Ok(true);
+    fn entered_call(&mut self, index: usize) {
+        let thread = &mut self.threads[index];
+        let Some(registers) = kernel::registers(thread.tid) else { return };
+        (thread.registers, thread.at_call) = (registers, true);
+        (thread.interruptions, thread.signals_in_a_row) = (0, 0);
+        self.stats.calls += 1;
+        if thread.pending.is_none() {
+            self.checkpoint_log.note(thread.node, registers.orig_rax, self.clock.now());
+            self.spend(index, SYSCALL_COST_NS);
         }
-        Ok(false)
     }
 
-    /// Its wait is over.
-    pub(crate) fn wake(&mut self, place: usize) {
-        self.turns += 1;
-        let thread = &mut self.threads[place];
-        (thread.state, thread.turn) = (ThreadState::Ready, self.turns);
-    }
-
-    /// A thread waits in the call that it is at.
-    pub(crate) fn block(&mut self, place: usize, state: ThreadState, due: i64) {
-        self.turns += 1;
-        let thread = &mut self.threads[place];
-        if let Some(registers) = kernel::registers(thread.tid) {
+    /// Lets the others run before a thread that made no call goes on. The pause grows, or a thread
+    /// that never makes one would keep the run from ending.
+    fn watchdog_stopped(&mut self, index: usize) {
+        let thread = &mut self.threads[index];
+        let Some(registers) = kernel::registers(thread.tid) else { return };
+        let slept = registers.orig_rax as i64 >= 0 && was_interrupted(registers.rax as i64);
+        let cause = if slept { Nondeterminism::Slept } else { Nondeterminism::Computed };
+        *(if slept { &mut self.stats.native } else { &mut self.stats.forced }) += 1;
+        self.checkpoint_log.doubt(thread.node, cause, self.clock.now());
+        thread.interruptions += 1;
+        let span = (10 * MILLISECOND) << thread.interruptions.min(9);
+        if slept {
             thread.registers = registers;
+            self.restart(index, registers.rax as i64);
+            self.threads[index].pending = None;
+            self.note_unmodelled(index, format!("a wait in system call {}", registers.orig_rax));
         }
-        (thread.state, thread.due, thread.turn) = (state, due, self.turns);
+        self.preempt(index, span);
     }
-}
 
-/// How a thread stopped.
-pub(crate) enum StopReason {
-    At(i32),
-    /// It sleeps in the kernel.
-    Asleep,
-    Gone,
-}
+    fn spend(&mut self, index: usize, span: i64) {
+        self.clock.set(self.clock.now() + span);
+        let thread = &mut self.threads[index];
+        thread.cpu_ns += span;
+        thread.slice = thread.slice.saturating_sub(1);
+    }
 
-/// What a thread does, as the kernel says: R, S, D, t, Z; none if it is gone.
-pub(super) fn state_of(tid: i32) -> Option<char> {
-    let text = std::fs::read_to_string(format!("/proc/{tid}/stat")).ok()?;
-    text.rsplit_once(')')?.1.trim_start().chars().next()
-}
+    /// Counts a call that made no progress: it read a clock, yielded or found nothing.
+    pub(super) fn idle_call(&mut self, index: usize) {
+        self.idle_call_unless(index, |_| false);
+    }
 
-/// How long a thread has computed, in hundredths of a second (as the kernel shows it everywhere).
-pub(super) fn computing_time(tid: i32) -> u64 {
-    let text = std::fs::read_to_string(format!("/proc/{tid}/stat")).unwrap_or_default();
-    let after_name = text.rsplit_once(')').map_or("", |(_, rest)| rest);
-    after_name.split_whitespace().skip(11).take(2).filter_map(|word| word.parse::<u64>().ok()).sum()
+    /// The same for a call whose progress is costly to find out, which is done only when it matters.
+    pub(super) fn idle_call_unless(&mut self, index: usize, progresses: impl FnOnce(&mut World) -> bool) {
+        self.call_was_idle = self.threads[index].idle_calls < MAX_IDLE_CALLS || !progresses(self);
+    }
+
+    /// Records that a thread is spinning, without waiting for further evidence.
+    pub(super) fn spinning(&mut self, index: usize) {
+        self.threads[index].idle_calls = self.threads[index].idle_calls.max(MAX_IDLE_CALLS);
+    }
+
+    /// Ends a call, and preempts the thread if it is spinning.
+    pub(super) fn count_idle_calls(&mut self, index: usize) {
+        let thread = &mut self.threads[index];
+        thread.idle_calls = if std::mem::take(&mut self.call_was_idle) { thread.idle_calls + 1 } else { 0 };
+        if let Some(beyond) = thread.idle_calls.checked_sub(MAX_IDLE_CALLS + 1).filter(|_| thread.is_ready()) {
+            self.preempt(index, MILLISECOND >> 7u32.saturating_sub(beyond));
+        }
+    }
+
+    pub(super) fn preempt(&mut self, index: usize, span: i64) {
+        self.suspend(index, ThreadState::Preempted, self.clock.now() + span);
+    }
+
+    /// Puts a thread into a state other than `Ready`, until `due` at the latest.
+    pub(super) fn suspend(&mut self, index: usize, state: ThreadState, due: i64) {
+        self.leave_wait_lists(index);
+        let node = &mut self.nodes[self.threads[index].node];
+        match state {
+            ThreadState::Blocked(WakeOn::Futex(_)) => node.futex_waiters.push(index),
+            ThreadState::Blocked(WakeOn::Descriptors(_) | WakeOn::Activity(_)) => node.pollers.push(index),
+            ThreadState::Parked | ThreadState::Dead => {
+                self.run_queue.retain(|queued| *queued != index);
+                self.held.retain(|queued| *queued != index);
+            }
+            _ => {}
+        }
+        if due != NEVER {
+            self.due_threads.insert((due, index));
+        }
+        (self.threads[index].state, self.threads[index].due) = (state, due);
+    }
+
+    /// Makes a waiting thread runnable.
+    pub(super) fn wake(&mut self, index: usize) {
+        if self.threads[index].is_live() && !self.threads[index].is_ready() {
+            self.leave_wait_lists(index);
+            self.threads[index].state = ThreadState::Ready;
+            self.run_queue.push_back(index);
+        }
+    }
+
+    fn leave_wait_lists(&mut self, index: usize) {
+        let thread = &mut self.threads[index];
+        let node = &mut self.nodes[thread.node];
+        match thread.state {
+            ThreadState::Blocked(WakeOn::Futex(_)) => node.futex_waiters.retain(|other| *other != index),
+            ThreadState::Blocked(WakeOn::Descriptors(_) | WakeOn::Activity(_)) => {
+                node.pollers.retain(|it| *it != index)
+            }
+            _ => {}
+        }
+        self.due_threads.remove(&(std::mem::replace(&mut thread.due, NEVER), index));
+    }
+
+    /// Recomputes when the waits of a node time out, after its clock was stepped or its rate changed.
+    pub(super) fn reschedule(&mut self, node: usize) {
+        for (index, thread) in self.threads.iter_mut().enumerate().filter(|(_, thread)| thread.node == node) {
+            let deadline = thread.pending.as_ref().and_then(|pending| pending.deadline);
+            if let (ThreadState::Blocked(_), Some(deadline)) = (&thread.state, deadline)
+                && self.due_threads.remove(&(thread.due, index))
+            {
+                thread.due = self.clock.due(node, deadline);
+                self.due_threads.insert((thread.due, index));
+            }
+        }
+    }
 }

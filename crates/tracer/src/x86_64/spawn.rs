@@ -90,8 +90,6 @@ pub struct Sandbox<'a> {
     pub binds: Vec<(PathBuf, PathBuf)>,
     /// The folder that it takes for home.
     pub home: &'a Path,
-    /// Calls that stop it beside the usual ones.
-    pub stops: &'a [i64],
     /// Variables of our own environment that it inherits.
     pub inherited: &'a BTreeMap<OsString, OsString>,
     /// Its process id, if that is not 1.
@@ -143,7 +141,7 @@ impl SpawnPlan {
             dir: text(&program.dir)?,
             host: text(surroundings.host)?,
             mounts,
-            filter: filter::first(surroundings.stops),
+            filter: filter::compile(),
             last_pid: surroundings.pid.map(|pid| (pid - 1).to_string()),
             error_pipe: rustix::pipe::pipe_with(rustix::pipe::PipeFlags::CLOEXEC | rustix::pipe::PipeFlags::NONBLOCK)?,
         })
@@ -177,7 +175,9 @@ impl SpawnPlan {
         let traced = kernel::seize(pid).map_err(|error| SetupStep::Trace.refused(error)).and_then(|()| {
             while kernel::wait(pid, false) == kernel::WaitResult::Interrupted {}
             // Its memory is still a copy of ours.
-            if kernel::read_words::<1>(pid, (&raw const *self) as u64).is_none() || kernel::grab(pid, 0).is_none() {
+            if kernel::read_words::<1>(pid, (&raw const *self) as u64).is_none()
+                || kernel::open_pidfd(pid, 0).and_then(|pidfd| kernel::copy_fd(&pidfd, 0)).is_none()
+            {
                 return Err(SetupStep::Look.refused(io::Error::last_os_error()));
             }
             rustix::io::write(&go, b"x").map(drop).map_err(io::Error::from)

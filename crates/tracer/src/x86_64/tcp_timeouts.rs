@@ -9,10 +9,9 @@ use std::time::Duration;
 
 use rustix::net::sockopt;
 
-use super::kernel;
 use super::network::{Endpoint, RETRANSMIT_TIMEOUT_NS, TcpConnection};
 use super::sockets::{local_address, remote_address};
-use super::thread::{NEVER, ThreadState};
+use super::thread::NEVER;
 use super::world::World;
 
 /// The timeout and keepalive options of a socket.
@@ -74,18 +73,13 @@ impl World {
         let mut processes: Vec<i32> = self
             .threads
             .iter()
-            .filter(|thread| thread.node == node && thread.state != ThreadState::Dead)
+            .filter(|thread| thread.node == node && thread.is_live())
             .map(|thread| thread.process)
             .collect();
         processes.sort_unstable();
         processes.dedup();
         let opposite = |process: i32| {
-            let open = std::fs::read_dir(format!("/proc/{process}/fd")).ok()?.flatten();
-            let sockets = open.filter(|entry| {
-                std::fs::read_link(entry.path())
-                    .is_ok_and(|what| what.as_os_str().as_encoded_bytes().starts_with(b"socket:"))
-            });
-            let grabbed = sockets.filter_map(|entry| kernel::grab(process, entry.file_name().to_str()?.parse().ok()?));
+            let grabbed = self.open_fds(process).into_iter().filter_map(|fd| self.copy_fd(process, fd));
             { grabbed }.find(|socket| local_address(socket) == Some(there) && remote_address(socket) == Some(here))
         };
         processes.into_iter().find_map(opposite)

@@ -1,95 +1,142 @@
-//! The tracer's record of one traced thread and of what it is blocked on.
+//! The tracer's records of traced threads and processes.
 
 use std::os::fd::OwnedFd;
 use std::rc::Rc;
 
+use super::blocking::{PendingCall, WakeOn};
 use super::kernel::{self, Registers};
 
-/// Never: a wait without a limit.
+/// The time of an event that never happens.
 pub const NEVER: i64 = i64::MAX;
 
-/// The scheduling state of a thread.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+/// The scheduling state of a thread. Every thread but the running one is in a ptrace stop.
 pub enum ThreadState {
-    /// It is runnable.
+    /// It is running, or in the run queue.
     Ready,
-    /// It waits on a word of memory.
-    Futex { address: u64, value: u32, bits: u32, private: bool },
-    /// It sleeps, until it is time or a signal comes.
-    Sleep,
-    /// It waits for a disk. Its call returns this when it is time.
-    Served(i64),
-    /// It computes without any call, and has been interrupted: others run until then.
-    Computes,
-    /// Its call was made once without a limit and found nothing. It is made again when something
-    /// may have changed.
-    Poll,
-    /// It is stopped before a system call, which is made once it would not block.
-    Held,
-    /// It waits for a connection.
-    Connect,
-    /// It sleeps in the kernel, which will wake it.
-    Native,
-    /// It is process 1 above a program, and is never resumed.
+    /// It is stopped before a system call that would block. A signal can end the wait.
+    Blocked(WakeOn),
+    /// It waits for the disk, which no signal interrupts. Its call then returns this value.
+    Disk(i64),
+    /// It is not scheduled until its due time.
+    Preempted,
+    /// It waits in `vfork` until the child execs or exits.
+    Vfork,
+    /// It never runs again: process 1 above a program, or a main thread that exited before the rest.
     Parked,
-    /// It is gone.
+    /// It has been reaped, and its slot is free.
     Dead,
 }
 
-/// A thread.
+/// A traced thread.
 pub struct Thread {
-    /// As we number it, and as its own namespace does.
+    /// Its id in our pid namespace, and in its own.
     pub tid: i32,
     pub own_tid: i32,
-    /// The process that it belongs to, and the process that started that.
+    /// The id of its process in our namespace.
     pub process: i32,
-    pub parent: i32,
-    /// A pidfd of its process, for inspecting its open files.
-    pub opened: Option<Rc<OwnedFd>>,
-    /// The thread that waits in vfork() until this one execs or exits, or 0.
-    pub lender: i32,
+    /// A pidfd through which its descriptors are copied.
+    pub pidfd: Option<Rc<OwnedFd>>,
     pub node: usize,
-    /// Which program of the world it came from.
+    /// The index of the program that it descends from.
     pub root: usize,
     pub state: ThreadState,
-    /// When its wait ends.
+    /// The true time at which the state ends by itself.
     pub due: i64,
-    /// The registers at the call in which it waits.
+    /// The registers at the entry of its latest system call.
     pub registers: Registers,
-    /// How often in a row it was interrupted because it made no call.
-    pub forced: u32,
-    /// How many signals in a row it got without a call between them.
-    pub struck: u32,
-    /// A signal that it gets when it goes on.
+    /// It is stopped at a call that must be dispatched before it is resumed.
+    pub at_call: bool,
+    /// The progress of a call that has blocked and not yet returned.
+    pub pending: Option<PendingCall>,
+    /// A signal may have become pending since it last ran.
+    pub signalled: bool,
+    /// The signal that is delivered when it is resumed, or 0.
     pub signal: i32,
-    /// It makes its call again, after having waited.
-    pub again: bool,
-    /// How many calls it may make until others have their turn.
-    pub left: u32,
-    /// The number of consecutive non-blocking polls that found nothing.
-    pub looks: u32,
-    /// Its place among those that can go on: the lowest is next.
-    pub turn: u64,
-    /// Until when it lets others go on.
-    pub rests: i64,
-    /// Its node's activity counter at its last poll.
-    pub seen: u64,
-    /// Its node's signal count when it last checked for signals and found none.
-    pub signals: u64,
-    /// The time that its calls have taken.
-    pub used: i64,
-    /// The arguments of select(), which overwrites them.
-    pub sets: [[u8; 128]; 3],
+    /// The thread that waits in `vfork` for this one, or 0.
+    pub vfork_parent: i32,
+    /// The stops that are left of its time slice.
+    pub slice: u32,
+    /// Consecutive calls that only polled, yielded or read a clock.
+    pub idle_calls: u32,
+    /// Consecutive interruptions by the watchdog, and consecutive signals, without a call between.
+    pub interruptions: u32,
+    pub signals_in_a_row: u32,
+    /// Its virtual CPU time.
+    pub cpu_ns: i64,
 }
 
 impl Thread {
-    /// Whether it waits for something of ours, so that a signal or a moment can end that.
-    pub fn is_waiting(&self) -> bool {
-        !matches!(self.state, ThreadState::Ready | ThreadState::Native | ThreadState::Parked | ThreadState::Dead)
+    /// A runnable thread that has made no call yet.
+    pub fn new(tid: i32, own_tid: i32, process: i32, node: usize, root: usize) -> Thread {
+        Thread {
+            tid,
+            own_tid,
+            process,
+            pidfd: None,
+            node,
+            root,
+            state: ThreadState::Ready,
+            due: NEVER,
+            // SAFETY: registers are plain numbers.
+            registers: unsafe { std::mem::zeroed() },
+            at_call: false,
+            pending: None,
+            signalled: false,
+            signal: 0,
+            vfork_parent: 0,
+            slice: 0,
+            idle_calls: 0,
+            interruptions: 0,
+            signals_in_a_row: 0,
+            cpu_ns: 0,
+        }
     }
 
-    /// A descriptor of ours for one of its process.
-    pub fn grab(&self, fd: i32) -> Option<OwnedFd> {
-        kernel::grab_from(self.opened.as_deref()?, fd)
+    pub fn is_ready(&self) -> bool {
+        matches!(self.state, ThreadState::Ready)
     }
+
+    pub fn is_dead(&self) -> bool {
+        matches!(self.state, ThreadState::Dead)
+    }
+
+    /// Whether it may run again.
+    pub fn is_live(&self) -> bool {
+        !matches!(self.state, ThreadState::Dead | ThreadState::Parked)
+    }
+
+    /// The number of its latest system call.
+    pub fn call(&self) -> i64 {
+        self.registers.orig_rax as i64
+    }
+
+    /// The arguments of that call.
+    pub fn arguments(&self) -> [u64; 6] {
+        let Registers { rdi, rsi, rdx, r10, r8, r9, .. } = self.registers;
+        [rdi, rsi, rdx, r10, r8, r9]
+    }
+
+    /// Duplicates one of its descriptors into the tracer.
+    pub fn copy_fd(&self, fd: i32) -> Option<OwnedFd> {
+        kernel::copy_fd(self.pidfd.as_deref()?, fd)
+    }
+}
+
+/// What the threads of a process share.
+#[derive(Default)]
+pub struct Process {
+    /// Its id in its own pid namespace.
+    pub own_pid: i32,
+    /// The process that forked it, or 0.
+    pub parent: i32,
+    /// It has been stopped by a signal.
+    pub stopped: bool,
+    /// It has created or inherited a signalfd.
+    pub has_signalfd: bool,
+    /// A signal may be pending, so that a signalfd may be readable.
+    pub may_have_signal: bool,
+    /// The true time at which it was forked.
+    pub started: i64,
+    /// The virtual CPU time of its threads that have exited.
+    pub exited_cpu_ns: i64,
 }

@@ -16,12 +16,11 @@ use super::checkpoints::Checkpoints;
 use super::clock::{Clock, MONOTONIC_START};
 use super::kernel::WatchdogTimer;
 use super::network::Traffic;
-use super::power::MUTATING_CALLS;
 use super::route;
 use super::sockets::BlackHole;
 use super::spawn::{Sandbox, SpawnPlan, become_ordinary, describe_machine};
-use super::thread::{Thread, ThreadState};
-use super::timers::Timer;
+use super::thread::{Process, Thread};
+use super::timers::{Timer, TimerId};
 use super::unsynced::UndoLog;
 use crate::{
     Checkpoint, ConnectionId, Event, Exit, HOME, LogLine, MachineFaultStats, Nondeterminism, Options, Program,
@@ -36,15 +35,15 @@ pub(crate) struct RootProcess {
     pub process: i32,
     pub node: usize,
     pub exit: Option<Exit>,
-    /// It runs, and no longer what prepares it.
+    /// It has executed the program, and is no longer the code that sets up its namespaces.
     pub begun: bool,
-    /// The inode of its log.
-    pub log: u64,
+    /// The device and inode of its log.
+    pub log: (u64, u64),
     pub rng: Rng,
-    /// What it has written of a line that is not complete.
-    pub said: Vec<u8>,
-    /// How many bytes of what it wrote were kept as lines.
-    pub heard: usize,
+    /// The start of a line of output that has no end yet.
+    pub partial_line: Vec<u8>,
+    /// How many bytes of its output were kept as lines.
+    pub output_bytes: usize,
 }
 
 /// A machine with a network of its own.
@@ -53,12 +52,14 @@ pub(crate) struct Node {
     pub void: BlackHole,
     pub(super) next_port: u16,
     pub paused: bool,
-    /// Counts the activity on the node. A blocked thread is polled again only after it has changed.
-    pub active: u64,
-    /// A program on this node uses a signalfd, which only that program can poll.
-    pub reads_signals: bool,
-    /// How many signals were sent there.
-    pub signals: u64,
+    /// Incremented whenever a blocked call on the node may have become able to proceed.
+    pub activity: u64,
+    /// Its value when the blocked calls were last polled.
+    pub polled: u64,
+    /// The threads that wait for descriptors or for activity.
+    pub pollers: Vec<usize>,
+    /// The threads that wait on a futex, the earliest first.
+    pub futex_waiters: Vec<usize>,
     pub rule: MachineRule,
     /// How often its clocks had been read when the rule came into force.
     pub(super) reads: u64,
@@ -77,29 +78,46 @@ pub struct World {
     pub(crate) options: Options,
     pub(crate) clock: Clock,
     pub(crate) rng: Rng,
+    /// Threads are referred to by their index here.
     pub(crate) threads: Vec<Thread>,
+    /// By pid. Pids differ between runs, so nothing may depend on this order.
+    pub(super) processes: BTreeMap<i32, Process>,
+    /// The runnable threads, without the one that runs.
+    pub(super) run_queue: VecDeque<usize>,
+    /// The first thread of the run queue has a signal to take, and must be the next to run.
+    pub(super) signal_is_waiting: bool,
+    /// The runnable threads of paused nodes and stopped processes.
+    pub(super) held: Vec<usize>,
+    /// The threads whose wait ends by itself, by the true time of that.
+    pub(super) due_threads: BTreeSet<(i64, usize)>,
+    /// The call that is being dispatched made no progress.
+    pub(super) call_was_idle: bool,
+    /// The thread that the watchdog has interrupted.
+    pub(super) interrupted: Option<i32>,
+    /// The error that ends the run.
+    pub(super) error: Option<io::Error>,
+    /// The features without a model that programs have used, each with a node.
+    pub(super) unmodelled: BTreeSet<(String, usize)>,
     pub(crate) nodes: Vec<Node>,
     pub(crate) roots: Vec<RootProcess>,
     pub(crate) traffic: Traffic,
-    pub(crate) timers: Vec<Timer>,
-    /// Processes under the strict filter.
-    pub(crate) closely: BTreeSet<i32>,
+    pub(super) timers: BTreeMap<TimerId, Timer>,
+    /// The timers that may be armed.
+    pub(super) armed_timers: BTreeSet<TimerId>,
+    pub(super) timerfds_created: i64,
     /// When we saw that a file had changed: its device and number, the real time that it shows, and
     /// what programs see.
     pub(crate) files: BTreeMap<(u64, u64), (i64, i64)>,
     /// The real time of the start.
     pub(crate) born: i64,
     pub(crate) events: VecDeque<Event>,
-    pub(crate) said: Vec<LogLine>,
-    pub(crate) natives: usize,
+    pub(crate) log_lines: Vec<LogLine>,
     /// Our environment, if programs start as [children](World::start_as_children).
     pub(super) inherited: Option<BTreeMap<OsString, OsString>>,
-    pub(crate) effort: TracerStats,
+    pub(crate) stats: TracerStats,
     pub(crate) checkpoint_log: Checkpoints,
     /// Returns true when the run should stop.
     pub(super) stop: Box<dyn Fn() -> bool>,
-    pub(super) turns: u64,
-    pub(super) picks: u64,
     /// The cores that this thread could use before.
     pub(super) cores: CpuSet,
     pub(super) _watchdog: WatchdogTimer,
@@ -132,7 +150,8 @@ impl World {
         let places = options.nodes + 1;
         let names: Vec<(String, String)> =
             (0..places).map(|node| (address(node, 0).ip().to_string(), name(node, options.nodes))).collect();
-        describe_machine(&about(&options.folder)?, &names)?;
+        std::fs::create_dir_all(about(&options.folder))?;
+        describe_machine(&about(&options.folder), &names)?;
         let kept = |node| options.folder.join("nodes").join(name(node, options.nodes)).join(".unsynced");
         let nodes = (0..places).map(|node| Node::new(kept(node))).collect::<io::Result<_>>()?;
         let born = rustix::time::clock_gettime(rustix::time::ClockId::Realtime);
@@ -143,19 +162,26 @@ impl World {
             nodes,
             roots: Vec::new(),
             traffic: Traffic::new(places)?,
-            timers: Vec::new(),
-            closely: BTreeSet::new(),
+            processes: BTreeMap::new(),
+            run_queue: VecDeque::new(),
+            signal_is_waiting: false,
+            held: Vec::new(),
+            due_threads: BTreeSet::new(),
+            call_was_idle: false,
+            interrupted: None,
+            error: None,
+            unmodelled: BTreeSet::new(),
+            timers: BTreeMap::new(),
+            armed_timers: BTreeSet::new(),
+            timerfds_created: 0,
             files: BTreeMap::new(),
             born: born.tv_sec * 1_000_000_000 + born.tv_nsec,
             events: VecDeque::new(),
-            said: Vec::new(),
-            natives: 0,
+            log_lines: Vec::new(),
             inherited: None,
-            effort: TracerStats::default(),
+            stats: TracerStats::default(),
             checkpoint_log: Checkpoints::new(places),
             stop: Box::new(|| false),
-            turns: 0,
-            picks: 0,
             cores,
             _watchdog: WatchdogTimer::start()?,
             options,
@@ -181,7 +207,7 @@ impl World {
 
     /// How much work it was so far.
     pub fn effort(&self) -> TracerStats {
-        TracerStats { bytes: self.traffic.moved, ..self.effort }
+        TracerStats { bytes: self.traffic.moved, ..self.stats }
     }
 
     /// The checkpoint interval in nanoseconds, and a checkpoint for each interval in which anything
@@ -202,7 +228,7 @@ impl World {
 
     /// The lines that programs have written since the last call.
     pub fn take_said(&mut self) -> Vec<LogLine> {
-        std::mem::take(&mut self.said)
+        std::mem::take(&mut self.log_lines)
     }
 
     /// Starts a program on a node.
@@ -242,15 +268,14 @@ impl World {
         let inherited = self.inherited.as_ref().unwrap_or(&nothing);
         let pid = self.inherited.is_some().then(|| FIRST_PID + self.roots.len() as u32 * PID_STEP % PID_RANGE);
         let binds = binds(&folder, &host, program, inherited)?;
-        let stops = if self.options.power_cuts { MUTATING_CALLS } else { &[] };
-        let surroundings = Sandbox { host: &host, about: &about(&folder)?, binds, home: &home, stops, inherited, pid };
+        let surroundings = Sandbox { host: &host, about: &about(&folder), binds, home: &home, inherited, pid };
         let boot = SpawnPlan::new(program, &surroundings)?;
         self.enter(node)?;
         let process = boot.start(files, self.clock.descriptor())?;
         self.nodes[node].starts += 1;
         let seed = self.options.seed.derive("program").nth(node as u64).nth(self.nodes[node].starts);
         let running = ProgramId(self.roots.len() as u32);
-        let log = rustix::fs::fstat(log)?.st_ino;
+        let log = rustix::fs::fstat(log).map(|stat| (stat.st_dev, stat.st_ino))?;
         self.roots.push(RootProcess {
             init: process,
             process,
@@ -259,10 +284,10 @@ impl World {
             begun: false,
             log,
             rng: seed.rng(),
-            said: Vec::new(),
-            heard: 0,
+            partial_line: Vec::new(),
+            output_bytes: 0,
         });
-        self.add(process, process, node, running.0 as usize);
+        self.add_thread(process, 0, node, running.0 as usize);
         self.begin(running)?;
         if let Some(error) = boot.spawn_error() {
             self.events.retain(|event| *event != Event::Ended(running));
@@ -276,10 +301,10 @@ impl World {
         let root = running.0 as usize;
         let turn = self.clock.now();
         while let Some(thread) = self.find(self.roots[root].process).filter(|_| !self.roots[root].begun) {
-            self.step(thread)?;
+            self.step(thread);
         }
         self.clock.set(turn);
-        Ok(())
+        self.error.take().map_or(Ok(()), Err)
     }
 
     /// How a program ended, if it has.
@@ -289,25 +314,21 @@ impl World {
 
     /// How many of the processes that the program began are there.
     pub fn processes(&self, running: ProgramId) -> usize {
-        let of = |thread: &&Thread| {
-            thread.root == running.0 as usize && !matches!(thread.state, ThreadState::Dead | ThreadState::Parked)
-        };
-        let mut processes: Vec<i32> = self.threads.iter().filter(of).map(|thread| thread.process).collect();
-        processes.sort_unstable();
-        processes.dedup();
-        processes.len()
+        let is_live = |process: &i32| self.threads_of(*process).into_iter().any(|index| self.threads[index].is_live());
+        self.processes_of(running.0 as usize).into_iter().filter(is_live).count()
     }
 
     /// Ends a program and all that it has started, at once. Returns how many processes there were.
     pub fn kill(&mut self, running: ProgramId) -> usize {
         let processes = self.processes(running);
-        self.bury(running.0 as usize);
+        self.kill_program(running.0 as usize);
         processes
     }
 
     /// Pauses or resumes a node.
     pub fn pause(&mut self, node: usize, paused: bool) {
         self.nodes[node].paused = paused;
+        self.release_held();
     }
 
     /// Whether it is paused.
@@ -325,6 +346,7 @@ impl World {
         }
         machine.reads = self.clock.reads(node);
         self.clock.set_rule(node, &rule);
+        self.reschedule(node);
         (!before.is_clear()).then_some(struck)
     }
 
@@ -333,15 +355,58 @@ impl World {
         self.stop = Box::new(stop);
     }
 
-    /// Where a thread is in the list.
-    pub(crate) fn find(&self, tid: i32) -> Option<usize> {
-        self.threads.iter().position(|thread| thread.tid == tid && thread.state != ThreadState::Dead)
+    /// The features that programs have used and the tracer does not model, each with a node.
+    pub fn unmodelled(&self) -> Vec<(String, usize)> {
+        self.unmodelled.iter().cloned().collect()
     }
 
-    /// A thread's number, its process and its node.
-    pub(crate) fn who(&self, place: usize) -> (i32, i32, usize) {
-        let thread = &self.threads[place];
+    /// Records that a thread has used such a feature. The text completes "n1 used ...".
+    pub(super) fn note_unmodelled(&mut self, index: usize, feature: impl Into<String>) {
+        self.unmodelled.insert((feature.into(), self.threads[index].node));
+    }
+
+    /// The index of the thread with this id.
+    pub(super) fn find(&self, tid: i32) -> Option<usize> {
+        self.threads.iter().position(|thread| thread.tid == tid && !thread.is_dead())
+    }
+
+    /// The index of the thread that has this id in the pid namespace of a program.
+    pub(super) fn find_own(&self, root: usize, own_tid: i32) -> Option<usize> {
+        self.threads.iter().position(|thread| (thread.root, thread.own_tid) == (root, own_tid) && !thread.is_dead())
+    }
+
+    /// The indices of the threads of a process.
+    pub(super) fn threads_of(&self, process: i32) -> Vec<usize> {
+        let belongs = |index: &usize| self.threads[*index].process == process && !self.threads[*index].is_dead();
+        (0..self.threads.len()).filter(belongs).collect()
+    }
+
+    /// The processes of a program, in the same order in every run.
+    pub(super) fn processes_of(&self, root: usize) -> Vec<i32> {
+        let leads = |thread: &&Thread| thread.root == root && thread.tid == thread.process && !thread.is_dead();
+        self.threads.iter().filter(leads).map(|thread| thread.process).collect()
+    }
+
+    /// A thread's id, its process and its node.
+    pub(super) fn ids(&self, index: usize) -> (i32, i32, usize) {
+        let thread = &self.threads[index];
         (thread.tid, thread.process, thread.node)
+    }
+
+    /// Duplicates a descriptor of a process into the tracer.
+    pub(super) fn copy_fd(&self, process: i32, fd: i32) -> Option<OwnedFd> {
+        self.live_thread(process)?.copy_fd(fd)
+    }
+
+    /// The open descriptors of a process.
+    pub(super) fn open_fds(&self, process: i32) -> Vec<i32> {
+        let folder =
+            self.live_thread(process).and_then(|thread| std::fs::read_dir(format!("/proc/{}/fd", thread.tid)).ok());
+        folder.into_iter().flatten().filter_map(|entry| entry.ok()?.file_name().to_str()?.parse().ok()).collect()
+    }
+
+    fn live_thread(&self, process: i32) -> Option<&Thread> {
+        self.threads.iter().find(|thread| thread.process == process && thread.is_live())
     }
 
     /// The sockets that this thread makes from now on are in the network of that node.
@@ -360,7 +425,7 @@ impl World {
 
 impl Drop for World {
     fn drop(&mut self) {
-        (0..self.roots.len()).for_each(|root| self.bury(root));
+        (0..self.roots.len()).for_each(|root| self.kill_program(root));
         let _ = sched_setaffinity(None, &self.cores);
     }
 }
@@ -373,9 +438,10 @@ impl Node {
             void: BlackHole::new()?,
             next_port: 40_000,
             paused: false,
-            active: 1,
-            reads_signals: false,
-            signals: 1,
+            activity: 0,
+            polled: 0,
+            pollers: Vec::new(),
+            futex_waiters: Vec::new(),
             rule: MachineRule::CLEAR,
             reads: 0,
             starts: 0,
@@ -387,10 +453,9 @@ impl Node {
     }
 }
 
-pub(super) fn about(folder: &Path) -> io::Result<PathBuf> {
-    let about = folder.join("nodes").join("about");
-    std::fs::create_dir_all(&about)?;
-    Ok(about)
+/// The folder of the files that describe the machine.
+pub(super) fn about(folder: &Path) -> PathBuf {
+    folder.join("nodes").join("about")
 }
 
 pub(super) fn open_log(log: &Path) -> io::Result<OwnedFd> {

@@ -1,0 +1,93 @@
+//! Handles `open`. It passes files that describe the machine, FIFOs and the log to their modules,
+//! and all other files to the disk model.
+
+use std::ffi::OsString;
+use std::os::fd::{AsFd, OwnedFd};
+use std::os::unix::ffi::OsStringExt;
+use std::path::{Path, PathBuf};
+
+use rustix::event::PollFlags;
+use rustix::fs::{FileType, Mode, OFlags};
+
+use super::blocking::Wait;
+use super::call::{CallResult, Outcome, with_argument};
+use super::clock::Deadline;
+use super::kernel;
+use super::sockets::is_ready;
+use super::world::World;
+
+impl World {
+    pub(super) fn open(&mut self, index: usize) -> CallResult {
+        let thread = &self.threads[index];
+        let position = usize::from(thread.call() == libc::SYS_openat);
+        let Some(path) = kernel::read_text(thread.tid, thread.arguments()[position]) else { return Ok(Outcome::Run) };
+        let path = PathBuf::from(OsString::from_vec(path));
+        let flags = OFlags::from_bits_retain(thread.arguments()[position + 1] as u32);
+        // The same file, as the tracer can reach it.
+        let folder = match thread.registers.rdi as i32 {
+            _ if path.is_absolute() => format!("/proc/{}/root", thread.tid),
+            fd if position == 1 && fd != libc::AT_FDCWD => format!("/proc/{}/fd/{fd}", thread.tid),
+            _ => format!("/proc/{}/cwd", thread.tid),
+        };
+        let absolute = match path.is_absolute() {
+            true => path.clone(),
+            false => std::fs::read_link(&folder).unwrap_or_default().join(&path),
+        };
+        if let Some(fd) = standard_stream(&absolute) {
+            let stat = thread.copy_fd(fd).and_then(|file| rustix::fs::fstat(file).ok());
+            if stat.is_some_and(|stat| (stat.st_dev, stat.st_ino) == self.roots[thread.root].log) {
+                return self.reopen_log(index, position + 1);
+            }
+        }
+        if (absolute.starts_with("/proc") || absolute.starts_with("/sys")) && !flags.contains(OFlags::PATH) {
+            return self.open_machine_file(index, position, &absolute);
+        }
+        let reachable = Path::new(&folder).join(path.strip_prefix("/").unwrap_or(&path));
+        // A FIFO is rare, and nobody looks for one among the installed files.
+        let may_wait = !flags.intersects(OFlags::NONBLOCK | OFlags::RDWR | OFlags::PATH | OFlags::DIRECTORY)
+            && !["/usr", "/lib", "/etc"].iter().any(|installed| absolute.starts_with(installed));
+        if may_wait && rustix::fs::stat(&reachable).is_ok_and(|it| FileType::from_raw_mode(it.st_mode).is_fifo()) {
+            return self.open_fifo(index, &reachable, position + 1, flags);
+        }
+        self.file_call(index)
+    }
+
+    /// Opening a FIFO waits for the other end. While the thread is blocked in the tracer, the
+    /// tracer holds its end open, so that the other side finds it.
+    fn open_fifo(&mut self, index: usize, path: &Path, position: usize, flags: OFlags) -> CallResult {
+        let call = self.threads[index].registers;
+        let held = self.threads[index].pending.as_ref().and_then(|pending| pending.fifo.as_ref());
+        // A writer may have come and gone meanwhile.
+        if held.is_some_and(|fifo| !is_ready(fifo.as_fd(), PollFlags::IN).difference(PollFlags::ERR).is_empty()) {
+            let result =
+                self.execute_as(index, &with_argument(call, position, u64::from((flags | OFlags::NONBLOCK).bits())));
+            if let Some(file) = result.and_then(|fd| self.threads[index].copy_fd(fd as i32)) {
+                rustix::fs::fcntl_setfl(file, flags)?;
+            }
+            return Ok(result.into());
+        }
+        if !self.take_would_block(index) {
+            return Ok(self.attempt(index, &call).into());
+        }
+        if self.pending(index).fifo.is_none() {
+            let open = |mode: OFlags| -> Result<OwnedFd, _> {
+                rustix::fs::open(path, mode | OFlags::NONBLOCK | OFlags::CLOEXEC, Mode::empty())
+            };
+            // Only with a reader can the writing end be opened without waiting.
+            let reader = open(OFlags::RDONLY)?;
+            self.pending(index).fifo =
+                Some(if flags.contains(OFlags::WRONLY) { open(OFlags::WRONLY)? } else { reader });
+        }
+        let wait = Wait { wake_on: self.any_activity(index), deadline: Deadline::Never, restartable: true };
+        Ok(self.wait(index, wait).or_return(0))
+    }
+}
+
+/// The descriptor that a path such as `/dev/stdout` reopens.
+fn standard_stream(path: &Path) -> Option<i32> {
+    match path.to_str()? {
+        "/dev/stdout" | "/dev/fd/1" | "/proc/self/fd/1" => Some(1),
+        "/dev/stderr" | "/dev/fd/2" | "/proc/self/fd/2" => Some(2),
+        _ => None,
+    }
+}

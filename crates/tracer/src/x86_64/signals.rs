@@ -1,0 +1,159 @@
+//! Wakes the blocked threads that a signal may reach. The kernel queues and delivers the signal,
+//! and decides whether the call restarts, so a needless wake-up is harmless.
+
+use super::blocking::WakeOn;
+use super::call::{CallResult, Outcome};
+use super::kernel;
+use super::thread::ThreadState;
+use super::world::World;
+use crate::Exit;
+
+/// The signals whose default action leaves the process alive.
+const NOT_FATAL: [i32; 8] = [
+    libc::SIGCHLD,
+    libc::SIGURG,
+    libc::SIGWINCH,
+    libc::SIGCONT,
+    libc::SIGSTOP,
+    libc::SIGTSTP,
+    libc::SIGTTIN,
+    libc::SIGTTOU,
+];
+
+/// After this many signals without a call, a handler is taken to return to a fault for ever.
+const MAX_SIGNALS_IN_A_ROW: u32 = 1_000;
+
+impl World {
+    /// `kill`, `tgkill` and the other calls that send a signal.
+    pub(super) fn send_signal(&mut self, index: usize) -> CallResult {
+        let thread = &self.threads[index];
+        let (root, [first, second, third]) = (thread.root, [0, 1, 2].map(|at| thread.arguments()[at] as i32));
+        let (target, signal, to_thread) = match thread.call() {
+            libc::SYS_tgkill | libc::SYS_rt_tgsigqueueinfo => (second, third, true),
+            libc::SYS_tkill => (first, second, true),
+            libc::SYS_pidfd_send_signal => (-1, second, false),
+            _ => (first, second, false),
+        };
+        if !(1..=64).contains(&signal) {
+            return Ok(Outcome::Run);
+        }
+        let target_thread = self.find_own(root, target);
+        if signal == libc::SIGKILL {
+            // The kernel would spare the program, which may be process 1 of its namespace.
+            if target == 0 || target_thread.is_some_and(|it| self.threads[it].process == self.roots[root].process) {
+                self.program_exited(root, Exit::Signal(signal));
+                return Ok(Outcome::Suspended);
+            }
+            let result = self.execute(index);
+            self.reap_killed(root);
+            return Ok(result.into());
+        }
+        match target_thread {
+            Some(target) if to_thread => self.signal_thread(target, signal),
+            Some(target) => self.signal_process(self.threads[target].process, signal),
+            None => self.processes_of(root).into_iter().for_each(|process| self.signal_process(process, signal)),
+        }
+        Ok(Outcome::Run)
+    }
+
+    /// A signal for one thread is pending, or will be before another thread runs.
+    pub(super) fn signal_thread(&mut self, index: usize, signal: i32) {
+        self.notify_process(self.threads[index].process, signal);
+        if !kernel::blocks(self.threads[index].tid, signal) {
+            self.interrupt_wait(index);
+        }
+    }
+
+    /// A signal for a process is pending. As on Linux, its main thread is preferred.
+    pub(super) fn signal_process(&mut self, process: i32, signal: i32) {
+        self.notify_process(process, signal);
+        let mut threads = self.threads_of(process);
+        threads.sort_by_key(|index| self.threads[*index].own_tid);
+        let takes_it =
+            |index: &usize| self.threads[*index].is_live() && !kernel::blocks(self.threads[*index].tid, signal);
+        if let Some(index) = threads.into_iter().find(takes_it) {
+            self.interrupt_wait(index);
+            // The signal goes to the first thread that runs.
+            self.run_next(index);
+        }
+    }
+
+    /// Wakes the calls that notice blocked signals too, and continues a stopped process.
+    pub(super) fn notify_process(&mut self, process: i32, signal: i32) {
+        let Some(state) = self.processes.get_mut(&process) else { return };
+        state.may_have_signal = true;
+        let (has_signalfd, parent) = (state.has_signalfd, state.parent);
+        if signal == libc::SIGCONT && std::mem::take(&mut state.stopped) {
+            self.release_held();
+            self.signal_process(parent, libc::SIGCHLD);
+        }
+        for index in self.threads_of(process) {
+            let thread = &self.threads[index];
+            let notices = match thread.state {
+                ThreadState::Blocked(WakeOn::AnySignal) => true,
+                ThreadState::Blocked(WakeOn::Descriptors(_) | WakeOn::Activity(_)) => {
+                    has_signalfd || thread.pending.as_ref().is_some_and(|pending| pending.sees_blocked_signals)
+                }
+                _ => false,
+            };
+            if notices {
+                self.wake(index);
+            }
+        }
+    }
+
+    fn interrupt_wait(&mut self, index: usize) {
+        self.threads[index].signalled = true;
+        if matches!(self.threads[index].state, ThreadState::Blocked(_)) {
+            self.wake(index);
+        }
+    }
+
+    /// Whether the tracer must not poll the thread's descriptors. A signalfd reports the signals of
+    /// whoever polls it, and an epoll instance would then drop it from its ready list.
+    pub(super) fn signalfd_may_be_ready(&mut self, index: usize) -> bool {
+        let thread = &self.threads[index];
+        let Some(process) = self.processes.get_mut(&thread.process) else { return false };
+        if process.has_signalfd && process.may_have_signal {
+            process.may_have_signal = !kernel::pending_signals(thread.tid).is_empty();
+        }
+        process.has_signalfd && process.may_have_signal
+    }
+
+    /// A thread has stopped because a signal is about to be delivered to it.
+    pub(super) fn deliver_signal(&mut self, index: usize, signal: i32) {
+        let thread = &self.threads[index];
+        let (tid, root) = (thread.tid, thread.root);
+        let has = |sets: &[&str]| {
+            let status = kernel::status(tid);
+            let set = |name: &&str| u64::from_str_radix(kernel::status_field(&status, name)?, 16).ok();
+            sets.iter().filter_map(set).any(|set| set >> (signal - 1) & 1 == 1)
+        };
+        // The kernel spares process 1 of a namespace, so that `abort` would never end.
+        if thread.process == self.roots[root].process && !NOT_FATAL.contains(&signal) && !has(&["SigCgt", "SigIgn"]) {
+            return self.program_exited(root, Exit::Signal(signal));
+        }
+        // A handler ends the call. If it is restarted afterwards, that is a new call.
+        if let Some(pending) = self.threads[index].pending.take_if(|_| has(&["SigCgt"]))
+            && pending.transferred > 0
+        {
+            self.set_result(index, pending.transferred as i64);
+        }
+        let thread = &mut self.threads[index];
+        thread.signal = signal;
+        thread.signals_in_a_row += 1;
+        if thread.signals_in_a_row > MAX_SIGNALS_IN_A_ROW {
+            self.preempt(index, 10_000_000);
+        }
+    }
+
+    /// A signal has stopped the thread's process.
+    pub(super) fn process_stopped(&mut self, index: usize) {
+        let Some(process) = self.processes.get_mut(&self.threads[index].process) else { return };
+        process.stopped = true;
+        let parent = process.parent;
+        self.threads[index].slice = 0;
+        self.threads[index].pending.iter_mut().for_each(|pending| pending.would_block = false);
+        self.signal_process(parent, libc::SIGCHLD);
+    }
+}
