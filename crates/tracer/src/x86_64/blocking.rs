@@ -165,6 +165,10 @@ impl World {
         if !self.take_would_block(index) {
             return Ok(self.attempt(index, &untimed).into());
         }
+        // A `connect` on loopback completes while it is being interrupted, so it is tried once more.
+        if call == libc::SYS_connect && self.pending(index).deadline.replace(deadline).is_none() {
+            return Ok(self.attempt(index, &untimed).into());
+        }
         let for_signal = matches!(call, libc::SYS_rt_sigtimedwait | libc::SYS_rt_sigsuspend | libc::SYS_pause);
         let wake_on = if for_signal { WakeOn::AnySignal } else { self.any_activity(index) };
         Ok(self.wait(index, Wait { wake_on, deadline, restartable: true }).or_return(on_timeout))

@@ -104,7 +104,12 @@ impl World {
 
     fn wait_for_result(&mut self, index: usize) -> Option<i64> {
         match self.next_stop(index) {
-            Stop::Stopped(_) => kernel::registers(self.threads[index].tid).map(|after| after.rax as i64),
+            Stop::Stopped(status) => {
+                if status >> 16 == libc::PTRACE_EVENT_STOP && status >> 8 & 255 != libc::SIGTRAP {
+                    self.process_stopped(index);
+                }
+                kernel::registers(self.threads[index].tid).map(|after| after.rax as i64)
+            }
             Stop::Exited(status) => {
                 self.thread_exited(index, status);
                 None

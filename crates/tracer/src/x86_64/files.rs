@@ -35,6 +35,13 @@ impl World {
     /// A sync takes the virtual time that the plan sets. It does not reach the real disk, because
     /// durability is simulated.
     pub(super) fn sync(&mut self, place: usize) -> CallResult {
+        let thread = &self.threads[place];
+        if matches!(thread.call(), libc::SYS_fsync | libc::SYS_fdatasync) {
+            let file = rustix::fs::fstat(thread.copy_fd(thread.registers.rdi as i32).ok_or(Errno::BADF)?)?;
+            if !matches!(file.st_mode & libc::S_IFMT, libc::S_IFREG | libc::S_IFDIR) {
+                return Err(Errno::INVAL);
+            }
+        }
         self.check_sync(place)?;
         Ok(self.wait_for_sync(place, 0))
     }

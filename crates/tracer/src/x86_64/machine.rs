@@ -10,6 +10,7 @@ use rustix::io::Errno;
 
 use super::call::{CallResult, Outcome};
 use super::kernel;
+use super::thread::ThreadState;
 use super::time::{SECOND, TICK, write_output};
 use super::world::{World, about};
 use crate::HOME;
@@ -196,10 +197,10 @@ impl World {
         };
         let owner = &self.threads[self.find_own(reader.root, own_tid)?];
         let real = || std::fs::read_to_string(format!("/proc/{}/root/proc/{own_tid}/{file}", reader.tid)).ok();
-        let state = match self.processes.get(&owner.process)?.stopped {
-            true => "T (stopped)",
-            false if owner.is_ready() => "R (running)",
-            false => "S (sleeping)",
+        let state = match owner.state {
+            ThreadState::Stopped => "T (stopped)",
+            ThreadState::Ready | ThreadState::Preempted => "R (running)",
+            _ => "S (sleeping)",
         };
         Some(match file {
             "statm" => format!("{} {} 0 0 0 {1} 0\n", VIRTUAL_KIB / 4, RESIDENT_KIB / 4),

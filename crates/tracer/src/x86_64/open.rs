@@ -2,7 +2,7 @@
 //! and all other files to the disk model.
 
 use std::ffi::OsString;
-use std::os::fd::{AsFd, OwnedFd};
+use std::os::fd::AsFd;
 use std::os::unix::ffi::OsStringExt;
 use std::path::{Path, PathBuf};
 
@@ -10,7 +10,7 @@ use rustix::event::PollFlags;
 use rustix::fs::{FileType, Mode, OFlags};
 
 use super::blocking::Wait;
-use super::call::{CallResult, Outcome, with_argument};
+use super::call::{CallResult, Outcome};
 use super::clock::Deadline;
 use super::kernel;
 use super::sockets::is_ready;
@@ -47,32 +47,26 @@ impl World {
         let may_wait = !flags.intersects(OFlags::NONBLOCK | OFlags::RDWR | OFlags::PATH | OFlags::DIRECTORY)
             && !["/usr", "/lib", "/etc"].iter().any(|installed| absolute.starts_with(installed));
         if may_wait && rustix::fs::stat(&reachable).is_ok_and(|it| FileType::from_raw_mode(it.st_mode).is_fifo()) {
-            return self.open_fifo(index, &reachable, position + 1, flags);
+            return self.open_fifo(index, &reachable, flags);
         }
         self.file_call(index)
     }
 
     /// Opening a FIFO waits for the other end. While the thread is blocked in the tracer, the
     /// tracer holds its end open, so that the other side finds it.
-    fn open_fifo(&mut self, index: usize, path: &Path, position: usize, flags: OFlags) -> CallResult {
+    fn open_fifo(&mut self, index: usize, path: &Path, flags: OFlags) -> CallResult {
         let call = self.threads[index].registers;
         let held = self.threads[index].pending.as_ref().and_then(|pending| pending.fifo.as_ref());
-        // A writer may have come and gone meanwhile.
+        let open = |mode: OFlags| rustix::fs::open(path, mode | OFlags::NONBLOCK | OFlags::CLOEXEC, Mode::empty());
+        // A writer may have come and gone meanwhile. The tracer then stands in for it.
         if held.is_some_and(|fifo| !is_ready(fifo.as_fd(), PollFlags::IN).difference(PollFlags::ERR).is_empty()) {
-            let result =
-                self.execute_as(index, &with_argument(call, position, u64::from((flags | OFlags::NONBLOCK).bits())));
-            if let Some(file) = result.and_then(|fd| self.threads[index].copy_fd(fd as i32)) {
-                rustix::fs::fcntl_setfl(file, flags)?;
-            }
-            return Ok(result.into());
+            let _writer = open(OFlags::WRONLY)?;
+            return Ok(self.execute(index).into());
         }
         if !self.take_would_block(index) {
             return Ok(self.attempt(index, &call).into());
         }
         if self.pending(index).fifo.is_none() {
-            let open = |mode: OFlags| -> Result<OwnedFd, _> {
-                rustix::fs::open(path, mode | OFlags::NONBLOCK | OFlags::CLOEXEC, Mode::empty())
-            };
             // Only with a reader can the writing end be opened without waiting.
             let reader = open(OFlags::RDONLY)?;
             self.pending(index).fifo =

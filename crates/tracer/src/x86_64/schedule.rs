@@ -86,15 +86,14 @@ impl World {
         }
     }
 
-    /// Takes the next thread from the run queue. Those that are paused or stopped are set aside.
+    /// Takes the next thread from the run queue. Those of paused nodes are set aside.
     fn pick(&mut self) -> Option<usize> {
         loop {
             let shuffles = self.options.shuffle && self.run_queue.len() > 1 && !self.signal_is_waiting;
             let position = if shuffles { self.rng.below(self.run_queue.len() as u64) as usize } else { 0 };
             self.signal_is_waiting = false;
             let index = self.run_queue.remove(position)?;
-            let thread = &self.threads[index];
-            if !self.nodes[thread.node].paused && !self.processes.get(&thread.process).is_some_and(|it| it.stopped) {
+            if !self.nodes[self.threads[index].node].paused {
                 return Some(index);
             }
             self.held.push(index);

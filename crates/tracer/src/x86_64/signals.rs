@@ -1,10 +1,12 @@
 //! Wakes the blocked threads that a signal may reach. The kernel queues and delivers the signal,
 //! and decides whether the call restarts, so a needless wake-up is harmless.
 
+use rustix::process::{Pid, getpgid};
+
 use super::blocking::WakeOn;
 use super::call::{CallResult, Outcome};
 use super::kernel;
-use super::thread::ThreadState;
+use super::thread::{NEVER, ThreadState};
 use super::world::World;
 use crate::Exit;
 
@@ -40,7 +42,10 @@ impl World {
         let target_thread = self.find_own(root, target);
         if signal == libc::SIGKILL {
             // The kernel would spare the program, which may be process 1 of its namespace.
-            if target == 0 || target_thread.is_some_and(|it| self.threads[it].process == self.roots[root].process) {
+            let (program, group) = (self.roots[root].process, |pid| getpgid(Pid::from_raw(pid)));
+            if target_thread.is_some_and(|it| self.threads[it].process == program)
+                || target == 0 && group(thread.process) == group(program)
+            {
                 self.program_exited(root, Exit::Signal(signal));
                 return Ok(Outcome::Suspended);
             }
@@ -83,13 +88,11 @@ impl World {
         let Some(state) = self.processes.get_mut(&process) else { return };
         state.may_have_signal = true;
         let (has_signalfd, parent) = (state.has_signalfd, state.parent);
-        if signal == libc::SIGCONT && std::mem::take(&mut state.stopped) {
-            self.release_held();
-            self.signal_process(parent, libc::SIGCHLD);
-        }
+        let mut continues = false;
         for index in self.threads_of(process) {
-            let thread = &self.threads[index];
+            let thread = &mut self.threads[index];
             let notices = match thread.state {
+                ThreadState::Stopped => signal == libc::SIGCONT,
                 ThreadState::Blocked(WakeOn::AnySignal) => true,
                 ThreadState::Blocked(WakeOn::Descriptors(_) | WakeOn::Activity(_)) => {
                     has_signalfd || thread.pending.as_ref().is_some_and(|pending| pending.sees_blocked_signals)
@@ -97,8 +100,13 @@ impl World {
                 _ => false,
             };
             if notices {
+                continues |= matches!(thread.state, ThreadState::Stopped);
+                thread.pending.iter_mut().for_each(|pending| pending.would_block = false);
                 self.wake(index);
             }
+        }
+        if continues {
+            self.signal_process(parent, libc::SIGCHLD);
         }
     }
 
@@ -147,13 +155,12 @@ impl World {
         }
     }
 
-    /// A signal has stopped the thread's process.
+    /// A signal has stopped a thread. The parent learns of that when all threads have stopped, so
+    /// the others are interrupted too.
     pub(super) fn process_stopped(&mut self, index: usize) {
-        let Some(process) = self.processes.get_mut(&self.threads[index].process) else { return };
-        process.stopped = true;
-        let parent = process.parent;
-        self.threads[index].slice = 0;
-        self.threads[index].pending.iter_mut().for_each(|pending| pending.would_block = false);
-        self.signal_process(parent, libc::SIGCHLD);
+        let process = self.threads[index].process;
+        self.suspend(index, ThreadState::Stopped, NEVER);
+        self.threads_of(process).into_iter().for_each(|other| self.interrupt_wait(other));
+        self.signal_process(self.processes.get(&process).map_or(0, |process| process.parent), libc::SIGCHLD);
     }
 }

@@ -19,6 +19,8 @@ pub enum ThreadState {
     Disk(i64),
     /// It is not scheduled until its due time.
     Preempted,
+    /// A signal has stopped its process.
+    Stopped,
     /// It waits in `vfork` until the child execs or exits.
     Vfork,
     /// It never runs again: process 1 above a program, or a main thread that exited before the rest.
@@ -129,8 +131,6 @@ pub struct Process {
     pub own_pid: i32,
     /// The process that forked it, or 0.
     pub parent: i32,
-    /// It has been stopped by a signal.
-    pub stopped: bool,
     /// It has created or inherited a signalfd.
     pub has_signalfd: bool,
     /// A signal may be pending, so that a signalfd may be readable.

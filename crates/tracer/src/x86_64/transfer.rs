@@ -54,15 +54,17 @@ impl Transfer {
                 && sockopt::socket_type(&self.file) == Ok(SocketType::STREAM)
     }
 
-    /// Whether the call fails at once although the descriptor does not poll as ready.
+    /// Whether a read may fail at once although the descriptor does not poll as ready.
     fn may_be_invalid(&self, call: i64) -> bool {
         let accepts = matches!(call, libc::SYS_accept | libc::SYS_accept4);
-        let wrong_mode = if self.writes { OFlags::RDONLY } else { OFlags::WRONLY };
-        match self.is_socket() {
-            true if self.flags & (libc::MSG_OOB | libc::MSG_ERRQUEUE) != 0 => true,
-            true => sockopt::socket_acceptconn(&self.file) != Ok(accepts),
-            false if !matches!(call, libc::SYS_read | libc::SYS_readv | libc::SYS_write | libc::SYS_writev) => true,
-            false => rustix::fs::fcntl_getfl(&self.file).is_ok_and(|flags| flags & OFlags::ACCMODE == wrong_mode),
+        match FileType::from_raw_mode(self.stat.st_mode) {
+            _ if matches!(call, libc::SYS_pread64 | libc::SYS_preadv | libc::SYS_preadv2) => true,
+            FileType::Socket if self.flags & (libc::MSG_OOB | libc::MSG_ERRQUEUE) != 0 => true,
+            FileType::Socket => sockopt::socket_acceptconn(&self.file) != Ok(accepts),
+            FileType::Fifo if matches!(call, libc::SYS_read | libc::SYS_readv) => {
+                rustix::fs::fcntl_getfl(&self.file).is_ok_and(|flags| flags.contains(OFlags::WRONLY))
+            }
+            _ => true,
         }
     }
 }

@@ -86,7 +86,7 @@ pub struct World {
     pub(super) run_queue: VecDeque<usize>,
     /// The first thread of the run queue has a signal to take, and must be the next to run.
     pub(super) signal_is_waiting: bool,
-    /// The runnable threads of paused nodes and stopped processes.
+    /// The runnable threads of paused nodes.
     pub(super) held: Vec<usize>,
     /// The threads whose wait ends by itself, by the true time of that.
     pub(super) due_threads: BTreeSet<(i64, usize)>,

@@ -1,0 +1,105 @@
+//! Runs small C programs on the real kernel and in virtual time. Both must print the same.
+//!
+//! `probes.c` has one function for each behaviour that a man page describes. `random.c` makes a
+//! seeded sequence of file, socket, timer and signal calls. `ASSIZE_SEEDS=500` tries more seeds.
+
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+use std::time::Duration;
+
+use base::{Seed, Time};
+use tracer::{HOME, Options, Program, World};
+
+/// A busy machine can upset the timing of a real run, so a difference must show this often.
+const REAL_ATTEMPTS: usize = 3;
+
+fn main() {
+    if cfg!(not(target_arch = "x86_64")) {
+        return println!("not run: virtual time needs an x86-64 processor");
+    }
+    let words: Vec<String> = std::env::args().skip(1).filter(|word| !word.starts_with('-')).collect();
+    // A `World` takes over its process, so this test runs itself for each.
+    if let Ok(seed) = std::env::var("ASSIZE_WORLD") {
+        return print!("{}", in_virtual_time(&words[0], &words[1], seed.parse().expect("a seed")));
+    }
+    let folder = tempfile::tempdir().expect("a folder");
+    let [probes, random] = ["probes", "random"].map(|name| compile(name, folder.path()));
+    let seeds = std::env::var("ASSIZE_SEEDS").map_or(20, |count| count.parse().expect("a number"));
+    let names = output(Command::new(&probes).arg("list"));
+    let cases = names.lines().map(|name| (&probes, name.to_string()));
+    let cases = cases.chain((1..=seeds).map(|seed| (&random, seed.to_string())));
+    let mut failed = 0;
+    for (program, argument) in cases {
+        let name = format!("{}_{argument}", program.file_name().expect("a name").display());
+        if words.is_empty() || words.iter().any(|word| name.contains(word)) {
+            let difference = [1, 2].into_iter().find_map(|seed| compare(program, &argument, seed));
+            failed += i32::from(difference.is_some());
+            println!("test {name} ... {}", difference.map_or("ok".into(), |text| format!("FAILED\n{text}")));
+        }
+    }
+    drop(folder);
+    std::process::exit(failed.min(1));
+}
+
+fn compile(name: &str, folder: &Path) -> PathBuf {
+    let source = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("tests/differential/{name}.c"));
+    let program = folder.join(name);
+    let status = Command::new("cc").args(["-w", "-pthread", "-o"]).arg(&program).arg(source).arg("-lrt").status();
+    assert!(status.expect("a C compiler, which Rust needs for linking").success());
+    program
+}
+
+fn output(command: &mut Command) -> String {
+    let output = command.stdin(Stdio::null()).stderr(Stdio::inherit()).output().expect("it starts");
+    String::from_utf8_lossy(&output.stdout).into_owned()
+}
+
+/// The lines in which the two runs differ, if there are any.
+fn compare(program: &Path, argument: &str, seed: u64) -> Option<String> {
+    let this = std::env::current_exe().expect("this test");
+    let traced = output(Command::new(this).arg(program).arg(argument).env("ASSIZE_WORLD", seed.to_string()));
+    let mut real = String::new();
+    for _ in 0..REAL_ATTEMPTS {
+        let folder = tempfile::tempdir().expect("a folder");
+        real = output(Command::new(program).arg(argument).current_dir(folder.path()));
+        if real == traced && real.ends_with("done\n") {
+            return None;
+        }
+    }
+    let padded = |text: &str| text.lines().map(String::from).chain(["(the end)".into()]).collect::<Vec<_>>();
+    let lines = padded(&real).into_iter().zip(padded(&traced)).enumerate().filter(|(_, (real, traced))| real != traced);
+    Some(
+        lines
+            .take(8)
+            .map(|(at, (real, traced))| format!("  {:4} Linux:   {real}\n       virtual: {traced}\n", at + 1))
+            .collect(),
+    )
+}
+
+/// What a program prints in virtual time. An even seed shuffles its threads and tracks its disk.
+fn in_virtual_time(program: &str, argument: &str, seed: u64) -> String {
+    let folder = tempfile::tempdir().expect("a folder");
+    let span = (Duration::from_micros(100), Duration::from_micros(200));
+    let options = Options {
+        seed: Seed(seed),
+        nodes: 1,
+        folder: folder.path().to_path_buf(),
+        latency: span,
+        sync: span,
+        shuffle: seed.is_multiple_of(2),
+        shortest_sleep: Duration::from_millis(1),
+        power_cuts: seed.is_multiple_of(2),
+    };
+    let mut world = World::new(options).expect("this machine allows virtual time");
+    std::fs::create_dir_all(folder.path().join("nodes/n1/data")).expect("a data folder");
+    let (dir, log) = (Path::new(HOME).join("nodes/n1/data"), folder.path().join("nodes/n1/log"));
+    // The shell stays, so that the program is not process 1.
+    let args = ["-c", "\"$0\" \"$1\"; exit", program, argument].map(String::from).into();
+    let shell = Program { program: "/bin/sh".into(), args, env: Vec::new(), dir, log: log.clone() };
+    let running = world.start(0, &shell).expect("it starts");
+    world.run_until(Time(60_000_000_000)).expect("time passes");
+    assert!(world.exit(running).is_some() || !std::fs::read_to_string(&log).expect("a log").ends_with("done\n"));
+    let surprises = (world.doubt(), world.unmodelled());
+    let surprises = if surprises == (None, Vec::new()) { String::new() } else { format!("{surprises:?}\n") };
+    surprises + &std::fs::read_to_string(log).expect("a log")
+}
