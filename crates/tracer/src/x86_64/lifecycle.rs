@@ -135,35 +135,27 @@ impl World {
                 }
             }
         } else {
-            status.or_else(|| reap(tid));
+            reap(vec![tid], tid);
             self.forget_thread(index);
         }
         self.wake_after_exit(node);
     }
 
     /// Reaps all threads of a dying process, and notifies its parent.
-    fn reap_process(&mut self, process: i32, mut status: Option<i32>) {
-        let mut threads = self.threads_of(process);
-        threads.sort_by_key(|index| self.threads[*index].tid == process);
+    fn reap_process(&mut self, process: i32, status: Option<i32>) {
+        let threads = self.threads_of(process);
         let Some(&Thread { node, root, .. }) = threads.first().map(|index| &self.threads[*index]) else { return };
-        for index in threads {
-            let tid = self.threads[index].tid;
-            if tid != process {
-                reap(tid);
-            } else if status.is_none() {
-                status = reap(tid);
-            }
-            self.forget_thread(index);
-        }
-        self.delete_timers(process, true);
-        let parent = self.processes.remove(&process).map_or(0, |process| process.parent);
         if process == self.roots[root].process {
-            let exit = match status {
+            let exit = match status.or(self.reap_program(root)) {
                 Some(status) if libc::WIFEXITED(status) => Exit::Code(libc::WEXITSTATUS(status)),
                 status => Exit::Signal(status.map_or(libc::SIGKILL, |status| libc::WTERMSIG(status))),
             };
             return self.program_exited(root, exit);
         }
+        reap(threads.iter().map(|index| self.threads[*index].tid).collect(), process);
+        threads.into_iter().for_each(|index| self.forget_thread(index));
+        self.delete_timers(process, true);
+        let parent = self.processes.remove(&process).map_or(0, |process| process.parent);
         self.wake_after_exit(node);
         // An orphan was adopted by process 1 or by a subreaper, and a child may have a death signal.
         let relatives = self.processes_of(root).into_iter().filter(|other| {
@@ -215,34 +207,45 @@ impl World {
     /// Kills all processes of a program, and waits until the kernel has closed their descriptors.
     pub(super) fn kill_program(&mut self, root: usize) {
         self.roots[root].exit.get_or_insert(Exit::Signal(libc::SIGKILL));
-        let init = self.roots[root].init;
+        self.reap_program(root);
+    }
+
+    /// Kills and reaps what is left of a program, and returns the status of its main process.
+    fn reap_program(&mut self, root: usize) -> Option<i32> {
         let belongs = |index: &usize| self.threads[*index].root == root && !self.threads[*index].is_dead();
-        let mut threads: Vec<usize> = (0..self.threads.len()).filter(belongs).collect();
-        // A main thread is reported after its other threads, and process 1 after all others.
-        threads.sort_by_key(|index| {
-            let thread = &self.threads[*index];
-            (thread.tid == init, thread.tid == thread.process)
-        });
-        let leaders = threads.iter().map(|index| &self.threads[*index]).filter(|it| it.tid == it.process);
-        leaders.for_each(|leader| _ = kernel::signal(leader.tid, libc::SIGKILL));
+        let threads: Vec<usize> = (0..self.threads.len()).filter(belongs).collect();
+        if threads.is_empty() {
+            return None;
+        }
+        // The end of process 1 kills its whole namespace.
+        kernel::signal(self.roots[root].init, libc::SIGKILL);
+        let status = reap(threads.iter().map(|index| self.threads[*index].tid).collect(), self.roots[root].process);
         for index in threads {
-            reap(self.threads[index].tid);
             self.forget_thread(index);
             self.processes.remove(&self.threads[index].tid);
         }
         self.timers.retain(|_, timer| timer.root != root);
+        status
     }
 }
 
-/// Waits for a dying thread and returns its status.
-fn reap(tid: i32) -> Option<i32> {
-    let start = Instant::now();
-    while start.elapsed() < MAX_EXIT_WAIT {
-        match kernel::wait(tid, false) {
-            WaitResult::Status(status) if kernel::ended(status) => return Some(status),
-            WaitResult::Gone => break,
-            _ => {}
+/// Waits for dying threads, and returns the status of one of them. It polls, because the order is
+/// unknown: a main thread waits for the others, and the last thread of process 1 for all.
+fn reap(mut tids: Vec<i32>, wanted: i32) -> Option<i32> {
+    let (start, mut found) = (Instant::now(), None);
+    for round in 0.. {
+        tids.retain(|tid| match kernel::wait(*tid, true) {
+            WaitResult::Status(status) if kernel::ended(status) => {
+                found = found.or((*tid == wanted).then_some(status));
+                false
+            }
+            waited => waited != WaitResult::Gone,
+        });
+        match round {
+            _ if tids.is_empty() || start.elapsed() > MAX_EXIT_WAIT => break,
+            ..10 => std::thread::yield_now(),
+            _ => std::thread::sleep(Duration::from_micros(100)),
         }
     }
-    None
+    found
 }
