@@ -28,7 +28,7 @@ pub fn lossy(seed: u64) -> Options {
     }
 }
 
-/// Reads, writes and compare-and-sets of `keys` keys, asked of all servers.
+/// Reads, writes and compare-and-sets of `keys` keys, sent to all servers.
 pub fn load(seed: u64, nodes: usize, keys: u64) -> impl Fn(u64) -> Option<(Request, Target)> {
     move |index| {
         let mut rng = Rng::new(Seed(seed).nth(index));
@@ -48,8 +48,8 @@ pub fn load(seed: u64, nodes: usize, keys: u64) -> impl Fn(u64) -> Option<(Reque
     }
 }
 
-/// What the linearizability checker says of the history of a world.
-pub fn judge(world: &World) -> check::Report {
+/// Checks a world's history for linearizability.
+pub fn check_linearizable(world: &World) -> check::Report {
     let history = History::from_operations(world.history());
     check::check(&history, &check::LINEARIZABLE, &check::Options::default())
 }
@@ -65,18 +65,18 @@ pub fn bad_disks() -> FaultMix {
     }
 }
 
-/// Six seconds of faults, then a demand for progress, then what `judge` says; returns how many
+/// Six seconds of faults, then a demand for progress, then the checker; returns how many
 /// operations ended in which way.
-pub fn endure(
+pub fn run_under_faults(
     world: &mut World,
     faults: FaultMix,
     seed: u64,
-    judge: impl Fn(&World) -> check::Report,
+    checker: impl Fn(&World) -> check::Report,
 ) -> BTreeMap<Outcome, usize> {
     let nodes = world.servers();
     let trial = TwoPhaseRun { faults, storm: ms(6_000), progress_within: ms(4_000) };
     world.trial(&trial).unwrap_or_else(|failure| panic!("{nodes} nodes, seed {seed}: {failure}"));
-    let report = judge(world);
+    let report = checker(world);
     assert_eq!(report.verdict, Verdict::Valid, "{nodes} nodes, seed {seed}: {:#?}", report.anomalies);
     let mut outcomes = BTreeMap::new();
     world.history().iter().for_each(|op| *outcomes.entry(op.completion.outcome).or_default() += 1);
@@ -84,7 +84,7 @@ pub fn endure(
 }
 
 /// Runs every seed; most operations must happen all the same. `SEEDS=20` does twenty times as many.
-pub fn many(seeds: Range<u64>, run: impl Fn(u64) -> BTreeMap<Outcome, usize>) {
+pub fn for_seeds(seeds: Range<u64>, run: impl Fn(u64) -> BTreeMap<Outcome, usize>) {
     let times: u64 = std::env::var("SEEDS").ok().and_then(|text| text.parse().ok()).unwrap_or(1);
     let mut total = BTreeMap::new();
     for (outcome, count) in (seeds.start..seeds.start + (seeds.end - seeds.start) * times).flat_map(run) {
@@ -95,7 +95,7 @@ pub fn many(seeds: Range<u64>, run: impl Fn(u64) -> BTreeMap<Outcome, usize>) {
 }
 
 /// One seed is one run, and another is another.
-pub fn repeats(world: impl Fn(Options) -> World) {
+pub fn assert_deterministic(world: impl Fn(Options) -> World) {
     let trace = |seed| {
         let mut world = world(lossy(seed));
         world.drive(5, (ms(0), ms(20)), load(seed, world.servers(), 3));
@@ -107,9 +107,9 @@ pub fn repeats(world: impl Fn(Options) -> World) {
     assert_ne!(trace(7), trace(8));
 }
 
-/// Every planted bug is caught, within so many seeds, by what its registry says. `BUG=NAME` hunts
+/// Every planted bug is caught, within so many seeds, by what its registry says. `BUG=NAME` searches for
 /// only that one.
-pub fn all_caught<B: Copy>(
+pub fn assert_all_caught<B: Copy>(
     bugs: impl IntoIterator<Item = B>,
     about: fn(B) -> &'static proto::Bug,
     seeds: impl Fn(B) -> u64,

@@ -29,7 +29,7 @@ fn describe_action(history: &Objects, call: &Call) -> String {
         }
         ObjectAction::Read => format!("read {result}"),
         ObjectAction::Enqueue => format!("enqueued {argument}"),
-        ObjectAction::Dequeue | ObjectAction::Pop if !known => format!("asked to {} a value", call.action),
+        ObjectAction::Dequeue | ObjectAction::Pop if !known => format!("tried to {} a value", call.action),
         ObjectAction::Dequeue | ObjectAction::Pop if call.result == NOTHING => {
             format!("found nothing to {}", call.action)
         }
@@ -55,7 +55,7 @@ fn describe_action(history: &Objects, call: &Call) -> String {
         ObjectAction::Commit => format!("committed what comes before {}", places(history, elements)),
         ObjectAction::Inspect => format!("saw {argument} lead term {result}"),
         ObjectAction::Watch => format!("saw {}", list(history, elements)),
-        ObjectAction::Get if !known => "asked to get the string".into(),
+        ObjectAction::Get if !known => "tried to get the string".into(),
         ObjectAction::Get => format!("got `{result}`"),
         ObjectAction::Put => format!("put `{argument}`"),
         ObjectAction::Append => format!("appended `{argument}`"),

@@ -237,7 +237,7 @@ fn contradiction(words: Words<'_>, operations: &[Operation], Clash { forth, back
     story
 }
 
-/// `at 0.017000 s p2 asked n1 and read 4, 10.0 ms after p0's write of 5 had returned`; parts that
+/// `at 0.017000 s p2 queried n1 and read 4, 10.0 ms after p0's write of 5 had returned`; parts that
 /// the history lacks are left out.
 fn describe_precedence(words: Words<'_>, early: &Operation, late: &Operation) -> String {
     let (process, describe_invocation, describe_completed) =
@@ -249,12 +249,12 @@ fn describe_precedence(words: Words<'_>, early: &Operation, late: &Operation) ->
     format!("at {} {process} {describe_invocation}, {gap} after {describe_completed}", words.instant(late.sent))
 }
 
-/// `asked n1 and read 4`, `wrote 5 on n1`: an invocation and its result.
+/// `queried n1 and read 4`, `wrote 5 on n1`: an invocation and its result.
 fn describe_invocation(words: Words<'_>, operation: &Operation) -> String {
     let describe = words.describe(operation);
     match (operation.request.function, words.node(operation)) {
-        (Function::Read, Some(node)) => format!("asked {node} and {describe}"),
-        (Function::Read, None) => format!("asked and {describe}"),
+        (Function::Read, Some(node)) => format!("queried {node} and {describe}"),
+        (Function::Read, None) => format!("sent a query and {describe}"),
         (_, Some(node)) => format!("{describe} on {node}"),
         (_, None) => describe,
     }

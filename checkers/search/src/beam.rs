@@ -13,7 +13,7 @@ use super::Budget;
 use super::cursor::Cursor;
 use super::priority_queue::BestFirstQueue;
 use super::search::Events;
-use super::seen::Seen;
+use super::visited::VisitedSet;
 use super::space::{Config, Space};
 
 /// The initial width of the beam. It doubles each time the beam dies at the same return.
@@ -44,7 +44,7 @@ pub(super) fn beam(
         width: INITIAL_WIDTH,
         configs: starts.to_vec(),
         saved: vec![(level, starts.to_vec())],
-        seen: Seen::default(),
+        visited: VisitedSet::default(),
         visits_left: budget.configurations.saturating_mul(VISITS_PER_CONFIGURATION),
         sweep_at: GC_THRESHOLD,
     };
@@ -60,7 +60,7 @@ struct Beam {
     configs: Vec<Config>,
     /// Checkpoints, by level. The first is the start.
     saved: Vec<(usize, Vec<Config>)>,
-    seen: Seen,
+    visited: VisitedSet,
     /// How many configurations may still be visited.
     visits_left: usize,
     sweep_at: usize,
@@ -113,7 +113,7 @@ impl Beam {
         for config in self.configs.drain(..) {
             heap.push(rank(space, &config), config);
         }
-        self.seen.clear();
+        self.visited.clear();
         for _ in 0..MAX_VISITS_PER_KEPT * self.width {
             let Some(config) = heap.pop() else { return };
             if self.configs.len() == self.width {
@@ -122,9 +122,9 @@ impl Beam {
             if !self.has_budget(budget) {
                 return self.configs.clear();
             }
-            self.visits_left = self.visits_left.saturating_sub(1 + self.seen.cost());
+            self.visits_left = self.visits_left.saturating_sub(1 + self.visited.cost());
             let config = space.observe(config);
-            if !self.seen.insert(&config, 0, space.slots, &space.used) {
+            if !self.visited.insert(&config, 0, space.slots, &space.used) {
                 continue;
             }
             if config.mask & bit != 0 {
@@ -139,7 +139,7 @@ impl Beam {
     }
 
     fn has_budget(&self, budget: &Budget) -> bool {
-        self.visits_left > 0 && self.seen.room(&budget.limit).is_ok() && budget.limit.exceeded().is_none()
+        self.visits_left > 0 && self.visited.room(&budget.limit).is_ok() && budget.limit.exceeded().is_none()
     }
 
     fn collect_garbage(&mut self, space: &mut Space<'_>) {

@@ -7,7 +7,7 @@ use super::Budget;
 use super::cursor::Cursor;
 use super::priority_queue::BestFirstQueue;
 use super::search::Events;
-use super::seen::Seen;
+use super::visited::VisitedSet;
 use super::space::{Config, Space};
 
 /// The result of a best-first search. A level is the index of a return.
@@ -36,7 +36,7 @@ pub(super) fn best_first(
 ) -> BestFirstResult {
     let visits_left = budget.configurations.min(100_000 + 20 * (events.levels() - level));
     let walk = Cursor::new(space, events, level);
-    let mut diver = BestFirstSearch { walk, heap: BestFirstQueue::default(), seen: Seen::default() };
+    let mut diver = BestFirstSearch { walk, heap: BestFirstQueue::default(), visited: VisitedSet::default() };
     starts.iter().for_each(|config| diver.put(level, *config));
     let outcome = diver.run(visits_left, budget);
     diver.walk.go(level);
@@ -47,7 +47,7 @@ struct BestFirstSearch<'s, 'a> {
     walk: Cursor<'s, 'a>,
     /// Configurations, each with the level of the return that it explains next.
     heap: BestFirstQueue<(i64, u32), (u32, Config)>,
-    seen: Seen,
+    visited: VisitedSet,
 }
 
 impl BestFirstSearch<'_, '_> {
@@ -62,8 +62,8 @@ impl BestFirstSearch<'_, '_> {
             if let Some(config) = self.follow(config) {
                 return BestFirstResult::Order(self.walk.space.order(&config));
             }
-            visits_left = visits_left.saturating_sub(1 + self.seen.cost());
-            let room = self.seen.room(&budget.limit).is_ok() && budget.limit.exceeded().is_none();
+            visits_left = visits_left.saturating_sub(1 + self.visited.cost());
+            let room = self.visited.room(&budget.limit).is_ok() && budget.limit.exceeded().is_none();
             if visits_left == 0 || self.walk.space.names() > MAX_INTERNED || !room {
                 return BestFirstResult::GaveUp(self.walk.reached);
             }
@@ -77,7 +77,7 @@ impl BestFirstSearch<'_, '_> {
         loop {
             let Some((_, operation)) = self.walk.events.returned(self.walk.level) else { return Some(config) };
             config = self.walk.space.observe(config);
-            if !self.seen.insert(&config, self.walk.level as u32, self.walk.space.slots, &self.walk.space.used) {
+            if !self.visited.insert(&config, self.walk.level as u32, self.walk.space.slots, &self.walk.space.used) {
                 return None;
             }
             let bit = self.walk.space.bit(operation);

@@ -3,7 +3,7 @@
 use check_types::Limit;
 
 use super::Budget;
-use super::seen::{Seen, Slots};
+use super::visited::{VisitedSet, Slots};
 use super::space::{Config, Space};
 
 /// The step log and the interned states are garbage-collected when they reach this size.
@@ -12,7 +12,7 @@ const GC_THRESHOLD: usize = 1 << 20;
 /// All undominated configurations that explain the returns so far.
 pub(super) struct Frontier<'a> {
     configs: Vec<Config>,
-    seen: Seen,
+    visited: VisitedSet,
     sweep_at: usize,
     /// Configurations that may still be visited before the next quiescent instant.
     left: usize,
@@ -30,7 +30,7 @@ impl<'a> Frontier<'a> {
     pub(super) fn new(space: &mut Space<'_>, budget: &'a Budget) -> Self {
         Frontier {
             configs: vec![space.start()],
-            seen: Seen::default(),
+            visited: VisitedSet::default(),
             sweep_at: GC_THRESHOLD,
             left: budget.configurations,
             limit: &budget.limit,
@@ -57,7 +57,7 @@ impl<'a> Frontier<'a> {
         mut visits_left: usize,
     ) -> Result<(), FrontierStop> {
         let bit = space.bit(operation);
-        self.seen.clear();
+        self.visited.clear();
         let mut next = Vec::new();
         // Grouped by pending operations used, so that dominating configurations come first.
         let mut waiting: Vec<Vec<Config>> = Vec::new();
@@ -69,8 +69,8 @@ impl<'a> Frontier<'a> {
                 continue;
             };
             let config = space.observe(config);
-            self.seen.room(self.limit).map_err(FrontierStop::Budget)?;
-            if !self.seen.insert(&config, 0, space.slots, &space.used) {
+            self.visited.room(self.limit).map_err(FrontierStop::Budget)?;
+            if !self.visited.insert(&config, 0, space.slots, &space.used) {
                 continue;
             }
             if config.mask & bit != 0 {
@@ -89,7 +89,7 @@ impl<'a> Frontier<'a> {
     }
 
     fn spend(&mut self, visits_left: &mut usize) -> Result<(), FrontierStop> {
-        let cost = 1 + self.seen.cost();
+        let cost = 1 + self.visited.cost();
         if self.left < cost {
             return Err(FrontierStop::Budget("the budget of the exact search ran out"));
         }
@@ -107,8 +107,8 @@ impl<'a> Frontier<'a> {
         slots.reads &= !bit;
         slots.overwrites &= !bit;
         dominating_first(&mut configs, slots, &|config| space.total_used(config));
-        self.seen.clear();
-        configs.retain(|config| self.seen.insert(config, 0, slots, &space.used));
+        self.visited.clear();
+        configs.retain(|config| self.visited.insert(config, 0, slots, &space.used));
         self.configs = configs;
     }
 

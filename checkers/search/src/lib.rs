@@ -12,7 +12,7 @@ mod kinds;
 mod machine;
 mod priority_queue;
 mod search;
-mod seen;
+mod visited;
 mod shrink;
 mod space;
 

@@ -3,7 +3,7 @@
 
 use super::kinds::{FREE, Interner, Kinds, Map};
 use super::machine::Machine;
-use super::seen::Slots;
+use super::visited::Slots;
 
 /// The maximum number of concurrently open operations, not counting pending ones.
 const SLOTS: usize = 128;

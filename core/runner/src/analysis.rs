@@ -190,7 +190,7 @@ impl StoredRun {
             results.reasons.push(reason.into());
         }
         let incomplete = self.admin.iter().filter(|done| done.outcome != "ok");
-        results.reasons.extend(incomplete.map(|done| format!("the operator asked for {}", done.describe())));
+        results.reasons.extend(incomplete.map(|done| format!("admin operation {}", done.describe())));
         results.conclude();
         let is_bounded = self.plan.objectives.iter().any(|it| matches!(it, measure::Objective::LostWrites(_)));
         if let Some(count) = lost_writes.filter(|_| check.verdict == check::Verdict::Valid && !is_bounded) {
@@ -455,7 +455,7 @@ impl StoredRun {
             Command::new("look at the history", format!("assize export {folder} --format edn")),
         ];
         let mut notes = record.notes.clone();
-        notes.extend(self.admin.iter().map(|done| format!("the operator asked for {}", done.describe())));
+        notes.extend(self.admin.iter().map(|done| format!("admin operation {}", done.describe())));
         let (sent, answered) = metrics.final_reads;
         if answered < sent && self.end.is_none() {
             notes.push(format!("{} of {sent} final reads got no answer", sent - answered));

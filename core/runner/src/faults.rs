@@ -311,7 +311,7 @@ fn disk_errors(node: NodeId, count: u64) -> FaultEvidence {
 fn byzantine_evidence(before: (u64, u64), after: (u64, u64)) -> FaultEvidence {
     // A node that was killed has lost its counters.
     let (sent, accepted) = (after.0.saturating_sub(before.0), after.1.saturating_sub(before.1));
-    FaultEvidence { text: format!("{sent} lies were told, and {accepted} of them acted on"), holds: accepted > 0 }
+    FaultEvidence { text: format!("{sent} Byzantine messages were sent, and {accepted} of them accepted"), holds: accepted > 0 }
 }
 
 /// The union of the Byzantine modes of these faults, by node.
@@ -368,7 +368,7 @@ fn affected_nodes(actions: &[FaultAction]) -> Vec<String> {
 /// Says why a fault that aims at the leader or a follower hits a random node.
 fn random_target_note(injection: &Injection, expects_leader: bool) -> String {
     let why = match expects_leader {
-        true => "no single node said that it leads",
+        true => "no single node reported itself as leader",
         false => "assize cannot see who leads this system (for `kind = \"command\"`, set `system.leader`)",
     };
     format!("fault #{} hits a random node instead of the {}: {why}", injection.id, injection.fault.target)

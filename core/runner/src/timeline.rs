@@ -56,7 +56,7 @@ pub(crate) fn around(
     let mut moments: Vec<(u64, TimelineEvent)> = Vec::new();
     for operation in operations {
         let (who, sent) = (operation.process.to_string(), operation.sent.0);
-        let invocation = format!("asks {}: {}", operation.node, operation.request.function);
+        let invocation = format!("invokes {} on {}", operation.request.function, operation.node);
         moments.push((sent, moment(sent, TimelineEventKind::Operation, who.clone(), invocation)));
         if let Some(done) = answered(operation) {
             moments.push((done, moment(done, TimelineEventKind::Operation, who, describe(operation))));

@@ -12,7 +12,7 @@
 //! | `outcome` | `ok`, `fail` or `info` |
 //! | `error` | why it is not `ok`; optional. A cas that failed with `precondition-failed` observed another value; any other failure observed nothing |
 //! | `due` | when the load profile wanted it, ns; optional (`sent`) |
-//! | `node` | the node asked first, `n1`, ...; optional |
+//! | `node` | the node contacted first, `n1`, ...; optional |
 //! | `phase` | `warmup`, `load`, `settle` or `final`; optional (`load`) |
 //! | `size` | bytes of the value on the wire; optional |
 

@@ -42,7 +42,7 @@ pub(crate) struct DiskWriter {
     /// The barrier of the last write.
     written: Barrier,
     /// The last barrier that was reported to the loop.
-    told: Barrier,
+    reported: Barrier,
     /// When a volatile disk syncs next.
     sync_at: Option<Time>,
     shared: Arc<SyncChannel>,
@@ -85,7 +85,7 @@ impl DiskWriter {
             mode,
             gathered: Batch::new(),
             written: Barrier::NONE,
-            told: Barrier::NONE,
+            reported: Barrier::NONE,
             sync_at: None,
             shared,
             thread: Some(thread),
@@ -136,12 +136,12 @@ impl DiskWriter {
         if durable == Barrier(u64::MAX) {
             return Err(self.shared.lock().failed.clone().unwrap_or_default());
         }
-        Ok((durable > mem::replace(&mut self.told, durable)).then_some(durable))
+        Ok((durable > mem::replace(&mut self.reported, durable)).then_some(durable))
     }
 
     /// The last barrier that was reported to the loop.
     pub fn durable(&self) -> Barrier {
-        self.told
+        self.reported
     }
 
     /// What the log has done.

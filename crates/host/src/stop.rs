@@ -26,9 +26,9 @@ impl Stop {
     /// A stop by SIGTERM or SIGINT, for a process that is one node.
     pub fn by_signal() -> io::Result<Stop> {
         use signal_hook::consts::{SIGINT, SIGTERM};
-        let (told, watched) = UnixStream::pair()?;
-        signal_hook::low_level::pipe::register(SIGINT, told.try_clone()?)?;
-        signal_hook::low_level::pipe::register(SIGTERM, told)?;
+        let (signalled, watched) = UnixStream::pair()?;
+        signal_hook::low_level::pipe::register(SIGINT, signalled.try_clone()?)?;
+        signal_hook::low_level::pipe::register(SIGTERM, signalled)?;
         Ok(Stop { watched })
     }
 

@@ -15,8 +15,8 @@ use crate::transport::Transport;
 /// until the response arrives.
 ///
 /// ```no_run
-/// # use load::{Solo, Wires};
-/// # fn ask(solo: &mut Solo<impl Wires>) -> std::io::Result<()> {
+/// # use load::{AdminClient, Transport};
+/// # fn example(solo: &mut AdminClient<impl Transport>) -> std::io::Result<()> {
 /// let token = proto::Token(1);
 /// solo.administer(token, history::AdminAction::Compact, proto::Target::Leader)?;
 /// while solo.poll()?.is_none_or(|(of, _)| of != token) {

@@ -221,7 +221,7 @@ impl fmt::Display for StageReport {
         };
         write!(
             f,
-            "{:?}: asked {:.1}/s, achieved {:.1}/s, p50 {}, p99 {}, late p50 {} p99 {}, unread at most p99 {}; {} ok, {} fail, {} info, {} never sent",
+            "{:?}: offered {:.1}/s, achieved {:.1}/s, p50 {}, p99 {}, late p50 {} p99 {}, unread at most p99 {}; {} ok, {} fail, {} info, {} never sent",
             self.phase,
             self.asked_per_s(),
             self.achieved_per_s(),

@@ -12,7 +12,7 @@
 //!   [`Trend`] tells it from noise.
 //! - [`lateness`]: whether the load generator was at fault.
 //! - [`Objective`]: what the run must reach, and whether it did.
-//! - [`overload`]: what a system does when it is asked more than it can do, and after that.
+//! - [`overload`]: what a system does when the offered load exceeds its capacity, and after that.
 //! - [`Paired`]: whether one thing is faster than another, from runs in pairs; [`Unpaired`]: from
 //!   runs of different times.
 //! - [`capacity`]: the highest rate that a system can take, from runs at several rates.

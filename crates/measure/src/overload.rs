@@ -64,7 +64,7 @@ const BASELINE_WINDOWS: usize = 30;
 pub(crate) fn stress(series: &Series, mode: LoopMode) -> Option<Stress> {
     let mut windows = series.windows(WINDOW);
     windows.retain(|window| window.length >= WINDOW);
-    let asked = || windows.iter().map(asked_rate);
+    let asked = || windows.iter().map(offered_rate);
     let most = asked().fold(0.0, f64::max);
     let changes = asked().filter(|asked| *asked < most / 1.5).count() >= 2;
     if mode == LoopMode::Closed || !changes {
@@ -79,7 +79,7 @@ pub(crate) fn stress(series: &Series, mode: LoopMode) -> Option<Stress> {
         let at = |place: usize| windows.get(place).map_or(series.span().end, |it| series.span().start + it.start);
         let span = Span { start: at(first), end: at(end) };
         let recovered = (end < windows.len()).then(|| {
-            let alike = |before: &Window| asked_rate(before) <= asked_rate(&windows[end]) * 1.2;
+            let alike = |before: &Window| offered_rate(before) <= offered_rate(&windows[end]) * 1.2;
             let calm = windows[..first].iter().rposition(alike).map_or(first, |place| place + 1);
             recovered_from_load(series, mode, at(calm), span.end)
         });
@@ -96,12 +96,12 @@ fn first_overload(windows: &[Window]) -> Option<(usize, usize, f64)> {
         let window = &windows[place];
         let usually = median(usual.iter().copied());
         let lasts = || windows.get(place + 1).is_none_or(|next| falls_behind(next, usually));
-        if !usual.is_empty() && asked_rate(window) > kept_up * 1.1 && falls_behind(window, usually) && lasts() {
-            let fell = windows[place..].iter().position(|later| asked_rate(later) <= kept_up * 1.05);
+        if !usual.is_empty() && offered_rate(window) > kept_up * 1.1 && falls_behind(window, usually) && lasts() {
+            let fell = windows[place..].iter().position(|later| offered_rate(later) <= kept_up * 1.05);
             return Some((place, fell.map_or(windows.len(), |after| place + after), kept_up));
         }
         if !falls_behind(window, usually) {
-            kept_up = kept_up.max(asked_rate(window));
+            kept_up = kept_up.max(offered_rate(window));
         }
         if usual.len() < BASELINE_WINDOWS {
             usual.extend(window.p50.map(Latency::micros).filter(|micros| micros.is_finite()));
@@ -116,7 +116,7 @@ fn falls_behind(window: &Window, usual_micros: f64) -> bool {
     (window.completed as f64) < asked * 0.9 || (window.answered as f64) < asked * 0.95 || late
 }
 
-fn asked_rate(window: &Window) -> f64 {
+fn offered_rate(window: &Window) -> f64 {
     crate::series::per_second(window.asked, window.length)
 }
 

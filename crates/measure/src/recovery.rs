@@ -7,7 +7,7 @@
 //!   from the fault before; if less than [`MIN_BASELINE`] is left of it, the metrics before that
 //!   fault are used again;
 //! - *goodput* is `ok` completions per second. In an open loop the load profile may ask for less
-//!   than before; then 90 % of what was asked is enough;
+//!   than before; then 90 % of the offered rate is enough;
 //! - *p99* is that of the latencies of operations due in the 2 s, with no answer as infinite. So no
 //!   more than 1 % of the operations of these 2 s can be bad, and recovery is not dated earlier
 //!   than 20 ms too soon;

@@ -17,7 +17,7 @@ pub struct ByzantineNode<M> {
     rng: Rng,
     /// Recently sent messages, for replay.
     past: VecDeque<M>,
-    told: u64,
+    sent: u64,
 }
 
 /// How many sent messages are kept for replay.
@@ -28,7 +28,7 @@ const MAX_CORRUPTION_ATTEMPTS: usize = 16;
 impl<M: Message> ByzantineNode<M> {
     /// A node that misbehaves in these ways. The seed determines its choices.
     pub fn new(lies: ByzantineModes, seed: Seed) -> Self {
-        ByzantineNode { lies, rng: seed.rng(), past: VecDeque::new(), told: 0 }
+        ByzantineNode { lies, rng: seed.rng(), past: VecDeque::new(), sent: 0 }
     }
 
     /// The ways in which it misbehaves.
@@ -38,7 +38,7 @@ impl<M: Message> ByzantineNode<M> {
 
     /// How many messages it has changed, held back or added.
     pub fn told(&self) -> u64 {
-        self.told
+        self.sent
     }
 
     /// Tampers with the messages that `server` is about to send.
@@ -48,10 +48,10 @@ impl<M: Message> ByzantineNode<M> {
         out.replace(|output, outputs| match output {
             Output::Send { to, message, after } => {
                 let lie = self.choose(to).filter(|_| self.rng.chance(0.5));
-                let said = lie.and_then(|lie| self.tell(lie, server, to, &message, seed));
+                let said = lie.and_then(|lie| self.tamper(lie, server, to, &message, seed));
                 self.remember(&message);
                 let Some(said) = said else { return outputs.push(Output::Send { to, message, after }) };
-                self.told += 1;
+                self.sent += 1;
                 match said {
                     Tampering::Nothing => {}
                     Tampering::Lie(message) => outputs.push(Output::Lie { to, message, after }),
@@ -76,7 +76,7 @@ impl<M: Message> ByzantineNode<M> {
         (!ways.is_empty()).then(|| *self.rng.pick(&ways))
     }
 
-    fn tell<A: Actor<Message = M>>(
+    fn tamper<A: Actor<Message = M>>(
         &mut self,
         lie: ByzantineMode,
         server: &A,
@@ -169,7 +169,7 @@ mod tests {
     }
 
     /// What becomes of a hundred broadcasts to four servers and a client.
-    fn told(lies: ByzantineModes) -> Vec<Output<Bytes>> {
+    fn outputs_with(lies: ByzantineModes) -> Vec<Output<Bytes>> {
         let mut byzantine_node = ByzantineNode::new(lies, Seed(1));
         let mut all = Vec::new();
         for turn in 0..100u8 {
@@ -190,13 +190,13 @@ mod tests {
     #[test]
     fn a_byzantine_node_uses_only_its_modes() {
         let is_client = |to| matches!(to, Address::Client(_));
-        assert!(told(ByzantineModes::NONE).iter().all(|output| matches!(output, Output::Send { .. })));
-        let split = told(ByzantineModes::NONE.with(ByzantineMode::Equivocate));
+        assert!(outputs_with(ByzantineModes::NONE).iter().all(|output| matches!(output, Output::Send { .. })));
+        let split = outputs_with(ByzantineModes::NONE.with(ByzantineMode::Equivocate));
         assert!(lies_to(&split, is_other_half) > 50 && lies_to(&split, |to| !is_other_half(to)) == 0);
-        assert!(told(ByzantineModes::NONE.with(ByzantineMode::Withhold)).len() < 450);
-        assert!(told(ByzantineModes::NONE.with(ByzantineMode::Replay)).len() > 550);
-        let answers = told(ByzantineModes::NONE.with(ByzantineMode::Answer));
+        assert!(outputs_with(ByzantineModes::NONE.with(ByzantineMode::Withhold)).len() < 450);
+        assert!(outputs_with(ByzantineModes::NONE.with(ByzantineMode::Replay)).len() > 550);
+        let answers = outputs_with(ByzantineModes::NONE.with(ByzantineMode::Answer));
         assert!(lies_to(&answers, is_client) > 30 && lies_to(&answers, |to| !is_client(to)) == 0);
-        assert_eq!(told(ByzantineModes::ALL), told(ByzantineModes::ALL), "the same seed, the same lies");
+        assert_eq!(outputs_with(ByzantineModes::ALL), outputs_with(ByzantineModes::ALL), "the same seed, the same lies");
     }
 }

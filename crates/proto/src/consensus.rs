@@ -29,10 +29,10 @@ pub type Instance = (u64, u64);
 pub trait ConsensusNode {
     /// Reports each new proposal as its instance and a fingerprint of its value. `cursor` is 0
     /// after a restart, and otherwise what the last call returned.
-    fn proposed(&self, cursor: u64, tell: &mut dyn FnMut(Instance, u64)) -> u64;
+    fn proposed(&self, cursor: u64, report: &mut dyn FnMut(Instance, u64)) -> u64;
 
     /// Reports each decision that the server has made or learned since the last call.
-    fn decided(&self, cursor: u64, tell: &mut dyn FnMut(Instance, u64)) -> u64;
+    fn decided(&self, cursor: u64, report: &mut dyn FnMut(Instance, u64)) -> u64;
 
     /// Names an instance for messages: `entry 5`, `version 2 of key 7`.
     fn show(instance: Instance) -> String;
@@ -191,18 +191,18 @@ mod tests {
         decided: Vec<(Instance, u64)>,
     }
 
-    fn told(list: &[(Instance, u64)], cursor: u64, tell: &mut dyn FnMut(Instance, u64)) -> u64 {
-        list[cursor as usize..].iter().for_each(|(instance, value)| tell(*instance, *value));
+    fn report_from(list: &[(Instance, u64)], cursor: u64, report: &mut dyn FnMut(Instance, u64)) -> u64 {
+        list[cursor as usize..].iter().for_each(|(instance, value)| report(*instance, *value));
         list.len() as u64
     }
 
     impl ConsensusNode for ScriptedNode {
-        fn proposed(&self, cursor: u64, tell: &mut dyn FnMut(Instance, u64)) -> u64 {
-            told(&self.proposed, cursor, tell)
+        fn proposed(&self, cursor: u64, report: &mut dyn FnMut(Instance, u64)) -> u64 {
+            report_from(&self.proposed, cursor, report)
         }
 
-        fn decided(&self, cursor: u64, tell: &mut dyn FnMut(Instance, u64)) -> u64 {
-            told(&self.decided, cursor, tell)
+        fn decided(&self, cursor: u64, report: &mut dyn FnMut(Instance, u64)) -> u64 {
+            report_from(&self.decided, cursor, report)
         }
 
         fn show((slot, _): Instance) -> String {

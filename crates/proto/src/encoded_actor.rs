@@ -18,7 +18,7 @@ pub struct EncodedActor<A: Actor> {
     byzantine_node: Option<ByzantineNode<A::Message>>,
     /// How many messages it tampered with earlier, how many tampered ones it received, and how many
     /// of those it acted on.
-    told: u64,
+    lies_sent: u64,
     heard: u64,
     believed: u64,
 }
@@ -29,7 +29,7 @@ impl<A: Actor> EncodedActor<A> {
         let mut out = Out::new();
         let actor = boot(&mut Context { now: ctx.now, rng: ctx.rng, out: &mut out });
         out.drain_into(ctx.out, encode);
-        EncodedActor { actor, out, malformed: 0, byzantine_node: None, told: 0, heard: 0, believed: 0 }
+        EncodedActor { actor, out, malformed: 0, byzantine_node: None, lies_sent: 0, heard: 0, believed: 0 }
     }
 
     /// Handles a message from a Byzantine node. It counts as acted on if it changes the actor's
@@ -81,7 +81,7 @@ impl<A: Actor> Actor for EncodedActor<A> {
             Input::Abandon(token) => Input::Abandon(token),
             Input::Lied { from, message } => return self.hear_lie(ctx, from, &message),
             Input::Lie(lies) => {
-                self.told += self.byzantine_node.take().map_or(0, |byzantine_node| byzantine_node.told());
+                self.lies_sent += self.byzantine_node.take().map_or(0, |byzantine_node| byzantine_node.told());
                 let seed = Seed(ctx.rng.next_u64());
                 self.byzantine_node = (!lies.is_empty()).then(|| ByzantineNode::new(lies, seed));
                 return;
@@ -94,8 +94,8 @@ impl<A: Actor> Actor for EncodedActor<A> {
     fn observe(&self) -> Observation {
         let mut seen = self.actor.observe();
         seen.gauges.push(("malformed", self.malformed));
-        let told = self.told + self.byzantine_node.as_ref().map_or(0, ByzantineNode::told);
-        let of_lies = [("lies_told", told), ("lies_heard", self.heard), ("lies_believed", self.believed)];
+        let lies_sent = self.lies_sent + self.byzantine_node.as_ref().map_or(0, ByzantineNode::told);
+        let of_lies = [("lies_told", lies_sent), ("lies_heard", self.heard), ("lies_believed", self.believed)];
         seen.gauges.extend(of_lies.into_iter().filter(|(_, count)| *count > 0));
         seen
     }

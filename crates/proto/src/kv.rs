@@ -320,8 +320,8 @@ mod tests {
                 Access::Query(question) => kv.query(&question),
             };
             let answer = Kv::answer(&invocation, &reply);
-            let told = if answer.is_ok() { answer.value().to_string() } else { answer.completion.outcome.to_string() };
-            assert_eq!(told, *expected, "{object} {function} {argument}");
+            let shown = if answer.is_ok() { answer.value().to_string() } else { answer.completion.outcome.to_string() };
+            assert_eq!(shown, *expected, "{object} {function} {argument}");
         }
         kv
     }

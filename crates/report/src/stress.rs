@@ -70,13 +70,13 @@ impl Stress {
         let limit = show::seconds(overload.in_time_seconds);
         vec![
             format!(
-                "{verdict} at {}: asked {}, did {}, {} of its best",
+                "{verdict} at {}: offered {}, achieved {}, {} of its best",
                 show::instant(overload.start),
                 show::rate(self.asked),
                 show::rate(overload.completed),
                 show::percent(Some((share * 100.0).round() / 100.0))
             ),
-            format!("{} of what was asked then was answered within {limit}", show::percent(overload.in_time)),
+            format!("{} of the operations due then were answered within {limit}", show::percent(overload.in_time)),
             overload.after(),
         ]
     }
@@ -134,8 +134,8 @@ mod tests {
         assert_eq!(
             stress.sentences(),
             [
-                "fell behind at 6.0 s: asked 3 000/s, did 990/s, 99 % of its best",
-                "8.12 % of what was asked then was answered within 100 ms",
+                "fell behind at 6.0 s: offered 3 000/s, achieved 990/s, 99 % of its best",
+                "8.12 % of the operations due then were answered within 100 ms",
                 "back to normal 2.05 s after the load fell"
             ]
         );

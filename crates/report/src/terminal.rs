@@ -28,7 +28,7 @@ impl RunResults {
         let mut page = Page { out: String::new(), width: width.clamp(40, 120), colour };
         verdict(&mut page, self);
         objectives(&mut page, self);
-        figures(&mut page, self);
+        metrics(&mut page, self);
         steps::steps(&mut page, self);
         faults(&mut page, self);
         problems(&mut page, self);
@@ -97,12 +97,12 @@ fn objectives(page: &mut Page, results: &RunResults) {
     page.table(table);
 }
 
-fn figures(page: &mut Page, results: &RunResults) {
-    page.heading("figures");
+fn metrics(page: &mut Page, results: &RunResults) {
+    page.heading("metrics");
     let mut table = Table::new(&[Align::Left; 2]);
     let mut row = |name: &str, value: String| table.row([(name, DIM), (&value, "")]);
     row("operations", operations(results));
-    row("rate", format!("{} asked, {} achieved", show::rate(results.rate.asked), show::rate(results.rate.achieved)));
+    row("rate", format!("{} offered, {} achieved", show::rate(results.rate.asked), show::rate(results.rate.achieved)));
     row("latency", latency(results));
     row("availability", availability(results));
     if results.elections > 0 {

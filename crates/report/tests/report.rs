@@ -28,9 +28,9 @@ fn a_green_run_in_the_terminal() {
           met    error share    1.08 %   at most 10 %
           met    recovery time  1.30 s   at most 5.00 s    after fault #1
 
-        figures
+        metrics
           operations    60 000: 59 351 ok, 380 fail, 269 info
-          rate          1 500/s asked, 1 484/s achieved
+          rate          1 500/s offered, 1 484/s achieved
           latency       p50 1.31 ms, p99 never, p99.9 never
           availability  98.91 % answered, longest gap without an ok 1.31 s at 5.0 s
           elections     3
@@ -72,9 +72,9 @@ fn a_red_run_in_the_terminal() {
           MISSED   error share    17.01 %  at most 10 %
           MISSED   recovery time  7.20 s   at most 5.00 s    after fault #1, #2
 
-        figures
+        metrics
           operations    60 000: 49 792 ok, 6 130 fail, 4 078 info
-          rate          1 500/s asked, 1 245/s achieved
+          rate          1 500/s offered, 1 245/s achieved
           latency       p50 1.52 ms, p99 never, p99.9 never
           availability  82.98 % answered, longest gap without an ok 7.20 s at 6.0 s
           elections     3
@@ -126,9 +126,9 @@ fn an_unknown_run_in_the_terminal() {
           met      error share    2.25 %                at most 10 %
           unknown  recovery time  load ended too early  at most 5.00 s    untrusted
 
-        figures
+        metrics
           operations    60 000: 58 647 ok, 822 fail, 531 info
-          rate          1 500/s asked, 1 466/s achieved
+          rate          1 500/s offered, 1 466/s achieved
           latency       p50 1.30 ms, p99 never, p99.9 never (untrusted)
           availability  97.74 % answered, longest gap without an ok 1.90 s at 8.0 s
           elections     3

@@ -1,5 +1,5 @@
 //! What an operation of each workload costs: to write it down while the load runs, and to read and
-//! judge it afterwards.
+//! check it afterwards.
 //!
 //! `cargo run --release -p assize-run --example object_cost [OPERATIONS]`
 
@@ -18,7 +18,7 @@ const PROCESSES: usize = 20;
 fn main() {
     let operations = std::env::args().nth(1).and_then(|count| count.parse().ok()).unwrap_or(20_000);
     let folder = std::env::current_dir().expect("a folder").join("target/object_cost");
-    println!("| workload | recorded | bytes | judged | |\n| --- | ---: | ---: | ---: | --- |");
+    println!("| workload | recorded | bytes | checked | |\n| --- | ---: | ---: | ---: | --- |");
     for workload in workload::WORKLOADS.iter().filter(|workload| workload.stands_alone()) {
         let _ = std::fs::remove_dir_all(&folder);
         let plan = plan(workload.name);

@@ -1,5 +1,5 @@
-//! The hunt on trial: it leaves correct specimens alone, finds planted bugs, and what it shrinks
-//! can be repeated.
+//! Tests the seed search: it raises no alarm on correct protocols, finds planted bugs, and its
+//! shrunk counterexamples replay.
 
 use std::time::Duration;
 
@@ -28,11 +28,11 @@ impl SearchSubject for Unsure {
     }
 }
 
-fn hunt(info: &(dyn SearchSubject + Sync), bug: Option<&str>, runs: u64, threads: usize) -> SearchResult {
-    hunt_in(Scope::default(), info, bug, runs, threads)
+fn seed_search(info: &(dyn SearchSubject + Sync), bug: Option<&str>, runs: u64, threads: usize) -> SearchResult {
+    seed_search_in(Scope::default(), info, bug, runs, threads)
 }
 
-fn hunt_in(
+fn seed_search_in(
     mut scope: Scope,
     info: &(dyn SearchSubject + Sync),
     bug: Option<&str>,
@@ -45,7 +45,7 @@ fn hunt_in(
     }
     let stop = Stop::default();
     let time = Duration::from_secs(600);
-    let hunt = SimulationSearch {
+    let seed_search = SimulationSearch {
         specimen: info,
         scope,
         first_seed: 1,
@@ -56,7 +56,7 @@ fn hunt_in(
         threads,
         stop: &stop,
     };
-    hunt.run(&mut |_| {}).expect("the settings are right")
+    seed_search.run(&mut |_| {}).expect("the settings are right")
 }
 
 /// `RUNS=20000` does more.
@@ -68,7 +68,7 @@ fn correct_specimens_raise_no_alarm() {
         // alone for a while at the end of each run, which takes longer.
         let asking = info.promise.map(|_| ObjectWorkload::new(info, info.workload).expect("it is served"));
         let runs = if asking.is_some() { runs / 5 } else { runs };
-        let bag = asking.as_ref().map_or_else(|| hunt(info, None, runs, 2), |asking| hunt(asking, None, runs, 2));
+        let bag = asking.as_ref().map_or_else(|| seed_search(info, None, runs, 2), |asking| seed_search(asking, None, runs, 2));
         assert_eq!((bag.runs, bag.found, bag.undecided), (runs, None, 0), "{}", info.name);
     }
 }
@@ -76,17 +76,17 @@ fn correct_specimens_raise_no_alarm() {
 #[test]
 fn a_history_that_nobody_could_decide_is_looked_at_again() {
     let finding = Finding { by: "patience".into(), sentence: String::new() };
-    let bag = hunt_unsure(HistoryVerdict::Undecided);
+    let bag = seed_search_undecided(HistoryVerdict::Undecided);
     assert_eq!((bag.runs, bag.undecided, bag.found), (3, 3, None));
-    let bag = hunt_unsure(HistoryVerdict::Holds);
+    let bag = seed_search_undecided(HistoryVerdict::Holds);
     assert_eq!((bag.runs, bag.undecided, bag.found), (3, 0, None));
-    let (case, found) = hunt_unsure(HistoryVerdict::Broken(finding.clone())).found.expect("it was looked at again");
+    let (case, found) = seed_search_undecided(HistoryVerdict::Broken(finding.clone())).found.expect("it was looked at again");
     assert_eq!((case.seed, found), (1, finding));
 }
 
-fn hunt_unsure(patiently: HistoryVerdict) -> SearchResult {
+fn seed_search_undecided(patiently: HistoryVerdict) -> SearchResult {
     let (specimen, stop, time) = (Unsure(&PROTOCOLS[0], patiently), Stop::default(), Duration::from_secs(600));
-    let hunt = SimulationSearch {
+    let seed_search = SimulationSearch {
         specimen: &specimen,
         scope: Scope { level: sim::explore::Level::Triggers, ..Scope::default() },
         first_seed: 1,
@@ -97,7 +97,7 @@ fn hunt_unsure(patiently: HistoryVerdict) -> SearchResult {
         threads: 1,
         stop: &stop,
     };
-    hunt.run(&mut |_| {}).expect("the settings are right")
+    seed_search.run(&mut |_| {}).expect("the settings are right")
 }
 
 #[test]
@@ -106,7 +106,7 @@ fn planted_bugs_are_found_shrunk_and_repeated() {
         [("raft-kv", "stale-read"), ("raft-kv", "truncates-always"), ("paxos-register", "own-value-first")]
     {
         let info = registry::find_protocol(name).expect("a specimen");
-        let (case, finding) = hunt(info, Some(bug), 2_000, 1).found.unwrap_or_else(|| panic!("{bug} is not found"));
+        let (case, finding) = seed_search(info, Some(bug), 2_000, 1).found.unwrap_or_else(|| panic!("{bug} is not found"));
         let shrunk = shrink(&case, &finding, info, 1_000_000, &|| false).expect("the settings are right");
         let again = shrunk.run.finding.as_ref().map(|finding| finding.by.clone());
         assert_eq!(again, Some(finding.by.clone()), "{bug}: the shrunk case fails in the same way");
@@ -126,10 +126,10 @@ fn bugs_of_other_objects_are_found_by_their_workloads_alone() {
         [("write-skew", "list-append", "(write skew)"), ("lost-element", "total-queue", "never came out")]
     {
         assert_eq!(ObjectWorkload::workload_of(info, bug), Some(workload));
-        assert_eq!(hunt(info, Some(bug), 40, 2).found, None, "{bug}: registers show nothing");
+        assert_eq!(seed_search(info, Some(bug), 40, 2).found, None, "{bug}: registers show nothing");
         let asking = ObjectWorkload::new(info, workload).expect("it is served");
-        assert_eq!(hunt(&asking, None, 10, 2).found, None, "{workload}: nothing is wrong without the bug");
-        let (case, finding) = hunt(&asking, Some(bug), 500, 1).found.unwrap_or_else(|| panic!("{bug} is not found"));
+        assert_eq!(seed_search(&asking, None, 10, 2).found, None, "{workload}: nothing is wrong without the bug");
+        let (case, finding) = seed_search(&asking, Some(bug), 500, 1).found.unwrap_or_else(|| panic!("{bug} is not found"));
         assert_eq!(finding.by, workload);
         assert!(finding.sentence.contains(told), "{bug}: {}", finding.sentence);
         let shrunk = shrink(&case, &finding, &asking, 200_000, &|| false).expect("the settings are right");
@@ -143,10 +143,10 @@ fn the_bugs_of_the_lock_service_are_found_in_guarded_files() {
     let info = registry::find_protocol("locks").expect("a specimen");
     let asking = ObjectWorkload::new(info, info.workload).expect("it is served");
     let whole = || Scope { level: sim::explore::Level::Triggers, ..Scope::default() };
-    assert_eq!(hunt_in(whole(), &asking, None, 30, 2).found, None, "nothing is wrong without a bug");
+    assert_eq!(seed_search_in(whole(), &asking, None, 30, 2).found, None, "nothing is wrong without a bug");
     for bug in info.bugs {
         assert_eq!(ObjectWorkload::workload_of(info, bug.name), Some(info.workload));
-        let found = hunt_in(whole(), &asking, Some(bug.name), 1_000, 1).found;
+        let found = seed_search_in(whole(), &asking, Some(bug.name), 1_000, 1).found;
         let (_, finding) = found.unwrap_or_else(|| panic!("{} is not found", bug.name));
         assert!(bug.caught_by.split(", ").any(|name| name == finding.by), "{}: {finding:?}", bug.name);
     }
@@ -157,7 +157,7 @@ fn the_bugs_of_the_lock_service_are_found_in_guarded_files() {
 fn the_bugs_of_gossip_that_only_clients_see_are_found() {
     let info = registry::find_protocol("gossip").expect("a specimen");
     let asking = ObjectWorkload::new(info, info.workload).expect("it is served");
-    let (_, finding) = hunt(&asking, Some("answers-from-memory"), 2_000, 1).found.expect("it is found");
+    let (_, finding) = seed_search(&asking, Some("answers-from-memory"), 2_000, 1).found.expect("it is found");
     assert_eq!(finding.by, "set");
 }
 

@@ -152,17 +152,17 @@ struct ActorSlot<A: Actor> {
     /// Set while it is Byzantine.
     byzantine_node: Option<Box<ByzantineNode<A::Message>>>,
     /// How many messages it tampered with in earlier Byzantine periods.
-    told: u64,
+    lies_sent: u64,
 }
 
 impl<A: Actor> ActorSlot<A> {
     fn empty() -> Self {
-        ActorSlot { actor: None, written: Barrier::NONE, rng: Rng::new(Seed(0)), byzantine_node: None, told: 0 }
+        ActorSlot { actor: None, written: Barrier::NONE, rng: Rng::new(Seed(0)), byzantine_node: None, lies_sent: 0 }
     }
 
     fn lie(&mut self, byzantine_node: Option<Box<ByzantineNode<A::Message>>>) {
         let before = std::mem::replace(&mut self.byzantine_node, byzantine_node);
-        self.told += before.map_or(0, |byzantine_node| byzantine_node.told());
+        self.lies_sent += before.map_or(0, |byzantine_node| byzantine_node.told());
     }
 
     /// Tampers with the outputs if the actor is Byzantine.
@@ -217,8 +217,8 @@ impl<A: Actor> ActorSlot<A> {
             Some(actor) => Some(actor.fork()?),
             None => None,
         };
-        let ActorSlot { written, told, .. } = *self;
-        Some(ActorSlot { actor, written, rng: self.rng.clone(), byzantine_node: self.byzantine_node.clone(), told })
+        let ActorSlot { written, lies_sent, .. } = *self;
+        Some(ActorSlot { actor, written, rng: self.rng.clone(), byzantine_node: self.byzantine_node.clone(), lies_sent })
     }
 }
 
@@ -337,7 +337,7 @@ impl<P: Protocol> Actors<P> {
 
     #[inline(always)]
     fn after_server_step(&mut self, core: &mut SimCore, who: ParticipantId, input: u32, writes: u32) {
-        if !self.oracles.is_empty() || core.watches() || core.trace.tells(Transcript::Story) {
+        if !self.oracles.is_empty() || core.watches() || core.trace.records(Transcript::Story) {
             self.examine(core, who, input, writes);
         }
     }
@@ -353,7 +353,7 @@ impl<P: Protocol> Actors<P> {
                 Err(panic) => core.violate(PANIC, who, format!("{} panicked when inspected: {panic}", core.name(who))),
             }
         }
-        if core.trace.tells(Transcript::Story) {
+        if core.trace.records(Transcript::Story) {
             log_role(core, who, actor.observe());
         }
         if core.watches() {
@@ -431,9 +431,9 @@ impl<P: Protocol> DynActors for Actors<P> {
     }
 
     fn lies(&self, who: ParticipantId) -> (ByzantineModes, u64) {
-        let ActorSlot { byzantine_node, told, .. } = &self.servers[who.index()];
-        byzantine_node.as_ref().map_or((ByzantineModes::NONE, *told), |byzantine_node| {
-            (byzantine_node.lies(), told + byzantine_node.told())
+        let ActorSlot { byzantine_node, lies_sent, .. } = &self.servers[who.index()];
+        byzantine_node.as_ref().map_or((ByzantineModes::NONE, *lies_sent), |byzantine_node| {
+            (byzantine_node.lies(), lies_sent + byzantine_node.told())
         })
     }
 
@@ -623,9 +623,9 @@ fn send<M: Message>(
 /// A message goes nowhere.
 #[inline(never)]
 fn lose<M: Message>(message: M, core: &mut SimCore, from: ParticipantId, to: ParticipantId, why: &str) {
-    if core.trace.tells(Transcript::Story) {
-        let told = describe(&message, core.trace.tells(Transcript::Full));
-        core.log_dropped(from, to, &told, why);
+    if core.trace.records(Transcript::Story) {
+        let text = describe(&message, core.trace.records(Transcript::Full));
+        core.log_dropped(from, to, &text, why);
     }
 }
 
@@ -659,7 +659,7 @@ fn through_codec<M: Message>(core: &mut SimCore, from: ParticipantId, message: M
 }
 
 fn trace_line(core: &mut SimCore, who: ParticipantId, text: &str) {
-    if core.trace.tells(Transcript::Story) {
+    if core.trace.records(Transcript::Story) {
         let line = format!("{}: {text}", core.name(who));
         core.trace.say(core.now, line);
     }

@@ -46,7 +46,7 @@ impl World {
     pub fn lie(&mut self, node: NodeId, lies: ByzantineModes) {
         if self.lies(node) != lies {
             let what = if lies.is_empty() { "is honest again".into() } else { format!("lies: {lies}") };
-            self.tell(format!("{node} {what}"));
+            self.log_line(format!("{node} {what}"));
             let seed = self.core.options.seed.derive("lies").nth(node.0.into()).nth(self.core.now.nanos());
             self.dyn_actors.lie(ParticipantId(node.0), lies, seed);
         }
@@ -60,7 +60,7 @@ impl World {
     /// How many messages were tampered with so far, and how many of those changed the state or the
     /// outputs of a server or client.
     pub fn lies_so_far(&self) -> (u64, u64) {
-        let told = NodeId::all(self.core.servers).map(|node| self.dyn_actors.lies(ParticipantId(node.0)).1).sum();
-        (told, self.core.tampered.believed)
+        let sent = NodeId::all(self.core.servers).map(|node| self.dyn_actors.lies(ParticipantId(node.0)).1).sum();
+        (sent, self.core.tampered.believed)
     }
 }

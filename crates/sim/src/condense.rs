@@ -11,7 +11,7 @@ pub const MAX_CONDENSED_LINES: usize = 300;
 /// Folds repeated timer lines, such as those of libraries that count ticks, and then cuts out the
 /// middle so that at most [`MAX_CONDENSED_LINES`] lines remain.
 pub fn condense(lines: Vec<TranscriptLine>) -> Vec<TranscriptLine> {
-    let mut told: Vec<TranscriptLine> = Vec::new();
+    let mut condensed: Vec<TranscriptLine> = Vec::new();
     let mut lines = lines.into_iter().peekable();
     while let Some(line) = lines.next() {
         let mut ticks = vec![line];
@@ -20,9 +20,9 @@ pub fn condense(lines: Vec<TranscriptLine>) -> Vec<TranscriptLine> {
         {
             ticks.push(next);
         }
-        told.extend(fold(ticks));
+        condensed.extend(fold(ticks));
     }
-    shorten(told)
+    shorten(condensed)
 }
 
 /// Whose timer fires, and which, if the line says that and nothing else.
@@ -80,24 +80,24 @@ mod tests {
     fn timers_that_repeat_are_told_in_one_line() {
         let tick = |node| format!("n{node}: timer 0 fires");
         let (n1, n2) = (tick(1), tick(2));
-        let told = condense(lines(&[&n1, &n2, &n1, &n1, "n1 → n2  vote", &n2, &n1, "n1: follower → leader, epoch 1"]));
-        let told: Vec<String> = told.iter().map(|line| line.to_string().trim_start().to_owned()).collect();
+        let condensed = condense(lines(&[&n1, &n2, &n1, &n1, "n1 → n2  vote", &n2, &n1, "n1: follower → leader, epoch 1"]));
+        let condensed: Vec<String> = condensed.iter().map(|line| line.to_string().trim_start().to_owned()).collect();
         expect![[r#"
                  1.000  n1: timer 0 fires 3 times, n2: timer 0 fires; the last at 4.000
                  5.000  n1 → n2  vote
                  6.000  n2: timer 0 fires
                  7.000  n1: timer 0 fires
                  8.000  n1: follower → leader, epoch 1"#]]
-        .assert_eq(&told.join("\n"));
+        .assert_eq(&condensed.join("\n"));
     }
 
     #[test]
     fn a_long_transcript_loses_its_middle() {
         let texts: Vec<String> = (0..1000).map(|number| format!("line {number}")).collect();
         let texts: Vec<&str> = texts.iter().map(String::as_str).collect();
-        let told = condense(lines(&texts));
-        assert_eq!((told.len(), told[75].text.as_str()), (MAX_CONDENSED_LINES, "... 701 lines more ..."));
-        assert_eq!((told[74].text.as_str(), told[76].text.as_str()), ("line 74", "line 776"));
+        let condensed = condense(lines(&texts));
+        assert_eq!((condensed.len(), condensed[75].text.as_str()), (MAX_CONDENSED_LINES, "... 701 lines more ..."));
+        assert_eq!((condensed[74].text.as_str(), condensed[76].text.as_str()), ("line 74", "line 776"));
         assert_eq!(condense(lines(&texts[..MAX_CONDENSED_LINES])).len(), MAX_CONDENSED_LINES);
     }
 }

@@ -545,8 +545,8 @@ impl SimCore {
     /// as it is.
     pub(crate) fn complete(&mut self, token: Token, completion: Completion) {
         let Some(client) = self.operations.complete(token, completion, self.now) else { return };
-        if self.trace.tells(Transcript::Story) {
-            let text = self.operations.told_completion(token, self.names_processes);
+        if self.trace.records(Transcript::Story) {
+            let text = self.operations.describe_completion(token, self.names_processes);
             self.trace.say(self.now, text);
         }
         if let Some(think) = self.operations.think(client) {
@@ -587,7 +587,7 @@ impl SimCore {
             }
         }
         self.break_connections(who);
-        if self.trace.tells(Transcript::Story) {
+        if self.trace.records(Transcript::Story) {
             let who = self.name(who);
             let text = match (unsynced, lost) {
                 (0, _) => format!("{who} crashes"),

@@ -503,9 +503,9 @@ impl World {
 }
 
 impl SimCore {
-    pub(crate) fn log_dropped(&mut self, from: ParticipantId, to: ParticipantId, told: &str, why: &str) {
-        if self.trace.tells(Transcript::Story) {
-            let text = format!("{} ⇥ {}  {told}  ({why})", self.name(from), self.name(to));
+    pub(crate) fn log_dropped(&mut self, from: ParticipantId, to: ParticipantId, description: &str, why: &str) {
+        if self.trace.records(Transcript::Story) {
+            let text = format!("{} ⇥ {}  {description}  ({why})", self.name(from), self.name(to));
             self.trace.say(self.now, text);
         }
     }

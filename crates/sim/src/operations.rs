@@ -331,11 +331,11 @@ impl Operations {
 
     /// All actions of operators, likewise.
     pub(crate) fn admin_history(&self) -> Vec<AdminOperation> {
-        let told = |entry: &OperationEntry| {
+        let to_exchange = |entry: &OperationEntry| {
             let Operation { sent, done, completion, .. } = entry.operation;
             Some(AdminOperation { action: entry.action?, sent, done, completion })
         };
-        self.all.iter().filter_map(told).collect()
+        self.all.iter().filter_map(to_exchange).collect()
     }
 
     pub(crate) fn get(&self, token: Token) -> Option<Operation> {
@@ -353,15 +353,15 @@ impl Operations {
         if by_process { operation.process.to_string() } else { Address::Client(*client).to_string() }
     }
 
-    pub(crate) fn told_invocation(&self, token: Token, by_process: bool) -> String {
+    pub(crate) fn describe_invocation(&self, token: Token, by_process: bool) -> String {
         let (entry, asker) = (&self.all[token.0 as usize], self.asker(token, by_process));
         match self.beyond(token) {
-            None => format!("{asker} asks {}", describe_entry(entry)),
-            Some(asked) => format!("{asker} asks {} {}", asked.request.function, asked.value()),
+            None => format!("{asker} invokes {}", describe_entry(entry)),
+            Some(asked) => format!("{asker} invokes {} {}", asked.request.function, asked.value()),
         }
     }
 
-    pub(crate) fn told_completion(&self, token: Token, by_process: bool) -> String {
+    pub(crate) fn describe_completion(&self, token: Token, by_process: bool) -> String {
         let (entry, asker) = (&self.all[token.0 as usize], self.asker(token, by_process));
         let (OperationEntry { operation, .. }, request) = (entry, describe_entry(entry));
         let Completion { outcome, result, error } = operation.completion;
@@ -390,10 +390,10 @@ impl Operations {
 }
 
 fn describe_entry(entry: &OperationEntry) -> String {
-    entry.action.map_or_else(|| told_request(&entry.operation.request), |action| action.to_string())
+    entry.action.map_or_else(|| describe_request(&entry.operation.request), |action| action.to_string())
 }
 
-pub(crate) fn told_request(request: &Request) -> String {
+pub(crate) fn describe_request(request: &Request) -> String {
     let Request { function, key, argument, expected, .. } = request;
     match function {
         history::Function::Read => format!("read k{key}"),

@@ -14,7 +14,7 @@
 //! run 500ms
 //! ----
 //!      0ms  partition n1 | n2 n3
-//!      0ms  c1 asks read x
+//!      0ms  c1 invokes read x
 //!      2ms  n1 ⇥ n2  append  (dropped)
 //! ```
 //!
@@ -129,7 +129,7 @@ impl Interpreter<'_> {
         let result = self.play(command);
         if let Some(world) = &mut self.world {
             let lines = world.take_transcript();
-            lines.iter().for_each(|line| self.tell(line, answer));
+            lines.iter().for_each(|line| self.render_line(line, answer));
         }
         if let Some(violation) = self.world.as_ref().and_then(World::violation)
             && !std::mem::replace(&mut self.violated, true)
@@ -142,7 +142,7 @@ impl Interpreter<'_> {
         }
     }
 
-    fn tell(&self, line: &TranscriptLine, answer: &mut String) {
+    fn render_line(&self, line: &TranscriptLine, answer: &mut String) {
         let text = self.with_key_names(&line.text);
         let _ = match self.times {
             true => writeln!(answer, "{:>6}ms  {text}", line.at.0 / 1_000_000),
@@ -270,19 +270,19 @@ impl Interpreter<'_> {
     fn run(&mut self, words: &[&str]) -> Result<(), String> {
         const MAX_RUN_UNTIL: Duration = Duration::from_secs(10);
         let world = self.world()?;
-        let told = |result: Result<bool, crate::Violation>, what: &str| match result {
+        let describe_run = |result: Result<bool, crate::Violation>, what: &str| match result {
             Ok(true) => Ok(()),
             Ok(false) => Err(format!("not within 10 s: {what}")),
             Err(_) => Err(format!("stopped by the violation before {what}")),
         };
         match words {
-            ["until", "idle"] => told(world.run_until(MAX_RUN_UNTIL, |world| world.under_way() == 0), "idle"),
-            ["until", "leader"] => told(world.run_until(MAX_RUN_UNTIL, |world| world.leader().is_some()), "a leader"),
+            ["until", "idle"] => describe_run(world.run_until(MAX_RUN_UNTIL, |world| world.under_way() == 0), "idle"),
+            ["until", "leader"] => describe_run(world.run_until(MAX_RUN_UNTIL, |world| world.leader().is_some()), "a leader"),
             ["until", "leader", node] => {
                 let node: NodeId = node.parse()?;
-                told(world.run_until(MAX_RUN_UNTIL, |world| world.leader() == Some(node)), "that leader")
+                describe_run(world.run_until(MAX_RUN_UNTIL, |world| world.leader() == Some(node)), "that leader")
             }
-            [span] => told(world.run_for(parse_duration(span)?).map(|()| true), "its time"),
+            [span] => describe_run(world.run_for(parse_duration(span)?).map(|()| true), "its time"),
             _ => Err("write it like `run 500ms`, `run until leader` or `run until idle`".into()),
         }
     }

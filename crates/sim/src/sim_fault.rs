@@ -202,7 +202,7 @@ impl World {
             SimFault::SlowDisk(node, times) => self.slow_disk(NodeId(node), times),
             SimFault::FailDisk(node) => {
                 self.core.participants[usize::from(node)].disk.fail_next();
-                self.tell(format!("the next sync of {} will fail", NodeId(node)));
+                self.log_line(format!("the next sync of {} will fail", NodeId(node)));
             }
             SimFault::FillDisk(node) => self.fill_disk(NodeId(node), true),
             SimFault::FreeDisk(node) => self.fill_disk(NodeId(node), false),
@@ -212,8 +212,8 @@ impl World {
                 self.wipe(NodeId(node));
             }
             SimFault::Replace(node) => self.replace(NodeId(node)),
-            SimFault::Ask(node) => self.ask(node, false),
-            SimFault::Administer(node) => self.ask(node, true),
+            SimFault::Ask(node) => self.invoke_at(node, false),
+            SimFault::Administer(node) => self.invoke_at(node, true),
         }
     }
 
@@ -226,7 +226,7 @@ impl World {
     }
 
     /// Makes an idle client send its next operation to this server first.
-    fn ask(&mut self, node: u16, operator: bool) {
+    fn invoke_at(&mut self, node: u16, operator: bool) {
         let Some(client) = self.core.operations.idle(operator) else { return };
         if operator {
             let action = self.core.operations.next_action(client);
@@ -241,7 +241,7 @@ impl World {
     }
 
     fn hold(&mut self, from: ParticipantId, kind: String) {
-        self.tell(format!("{kind} of {} is held back", self.core.name(from)));
+        self.log_line(format!("{kind} of {} is held back", self.core.name(from)));
         self.core.storm.holds.push((from, kind));
     }
 
@@ -250,7 +250,7 @@ impl World {
         if !self.core.storm.holds.iter().any(|(other, _)| *other == from) {
             return;
         }
-        self.tell(format!("what was held back of {} comes", self.core.name(from)));
+        self.log_line(format!("what was held back of {} comes", self.core.name(from)));
         let storm = &mut self.core.storm;
         storm.holds.retain(|(other, _)| *other != from);
         let of_it = |event: &Event| matches!(event, Event::Deliver { from: sender, .. } if *sender == from);
@@ -270,14 +270,14 @@ impl World {
             self.core.links.set(ParticipantId(from), ParticipantId(to), (!rule.is_clear()).then_some(rule));
         }
         let what = if rule.is_clear() { "mend".into() } else { rule.to_string() };
-        self.tell(format!("{what} {}", show_links(links)));
+        self.log_line(format!("{what} {}", show_links(links)));
     }
 
     pub(crate) fn set_drift(&mut self, node: NodeId, drift_ppm: i32) {
         let clock = self.core.participants[node.index()].clock;
         if clock.drift_ppm != drift_ppm {
             self.set_clock(node, Clock { drift_ppm, ..clock });
-            self.tell(format!("the clock of {node} runs {} % fast", drift_ppm / 10_000));
+            self.log_line(format!("the clock of {node} runs {} % fast", drift_ppm / 10_000));
         }
     }
 
@@ -286,14 +286,14 @@ impl World {
         self.set_clock(node, Clock { wall_offset_ns: clock.wall_offset_ns.saturating_add(nanos), ..clock });
         let way = if nanos < 0 { "back" } else { "ahead" };
         let span = base::units::show_duration(Duration::from_nanos(nanos.unsigned_abs()));
-        self.tell(format!("the wall clock of {node} jumps {way} by {span}"));
+        self.log_line(format!("the wall clock of {node} jumps {way} by {span}"));
     }
 
     pub(crate) fn slow_disk(&mut self, node: NodeId, times: u32) {
         let disk = &mut self.core.participants[node.index()].disk;
         if disk.set_slowness(times) {
             let text = if times <= 1 { "is as fast as usual".into() } else { format!("is {times} times slower") };
-            self.tell(format!("the disk of {node} {text}"));
+            self.log_line(format!("the disk of {node} {text}"));
         }
     }
 
@@ -301,7 +301,7 @@ impl World {
         if !self.core.participants[node.index()].disk.set_full(full) {
             return;
         }
-        self.tell(format!("the disk of {node} {}", if full { "is full" } else { "has room again" }));
+        self.log_line(format!("the disk of {node} {}", if full { "is full" } else { "has room again" }));
         if !full && self.halted(node).is_some() {
             self.restart(node);
         }
@@ -309,13 +309,13 @@ impl World {
 
     fn rot(&mut self, node: NodeId, place: u32) {
         if let Some(what) = self.core.participants[node.index()].disk.rot(place) {
-            self.tell(format!("on the disk of {node}, {what} goes bad"));
+            self.log_line(format!("on the disk of {node}, {what} goes bad"));
         }
     }
 
     fn replace(&mut self, node: NodeId) {
         self.crash(node);
-        self.tell(format!("a new machine takes the place of {node}"));
+        self.log_line(format!("a new machine takes the place of {node}"));
         self.core.participants[node.index()].disk.wipe();
         self.set_clock(node, Clock::default());
         self.restart(node);
@@ -327,7 +327,7 @@ impl World {
         let copy = self.dyn_actors.copy(mail);
         self.core.queue.push(self.core.now, Event::Deliver { from, to, mail: copy });
         self.core.leaves(from, to);
-        self.tell(format!("an old message of {} to {} comes again", self.core.name(from), self.core.name(to)));
+        self.log_line(format!("an old message of {} to {} comes again", self.core.name(from), self.core.name(to)));
     }
 
     /// Whether something that the server had made durable is unreadable, so that it cannot boot (or

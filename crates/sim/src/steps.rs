@@ -266,7 +266,7 @@ impl StepReplay {
                 }
             }
             Step::Timer(who, timer) => self.fire(ParticipantId(*who), TimerId(*timer)),
-            Step::Sync(who, told) => self.sync(ParticipantId(*who), *told),
+            Step::Sync(who, notify) => self.sync(ParticipantId(*who), *notify),
             Step::Told(who) => {
                 let waits = world
                     .core
@@ -336,16 +336,16 @@ impl StepReplay {
         true
     }
 
-    fn sync(&mut self, who: ParticipantId, told: bool) -> bool {
+    fn sync(&mut self, who: ParticipantId, notify: bool) -> bool {
         let Some(participant) = self.world.core.participants.get_mut(who.index()) else { return false };
         if !participant.up || !participant.disk.is_syncing() {
             return false;
         }
         let life = participant.life;
-        participant.paused = !told;
+        participant.paused = !notify;
         self.world.core.trace.event(self.world.core.now, Event::Synced { who, life }.words());
         if self.slow.contains(&who.0) {
-            let news = if told { "its disk has synced" } else { "its disk has synced, and it does not know" };
+            let news = if notify { "its disk has synced" } else { "its disk has synced, and it does not know" };
             self.world.log_step(who, news);
         }
         self.world.synced(who, life);
@@ -467,8 +467,8 @@ impl World {
 
     /// Logs the events that occur only in step replay.
     fn log_step(&mut self, who: ParticipantId, what: &str) {
-        if self.core.trace.tells(Transcript::Kinds) {
-            self.tell(format!("{}: {what}", self.core.name(who)));
+        if self.core.trace.records(Transcript::Kinds) {
+            self.log_line(format!("{}: {what}", self.core.name(who)));
         }
     }
 

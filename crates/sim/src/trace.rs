@@ -112,7 +112,7 @@ impl Trace {
     }
 
     #[inline]
-    pub(crate) fn tells(&self, level: Transcript) -> bool {
+    pub(crate) fn records(&self, level: Transcript) -> bool {
         self.level >= level
     }
 

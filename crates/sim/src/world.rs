@@ -191,12 +191,12 @@ impl World {
         }
         let who = ParticipantId(node.0);
         if self.core.participants[who.index()].life > 0 {
-            self.tell(format!("{node} restarts"));
+            self.log_line(format!("{node} restarts"));
         }
         let disk = match self.core.participants[who.index()].disk.recovered() {
             Ok(disk) => disk,
             Err(reason) => {
-                self.tell(format!("{node} cannot boot: {reason}"));
+                self.log_line(format!("{node} cannot boot: {reason}"));
                 self.core.participants[who.index()].halted = Some(reason);
                 return;
             }
@@ -209,7 +209,7 @@ impl World {
     pub fn wipe(&mut self, node: NodeId) {
         if !self.is_up(node) {
             self.core.participants[node.index()].disk.wipe();
-            self.tell(format!("the disk of {node} is wiped"));
+            self.log_line(format!("the disk of {node} is wiped"));
         }
     }
 
@@ -217,14 +217,14 @@ impl World {
     /// on.
     pub fn pause(&mut self, node: NodeId) {
         if self.is_up(node) && !std::mem::replace(&mut self.core.participants[node.index()].paused, true) {
-            self.tell(format!("{node} is paused"));
+            self.log_line(format!("{node} is paused"));
         }
     }
 
     /// Lets a paused server go on, with everything that waited.
     pub fn resume(&mut self, node: NodeId) {
         if std::mem::replace(&mut self.core.participants[node.index()].paused, false) {
-            self.tell(format!("{node} goes on"));
+            self.log_line(format!("{node} goes on"));
             self.take_held(ParticipantId(node.0));
         }
     }
@@ -270,7 +270,7 @@ impl World {
     /// was full boots when there is room.
     pub fn set_machine(&mut self, node: NodeId, rule: MachineRule) {
         let MachineRule { ahead_ns, drift_ppm, slower, full } = rule;
-        self.tell(format!("the machine of {node}: {rule}"));
+        self.log_line(format!("the machine of {node}: {rule}"));
         self.set_clock(node, Clock { wall_offset_ns: ahead_ns, drift_ppm });
         self.slow_disk(node, slower);
         self.fill_disk(node, full);
@@ -293,7 +293,7 @@ impl World {
     pub fn set_link(&mut self, from: Address, to: Address, rule: LinkRule) {
         let (from, to) = (ParticipantId::at(from, self.core.servers), ParticipantId::at(to, self.core.servers));
         self.core.links.set(from, to, (!rule.is_clear()).then_some(rule));
-        self.tell(format!("{} -> {}: {rule}", self.core.name(from), self.core.name(to)));
+        self.log_line(format!("{} -> {}: {rule}", self.core.name(from), self.core.name(to)));
     }
 
     /// How many messages the rules on one direction of a link have dropped so far, and how many
@@ -320,14 +320,14 @@ impl World {
                 }
             }
         }
-        self.tell(format!("partition {}", show_groups(groups)));
+        self.log_line(format!("partition {}", show_groups(groups)));
     }
 
     /// Lifts every rule, filter and partition.
     pub fn heal(&mut self) {
         self.core.links.heal();
         self.core.storm.severed.clear();
-        self.tell("the network is healed".into());
+        self.log_line("the network is healed".into());
     }
 
     /// Changes how the network behaves from now on.
@@ -351,9 +351,9 @@ impl World {
             return None;
         }
         let token = self.core.operations.claim(client, request, target, self.core.now);
-        if self.core.trace.tells(Transcript::Story) {
-            let text = self.core.operations.told_invocation(token, self.core.names_processes);
-            self.tell(text);
+        if self.core.trace.records(Transcript::Story) {
+            let text = self.core.operations.describe_invocation(token, self.core.names_processes);
+            self.log_line(text);
         }
         let deadline = self.core.now + self.core.options.operation_timeout;
         self.core.queue.push(deadline, Event::Deadline { operation: token.0 });
@@ -384,9 +384,9 @@ impl World {
             return None;
         }
         let token = self.core.operations.claim_action(client, action, target, self.core.now);
-        if self.core.trace.tells(Transcript::Story) {
-            let text = self.core.operations.told_invocation(token, self.core.names_processes);
-            self.tell(text);
+        if self.core.trace.records(Transcript::Story) {
+            let text = self.core.operations.describe_invocation(token, self.core.names_processes);
+            self.log_line(text);
         }
         let deadline = self.core.now + self.core.options.operation_timeout * ADMIN_TIMEOUT_FACTOR;
         self.core.queue.push(deadline, Event::Deadline { operation: token.0 });
@@ -654,7 +654,7 @@ impl World {
         if self.core.options.connections {
             self.core.links.set_open(from, to, true);
         }
-        if self.core.trace.tells(Transcript::Kinds) {
+        if self.core.trace.records(Transcript::Kinds) {
             self.log_message(from, to, mail, "");
         }
         self.note(|world| world.delivery(from, to, mail));
@@ -680,7 +680,7 @@ impl World {
             }
             Event::DiskFailed { who, life } if self.core.participants[who.index()].life == life => {
                 let error = self.core.participants[who.index()].disk.error();
-                self.tell(format!("{}: disk failed: {error}", self.core.name(who)));
+                self.log_line(format!("{}: disk failed: {error}", self.core.name(who)));
                 self.actor_event(who, ActorEvent::DiskFailed(error), more);
             }
             Event::Durable { .. } | Event::DiskFailed { .. } => {}
@@ -722,7 +722,7 @@ impl World {
         if std::mem::take(&mut self.core.halting) && who.index() < self.core.servers {
             let reason = self.core.participants[who.index()].halted.as_deref().unwrap_or_default();
             let text = format!("{} stops: {reason}", self.core.name(who));
-            self.tell(text);
+            self.log_line(text);
             if !self.log.played {
                 self.perform(SimFault::Crash(who.0));
             }
@@ -772,9 +772,9 @@ impl World {
                         self.core.queue.push(at, Event::Deliver { from: who, to, mail });
                     }
                     SendOutcome::Dropped(why) => {
-                        if self.core.trace.tells(Transcript::Story) {
-                            let told = self.dyn_actors.describe(mail, self.core.trace.tells(Transcript::Full));
-                            self.core.log_dropped(who, to, &told, why);
+                        if self.core.trace.records(Transcript::Story) {
+                            let description = self.dyn_actors.describe(mail, self.core.trace.records(Transcript::Full));
+                            self.core.log_dropped(who, to, &description, why);
                         }
                         self.dyn_actors.free(mail);
                     }
@@ -842,14 +842,14 @@ impl World {
 
     // Telling.
 
-    pub(crate) fn tell(&mut self, text: String) {
-        if self.core.trace.tells(Transcript::Story) {
+    pub(crate) fn log_line(&mut self, text: String) {
+        if self.core.trace.records(Transcript::Story) {
             self.core.trace.say(self.core.now, text);
         }
     }
 
     fn log_fully(&mut self, who: ParticipantId, text: impl FnOnce() -> String) {
-        if self.core.trace.tells(Transcript::Full) {
+        if self.core.trace.records(Transcript::Full) {
             let text = format!("{}: {}", self.core.name(who), text());
             self.core.trace.say(self.core.now, text);
         }
@@ -857,11 +857,11 @@ impl World {
 
     #[cold]
     fn log_message(&mut self, from: ParticipantId, to: ParticipantId, mail: u32, note: &str) {
-        if self.core.trace.tells(Transcript::Story) {
-            let told = self.dyn_actors.describe(mail, self.core.trace.tells(Transcript::Full));
+        if self.core.trace.records(Transcript::Story) {
+            let description = self.dyn_actors.describe(mail, self.core.trace.records(Transcript::Full));
             let (from, to) = (self.core.name(from), self.core.name(to));
             let arrow = if note.is_empty() { "→" } else { "⇥" };
-            self.tell(format!("{from} {arrow} {to}  {told}{note}"));
+            self.log_line(format!("{from} {arrow} {to}  {description}{note}"));
         }
     }
 }

@@ -119,7 +119,7 @@ pub fn sections() -> Vec<Section> {
 const MIX: Section = Section {
     path: "workload.mix",
     when: None,
-    about: "Shares of the functions that the workload asks, by their names (`assize list workloads`), together 100 %. When it is given, what it does not name \
+    about: "Shares of the functions that the workload invokes, by their names (`assize list workloads`), together 100 %. When it is given, what it does not name \
             has no share.",
     fields: &[
         field("read", "a share", "\"50%\"", "Reads."),

@@ -11,7 +11,7 @@ use crate::{Generator, Workload};
 pub static UNIQUE_IDS: Workload = Workload {
     name: "unique-ids",
     object: "ids",
-    about: "clients ask for new ids",
+    about: "clients request new ids",
     reveals: "ids that are given out twice",
     functions: &[Function::Generate],
     options: &[],

@@ -59,7 +59,7 @@ impl Actor for Client {
             }
             Input::Message { message: Message::Answer { id, answer }, .. } => self.on_answer(ctx, id, answer),
             Input::Lost { peer: Address::Node(peer), unsent } => self.on_lost(ctx, peer, unsent),
-            Input::Timer(TimerId(token)) => self.ask(ctx, Token(token)),
+            Input::Timer(TimerId(token)) => self.send_attempt(ctx, Token(token)),
             Input::Abandon(token) => {
                 let asked = self.pending.remove(&token).map(|pending| pending.node);
                 self.leader = self.after(asked.unwrap_or(self.leader));
@@ -80,10 +80,10 @@ impl Client {
             Target::Node(node) | Target::Only(node) => node,
         };
         self.pending.insert(token, PendingOperation { what, target, invoked: ctx.now.monotonic, id: 0, node });
-        self.ask(ctx, token);
+        self.send_attempt(ctx, token);
     }
 
-    fn ask(&mut self, ctx: &mut Context<'_, Message>, token: Token) {
+    fn send_attempt(&mut self, ctx: &mut Context<'_, Message>, token: Token) {
         let Some(pending) = self.pending.get_mut(&token) else { return };
         pending.id = ctx.rng.next_u64();
         let (id, here) = (pending.id, pending.only_here());

@@ -149,11 +149,11 @@ impl Server {
         self.sequence += 1;
         let id = TxnId { node: self.me, sequence: self.sequence };
         self.tasks.insert(id, task);
-        self.ask_for_answers(ctx, id);
+        self.request_answers(ctx, id);
     }
 
     /// Sends the current phase's message to every server that has not responded to it.
-    fn ask_for_answers(&mut self, ctx: Ctx<'_, '_>, id: TxnId) {
+    fn request_answers(&mut self, ctx: Ctx<'_, '_>, id: TxnId) {
         let oldest = self.tasks.keys().next().map_or(0, |first| first.sequence);
         let Some(task) = self.tasks.get_mut(&id) else { return };
         task.due = self.now + self.settings.repeat * (1 << task.tries.min(3));
@@ -230,7 +230,7 @@ impl Server {
     fn turn(&mut self, ctx: Ctx<'_, '_>, id: TxnId, phase: CoordinatorPhase) {
         if let Some(task) = self.tasks.get_mut(&id) {
             task.turn(phase, self.now);
-            self.ask_for_answers(ctx, id);
+            self.request_answers(ctx, id);
         }
     }
 
@@ -399,7 +399,7 @@ impl Server {
                 _ if late => task.waits.take().into_iter().for_each(|waits| reply(ctx, waits, Answer::Unknown)),
                 _ => {}
             }
-            self.ask_for_answers(ctx, id);
+            self.request_answers(ctx, id);
             if silent && self.tasks.get(&id).is_some_and(|task| task.phase == CoordinatorPhase::Proposing) {
                 self.take_over(ctx, id);
             }

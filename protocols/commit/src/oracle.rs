@@ -40,7 +40,7 @@ struct TxnRecord {
 
 impl TxnRecord {
     /// The clause that a decision breaks, and how.
-    fn judge(&self, node: NodeId, decision: Decision, participants: NodeSet) -> Result<(), (&'static str, String)> {
+    fn check_decision(&self, node: NodeId, decision: Decision, participants: NodeSet) -> Result<(), (&'static str, String)> {
         if let Some((first, by)) = self.decided
             && first.is_commit() != decision.is_commit()
         {
@@ -74,7 +74,7 @@ impl Oracle<Server> for AtomicCommitment {
                 }
                 Event::Decided { id, decision, participants } => {
                     let known = self.transactions.entry(id).or_default();
-                    if let Err((clause, sentence)) = known.judge(node, decision, participants) {
+                    if let Err((clause, sentence)) = known.check_decision(node, decision, participants) {
                         self.broken = clause;
                         return Err(format!("of {id}, {sentence}"));
                     }

@@ -14,7 +14,7 @@ use proto::{Actor, Address, Context, Input, Target, Token};
 
 use crate::message::{ClientRequest, Message};
 use crate::server::Ctx;
-use crate::service::{answer_to, ask_for};
+use crate::service::{answer_to, request_for};
 use crate::settings::Settings;
 
 /// A client of a cluster. Any number of operations can be in flight.
@@ -73,7 +73,7 @@ impl Client {
             Target::Leader => NodeId(ctx.rng.below(nodes as u64) as u16),
             Target::Node(node) | Target::Only(node) => node,
         };
-        let Some(ask) = ask_for(invocation) else {
+        let Some(ask) = request_for(invocation) else {
             return ctx.out.complete(token, Completion::fail(ErrorKind::Other));
         };
         self.pending.invoke(ctx, token, ask, target, node);

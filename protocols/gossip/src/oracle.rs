@@ -16,7 +16,7 @@ pub fn all(settings: &Settings) -> Vec<Box<dyn Oracle<Server>>> {
     let incarnations = vec![(known, known); settings.nodes];
     let others_asked = |event: &Event| match event {
         Event::Accused { node, asked: 0, others } if *others > 0 => {
-            Err(format!("{node} is suspected, and none of {others} others was asked to reach it"))
+            Err(format!("{node} is suspected, and none of {others} others got a request to probe it"))
         }
         _ => Ok(()),
     };

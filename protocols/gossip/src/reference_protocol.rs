@@ -46,8 +46,8 @@ impl ReferenceProtocol for Gossip {
 
 const PARAMETERS: &[Field] = &[
     field("period", "duration", "`\"200ms\"`", "how often a member probes another"),
-    field("timeout", "duration", "`\"60ms\"`", "how long the answer may take before others are asked to try"),
-    field("relays", "number", "`3`", "how many others are asked"),
+    field("timeout", "duration", "`\"60ms\"`", "how long the answer may take before other members probe indirectly"),
+    field("relays", "number", "`3`", "how many members probe indirectly"),
     field(
         "suspicion",
         "number",

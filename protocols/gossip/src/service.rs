@@ -80,7 +80,7 @@ fn element_id(key: u32, element: i64) -> ItemId {
 }
 
 /// The request for an invocation, or `None` if members do not support it.
-pub(crate) fn ask_for(invocation: &Invocation) -> Option<ClientRequest> {
+pub(crate) fn request_for(invocation: &Invocation) -> Option<ClientRequest> {
     let key = invocation.request.key;
     let value = invocation.value().integer();
     let object = match invocation.object {

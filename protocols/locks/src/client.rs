@@ -72,7 +72,7 @@ impl Actor for Client {
     fn step(&mut self, ctx: Ctx, input: Input<Message>) {
         match input {
             Input::Ask { token, invocation, .. } if invocation.object == GUARDED_FILE => {
-                self.on_ask(ctx, token, &invocation);
+                self.on_invocation(ctx, token, &invocation);
             }
             Input::Ask { token, ref invocation, .. } if !matches!(invocation.object, "set" | history::REGISTER) => {
                 ctx.out.complete(token, Completion::fail(ErrorKind::Malformed));
@@ -121,7 +121,7 @@ impl Client {
 
     /// Handles a process's operation. The invocation identifies the process, by its name or by its
     /// fencing token.
-    fn on_ask(&mut self, ctx: Ctx, token: Token, asked: &Invocation) {
+    fn on_invocation(&mut self, ctx: Ctx, token: Token, asked: &Invocation) {
         let (key, value) = (asked.request.key, asked.value());
         let sequencer = |value: &Datum| value.integer().and_then(|token| u64::try_from(token).ok());
         let (name, lock_action) = match asked.request.function {

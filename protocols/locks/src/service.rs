@@ -112,7 +112,7 @@ impl LockService {
     /// Executes a command.
     pub fn execute(&mut self, command: Command) -> Reply {
         match command {
-            Command::Tell(time) => self.tell(time),
+            Command::Tell(time) => self.advance_time(time),
             Command::Open { session, listener, lease, planted } => self.open(session, listener, lease, planted),
             Command::KeepAlive { listener, sessions } => self.keep_alive(listener, &sessions),
             Command::Close { session } => self.end(session, false),
@@ -138,7 +138,7 @@ impl LockService {
 /// Sessions.
 impl LockService {
     /// Time passes: sessions end, and locks that were held back are given.
-    fn tell(&mut self, time: Time) -> Reply {
+    fn advance_time(&mut self, time: Time) -> Reply {
         if time <= self.time {
             return Reply::Done;
         }

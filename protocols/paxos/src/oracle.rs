@@ -26,19 +26,19 @@ pub fn all(nodes: usize) -> Vec<Box<dyn Oracle<Server>>> {
 
 /// A version of a key is decided once.
 impl ConsensusNode for Server {
-    fn proposed(&self, _cursor: u64, tell: &mut dyn FnMut(Instance, u64)) -> u64 {
+    fn proposed(&self, _cursor: u64, report: &mut dyn FnMut(Instance, u64)) -> u64 {
         for event in self.events() {
             if let Event::Proposed { instance: (key, version), value, .. } = event {
-                tell((u64::from(*key), *version), *value);
+                report((u64::from(*key), *version), *value);
             }
         }
         0
     }
 
-    fn decided(&self, _cursor: u64, tell: &mut dyn FnMut(Instance, u64)) -> u64 {
+    fn decided(&self, _cursor: u64, report: &mut dyn FnMut(Instance, u64)) -> u64 {
         for event in self.events() {
             if let Event::Decided { instance: (key, version), value } = event {
-                tell((u64::from(*key), *version), *value);
+                report((u64::from(*key), *version), *value);
             }
         }
         0

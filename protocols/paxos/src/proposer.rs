@@ -201,7 +201,7 @@ impl Server {
         let in_flight = if entry.register.accepted.is_some() { known + 1 } else { 0 };
         let phase = AttemptPhase::Query { id, answers, in_flight };
         entry.task = Some(Attempt { job, version: 0, ballot: Ballot::ZERO, phase, refusals: 0, told: NodeSet::EMPTY });
-        self.ask(ctx, key);
+        self.send_phase(ctx, key);
         self.answer_query(ctx, key);
     }
 
@@ -257,7 +257,7 @@ impl Server {
         let version = entry.register.version + 1;
         let phase = AttemptPhase::Prepare { promises: Responses::default(), accepted: None };
         entry.task = Some(Attempt { job, version, ballot, phase, refusals, told: NodeSet::EMPTY });
-        self.ask(ctx, key);
+        self.send_phase(ctx, key);
         self.on_prepare(ctx, node, key, version, ballot);
     }
 
@@ -310,7 +310,7 @@ impl Server {
         let (version, ballot) = (task.version, task.ballot);
         task.phase = AttemptPhase::Accept { acceptances: Responses::default(), value: value.clone() };
         self.events.push(Event::proposed(key, version, ballot, &value));
-        self.ask(ctx, key);
+        self.send_phase(ctx, key);
         self.on_accept(ctx, self.me, key, version, ballot, &value);
     }
 
@@ -390,7 +390,7 @@ impl Server {
             return self.finish(ctx, key, answer);
         }
         if !matches!(task.phase, AttemptPhase::Pause) {
-            return self.ask(ctx, key);
+            return self.send_phase(ctx, key);
         }
         let (refusals, looks) = (task.refusals, task.job.looks);
         let Some(Attempt { job, .. }) = self.keys.get_mut(&key).and_then(|entry| entry.task.take()) else { return };
@@ -418,7 +418,7 @@ impl Server {
     ///
     /// It is sent without waiting for the disk, because queries and proposals promise nothing and
     /// the boot count is durable.
-    fn ask(&mut self, ctx: Ctx<'_, '_>, key: u32) {
+    fn send_phase(&mut self, ctx: Ctx<'_, '_>, key: u32) {
         let Some(KeyState { register, task: Some(task), .. }) = self.keys.get_mut(&key) else { return };
         task.told = NodeSet::EMPTY;
         let Some((message, answered)) = task.message(key, register.version) else { return };

@@ -59,11 +59,11 @@ impl<S: Service> Actor for Client<S> {
     fn step(&mut self, ctx: &mut Context<'_, Message>, input: Input<Message>) {
         match input {
             Input::Invoke { token, request, target } => {
-                self.ask(ctx, token, OperationKind::Plain(request), Some(S::access(&request)), target);
+                self.start_operation(ctx, token, OperationKind::Plain(request), Some(S::access(&request)), target);
             }
             Input::Ask { token, invocation, target } => {
                 let access = S::access_to(&invocation);
-                self.ask(ctx, token, OperationKind::Other(invocation), access, target);
+                self.start_operation(ctx, token, OperationKind::Other(invocation), access, target);
             }
             Input::Administer { token, .. } => ctx.out.complete(token, Completion::fail(ErrorKind::Other)),
             Input::Message { from: Address::Node(from), message: Message::Reply { client, number, reply } } => {
@@ -97,7 +97,7 @@ impl<S: Service> Client<S> {
         Client { settings, name, numbers: Vec::new(), free: Vec::new(), pending: BTreeMap::new(), service: PhantomData }
     }
 
-    fn ask(
+    fn start_operation(
         &mut self,
         ctx: &mut Context<'_, Message>,
         token: Token,

@@ -35,7 +35,7 @@ pub(crate) struct LeadershipTransfer {
     operator: Option<AdminRequester>,
     until: Time,
     /// The target has been sent `TimeoutNow`.
-    told: bool,
+    timeout_now_sent: bool,
 }
 
 /// New servers have this many election timeouts to catch up.
@@ -177,7 +177,7 @@ impl<S: StateMachine> Replica<S> {
     fn begin_transfer(&mut self, ctx: Ctx, target: NodeId, operator: Option<AdminRequester>) {
         let until = ctx.now.monotonic + *self.settings.election_timeout.start();
         let Role::Leader(leader) = &mut self.role else { return };
-        leader.transfer = Some(LeadershipTransfer { target, operator, until, told: false });
+        leader.transfer = Some(LeadershipTransfer { target, operator, until, timeout_now_sent: false });
         self.transferring = self.settings.has(PlantedBug::TransferOutlivesOffice);
         ctx.out.label(format!("hands over to {target} at term {}", self.term));
         self.drive_transfer(ctx);
@@ -208,8 +208,8 @@ impl<S: StateMachine> Replica<S> {
             if let Some(AdminRequester { client, id }) = operator {
                 answer(ctx, client, id, Answer::LeaderChanged);
             }
-        } else if !transfer.told && leader.progress[transfer.target.index()].matched >= last_index {
-            transfer.told = true;
+        } else if !transfer.timeout_now_sent && leader.progress[transfer.target.index()].matched >= last_index {
+            transfer.timeout_now_sent = true;
             // A follower that is told to campaign ignores stickiness, so leases are unsafe for the
             // rest of the term.
             leader.lease_void = true;
@@ -245,7 +245,7 @@ pub(crate) fn dismiss_operators(ctx: Ctx, leader: &LeaderState, successor: Optio
     }
     if let Some(LeadershipTransfer { target, operator: Some(AdminRequester { client, id }), .. }) = leader.transfer {
         let handed_over = successor == Some(target);
-        let told = if handed_over { Answer::Done(Default::default()) } else { Answer::LeaderChanged };
-        answer(ctx, client, id, told);
+        let result = if handed_over { Answer::Done(Default::default()) } else { Answer::LeaderChanged };
+        answer(ctx, client, id, result);
     }
 }

@@ -18,7 +18,7 @@ type LogEnd = (u64, u64);
 impl<S: StateMachine> Replica<S> {
     /// The election timeout expired. Runs a pre-vote first, so that a partitioned node does not
     /// return with a high term and depose a working leader (dissertation §9.6).
-    pub(crate) fn ask_for_pre_votes(&mut self, ctx: Ctx) {
+    pub(crate) fn request_pre_votes(&mut self, ctx: Ctx) {
         if let Role::Candidate { .. } = self.role {
             ctx.out.mark(Mark::SplitVote);
         }

@@ -160,7 +160,7 @@ impl<S: StateMachine> Oracle<Replica<S>> for OnChange<S> {
 
 /// Each log index is an instance, and a leader proposes the entries that it appends.
 impl<S: StateMachine> ConsensusNode for Replica<S> {
-    fn proposed(&self, cursor: u64, tell: &mut dyn FnMut(Instance, u64)) -> u64 {
+    fn proposed(&self, cursor: u64, report: &mut dyn FnMut(Instance, u64)) -> u64 {
         let log = self.log();
         if !self.is_leader() {
             return log.last_index();
@@ -169,15 +169,15 @@ impl<S: StateMachine> ConsensusNode for Replica<S> {
         let from = cursor.min(log.last_index()).max(log.base());
         for index in from + 1..=log.last_index() {
             let own = log.entry(index).filter(|entry| entry.term == self.term());
-            own.into_iter().for_each(|entry| tell((index, 0), digest(&entry)));
+            own.into_iter().for_each(|entry| report((index, 0), digest(&entry)));
         }
         log.last_index()
     }
 
-    fn decided(&self, cursor: u64, tell: &mut dyn FnMut(Instance, u64)) -> u64 {
+    fn decided(&self, cursor: u64, report: &mut dyn FnMut(Instance, u64)) -> u64 {
         for index in cursor.max(self.log().base()) + 1..=self.commit() {
             if let Some(entry) = self.log().entry(index) {
-                tell((index, 0), digest(&entry));
+                report((index, 0), digest(&entry));
             }
         }
         self.commit()

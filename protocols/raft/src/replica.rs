@@ -570,7 +570,7 @@ impl<S: StateMachine> Replica<S> {
             let rest = self.deadline.since(ctx.now.monotonic);
             ctx.out.set_timer(ELECTION, rest.max(Duration::from_millis(1)));
         } else {
-            self.ask_for_pre_votes(ctx);
+            self.request_pre_votes(ctx);
         }
     }
 

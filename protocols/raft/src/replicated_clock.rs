@@ -20,7 +20,7 @@ pub(crate) struct ReplicatedClock {
     /// first proposes the time.
     since: Option<(Time, Time)>,
     /// What the leader proposed last.
-    told: Option<Time>,
+    proposed: Option<Time>,
 }
 
 impl ReplicatedClock {
@@ -44,10 +44,10 @@ impl<S: StateMachine> Replica<S> {
         let Some(step) = S::clock_step() else { return };
         let Role::Leader(leader) = &mut self.role else { return };
         let now = leader.clock.read(self.state.time(), ctx.now.monotonic);
-        if leader.clock.told.is_some_and(|told| now.since(told) < step) {
+        if leader.clock.proposed.is_some_and(|proposed| now.since(proposed) < step) {
             return;
         }
-        leader.clock.told = Some(now);
+        leader.clock.proposed = Some(now);
         let command = S::tell_time(now);
         self.append(ctx, command.len(), [(EntryKind::Command, &command[..])].into_iter());
     }

@@ -27,7 +27,7 @@ struct Harness<A> {
     rng: Rng,
     out: Out<Message>,
     /// What came out and was not looked at yet.
-    told: Vec<String>,
+    outputs: Vec<String>,
 }
 
 impl<A: Actor<Message = Message>> Harness<A> {
@@ -35,8 +35,8 @@ impl<A: Actor<Message = Message>> Harness<A> {
         let (mut rng, mut out) = (Rng::new(Seed(1)), Out::new());
         let now = Time(1_000_000_000);
         let actor = boot(&mut Context { now: clock(now), rng: &mut rng, out: &mut out });
-        let mut bench = Harness { actor, now, rng, out, told: Vec::new() };
-        bench.tell();
+        let mut bench = Harness { actor, now, rng, out, outputs: Vec::new() };
+        bench.collect_outputs();
         bench
     }
 
@@ -45,7 +45,7 @@ impl<A: Actor<Message = Message>> Harness<A> {
         for input in [input, Input::BatchEnd] {
             self.actor.step(&mut Context { now: clock(self.now), rng: &mut self.rng, out: &mut self.out }, input);
         }
-        self.tell();
+        self.collect_outputs();
     }
 
     fn hear(&mut self, from: u16, message: Message) {
@@ -61,14 +61,14 @@ impl<A: Actor<Message = Message>> Harness<A> {
         self.give(Input::Durable(self.out.barrier()));
     }
 
-    fn tell(&mut self) {
-        self.told.extend(self.out.drain().filter_map(|output| describe(&output)));
+    fn collect_outputs(&mut self) {
+        self.outputs.extend(self.out.drain().filter_map(|output| describe(&output)));
     }
 
     /// Everything that came out since the last look.
     fn look(&mut self, expected: Expect) {
-        let told: String = self.told.drain(..).map(|line| line + "\n").collect();
-        expected.assert_eq(&told);
+        let outputs: String = self.outputs.drain(..).map(|line| line + "\n").collect();
+        expected.assert_eq(&outputs);
     }
 }
 
@@ -83,11 +83,11 @@ fn describe(output: &Output<Message>) -> Option<String> {
         Output::Complete { completion, .. } => format!("complete {} {}", completion.outcome, completion.error),
         Output::Append { records, barrier } => {
             let first = barrier.0 + 1 - records.len() as u64;
-            let tell = |(barrier, record)| {
+            let show_record = |(barrier, record)| {
                 let entry = Entry::decode(record).expect("a well-formed record");
                 format!("disk {barrier}: append {:?} of term {}", entry.kind(), entry.term)
             };
-            (first..).zip(&records[..]).map(tell).collect::<Vec<_>>().join("\n")
+            (first..).zip(&records[..]).map(show_record).collect::<Vec<_>>().join("\n")
         }
         Output::Write { write: DiskWrite::Put { name, bytes }, barrier } => {
             format!("disk {}: {name} = term {} for n{}", barrier.0, bytes[0], bytes[8])
@@ -119,7 +119,7 @@ fn leader_with(settings: Settings) -> Harness<Replica<Kv>> {
     n1.hear(2, Message::Accepted { term: 1, index: 1, session: 0 });
     n1.hear(3, Message::Accepted { term: 1, index: 1, session: 0 });
     assert_eq!(n1.actor.commit(), 1);
-    n1.told.clear();
+    n1.outputs.clear();
     n1
 }
 
@@ -132,10 +132,10 @@ fn elect(n1: &mut Harness<Replica<Kv>>) {
 }
 
 fn request(id: u64, request: Request) -> Input<Message> {
-    ask(id, request, false)
+    client_request(id, request, false)
 }
 
-fn ask(id: u64, request: Request, here: bool) -> Input<Message> {
+fn client_request(id: u64, request: Request, here: bool) -> Input<Message> {
     let message = Message::Request { id, here, access: Kv::access(&request) };
     Input::Message { from: Address::Client(0), message }
 }
@@ -228,7 +228,7 @@ fn a_conflict_costs_the_tail_and_a_delayed_append_costs_nothing() {
     n1.hear(2, append(2, (0, 0), &[1, 2, 2], 1));
     n1.hear(2, append(2, (0, 0), &[1], 1));
     assert_eq!(n1.actor.log().last_index(), 3, "the append was late, not in conflict");
-    n1.told.clear();
+    n1.outputs.clear();
     n1.hear(3, append(3, (1, 1), &[3], 1));
     n1.hear(3, append(3, (9, 3), &[3], 1));
     n1.look(expect![[r#"
@@ -302,10 +302,10 @@ fn a_leader_that_hears_from_no_quorum_steps_down() {
     let mut n1 = leader();
     n1.give(request(7, Request::write(1, 10)));
     n1.give(request(8, Request::read(1)));
-    n1.told.clear();
+    n1.outputs.clear();
     n1.wait(299, HEARTBEAT);
     assert!(n1.actor.is_leader());
-    n1.told.clear();
+    n1.outputs.clear();
     n1.wait(30, HEARTBEAT);
     n1.look(expect![[r#"
         # lost its quorum at term 1
@@ -340,7 +340,7 @@ fn a_read_waits_for_a_quorum_and_a_late_acknowledgement_of_an_earlier_round_does
 fn a_read_waits_until_an_entry_of_the_term_is_committed() {
     let mut n1 = replica(3);
     elect(&mut n1);
-    n1.told.clear();
+    n1.outputs.clear();
     n1.give(request(8, Request::read(1)));
     n1.look(expect![[""]]);
     n1.sync();
@@ -355,9 +355,9 @@ fn a_read_waits_until_an_entry_of_the_term_is_committed() {
 fn a_follower_that_must_answer_itself_asks_the_leader_for_an_index() {
     let mut n1 = replica(3);
     n1.hear(2, append(1, (0, 0), &[1, 1], 1));
-    n1.told.clear();
-    n1.give(ask(8, Request::read(1), true));
-    n1.give(ask(9, Request::write(1, 2), true));
+    n1.outputs.clear();
+    n1.give(client_request(8, Request::read(1), true));
+    n1.give(client_request(9, Request::write(1, 2), true));
     n1.look(expect![[r#"
         → n2 read-index (term 1)
         → c1 reply not leader, ask n2
@@ -402,14 +402,14 @@ fn a_full_leader_refuses_and_says_so() {
     for id in 1..=3 {
         n1.give(request(id, Request::write(1, id)));
     }
-    assert_eq!(n1.told.iter().filter(|line| line.contains("overloaded")).count(), 1);
+    assert_eq!(n1.outputs.iter().filter(|line| line.contains("overloaded")).count(), 1);
 }
 
 #[test]
 fn a_deposed_leader_learns_of_it_from_whom_it_still_writes_to() {
     let mut n1 = leader();
     n1.give(request(7, Request::write(1, 10)));
-    n1.told.clear();
+    n1.outputs.clear();
     n1.hear(2, Message::HeartbeatReply { term: 4, context: 0 });
     n1.look(expect![[r#"
         # stepped down at term 4
@@ -423,7 +423,7 @@ fn a_lost_append_is_noticed_at_the_next_heartbeats_and_sent_again() {
     let mut n1 = leader();
     n1.give(request(7, Request::write(1, 10)));
     n1.wait(30, HEARTBEAT);
-    n1.told.clear();
+    n1.outputs.clear();
     n1.wait(30, HEARTBEAT);
     n1.look(expect![[r#"
         → n2 append 2@1 +0 commit 1 (term 1)
@@ -442,10 +442,10 @@ fn no_snapshot_is_taken_while_a_later_one_is_on_its_way_to_the_disk() {
     n1.sync();
     let snapshot = Snapshot::new((5, 1), n1.actor.members(), &Kv::default().snapshot());
     let (size, chunk) = (snapshot.blob.len() as u64, snapshot.blob.clone());
-    n1.told.clear();
+    n1.outputs.clear();
     n1.hear(2, Message::Snapshot { term: 1, session: 0, index: 5, last_term: 1, size, offset: 0, chunk });
     n1.hear(2, Message::Heartbeat { term: 1, commit: 3, context: 0 });
-    assert_eq!(n1.told.iter().filter(|line| line.contains("snapshot")).count(), 1, "{:?}", n1.told);
+    assert_eq!(n1.outputs.iter().filter(|line| line.contains("snapshot")).count(), 1, "{:?}", n1.outputs);
     assert_eq!(n1.actor.applied(), 3);
     n1.sync();
     assert_eq!(n1.actor.applied(), 5);
@@ -462,16 +462,16 @@ fn who_left_by_a_change_that_may_not_be_committed_still_stands() {
     let mut n1 = replica(3);
     n1.hear(2, Message::Append { term: 1, prev_index: 0, prev_term: 0, commit: 1, entries, session: 0 });
     n1.sync();
-    n1.told.clear();
+    n1.outputs.clear();
     n1.wait(2000, ELECTION);
     n1.look(expect![[r#"
         → n2 pre-vote log 2@1 (term 2) [after 3]
         → n3 pre-vote log 2@1 (term 2) [after 3]
     "#]]);
     n1.hear(2, Message::Heartbeat { term: 1, commit: 2, context: 0 });
-    n1.told.clear();
+    n1.outputs.clear();
     n1.wait(2000, ELECTION);
-    assert_eq!(n1.told, [""; 0], "it is no member any more");
+    assert_eq!(n1.outputs, [""; 0], "it is no member any more");
 }
 
 #[test]
@@ -490,7 +490,7 @@ fn a_leader_that_forgets_answers_before_its_disk_has_anything() {
     let mut n1 = leader_with(settings);
     n1.give(request(7, Request::write(1, 10)));
     n1.hear(2, Message::Accepted { term: 1, index: 2, session: 0 });
-    assert!(n1.told.iter().any(|line| line.contains("reply done")), "{:?}", n1.told);
+    assert!(n1.outputs.iter().any(|line| line.contains("reply done")), "{:?}", n1.outputs);
 }
 
 fn client() -> Harness<Client<Kv>> {
@@ -531,7 +531,7 @@ fn a_broken_connection_leaves_a_write_open_and_a_read_goes_elsewhere() {
     let mut c1 = client();
     invoke(&mut c1, 1, Request::write(1, 10), N1);
     invoke(&mut c1, 2, Request::read(1), N1);
-    c1.told.clear();
+    c1.outputs.clear();
     c1.give(Input::Lost { peer: Address::Node(NodeId(0)), unsent: false });
     c1.wait(10, TimerId(1));
     c1.look(expect![[r#"
@@ -565,14 +565,14 @@ fn a_client_that_finds_no_leader_says_that_nothing_happened() {
             None => break,
         }
     }
-    assert_eq!(c1.told.last().map(String::as_str), Some("complete fail no-leader"));
+    assert_eq!(c1.outputs.last().map(String::as_str), Some("complete fail no-leader"));
 }
 
 #[test]
 fn a_deposed_leader_leaves_the_operation_open() {
     let mut c1 = client();
     let id = invoke(&mut c1, 1, Request::write(1, 10), N1);
-    c1.told.clear();
+    c1.outputs.clear();
     reply(&mut c1, 1, id, Answer::LeaderChanged);
     c1.look(expect![[r#"
         complete info leader-changed
@@ -608,7 +608,7 @@ fn an_abandoned_operation_is_never_completed() {
     c1.give(Input::Abandon(Token(1)));
     reply(&mut c1, 1, id, Answer::Done(Bytes::from_static(&[0])));
     c1.give(Input::Lost { peer: Address::Node(NodeId(0)), unsent: false });
-    assert!(c1.told.iter().all(|line| !line.contains("complete")), "{:?}", c1.told);
+    assert!(c1.outputs.iter().all(|line| !line.contains("complete")), "{:?}", c1.outputs);
 }
 
 #[test]
@@ -616,7 +616,7 @@ fn a_precondition_that_failed_is_a_definite_answer() {
     let mut c1 = client();
     let id = invoke(&mut c1, 1, Request::cas(1, 2, 3), N1);
     reply(&mut c1, 1, id, Answer::Done(Bytes::from_static(&[3])));
-    assert_eq!(c1.told.last().map(String::as_str), Some("complete fail precondition-failed"));
+    assert_eq!(c1.outputs.last().map(String::as_str), Some("complete fail precondition-failed"));
     assert_eq!(
         Kv::completion(&Request::cas(1, 2, 3), &Bytes::from_static(&[3])),
         Completion::fail(ErrorKind::Precondition)

@@ -177,7 +177,7 @@ impl Oracle<Server> for DropsDeadSuccessors {
         let (_, first) = *self.since[node.index()].insert(known.unwrap_or((successor, rounds)));
         // A request to another unresponsive node may be in flight first.
         match rounds - first > 2 * (self.tries + 2) {
-            true => Err(format!("{node} has asked {successor}, which is dead, for {} rounds", rounds - first)),
+            true => Err(format!("{node} has queried {successor}, which is dead, for {} rounds", rounds - first)),
             false => Ok(()),
         }
     }

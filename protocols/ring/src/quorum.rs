@@ -98,11 +98,11 @@ impl Server {
             let context = self.store.versions(request.key).clock();
             return self.write(ctx, id, request, context);
         }
-        self.ask_replicas(ctx, id, false);
+        self.query_replicas(ctx, id, false);
     }
 
     /// Contacts the replicas that have not responded, and with `more` also their stand-ins.
-    fn ask_replicas(&mut self, ctx: Ctx<'_, '_>, id: u64, more: bool) {
+    fn query_replicas(&mut self, ctx: Ctx<'_, '_>, id: u64, more: bool) {
         let Some(task) = self.tasks.get(&id) else { return };
         let (key, settings) = (task.request.key, &self.chord.settings);
         let sloppy = settings.sloppy || settings.has(PlantedBug::HintsCount);
@@ -193,7 +193,7 @@ impl Server {
         let Some(task) = self.tasks.get_mut(&id) else { return };
         task.asked = ctx.now.monotonic;
         task.phase = QuorumPhase::Keep { versions, kept, needed, answer };
-        self.ask_replicas(ctx, id, false);
+        self.query_replicas(ctx, id, false);
         self.conclude(ctx, id);
     }
 
@@ -238,7 +238,7 @@ impl Server {
                         let found = self.chord.coordinator(ctx, id, place, true);
                         found.into_iter().for_each(|node| self.refer(ctx, id, node));
                     }
-                    _ => self.ask_replicas(ctx, id, is_slow),
+                    _ => self.query_replicas(ctx, id, is_slow),
                 }
             }
         }

@@ -23,7 +23,7 @@ pub(crate) const COMMAND: Section = Section {
             "whoever runs assize",
             "the user that nodes run as if root runs assize, for servers that refuse root; `{dir}` belongs to that user",
         ),
-        field("stop", "text", "none", "asks a node to stop at the end, before the signals"),
+        field("stop", "text", "none", "stops a node gracefully at the end, before the signals"),
         field("ready", "text", "an open port", "`GET /path`, or a command that succeeds when the node serves"),
         field(
             "leader",

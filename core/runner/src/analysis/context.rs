@@ -31,11 +31,11 @@ pub(crate) fn faults(faults: &[FaultRecord], times: impl IntoIterator<Item = u64
 /// A longer list of nodes explains nothing.
 const MAX_NODES: usize = 4;
 
-/// Names the nodes that got these invocations, if they are few: `p21 asked n3, p59 asked n1`.
+/// Names the nodes that got these invocations, if they are few: `p21 sent to n3, p59 sent to n1`.
 pub(crate) fn nodes<'a>(invocations: impl Iterator<Item = Event<'a>>) -> Option<String> {
     let describe = |invoke: Event<'a>| {
         let node = invoke.extra().get("node")?.word()?.to_string();
-        Some(format!("p{} asked {node}", invoke.process()?))
+        Some(format!("p{} sent to {node}", invoke.process()?))
     };
     let mut described: Vec<String> = invocations.filter_map(describe).collect();
     described.dedup();

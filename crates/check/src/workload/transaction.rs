@@ -41,7 +41,7 @@ fn decide(events: &Events, level: &str, request: &CheckRequest, lists: bool) -> 
         suggest_initial_of_transactions(&mut report, &transactions);
     }
     if let Some(twice) = report.verdict.is_bug().then(|| written_twice(&transactions)).flatten() {
-        report.verdict = Verdict::unknown(format!("{twice}, so nobody can tell which of them a read saw"));
+        report.verdict = Verdict::unknown(format!("{twice}, so it is unknown which of them a read saw"));
         if let Some(isolation) = &mut report.isolation {
             let doubtful = isolation.levels.iter_mut().filter(|(_, verdict)| verdict.is_bug());
             doubtful.for_each(|(_, verdict)| *verdict = report.verdict.clone());
@@ -50,7 +50,7 @@ fn decide(events: &Events, level: &str, request: &CheckRequest, lists: bool) -> 
     let ambiguous = || {
         let initial = request.initial().filter(|_| left_out > 0)?;
         Some(format!(
-            "{initial} was there at first and was written again: nobody can tell which of them {left_out} reads saw"
+            "{initial} was there at first and was written again: it is unknown which of them {left_out} reads saw"
         ))
     };
     let report = report.unless_unobserved(ambiguous);

@@ -20,6 +20,6 @@ fn every_state_is_seen_or_it_is_said_that_some_were_not() {
 #[test]
 fn a_planted_bug_yields_the_shortest_counterexample() {
     let broken = ["--operations", "2", "--timeouts", "0", "--bug", "read-local"];
-    let told = ["INVALID · linearizable", "c1 asks write k0=1", "n2 → c2  reply", "c2 ok read k0 → nothing"];
+    let told = ["INVALID · linearizable", "c1 invokes write k0=1", "n2 → c2  reply", "c2 ok read k0 → nothing"];
     check(&[&PAXOS[..], &broken].concat(), 1, &told);
 }

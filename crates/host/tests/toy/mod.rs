@@ -29,7 +29,7 @@ pub struct Toy {
     barriers: VecDeque<(Barrier, u64)>,
     /// Of each node: what it has, and what was sent to it.
     has: Vec<u64>,
-    told: Vec<u64>,
+    replicated: Vec<u64>,
     acknowledged: u64,
     asked: BTreeMap<u64, Address>,
     lost: u64,
@@ -47,7 +47,7 @@ impl Toy {
             durable: kept,
             barriers: VecDeque::new(),
             has: vec![0; nodes],
-            told: vec![kept; nodes],
+            replicated: vec![kept; nodes],
             acknowledged: 0,
             asked: BTreeMap::new(),
             lost: 0,
@@ -100,7 +100,7 @@ impl Toy {
     fn replicate(&mut self, ctx: &mut Context<'_, Bytes>) {
         for node in NodeId::all(self.nodes).filter(|_| self.me == NodeId(0)).skip(1) {
             let len = self.len();
-            let from = std::mem::replace(&mut self.told[node.index()], len);
+            let from = std::mem::replace(&mut self.replicated[node.index()], len);
             if from == len {
                 continue;
             }
@@ -144,7 +144,7 @@ impl Actor for Toy {
             }
             Input::Timer(_) => {
                 if self.has.iter().any(|has| *has < self.len()) {
-                    self.told.copy_from_slice(&self.has);
+                    self.replicated.copy_from_slice(&self.has);
                 }
                 ctx.out.set_timer(RESEND, Duration::from_millis(20));
             }

@@ -332,7 +332,7 @@ fn knows_its_voters(_: &mut ClusterRecord, look: &ServerStep<'_>) -> Result<(), 
     }
     match look.changes(applied, look.now.commit) {
         0 => Ok(()),
-        _ => Err(format!("{} asks for votes and has yet to apply a committed change of voters", look.node)),
+        _ => Err(format!("{} requests votes and has yet to apply a committed change of voters", look.node)),
     }
 }
 

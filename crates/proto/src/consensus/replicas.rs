@@ -104,20 +104,20 @@ pub struct LogEntry {
 
 /// Each log index is an instance, and a leader proposes the entries that it appends.
 impl<S: LogReplica> ConsensusNode for S {
-    fn proposed(&self, cursor: u64, tell: &mut dyn FnMut(Instance, u64)) -> u64 {
+    fn proposed(&self, cursor: u64, report: &mut dyn FnMut(Instance, u64)) -> u64 {
         let ReplicaStatus { term, leads, log: (first, last), .. } = self.status();
         // The entries already in a new leader's log were proposed by others.
         for index in cursor.min(last).max(first.saturating_sub(1)) + 1..=last {
             let own = self.entry(index).filter(|entry| leads && entry.term == term);
-            own.into_iter().for_each(|entry| tell((index, 0), fingerprint(entry)));
+            own.into_iter().for_each(|entry| report((index, 0), fingerprint(entry)));
         }
         last
     }
 
-    fn decided(&self, cursor: u64, tell: &mut dyn FnMut(Instance, u64)) -> u64 {
+    fn decided(&self, cursor: u64, report: &mut dyn FnMut(Instance, u64)) -> u64 {
         let ReplicaStatus { log: (first, _), commit, .. } = self.status();
         for index in cursor.max(first.saturating_sub(1)) + 1..=commit {
-            self.entry(index).into_iter().for_each(|entry| tell((index, 0), fingerprint(entry)));
+            self.entry(index).into_iter().for_each(|entry| report((index, 0), fingerprint(entry)));
         }
         commit.max(cursor)
     }

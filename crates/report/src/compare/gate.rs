@@ -80,7 +80,7 @@ impl CompareGate {
                 }
                 Some(_) if self.needs_trust && (is_late(row) || is_late(&table.rows[0])) => (
                     ObjectiveStatus::Unknown,
-                    "the load generator was late in half of the runs: ask for less, or on a quieter machine"
+                    "the load generator was late in half of the runs: lower the rate, or use a quieter machine"
                         .to_string(),
                 ),
                 Some(figure) if has_become_infinite(&table.rows[0], figure) => {

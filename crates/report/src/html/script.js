@@ -90,7 +90,7 @@
     const unanswered = data.unanswered[index];
     return [
       line("b", `${time.toFixed(2)} s`),
-      line("div", `${data.completed[index]}/s ok of ${data.asked[index]}/s asked`),
+      line("div", `${data.completed[index]}/s ok of ${data.asked[index]}/s offered`),
       line("div", `p50 ${data.p50[index]}, p99 ${data.p99[index]}, max ${data.max[index]}`),
       ...(unanswered ? [line("div", `${unanswered} got no answer`)] : []),
       ...faults,

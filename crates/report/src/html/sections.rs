@@ -16,7 +16,7 @@ pub(super) fn key_metrics(results: &RunResults) -> Markup {
     }
     let latency = &results.latency_us;
     let gap = results.longest_gap.map_or("none".into(), |gap| show::seconds(gap.seconds));
-    let asked = format!("of {} asked", show::rate(results.rate.asked));
+    let asked = format!("of {} offered", show::rate(results.rate.asked));
     let note = |latency| match (latency, results.trusted) {
         (_, false) => "untrusted".to_string(),
         (Some(Micros::Never), true) => "too many without answer".to_string(),
@@ -156,7 +156,7 @@ fn functions(results: &RunResults) -> Markup {
         let counts = [o.asked(), o.ok, o.fail, o.info].map(show_count);
         html::number_row(name, &[counts, [l.p50, l.p99, l.p999, l.max].map(show::micros)].concat())
     };
-    let columns = ["", "asked", "ok", "fail", "info", "p50", "p99", "p99.9", "max"];
+    let columns = ["", "invoked", "ok", "fail", "info", "p50", "p99", "p99.9", "max"];
     html::table("numbers", &columns, results.functions.iter().map(row).collect())
 }
 

@@ -93,7 +93,7 @@ fn throughput(results: &RunResults) -> Markup {
     chart.steps("line", &steps(|w| w.completed));
     chart.steps("line asked", &steps(|w| w.asked));
     chart.legend("ok", "ok");
-    chart.legend("asked", "asked");
+    chart.legend("asked", "offered");
     chart.legend("lost", "no answer");
     windows.iter().filter(|w| rate(w.completed, w) > top).for_each(|w| chart.overflow("solid", middle(w)));
     if peak > top {

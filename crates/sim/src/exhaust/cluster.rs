@@ -305,7 +305,7 @@ impl Model for Cluster {
         let history = History::new(self.scope.clients.len());
         let Scope { crashes, timeouts, abandons, .. } = self.scope;
         let left = FaultBudget { crashes, timeouts: timeouts.unwrap_or(0), abandons };
-        let mut words = vec![self.judge(history), self.players.innocence(), left.word()];
+        let mut words = vec![self.check_history(history), self.players.innocence(), left.word()];
         words.extend((0..self.people()).map(|who| self.players.unborn(who)));
         let mut scratch = Scratch::default();
         let mut draft = StateBuilder { cluster: self, scratch: &mut scratch, sum: 0, words };
@@ -377,7 +377,7 @@ impl Model for Cluster {
 
 impl Cluster {
     /// Interns a history, and checks it if it is new.
-    fn judge(&self, history: History) -> u32 {
+    fn check_history(&self, history: History) -> u32 {
         let hash = Fingerprint::of(&history);
         self.histories.number(hash, || {
             let linearizable = !self.scope.linearizable || history.is_linearizable(&self.scope.clients);
@@ -468,7 +468,7 @@ impl StateBuilder<'_> {
         let after = *self.scratch.histories.entry(mix(event, u64::from(before))).or_insert_with(|| {
             let mut history = cluster.histories.get(before).history.clone();
             change(&mut history, cluster.scope.linearizable);
-            cluster.judge(history)
+            cluster.check_history(history)
         });
         self.put(HISTORY, after);
     }

@@ -149,7 +149,7 @@ impl KeyHistory {
 mod tests {
     use super::*;
 
-    fn judge(asks: &[Vec<Request>], events: &[(usize, Option<Completion>)]) -> bool {
+    fn is_accepted(asks: &[Vec<Request>], events: &[(usize, Option<Completion>)]) -> bool {
         let asks: Vec<Vec<_>> =
             asks.iter().map(|client| client.iter().map(|request| (*request, Target::Leader)).collect()).collect();
         let mut history = History::new(asks.len());
@@ -169,10 +169,10 @@ mod tests {
     fn a_read_after_a_write_must_see_it_and_one_beside_it_may() {
         let asks = [vec![Request::write(0, 1)], vec![Request::read(0)]];
         let ok = |value| Some(Completion::ok(value));
-        assert!(!judge(&asks, &[(0, None), (0, ok(NIL)), (1, None), (1, ok(NIL))]));
-        assert!(judge(&asks, &[(0, None), (1, None), (0, ok(NIL)), (1, ok(NIL))]));
-        assert!(judge(&asks, &[(0, None), (1, None), (1, ok(1))]), "an open write may have happened");
-        assert!(!judge(&asks, &[(1, None), (1, ok(1)), (0, None)]), "before it began it may not");
+        assert!(!is_accepted(&asks, &[(0, None), (0, ok(NIL)), (1, None), (1, ok(NIL))]));
+        assert!(is_accepted(&asks, &[(0, None), (1, None), (0, ok(NIL)), (1, ok(NIL))]));
+        assert!(is_accepted(&asks, &[(0, None), (1, None), (1, ok(1))]), "an open write may have happened");
+        assert!(!is_accepted(&asks, &[(1, None), (1, ok(1)), (0, None)]), "before it began it may not");
     }
 
     #[test]
@@ -183,7 +183,7 @@ mod tests {
         let reads =
             |first, second| [(1, None), (1, Some(Completion::ok(first))), (1, None), (1, Some(Completion::ok(second)))];
         let after = |end: Completion, reads: &[(usize, Option<Completion>)]| {
-            judge(&asks, &[&[(0, None), (0, Some(end))], reads].concat())
+            is_accepted(&asks, &[&[(0, None), (0, Some(end))], reads].concat())
         };
         assert!(!after(fail, &reads(1, 1)));
         assert!(after(info, &reads(NIL, 1)));
@@ -194,7 +194,7 @@ mod tests {
     fn a_compare_and_set_that_succeeded_met_what_it_expected() {
         let asks = [vec![Request::cas(0, NIL, 1)], vec![Request::cas(0, NIL, 2)]];
         let ok = Some(Completion::ok(NIL));
-        assert!(judge(&asks, &[(0, None), (1, None), (0, ok)]));
-        assert!(!judge(&asks, &[(0, None), (1, None), (0, ok), (1, ok)]));
+        assert!(is_accepted(&asks, &[(0, None), (1, None), (0, ok)]));
+        assert!(!is_accepted(&asks, &[(0, None), (1, None), (0, ok), (1, ok)]));
     }
 }

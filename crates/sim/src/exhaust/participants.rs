@@ -98,7 +98,7 @@ pub(super) trait DynParticipants: Send + Sync {
     /// The hash of a memory, and what broke on the way.
     fn memory(&self, memory: u32) -> (u64, Option<&PropertyViolation>);
     /// A step in words.
-    fn tell(&self, who: usize, local: u32, actor_event: ActorEvent) -> Vec<String>;
+    fn render_event(&self, who: usize, local: u32, actor_event: ActorEvent) -> Vec<String>;
     /// A message in words.
     fn describe(&self, mail: u32) -> String;
     /// How many participants, messages and memories are kept.
@@ -334,7 +334,7 @@ where
         (*hash, broken.as_ref())
     }
 
-    fn tell(&self, who: usize, local: u32, actor_event: ActorEvent) -> Vec<String> {
+    fn render_event(&self, who: usize, local: u32, actor_event: ActorEvent) -> Vec<String> {
         let before = self.locals.get(local).0.role_name();
         let (after, effects) = self.perform(who, local, actor_event, &mut |_| {});
         let address = self.address(who);

@@ -17,14 +17,14 @@ pub(super) fn step(cluster: &Cluster, before: &ClusterState, step: ClusterStep, 
     let first = match actor_event {
         ActorEvent::Deliver(mail) => cluster.players.describe(mail),
         ActorEvent::Timer(timer) => format!("{address}: timer {} fires", timer.0),
-        ActorEvent::Invoke(operation) => format!("{address} asks {}", request(cluster, who, operation)),
+        ActorEvent::Invoke(operation) => format!("{address} invokes {}", request(cluster, who, operation)),
         ActorEvent::Abandon(operation) => format!("{address} info {}: timeout", request(cluster, who, operation)),
         ActorEvent::Sync => format!("{address}: its writes are durable"),
         ActorEvent::Crash(kept) => format!("{address} crashes, {kept} unsynced writes stay"),
         ActorEvent::Restart => format!("{address} restarts"),
     };
     let mut lines = vec![first];
-    lines.extend(cluster.players.tell(who, cluster.local(before, who), actor_event));
+    lines.extend(cluster.players.render_event(who, cluster.local(before, who), actor_event));
     if let Some(client) = who.checked_sub(cluster.scope.servers) {
         lines.extend(ends(cluster, client, cluster.history(before), cluster.history(after)));
     }
@@ -42,14 +42,14 @@ fn ends(cluster: &Cluster, client: usize, before: &History, after: &History) -> 
 
 /// All operations of a history, client by client.
 pub(super) fn operations(cluster: &Cluster, history: &History) -> String {
-    let told =
+    let description =
         history.clients.iter().enumerate().filter(|(_, entries)| !entries.is_empty()).map(|(client, entries)| {
             let ends = entries.iter().enumerate();
             let ends: Vec<String> =
                 ends.map(|(place, entry)| operation(cluster, client, place as u32, entry.end)).collect();
             format!("c{}: {}", client + 1, ends.join(", "))
         });
-    told.collect::<Vec<_>>().join("; ")
+    description.collect::<Vec<_>>().join("; ")
 }
 
 fn operation(cluster: &Cluster, client: usize, place: u32, end: OperationStatus) -> String {
@@ -66,5 +66,5 @@ fn operation(cluster: &Cluster, client: usize, place: u32, end: OperationStatus)
 }
 
 fn request(cluster: &Cluster, who: usize, operation: u32) -> String {
-    crate::operations::told_request(&cluster.scope.clients[who - cluster.scope.servers][operation as usize].0)
+    crate::operations::describe_request(&cluster.scope.clients[who - cluster.scope.servers][operation as usize].0)
 }

@@ -76,7 +76,7 @@ impl Lanes {
         let mut names: BTreeMap<u16, Vec<String>> = BTreeMap::new();
         for step in steps {
             let (Step::Invoke(client, _) | Step::Administer(client, ..)) = step.stage.step else { continue };
-            let name = step.lines.iter().find_map(|line| Some(line.text.split_once(" asks ")?.0));
+            let name = step.lines.iter().find_map(|line| Some(line.text.split_once(" invokes ")?.0));
             let names = names.entry((servers + client as usize) as u16).or_default();
             names.extend(name.filter(|name| !names.iter().any(|known| known == name)).map(str::to_string));
         }

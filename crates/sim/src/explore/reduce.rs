@@ -97,7 +97,7 @@ impl Shrinker<'_> {
         self.delete_chunks(&mut steps, usize::MAX, |_| true)?;
         self.hasten(&mut steps)?;
         self.hasten_disks(&mut steps)?;
-        self.ask_directly(&mut steps)?;
+        self.target_directly(&mut steps)?;
         for _ in 0..PASSES {
             let before = stages(&steps).len();
             self.delete_chunks(&mut steps, 8, |_| true)?;
@@ -166,7 +166,7 @@ impl Shrinker<'_> {
     }
 
     /// Makes clients send directly to the server that performs the operation.
-    fn ask_directly(&mut self, best: &mut Case) -> Result<(), String> {
+    fn target_directly(&mut self, best: &mut Case) -> Result<(), String> {
         let mut place = 0;
         while self.left > 0 && place < stages(best).len() {
             if let Step::Invoke(..) = &stages(best)[place].step {
@@ -295,12 +295,12 @@ fn keep(case: &mut Case, run: &Run) {
 }
 
 /// A step as it was taken: with the message that came.
-fn taken(told: &StepTrace) -> TimedStep {
-    let step = match (&told.stage.step, told.message) {
+fn taken(traced: &StepTrace) -> TimedStep {
+    let step = match (&traced.stage.step, traced.message) {
         (Step::Deliver(..), Some((name, from, to, kind))) => Step::Deliver(name, from, to, kind.into()),
         (step, _) => step.clone(),
     };
-    TimedStep { step, ..told.stage.clone() }
+    TimedStep { step, ..traced.stage.clone() }
 }
 
 /// The kind of a step, its message kind or timer, its sender and its recipient.

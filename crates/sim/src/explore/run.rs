@@ -195,7 +195,7 @@ impl Case {
             let (run, shared) = match world.copy().filter(|_| past.is_ok()) {
                 Some(mut world) => {
                     let fork = future.forks.len() - 1;
-                    let finding = future.endure(&mut world, &future.forks[fork..], subject);
+                    let finding = future.run_phases(&mut world, &future.forks[fork..], subject);
                     (checked(world, finding, subject), if runs.is_empty() { RunStats::default() } else { shared })
                 }
                 None => (future.run(subject, Transcript::Off)?, RunStats::default()),
@@ -209,7 +209,7 @@ impl Case {
     /// Load and both phases, without judgement on what clients saw.
     pub(super) fn go(&self, world: &mut World, subject: &dyn SearchSubject) -> Option<Finding> {
         self.begin(world, subject);
-        self.endure(world, &self.forks, subject)
+        self.run_phases(world, &self.forks, subject)
     }
 
     /// Starts the clients and the faults.
@@ -236,13 +236,13 @@ impl Case {
 
     /// Both phases, from before these forks on. What they break is found by oracles, or by an
     /// operation that waits in vain.
-    fn endure(&self, world: &mut World, forks: &[Fork], subject: &dyn SearchSubject) -> Option<Finding> {
+    fn run_phases(&self, world: &mut World, forks: &[Fork], subject: &dyn SearchSubject) -> Option<Finding> {
         let storm = self.branch(world, forks).and_then(|()| reach(world, self.storm.as_nanos() as u64));
         let outcome = storm.map_err(Failure::from).and_then(|()| match self.calm.is_zero() {
             true => Ok(()),
             false => self.probe_every_server(world),
         });
-        broken_by(outcome.and_then(|()| Ok(self.ask_last(world, subject.lags())?)))
+        broken_by(outcome.and_then(|()| Ok(self.final_operations(world, subject.lags())?)))
     }
 
     /// Takes another future from each fork on.
@@ -286,7 +286,7 @@ impl Case {
 
     /// Runs the generator's final operations, at the leader or at every server. It stops at one
     /// that gets no response, since too many servers are then gone.
-    fn ask_last(&self, world: &mut World, lags: bool) -> Result<(), Violation> {
+    fn final_operations(&self, world: &mut World, lags: bool) -> Result<(), Violation> {
         let last = world.last_of_dialogue();
         if last.is_empty() {
             return Ok(());
@@ -367,7 +367,7 @@ fn reach(world: &mut World, at: u64) -> Result<(), Violation> {
 pub(super) fn checked(mut world: World, finding: Option<Finding>, subject: &dyn SearchSubject) -> Run {
     let (finding, undecided) = check_history(&world, finding, subject);
     let lines = world.take_transcript();
-    let story = if world.core.trace.tells(Transcript::Full) { lines } else { condense(lines) };
+    let story = if world.core.trace.records(Transcript::Full) { lines } else { condense(lines) };
     Run { finding, undecided, story, ..Run::of(&world) }
 }
 

@@ -87,7 +87,7 @@ impl Case {
                 break;
             }
         }
-        let mut lines: Vec<TranscriptLine> = taken.iter().flat_map(|told| told.lines.clone()).collect();
+        let mut lines: Vec<TranscriptLine> = taken.iter().flat_map(|traced| traced.lines.clone()).collect();
         let (world, finding) = match broken(&replayer.world) {
             None if !self.calm.is_zero() => {
                 let mut world = replayer.release();

@@ -12,14 +12,14 @@ use crate::{Options, Transcript, World};
 /// Each server repeatedly sends a number to the next one, and a server that receives 3 panics.
 const COUNTS: Script = |me, ctx, input| {
     let next = Address::Node(NodeId(1 - me.0));
-    let tell = |ctx: &mut Context<'_, Bytes>, number: u8| ctx.out.send(next, vec![number].into());
+    let send_number = |ctx: &mut Context<'_, Bytes>, number: u8| ctx.out.send(next, vec![number].into());
     match input {
         None => ctx.out.set_timer(TimerId(7), ms(10)),
         Some(Input::Timer(timer)) => {
             ctx.out.set_timer(*timer, ms(10));
-            tell(ctx, 0);
+            send_number(ctx, 0);
         }
-        Some(Input::Message { message, .. }) => tell(ctx, [1, 2, 3][usize::from(message[0])]),
+        Some(Input::Message { message, .. }) => send_number(ctx, [1, 2, 3][usize::from(message[0])]),
         _ => {}
     }
 };

@@ -361,7 +361,7 @@ fn a_change_of_the_fault_vocabulary_is_made_and_undone() {
     ];
     changes.iter().for_each(|change| world.inject(change));
     fault::undo_actions(&changes).iter().for_each(|change| world.inject(change));
-    let told: Vec<String> = world.take_transcript().iter().map(|line| line.to_string().trim().to_owned()).collect();
+    let transcript: Vec<String> = world.take_transcript().iter().map(|line| line.to_string().trim().to_owned()).collect();
     expect![[r#"
         0.000  n1 crashes
         0.000  n2 is paused
@@ -369,7 +369,7 @@ fn a_change_of_the_fault_vocabulary_is_made_and_undone() {
         0.000  n1 -> n2: clear
         0.000  n1 restarts
         0.000  n2 goes on"#]]
-    .assert_eq(&told.join("\n"));
+    .assert_eq(&transcript.join("\n"));
 }
 
 #[test]
@@ -468,7 +468,7 @@ fn a_clock_jumps_both_ways_and_never_below_zero() {
         world.act(SimFault::Jump(N1.0, jump));
         world.run_for(ms(50)).expect("fine");
     }
-    let told: Vec<String> =
+    let transcript: Vec<String> =
         log(&world, N2).lines().filter_map(|line| Some(line.split_once('"')?.1.to_owned())).collect();
-    assert_eq!(told, ["0 0\"", "100 5100\"", "200 2200\""]);
+    assert_eq!(transcript, ["0 0\"", "100 5100\"", "200 2200\""]);
 }

@@ -70,7 +70,7 @@ struct Side {
     /// Will send nothing more.
     ended: Option<CloseReason>,
     /// This side has been notified that the other side will send nothing more.
-    told: bool,
+    notified: bool,
 }
 
 #[derive(Clone, Copy, PartialEq)]
@@ -265,7 +265,7 @@ impl EventLoop {
 
 impl Connection {
     fn new(id: u64, target: SocketAddr, links: [usize; 2], socket: TcpStream) -> Self {
-        let side = |socket| Side { socket, interest: EventFlags::empty(), ended: None, told: false };
+        let side = |socket| Side { socket, interest: EventFlags::empty(), ended: None, notified: false };
         let flows = links.map(Flow::new);
         Connection { id, target, flows, sides: [side(Some(socket)), side(None)], state: ConnectionState::Deferred }
     }
@@ -379,13 +379,13 @@ impl Connection {
             return self.reset();
         }
         let sink = &mut self.sides[1 - source];
-        if !sink.told {
-            sink.told = true;
+        if !sink.notified {
+            sink.notified = true;
             if let Some(socket) = &sink.socket {
                 let _ = socket.shutdown(Shutdown::Write);
             }
         }
-        if self.sides.iter().all(|side| side.told) {
+        if self.sides.iter().all(|side| side.notified) {
             self.state = ConnectionState::Over;
         }
     }
@@ -441,12 +441,12 @@ impl Side {
         if wanted == self.interest || self.ended == Some(CloseReason::Broken) {
             return;
         }
-        let told = if self.interest.is_empty() {
+        let notified = if self.interest.is_empty() {
             epoll::add(epoll, socket, token, wanted)
         } else {
             epoll::modify(epoll, socket, token, wanted)
         };
-        if told.is_ok() {
+        if notified.is_ok() {
             self.interest = wanted;
         }
     }

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use crate::common::{ask_transactions, judge_transactions, ms, world};
+use crate::common::{start_transactions, check_transactions, ms, world};
 use base::{NodeId, Seed};
 use check::Verdict;
 use commit::{Commitment, Settings};
@@ -21,7 +21,7 @@ fn busy(settings: Settings, seed: u64) -> World {
     let mut options = Options { seed: Seed(seed), operation_timeout: ms(500), ..Options::default() };
     options.disk.sync = (ms(1), ms(5));
     let mut world = world(settings, options);
-    ask_transactions(&mut world, 20, 40, seed);
+    start_transactions(&mut world, 20, 40, seed);
     world
 }
 
@@ -62,7 +62,7 @@ fn three_phase_commit_is_right_if_servers_only_die() {
         let faults = FaultMix { crash: (ms(1_500), (ms(1_500), ms(3_000))), most_down: 1, ..FaultMix::none() };
         let trial = TwoPhaseRun { faults, storm: ms(10_000), progress_within: ms(4_000) };
         world.trial(&trial).unwrap_or_else(|failure| panic!("seed {seed}: {failure}"));
-        let report = judge_transactions(&world);
+        let report = check_transactions(&world);
         assert_eq!(report.verdict, Verdict::Valid, "seed {seed}: {:#?}", report.anomalies);
     }
 }
@@ -81,7 +81,7 @@ fn three_phase_commit_breaks_under_a_partition() {
     let mut world = busy(Settings::new(4), 0);
     let faults = FaultMix { partition: (ms(1_000), (ms(1_000), ms(2_000))), ..FaultMix::none() };
     world.trial(&TwoPhaseRun { faults, storm: ms(10_000), progress_within: ms(4_000) }).expect("nothing is broken");
-    assert_eq!(judge_transactions(&world).verdict, Verdict::Valid);
+    assert_eq!(check_transactions(&world).verdict, Verdict::Valid);
 }
 
 /// The network is as bad as it can be, but for partitions: then two halves cannot live on apart.
@@ -91,5 +91,5 @@ fn replicated_coordinators_need_no_good_network() {
     *world.network_mut() = Network::lossy();
     let trial = TwoPhaseRun { faults: FaultMix::rough(), storm: ms(10_000), progress_within: ms(4_000) };
     world.trial(&trial).expect("nothing is broken");
-    assert_eq!(judge_transactions(&world).verdict, Verdict::Valid);
+    assert_eq!(check_transactions(&world).verdict, Verdict::Valid);
 }

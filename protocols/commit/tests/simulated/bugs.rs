@@ -1,7 +1,7 @@
 //! Tests that every planted bug is caught within a bounded number of seeds, by the oracle or
 //! checker that its registry entry names.
 
-use crate::common::{all_caught, ask_transactions, judge, judge_transactions, load, lossy, ms, settings, world};
+use crate::common::{assert_all_caught, start_transactions, check_linearizable, check_transactions, load, lossy, ms, settings, world};
 use check::Verdict;
 use commit::{PlantedBug, Settings};
 use sim::{Failure, FaultMix, Network, Options, TwoPhaseRun};
@@ -16,20 +16,20 @@ fn catch(bug: PlantedBug, seed: u64) -> Option<String> {
     // No history of registers shows some of them.
     let workload = Some("list-append").filter(|name| bug.about().caught_by == *name);
     match workload {
-        Some(_) => ask_transactions(&mut world, 8, 3, seed),
+        Some(_) => start_transactions(&mut world, 8, 3, seed),
         None => world.drive(5, (ms(0), ms(10)), load(seed, nodes, 2)),
     }
     match world.trial(&TwoPhaseRun { faults, storm: ms(10_000), progress_within: ms(1) }) {
         Err(Failure::Unsafe(violation)) => Some(violation.oracle),
         _ if workload.is_some() => {
-            let is_broken = judge_transactions(&world).verdict == Verdict::Invalid;
+            let is_broken = check_transactions(&world).verdict == Verdict::Invalid;
             workload.filter(|_| is_broken).map(str::to_string)
         }
-        _ => matches!(judge(&world).verdict, Verdict::Invalid).then(|| "linearizable".into()),
+        _ => matches!(check_linearizable(&world).verdict, Verdict::Invalid).then(|| "linearizable".into()),
     }
 }
 
 #[test]
 fn every_planted_bug_is_caught_by_what_the_registry_says() {
-    all_caught(PlantedBug::ALL.iter().copied(), PlantedBug::about, |_| 300, catch);
+    assert_all_caught(PlantedBug::ALL.iter().copied(), PlantedBug::about, |_| 300, catch);
 }

@@ -52,15 +52,15 @@ impl OperationGenerator for Appends {
     }
 }
 
-/// Clients that ask any node for transactions of so many keys.
-pub fn ask_transactions(world: &mut World, clients: usize, keys: u64, seed: u64) {
+/// Starts clients that send transactions over `keys` keys to any node.
+pub fn start_transactions(world: &mut World, clients: usize, keys: u64, seed: u64) {
     let nodes = world.servers() as u64;
     let target = move |index| Target::Node(NodeId((index % nodes) as u16));
     world.converse(clients, (ms(0), ms(10)), Box::new(Appends { seed, keys }), target);
 }
 
 /// Whether the transactions of a world are strictly serializable.
-pub fn judge_transactions(world: &World) -> check::Report {
+pub fn check_transactions(world: &World) -> check::Report {
     let mut text = String::new();
     for Exchange { operation, asked, answer } in world.exchanges() {
         let (process, sent, outcome) = (operation.process.0, operation.sent.nanos(), operation.completion.outcome);
@@ -71,5 +71,5 @@ pub fn judge_transactions(world: &World) -> check::Report {
     }
     let events = import::read(text.as_bytes(), Format::JsonLines).expect("a history");
     let workload = check::Workload::find("list-append").expect("there is such a workload");
-    workload.judge(&events, &check::Question::default()).expect("a history of it")
+    workload.judge(&events, &check::CheckRequest::default()).expect("a history of it")
 }

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use crate::common::{
-    ask_transactions, bad_disks, endure, judge, judge_transactions, load, lossy, many, ms, repeats, settings, world,
+    start_transactions, bad_disks, run_under_faults, check_linearizable, check_transactions, load, lossy, for_seeds, ms, assert_deterministic, settings, world,
 };
 use base::NodeId;
 use commit::Settings;
@@ -23,7 +23,7 @@ fn run(seed: u64, settings: Settings) -> BTreeMap<Outcome, usize> {
     let mut world = world(settings, lossy(seed));
     let transactions = seed.is_multiple_of(3);
     match transactions {
-        true => ask_transactions(&mut world, 8, 3, seed),
+        true => start_transactions(&mut world, 8, 3, seed),
         false => world.drive(5, (ms(0), ms(20)), load(seed, nodes, 3)),
     }
     let faults = match seed % 2 {
@@ -31,8 +31,8 @@ fn run(seed: u64, settings: Settings) -> BTreeMap<Outcome, usize> {
         _ => bad_disks(),
     };
     let outcomes = match transactions {
-        true => endure(&mut world, faults, seed, judge_transactions),
-        false => endure(&mut world, faults, seed, judge),
+        true => run_under_faults(&mut world, faults, seed, check_transactions),
+        false => run_under_faults(&mut world, faults, seed, check_linearizable),
     };
     // No lock is held for ever.
     world.stop_load();
@@ -46,20 +46,20 @@ fn run(seed: u64, settings: Settings) -> BTreeMap<Outcome, usize> {
 
 #[test]
 fn two_phase_commit_keeps_its_promises_under_faults() {
-    many(0..100, |seed| run(seed, settings(3)));
-    many(100..150, |seed| run(seed, Settings { copies: 3, ..settings(4) }));
-    many(150..180, |seed| run(seed, Settings { copies: 1, ..settings(4) }));
+    for_seeds(0..100, |seed| run(seed, settings(3)));
+    for_seeds(100..150, |seed| run(seed, Settings { copies: 3, ..settings(4) }));
+    for_seeds(150..180, |seed| run(seed, Settings { copies: 1, ..settings(4) }));
 }
 
 #[test]
 fn replicated_coordinators_keep_their_promises_under_faults() {
-    many(1000..1100, |seed| run(seed, Settings { coordinators: 3, ..settings(3) }));
-    many(1100..1150, |seed| {
+    for_seeds(1000..1100, |seed| run(seed, Settings { coordinators: 3, ..settings(3) }));
+    for_seeds(1100..1150, |seed| {
         run(seed, Settings { coordinators: 3, copies: 3, silence: ms(60), repeat: ms(20), ..settings(5) })
     });
 }
 
 #[test]
 fn the_same_seed_gives_the_same_bytes() {
-    repeats(|options| world(settings(3), options));
+    assert_deterministic(|options| world(settings(3), options));
 }

@@ -2,7 +2,7 @@
 //! bounded number of seeds. Bugs that only clients can see are covered by the seed-search tests of
 //! `run`.
 
-use crate::common::{all_caught, ask, lossy, ms, world};
+use crate::common::{assert_all_caught, start_clients, lossy, ms, world};
 use gossip::{PlantedBug, Settings};
 use sim::{Failure, FaultMix, Network, Options, TwoPhaseRun};
 
@@ -12,7 +12,7 @@ fn catch(bug: PlantedBug, seed: u64) -> Option<String> {
         Settings { bug: Some(bug), period: ms(50), timeout: ms(20), suspicion: 1, interest: 0.1, ..Settings::new(4) };
     let network = Network { tail: (0.05, ms(100)), loss: 0.1, ..Network::lossy() };
     let mut world = world(settings, Options { network, ..lossy(seed) });
-    ask(&mut world, 5, seed);
+    start_clients(&mut world, 5, seed);
     let failure =
         world.trial(&TwoPhaseRun { faults: FaultMix::rough(), storm: ms(10_000), progress_within: ms(4_000) });
     *world.network_mut() = Network::reliable();
@@ -27,5 +27,5 @@ fn catch(bug: PlantedBug, seed: u64) -> Option<String> {
 #[test]
 fn every_planted_bug_is_caught_by_what_the_registry_says() {
     let seen = PlantedBug::ALL.iter().copied().filter(|bug| *bug != PlantedBug::AnswersFromMemory);
-    all_caught(seen, PlantedBug::about, |_| 100, catch);
+    assert_all_caught(seen, PlantedBug::about, |_| 100, catch);
 }

@@ -44,8 +44,8 @@ impl OperationGenerator for Load {
     }
 }
 
-/// Clients that ask any member.
-pub fn ask(world: &mut World, clients: usize, seed: u64) {
+/// Starts clients that send to any member.
+pub fn start_clients(world: &mut World, clients: usize, seed: u64) {
     let nodes = world.servers() as u64;
     let target = move |index| Target::Node(NodeId((index % nodes) as u16));
     world.converse(clients, (ms(0), ms(20)), Box::new(Load(seed)), target);

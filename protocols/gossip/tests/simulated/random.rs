@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::common::{added, ask, bad_disks, lossy, member, ms, read, repeats, world};
+use crate::common::{added, start_clients, bad_disks, lossy, member, ms, read, assert_deterministic, world};
 use base::NodeId;
 use gossip::{MARKS, Settings, Spread};
 use history::Outcome;
@@ -18,7 +18,7 @@ fn settings(seed: u64, nodes: usize) -> Settings {
 /// One trial; returns the rare paths that it took.
 fn run(seed: u64, nodes: usize) -> u64 {
     let mut world = world(settings(seed, nodes), lossy(seed));
-    ask(&mut world, 6, seed);
+    start_clients(&mut world, 6, seed);
     let faults = match seed % 2 {
         0 => FaultMix { replay: (ms(300), (ms(0), ms(0))), ..FaultMix::rough() },
         _ => bad_disks(),
@@ -55,5 +55,5 @@ fn members_agree_after_faults_and_have_all_that_was_acknowledged() {
 
 #[test]
 fn the_same_seed_gives_the_same_bytes() {
-    repeats(|options| world(settings(1, 3), options));
+    assert_deterministic(|options| world(settings(1, 3), options));
 }

@@ -33,7 +33,7 @@ fn write(path: &str, condition: Condition, ephemeral: Option<u64>) -> Command {
     Command::Write { path: path.into(), content: Bytes::from_static(b"new"), condition, ephemeral }
 }
 
-fn tell(millis: u64) -> Command {
+fn time_at(millis: u64) -> Command {
     Command::Tell(Time::ZERO + Duration::from_millis(millis))
 }
 
@@ -81,24 +81,24 @@ fn a_lost_holder_keeps_others_waiting_for_the_delay_and_its_late_write_is_refuse
     service.execute(acquire(1, Mode::Exclusive));
     assert_eq!(service.execute(write(FILE, Condition::Sequencer(1), None)), Reply::Done);
     service.execute(acquire(2, Mode::Exclusive));
-    service.execute(tell(1_000));
+    service.execute(time_at(1_000));
     let alive = service.execute(Command::KeepAlive { listener: 7, sessions: vec![2, 3, 9] });
     assert_eq!(alive, Reply::Alive(vec![2, 3], vec![]));
-    service.execute(tell(2_000));
+    service.execute(time_at(2_000));
     service.execute(Command::KeepAlive { listener: 7, sessions: vec![2, 3] });
     assert!(service.session(1).is_some(), "the time was told up to a step ago");
-    service.execute(tell((LEASE + CLOCK_RESOLUTION).as_millis() as u64));
+    service.execute(time_at((LEASE + CLOCK_RESOLUTION).as_millis() as u64));
     assert_eq!(events(&mut service), [(101, Reply::Ended(1))]);
     assert_eq!(service.execute(write(FILE, Condition::Sequencer(1), None)), Reply::Refused);
-    service.execute(tell(3_000));
+    service.execute(time_at(3_000));
     assert_eq!(events(&mut service), []);
-    service.execute(tell(3_050));
+    service.execute(time_at(3_050));
     assert_eq!(
         events(&mut service)[0],
         (7, Reply::Got(2, FILE.into(), 2, Bytes::from_static(b"new"))),
         "to the last who gave a sign of life"
     );
-    service.execute(tell(2_500));
+    service.execute(time_at(2_500));
     assert_eq!(service.time(), Time::ZERO + Duration::from_millis(3_050), "nobody turns the time back");
 }
 
@@ -136,7 +136,7 @@ fn files_stand_in_directories_and_ephemeral_ones_go_with_their_session() {
 #[test]
 fn a_snapshot_restores_the_same_state_and_a_cut_one_is_refused() {
     let mut service = with_sessions();
-    service.execute(tell(700));
+    service.execute(time_at(700));
     service.execute(acquire(1, Mode::Exclusive));
     service.execute(acquire(2, Mode::Shared));
     service.execute(write("/who/one", Condition::None, Some(3)));

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::common::{bad_disks, endure, judge, load, lossy, many, ms, repeats, settings, world};
+use crate::common::{bad_disks, run_under_faults, check_linearizable, load, lossy, for_seeds, ms, assert_deterministic, settings, world};
 use history::Outcome;
 use paxos::Settings;
 use sim::FaultMix;
@@ -25,26 +25,26 @@ fn run(seed: u64, settings: Settings) -> BTreeMap<Outcome, usize> {
         },
         _ => bad_disks(),
     };
-    endure(&mut world, faults, seed, judge)
+    run_under_faults(&mut world, faults, seed, check_linearizable)
 }
 
 #[test]
 fn three_servers_keep_their_promises_under_faults() {
-    many(0..200, |seed| run(seed, settings(3)));
+    for_seeds(0..200, |seed| run(seed, settings(3)));
 }
 
 #[test]
 fn five_servers_with_flexible_quorums_keep_their_promises_under_faults() {
-    many(1000..1100, |seed| run(seed, Settings { prepare_quorum: 4, accept_quorum: 2, ..settings(5) }));
-    many(1100..1200, |seed| run(seed, Settings { prepare_quorum: 2, accept_quorum: 4, ..settings(5) }));
+    for_seeds(1000..1100, |seed| run(seed, Settings { prepare_quorum: 4, accept_quorum: 2, ..settings(5) }));
+    for_seeds(1100..1200, |seed| run(seed, Settings { prepare_quorum: 2, accept_quorum: 4, ..settings(5) }));
 }
 
 #[test]
 fn one_server_keeps_its_promises_under_faults() {
-    many(2000..2030, |seed| run(seed, settings(1)));
+    for_seeds(2000..2030, |seed| run(seed, settings(1)));
 }
 
 #[test]
 fn the_same_seed_gives_the_same_bytes() {
-    repeats(|options| world(settings(3), options));
+    assert_deterministic(|options| world(settings(3), options));
 }

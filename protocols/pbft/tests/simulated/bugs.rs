@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use crate::common::{all_caught, judge, load, lossy, ms, settings, world};
+use crate::common::{assert_all_caught, check_linearizable, load, lossy, ms, settings, world};
 use check::Verdict;
 use pbft::{PlantedBug, Settings};
 use sim::{Failure, FaultMix, Network, Options, TwoPhaseRun};
@@ -56,11 +56,11 @@ fn catch(bug: PlantedBug, seed: u64) -> Option<String> {
     world.drive(5, (ms(0), ms(10)), load(seed, nodes, 1));
     match world.trial(&TwoPhaseRun { faults, storm: ms(10_000), progress_within: ms(1) }) {
         Err(Failure::Unsafe(violation)) => Some(violation.oracle),
-        _ => matches!(judge(&world).verdict, Verdict::Invalid).then(|| "linearizable".into()),
+        _ => matches!(check_linearizable(&world).verdict, Verdict::Invalid).then(|| "linearizable".into()),
     }
 }
 
 #[test]
 fn every_planted_bug_is_caught_by_what_the_registry_says() {
-    all_caught(PlantedBug::ALL.iter().copied(), PlantedBug::about, |_| 500, catch);
+    assert_all_caught(PlantedBug::ALL.iter().copied(), PlantedBug::about, |_| 500, catch);
 }

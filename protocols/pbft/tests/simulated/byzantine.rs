@@ -1,7 +1,7 @@
 //! Tests that PBFT stays safe and live when one of four servers is Byzantine in every way, while
 //! others are partitioned and crash.
 
-use crate::common::{judge, load, lossy, ms, settings, world};
+use crate::common::{check_linearizable, load, lossy, ms, settings, world};
 use base::{ByzantineMode, ByzantineModes, NodeId};
 use check::Verdict;
 use proto::Target;
@@ -19,7 +19,7 @@ fn run(seed: u64, lies: ByzantineModes) -> u64 {
     let faults = FaultMix { crash: (ms(0), (ms(0), ms(0))), crash_after_write: 0.0, ..FaultMix::rough() };
     let trial = TwoPhaseRun { faults, storm: ms(4_000), progress_within: ms(8_000) };
     world.trial(&trial).unwrap_or_else(|failure| panic!("{lies} by {liar}, seed {seed}: {failure}"));
-    let report = judge(&world);
+    let report = check_linearizable(&world);
     assert_eq!(report.verdict, Verdict::Valid, "{lies} by {liar}, seed {seed}: {:#?}", report.anomalies);
     let (told, believed) = world.lies_so_far();
     assert!(told > 0, "{lies} by {liar}, seed {seed}");

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::common::{bad_disks, endure, judge, load, lossy, many, ms, repeats, settings, world};
+use crate::common::{bad_disks, run_under_faults, check_linearizable, load, lossy, for_seeds, ms, assert_deterministic, settings, world};
 use history::Outcome;
 use pbft::Settings;
 use sim::FaultMix;
@@ -19,25 +19,25 @@ fn run(seed: u64, settings: Settings) -> BTreeMap<Outcome, usize> {
         1 => FaultMix { rot: (ms(1_500), (ms(50), ms(500))), replay: (ms(300), (ms(0), ms(0))), ..FaultMix::rough() },
         _ => bad_disks(),
     };
-    endure(&mut world, faults, seed, judge)
+    run_under_faults(&mut world, faults, seed, check_linearizable)
 }
 
 #[test]
 fn four_servers_keep_their_promises_under_faults() {
-    many(0..100, |seed| run(seed, settings(4)));
+    for_seeds(0..100, |seed| run(seed, settings(4)));
 }
 
 #[test]
 fn seven_servers_with_a_request_a_batch_keep_their_promises_under_faults() {
-    many(1000..1030, |seed| run(seed, Settings { batch_bytes: 1, ..settings(7) }));
+    for_seeds(1000..1030, |seed| run(seed, Settings { batch_bytes: 1, ..settings(7) }));
 }
 
 #[test]
 fn one_server_keeps_its_promises_under_faults() {
-    many(2000..2030, |seed| run(seed, settings(1)));
+    for_seeds(2000..2030, |seed| run(seed, settings(1)));
 }
 
 #[test]
 fn the_same_seed_gives_the_same_bytes() {
-    repeats(|options| world(settings(4), options));
+    assert_deterministic(|options| world(settings(4), options));
 }

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use crate::common::{actions, all_caught, judge, load, lossy, ms, settings, world};
+use crate::common::{actions, assert_all_caught, check_linearizable, load, lossy, ms, settings, world};
 use base::{NodeId, NodeSet};
 use check::Verdict;
 use fault::LinkRule;
@@ -218,7 +218,7 @@ fn catch_with(bug: PlantedBug, planted: Option<PlantedBug>, seed: u64) -> Option
     match world.trial(&TwoPhaseRun { faults, storm, progress_within: ms(if progress { 5_000 } else { 1 }) }) {
         Err(Failure::Unsafe(violation)) => Some(violation.oracle),
         Err(Failure::Stuck { .. }) if progress => Some("progress".into()),
-        _ => matches!(judge(&world).verdict, Verdict::Invalid).then(|| "linearizable".into()),
+        _ => matches!(check_linearizable(&world).verdict, Verdict::Invalid).then(|| "linearizable".into()),
     }
 }
 
@@ -282,7 +282,7 @@ fn every_planted_bug_is_caught_by_what_the_registry_says() {
     // Figure 8 takes five events in one order, and a stale vote a tie: rare even where they are
     // hunted.
     let seeds = |bug| if bug == PlantedBug::OldTermCommit { 3_000 } else { 500 };
-    all_caught(of_registers, PlantedBug::about, seeds, catch);
+    assert_all_caught(of_registers, PlantedBug::about, seeds, catch);
 }
 
 /// Bugs that only show on objects other than registers. The tests of `run` catch these.
@@ -334,7 +334,7 @@ fn is_invalid(bug: Option<PlantedBug>, seed: u64) -> bool {
         NodeId::all(3).for_each(|node| world.crash(node));
         NodeId::all(3).for_each(|node| world.restart(node));
     }
-    matches!(judge(&world).verdict, Verdict::Invalid)
+    matches!(check_linearizable(&world).verdict, Verdict::Invalid)
 }
 
 /// Raft without its oracles.

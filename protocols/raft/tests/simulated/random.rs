@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::common::{actions, endure, judge, load, lossy, many, ms, settings, world};
+use crate::common::{actions, run_under_faults, check_linearizable, load, lossy, for_seeds, ms, settings, world};
 use base::NodeId;
 use check::Verdict;
 use history::{Outcome, Request};
@@ -15,7 +15,7 @@ use sim::{Clock, FaultMix};
 fn run(seed: u64, nodes: usize) -> BTreeMap<Outcome, usize> {
     let mut world = world(settings(nodes, None), lossy(seed));
     world.drive(5, (ms(0), ms(20)), load(seed, nodes));
-    endure(&mut world, FaultMix::rough(), seed, judge)
+    run_under_faults(&mut world, FaultMix::rough(), seed, check_linearizable)
 }
 
 /// Servers come and go, leaders hand over, snapshots are taken all the time, while faults strike;
@@ -41,7 +41,7 @@ fn run_with_operator(seed: u64, settings: Settings) -> usize {
         done = token.and_then(|token| world.operation(token)).is_some_and(|op| op.completion.outcome == Outcome::Ok);
     }
     assert!(done, "seed {seed}: no write in the calm");
-    let report = judge(&world);
+    let report = check_linearizable(&world);
     assert_eq!(report.verdict, Verdict::Valid, "seed {seed}: {:#?}", report.anomalies);
     world.admin_history().iter().filter(|action| action.completion.outcome == Outcome::Ok).count()
 }
@@ -74,22 +74,22 @@ fn leases_are_kept_while_clocks_differ_no_more_than_they_may() {
         }
         world.begin_storm(FaultMix::rough());
         world.run_for(ms(6_000)).unwrap_or_else(|violation| panic!("seed {seed}: {violation}"));
-        let report = judge(&world);
+        let report = check_linearizable(&world);
         assert_eq!(report.verdict, Verdict::Valid, "seed {seed}: {:#?}", report.anomalies);
     }
 }
 
 #[test]
 fn three_nodes_keep_their_promises_under_faults() {
-    many(0..300, |seed| run(seed, 3));
+    for_seeds(0..300, |seed| run(seed, 3));
 }
 
 #[test]
 fn five_nodes_keep_their_promises_under_faults() {
-    many(1000..1200, |seed| run(seed, 5));
+    for_seeds(1000..1200, |seed| run(seed, 5));
 }
 
 #[test]
 fn one_node_keeps_its_promises_under_faults() {
-    many(2000..2030, |seed| run(seed, 1));
+    for_seeds(2000..2030, |seed| run(seed, 1));
 }

@@ -1,7 +1,7 @@
 //! Tests that every planted bug is caught within a bounded number of seeds, by the oracle or
 //! checker that its registry entry names.
 
-use crate::common::{all_caught, asks, judge, lossy, ms, world};
+use crate::common::{assert_all_caught, reads_and_writes, check_linearizable, lossy, ms, world};
 use check::Verdict;
 use ring_kv::{PlantedBug, Settings};
 use sim::{Failure, FaultMix, Network, Options, TwoPhaseRun};
@@ -20,7 +20,7 @@ fn catch(bug: PlantedBug, seed: u64) -> Option<String> {
     let network =
         if seed.is_multiple_of(2) { Network::reliable() } else { Network { duplicate: 0.2, ..Network::lossy() } };
     let mut world = world(settings, Options { network, ..lossy(seed) });
-    world.drive(5, (ms(0), ms(10)), asks(seed, nodes, 1));
+    world.drive(5, (ms(0), ms(10)), reads_and_writes(seed, nodes, 1));
     match world.trial(&TwoPhaseRun { faults, storm: ms(6_000), progress_within: ms(4_000) }) {
         Err(Failure::Unsafe(violation)) => return Some(violation.oracle),
         Err(Failure::Stuck { .. }) => return Some("progress".into()),
@@ -30,10 +30,10 @@ fn catch(bug: PlantedBug, seed: u64) -> Option<String> {
     if let Err(violation) = world.run_for(ms(1_000)).and_then(|()| world.rest()) {
         return Some(violation.oracle);
     }
-    matches!(judge(&world).verdict, Verdict::Invalid).then(|| "linearizable".into())
+    matches!(check_linearizable(&world).verdict, Verdict::Invalid).then(|| "linearizable".into())
 }
 
 #[test]
 fn every_planted_bug_is_caught_by_what_the_registry_says() {
-    all_caught(PlantedBug::ALL.iter().copied(), PlantedBug::about, |_| 300, catch);
+    assert_all_caught(PlantedBug::ALL.iter().copied(), PlantedBug::about, |_| 300, catch);
 }

@@ -18,8 +18,8 @@ pub fn world(settings: Settings, options: Options) -> World {
     World::new(RingKv::new(settings), nodes, options)
 }
 
-/// Reads and writes of `keys` keys, asked of all servers.
-pub fn asks(seed: u64, nodes: usize, keys: u64) -> impl Fn(u64) -> Option<(Request, Target)> {
+/// Reads and writes of `keys` keys, sent to all servers.
+pub fn reads_and_writes(seed: u64, nodes: usize, keys: u64) -> impl Fn(u64) -> Option<(Request, Target)> {
     move |index| {
         let mut rng = Rng::new(Seed(seed).nth(index));
         let key = rng.below(keys) as u32;

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::common::{asks, bad_disks, endure, judge, lossy, many, ms, world};
+use crate::common::{reads_and_writes, bad_disks, run_under_faults, check_linearizable, lossy, for_seeds, ms, world};
 use history::Outcome;
 use ring_kv::Settings;
 use sim::FaultMix;
@@ -12,9 +12,9 @@ use sim::FaultMix;
 fn run(seed: u64, settings: Settings) -> BTreeMap<Outcome, usize> {
     let nodes = settings.nodes;
     let mut world = world(settings, lossy(seed));
-    world.drive(5, (ms(0), ms(20)), asks(seed, nodes, 3));
+    world.drive(5, (ms(0), ms(20)), reads_and_writes(seed, nodes, 3));
     let faults = if seed.is_multiple_of(2) { FaultMix::rough() } else { bad_disks() };
-    let outcomes = endure(&mut world, faults, seed, judge);
+    let outcomes = run_under_faults(&mut world, faults, seed, check_linearizable);
     world.stop_load();
     world.run_for(ms(1_000)).and_then(|()| world.rest()).unwrap_or_else(|broken| panic!("seed {seed}: {broken}"));
     outcomes
@@ -22,16 +22,16 @@ fn run(seed: u64, settings: Settings) -> BTreeMap<Outcome, usize> {
 
 #[test]
 fn five_servers_keep_their_promises_under_faults() {
-    many(0..100, |seed| run(seed, Settings::new(5)));
+    for_seeds(0..100, |seed| run(seed, Settings::new(5)));
 }
 
 #[test]
 fn quorums_of_any_size_that_meet_keep_them_too() {
-    many(1000..1050, |seed| run(seed, Settings { r: 1, w: 3, ..Settings::new(4) }));
-    many(1050..1100, |seed| run(seed, Settings { r: 3, w: 1, ..Settings::new(3) }));
+    for_seeds(1000..1050, |seed| run(seed, Settings { r: 1, w: 3, ..Settings::new(4) }));
+    for_seeds(1050..1100, |seed| run(seed, Settings { r: 3, w: 1, ..Settings::new(3) }));
 }
 
 #[test]
 fn one_server_keeps_its_promises_under_faults() {
-    many(2000..2020, |seed| run(seed, Settings::new(1)));
+    for_seeds(2000..2020, |seed| run(seed, Settings::new(1)));
 }

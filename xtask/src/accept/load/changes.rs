@@ -25,7 +25,7 @@ pub fn run(acceptance: &mut Acceptance) -> Result<(), String> {
     let (runs, spare) = (acceptance.runs, acceptance.allowed_misses());
     acceptance.expect(same.alarms <= spare, || format!("{} alarms without reason", same.alarms));
     acceptance.expect(same.differences * 10 <= same.figures, || {
-        format!("{} of {} figures of identical builds are called different", same.differences, same.figures)
+        format!("{} of {} metrics of identical builds are called different", same.differences, same.figures)
     });
     acceptance.expect(slower.alarms + spare >= runs, || {
         format!("a slow-down of 20 % is found in {} of {runs} comparisons", slower.alarms)

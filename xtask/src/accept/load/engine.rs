@@ -99,7 +99,7 @@ fn wrk() -> Result<f64, String> {
     let output = command.output().map_err(|error| error.to_string())?;
     let text = String::from_utf8_lossy(&output.stdout);
     let line = text.lines().find(|line| line.contains("requests in"));
-    line.and_then(|line| line.split_whitespace().next()?.parse().ok()).ok_or(format!("wrk said: {text}"))
+    line.and_then(|line| line.split_whitespace().next()?.parse().ok()).ok_or(format!("wrk printed: {text}"))
 }
 
 /// 5000 a second for ten seconds, and a server that stands still for some 200 ms. A request sent

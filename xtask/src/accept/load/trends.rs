@@ -46,7 +46,7 @@ pub fn run(acceptance: &mut Acceptance) -> Result<(), String> {
     let spare = acceptance.allowed_misses();
     acceptance.expect(leaks == runs, || format!("the leak is found in {leaks} of {runs} runs"));
     acceptance.expect(slows + spare >= runs, || format!("the slow-down is found in {slows} of {runs} runs"));
-    acceptance.expect(claimed == 0, || format!("{claimed} figures are said to grow that do not"));
+    acceptance.expect(claimed == 0, || format!("{claimed} constant metrics are reported as growing"));
     Ok(())
 }
 

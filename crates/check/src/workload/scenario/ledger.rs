@@ -247,7 +247,7 @@ impl<'a> Account<'a> {
             (true, false) => "after its last change",
             (false, false) => "before and after its changes",
         };
-        let way_out = "`[[workload.audit]]` asks at both ends of the run";
+        let way_out = "`[[workload.audit]]` reads at both ends of the run";
         Some(format!("nobody knows what {name} held {what}; {way_out}"))
     }
 }

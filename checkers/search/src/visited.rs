@@ -10,9 +10,9 @@ use super::space::Config;
 
 /// Mutually undominated configurations, indexed by next return, state and the bits that must match.
 #[derive(Default)]
-pub(super) struct Seen {
+pub(super) struct VisitedSet {
     first: Map<(u128, u32, u32), u32>,
-    chain: Vec<SeenEntry>,
+    chain: Vec<VisitedEntry>,
     /// Comparisons since the last call of `cost`.
     compared: usize,
 }
@@ -20,7 +20,7 @@ pub(super) struct Seen {
 /// This many comparisons take as long as one configuration.
 const COMPARISONS: usize = 64;
 
-struct SeenEntry {
+struct VisitedEntry {
     mask: u128,
     hidden: u128,
     used: u32,
@@ -34,7 +34,7 @@ pub(super) struct Slots {
     pub(super) overwrites: u128,
 }
 
-impl Seen {
+impl VisitedSet {
     pub(super) fn clear(&mut self) {
         self.first.clear();
         self.chain.clear();
@@ -50,7 +50,7 @@ impl Seen {
 
     /// Reserves memory for the next configuration, if the chain, the map and the lists must grow.
     pub(super) fn room(&self, limit: &Limit) -> Result<(), &'static str> {
-        let each = size_of::<SeenEntry>() + 2 * size_of::<((u128, u32, u32), u32)>() + 3 * size_of::<Config>();
+        let each = size_of::<VisitedEntry>() + 2 * size_of::<((u128, u32, u32), u32)>() + 3 * size_of::<Config>();
         let full = self.chain.len() == self.chain.capacity();
         if full && !limit.reserve((self.chain.len() * each) as u64) {
             return Err(limit.exceeded().unwrap_or("there is no room for more configurations"));
@@ -73,13 +73,13 @@ impl Seen {
             }
             at = known.next;
         }
-        self.chain.push(SeenEntry { mask: config.mask, hidden: config.hidden, used: config.used, next: *first });
+        self.chain.push(VisitedEntry { mask: config.mask, hidden: config.hidden, used: config.used, next: *first });
         *first = next;
         true
     }
 }
 
-impl SeenEntry {
+impl VisitedEntry {
     /// Whether every continuation of `config` is one of this too, ignoring pending operations. A
     /// write that can hide counts as both taken and not taken, and a taken read also counts as not
     /// taken. Other writes must match.
