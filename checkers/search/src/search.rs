@@ -12,7 +12,7 @@
 //! - Pending operations of a kind are counted, so hundreds of them need no slots.
 //! - A blind write that nobody saw *hides*: at its return it is placed just before the last
 //!   operation that overwrote it, so there is no need to guess when it took effect.
-//! - A configuration that another dominates is dropped (`seen`).
+//! - A configuration that another dominates is dropped (`visited`).
 //!
 //! While configurations are few, all are followed at once (`frontier`): memory does not grow with
 //! the history, and a violation is certain when none is left. When they become many, the most

@@ -8,7 +8,7 @@ use std::time::Duration;
 use base::{ByzantineModes, NodeId, Seed};
 
 use crate::layout::{Layout, PortSpec};
-use crate::probe::{LeaderProbe, NodeStatus, Probe, ReadinessProbe};
+use crate::probe::{LeaderProbe, NodeStatus, Probe, ProbeError, ReadinessProbe};
 
 /// The name of the port that clients connect to.
 pub const CLIENT_PORT: &str = "client";
@@ -69,8 +69,8 @@ pub trait Deployment: Send + Sync {
     ///
     /// # Errors
     /// Why the node is not ready.
-    fn poll_ready(&self, node: NodeId, site: &Site) -> Result<(), String> {
-        self.readiness_probe(node, site).ok_or(ReadinessProbe::NONE)?.run()
+    fn poll_ready(&self, node: NodeId, site: &Site) -> Result<(), ProbeError> {
+        self.readiness_probe(node, site).ok_or(ProbeError::Undefined)?.run()
     }
 
     /// Sends the leader probe likewise; `None` if the node does not answer.

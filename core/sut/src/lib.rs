@@ -28,6 +28,6 @@ pub use driver::{Driver, MakeProgram, Servers, TlsSettings, WorkloadNeeds};
 pub use error::RunError;
 pub use layout::{Layout, NodeAddress, PortSpec};
 pub use links::LinkCounters;
-pub use probe::{LEADER_COMMAND_TIMEOUT, LeaderProbe, NodeStatus, Probe, ReadinessProbe};
+pub use probe::{LEADER_COMMAND_TIMEOUT, LeaderProbe, NodeStatus, Probe, ProbeError, ReadinessProbe};
 pub use router::{LogSettings, MessageRecord, MessageRouter, MessageTrace, SentOperation, StdioProtocol};
 pub use system::{DriverKind, System, SystemKind, Transport};

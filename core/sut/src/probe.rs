@@ -1,9 +1,10 @@
 //! Probes: requests outside the load that find out whether a node is ready, and which node leads.
 
-use std::io::{ErrorKind, Read, Write};
+use std::fmt;
+use std::io::{self, ErrorKind, Read, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::os::unix::process::CommandExt as _;
-use std::process::{Command, Output, Stdio};
+use std::process::{Command, ExitStatus, Output, Stdio};
 use std::time::{Duration, Instant};
 
 use rustix::process::{Pid, Signal, kill_process_group};
@@ -60,8 +61,8 @@ impl<T> Probe<T> {
     /// Sends it over a socket of this machine and waits for the response.
     ///
     /// # Errors
-    /// Why there is no answer, or what is wrong with it, as a lower-case fragment.
-    pub fn send(&self) -> Result<T, String> {
+    /// There is no response, or the parser rejects it.
+    pub fn send(&self) -> Result<T, ProbeError> {
         self.send_to(self.address, &self.request, self.limit)
     }
 
@@ -69,13 +70,11 @@ impl<T> Probe<T> {
     ///
     /// # Errors
     /// As [`send`](Probe::send).
-    pub fn send_to(&self, address: SocketAddr, request: &[u8], limit: Duration) -> Result<T, String> {
-        let failure = |error: std::io::Error| match error.kind() {
+    pub fn send_to(&self, address: SocketAddr, request: &[u8], limit: Duration) -> Result<T, ProbeError> {
+        let failure = |error: io::Error| match error.kind() {
             // Without a request only the connect can time out, and its error says so.
-            ErrorKind::WouldBlock | ErrorKind::TimedOut if !request.is_empty() => {
-                format!("{address} does not answer within {limit:?}")
-            }
-            _ => format!("{address} does not answer: {error}"),
+            ErrorKind::WouldBlock | ErrorKind::TimedOut if !request.is_empty() => ProbeError::Timeout { address, limit },
+            _ => ProbeError::Unreachable { address, error },
         };
         let end = Instant::now() + limit;
         let mut stream = TcpStream::connect_timeout(&address, limit).map_err(failure)?;
@@ -84,7 +83,7 @@ impl<T> Probe<T> {
         let mut chunk = [0; 16 << 10];
         loop {
             if let Some(answer) = self.read(&bytes, ended) {
-                return answer;
+                return answer.map_err(ProbeError::Rejected);
             }
             let left = end.saturating_duration_since(Instant::now());
             if left.is_zero() {
@@ -115,13 +114,49 @@ impl ReadinessProbe {
     ///
     /// # Errors
     /// Why the node is not ready.
-    pub fn run(&self) -> Result<(), String> {
+    pub fn run(&self) -> Result<(), ProbeError> {
         match self {
             ReadinessProbe::Request(probe) => probe.send(),
             ReadinessProbe::Command(line) => run_command(line),
         }
     }
 }
+
+/// Why a probe failed.
+#[derive(Debug)]
+#[non_exhaustive]
+#[allow(missing_docs, reason = "the variants describe their fields")]
+pub enum ProbeError {
+    /// The deployment has no such probe.
+    Undefined,
+    /// The connection to `address` failed.
+    Unreachable { address: SocketAddr, error: io::Error },
+    /// No complete response came from `address` within `limit`.
+    Timeout { address: SocketAddr, limit: Duration },
+    /// The system's own check rejected the node or its response, for this reason.
+    Rejected(String),
+    /// The shell for the command `line` did not start.
+    Spawn { line: String, error: io::Error },
+    /// The command `line` failed. `output` is its standard output and error.
+    Exit { line: String, status: ExitStatus, output: String },
+}
+
+impl fmt::Display for ProbeError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            ProbeError::Undefined => f.write_str(ReadinessProbe::NONE),
+            ProbeError::Unreachable { address, error } => write!(f, "{address} does not answer: {error}"),
+            ProbeError::Timeout { address, limit } => write!(f, "{address} does not answer within {limit:?}"),
+            ProbeError::Rejected(reason) => f.write_str(reason),
+            ProbeError::Spawn { line, error } => write!(f, "`{line}` does not start: {error}"),
+            ProbeError::Exit { line, status, output } => {
+                f.write_str(format!("`{line}` ended with {status}\n{}", output.trim()).trim_end())
+            }
+        }
+    }
+}
+
+impl std::error::Error for ProbeError {}
 
 /// A node's answer to the leader probe.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -158,16 +193,14 @@ impl LeaderProbe {
     }
 }
 
-fn run_command(line: &str) -> Result<(), String> {
+fn run_command(line: &str) -> Result<(), ProbeError> {
     match Command::new("/bin/sh").args(["-c", line]).stdin(Stdio::null()).output() {
         Ok(ended) if ended.status.success() => Ok(()),
         Ok(Output { status, stdout, stderr }) => {
-            let output = [stdout, stderr].concat();
-            Err(format!("`{line}` ended with {status}\n{}", String::from_utf8_lossy(&output).trim())
-                .trim_end()
-                .to_string())
+            let output = String::from_utf8_lossy(&[stdout, stderr].concat()).into_owned();
+            Err(ProbeError::Exit { line: line.into(), status, output })
         }
-        Err(error) => Err(format!("`{line}` does not start: {error}")),
+        Err(error) => Err(ProbeError::Spawn { line: line.into(), error }),
     }
 }
 

@@ -17,9 +17,8 @@ pub fn command(options: NodeOptions) -> CliResult {
             Exit::Unavailable.error(format!("no system `{}` can be served; there is `{known}`", options.system))
         );
     };
-    read(options)
-        .and_then(|node| reference_system::serve(protocol, node))
-        .map_err(|error| Exit::Unavailable.error(error))?;
+    let node = read(options).map_err(|error| Exit::Unavailable.error(error))?;
+    reference_system::serve(protocol, node).map_err(|error| Exit::Unavailable.error(error.to_string()))?;
     Ok(Exit::Success)
 }
 

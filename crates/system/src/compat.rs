@@ -46,7 +46,14 @@ pub mod http_template {
 }
 
 pub mod probe {
-    pub use http_driver::probe::exchange;
+    use std::net::SocketAddr;
+    use std::time::Duration;
+
+    use http_driver::http::Response;
+
+    pub fn exchange(address: SocketAddr, method: &str, path: &str, body: &[u8], limit: Duration) -> Result<Response, String> {
+        http_driver::probe::exchange(address, method, path, body, limit).map_err(|error| error.to_string())
+    }
 }
 
 pub mod stdio_client {
@@ -80,6 +87,6 @@ pub mod specimen {
     pub fn serve(name: &str, node: Node) -> Result<(), String> {
         let known = || SPECIMENS.iter().map(|info| info.name).collect::<Vec<_>>().join("`, `");
         let info = find(name).ok_or_else(|| format!("no system `{name}` can be served; there is `{}`", known()))?;
-        reference_system::serve(info, node)
+        reference_system::serve(info, node).map_err(|error| error.to_string())
     }
 }

@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use sut::Probe;
+use sut::{Probe, ProbeError};
 
 use crate::http::{self, Response, ResponseContext};
 
@@ -28,14 +28,14 @@ pub fn request<T>(
 /// Sends one request and waits at most `limit` for the whole response.
 ///
 /// # Errors
-/// Why there is no response, as a lower-case fragment.
+/// There is no response, or it is not HTTP.
 pub fn exchange(
     address: SocketAddr,
     method: &str,
     path: &str,
     body: &[u8],
     limit: Duration,
-) -> Result<Response, String> {
+) -> Result<Response, ProbeError> {
     request(address, method, path, body, limit, Ok).send()
 }
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use base::NodeId;
 use plan::Table;
-use sut::{Deployment, DeploymentInfo, DriverKind, Launch, NodeSpec, ReadinessProbe, Site, System};
+use sut::{Deployment, DeploymentInfo, DriverKind, Launch, NodeSpec, ProbeError, ReadinessProbe, Site, System};
 
 use crate::endpoint::Endpoint;
 
@@ -61,8 +61,8 @@ impl Deployment for AttachedSystem {
         None
     }
 
-    fn poll_ready(&self, node: NodeId, _site: &Site) -> Result<(), String> {
-        self.endpoints[node.index()].find(Duration::from_secs(1))
+    fn poll_ready(&self, node: NodeId, _site: &Site) -> Result<(), ProbeError> {
+        self.endpoints[node.index()].find(Duration::from_secs(1)).map_err(ProbeError::Rejected)
     }
 
     fn endpoints(&self, _site: &Site) -> Vec<SocketAddr> {

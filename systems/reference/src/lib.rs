@@ -15,4 +15,4 @@ mod system;
 
 pub use objects::ObjectWorkload;
 pub use protocol::{Boot, ReferenceProtocol};
-pub use serve::{NodeOptions, serve};
+pub use serve::{NodeOptions, ServeError, serve};

@@ -1,5 +1,6 @@
 //! Runs one node of a reference protocol as a process: what `assize node` does.
 
+use std::{fmt, io};
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
@@ -11,19 +12,43 @@ use crate::protocol::ReferenceProtocol;
 /// Serves until a signal stops it.
 ///
 /// # Errors
-/// A message for the user: the options are invalid, or the node cannot continue.
-pub fn serve(protocol: &ReferenceProtocol, node: NodeOptions) -> Result<(), String> {
-    let boot = protocol.boot(&node.parameters, node.peers.len())?;
+/// The options are invalid, or the node cannot continue.
+pub fn serve(protocol: &ReferenceProtocol, node: NodeOptions) -> Result<(), ServeError> {
+    let boot = protocol.boot(&node.parameters, node.peers.len()).map_err(ServeError::Options)?;
     let options = host::Options {
-        disk: parse_disk(&node.disk)?,
+        disk: parse_disk(&node.disk).map_err(ServeError::Options)?,
         cluster: node.cluster,
         seed: Seed(node.seed),
-        stop: Some(host::Stop::by_signal().map_err(|error| format!("signals cannot be caught: {error}"))?),
+        stop: Some(host::Stop::by_signal().map_err(ServeError::Signals)?),
         ..host::Options::new(node.id, node.listen, node.peers, node.dir)
     };
     host::exit_on_panic();
-    host::serve(options, boot).map_err(|error| error.to_string())
+    host::serve(options, boot).map_err(ServeError::Host)
 }
+
+/// Why a node did not start, or stopped by itself.
+#[derive(Debug)]
+#[non_exhaustive]
+pub enum ServeError {
+    /// A parameter or the disk setting is invalid; the text names it.
+    Options(String),
+    /// The signal handlers could not be installed.
+    Signals(io::Error),
+    /// The runtime failed, or the protocol halted the node.
+    Host(host::HostError),
+}
+
+impl fmt::Display for ServeError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            ServeError::Options(problem) => f.write_str(problem),
+            ServeError::Signals(error) => write!(f, "signals cannot be caught: {error}"),
+            ServeError::Host(error) => error.fmt(f),
+        }
+    }
+}
+
+impl std::error::Error for ServeError {}
 
 /// Parses `durable`, or `volatile:20ms`, where writes stay in memory and are synced at that
 /// interval.

@@ -104,10 +104,6 @@ impl Deployment for ReferenceSystem {
         NodeSpec::new(program, args, &folder)
     }
 
-    fn poll_ready(&self, node: NodeId, site: &Site) -> Result<(), String> {
-        let status = probe(node, site).send().map_err(|_| format!("{node} does not answer"))?;
-        serves(node, &status)
-    }
 
     fn readiness_probe(&self, node: NodeId, site: &Site) -> Option<ReadinessProbe> {
         Some(ReadinessProbe::Request(probe(node, site).and_then(move |status| serves(node, &status))))

@@ -12,7 +12,7 @@ use maelstrom::{MaelstromDriver, NetworkSettings as Speech};
 use plan::Table;
 use proto::Target;
 use proto::client::Client;
-use sut::{DeploymentInfo, LeaderProbe, NodeSpec, Probe, ReadinessProbe, Servers, StdioProtocol, WorkloadNeeds};
+use sut::{DeploymentInfo, LeaderProbe, NodeSpec, Probe, ProbeError, ReadinessProbe, Servers, StdioProtocol, WorkloadNeeds};
 
 use super::{CLIENT_PORT, Deployment, MakeProgram, Missing, Observed, Question, Readiness, Secured, Site, read};
 
@@ -125,7 +125,7 @@ macro_rules! wrappers {
             fn nodes(&self) -> usize { self.0.nodes() }
             fn deployment(&self) -> Deployment { self.0.info().launch.clone() }
             fn spec(&self, node: NodeId, site: &Site) -> NodeSpec { self.0.deployment.start_command(node, site) }
-            fn ready(&self, node: NodeId, site: &Site) -> Result<(), String> { self.0.deployment.poll_ready(node, site) }
+            fn ready(&self, node: NodeId, site: &Site) -> Result<(), String> { self.0.deployment.poll_ready(node, site).map_err(|error| error.to_string()) }
             fn client(&self, group: u32, site: &Site) -> Box<dyn Client> { self.0.client(group, site) }
             fn missing(&self) -> Vec<Missing> { self.0.deployment.missing() }
             fn versions(&self) -> Vec<(String, String)> { self.0.deployment.versions() }
@@ -245,8 +245,8 @@ impl sut::Deployment for Released {
     fn state_machines(&self) -> Option<&dyn Any> {
         Some(&self.world)
     }
-    fn poll_ready(&self, node: NodeId, site: &Site) -> Result<(), String> {
-        self.system.ready(node, site)
+    fn poll_ready(&self, node: NodeId, site: &Site) -> Result<(), ProbeError> {
+        self.system.ready(node, site).map_err(ProbeError::Rejected)
     }
     fn poll_status(&self, node: NodeId, site: &Site) -> Option<Observed> {
         self.system.observe(node, site)

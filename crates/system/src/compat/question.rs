@@ -53,7 +53,7 @@ impl<T> Question<T> {
 
     /// Sends what the public fields hold now, and hands the bytes of the response to the parser.
     pub fn ask(&self) -> Result<T, String> {
-        self.probe.send_to(self.address, &self.request, self.limit)
+        self.probe.send_to(self.address, &self.request, self.limit).map_err(|error| error.to_string())
     }
 
     pub(super) fn into_probe(mut self) -> Probe<T> {
@@ -78,7 +78,7 @@ impl Readiness {
     pub fn ask(&self) -> Result<(), String> {
         match self {
             Readiness::Ask(question) => question.ask(),
-            Readiness::Command(line) => ReadinessProbe::Command(line.clone()).run(),
+            Readiness::Command(line) => ReadinessProbe::Command(line.clone()).run().map_err(|error| error.to_string()),
             Readiness::Unknown => Err(ReadinessProbe::NONE.into()),
         }
     }

@@ -45,7 +45,7 @@ fn an_answer_may_come_in_pieces() {
     }
     assert_eq!(probe.read(answer, false), Some(Ok(())));
     assert_eq!(probe.read(b"HTTP/1.1 503 No\r\nContent-Length: 0\r\n\r\n", false), Some(Err("not yet".into())));
-    assert_eq!(status_of(server(&["HTTP/1.1 2", "00 OK\r\nContent-Length: 2\r\n\r\no", "k"])).send(), Ok(200));
+    assert_eq!(status_of(server(&["HTTP/1.1 2", "00 OK\r\nContent-Length: 2\r\n\r\no", "k"])).send().unwrap(), 200);
 }
 
 #[test]
@@ -53,7 +53,7 @@ fn an_answer_that_breaks_off_is_an_error() {
     let broken_off = |address| Err(format!("{address} closed the connection in the middle of its answer"));
     assert_eq!(status_of(nobody()).read(b"HTTP/1.1 200 OK\r\n", true), Some(broken_off(nobody())));
     let address = server(&["HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\no"]);
-    assert_eq!(status_of(address).send(), broken_off(address));
+    assert_eq!(status_of(address).send().map_err(|error| error.to_string()), broken_off(address));
 }
 
 #[test]
@@ -62,10 +62,11 @@ fn an_open_port_is_answer_enough_where_nothing_is_asked() {
     let probe = Probe::open_port(listener.local_addr().unwrap(), LIMIT);
     assert!(probe.request.is_empty());
     assert_eq!(probe.read(&[], false), Some(Ok(())));
-    assert_eq!(probe.send(), Ok(()), "the listener never says a word");
+    probe.send().expect("an open port is enough");
     // The port of a connected client is taken, and nobody listens on it.
     let client = TcpStream::connect(probe.address).unwrap();
     let closed = client.local_addr().unwrap();
     let refused = Probe::open_port(closed, LIMIT).send().unwrap_err();
-    assert!(refused.starts_with(&format!("{closed} does not answer: ")), "{refused}");
+    assert!(matches!(refused, sut::ProbeError::Unreachable { .. }), "{refused}");
+    assert!(refused.to_string().starts_with(&format!("{closed} does not answer: ")), "{refused}");
 }
