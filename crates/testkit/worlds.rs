@@ -4,17 +4,14 @@
 
 use std::collections::BTreeMap;
 use std::ops::Range;
-use std::time::Duration;
 
 use base::{NodeId, Rng, Seed};
 use check::Verdict;
 use history::{History, Outcome, Request};
 use proto::Target;
-use sim::{CrashRetention, Disk, FaultMix, Network, Options, TwoPhaseRun, World};
+use sim::{CrashRetention, Disk, Failure, FaultMix, Network, Options, TwoPhaseRun, World};
 
-pub fn ms(millis: u64) -> Duration {
-    Duration::from_millis(millis)
-}
+pub use testkit::ms;
 
 /// Messages are lost and come again, and crashes keep any part of what was not synced.
 pub fn lossy(seed: u64) -> Options {
@@ -54,6 +51,20 @@ pub fn check_linearizable(world: &World) -> check::Report {
     check::check(&history, &check::LINEARIZABLE, &check::Options::default())
 }
 
+/// Panics unless the checker found the history valid.
+#[track_caller]
+pub fn assert_valid(report: &check::Report, run: impl std::fmt::Display) {
+    assert_eq!(report.verdict, Verdict::Valid, "{run}: {:#?}", report.anomalies);
+}
+
+/// Runs ten seconds of faults, and names the oracle or model that finds a violation.
+pub fn violation_under(world: &mut World, faults: FaultMix) -> Option<String> {
+    match world.trial(&TwoPhaseRun { faults, storm: ms(10_000), progress_within: ms(1) }) {
+        Err(Failure::Unsafe(violation)) => Some(violation.oracle),
+        _ => (check_linearizable(world).verdict == Verdict::Invalid).then(|| "linearizable".into()),
+    }
+}
+
 /// Disks that fail, fill and are slow, beside the usual.
 pub fn bad_disks() -> FaultMix {
     FaultMix {
@@ -76,8 +87,7 @@ pub fn run_under_faults(
     let nodes = world.servers();
     let trial = TwoPhaseRun { faults, storm: ms(6_000), progress_within: ms(4_000) };
     world.trial(&trial).unwrap_or_else(|failure| panic!("{nodes} nodes, seed {seed}: {failure}"));
-    let report = checker(world);
-    assert_eq!(report.verdict, Verdict::Valid, "{nodes} nodes, seed {seed}: {:#?}", report.anomalies);
+    assert_valid(&checker(world), format_args!("{nodes} nodes, seed {seed}"));
     let mut outcomes = BTreeMap::new();
     world.history().iter().for_each(|op| *outcomes.entry(op.completion.outcome).or_default() += 1);
     outcomes
@@ -85,9 +95,10 @@ pub fn run_under_faults(
 
 /// Runs every seed; most operations must happen all the same. `SEEDS=20` does twenty times as many.
 pub fn for_seeds(seeds: Range<u64>, run: impl Fn(u64) -> BTreeMap<Outcome, usize>) {
-    let times: u64 = std::env::var("SEEDS").ok().and_then(|text| text.parse().ok()).unwrap_or(1);
     let mut total = BTreeMap::new();
-    for (outcome, count) in (seeds.start..seeds.start + (seeds.end - seeds.start) * times).flat_map(run) {
+    for (outcome, count) in
+        (seeds.start..seeds.start + (seeds.end - seeds.start) * testkit::seed_factor()).flat_map(run)
+    {
         *total.entry(outcome).or_insert(0) += count;
     }
     let ok = total[&Outcome::Ok] as f64 / total.values().sum::<usize>() as f64;

@@ -201,6 +201,16 @@ impl Acceptance {
         }
     }
 
+    fn expect_valid(&mut self, what: &str, finished: &FinishedRun) {
+        let verdict = finished.verdict();
+        self.expect(verdict == "valid", || format!("{what} is {verdict}: {}", finished.reason()));
+    }
+
+    /// Runs cargo; a failure is a miss.
+    fn expect_cargo(&mut self, arguments: &[&str], environment: &[(&str, &str)]) {
+        self.misses.extend(step("cargo", arguments, environment).err());
+    }
+
     /// One of twenty runs may miss; of fewer, none.
     fn allowed_misses(&self) -> u64 {
         self.runs / TWENTY
@@ -282,9 +292,7 @@ fn outside(acceptance: &mut Acceptance) -> Result<(), String> {
     ];
     for manifest in manifests.lines() {
         let arguments = ["build", "--quiet", "--locked", "--all-targets", "--manifest-path", manifest];
-        if let Err(error) = step("cargo", &arguments, &environment) {
-            acceptance.miss(error);
-        }
+        acceptance.expect_cargo(&arguments, &environment);
     }
     Ok(())
 }
@@ -311,9 +319,7 @@ fn green(acceptance: &mut Acceptance) -> Result<(), String> {
             finished.seconds,
             finished.reason()
         );
-        acceptance.expect(finished.verdict() == "valid", || {
-            format!("seed {seed} is {}: {}", finished.verdict(), finished.reason())
-        });
+        acceptance.expect_valid(&format!("seed {seed}"), &finished);
         acceptance.expect(elections >= 3, || format!("seed {seed} has {elections} elections"));
         acceptance.expect(operations >= 10_000, || format!("seed {seed} has {operations} operations"));
     }
@@ -378,9 +384,7 @@ fn valid_without_bug(plan: &str, acceptance: &mut Acceptance) -> Result<u64, Str
     for seed in 1..=acceptance.runs {
         let finished = FinishedRun::from_plan(plan, seed, &["system.bug=none"], &runs)?;
         valid += u64::from(finished.verdict() == "valid");
-        acceptance.expect(finished.verdict() == "valid", || {
-            format!("{plan} without its bug is {} with seed {seed}: {}", finished.verdict(), finished.reason())
-        });
+        acceptance.expect_valid(&format!("{plan} without its bug with seed {seed}"), &finished);
     }
     Ok(valid)
 }
@@ -389,9 +393,7 @@ fn valid_without_bug(plan: &str, acceptance: &mut Acceptance) -> Result<u64, Str
 fn truth(acceptance: &mut Acceptance) -> Result<(), String> {
     for package in ["assize-history", "assize-check", "assize-load"] {
         let arguments = ["test", "--release", "--quiet", "--package", package, "--tests", "--", "--ignored"];
-        if let Err(error) = step("cargo", &arguments, &[]) {
-            acceptance.miss(error);
-        }
+        acceptance.expect_cargo(&arguments, &[]);
     }
     Ok(())
 }
@@ -435,9 +437,7 @@ fn speed(acceptance: &mut Acceptance) -> Result<(), String> {
 
 fn propose(acceptance: &mut Acceptance) -> Result<(), String> {
     let arguments = ["run", "--release", "--quiet", "--manifest-path", "benches/propose/Cargo.toml", "--", "--check"];
-    if let Err(error) = step("cargo", &arguments, &[]) {
-        acceptance.miss(error);
-    }
+    acceptance.expect_cargo(&arguments, &[]);
     Ok(())
 }
 

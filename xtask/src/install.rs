@@ -3,6 +3,8 @@
 use std::path::Path;
 use std::process::Command;
 
+use testkit::on_path;
+
 use crate::step;
 
 /// Program (or file) to look for, and the package that brings it.
@@ -42,11 +44,6 @@ pub fn install() -> Result<(), String> {
 /// The programs that are not here, with their packages.
 pub fn missing() -> Vec<(&'static str, &'static str)> {
     NEEDS.iter().copied().filter(|(program, _)| !on_path(program)).collect()
-}
-
-fn on_path(program: &str) -> bool {
-    let path = std::env::var_os("PATH").unwrap_or_default();
-    std::env::split_paths(&path).chain(["/usr/sbin".into(), "/sbin".into()]).any(|folder| folder.join(program).exists())
 }
 
 /// While it lives, installing a package starts no service: a distribution's own etcd would take the

@@ -4,9 +4,8 @@
 //! profile. Each build takes minutes.
 
 use std::path::{Path, PathBuf};
-use std::process::Command;
 
-use crate::{HOST, root, step, text};
+use crate::{HOST, output, root, step, text};
 
 /// A program that can be built with a profile.
 struct PgoTarget {
@@ -80,8 +79,7 @@ fn build(subject: &PgoTarget, folder: &Path, flags: &str) -> Result<String, Stri
 
 /// The program that makes a profile of counts. It must belong to the compiler.
 fn profile_merger() -> Result<String, String> {
-    let output = Command::new("rustc").args(["--print", "sysroot"]).output().map_err(|error| error.to_string())?;
-    let sysroot = PathBuf::from(String::from_utf8_lossy(&output.stdout).trim());
+    let sysroot = PathBuf::from(output("rustc", &["--print", "sysroot"], &root())?.trim());
     let path = sysroot.join("lib/rustlib").join(HOST).join("bin/llvm-profdata");
     let missing = || format!("no `{}`: `rustup component add llvm-tools` brings it", path.display());
     if path.exists() { Ok(text(&path)) } else { Err(missing()) }

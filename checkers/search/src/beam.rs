@@ -13,8 +13,8 @@ use super::Budget;
 use super::cursor::Cursor;
 use super::priority_queue::BestFirstQueue;
 use super::search::Events;
-use super::visited::VisitedSet;
 use super::space::{Config, Space};
+use super::visited::VisitedSet;
 
 /// The initial width of the beam. It doubles each time the beam dies at the same return.
 const INITIAL_WIDTH: usize = 16;

@@ -7,8 +7,8 @@ use super::Budget;
 use super::cursor::Cursor;
 use super::priority_queue::BestFirstQueue;
 use super::search::Events;
-use super::visited::VisitedSet;
 use super::space::{Config, Space};
+use super::visited::VisitedSet;
 
 /// The result of a best-first search. A level is the index of a return.
 pub(super) enum BestFirstResult {

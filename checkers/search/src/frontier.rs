@@ -3,8 +3,8 @@
 use check_types::Limit;
 
 use super::Budget;
-use super::visited::{VisitedSet, Slots};
 use super::space::{Config, Space};
+use super::visited::{Slots, VisitedSet};
 
 /// The step log and the interned states are garbage-collected when they reach this size.
 const GC_THRESHOLD: usize = 1 << 20;

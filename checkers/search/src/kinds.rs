@@ -14,6 +14,7 @@ pub type Map<K, V> = HashMap<K, V, BuildHasherDefault<Fingerprint>>;
 pub(super) const FREE: u32 = u32::MAX;
 
 /// The kinds of a history.
+#[derive(Default)]
 pub(super) struct Kinds {
     /// The kind of each operation; `FREE`: it constrains nothing.
     pub(super) of: Vec<u32>,
@@ -30,14 +31,7 @@ impl Kinds {
     pub(super) fn from_operations<M: SequentialModel>(model: &M, operations: &[IntervalOf<M>]) -> Kinds {
         let mut calls: Map<&M::Call, u32> = Map::default();
         let mut known: Map<(u32, Option<&M::Answer>, bool), u32> = Map::default();
-        let mut kinds = Kinds {
-            of: vec![FREE; operations.len()],
-            example: Vec::new(),
-            inputs: Vec::new(),
-            reads: Vec::new(),
-            overwrites: Vec::new(),
-            pending: Vec::new(),
-        };
+        let mut kinds = Kinds { of: vec![FREE; operations.len()], ..Kinds::default() };
         for (i, op) in operations.iter().enumerate() {
             let pending = op.completed.is_none();
             let reads = model.is_read(&op.call, op.answer.as_ref());

@@ -12,9 +12,9 @@ mod kinds;
 mod machine;
 mod priority_queue;
 mod search;
-mod visited;
 mod shrink;
 mod space;
+mod visited;
 
 use std::fmt::Debug;
 use std::sync::Mutex;

@@ -115,10 +115,6 @@ impl KeyChecker for Lock {
         Err(StopReason::Broken("no order explains what was seen", because))
     }
 
-    fn settle(&mut self, _watermark: u64) -> Result<(), StopReason> {
-        Ok(())
-    }
-
     fn undecided_reason(&self) -> Option<&'static str> {
         None
     }

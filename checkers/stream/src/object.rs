@@ -38,7 +38,9 @@ pub(super) trait KeyChecker: Send {
     fn end(&mut self, open_call: &OpenCall, answer: &Reply<'_>, span: Span) -> Result<(), StopReason>;
 
     /// Every future completion with a known outcome was invoked after `watermark`.
-    fn settle(&mut self, watermark: u64) -> Result<(), StopReason>;
+    fn settle(&mut self, _watermark: u64) -> Result<(), StopReason> {
+        Ok(())
+    }
 
     /// Why this object will not be decided, even if no contradiction comes.
     fn undecided_reason(&self) -> Option<&'static str>;

@@ -20,6 +20,7 @@ use history::object::{NOTHING, ObjectAction};
 use super::Span;
 use super::object::{KeyChecker, OpenCall, Reply, StopReason};
 
+#[derive(Default)]
 pub(super) struct Queue {
     values: HashMap<i64, Value, BuildHasherDefault<Fingerprint>>,
     /// Values that are there and not overdue, by the rank at which their enqueue ended.
@@ -60,14 +61,7 @@ enum Change {
 
 impl Queue {
     pub(super) fn new() -> Queue {
-        Queue {
-            values: HashMap::default(),
-            waiting: BTreeMap::new(),
-            overdue: BTreeMap::new(),
-            dequeues: BTreeSet::new(),
-            fullness: Occupancy::default(),
-            uncertain: false,
-        }
+        Queue::default()
     }
 
     fn enqueue_ended(&mut self, value: i64, outcome: Outcome, now: u64) -> Result<(), StopReason> {

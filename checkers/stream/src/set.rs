@@ -154,10 +154,6 @@ impl KeyChecker for Set {
         if self.way == Usage::WholeReads { Ok(()) } else { self.of_element(open_call, answer, span) }
     }
 
-    fn settle(&mut self, _watermark: u64) -> Result<(), StopReason> {
-        Ok(())
-    }
-
     fn undecided_reason(&self) -> Option<&'static str> {
         None
     }

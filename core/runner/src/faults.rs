@@ -311,7 +311,10 @@ fn disk_errors(node: NodeId, count: u64) -> FaultEvidence {
 fn byzantine_evidence(before: (u64, u64), after: (u64, u64)) -> FaultEvidence {
     // A node that was killed has lost its counters.
     let (sent, accepted) = (after.0.saturating_sub(before.0), after.1.saturating_sub(before.1));
-    FaultEvidence { text: format!("{sent} Byzantine messages were sent, and {accepted} of them accepted"), holds: accepted > 0 }
+    FaultEvidence {
+        text: format!("{sent} Byzantine messages were sent, and {accepted} of them accepted"),
+        holds: accepted > 0,
+    }
 }
 
 /// The union of the Byzantine modes of these faults, by node.

@@ -73,7 +73,9 @@ impl<T> Probe<T> {
     pub fn send_to(&self, address: SocketAddr, request: &[u8], limit: Duration) -> Result<T, ProbeError> {
         let failure = |error: io::Error| match error.kind() {
             // Without a request only the connect can time out, and its error says so.
-            ErrorKind::WouldBlock | ErrorKind::TimedOut if !request.is_empty() => ProbeError::Timeout { address, limit },
+            ErrorKind::WouldBlock | ErrorKind::TimedOut if !request.is_empty() => {
+                ProbeError::Timeout { address, limit }
+            }
             _ => ProbeError::Unreachable { address, error },
         };
         let end = Instant::now() + limit;

@@ -30,13 +30,18 @@ pub fn parse_rate(text: &str) -> Result<f64, String> {
         "M" => 1e6,
         _ => return Err(wrong()),
     };
-    let seconds = match per.trim() {
-        "s" => 1.0,
-        "m" | "min" => 60.0,
-        "h" => 3600.0,
-        _ => return Err(wrong()),
-    };
+    let seconds = seconds_per(per).ok_or_else(wrong)?;
     Ok(number * factor / seconds)
+}
+
+/// The length of the unit after the slash of a rate.
+fn seconds_per(unit: &str) -> Option<f64> {
+    match unit.trim() {
+        "s" => Some(1.0),
+        "m" | "min" => Some(60.0),
+        "h" => Some(3600.0),
+        _ => None,
+    }
 }
 
 /// Reads a whole number of things: `64`.
@@ -69,12 +74,7 @@ pub fn parse_growth(text: &str) -> Result<f64, String> {
         None if text.trim() == "0" => return Ok(0.0),
         None => return Err(wrong()),
     };
-    let seconds = match per.trim() {
-        "s" => 1.0,
-        "m" | "min" => 60.0,
-        "h" => 3600.0,
-        _ => return Err(wrong()),
-    };
+    let seconds = seconds_per(per).ok_or_else(wrong)?;
     parse_size(size.trim()).map(|bytes| bytes as f64 / seconds).map_err(|_| wrong())
 }
 

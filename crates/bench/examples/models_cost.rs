@@ -5,7 +5,7 @@
 //! linearizable, which defeats the fast path. Run it with `cargo run --release -p assize-bench
 //! --example models_cost`.
 
-use bench::{LargeRegister, StaleReads};
+use bench::{LargeRegister, StaleReads, Usage};
 use check::{MODELS, Options, check};
 use history::History;
 
@@ -27,18 +27,12 @@ fn main() {
 
 fn cost(history: &History, model: &check::Model) {
     let measure = |recheck| {
-        let start = processor_ns();
-        let report = check(history, model, &Options { recheck, ..Options::default() });
-        ((processor_ns() - start) as f64 / history.len() as f64, report.verdict.to_string())
+        let (options, mut verdict) = (Options { recheck, ..Options::default() }, String::new());
+        let usage = Usage::of(|| verdict = check(history, model, &options).verdict.to_string());
+        (usage.cpu * 1e9 / history.len() as f64, verdict)
     };
     let (once, _) = measure(false);
     let (twice, said) = measure(true);
     let (again, said) = (twice - once, said.chars().take(90).collect::<String>());
     println!("  {:22} {once:7.0} {again:+7.0} ns per operation  {said}", model.name);
-}
-
-/// Time on a processor, which other programs on the machine do not lengthen.
-fn processor_ns() -> u64 {
-    let text = std::fs::read_to_string("/proc/self/schedstat").unwrap_or_default();
-    text.split_whitespace().next().and_then(|field| field.parse().ok()).unwrap_or(0)
 }

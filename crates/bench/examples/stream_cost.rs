@@ -8,6 +8,7 @@
 use base::{Rng, Seed};
 use check::stream::RegisterStream;
 use history::{Completion, NIL, Request};
+use testkit::cpu_seconds;
 
 fn main() {
     let mut arguments = std::env::args().skip(1).filter_map(|argument| argument.parse::<u64>().ok());
@@ -74,13 +75,6 @@ impl<T> Load<T> {
         let (ticket, completion) = self.open.swap_remove(ended);
         complete(ticket, completion)
     }
-}
-
-/// Processor time of this thread so far: the wall clock would count what else the machine does.
-fn cpu_seconds() -> f64 {
-    let schedstat = std::fs::read_to_string("/proc/self/schedstat").unwrap_or_default();
-    let nanos = schedstat.split_whitespace().next().and_then(|text| text.parse::<u64>().ok());
-    nanos.expect("the kernel counts processor time (CONFIG_SCHED_INFO)") as f64 / 1e9
 }
 
 /// The most memory that this process ever had.

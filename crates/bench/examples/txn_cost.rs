@@ -1,5 +1,4 @@
 //! Prints the CPU time and memory of the isolation checkers by history size, best of several runs.
-//! It is a quick alternative to `cargo bench`.
 //!
 //! `txn_cost [transactions ...]`: 10 000, 100 000 and a million by default; ten million need 8 GB.
 

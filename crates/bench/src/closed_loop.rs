@@ -3,8 +3,8 @@
 
 use std::collections::BTreeSet;
 
-use base::{NodeId, ProcessId, Rng, Time};
-use history::{Completion, Operation, Outcome, Phase, Request};
+use base::{Rng, Time};
+use history::{Completion, History, Operation, Outcome, Request};
 
 /// Processes that each have one operation at a time and are busy 80 % of the time. Turns come in
 /// order of their linearization points, so executing them in sequence gives a linearizable history.
@@ -30,17 +30,8 @@ pub struct Turn {
 impl Turn {
     /// The operation on a register that this turn is.
     pub fn operation(&self, request: Request, completion: Completion) -> Operation {
-        let lost = completion.outcome == Outcome::Info;
-        Operation {
-            process: ProcessId(self.process),
-            node: NodeId(0),
-            request,
-            due: Time(self.sent),
-            sent: Time(self.sent),
-            done: if lost { Time::MAX } else { Time(self.done) },
-            completion,
-            phase: Phase::Load,
-        }
+        let done = if completion.outcome == Outcome::Info { Time::MAX } else { Time(self.done) };
+        Operation::new(self.process, request, (Time(self.sent), done), completion)
     }
 }
 
@@ -52,6 +43,23 @@ impl ClosedLoop {
             free_since: vec![0; processes as usize],
             ids: (0..processes).collect(),
         }
+    }
+
+    /// A history of `count` register operations, which `operate` executes in turn. It gets their
+    /// numbers, from 1.
+    pub(crate) fn history(
+        mut self,
+        rng: &mut Rng,
+        count: u64,
+        mut operate: impl FnMut(&mut Rng, u64) -> (Request, Completion),
+    ) -> History {
+        let operation = |number| {
+            let turn = self.next(rng);
+            let (request, completion) = operate(rng, number);
+            self.done(rng, turn, completion.outcome == Outcome::Info);
+            turn.operation(request, completion)
+        };
+        History::from_operations((1..=count).map(operation).collect::<Vec<_>>())
     }
 
     /// The next operation to take effect.

@@ -62,16 +62,8 @@ impl LargeRegister {
     pub fn history(self) -> History {
         let mut rng = Rng::new(Seed(1).derive("large history"));
         let mut registers = vec![NIL; self.keys as usize];
-        let mut clients = ClosedLoop::new(self.processes);
-        let mut operations = Vec::with_capacity(self.operations as usize);
-        for value in 1..=self.operations {
-            let turn = clients.next(&mut rng);
-            let (request, completion) = self.operation(&mut rng, value, &mut registers);
-            let lost = completion.outcome == history::Outcome::Info;
-            operations.push(turn.operation(request, completion));
-            clients.done(&mut rng, turn, lost);
-        }
-        History::from_operations(operations)
+        ClosedLoop::new(self.processes)
+            .history(&mut rng, self.operations, |rng, value| self.operation(rng, value, &mut registers))
     }
 
     fn operation(self, rng: &mut Rng, value: u64, registers: &mut [u64]) -> (Request, Completion) {

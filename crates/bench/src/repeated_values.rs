@@ -31,17 +31,8 @@ impl RepeatedValues {
     /// A linearizable history.
     pub fn history(self) -> History {
         let mut rng = Rng::new(Seed(self.seed).derive("hard history"));
-        let mut clients = ClosedLoop::new(self.processes);
         let mut register = NIL;
-        let mut operations = Vec::with_capacity(self.operations as usize);
-        for _ in 0..self.operations {
-            let turn = clients.next(&mut rng);
-            let (request, completion) = self.operation(&mut rng, &mut register);
-            let lost = completion.outcome == history::Outcome::Info;
-            operations.push(turn.operation(request, completion));
-            clients.done(&mut rng, turn, lost);
-        }
-        History::from_operations(operations)
+        ClosedLoop::new(self.processes).history(&mut rng, self.operations, |rng, _| self.operation(rng, &mut register))
     }
 
     fn operation(self, rng: &mut Rng, register: &mut u64) -> (Request, Completion) {

@@ -1,8 +1,8 @@
 //! Generates register histories with stale reads, which are sequentially consistent but not
 //! linearizable.
 
-use base::{NodeId, ProcessId, Rng, Seed, Time};
-use history::{Completion, ErrorKind, History, NIL, Operation, Phase, Request};
+use base::{Rng, Seed, Time};
+use history::{Completion, ErrorKind, History, NIL, Operation, Request};
 
 /// A large history of processes that each read a prefix of one log of writes, some way behind:
 /// sequentially consistent, but not linearizable.
@@ -53,16 +53,8 @@ impl StaleReads {
             let sent = free[process].max(i * 1_000);
             let done = sent + rng.within(1..=20_000);
             free[process] = done + 1;
-            operations.push(Operation {
-                process: ProcessId(ids[process]),
-                node: NodeId(0),
-                request,
-                due: Time(sent),
-                sent: Time(sent),
-                done: if info { Time::MAX } else { Time(done) },
-                completion,
-                phase: Phase::Load,
-            });
+            let done = if info { Time::MAX } else { Time(done) };
+            operations.push(Operation::new(ids[process], request, (Time(sent), done), completion));
             if info {
                 ids[process] += self.processes;
                 views[process] = 0;

@@ -2,9 +2,9 @@
 
 use std::fmt::Write as _;
 
+use history::History;
 use history::object::{Call, NOTHING, ObjectAction, Objects};
 use history::txn::{MicroOp, MicroOpKind, Transactions};
-use history::{History, Outcome};
 
 /// A history of registers as Jepsen writes it, without what we know beyond that.
 pub fn edn_of_registers(history: &History) -> String {
@@ -24,7 +24,7 @@ pub fn edn_of_objects(history: &Objects) -> String {
     let mut text = String::new();
     for (index, (time, ends, at)) in events.into_iter().enumerate() {
         let call = &history.calls[at as usize];
-        let word = word(call.outcome, ends);
+        let word = if ends { call.outcome.name() } else { "invoke" };
         let (process, name) = (call.process, call.action.name());
         let value = value(call, ends);
         let value = if keyed { format!("[{} {value}]", call.key) } else { value };
@@ -35,15 +35,6 @@ pub fn edn_of_objects(history: &Objects) -> String {
         );
     }
     text
-}
-
-fn word(outcome: Outcome, ends: bool) -> &'static str {
-    match outcome {
-        _ if !ends => "invoke",
-        Outcome::Ok => "ok",
-        Outcome::Fail => "fail",
-        Outcome::Info => "info",
-    }
 }
 
 fn value(call: &Call, ends: bool) -> String {
@@ -68,7 +59,8 @@ pub fn edn_of_transactions(history: &Transactions) -> String {
     events.sort_unstable();
     let mut text = String::new();
     for (index, (time, ends, t)) in events.into_iter().enumerate() {
-        let (word, process) = (word(history.outcome[t as usize], ends), history.process[t as usize]);
+        let (word, process) =
+            (if ends { history.outcome[t as usize].name() } else { "invoke" }, history.process[t as usize]);
         let _written = write!(text, "{{:type :{word}, :f :txn, :value [");
         history.ops(t).iter().for_each(|op| step(&mut text, history, op, ends));
         let _written = writeln!(text, "], :process {process}, :time {time}, :index {index}}}");

@@ -358,6 +358,13 @@ pub struct Operation {
 }
 
 impl Operation {
+    /// An operation of the load phase that was sent to the first node when it was due.
+    #[inline]
+    pub fn new(process: u32, request: Request, (sent, done): (Time, Time), completion: Completion) -> Operation {
+        let (process, node) = (ProcessId(process), NodeId(0));
+        Operation { process, node, request, due: sent, sent, done, completion, phase: Phase::Load }
+    }
+
     /// Whether it was still queued in the client at its deadline, so that the system never saw it.
     pub fn was_never_sent(&self) -> bool {
         self.completion.error == ErrorKind::NeverSent

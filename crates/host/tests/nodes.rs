@@ -12,17 +12,10 @@ use std::time::{Duration, Instant};
 use base::NodeId;
 use host::{Disk, HostError, Options, Stop};
 use proto::wire::FrameKind;
+use testkit::eventually;
 use toy::{Cluster, TestClient, Toy};
 
 const TIMEOUT: Duration = Duration::from_secs(10);
-
-fn wait_for(what: &str, mut condition: impl FnMut() -> bool) {
-    let start = Instant::now();
-    while !condition() {
-        assert!(start.elapsed() < TIMEOUT, "{what} did not come to pass");
-        std::thread::sleep(Duration::from_millis(5));
-    }
-}
 
 fn values(addr: SocketAddr) -> Option<u64> {
     host::probe(addr, TIMEOUT).ok()?.gauges.get("values").copied()
@@ -62,7 +55,7 @@ fn values_are_replicated_and_survive_a_restart() {
             assert_eq!(caller.ask(format!("value {i}").as_bytes()), b"ok");
         }
         for addr in &cluster.addrs {
-            wait_for("replication", || values(*addr) == Some((life + 1) * 100));
+            eventually("replication", || values(*addr) == Some((life + 1) * 100));
         }
         let syncs: u64 = cluster.addrs.iter().map(|addr| host::probe(*addr, TIMEOUT).unwrap().fsyncs).sum();
         assert!(syncs >= 200, "a value at a time needs two syncs each, and there were {syncs}");
@@ -97,12 +90,12 @@ fn a_peer_that_comes_back_is_dialled_again() {
     cluster.stop(1).unwrap();
     assert_eq!(caller.ask(b"two"), b"ok", "a majority is enough");
     let lost = || host::probe(cluster.addrs[0], TIMEOUT).unwrap().gauges["lost"];
-    wait_for("news of the loss", || lost() >= 1);
+    eventually("news of the loss", || lost() >= 1);
     let listener = TcpListener::bind(cluster.addrs[1]).unwrap();
     cluster.start_node(root.path(), 1, listener);
     cluster.stop(2).unwrap();
     assert_eq!(caller.ask(b"three"), b"ok", "the one that came back makes the majority");
-    wait_for("catching up", || values(cluster.addrs[1]) == Some(3));
+    eventually("catching up", || values(cluster.addrs[1]) == Some(3));
     cluster.stop_all();
 }
 
@@ -146,7 +139,7 @@ fn a_client_that_does_not_read_is_not_read_and_harms_no_other() {
     assert_eq!(good.ask(b"echo"), b"echo");
     assert_eq!(host::probe(cluster.addrs[0], TIMEOUT).unwrap().clients, 3, "it is kept waiting, not closed");
     drop(deaf);
-    wait_for("the deaf client to be forgotten", || host::probe(cluster.addrs[0], TIMEOUT).unwrap().clients == 2);
+    eventually("the deaf client to be forgotten", || host::probe(cluster.addrs[0], TIMEOUT).unwrap().clients == 2);
     cluster.stop_all();
 }
 
@@ -226,7 +219,7 @@ fn messages_to_a_peer_that_is_away_are_bounded_and_counted() {
     assert!(dropped > 0, "800 kB were sent to a peer that is away");
     let listener = TcpListener::bind(cluster.addrs[2]).unwrap();
     cluster.start_node(root.path(), 2, listener);
-    wait_for("catching up", || values(cluster.addrs[2]) == Some(41));
+    eventually("catching up", || values(cluster.addrs[2]) == Some(41));
     cluster.stop_all();
 }
 
@@ -275,7 +268,7 @@ fn what_was_acknowledged_survives_a_kill() {
     for life in 0..5 {
         let mut node = spawn(dir.path(), "durable");
         let mut caller = TestClient::dial(node.addr);
-        wait_for("the values of earlier lives", || values(node.addr).is_some_and(|kept| kept >= life * 50));
+        eventually("the values of earlier lives", || values(node.addr).is_some_and(|kept| kept >= life * 50));
         for _ in 0..50 {
             assert_eq!(caller.ask(b"value"), b"ok");
         }
@@ -293,7 +286,7 @@ fn a_volatile_disk_loses_what_was_not_synced_and_acknowledges_none_of_it() {
     assert_eq!(caller.ask(b"kept"), b"ok");
     assert!(start.elapsed() >= Duration::from_millis(390), "the acknowledgement waits for the sync");
     (0..10).for_each(|_| caller.say(b"lost"));
-    wait_for("the values to arrive", || values(node.addr) == Some(11));
+    eventually("the values to arrive", || values(node.addr) == Some(11));
     node.child.kill().unwrap();
     node.child.wait().unwrap();
     assert_eq!(caller.try_hear(), None);

@@ -361,13 +361,13 @@ impl<'e, 's, W: Transport> ActiveStage<'e, 's, W> {
         let scheduled = matches!(ask.what, OperationOrigin::Scheduled(_));
         let due = if scheduled { ask.ready } else { sent };
         let written = engine.network.invoke(group, sent, token, &invocation, target);
-        let node = written.unwrap_or(target_node(target));
+        let node = written.unwrap_or(target.node_or(NodeId(0)));
         let claim = Claim { process: id, node, request: invocation.request, due, sent, phase: self.phase };
         let recorder = engine.recorder.as_mut().filter(|_| engine.recording);
         let slot = recorder.map(|recorder| recorder.claim_with(&claim, &invocation.body));
         let listens = self.generator.as_ref().is_some_and(|generator| generator.listens());
         let asked = listens.then(|| Box::new(invocation));
-        let balanced = (place.is_none() && engine.balancer.is_some()).then(|| target_node(target));
+        let balanced = (place.is_none() && engine.balancer.is_some()).then(|| target.node_or(NodeId(0)));
         let under_way = InFlight { due, sent, slot, place, asked, balanced };
         engine.processes.begin(ask.process, under_way, sent + engine.timeout);
         engine.network.carry_out(group, sent)?;
@@ -429,13 +429,5 @@ impl<'e, 's, W: Transport> ActiveStage<'e, 's, W> {
         on_tick(&tick, &self.window.latency);
         self.window.clear(now);
         Ok(())
-    }
-}
-
-/// The node that a target names; the first one for a leader that is not known yet.
-fn target_node(target: Target) -> NodeId {
-    match target {
-        Target::Node(node) | Target::Only(node) => node,
-        Target::Leader => NodeId(0),
     }
 }

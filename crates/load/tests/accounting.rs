@@ -12,12 +12,9 @@ use base::{NodeId, Time};
 use history::{ClockDomain, ErrorKind, History, Operation, Outcome, Phase, Recorder, Request};
 use load::{Control, Engine, EngineOptions, EngineTeam, Limit, Spin, Stage, StageReport, TargetPolicy, Work};
 use proto::Target;
+use testkit::ms;
 use toy::{Reply, Server, Stall, ToyClient, Writes};
 use workload::{Generator, Profile, Shards};
-
-const fn ms(n: u64) -> Duration {
-    Duration::from_millis(n)
-}
 
 fn options(endpoints: &[SocketAddr], processes: usize, concurrency: usize) -> EngineOptions {
     let mut options = EngineOptions::new(endpoints.to_vec(), move |_| Box::new(ToyClient::new(concurrency)));

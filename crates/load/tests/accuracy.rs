@@ -9,12 +9,9 @@ use std::time::{Duration, Instant};
 use history::Phase;
 use load::{Control, Engine, EngineOptions, Limit, Stage, StageReport, Work};
 use measure::Trust;
+use testkit::ms;
 use toy::{Reply, Server, Stall, ToyClient, Writes};
 use workload::Profile;
-
-const fn ms(n: u64) -> Duration {
-    Duration::from_millis(n)
-}
 
 fn run(server: &Server, profile: Profile, lasts: Duration, on_tick: impl FnMut(&load::Tick)) -> StageReport {
     let _alone = MACHINE.lock().unwrap_or_else(PoisonError::into_inner);

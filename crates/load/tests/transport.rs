@@ -18,12 +18,9 @@ use load::{
 };
 use measure::Latency;
 use proto::{Target, Token};
+use testkit::ms;
 use toy::{Reply, Server, ToyClient, Writes};
 use workload::Profile;
-
-const fn ms(n: u64) -> Duration {
-    Duration::from_millis(n)
-}
 
 /// How long a connection takes to be made.
 const DIAL: Duration = ms(3);

@@ -129,8 +129,8 @@ pub fn share_in_time(series: &Series, span: Span, limit: Duration) -> Option<f64
 
 #[cfg(test)]
 mod tests {
-    use base::{NodeId, ProcessId, Time};
-    use history::{Completion, ErrorKind, NIL, Operation, Phase, Request};
+    use base::Time;
+    use history::{Completion, ErrorKind, NIL, Operation, Request};
 
     use super::*;
 
@@ -144,16 +144,12 @@ mod tests {
             let answered = done - at < 1.0;
             free = if answered { done } else { free };
             let time = |seconds: f64| Time((seconds * 1e9) as u64);
-            all.push(Operation {
-                process: ProcessId(0),
-                node: NodeId(0),
-                request: Request::write(0, all.len() as u64),
-                due: time(at),
-                sent: time(at),
-                done: if answered { time(done) } else { Time::MAX },
-                completion: if answered { Completion::ok(NIL) } else { Completion::info(ErrorKind::Timeout) },
-                phase: Phase::Load,
-            });
+            let (done, completion) = if answered {
+                (time(done), Completion::ok(NIL))
+            } else {
+                (Time::MAX, Completion::info(ErrorKind::Timeout))
+            };
+            all.push(Operation::new(0, Request::write(0, all.len() as u64), (time(at), done), completion));
             at += 1.0 / rate(at);
         }
         Series::new(all, Span { start: Time(0), end: Time(20_000_000_000) })

@@ -63,7 +63,7 @@ impl Paired {
             median_a: median(pairs.iter().map(|pair| pair.0).collect()),
             median_b: median(pairs.iter().map(|pair| pair.1).collect()),
             ratio: median(means.clone()).exp(),
-            interval: interval(&means, pairs.len()),
+            interval: interval(&means, &rank_sum_tail(pairs.len())),
             p: sign_flip(&logs),
         })
     }
@@ -112,15 +112,23 @@ fn sign_flip(values: &[f64]) -> f64 {
     f64::from(extreme) / f64::from(patterns)
 }
 
-/// Between the k-th least and the k-th greatest pairwise mean, for the largest k that keeps the
+/// Between the k-th least and the k-th greatest log ratio, for the largest k that keeps the
 /// confidence.
-fn interval(means: &[f64], pairs: usize) -> Option<Interval> {
-    let below = rank_sum_tail(pairs);
+pub(crate) fn interval(ratios: &[f64], tail: &[f64]) -> Option<Interval> {
     let spare = (1.0 - CONFIDENCE) / 2.0;
-    let k = below.iter().take_while(|&&tail| tail <= spare).count();
-    let outside = below[k.checked_sub(1)?];
-    let (low, high) = (means[k - 1].exp(), means[means.len() - k].exp());
+    let k = tail.iter().take_while(|&&tail| tail <= spare).count();
+    let outside = tail[k.checked_sub(1)?];
+    let (low, high) = (ratios[k - 1].exp(), ratios[ratios.len() - k].exp());
     Some(Interval { low, high, confidence: 1.0 - 2.0 * outside })
+}
+
+/// The cumulative distribution of these counts, of `all` in total.
+pub(crate) fn cumulative(ways: Vec<f64>, all: f64) -> Vec<f64> {
+    let add = |total: &mut f64, ways: f64| {
+        *total += ways / all;
+        Some(*total)
+    };
+    ways.into_iter().scan(0.0, add).collect()
 }
 
 /// How likely Wilcoxon's signed-rank sum of `n` values is at most 0, 1, 2, ... when each rank has
@@ -134,12 +142,7 @@ fn rank_sum_tail(n: usize) -> Vec<f64> {
             ways[sum] += ways[sum - rank];
         }
     }
-    let all = 2f64.powi(n as i32);
-    let add = |total: &mut f64, ways: f64| {
-        *total += ways / all;
-        Some(*total)
-    };
-    ways.into_iter().scan(0.0, add).collect()
+    cumulative(ways, 2f64.powi(n as i32))
 }
 
 #[cfg(test)]

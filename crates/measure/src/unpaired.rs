@@ -11,7 +11,7 @@
 //! - the estimate: the median of all differences, with the interval that inverts that test (Hodges
 //!   & Lehmann 1963).
 
-use crate::paired::{CONFIDENCE, Interval, median};
+use crate::paired::{CONFIDENCE, Interval, cumulative, interval, median};
 
 /// What runs of A and runs of B say about B as a multiple of A.
 #[derive(Clone, Debug, PartialEq)]
@@ -69,15 +69,6 @@ fn p(ratios: &[f64], tail: &[f64]) -> f64 {
     tail.get(rarer).map_or(1.0, |tail| (2.0 * tail).min(1.0))
 }
 
-/// Between the k-th least and the k-th greatest ratio, for the largest k that keeps the confidence.
-fn interval(ratios: &[f64], tail: &[f64]) -> Option<Interval> {
-    let spare = (1.0 - CONFIDENCE) / 2.0;
-    let k = tail.iter().take_while(|&&tail| tail <= spare).count();
-    let outside = tail[k.checked_sub(1)?];
-    let (low, high) = (ratios[k - 1].exp(), ratios[ratios.len() - k].exp());
-    Some(Interval { low, high, confidence: 1.0 - 2.0 * outside })
-}
-
 /// How likely it is that at most 0, 1, 2, ... of the `n * m` pairs have B below A when any order of
 /// all runs is as likely. The number of orders with exactly so many is a coefficient of the
 /// Gaussian binomial, the product of (1 - q^(m+i)) / (1 - q^i) for i = 1..n.
@@ -89,11 +80,7 @@ fn rank_sum_tail(n: usize, m: usize) -> Vec<f64> {
         (i..ways.len()).for_each(|power| ways[power] += ways[power - i]);
     }
     let all: f64 = (1..=n).map(|i| (m + i) as f64 / i as f64).product();
-    let add = |total: &mut f64, ways: f64| {
-        *total += ways / all;
-        Some(*total)
-    };
-    ways.into_iter().scan(0.0, add).collect()
+    cumulative(ways, all)
 }
 
 #[cfg(test)]

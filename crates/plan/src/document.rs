@@ -16,7 +16,7 @@ use toml::de::{DeTable, DeValue};
 ///
 /// Each crate reads its section through [`Document::root`]. Errors are collected here, and
 /// [`Document::finish`] reports them all at once, with every setting that no reader knows.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct Document {
     sources: Vec<SourceText>,
     pub(crate) root: TableNode,
@@ -81,18 +81,7 @@ impl Document {
     /// Parses a plan that may begin with `extends = "base.toml"`: then the base is loaded first and
     /// this plan laid on top of it (tables merge, everything else is replaced).
     pub fn parse_with(name: &str, text: &str, load: &Loader<'_>) -> Result<Document, Diagnostics> {
-        let mut document = Document {
-            sources: Vec::new(),
-            root: TableNode::default(),
-            known_keys: RefCell::default(),
-            undecided: RefCell::default(),
-            broken: RefCell::default(),
-            relations: RefCell::default(),
-            reports: RefCell::default(),
-            attached: BTreeMap::new(),
-            environment: Environment::default(),
-            secrets: RefCell::default(),
-        };
+        let mut document = Document::default();
         match document.read(name, text, load, 0) {
             Some(root) => document.root = root,
             None => return Err(document.take_diagnostics()),

@@ -164,6 +164,17 @@ pub enum Target {
     Only(NodeId),
 }
 
+impl Target {
+    /// The node that it names, or else `leader`.
+    #[inline]
+    pub fn node_or(self, leader: NodeId) -> NodeId {
+        match self {
+            Target::Node(node) | Target::Only(node) => node,
+            Target::Leader => leader,
+        }
+    }
+}
+
 /// The clocks of one node. Skewed, jumping and paused in the simulator; never read from the system
 /// by an actor.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -197,6 +197,10 @@ mod tests {
         assert!(outputs_with(ByzantineModes::NONE.with(ByzantineMode::Replay)).len() > 550);
         let answers = outputs_with(ByzantineModes::NONE.with(ByzantineMode::Answer));
         assert!(lies_to(&answers, is_client) > 30 && lies_to(&answers, |to| !is_client(to)) == 0);
-        assert_eq!(outputs_with(ByzantineModes::ALL), outputs_with(ByzantineModes::ALL), "the same seed, the same lies");
+        assert_eq!(
+            outputs_with(ByzantineModes::ALL),
+            outputs_with(ByzantineModes::ALL),
+            "the same seed, the same lies"
+        );
     }
 }

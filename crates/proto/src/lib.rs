@@ -35,6 +35,7 @@ mod compat;
 pub mod consensus;
 mod encoded_actor;
 pub mod kv;
+mod log_position;
 mod marks;
 mod out;
 mod protocol;
@@ -53,6 +54,7 @@ pub use byzantine::ByzantineNode;
 #[doc(hidden)]
 pub use compat::*;
 pub use encoded_actor::EncodedActor;
+pub use log_position::LogPosition;
 pub use out::{Barrier, DiskWrite, Out, Output};
 pub use protocol::{FaultTolerance, Oracle, Parameters, Protocol};
 pub use records::Records;

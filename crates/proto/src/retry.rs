@@ -89,10 +89,7 @@ impl<O: Retryable> PendingOperations<O> {
 
     /// Sends a new operation to the server that `target` names, or to `default` if it names none.
     pub fn invoke(&mut self, ctx: Ctx<O>, token: Token, operation: O, target: Target, default: NodeId) {
-        let node = match target {
-            Target::Leader => default,
-            Target::Node(node) | Target::Only(node) => node,
-        };
+        let node = target.node_or(default);
         if node.index() >= self.nodes {
             return ctx.out.complete(token, Completion::fail(ErrorKind::Unreachable));
         }

@@ -231,25 +231,16 @@ fn escaped(text: &str) -> String {
 mod tests {
     use std::time::Duration;
 
-    use base::{NodeId, ProcessId, Time};
+    use base::Time;
     use expect_test::expect;
-    use history::{Completion, ErrorKind, Operation, Phase, Request};
+    use history::{Completion, ErrorKind, Operation, Request};
     use measure::{LoopMode, Span};
 
     use super::*;
     use crate::results::{Fault, Objective};
 
     fn operation(took_us: u64, completion: Completion) -> Operation {
-        Operation {
-            process: ProcessId(0),
-            node: NodeId(0),
-            request: Request::read(0),
-            due: Time(1),
-            sent: Time(1),
-            done: Time(1) + Duration::from_micros(took_us),
-            completion,
-            phase: Phase::Load,
-        }
+        Operation::new(0, Request::read(0), (Time(1), Time(1) + Duration::from_micros(took_us)), completion)
     }
 
     fn render(results: &RunResults, operations: &[Operation]) -> String {

@@ -14,7 +14,8 @@ pub(crate) fn printable(text: &str) -> String {
     text.chars().map(base::escape::printable).collect()
 }
 
-pub(crate) const STEP_COLUMNS: [&str; 9] = ["", "invoked", "refused", "errors", "unexpected", "p50", "p90", "p99", "max"];
+pub(crate) const STEP_COLUMNS: [&str; 9] =
+    ["", "invoked", "refused", "errors", "unexpected", "p50", "p90", "p99", "max"];
 pub(crate) const SCENARIO_COLUMNS: [&str; 7] = ["", "begun", "completed", "p50", "p90", "p99", "max"];
 
 /// The last four cells under those columns.

@@ -68,7 +68,9 @@ fn correct_specimens_raise_no_alarm() {
         // alone for a while at the end of each run, which takes longer.
         let asking = info.promise.map(|_| ObjectWorkload::new(info, info.workload).expect("it is served"));
         let runs = if asking.is_some() { runs / 5 } else { runs };
-        let bag = asking.as_ref().map_or_else(|| seed_search(info, None, runs, 2), |asking| seed_search(asking, None, runs, 2));
+        let bag = asking
+            .as_ref()
+            .map_or_else(|| seed_search(info, None, runs, 2), |asking| seed_search(asking, None, runs, 2));
         assert_eq!((bag.runs, bag.found, bag.undecided), (runs, None, 0), "{}", info.name);
     }
 }
@@ -80,7 +82,8 @@ fn a_history_that_nobody_could_decide_is_looked_at_again() {
     assert_eq!((bag.runs, bag.undecided, bag.found), (3, 3, None));
     let bag = seed_search_undecided(HistoryVerdict::Holds);
     assert_eq!((bag.runs, bag.undecided, bag.found), (3, 0, None));
-    let (case, found) = seed_search_undecided(HistoryVerdict::Broken(finding.clone())).found.expect("it was looked at again");
+    let (case, found) =
+        seed_search_undecided(HistoryVerdict::Broken(finding.clone())).found.expect("it was looked at again");
     assert_eq!((case.seed, found), (1, finding));
 }
 
@@ -106,7 +109,8 @@ fn planted_bugs_are_found_shrunk_and_repeated() {
         [("raft-kv", "stale-read"), ("raft-kv", "truncates-always"), ("paxos-register", "own-value-first")]
     {
         let info = registry::find_protocol(name).expect("a specimen");
-        let (case, finding) = seed_search(info, Some(bug), 2_000, 1).found.unwrap_or_else(|| panic!("{bug} is not found"));
+        let (case, finding) =
+            seed_search(info, Some(bug), 2_000, 1).found.unwrap_or_else(|| panic!("{bug} is not found"));
         let shrunk = shrink(&case, &finding, info, 1_000_000, &|| false).expect("the settings are right");
         let again = shrunk.run.finding.as_ref().map(|finding| finding.by.clone());
         assert_eq!(again, Some(finding.by.clone()), "{bug}: the shrunk case fails in the same way");
@@ -129,7 +133,8 @@ fn bugs_of_other_objects_are_found_by_their_workloads_alone() {
         assert_eq!(seed_search(info, Some(bug), 40, 2).found, None, "{bug}: registers show nothing");
         let asking = ObjectWorkload::new(info, workload).expect("it is served");
         assert_eq!(seed_search(&asking, None, 10, 2).found, None, "{workload}: nothing is wrong without the bug");
-        let (case, finding) = seed_search(&asking, Some(bug), 500, 1).found.unwrap_or_else(|| panic!("{bug} is not found"));
+        let (case, finding) =
+            seed_search(&asking, Some(bug), 500, 1).found.unwrap_or_else(|| panic!("{bug} is not found"));
         assert_eq!(finding.by, workload);
         assert!(finding.sentence.contains(told), "{bug}: {}", finding.sentence);
         let shrunk = shrink(&case, &finding, &asking, 200_000, &|| false).expect("the settings are right");

@@ -22,6 +22,7 @@ use std::time::Duration;
 use base::{Bytes, NodeId, Rng, Seed};
 use proto::{Actor, Address, Context, DecodeError, Input, Message, Protocol, RecoveredState, TimerId};
 use sim::{Network, Options, World};
+use testkit::cpu_seconds;
 
 const TICK: TimerId = TimerId(0);
 const PERIOD: Duration = Duration::from_millis(10);
@@ -190,11 +191,4 @@ fn run_bare(workload: Workload, nodes: u32, span: u64) -> f64 {
         }
     }
     messages as f64 / (cpu_seconds() - before)
-}
-
-/// Time that this thread has spent on a processor (Linux).
-fn cpu_seconds() -> f64 {
-    let text = std::fs::read_to_string("/proc/thread-self/schedstat").expect("Linux tells the time of a thread");
-    let nanos: f64 = text.split(' ').next().and_then(|word| word.parse().ok()).expect("a number of nanoseconds");
-    nanos / 1e9
 }

@@ -218,7 +218,13 @@ impl<A: Actor> ActorSlot<A> {
             None => None,
         };
         let ActorSlot { written, lies_sent, .. } = *self;
-        Some(ActorSlot { actor, written, rng: self.rng.clone(), byzantine_node: self.byzantine_node.clone(), lies_sent })
+        Some(ActorSlot {
+            actor,
+            written,
+            rng: self.rng.clone(),
+            byzantine_node: self.byzantine_node.clone(),
+            lies_sent,
+        })
     }
 }
 

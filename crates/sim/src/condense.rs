@@ -80,7 +80,8 @@ mod tests {
     fn timers_that_repeat_are_told_in_one_line() {
         let tick = |node| format!("n{node}: timer 0 fires");
         let (n1, n2) = (tick(1), tick(2));
-        let condensed = condense(lines(&[&n1, &n2, &n1, &n1, "n1 → n2  vote", &n2, &n1, "n1: follower → leader, epoch 1"]));
+        let condensed =
+            condense(lines(&[&n1, &n2, &n1, &n1, "n1 → n2  vote", &n2, &n1, "n1: follower → leader, epoch 1"]));
         let condensed: Vec<String> = condensed.iter().map(|line| line.to_string().trim_start().to_owned()).collect();
         expect![[r#"
                  1.000  n1: timer 0 fires 3 times, n2: timer 0 fires; the last at 4.000

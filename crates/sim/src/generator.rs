@@ -14,10 +14,12 @@ pub trait OperationGenerator {
     fn next(&mut self, index: u64, client: u32) -> Invocation;
 
     /// Receives the result of a client's operation, before that client's next one.
-    fn heard(&mut self, client: u32, asked: &Invocation, answer: &Answer);
+    fn heard(&mut self, _client: u32, _invoked: &Invocation, _answer: &Answer) {}
 
     /// The final operations, which run after the load.
-    fn last(&self) -> Vec<Invocation>;
+    fn last(&self) -> Vec<Invocation> {
+        Vec::new()
+    }
 }
 
 /// An operation on any object, with its result.

@@ -101,10 +101,7 @@ impl Operations {
         now: Time,
     ) -> Token {
         let token = Token(self.all.len() as u32);
-        let node = match target {
-            Target::Node(node) | Target::Only(node) => node,
-            Target::Leader => NodeId(0),
-        };
+        let node = target.node_or(NodeId(0));
         let state = &mut self.clients[client as usize];
         state.open = Some(token);
         let (completion, phase) = (Completion::info(ErrorKind::Abandoned), self.phase);

@@ -277,7 +277,9 @@ impl Interpreter<'_> {
         };
         match words {
             ["until", "idle"] => describe_run(world.run_until(MAX_RUN_UNTIL, |world| world.under_way() == 0), "idle"),
-            ["until", "leader"] => describe_run(world.run_until(MAX_RUN_UNTIL, |world| world.leader().is_some()), "a leader"),
+            ["until", "leader"] => {
+                describe_run(world.run_until(MAX_RUN_UNTIL, |world| world.leader().is_some()), "a leader")
+            }
             ["until", "leader", node] => {
                 let node: NodeId = node.parse()?;
                 describe_run(world.run_until(MAX_RUN_UNTIL, |world| world.leader() == Some(node)), "that leader")

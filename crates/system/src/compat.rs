@@ -51,7 +51,13 @@ pub mod probe {
 
     use http_driver::http::Response;
 
-    pub fn exchange(address: SocketAddr, method: &str, path: &str, body: &[u8], limit: Duration) -> Result<Response, String> {
+    pub fn exchange(
+        address: SocketAddr,
+        method: &str,
+        path: &str,
+        body: &[u8],
+        limit: Duration,
+    ) -> Result<Response, String> {
         http_driver::probe::exchange(address, method, path, body, limit).map_err(|error| error.to_string())
     }
 }

@@ -26,9 +26,9 @@ fn main() {
     println!("payload {payload} B, {ROUND_TRIPS} round trips, one every {PACE:?}; direct and relayed in turn");
     for _ in 0..3 {
         let direct = round_trips(target, payload);
-        let before = relay_cpu();
+        let before = testkit::thread_cpu("relay");
         let relayed = round_trips(through, payload);
-        let cpu = relay_cpu() - before;
+        let cpu = testkit::thread_cpu("relay") - before;
         let added = |share: f64| {
             (percentile(&relayed, share).as_nanos() as f64 - percentile(&direct, share).as_nanos() as f64) / 2e3
         };
@@ -43,11 +43,11 @@ fn main() {
             cpu.as_nanos() as f64 / 1e3 / (2 * ROUND_TRIPS) as f64,
         );
     }
-    let before = relay_cpu();
+    let before = testkit::thread_cpu("relay");
     let began = Instant::now();
     bulk(through, payload);
     let took = began.elapsed();
-    let cpu = (relay_cpu() - before).as_nanos() as f64 / (2 * BULK) as f64;
+    let cpu = (testkit::thread_cpu("relay") - before).as_nanos() as f64 / (2 * BULK) as f64;
     println!("bulk: {:.0} frames/s each way, relay CPU {cpu:.0} ns a frame", BULK as f64 / took.as_secs_f64());
 }
 
@@ -106,17 +106,6 @@ fn echo_server() -> SocketAddr {
         }
     });
     address
-}
-
-/// CPU time of the relay's thread.
-fn relay_cpu() -> Duration {
-    let tasks = std::fs::read_dir("/proc/self/task").expect("our threads").flatten();
-    let mut relays =
-        tasks.filter(|task| std::fs::read_to_string(task.path().join("comm")).is_ok_and(|name| name.trim() == "relay"));
-    let task = relays.next().expect("the relay's thread");
-    // schedstat: nanoseconds on a CPU, nanoseconds waiting for one, time slices.
-    let text = std::fs::read_to_string(task.path().join("schedstat")).expect("scheduler statistics");
-    Duration::from_nanos(text.split_whitespace().next().and_then(|field| field.parse().ok()).unwrap_or(0))
 }
 
 fn percentile(sorted: &[Duration], share: f64) -> Duration {

@@ -9,8 +9,9 @@ use std::path::Path;
 use std::process::{Child, Command, Stdio};
 
 use base::NodeId;
-use common::{Sandbox, eventually, run_id, tagged};
+use common::{Sandbox, run_id, tagged};
 use testbed::{Loopback, LoopbackOptions, Registry, Testbed};
+use testkit::eventually;
 
 const REGISTRY: &str = "TESTBED_VICTIM_REGISTRY";
 const RUN: &str = "TESTBED_VICTIM_RUN";

@@ -15,8 +15,9 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use base::NodeId;
-use common::{Sandbox, eventually, run_id, tagged};
+use common::{Sandbox, run_id, tagged};
 use testbed::{Evidence, Guard, Layout, LinkChange, LinkRule, Namespaces, NodeSpec, PortSpec, Registry, Testbed};
+use testkit::eventually;
 
 const REGISTRY: &str = "TESTBED_VICTIM_REGISTRY";
 const RUN: &str = "TESTBED_VICTIM_RUN";

@@ -7,8 +7,9 @@ use std::os::unix::fs::PermissionsExt;
 use std::time::Duration;
 
 use base::NodeId;
-use common::{Sandbox, eventually, is_alive, run_id, tagged};
+use common::{Sandbox, is_alive, run_id, tagged};
 use testbed::{Error, Evidence, Exit, Loopback, LoopbackOptions, PortSpec, Testbed, User};
+use testkit::eventually;
 
 const N1: NodeId = NodeId(0);
 

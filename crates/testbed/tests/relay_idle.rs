@@ -28,16 +28,8 @@ fn connections_that_ended_in_every_way_keep_no_relay_busy() {
     let _deferred = dial();
     drop(dial());
     std::thread::sleep(Duration::from_millis(50));
-    let before = relay_cpu();
+    let before = testkit::thread_cpu("relay");
     std::thread::sleep(Duration::from_millis(300));
-    let spent = relay_cpu() - before;
+    let spent = testkit::thread_cpu("relay") - before;
     assert!(spent < Duration::from_millis(5), "{spent:?} of CPU for nothing");
-}
-
-fn relay_cpu() -> Duration {
-    let tasks = std::fs::read_dir("/proc/self/task").unwrap().flatten();
-    let is_relay = |name: String| name.trim() == "relay";
-    let mut relays = tasks.filter(|task| std::fs::read_to_string(task.path().join("comm")).is_ok_and(is_relay));
-    let text = std::fs::read_to_string(relays.next().expect("the relay's thread").path().join("schedstat")).unwrap();
-    Duration::from_nanos(text.split_whitespace().next().unwrap().parse().unwrap())
 }

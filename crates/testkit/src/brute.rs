@@ -62,3 +62,34 @@ fn apply(op: &Operation, value: u64) -> Option<u64> {
         (_, _) => (value == request.expected).then_some(request.argument),
     }
 }
+
+/// Whether `test` passes for some order of `items` that keeps `before`.
+pub(crate) fn orders<T: Copy + PartialEq>(
+    items: &[T],
+    before: &dyn Fn(T, T) -> bool,
+    test: &mut dyn FnMut(&[T]) -> bool,
+) -> bool {
+    extend_order(&mut items.to_vec(), &mut Vec::new(), before, test)
+}
+
+fn extend_order<T: Copy + PartialEq>(
+    left: &mut Vec<T>,
+    order: &mut Vec<T>,
+    before: &dyn Fn(T, T) -> bool,
+    test: &mut dyn FnMut(&[T]) -> bool,
+) -> bool {
+    if left.is_empty() {
+        return test(order);
+    }
+    (0..left.len()).any(|at| {
+        let next = left[at];
+        if left.iter().any(|other| *other != next && before(*other, next)) {
+            return false;
+        }
+        order.push(left.remove(at));
+        let found = extend_order(left, order, before, test);
+        order.pop();
+        left.insert(at, next);
+        found
+    })
+}

@@ -8,6 +8,8 @@
 
 use history::{ErrorKind, Function, NIL, Operation, Outcome};
 
+use crate::brute::orders;
+
 mod random;
 
 pub use random::{Sessions, random_sessions};
@@ -195,36 +197,6 @@ fn happenings(operations: &[Operation]) -> Vec<Op> {
         ops.push(Op { session, key: request.key, needs, sets, pending: info });
     }
     ops
-}
-
-/// Calls `test` with every order of these operations that keeps `before`, until one passes.
-fn orders(ops: &[usize], before: &dyn Fn(usize, usize) -> bool, test: &mut dyn FnMut(&[usize]) -> bool) -> bool {
-    fn extend(
-        left: &mut Vec<usize>,
-        order: &mut Vec<usize>,
-        before: &dyn Fn(usize, usize) -> bool,
-        test: &mut dyn FnMut(&[usize]) -> bool,
-    ) -> bool {
-        if left.is_empty() {
-            return test(order);
-        }
-        for at in 0..left.len() {
-            let op = left[at];
-            if left.iter().any(|other| before(*other, op)) {
-                continue;
-            }
-            left.remove(at);
-            order.push(op);
-            let found = extend(left, order, before, test);
-            order.pop();
-            left.insert(at, op);
-            if found {
-                return true;
-            }
-        }
-        false
-    }
-    extend(&mut ops.to_vec(), &mut Vec::new(), before, test)
 }
 
 /// Whether an order explains what the operations in scope saw.

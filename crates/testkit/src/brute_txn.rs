@@ -10,6 +10,8 @@ use std::collections::BTreeMap;
 use history::Outcome;
 use history::txn::{INITIAL, MicroOp, MicroOpKind, NEVER, Transactions, UNREAD};
 
+use crate::brute::orders;
+
 mod adya;
 mod every;
 mod parallel;
@@ -260,36 +262,6 @@ fn some_subset(history: &Transactions, mut holds: impl FnMut(&[u32]) -> bool) ->
         };
         holds(&all.clone().filter(taken).collect::<Vec<u32>>())
     })
-}
-
-/// Whether an order that keeps `before` satisfies `holds`.
-fn orders(members: &[u32], before: &dyn Fn(u32, u32) -> bool, holds: &mut dyn FnMut(&[u32]) -> bool) -> bool {
-    fn extend(
-        left: &mut Vec<u32>,
-        order: &mut Vec<u32>,
-        before: &dyn Fn(u32, u32) -> bool,
-        holds: &mut dyn FnMut(&[u32]) -> bool,
-    ) -> bool {
-        if left.is_empty() {
-            return holds(order);
-        }
-        for at in 0..left.len() {
-            let next = left[at];
-            if left.iter().any(|other| *other != next && before(*other, next)) {
-                continue;
-            }
-            left.remove(at);
-            order.push(next);
-            let found = extend(left, order, before, holds);
-            order.pop();
-            left.insert(at, next);
-            if found {
-                return true;
-            }
-        }
-        false
-    }
-    extend(&mut members.to_vec(), &mut Vec::new(), before, holds)
 }
 
 /// The versions of every key, oldest first.

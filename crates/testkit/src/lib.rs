@@ -8,6 +8,7 @@
 //! - [`every_history`], [`random_history`]: register histories; [`store_txn`]: long transactional
 //!   ones.
 //! - [`available`]: skips a test that needs a missing program or root, and records the skip.
+//! - [`tagged_processes`], [`eventually`]: for tests that start processes.
 //! - [`http`]: a scriptable HTTP server; [`codec`]: the common test of message codecs.
 //! - [`script`]: runs folders of transcript tests.
 
@@ -23,14 +24,18 @@ pub mod brute_txn;
 pub mod codec;
 mod compat;
 pub mod http;
+mod processes;
 mod requirements;
 pub mod script;
 mod small;
 pub mod store_txn;
+mod time;
 mod timeline;
 
 #[doc(hidden)]
 pub use compat::*;
-pub use requirements::available;
+pub use processes::{eventually, tagged_processes};
+pub use requirements::{available, on_path, seed_factor};
 pub use small::{Mix, Small, every_history, random_history};
+pub use time::{cpu_seconds, ms, thread_cpu};
 pub use timeline::timeline;

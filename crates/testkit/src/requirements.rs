@@ -26,7 +26,8 @@ pub fn available(test: &str, programs: &[&str], root: bool) -> bool {
     false
 }
 
-fn on_path(program: &str) -> bool {
+/// Whether a program is on the `PATH` or among the administrator's, or an absolute path exists.
+pub fn on_path(program: &str) -> bool {
     let path = std::env::var_os("PATH").unwrap_or_default();
     std::env::split_paths(&path).chain(["/usr/sbin".into(), "/sbin".into()]).any(|folder| folder.join(program).exists())
 }
@@ -35,4 +36,9 @@ fn on_path(program: &str) -> bool {
 fn is_root() -> bool {
     std::fs::read_to_string("/proc/self/status")
         .is_ok_and(|status| status.lines().any(|line| line.starts_with("Uid:\t0\t")))
+}
+
+/// The factor on the number of seeds of a simulation test: `SEEDS`, or 1.
+pub fn seed_factor() -> u64 {
+    std::env::var("SEEDS").ok().and_then(|text| text.parse().ok()).unwrap_or(1)
 }

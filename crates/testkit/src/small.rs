@@ -1,7 +1,7 @@
 //! Generates small register histories, exhaustively or at random, for comparison with brute force.
 
-use base::{NodeId, ProcessId, Rng, Time};
-use history::{Completion, ErrorKind, Function, NIL, Operation, Outcome, Phase, Request};
+use base::{Rng, Time};
+use history::{Completion, ErrorKind, Function, NIL, Operation, Outcome, Request};
 
 /// When an operation is invoked and when it completes.
 type Span = (u64, u64);
@@ -97,17 +97,7 @@ fn choices(small: Small, i: usize) -> Vec<Operation> {
 }
 
 fn operation(process: u32, request: Request, completion: Completion) -> Operation {
-    let (process, never) = (ProcessId(process), Time::MAX);
-    Operation {
-        process,
-        node: NodeId(0),
-        request,
-        due: never,
-        sent: never,
-        done: never,
-        completion,
-        phase: Phase::Load,
-    }
+    Operation::new(process, request, (Time::MAX, Time::MAX), completion)
 }
 
 fn with_span(mut op: Operation, (sent, done): (u64, u64)) -> Operation {

@@ -299,10 +299,7 @@ impl<E: Exchange> Client for HttpClient<E> {
         if !self.exchange.serves(invocation) {
             return effects.complete(token, Completion::fail(ErrorKind::Other));
         }
-        let node = match target {
-            Target::Leader => self.leader,
-            Target::Node(node) | Target::Only(node) => node,
-        };
+        let node = target.node_or(self.leader);
         let others = if matches!(target, Target::Only(_)) { 0 } else { self.nodes - 1 };
         self.exchange.begin(invocation);
         let pending =

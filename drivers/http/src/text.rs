@@ -1,6 +1,7 @@
 //! Converts the numeric keys and values of register workloads to and from text, for systems that
 //! store strings.
 
+use history::Datum;
 use history::NIL;
 use serde_json::Value;
 
@@ -38,6 +39,19 @@ pub fn json_number(value: &Value) -> Option<u64> {
             number.as_u64().or(float.map(|float| float as u64))
         }
         Value::Bool(_) | Value::Array(_) | Value::Object(_) => None,
+    }
+}
+
+/// The element or member that one token of a JSON pointer names.
+pub(crate) fn json_child<'a>(parent: &'a Datum, token: &str) -> Option<&'a Datum> {
+    let name = token.replace("~1", "/").replace("~0", "~");
+    match parent {
+        Datum::List(items) => items.get(name.parse::<usize>().ok()?),
+        // A name that is written like a number is one.
+        Datum::Map(pairs) => {
+            Some(&pairs.iter().find(|(key, _)| key.text() == Some(&name) || key.to_string() == name)?.1)
+        }
+        _ => None,
     }
 }
 

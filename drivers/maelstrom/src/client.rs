@@ -35,10 +35,7 @@ impl Client for MaelstromClient {
         };
         fields.push(("msg_id", self.last.into()));
         self.open = Some((token, self.last, invocation.clone()));
-        let node = match target {
-            Target::Node(node) | Target::Only(node) => node,
-            Target::Leader => NodeId(0),
-        };
+        let node = target.node_or(NodeId(0));
         effects.write(node, |buffer| {
             buffer.extend_from_slice(Datum::map(fields).to_string().as_bytes());
             buffer.push(b'\n');

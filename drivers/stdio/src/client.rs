@@ -103,11 +103,8 @@ impl Client for StdioClient {
     }
 
     fn ask(&mut self, _: Time, token: Token, invocation: &Invocation, target: Target, effects: &mut Effects) {
-        let node = match target {
-            Target::Node(node) | Target::Only(node) => node,
-            // The program finds the leader itself, starting from this node.
-            Target::Leader => NodeId((self.process as usize % self.nodes) as u16),
-        };
+        // The program finds the leader itself, starting from this node.
+        let node = target.node_or(NodeId((self.process as usize % self.nodes) as u16));
         let line = self.line(invocation);
         self.open = Some(PendingOperation { token, node, invocation: invocation.clone() });
         effects.write(node, |buffer| {

@@ -75,10 +75,7 @@ impl Client {
     }
 
     fn begin(&mut self, ctx: &mut Context<'_, Message>, token: Token, what: OperationKind, target: Target) {
-        let node = match target {
-            Target::Leader => self.leader,
-            Target::Node(node) | Target::Only(node) => node,
-        };
+        let node = target.node_or(self.leader);
         self.pending.insert(token, PendingOperation { what, target, invoked: ctx.now.monotonic, id: 0, node });
         self.send_attempt(ctx, token);
     }

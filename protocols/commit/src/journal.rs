@@ -4,9 +4,9 @@
 //! records, so the log before it can be discarded. Record numbers increase across restarts, and
 //! recovery skips log records that the checkpoint already covers.
 
-use base::{Bytes, NodeId, NodeSet};
+use base::{NodeId, NodeSet};
 use proto::codec::{Codec, Reader, put, put_bytes};
-use proto::{Barrier, DecodeError, RecoveredState};
+use proto::{DecodeError, LogPosition, RecoveredState};
 
 use crate::bugs::PlantedBug;
 use crate::coordinator::{CoordinatorPhase, CoordinatorTxn};
@@ -29,12 +29,7 @@ const CHECKPOINT: &str = "checkpoint";
 pub(crate) struct Journal {
     /// The number of the last record.
     number: u64,
-    /// The index of the next record in the log, and how many were written since the last
-    /// checkpoint.
-    next_index: u64,
-    records: u64,
-    /// When this is durable, the log's records before this index can go.
-    discard: Option<(Barrier, u64)>,
+    pub(crate) log: LogPosition,
 }
 
 /// One thing that must not be forgotten.
@@ -60,13 +55,7 @@ pub(crate) enum Record {
 
 impl Journal {
     pub(crate) fn is_long(&self, most: u64, keys: usize) -> bool {
-        self.records > most.max(2 * keys as u64 * u64::from(most > 100))
-    }
-
-    pub(crate) fn on_durable(&mut self, ctx: Ctx<'_, '_>, barrier: Barrier) {
-        if let Some((_, before)) = self.discard.take_if(|(saved, _)| *saved <= barrier) {
-            ctx.out.discard(before);
-        }
+        self.log.records() > most.max(2 * keys as u64 * u64::from(most > 100))
     }
 }
 
@@ -94,12 +83,10 @@ impl Server {
     /// Logs a record. Later messages wait until it is durable.
     pub(crate) fn append(&mut self, ctx: Ctx<'_, '_>, record: &Record) {
         self.journal.number += 1;
-        self.journal.next_index += 1;
-        self.journal.records += 1;
         let mut buffer = Vec::with_capacity(64);
         put(&mut buffer, &[self.journal.number]);
         record.write_to(&mut buffer);
-        ctx.out.append(buffer.into());
+        self.journal.log.append(ctx.out, buffer.into());
     }
 
     /// The whole state in one blob; what the log says of it can go once that is on disk.
@@ -112,33 +99,31 @@ impl Server {
             record.write_to(&mut buffer);
             put_bytes(&mut bytes, &buffer);
         });
-        let saved = ctx.out.put(CHECKPOINT, Bytes::from(bytes));
-        self.journal.discard = Some((saved, self.journal.next_index));
-        self.journal.records = 0;
+        self.journal.log.checkpoint(ctx.out, CHECKPOINT, bytes.into());
     }
 
     /// Records from which the state can be made again.
-    fn for_all_records(&self, send_durably: &mut dyn FnMut(&Record)) {
+    fn for_all_records(&self, visit: &mut dyn FnMut(&Record)) {
         for (key, (value, at)) in &self.store.cells {
-            send_durably(&Record::Cell { key: key.clone(), value: value.clone(), at: *at });
+            visit(&Record::Cell { key: key.clone(), value: value.clone(), at: *at });
         }
         for (node, sequence) in &self.fates.oldest {
-            send_durably(&Record::Oldest { node: *node, sequence: *sequence });
+            visit(&Record::Oldest { node: *node, sequence: *sequence });
         }
         for (id, decision) in &self.fates.known {
-            send_durably(&Record::Decided { id: *id, decision: *decision });
+            visit(&Record::Decided { id: *id, decision: *decision });
         }
         for (id, part) in self.parts.iter().filter(|(_, part)| part.stage != ParticipantPhase::Waiting) {
-            send_durably(&Record::Prepared { id: *id, work: part.work.clone(), at: part.at });
+            visit(&Record::Prepared { id: *id, work: part.work.clone(), at: part.at });
             if let ParticipantPhase::PreCommitted(at) = part.stage {
-                send_durably(&Record::PreCommitted { id: *id, at });
+                visit(&Record::PreCommitted { id: *id, at });
             }
         }
         for (id, task) in self.tasks.iter().filter(|_| !self.has(PlantedBug::CheckpointForgets)) {
-            task.record(*id).iter().for_each(&mut *send_durably);
+            task.record(*id).iter().for_each(&mut *visit);
         }
         for (id, instance) in &self.instances {
-            send_durably(&Record::Accepted { id: *id, instance: *instance });
+            visit(&Record::Accepted { id: *id, instance: *instance });
         }
     }
 
@@ -167,8 +152,7 @@ impl Server {
                 self.journal.number = number;
             }
         }
-        self.journal.next_index = disk.first_index + disk.log.len() as u64;
-        self.journal.records = disk.log.len() as u64;
+        self.journal.log = LogPosition::after(&disk);
         self.candidates.clear(); // nobody waited when it went down
         if !self.parts.is_empty() {
             ctx.out.mark(Mark::Restored);
@@ -234,6 +218,7 @@ impl Server {
 
 #[cfg(test)]
 mod tests {
+    use base::Bytes;
     use history::Datum;
 
     use super::*;

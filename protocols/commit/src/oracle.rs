@@ -40,7 +40,12 @@ struct TxnRecord {
 
 impl TxnRecord {
     /// The clause that a decision breaks, and how.
-    fn check_decision(&self, node: NodeId, decision: Decision, participants: NodeSet) -> Result<(), (&'static str, String)> {
+    fn check_decision(
+        &self,
+        node: NodeId,
+        decision: Decision,
+        participants: NodeSet,
+    ) -> Result<(), (&'static str, String)> {
         if let Some((first, by)) = self.decided
             && first.is_commit() != decision.is_commit()
         {

@@ -2,7 +2,7 @@
 //! and lists its oracles.
 
 use base::NodeId;
-use proto::{Context, FaultTolerance, Oracle, Parameters, Protocol, RecoveredState, TimerId};
+use proto::{Context, Oracle, Parameters, Protocol, RecoveredState, TimerId};
 
 use crate::client::Client;
 use crate::message::Message;
@@ -10,7 +10,8 @@ use crate::oracle;
 use crate::server::{self, Server};
 use crate::settings::Settings;
 
-/// A store of transactions whose keys are spread over the nodes.
+/// A store of transactions whose keys are spread over the nodes. It tolerates no lost disk: a key
+/// may be on no other.
 #[derive(Clone, Debug)]
 pub struct CommitKv {
     settings: Settings,
@@ -47,11 +48,6 @@ impl Protocol for CommitKv {
 
     fn client(&self, ctx: &mut Context<'_, Message>) -> Client {
         Client::new(self.settings.clone(), ctx)
-    }
-
-    /// Every disk counts: a key is on it and nowhere else, or on all that have it.
-    fn survives(&self) -> FaultTolerance {
-        FaultTolerance::default()
     }
 
     fn timer(&self, timer: TimerId) -> &'static str {

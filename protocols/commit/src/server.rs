@@ -292,7 +292,7 @@ impl Server {
 
     fn on_durable(&mut self, ctx: Ctx<'_, '_>, barrier: Barrier) {
         self.durable = self.durable.max(barrier);
-        self.journal.on_durable(ctx, barrier);
+        self.journal.log.on_durable(ctx.out, barrier);
         // The first write after a boot is the boot count.
         self.serving = true;
     }

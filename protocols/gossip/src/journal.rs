@@ -6,7 +6,7 @@
 
 use base::Bytes;
 use proto::codec::{Reader, put_list};
-use proto::{Barrier, DecodeError, RecoveredState};
+use proto::{DecodeError, LogPosition, RecoveredState};
 
 use crate::marks::Mark;
 use crate::server::{Ctx, Server};
@@ -18,34 +18,10 @@ pub(crate) const INCARNATION: &str = "incarnation";
 /// The blob that holds all items.
 const CHECKPOINT: &str = "checkpoint";
 
-/// Where the log is.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct Journal {
-    /// The index of the next record, and how many there are since the last checkpoint.
-    next: u64,
-    records: u64,
-    /// When this is durable, the records before this index can go.
-    discard: Option<(Barrier, u64)>,
-}
-
-impl Journal {
-    /// Whether it matters when a write is durable.
-    pub(crate) fn waits(&self) -> bool {
-        self.discard.is_some()
-    }
-
-    pub(crate) fn on_durable(&mut self, ctx: Ctx<'_, '_>, barrier: Barrier) {
-        if let Some((_, before)) = self.discard.take_if(|(saved, _)| *saved <= barrier) {
-            ctx.out.discard(before);
-        }
-    }
-}
-
 impl Server {
     /// Takes back what the disk has kept. Returns the last incarnation.
     pub(crate) fn recover(&mut self, disk: RecoveredState) -> Result<u32, DecodeError> {
-        self.journal.next = disk.first_index + disk.log.len() as u64;
-        self.journal.records = disk.log.len() as u64;
+        self.journal = LogPosition::after(&disk);
         for record in disk.blobs.get(CHECKPOINT).into_iter().chain(&disk.log) {
             let mut reader = Reader::new(record);
             for (id, value) in reader.read::<Vec<Item>>()? {
@@ -59,16 +35,12 @@ impl Server {
     }
 
     pub(crate) fn write_down(&mut self, ctx: Ctx<'_, '_>, new: &[Item]) {
-        ctx.out.append(encoded(new));
-        self.journal.next += 1;
-        self.journal.records += 1;
+        self.journal.append(ctx.out, encoded(new));
         let most = self.settings.checkpoint.max(self.store.len() as u64 * u64::from(self.settings.checkpoint > 100));
-        if self.journal.records > most && !self.journal.waits() {
+        if self.journal.records() > most && !self.journal.is_checkpointing() {
             ctx.out.mark(Mark::Compacted);
             let all: Vec<Item> = self.store.items().collect();
-            let saved = ctx.out.put(CHECKPOINT, encoded(&all));
-            self.journal.discard = Some((saved, self.journal.next));
-            self.journal.records = 0;
+            self.journal.checkpoint(ctx.out, CHECKPOINT, encoded(&all));
         }
     }
 }

@@ -2,7 +2,7 @@
 //! oracles.
 
 use base::NodeId;
-use proto::{Context, FaultTolerance, Oracle, Protocol, RecoveredState, TimerId};
+use proto::{Context, Oracle, Protocol, RecoveredState, TimerId};
 
 use crate::client::Client;
 use crate::message::Message;
@@ -10,7 +10,8 @@ use crate::oracle;
 use crate::server::{self, Server};
 use crate::settings::Settings;
 
-/// A cluster of members that gossip.
+/// A cluster of members that gossip. Any number may stop for a while, but none may be lost: what it
+/// acknowledged a moment ago is on its disk alone.
 #[derive(Clone, Debug)]
 pub struct Gossip {
     settings: Settings,
@@ -39,12 +40,6 @@ impl Protocol for Gossip {
 
     fn client(&self, ctx: &mut Context<'_, Message>) -> Client {
         Client::new(self.settings.clone(), ctx)
-    }
-
-    /// Any number of members may stop for a while. None may be lost: what it acknowledged a moment
-    /// ago is on its disk alone.
-    fn survives(&self) -> FaultTolerance {
-        FaultTolerance::default()
     }
 
     fn timer(&self, timer: TimerId) -> &'static str {

@@ -3,11 +3,10 @@
 use std::collections::BTreeMap;
 
 use base::{NodeId, Rng};
-use proto::{Actor, Address, Barrier, Context, Input, Observation, RecoveredState, TimerId};
+use proto::{Actor, Address, Barrier, Context, Input, LogPosition, Observation, RecoveredState, TimerId};
 
 use crate::bugs::PlantedBug;
 use crate::detector::{Detector, Suspicion};
-use crate::journal::Journal;
 use crate::marks::Mark;
 use crate::message::Message;
 use crate::permutation::NodePermutation;
@@ -96,7 +95,7 @@ pub struct Server {
     pub(crate) is_gossiping: bool,
     /// With whom all is compared next.
     pub(crate) partners: NodePermutation,
-    pub(crate) journal: Journal,
+    pub(crate) journal: LogPosition,
     pub(crate) events: Vec<Event>,
 }
 
@@ -116,7 +115,7 @@ impl Server {
             rumours: RumourQueue::new(),
             is_gossiping: false,
             partners: NodePermutation::default(),
-            journal: Journal::default(),
+            journal: LogPosition::default(),
             events: Vec::new(),
             settings,
         };
@@ -222,7 +221,7 @@ impl Actor for Server {
             Input::Timer(SUSPECT) => self.on_suspects_due(ctx),
             Input::Timer(ROUND) => self.on_round(ctx),
             Input::Timer(REPAIR) => self.on_repair(ctx),
-            Input::Durable(barrier) => self.journal.on_durable(ctx, barrier),
+            Input::Durable(barrier) => self.journal.on_durable(ctx.out, barrier),
             Input::DiskFailed { error } => {
                 ctx.out.mark(Mark::DiskRefused);
                 ctx.out.halt(format!("the disk failed: {error}"));
@@ -247,7 +246,7 @@ impl Actor for Server {
     }
 
     fn heeds_disk(&self) -> bool {
-        self.journal.waits()
+        self.journal.is_checkpointing()
     }
 
     fn features(&self) -> u64 {

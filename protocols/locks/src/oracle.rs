@@ -30,18 +30,13 @@ type Found = Result<(), (&'static str, String)>;
 pub fn sessions(settings: &Settings) -> Box<dyn Oracle<Server>> {
     Box::new(SessionOracle {
         fastest: 1.0 + settings.drift / (2.0 + settings.drift),
-        machine: LockService::default(),
-        applied: 0,
-        proposed: BTreeMap::new(),
         seen: vec![(0, 0); settings.raft.nodes],
-        promised: BTreeMap::new(),
-        taken: BTreeMap::new(),
-        held_back: BTreeMap::new(),
         broken: "",
+        ..SessionOracle::default()
     })
 }
 
-#[derive(Clone)]
+#[derive(Clone, Default)]
 struct SessionOracle {
     /// How much faster than true time a clock may run, at most.
     fastest: f64,

@@ -3,17 +3,13 @@
 //! only clients can see are covered by the seed-search tests of `run`.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use base::{Rng, Seed};
 use history::{Answer, Datum, Function, Invocation, Outcome};
 use locks::{ALL_MARKS, Locks, PlantedBug, Settings};
 use proto::Target;
 use sim::{Failure, FaultMix, Network, OperationGenerator, Options, TwoPhaseRun, World};
-
-fn ms(millis: u64) -> Duration {
-    Duration::from_millis(millis)
-}
+use testkit::ms;
 
 /// Processes that take locks, alone or with others, write and read what these guard, and give them
 /// back.
@@ -65,10 +61,6 @@ impl OperationGenerator for Processes {
             _ => _ = self.held.remove(&client),
         }
     }
-
-    fn last(&self) -> Vec<Invocation> {
-        Vec::new()
-    }
 }
 
 /// Leases that end within the time that an operation may take.
@@ -102,10 +94,8 @@ fn trial(seed: u64, bug: Option<PlantedBug>, faults: FaultMix) -> (Option<Failur
 
 #[test]
 fn holders_keep_what_they_are_promised_under_faults() {
-    // `SEEDS=20` does twenty times as many.
-    let times: u64 = std::env::var("SEEDS").ok().and_then(|text| text.parse().ok()).unwrap_or(1);
     let (mut total, mut marks) = (BTreeMap::new(), 0);
-    for seed in 0..100 * times {
+    for seed in 0..100 * testkit::seed_factor() {
         let (failure, outcomes, taken) = trial(seed, None, FaultMix::rough());
         if let Some(failure) = failure {
             panic!("seed {seed}: {failure}");

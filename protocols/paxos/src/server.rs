@@ -5,9 +5,9 @@ use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, VecDeque};
 use std::hash::{Hash, Hasher};
 
-use base::{Bytes, Fingerprint, NodeId};
+use base::{Fingerprint, NodeId};
 use proto::codec::{Reader, put};
-use proto::{Actor, Address, Barrier, Context, DecodeError, Input, Observation, RecoveredState, TimerId};
+use proto::{Actor, Address, Barrier, Context, DecodeError, Input, LogPosition, Observation, RecoveredState, TimerId};
 
 use crate::acceptor::{AcceptorResponse, Register};
 use crate::ballot::{Ballot, Value};
@@ -46,11 +46,7 @@ pub struct Server {
     own: VecDeque<(Barrier, Message)>,
     /// Everything up to here is durable.
     durable: Barrier,
-    /// The index of the next record of the log, and how many there are.
-    next_index: u64,
-    records: u64,
-    /// When this is durable, the log's records before this index can go.
-    discard: Option<(Barrier, u64)>,
+    log: LogPosition,
     /// Its disk was emptied while it was in service: what it had promised and accepted is
     /// forgotten, so it has no vote any more.
     pub(crate) forgot: bool,
@@ -144,14 +140,13 @@ impl Actor for Server {
     }
 
     fn fingerprint(&self, mut state: &mut dyn Hasher) -> bool {
-        // Not what the last step did, and not how many records the log has: when it is compacted
-        // changes nothing that others see.
+        // Not what the last step did.
         #[rustfmt::skip]
         let Server {
-            me: _, settings: _, events: _, next_index: _, records: _,
-            life, serving, keys, questions, own, durable, discard, forgot, diskless, halted,
+            me: _, settings: _, events: _,
+            life, serving, keys, questions, own, durable, log, forgot, diskless, halted,
         } = self;
-        (life, serving, keys, questions, own, durable, discard, forgot, diskless, halted).hash(&mut state);
+        (life, serving, keys, questions, own, durable, log, forgot, diskless, halted).hash(&mut state);
         true
     }
 
@@ -172,9 +167,7 @@ impl Server {
             events: Vec::new(),
             own: VecDeque::new(),
             durable: Barrier::NONE,
-            next_index: disk.first_index + disk.log.len() as u64,
-            records: disk.log.len() as u64,
-            discard: None,
+            log: LogPosition::after(&disk),
             forgot: disk.replaced && !settings.has(PlantedBug::WipedVotes),
             diskless: false,
             halted: false,
@@ -374,9 +367,7 @@ impl Server {
 
     fn on_durable(&mut self, ctx: Ctx<'_, '_>, barrier: Barrier) {
         self.durable = self.durable.max(barrier);
-        if let Some((_, before)) = self.discard.take_if(|(saved, _)| *saved <= barrier) {
-            ctx.out.discard(before);
-        }
+        self.log.on_durable(ctx.out, barrier);
         // The first write after a boot is the boot count.
         self.serving = true;
     }
@@ -393,10 +384,8 @@ impl Server {
 
     fn save(&mut self, ctx: Ctx<'_, '_>, key: u32) {
         let Some(entry) = self.keys.get(&key) else { return };
-        ctx.out.append(entry.register.record(key));
-        self.next_index += 1;
-        self.records += 1;
-        if self.records > COMPACTION_THRESHOLD.0.max(COMPACTION_THRESHOLD.1 * self.keys.len() as u64) {
+        self.log.append(ctx.out, entry.register.record(key));
+        if self.log.records() > COMPACTION_THRESHOLD.0.max(COMPACTION_THRESHOLD.1 * self.keys.len() as u64) {
             self.compact(ctx);
         }
     }
@@ -406,9 +395,7 @@ impl Server {
         ctx.out.mark(Mark::Compacted);
         let mut bytes = Vec::new();
         self.keys.iter().for_each(|(key, entry)| entry.register.encode(*key, &mut bytes));
-        let saved = ctx.out.put(REGISTERS, Bytes::from(bytes));
-        self.discard = Some((saved, self.next_index));
-        self.records = 0;
+        self.log.checkpoint(ctx.out, REGISTERS, bytes.into());
     }
 
     fn halt(&mut self, ctx: Ctx<'_, '_>, reason: String) {

@@ -173,10 +173,7 @@ impl<S: Service> Client<S> {
     }
 
     fn on_invoke(&mut self, ctx: &mut Context<'_, Message>, token: Token, what: OperationKind, target: Target) {
-        let node = match target {
-            Target::Leader => self.leader,
-            Target::Node(node) | Target::Only(node) => node,
-        };
+        let node = target.node_or(self.leader);
         if node.index() >= self.settings.nodes {
             return ctx.out.complete(token, Completion::fail(ErrorKind::Unreachable));
         }

@@ -105,7 +105,7 @@ impl ReadRounds {
 }
 
 /// The reads that a follower serves itself.
-#[derive(Clone, Debug, Hash)]
+#[derive(Clone, Debug, Default, Hash)]
 pub(crate) struct FollowerReads {
     /// Numbers the ReadIndex requests. It starts at a random value, so that a reply from before a
     /// restart is not mistaken for a current one.
@@ -136,13 +136,7 @@ struct ReadIndexRequest {
 
 impl FollowerReads {
     pub fn new(rng: &mut Rng) -> Self {
-        FollowerReads {
-            context: rng.next_u64(),
-            gathered: Vec::new(),
-            asked: VecDeque::new(),
-            ready: Vec::new(),
-            waiting: 0,
-        }
+        FollowerReads { context: rng.next_u64(), ..FollowerReads::default() }
     }
 
     pub fn is_busy(&self) -> bool {

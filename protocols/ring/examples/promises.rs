@@ -14,14 +14,11 @@ use history::{History, Request};
 use proto::Target;
 use ring_kv::{Repair, RingKv, Settings};
 use sim::{FaultMix, Network, Options, World};
+use testkit::ms;
 
 const NODES: usize = 5;
 const KEYS: u32 = 2;
 const MODELS: [&str; 5] = ["linearizable", "sequential", "monotonic-reads", "read-your-writes", "eventual-convergence"];
-
-fn ms(millis: u64) -> Duration {
-    Duration::from_millis(millis)
-}
 
 /// What clients saw in one run.
 fn run(seed: u64, settings: &Settings) -> History {

@@ -34,7 +34,12 @@ impl ReferenceProtocol for RingKv {
 
 const PARAMETERS: &[Field] = &[
     field("n", "number", "`3`", "N: how many nodes keep each key"),
-    field("r", "number", "a majority of `n`", "R: how many of them a read queries; a write queries as many before it writes"),
+    field(
+        "r",
+        "number",
+        "a majority of `n`",
+        "R: how many of them a read queries; a write queries as many before it writes",
+    ),
     field("w", "number", "a majority of `n`", "W: how many of them must have a write before it is acknowledged"),
     field(
         "sloppy",

@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 
-use base::{Bytes, NodeId};
+use base::NodeId;
 use proto::codec::{Codec, Reader, put};
-use proto::{Barrier, DecodeError, RecoveredState};
+use proto::{Barrier, DecodeError, LogPosition, RecoveredState};
 
 use crate::marks::Mark;
 use crate::server::Ctx;
@@ -29,11 +29,7 @@ pub struct Cell {
 #[derive(Clone, Debug, Default)]
 pub struct Store {
     cells: BTreeMap<u32, Cell>,
-    /// The index of the next record of the log, and how many there are.
-    next_index: u64,
-    records: u64,
-    /// When this is durable, the log's records before this index can go.
-    discard: Option<(Barrier, u64)>,
+    log: LogPosition,
 }
 
 impl Store {
@@ -42,8 +38,7 @@ impl Store {
     /// # Errors
     /// If it holds what no server wrote.
     pub fn recover(disk: &RecoveredState) -> Result<Store, DecodeError> {
-        let records = disk.log.len() as u64;
-        let mut store = Store { next_index: disk.first_index + records, records, ..Store::default() };
+        let mut store = Store { log: LogPosition::after(disk), ..Store::default() };
         // The last record of a key counts, so the last come first.
         for bytes in disk.log.iter().rev() {
             store.take_up(&mut Reader::new(bytes))?;
@@ -110,10 +105,8 @@ impl Store {
     fn save(&mut self, ctx: Ctx<'_, '_>, key: u32) {
         let mut bytes = Vec::new();
         encode(key, &self.cells[&key], &mut bytes);
-        ctx.out.append(bytes.into());
-        self.next_index += 1;
-        self.records += 1;
-        if self.records > COMPACTION_THRESHOLD.0.max(COMPACTION_THRESHOLD.1 * self.cells.len() as u64) {
+        self.log.append(ctx.out, bytes.into());
+        if self.log.records() > COMPACTION_THRESHOLD.0.max(COMPACTION_THRESHOLD.1 * self.cells.len() as u64) {
             self.compact(ctx);
         }
     }
@@ -123,16 +116,12 @@ impl Store {
         ctx.out.mark(Mark::Compacted);
         let mut bytes = Vec::new();
         self.cells.iter().for_each(|(key, cell)| encode(*key, cell, &mut bytes));
-        let saved = ctx.out.put(CELLS, Bytes::from(bytes));
-        self.discard = Some((saved, self.next_index));
-        self.records = 0;
+        self.log.checkpoint(ctx.out, CELLS, bytes.into());
     }
 
     /// Everything up to `barrier` is on the disk.
     pub(crate) fn on_durable(&mut self, ctx: Ctx<'_, '_>, barrier: Barrier) {
-        if let Some((_, before)) = self.discard.take_if(|(saved, _)| *saved <= barrier) {
-            ctx.out.discard(before);
-        }
+        self.log.on_durable(ctx.out, barrier);
     }
 }
 

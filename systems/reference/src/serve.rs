@@ -1,8 +1,8 @@
 //! Runs one node of a reference protocol as a process: what `assize node` does.
 
-use std::{fmt, io};
 use std::net::SocketAddr;
 use std::path::PathBuf;
+use std::{fmt, io};
 
 use base::{NodeId, Seed};
 use proto::Parameters;

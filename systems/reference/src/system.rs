@@ -104,7 +104,6 @@ impl Deployment for ReferenceSystem {
         NodeSpec::new(program, args, &folder)
     }
 
-
     fn readiness_probe(&self, node: NodeId, site: &Site) -> Option<ReadinessProbe> {
         Some(ReadinessProbe::Request(probe(node, site).and_then(move |status| serves(node, &status))))
     }

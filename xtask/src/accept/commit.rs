@@ -26,9 +26,7 @@ pub fn run(acceptance: &mut Acceptance) -> Result<(), String> {
         for seed in 1..=runs {
             let finished = FinishedRun::from_plan("commit-kv-blocking", seed, settings, &folder)?;
             valid += u64::from(finished.verdict() == "valid");
-            acceptance.expect(finished.verdict() == "valid", || {
-                format!("{name} with seed {seed} is {}: {}", finished.verdict(), finished.reason())
-            });
+            acceptance.expect_valid(&format!("{name} with seed {seed}"), &finished);
             blocked.push(longest_blocked(&folder)?);
         }
         blocked.sort_unstable();

@@ -7,7 +7,7 @@ use std::process::{Command, Stdio};
 use serde_json::Value;
 
 use super::Acceptance;
-use crate::{json_output, read, root, write};
+use crate::{json_output, output, read, root, text, write};
 
 /// The fixes, with where they were published: how to read it is said at its top.
 const FIXES: &str = include_str!("fixes.txt");
@@ -117,13 +117,7 @@ impl Scratch {
         // Where the example itself is built: nothing but the library and the program is compiled
         // anew.
         let target = root().join("examples/raft-rs/target");
-        let mut command = Command::new("cargo");
-        command.args(["build", "--release", "--quiet", "--target-dir"]).arg(&target).current_dir(&self.folder);
-        // What the patched library no longer uses is no news.
-        let output = command.output().map_err(|error| format!("cargo does not start: {error}"))?;
-        if !output.status.success() {
-            return Err(format!("the example does not build: {}", String::from_utf8_lossy(&output.stderr)));
-        }
+        output("cargo", &["build", "--release", "--quiet", "--target-dir", &text(&target)], &self.folder)?;
         Ok(target.join("release/raft-rs-in-the-world"))
     }
 }
@@ -140,17 +134,7 @@ fn library(example: &Path) -> Result<PathBuf, String> {
 }
 
 fn copy(from: &Path, to: &Path) -> Result<(), String> {
-    let wrong = |error: std::io::Error| format!("`{}`: {error}", from.display());
-    std::fs::create_dir_all(to).map_err(wrong)?;
-    for entry in std::fs::read_dir(from).map_err(wrong)? {
-        let entry = entry.map_err(wrong)?;
-        let (path, copied) = (entry.path(), to.join(entry.file_name()));
-        match path.is_dir() {
-            true => copy(&path, &copied)?,
-            false => drop(std::fs::copy(&path, &copied).map_err(wrong)?),
-        }
-    }
-    Ok(())
+    output("cp", &["-R", &text(from), &text(to)], &root()).map(drop)
 }
 
 /// Reads the fixes.

@@ -2,7 +2,7 @@
 //! survives and that nothing is left behind.
 
 use std::io::{BufRead, BufReader};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, SystemTime};
 
@@ -136,13 +136,7 @@ fn lines(command: &mut Command) -> Result<Vec<Value>, String> {
 
 /// Processes with the run's tag and its state file.
 fn left_behind(run: &str, state: &Path) -> Vec<String> {
-    let tag = format!("ASSIZE_RUN={run}");
-    let pids = std::fs::read_dir("/proc").into_iter().flatten().flatten().map(|entry| entry.path());
-    let tagged = |folder: &PathBuf| {
-        let environment = std::fs::read(folder.join("environ")).unwrap_or_default();
-        environment.split(|byte| *byte == 0).any(|entry| entry == tag.as_bytes())
-    };
-    let mut left: Vec<String> = pids.filter(tagged).map(|folder| format!("process {}", folder.display())).collect();
+    let mut left: Vec<String> = testkit::tagged_processes(run).iter().map(|pid| format!("process {pid}")).collect();
     let file = state.join("assize").join(format!("{run}.json"));
     left.extend(file.exists().then(|| format!("state file {}", file.display())));
     left

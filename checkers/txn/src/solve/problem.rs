@@ -94,6 +94,7 @@ pub struct Version {
 /// The data with the orders of one variant. Transactions have small numbers here; the last of them
 /// is the root, which comes before all others and wrote every initial version. Numbers from `count`
 /// on are instants of real time.
+#[derive(Default)]
 pub struct Problem {
     /// The transaction in the history of each small number but the root's.
     pub members: Vec<u32>,
@@ -134,14 +135,8 @@ impl Problem {
         let mut problem = Problem {
             members: data.members.clone(),
             count,
-            instants: 0,
-            versions: Vec::new(),
-            keys: Vec::new(),
-            first_reader: Vec::new(),
-            readers: Vec::new(),
             time: if data.places.is_empty() { times(transactions, &data.members) } else { data.places.clone() },
-            spans: None,
-            edges: Vec::new(),
+            ..Problem::default()
         };
         edges.extend(problem.place_versions(data, local));
         problem.edges = edges;

@@ -2,24 +2,11 @@
 //! verdict.
 
 use base::{Rng, Seed};
-use check::{AnomalyKind, LINEARIZABLE, Options, Verdict, check, explain};
+use check::{AnomalyKind, LINEARIZABLE, Options, Verdict, check};
 use history::{ErrorKind, Function, History, NIL, Operation, Outcome};
 use testkit::{Mix, Small, brute, every_history, random_history};
 
-/// One line per operation.
-fn show(operations: &[Operation]) -> String {
-    let line = |op: &Operation| {
-        format!(
-            "{} [{}, {}] key {}: {}\n",
-            op.process,
-            op.sent.0,
-            op.done.0 as i64,
-            op.request.key,
-            explain::describe(op)
-        )
-    };
-    operations.iter().map(line).collect()
-}
+use crate::common::show;
 
 /// Compares one history; returns whether it is valid.
 fn compare(operations: &[Operation], options: &Options) -> bool {

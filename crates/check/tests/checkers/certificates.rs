@@ -24,12 +24,6 @@ fn histories(seed: u64, mix: Mix) -> impl Iterator<Item = (History, bool)> {
     })
 }
 
-fn shuffle<T>(rng: &mut Rng, items: &mut [T]) {
-    for i in (1..items.len()).rev() {
-        items.swap(i, rng.below(i as u64 + 1) as usize);
-    }
-}
-
 #[test]
 fn no_order_proves_an_invalid_history() {
     let (mut rng, mut accepted) = (Rng::new(Seed(1)), 0);
@@ -37,7 +31,7 @@ fn no_order_proves_an_invalid_history() {
         let answered = |i: &u32| history.operations.outcome[*i as usize] != Outcome::Fail;
         for _ in 0..20 {
             let mut order: Vec<u32> = (0..history.len() as u32).filter(answered).collect();
-            shuffle(&mut rng, &mut order);
+            rng.shuffle(&mut order);
             if rng.chance(0.3) {
                 order.truncate(rng.below(7) as usize);
             }
@@ -58,7 +52,7 @@ fn no_times_of_values_prove_an_invalid_history() {
             columns.sent.iter().chain(&columns.done).copied().filter(|at| *at != u64::MAX).collect();
         for _ in 0..40 {
             let mut values: Vec<u64> = columns.argument.iter().copied().filter(|value| *value != NIL).collect();
-            shuffle(&mut rng, &mut values);
+            rng.shuffle(&mut values);
             values.truncate(rng.below(values.len() as u64 + 1) as usize);
             let mut times: Vec<u64> =
                 values.iter().map(|_| instants[rng.below(instants.len() as u64) as usize]).collect();
@@ -117,7 +111,7 @@ fn no_order_of_transactions_proves_an_invalid_history() {
             for _ in 0..20 {
                 let live = |t: &u32| history.outcome[*t as usize] != Outcome::Fail;
                 let mut order: Vec<u32> = (0..history.len() as u32).filter(live).collect();
-                shuffle(&mut rng, &mut order);
+                rng.shuffle(&mut order);
                 if rng.chance(0.2) {
                     order.pop();
                 }

@@ -8,13 +8,15 @@ use base::{Rng, Seed};
 use check::certificate::{Certificate, Proof, ProofStatus, Subject, certify, verify};
 use check::txn::{LEVELS, check_transactions_with};
 use check::workload::{CheckError, CheckRequest, Workload};
-use check::{LINEARIZABLE, Object, Options, Report, Verdict, check, check_object};
+use check::{LINEARIZABLE, Options, Report, Verdict, check, check_object};
 use history::object::ObjectAction;
 use history::{History, import};
 use testkit::brute;
 use testkit::brute_objects::{self, ObjectMix, Rule, random_objects};
 use testkit::brute_txn::{Shape, random_transactions};
 use testkit::{Mix, random_history};
+
+use crate::common::{ADD_AND_READ, LOCK, QUEUE, SET, STACK, find_object};
 
 fn options() -> Options {
     Options { certificate: true, ..Options::default() }
@@ -109,20 +111,16 @@ fn registers_are_proven_both_ways() {
     }
 }
 
-const LOCK: &[ObjectAction] = &[ObjectAction::Acquire, ObjectAction::Release];
-const QUEUE: &[ObjectAction] = &[ObjectAction::Enqueue, ObjectAction::Dequeue];
-const SET: &[ObjectAction] = &[ObjectAction::Add, ObjectAction::Remove, ObjectAction::Contains];
-
 #[test]
 fn objects_are_proven_both_ways() {
     let mut kinds: Vec<(&str, &str, Rule, &'static [ObjectAction])> = vec![
         ("fifo-queue", "fifo-queue", brute_objects::fifo, QUEUE),
-        ("stack", "stack", brute_objects::stack, &[ObjectAction::Push, ObjectAction::Pop]),
+        ("stack", "stack", brute_objects::stack, STACK),
         ("priority-queue", "priority-queue", brute_objects::priority_queue, QUEUE),
         ("set", "linearizable-set", brute_objects::set, SET),
-        ("set", "linearizable-set", brute_objects::set, &[ObjectAction::Add, ObjectAction::Read]),
+        ("set", "linearizable-set", brute_objects::set, ADD_AND_READ),
         ("set", "linearizable-set", brute_objects::set, &[ObjectAction::Add, ObjectAction::Remove, ObjectAction::Read]),
-        ("counter", "linearizable-counter", brute_objects::counter, &[ObjectAction::Add, ObjectAction::Read]),
+        ("counter", "linearizable-counter", brute_objects::counter, ADD_AND_READ),
     ];
     kinds.extend([
         ("mutex", "mutex", brute_objects::mutex as Rule, LOCK),
@@ -132,7 +130,7 @@ fn objects_are_proven_both_ways() {
         ("semaphore", "semaphore", brute_objects::semaphore, LOCK),
     ]);
     for (workload, object, rule, actions) in kinds {
-        let checker = Object::find(object).expect("the object is in the registry");
+        let checker = find_object(object);
         let (mut rng, mut share) = (Rng::new(Seed(2).derive(object)), Share::default());
         let base =
             ObjectMix { rule, actions, operations: 8, unique: true, pending: 0.2, lies: 0.15, sequential: false };

@@ -1,14 +1,12 @@
 //! Compares the checkers of strings, multi-registers and comments with brute force.
 
 use base::{Rng, Seed};
-use check::{Object, Options, Verdict, check_object};
+use check::{Options, Verdict, check_object};
 use history::Outcome;
 use history::object::{Call, NOTHING, ObjectAction, Objects};
 use testkit::brute_objects::{self as brute, Contents, Rule};
 
-fn rounds() -> u64 {
-    std::env::var("ASSIZE_HISTORIES").ok().and_then(|text| text.parse().ok()).unwrap_or(20_000)
-}
+use crate::common::{find_object, rounds};
 
 /// Random executions, with intervals drawn around the instants of effect, some of them falsified or
 /// of unknown outcome.
@@ -58,7 +56,7 @@ fn answer(contents: &mut Contents, call: &mut Call, list: &mut [i64], rule: Rule
 }
 
 fn agrees(name: &str, rule: Rule, ask: fn(&mut Rng) -> (Call, Vec<i64>)) {
-    let checker = Object::find(name).expect("the object is in the registry");
+    let checker = find_object(name);
     let mut rng = Rng::new(Seed(1).derive(name));
     let (mut valid, mut invalid) = (0, 0);
     for _ in 0..rounds() {
@@ -133,7 +131,7 @@ fn reversed(history: &Objects) -> bool {
 
 #[test]
 fn comments_agree() {
-    let checker = Object::find("comments").expect("the object is in the registry");
+    let checker = find_object("comments");
     let mut rng = Rng::new(Seed(7));
     let (mut valid, mut invalid) = (0, 0);
     for _ in 0..rounds() {

@@ -3,9 +3,11 @@
 
 use base::{Rng, Seed};
 use check::certificate::{Certificate, Proof, ProofStatus, Subject, certify, verify};
-use check::{AnomalyKind, Model, Options, Verdict, check, explain};
+use check::{AnomalyKind, Options, Verdict, check};
 use history::{Completion, Function, History, NIL, Operation, Outcome, Request};
 use testkit::brute_consistency::{self as brute, Sessions, random_sessions};
+
+use crate::common::{find_model, show};
 
 /// A model and its definition.
 type Pair = (&'static str, fn(&[Operation]) -> bool);
@@ -23,24 +25,10 @@ const PAIRS: &[Pair] = &[
     ("writes-follow-reads", brute::writes_follow_reads),
 ];
 
-fn show(operations: &[Operation]) -> String {
-    let line = |op: &Operation| {
-        format!(
-            "{} [{}, {}] key {}: {}\n",
-            op.process,
-            op.sent.0,
-            op.done.0 as i64,
-            op.request.key,
-            explain::describe(op)
-        )
-    };
-    operations.iter().map(line).collect()
-}
-
 /// Compares one history; returns whether it is valid.
 fn compare((name, brute): Pair, operations: &[Operation]) -> bool {
     let history = History::from_operations(operations.iter().copied());
-    let model = Model::find(name).expect("the model exists");
+    let model = find_model(name);
     let report = check(&history, model, &Options { recheck: true, ..Options::default() });
     let expected = brute(operations);
     let verdict = if expected { Verdict::Valid } else { Verdict::Invalid };
@@ -135,7 +123,7 @@ fn agrees_with_brute_force() {
 #[test]
 #[ignore = "a million histories a model, or `ASSIZE_HISTORIES` of them: part of the acceptance runs"]
 fn accept_agrees_on_a_million_histories_a_model() {
-    let wanted = std::env::var("ASSIZE_HISTORIES").ok().and_then(|text| text.parse().ok()).unwrap_or(1_000_000);
+    let wanted = crate::common::rounds_or(1_000_000);
     PAIRS.iter().for_each(|pair| fuzz(*pair, u64::div_ceil(wanted, mixes().len() as u64)));
 }
 
@@ -154,16 +142,9 @@ fn no_witness_is_proven_against_what_holds() {
                 let all: Vec<u32> = (0..operations.len() as u32).collect();
                 let some = all.iter().copied().filter(|_| rng.chance(0.7)).collect();
                 for (witness, complete) in [(all, true), (some, false)] {
-                    let certificate = Certificate {
-                        workload: "register".to_string(),
-                        model: name.to_string(),
-                        settings: Default::default(),
-                        operations: operations.len(),
-                        fingerprint: subject.fingerprint(),
-                        verdict: Verdict::Invalid,
-                        proof: Proof::Witness(witness.into()),
-                        remarks: Vec::new(),
-                    };
+                    let proof = Proof::Witness(witness.into());
+                    let certificate =
+                        Certificate { verdict: Verdict::Invalid, proof, ..ordered(&subject, name, Vec::new()) };
                     let shown = verify(&subject, &certificate) == Ok(ProofStatus::Proven);
                     assert!(
                         !shown || !holds,
@@ -227,7 +208,7 @@ fn no_order_is_proven_of_what_does_not_hold() {
             let Subject::Registers(history) = &subject else { continue };
             let holds: Vec<bool> = PAIRS.iter().map(|(_, brute)| brute(&operations)).collect();
             for (at, (name, _)) in PAIRS.iter().enumerate().filter(|(at, _)| holds[*at]) {
-                let report = check(history, Model::find(name).expect("the model exists"), &options);
+                let report = check(history, find_model(name), &options);
                 let certificate = certify(&subject, "register", &Default::default(), &report, &options);
                 let shown = verify(&subject, &certificate) == Ok(ProofStatus::Proven);
                 if i < 6 {
@@ -271,7 +252,7 @@ fn proofs_and_checkers_agree_on_longer_histories() {
         for _ in 0..600 {
             let history = History::from_operations(random_sessions(&mut rng, mix));
             let subject = Subject::Registers(Box::new(history.clone()));
-            let verdict_of = |name| check(&history, Model::find(name).expect("the model exists"), &options);
+            let verdict_of = |name| check(&history, find_model(name), &options);
             let certificate =
                 |report: &check::Report| certify(&subject, "register", &Default::default(), report, &options);
             let reports: Vec<check::Report> = PAIRS.iter().map(|(name, _)| verdict_of(*name)).collect();
@@ -347,7 +328,7 @@ fn most_missed(operations: &[Operation]) -> u64 {
 
 #[test]
 fn staleness_is_the_least_slack_of_reads() {
-    let model = Model::find("bounded-staleness").expect("the model exists");
+    let model = find_model("bounded-staleness");
     let slow = Sessions { keys: 1, pending: 0.1, delivery: 0.2, ..BASE };
     let mixes = [Sessions { lies: 0.0, ..BASE }, slow, Sessions { cas: 0.4, ..slow }];
     let mut stale = 0;
@@ -426,7 +407,7 @@ fn two_atomicity_is_what_brute_force_says() {
         for _ in 0..ROUNDS {
             let operations = random_sessions(&mut rng, mix);
             valid += u32::from(compare(("2-atomicity", two_atomic), &operations));
-            let model = Model::find("2-atomicity").expect("the model exists");
+            let model = find_model("2-atomicity");
             for anomaly in check(&History::from_operations(operations), model, &Options::default()).anomalies {
                 let stale = anomaly.kind == AnomalyKind::StaleRead;
                 assert!(!stale || mix.cas > 0.0 || closed(&anomaly.operations), "{}", show(&anomaly.operations));
@@ -448,8 +429,7 @@ fn two_atomicity_is_unknown_when_the_check_is_stopped() {
     let mix = Sessions { keys: 1, operations: 9, processes: 4, delivery: 0.2, ..BASE };
     let mut rng = Rng::new(Seed(1).derive("2-atomicity"));
     let mut stale = std::iter::repeat_with(|| random_sessions(&mut rng, mix)).filter(|history| !two_atomic(history));
-    let (history, model) =
-        (stale.next().expect("some are stale"), Model::find("2-atomicity").expect("the model exists"));
+    let (history, model) = (stale.next().expect("some are stale"), find_model("2-atomicity"));
     let options = Options { limit: check::Limit::new(), ..Options::default() };
     options.limit.stop("it was told to");
     let verdict = check(&History::from_operations(history), model, &options).verdict;
@@ -486,7 +466,7 @@ fn converged(operations: &[Operation]) -> Option<bool> {
 
 #[test]
 fn convergence_is_agreement_on_a_last_write() {
-    let model = Model::find("eventual-convergence").expect("the model exists");
+    let model = find_model("eventual-convergence");
     let mut seen = [0; 3];
     for (i, mix) in mixes().into_iter().enumerate() {
         let mut rng = Rng::new(Seed(i as u64).derive("convergence"));
@@ -512,7 +492,7 @@ fn convergence_is_agreement_on_a_last_write() {
 #[test]
 fn stronger_models_imply_weaker_ones() {
     for (strong, weak) in check::consistency::MAP {
-        let [strong, weak] = [strong, weak].map(|name| Model::find(name).expect("the model exists"));
+        let [strong, weak] = [strong, weak].map(|name| find_model(name));
         let mut apart = 0;
         for (i, mix) in mixes().into_iter().enumerate() {
             let mut rng = Rng::new(Seed(i as u64).derive("map"));
@@ -615,7 +595,7 @@ fn what_is_planted_into_a_large_history_is_found_and_nothing_else() {
         }));
         let history = History::from_operations(operations);
         for (name, _) in PAIRS {
-            let report = check(&history, Model::find(name).expect("the model exists"), &Options::default());
+            let report = check(&history, find_model(name), &Options::default());
             let expected = if breaks.contains(name) { Verdict::Invalid } else { Verdict::Valid };
             assert_eq!(report.verdict, expected, "{name}\n{drawing}");
             for anomaly in &report.anomalies {

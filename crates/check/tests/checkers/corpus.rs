@@ -8,19 +8,19 @@ use check::workload::{CheckRequest, WORKLOADS, Workload, recognise};
 use history::import;
 
 /// One line of the table.
-struct Row {
-    file: String,
-    workload: &'static Workload,
-    question: CheckRequest,
+pub struct Row {
+    pub file: String,
+    pub workload: &'static Workload,
+    pub question: CheckRequest,
     expected: String,
 }
 
-fn table() -> PathBuf {
+pub fn table() -> PathBuf {
     let own = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../corpus/histories/QUESTIONS.tsv");
     std::env::var_os("ASSIZE_QUESTIONS").map_or(own, PathBuf::from)
 }
 
-fn rows(table: &Path) -> Vec<Row> {
+pub fn rows(table: &Path) -> Vec<Row> {
     let text = std::fs::read_to_string(table).expect("the table is there");
     let row = |line: &str| {
         let fields: Vec<&str> = line.split('\t').collect();

@@ -4,6 +4,7 @@ mod brute_force;
 mod certificates;
 mod certify;
 mod codecs;
+mod common;
 mod compound;
 mod consistency;
 mod corpus;

@@ -9,20 +9,16 @@ use testkit::brute_guarded::{guarded, random_guarded};
 use testkit::brute_objects::{self as brute, ObjectMix, Rule, random_objects};
 use testkit::{brute_invariants as promises, brute_observers as seen};
 
+use crate::common::{ADD_AND_READ, LOCK, QUEUE, SET, STACK, find_object, rounds};
+
 fn show(history: &Objects) -> String {
     let line = |call| object::sentence(history, call);
     history.calls.iter().map(|call| format!("[{}, {}] {}\n", call.invoked, call.completed as i64, line(call))).collect()
 }
 
-/// Histories of each type: 20 000, or as many as `ASSIZE_HISTORIES` says (the acceptance runs, in
-/// release, take a million).
-fn rounds() -> u64 {
-    std::env::var("ASSIZE_HISTORIES").ok().and_then(|text| text.parse().ok()).unwrap_or(20_000)
-}
-
 /// Random histories with and without pending operations, unique values and lies.
 fn agrees(name: &str, rule: Rule, actions: &'static [ObjectAction]) {
-    let checker = Object::find(name).expect("the object is in the registry");
+    let checker = find_object(name);
     let base = ObjectMix { rule, actions, operations: 8, unique: true, pending: 0.0, lies: 0.15, sequential: false };
     let mixes = [
         base,
@@ -73,18 +69,18 @@ fn alone(checker: &Object) -> bool {
 
 #[test]
 fn fifo_queue_agrees() {
-    agrees("fifo-queue", brute::fifo, &[ObjectAction::Enqueue, ObjectAction::Dequeue]);
+    agrees("fifo-queue", brute::fifo, QUEUE);
 }
 
 #[test]
 fn stack_agrees() {
-    agrees("stack", brute::stack, &[ObjectAction::Push, ObjectAction::Pop]);
+    agrees("stack", brute::stack, STACK);
 }
 
 #[test]
 fn long_histories_of_a_stack_with_few_values_are_decided() {
-    let stack = Object::find("stack").expect("the object is in the registry");
-    let actions = &[ObjectAction::Push, ObjectAction::Pop];
+    let stack = find_object("stack");
+    let actions = STACK;
     let mix = ObjectMix {
         rule: brute::stack,
         actions,
@@ -103,12 +99,12 @@ fn long_histories_of_a_stack_with_few_values_are_decided() {
 
 #[test]
 fn priority_queue_agrees() {
-    agrees("priority-queue", brute::priority_queue, &[ObjectAction::Enqueue, ObjectAction::Dequeue]);
+    agrees("priority-queue", brute::priority_queue, QUEUE);
 }
 
 #[test]
 fn set_agrees() {
-    agrees("linearizable-set", brute::set, &[ObjectAction::Add, ObjectAction::Remove, ObjectAction::Contains]);
+    agrees("linearizable-set", brute::set, SET);
     agrees(
         "linearizable-set",
         brute::set,
@@ -118,17 +114,16 @@ fn set_agrees() {
 
 #[test]
 fn growing_set_agrees() {
-    agrees("linearizable-set", brute::set, &[ObjectAction::Add, ObjectAction::Read]);
+    agrees("linearizable-set", brute::set, ADD_AND_READ);
 }
 
 #[test]
 fn counter_agrees() {
-    agrees("linearizable-counter", brute::counter, &[ObjectAction::Add, ObjectAction::Read]);
+    agrees("linearizable-counter", brute::counter, ADD_AND_READ);
 }
 
 #[test]
 fn locks_agree() {
-    const LOCK: &[ObjectAction] = &[ObjectAction::Acquire, ObjectAction::Release];
     agrees("mutex", brute::mutex, LOCK);
     agrees("owned-mutex", brute::owned, LOCK);
     agrees("fenced-mutex", brute::fenced, LOCK);
@@ -138,7 +133,7 @@ fn locks_agree() {
 
 #[test]
 fn guarded_files_agree() {
-    let checker = Object::find("guarded-file").expect("the object is in the registry");
+    let checker = find_object("guarded-file");
     let mut rng = Rng::new(Seed(0).derive(checker.name));
     let (mut valid, mut invalid) = (0, 0);
     for round in 0..rounds() {
@@ -152,20 +147,20 @@ fn guarded_files_agree() {
     assert!(valid.min(invalid) > rounds() / 10, "one-sided: {valid} {invalid}");
 }
 
-/// As many histories of what is only seen.
-fn agrees_on_seen(name: &str, brute: fn(&Objects) -> Option<bool>, random: fn(&mut Rng) -> Objects) {
-    let checker = Object::find(name).expect("the object is in the registry");
+/// Compares a checker that searches for no linearization with its definition.
+fn agrees_with<V: Into<Option<bool>>>(name: &str, brute: fn(&Objects) -> V, random: fn(&mut Rng) -> Objects) {
+    let checker = find_object(name);
     let mut rng = Rng::new(Seed(0).derive(name));
     let (mut valid, mut invalid, mut unknown) = (0, 0, 0);
     for _ in 0..rounds() {
         let history = random(&mut rng);
         let report = check_object(&history, checker, &Options::default());
-        let expected = brute(&history).map_or("unknown", |keeps| if keeps { "valid" } else { "invalid" });
+        let expected = brute(&history).into().map_or("unknown", |keeps| if keeps { "valid" } else { "invalid" });
         assert_eq!(report.verdict.name(), expected, "{:#?}\n{}", report.anomalies, show(&history));
         // Of a sum, the read is shown; the additions that make it wrong are counted in words.
         if let Some(anomaly) = report.anomalies.first().filter(|_| name != "pn-counter") {
             let witness = history.part(&anomaly.indices);
-            assert_eq!(brute(&witness), Some(false), "no contradiction alone: {:#?}", anomaly.story);
+            assert_eq!(brute(&witness).into(), Some(false), "no contradiction alone: {:#?}", anomaly.story);
         }
         *match expected {
             "valid" => &mut valid,
@@ -179,52 +174,48 @@ fn agrees_on_seen(name: &str, brute: fn(&Objects) -> Option<bool>, random: fn(&m
 
 #[test]
 fn broadcast_agrees() {
-    agrees_on_seen("broadcast", seen::broadcast, seen::random_broadcast);
+    agrees_with("broadcast", seen::broadcast, seen::random_broadcast);
 }
 
 #[test]
 fn leaders_agree() {
-    agrees_on_seen("leader", |history| Some(seen::leader(history)), seen::random_leaders);
+    agrees_with("leader", seen::leader, seen::random_leaders);
 }
 
 #[test]
 fn watchers_agree() {
-    agrees_on_seen("watch", |history| Some(seen::watch(history)), seen::random_watchers);
+    agrees_with("watch", seen::watch, seen::random_watchers);
 }
 
 #[test]
 fn banks_agree() {
-    agrees_on_seen("bank", |history| Some(promises::bank(history)), promises::random_bank);
+    agrees_with("bank", promises::bank, promises::random_bank);
 }
 
 #[test]
 fn ids_agree() {
-    agrees_on_seen("unique-ids", |history| Some(promises::unique_ids(history)), promises::random_ids);
+    agrees_with("unique-ids", promises::unique_ids, promises::random_ids);
 }
 
 #[test]
 fn long_forks_agree() {
-    agrees_on_seen("long-fork", |history| Some(promises::long_fork(history)), promises::random_forks);
+    agrees_with("long-fork", promises::long_fork, promises::random_forks);
 }
 
 #[test]
 fn deliveries_agree() {
-    agrees_on_seen("total-queue", |history| Some(promises::total_queue(history)), promises::random_deliveries);
-    agrees_on_seen(
-        "at-least-once-queue",
-        |history| Some(promises::at_least_once(history)),
-        promises::random_deliveries,
-    );
+    agrees_with("total-queue", promises::total_queue, promises::random_deliveries);
+    agrees_with("at-least-once-queue", promises::at_least_once, promises::random_deliveries);
 }
 
 #[test]
 fn sums_agree() {
-    agrees_on_seen("pn-counter", |history| Some(promises::pn_counter(history)), promises::random_sums);
+    agrees_with("pn-counter", promises::pn_counter, promises::random_sums);
 }
 
 #[test]
 fn logs_agree() {
-    agrees_on_seen("kafka", |history| Some(promises::log(history)), promises::random_logs);
+    agrees_with("kafka", promises::log, promises::random_logs);
 }
 
 /// Every history of up to so many operations, each of one of these kinds; a kind is an action, an
@@ -270,7 +261,7 @@ fn every(count: usize, kinds: &[(ObjectAction, i64, Option<i64>)], each: &mut dy
 
 /// Every history of up to three operations, and of four when a million random ones are asked for.
 fn exhaust(name: &str, rule: Rule, kinds: &[(ObjectAction, i64, Option<i64>)]) {
-    let checker = Object::find(name).expect("the object is in the registry");
+    let checker = find_object(name);
     let (mut valid, mut invalid) = (0, 0);
     every(if rounds() > 100_000 { 4 } else { 3 }, kinds, &mut |history| {
         *if compare(checker, rule, history) { &mut valid } else { &mut invalid } += 1;
@@ -340,7 +331,7 @@ fn explained(object: &str, events: &str) -> String {
     let events =
         history::import::read(text.as_bytes(), history::import::Format::JepsenEdn).expect("the notation is read");
     let history = history::object::from_events(&events).expect("the functions are known");
-    let object = Object::find(object).expect("the object is in the registry");
+    let object = find_object(object);
     let report = check_object(&history, object, &Options::default());
     let stories =
         report.anomalies.iter().map(|anomaly| format!("\n{}\n  {}", anomaly.title, anomaly.story.join("\n  ")));

@@ -2,10 +2,12 @@
 //! anomaly is found.
 
 use base::{Rng, Seed};
-use check::{Object, Options, Verdict, check_object};
+use check::{Options, Verdict, check_object};
 use history::Outcome;
 use history::object::{Call, NEVER, NOTHING, ObjectAction, Objects};
 use testkit::brute_objects::{self as brute, ObjectMix, Rule, random_objects};
+
+use crate::common::find_object;
 
 const QUEUE: &[ObjectAction] = &[ObjectAction::Enqueue, ObjectAction::Dequeue];
 const SET: &[ObjectAction] = &[ObjectAction::Add, ObjectAction::Remove, ObjectAction::Contains];
@@ -18,7 +20,7 @@ fn large(rule: Rule, actions: &'static [ObjectAction], sequential: bool, operati
 }
 
 fn verdict_of(name: &str, history: &Objects) -> (Verdict, Vec<String>) {
-    let object = Object::find(name).expect("the object is in the registry");
+    let object = find_object(name);
     let report = check_object(history, object, &Options::default());
     (report.verdict, report.anomalies.into_iter().map(|anomaly| anomaly.title).collect())
 }

@@ -84,20 +84,20 @@ fn every_level_is_compared() {
 /// All histories of two transactions of two micro-operations on two keys.
 #[test]
 fn every_small_history_of_lists_agrees() {
-    every(Small { transactions: 2, ops: 2, keys: 2, lists: true }, DEFINITIONS, OF_GRAPHS);
+    every(Small { transactions: 2, ops: 2, keys: 2, lists: true });
 }
 
 #[test]
 fn every_small_history_of_registers_agrees() {
-    every(Small { transactions: 2, ops: 2, keys: 2, lists: false }, DEFINITIONS, OF_GRAPHS);
+    every(Small { transactions: 2, ops: 2, keys: 2, lists: false });
 }
 
 /// All histories of three transactions on one key: a million and more.
 #[test]
 #[ignore = "minutes in a release build"]
 fn every_history_of_three_transactions_agrees() {
-    every(Small { transactions: 3, ops: 2, keys: 1, lists: true }, DEFINITIONS, OF_GRAPHS);
-    every(Small { transactions: 3, ops: 2, keys: 1, lists: false }, DEFINITIONS, OF_GRAPHS);
+    every(Small { transactions: 3, ops: 2, keys: 1, lists: true });
+    every(Small { transactions: 3, ops: 2, keys: 1, lists: false });
 }
 
 /// Every order of commits, and many of starts and commits, by every rule: what one is taken to
@@ -190,9 +190,7 @@ fn permutations(all: &[u32]) -> Vec<Vec<u32>> {
 fn splits(rng: &mut Rng, all: &[u32]) -> Vec<Vec<u32>> {
     let mut split = || {
         let mut events: Vec<u32> = all.iter().flat_map(|t| [*t, *t]).collect();
-        for at in (1..events.len()).rev() {
-            events.swap(at, rng.below(at as u64 + 1) as usize);
-        }
+        rng.shuffle(&mut events);
         let mut seen = std::collections::BTreeSet::new();
         events.into_iter().map(|t| 2 * t + u32::from(!seen.insert(t))).collect()
     };
@@ -200,10 +198,11 @@ fn splits(rng: &mut Rng, all: &[u32]) -> Vec<Vec<u32>> {
 }
 
 fn rounds() -> u64 {
-    std::env::var("ASSIZE_HISTORIES").ok().and_then(|count| count.parse().ok()).unwrap_or(4_000)
+    crate::common::rounds_or(4_000)
 }
 
-fn every(small: Small, always: &[(&str, Definition)], consistent: &[(&str, Definition)]) {
+fn every(small: Small) {
+    let (always, consistent) = (DEFINITIONS, OF_GRAPHS);
     let mut tally = vec![[0u64; 4]; always.len() + consistent.len()];
     let count = every_small_history(small, &mut |history| compare(history, "every", always, consistent, &mut tally));
     let undecided: u64 = tally.iter().map(|[_, _, unknown, _]| unknown).sum();

@@ -2,7 +2,7 @@
 //! same reason.
 
 use std::collections::BTreeSet;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use check::AnomalyKind::{NoOrder, SplitBrain, StaleRead};
 use check::workload::{CheckRequest, Workload};
@@ -10,22 +10,17 @@ use check::{Anomaly, Options, Report, Verdict};
 use history::event::{EventKind, Events, Notation, export};
 use history::import::{self, Format, ImportOptions};
 
+use crate::corpus;
+
 /// A history of the table and how it is to be read, each once.
 type Recorded = (PathBuf, &'static str, Vec<(String, String)>);
 
 fn recorded() -> BTreeSet<Recorded> {
-    let own = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../corpus/histories/QUESTIONS.tsv");
-    let table = std::env::var_os("ASSIZE_QUESTIONS").map_or(own, PathBuf::from);
-    let text = std::fs::read_to_string(&table).expect("the table is there");
-    let row = |line: &str| {
-        let fields: Vec<&str> = line.split('\t').collect();
-        let [file, workload, _, options, _] = fields[..] else { panic!("five columns: {line}") };
-        let settings = options.split_whitespace().filter_map(|option| option.split_once('='));
-        let settings = settings.map(|(key, value)| (key.to_string(), value.to_string())).collect();
-        let workload = Workload::find(workload).unwrap_or_else(|| panic!("a workload `{workload}`"));
-        (table.with_file_name(file), workload.name, settings)
+    let table = corpus::table();
+    let recorded = |row: corpus::Row| {
+        (table.with_file_name(row.file), row.workload.name, row.question.settings.into_iter().collect())
     };
-    text.lines().skip(1).map(row).collect()
+    corpus::rows(&table).into_iter().map(recorded).collect()
 }
 
 /// The models to ask for: a history of transactions is checked against every level at once.

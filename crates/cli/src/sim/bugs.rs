@@ -51,7 +51,7 @@ const MAX_COMPARED_BASES: u64 = 3;
 const STATES: (u64, u64) = (20_000, 4);
 
 /// One search for one bug from one base seed: a line of the file.
-#[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
+#[derive(Clone, Debug, Default, serde::Serialize, serde::Deserialize)]
 struct BugMeasurement {
     #[serde(rename = "specimen")]
     protocol: String,
@@ -152,11 +152,8 @@ fn measure(
         bug: bug.into(),
         level: name.into(),
         base,
-        seconds: None,
-        by: None,
-        steps: None,
-        shrinking: None,
         limit: Some(limit.as_secs_f64()),
+        ..BugMeasurement::default()
     };
     let Strategy::Seeds(level) = strategy else {
         search_exhaustively(&mut row, info, bug, limit).map_err(usage)?;

@@ -210,18 +210,8 @@ fn state_file(bench: &Bench, run: &str) -> std::path::PathBuf {
 
 /// Processes that carry the run's tag in their environment: id and name.
 fn processes(run: &str) -> Vec<(u32, String)> {
-    let tag = format!("ASSIZE_RUN={run}");
-    let pids = std::fs::read_dir("/proc").expect("/proc").flatten();
-    let mut found: Vec<(u32, String)> = pids
-        .filter_map(|entry| entry.file_name().to_str()?.parse().ok())
-        .filter(|pid| {
-            let environment = std::fs::read(format!("/proc/{pid}/environ")).unwrap_or_default();
-            environment.split(|byte| *byte == 0).any(|entry| entry == tag.as_bytes())
-        })
-        .map(|pid: u32| (pid, std::fs::read_to_string(format!("/proc/{pid}/comm")).unwrap_or_default().trim().into()))
-        .collect();
-    found.sort();
-    found
+    let name = |pid| std::fs::read_to_string(format!("/proc/{pid}/comm")).unwrap_or_default().trim().into();
+    testkit::tagged_processes(run).into_iter().map(|pid| (pid, name(pid))).collect()
 }
 
 #[test]

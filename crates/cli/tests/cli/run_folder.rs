@@ -346,13 +346,5 @@ fn a_run_whose_output_nobody_reads_comes_to_its_end() {
 }
 
 fn copy_folder(from: &Path, to: &Path) {
-    std::fs::create_dir(to).expect("a folder");
-    for entry in std::fs::read_dir(from).expect("a folder").flatten() {
-        let target = to.join(entry.file_name());
-        if entry.path().is_dir() {
-            copy_folder(&entry.path(), &target);
-        } else {
-            std::fs::copy(entry.path(), target).expect("copied");
-        }
-    }
+    assert!(std::process::Command::new("cp").arg("-R").args([from, to]).status().expect("cp runs").success());
 }

@@ -9,6 +9,7 @@
 
 use history::event::Events;
 use history::import::{self, Format};
+use testkit::cpu_seconds;
 use text::WorkloadKind;
 
 mod text;
@@ -109,11 +110,4 @@ fn best<T>(work: impl Fn() -> T) -> (f64, T) {
         least = least.min(cpu_seconds() - before);
     }
     (least, last.expect("three rounds"))
-}
-
-/// CPU time of this process, user and system.
-fn cpu_seconds() -> f64 {
-    let stat = std::fs::read_to_string("/proc/self/schedstat").expect("Linux");
-    let nanos: f64 = stat.split_whitespace().next().and_then(|n| n.parse().ok()).expect("nanoseconds");
-    nanos / 1e9
 }

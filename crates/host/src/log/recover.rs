@@ -16,6 +16,7 @@ use super::format::{BATCH_HEADER, BatchHeader, Record, Records, SEGMENT_HEADER, 
 use super::{LogError, segment};
 
 /// All that an open log needs to go on.
+#[derive(Default)]
 pub(super) struct Replay {
     pub first: u64,
     pub base: u64,
@@ -38,18 +39,7 @@ impl Replay {
     pub fn read(dir: &Path) -> Result<Option<Self>, LogError> {
         let numbers = segment::list(dir).map_err(|e| LogError::io(dir, "list", e))?;
         let Some(last) = numbers.last() else { return Ok(None) };
-        let mut replay = Replay {
-            first: 0,
-            base: 0,
-            log: VecDeque::new(),
-            blobs: BTreeMap::new(),
-            segments: Vec::new(),
-            salt: 0,
-            sequence: 0,
-            offset: 0,
-            torn: 0,
-            high: 0,
-        };
+        let mut replay = Replay::default();
         for number in &numbers {
             replay.segment(dir, *number, number == last)?;
         }

@@ -21,6 +21,7 @@ use proto::{Actor, Address, Barrier, Context, Input, Observation, RecoveredState
 
 const RESEND: TimerId = TimerId(0);
 
+#[derive(Default)]
 pub struct Toy {
     me: NodeId,
     nodes: usize,
@@ -45,12 +46,9 @@ impl Toy {
             nodes,
             entries: disk.log,
             durable: kept,
-            barriers: VecDeque::new(),
             has: vec![0; nodes],
             replicated: vec![kept; nodes],
-            acknowledged: 0,
-            asked: BTreeMap::new(),
-            lost: 0,
+            ..Toy::default()
         }
     }
 

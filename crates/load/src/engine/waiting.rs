@@ -69,7 +69,7 @@ impl<W: Transport> ActiveStage<'_, '_, W> {
         }
         // A response without a timestamp may have arrived at any moment of the sleep.
         (self.readable_since, self.awake_since) = (now, self.engine.network.now());
-        self.ask_all(self.awake_since)?;
+        self.invoke_all(self.awake_since)?;
         self.engine.network.wait(Duration::ZERO)
     }
 

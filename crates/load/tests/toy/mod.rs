@@ -31,10 +31,7 @@ impl ToyClient {
 
 impl Client for ToyClient {
     fn invoke(&mut self, _now: Time, token: Token, request: &Request, target: Target, effects: &mut Effects) {
-        let node = match target {
-            Target::Node(node) | Target::Only(node) => node,
-            Target::Leader => NodeId(0),
-        };
+        let node = target.node_or(NodeId(0));
         let id = self.next;
         self.next += 1;
         self.waiting.insert(id, (token, node));

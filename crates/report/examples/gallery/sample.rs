@@ -249,14 +249,8 @@ fn about(name: &str, seed: u64) -> RunResults {
 /// Three operations of which the last read what was overwritten, as the checker would tell it.
 fn anomalies() -> Vec<Anomaly> {
     let operation = |process, request, (sent, done): (f64, f64), result| Operation {
-        process: ProcessId(process),
         node: NodeId(process as u16 % 5),
-        request,
-        due: at(sent),
-        sent: at(sent),
-        done: at(done),
-        completion: Completion::ok(result),
-        phase: Phase::Load,
+        ..Operation::new(process, request, (at(sent), at(done)), Completion::ok(result))
     };
     let operations = [
         operation(2, Request::write(17, 8790), (9.061, 9.064), NIL),

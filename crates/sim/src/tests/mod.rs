@@ -16,12 +16,9 @@ use proto::Target;
 
 use crate::*;
 use store::Store;
+use testkit::ms;
 
 const THINK: (Duration, Duration) = (Duration::ZERO, Duration::from_millis(5));
-
-fn ms(millis: u64) -> Duration {
-    Duration::from_millis(millis)
-}
 
 /// A bad world: lossy network, tests of the codec, recorded choices.
 fn options(seed: u64) -> Options {

@@ -361,7 +361,8 @@ fn a_change_of_the_fault_vocabulary_is_made_and_undone() {
     ];
     changes.iter().for_each(|change| world.inject(change));
     fault::undo_actions(&changes).iter().for_each(|change| world.inject(change));
-    let transcript: Vec<String> = world.take_transcript().iter().map(|line| line.to_string().trim().to_owned()).collect();
+    let transcript: Vec<String> =
+        world.take_transcript().iter().map(|line| line.to_string().trim().to_owned()).collect();
     expect![[r#"
         0.000  n1 crashes
         0.000  n2 is paused

@@ -68,7 +68,8 @@ fn what_a_run_did_happens_again_step_by_step() {
         let first = case.run(&toy, Transcript::Off).expect("it runs");
         let again = case.in_steps(&toy).expect("it runs");
         let run = again.run(&toy, Transcript::Off).expect("it runs");
-        let missing = steps(&again).stages.iter().find(|stage| run.steps.iter().all(|traced| traced.stage.id != stage.id));
+        let missing =
+            steps(&again).stages.iter().find(|stage| run.steps.iter().all(|traced| traced.stage.id != stage.id));
         assert_eq!(missing, None, "seed {seed}: every step can be taken again");
         assert_eq!((run.operations, run.finding), (first.operations, None), "seed {seed}");
     }

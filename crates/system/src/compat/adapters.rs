@@ -12,7 +12,9 @@ use maelstrom::{MaelstromDriver, NetworkSettings as Speech};
 use plan::Table;
 use proto::Target;
 use proto::client::Client;
-use sut::{DeploymentInfo, LeaderProbe, NodeSpec, Probe, ProbeError, ReadinessProbe, Servers, StdioProtocol, WorkloadNeeds};
+use sut::{
+    DeploymentInfo, LeaderProbe, NodeSpec, Probe, ProbeError, ReadinessProbe, Servers, StdioProtocol, WorkloadNeeds,
+};
 
 use super::{CLIENT_PORT, Deployment, MakeProgram, Missing, Observed, Question, Readiness, Secured, Site, read};
 

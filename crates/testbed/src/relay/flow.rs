@@ -20,6 +20,7 @@ const MAX_READY: usize = 256 << 10;
 const MAX_QUEUED: usize = 8 << 20;
 
 /// The buffers of one direction of a connection.
+#[derive(Default)]
 pub(super) struct Flow {
     /// Index of the link whose rule it obeys.
     pub link: usize,
@@ -65,15 +66,7 @@ pub(super) struct ProtocolError;
 
 impl Flow {
     pub fn new(link: usize) -> Self {
-        Flow {
-            link,
-            input: Vec::new(),
-            filled: 0,
-            queue: VecDeque::new(),
-            ready: 0,
-            parcels: VecDeque::new(),
-            not_before: 0,
-        }
+        Flow { link, ..Flow::default() }
     }
 
     /// Where to read to. Never empty.

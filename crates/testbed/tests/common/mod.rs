@@ -3,7 +3,6 @@
 #![allow(dead_code)] // each test binary uses a part of it
 
 use std::path::PathBuf;
-use std::time::{Duration, Instant};
 
 use testbed::{Guard, NodeSpec, Registry};
 
@@ -45,26 +44,9 @@ pub fn run_id(name: &str) -> String {
     format!("{name}-{}", std::process::id())
 }
 
-/// Waits until the condition holds, ten seconds at most.
-pub fn eventually(what: &str, mut condition: impl FnMut() -> bool) {
-    let began = Instant::now();
-    while !condition() {
-        assert!(began.elapsed() < Duration::from_secs(10), "never: {what}");
-        std::thread::sleep(Duration::from_millis(5));
-    }
-}
-
 /// Processes that carry the run's tag and execute.
 pub fn tagged(run: &str) -> Vec<u32> {
-    let tag = format!("ASSIZE_RUN={run}");
-    let pids = std::fs::read_dir("/proc").expect("/proc").flatten();
-    let pids = pids.filter_map(|entry| entry.file_name().to_str()?.parse::<u32>().ok());
-    pids.filter(|pid| is_alive(*pid))
-        .filter(|pid| {
-            let environment = std::fs::read(format!("/proc/{pid}/environ")).unwrap_or_default();
-            environment.split(|byte| *byte == 0).any(|entry| entry == tag.as_bytes())
-        })
-        .collect()
+    testkit::tagged_processes(run).into_iter().filter(|pid| is_alive(*pid)).collect()
 }
 
 pub fn is_alive(pid: u32) -> bool {

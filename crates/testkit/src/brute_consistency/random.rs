@@ -1,8 +1,8 @@
 //! Generates random histories of lagging replicas, which satisfy some weak models and violate
 //! others.
 
-use base::{NodeId, ProcessId, Rng, Time};
-use history::{Completion, ErrorKind, NIL, Operation, Phase, Request};
+use base::{NodeId, Rng, Time};
+use history::{Completion, ErrorKind, NIL, Operation, Request};
 
 /// The parameters of [`random_sessions`].
 #[derive(Clone, Copy, Debug)]
@@ -61,15 +61,10 @@ pub fn random_sessions(rng: &mut Rng, mix: Sessions) -> Vec<Operation> {
         let done = sent + rng.within(1..=7);
         free[process] = done + 1;
         let info = completion.outcome == history::Outcome::Info;
+        let done = if info { Time::MAX } else { Time(done) };
         history.push(Operation {
-            process: ProcessId(ids[process] as u32),
             node: NodeId(process as u16),
-            request,
-            due: Time(sent),
-            sent: Time(sent),
-            done: if info { Time::MAX } else { Time(done) },
-            completion,
-            phase: Phase::Load,
+            ..Operation::new(ids[process] as u32, request, (Time(sent), done), completion)
         });
         if info {
             ids[process] += mix.processes;

@@ -245,16 +245,12 @@ impl RequestTemplate {
 /// value; `None` if the pointer does not fit.
 fn at(whole: &Datum, pointer: &str) -> Option<Datum> {
     let mut found = whole;
-    for name in pointer.split('/').skip(1) {
-        let name = name.replace("~1", "/").replace("~0", "~");
+    for token in pointer.split('/').skip(1) {
         found = match found {
             Datum::Nil => return Some(Datum::Nil),
             Datum::List(items) if items.is_empty() => return Some(Datum::Nil),
             Datum::Map(pairs) if pairs.is_empty() => return Some(Datum::Nil),
-            Datum::List(items) => items.get(name.parse::<usize>().ok()?)?,
-            // A name that is written like a number is one.
-            Datum::Map(pairs) => &pairs.iter().find(|(key, _)| key.text() == Some(&name) || key.to_string() == name)?.1,
-            _ => return None,
+            _ => text::json_child(found, token)?,
         };
     }
     Some(found.clone())

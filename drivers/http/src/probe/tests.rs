@@ -67,6 +67,6 @@ fn an_open_port_is_answer_enough_where_nothing_is_asked() {
     let client = TcpStream::connect(probe.address).unwrap();
     let closed = client.local_addr().unwrap();
     let refused = Probe::open_port(closed, LIMIT).send().unwrap_err();
-    assert!(matches!(refused, sut::ProbeError::Unreachable { .. }), "{refused}");
+    assert!(matches!(refused, ProbeError::Unreachable { .. }), "{refused}");
     assert!(refused.to_string().starts_with(&format!("{closed} does not answer: ")), "{refused}");
 }

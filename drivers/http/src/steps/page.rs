@@ -56,19 +56,7 @@ impl<'a> ResponseBody<'a> {
 
     /// What a JSON pointer (RFC 6901) points at.
     pub(super) fn at(&self, pointer: &str) -> Option<Datum> {
-        let mut found = self.json()?;
-        for name in pointer.split('/').skip(1) {
-            let name = name.replace("~1", "/").replace("~0", "~");
-            found = match found {
-                Datum::List(items) => items.get(name.parse::<usize>().ok()?)?,
-                // A name that is written like a number is one.
-                Datum::Map(pairs) => {
-                    &pairs.iter().find(|(key, _)| key.text() == Some(&name) || key.to_string() == name)?.1
-                }
-                _ => return None,
-            };
-        }
-        Some(found.clone())
+        pointer.split('/').skip(1).try_fold(self.json()?, crate::text::json_child).cloned()
     }
 
     fn json(&self) -> Option<&Datum> {

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use crate::common::{start_transactions, check_transactions, ms, world};
+use crate::common::{assert_valid, check_transactions, ms, start_transactions, world};
 use base::{NodeId, Seed};
 use check::Verdict;
 use commit::{Commitment, Settings};
@@ -62,8 +62,7 @@ fn three_phase_commit_is_right_if_servers_only_die() {
         let faults = FaultMix { crash: (ms(1_500), (ms(1_500), ms(3_000))), most_down: 1, ..FaultMix::none() };
         let trial = TwoPhaseRun { faults, storm: ms(10_000), progress_within: ms(4_000) };
         world.trial(&trial).unwrap_or_else(|failure| panic!("seed {seed}: {failure}"));
-        let report = check_transactions(&world);
-        assert_eq!(report.verdict, Verdict::Valid, "seed {seed}: {:#?}", report.anomalies);
+        assert_valid(&check_transactions(&world), format_args!("seed {seed}"));
     }
 }
 

@@ -1,7 +1,9 @@
 //! Tests that every planted bug is caught within a bounded number of seeds, by the oracle or
 //! checker that its registry entry names.
 
-use crate::common::{assert_all_caught, start_transactions, check_linearizable, check_transactions, load, lossy, ms, settings, world};
+use crate::common::{
+    assert_all_caught, check_linearizable, check_transactions, load, lossy, ms, settings, start_transactions, world,
+};
 use check::Verdict;
 use commit::{PlantedBug, Settings};
 use sim::{Failure, FaultMix, Network, Options, TwoPhaseRun};

@@ -8,7 +8,7 @@ mod worlds;
 use base::{NodeId, Rng, Seed};
 use commit::{CommitKv, Settings};
 use history::import::{self, Format};
-use history::{Answer, Datum, Function, Invocation, Outcome};
+use history::{Datum, Function, Invocation, Outcome};
 use proto::Target;
 use sim::{Exchange, OperationGenerator, Options, World};
 
@@ -43,12 +43,6 @@ impl OperationGenerator for Appends {
         };
         let steps: Vec<Datum> = (0..1 + index / 7 % 4).map(&mut step).collect();
         Invocation::new("txn", Function::Txn, 0, Datum::list(steps))
-    }
-
-    fn heard(&mut self, _client: u32, _asked: &Invocation, _answer: &Answer) {}
-
-    fn last(&self) -> Vec<Invocation> {
-        Vec::new()
     }
 }
 

@@ -4,7 +4,8 @@
 use std::collections::BTreeMap;
 
 use crate::common::{
-    start_transactions, bad_disks, run_under_faults, check_linearizable, check_transactions, load, lossy, for_seeds, ms, assert_deterministic, settings, world,
+    assert_deterministic, bad_disks, check_linearizable, check_transactions, for_seeds, load, lossy, ms,
+    run_under_faults, settings, start_transactions, world,
 };
 use base::NodeId;
 use commit::Settings;

@@ -2,7 +2,7 @@
 //! bounded number of seeds. Bugs that only clients can see are covered by the seed-search tests of
 //! `run`.
 
-use crate::common::{assert_all_caught, start_clients, lossy, ms, world};
+use crate::common::{assert_all_caught, lossy, ms, start_clients, world};
 use gossip::{PlantedBug, Settings};
 use sim::{Failure, FaultMix, Network, Options, TwoPhaseRun};
 

@@ -7,7 +7,7 @@ mod worlds;
 
 use base::{NodeId, Rng, Seed};
 use gossip::{Gossip, Server, Settings};
-use history::{Answer, Datum, Function, Invocation, Outcome};
+use history::{Datum, Function, Invocation, Outcome};
 use proto::Target;
 use sim::{Exchange, OperationGenerator, Options, World};
 
@@ -35,12 +35,6 @@ impl OperationGenerator for Load {
             4..=6 => Invocation::new("set", Function::Add, 0, index as i64),
             _ => Invocation::new("set", Function::Read, 0, Datum::Nil),
         }
-    }
-
-    fn heard(&mut self, _client: u32, _asked: &Invocation, _answer: &Answer) {}
-
-    fn last(&self) -> Vec<Invocation> {
-        Vec::new()
     }
 }
 

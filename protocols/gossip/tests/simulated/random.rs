@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::common::{added, start_clients, bad_disks, lossy, member, ms, read, assert_deterministic, world};
+use crate::common::{added, assert_deterministic, bad_disks, lossy, member, ms, read, start_clients, world};
 use base::NodeId;
 use gossip::{MARKS, Settings, Spread};
 use history::Outcome;
@@ -46,9 +46,8 @@ fn run(seed: u64, nodes: usize) -> u64 {
 
 #[test]
 fn members_agree_after_faults_and_have_all_that_was_acknowledged() {
-    // `SEEDS=20` does twenty times as many.
-    let times: u64 = std::env::var("SEEDS").ok().and_then(|text| text.parse().ok()).unwrap_or(1);
-    let marks = (0..150 * times).fold(0, |marks, seed| marks | run(seed, [1, 2, 3, 4, 5, 5, 5][(seed % 7) as usize]));
+    let marks = (0..150 * testkit::seed_factor())
+        .fold(0, |marks, seed| marks | run(seed, [1, 2, 3, 4, 5, 5, 5][(seed % 7) as usize]));
     let missed: Vec<_> = MARKS.iter().enumerate().filter(|(mark, _)| marks & 1 << mark == 0).collect();
     assert!(missed.is_empty(), "no run takes {missed:?}");
 }

@@ -76,7 +76,8 @@ fn a_counterexample_is_told_step_by_step() {
     let found = report.counterexample.expect("it is found");
     // In which order the two clients ask does not matter, and may change with the protocol.
     let lines: BTreeSet<&str> = found.lines.iter().map(String::as_str).collect();
-    let told = ["c1 invokes write k0=1", "c1 → n1  request write k0", "c2 invokes write k0=2", "c2 → n2  request write k0"];
+    let told =
+        ["c1 invokes write k0=1", "c1 → n1  request write k0", "c2 invokes write k0=2", "c2 → n2  request write k0"];
     assert_eq!(lines, BTreeSet::from(told));
     let said =
         ["n1 and n2", "n2 and n1"].map(|both| format!("agreement: {both} decided version 1 of key 0 differently"));

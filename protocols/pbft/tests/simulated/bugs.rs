@@ -3,10 +3,9 @@
 
 use std::time::Duration;
 
-use crate::common::{assert_all_caught, check_linearizable, load, lossy, ms, settings, world};
-use check::Verdict;
+use crate::common::{assert_all_caught, load, lossy, ms, settings, violation_under, world};
 use pbft::{PlantedBug, Settings};
-use sim::{Failure, FaultMix, Network, Options, TwoPhaseRun};
+use sim::{FaultMix, Network, Options};
 
 /// The conditions under which a bug is searched for: the cluster, the faults, the network and the
 /// disks.
@@ -54,10 +53,7 @@ fn catch(bug: PlantedBug, seed: u64) -> Option<String> {
     let nodes = settings.nodes;
     let mut world = world(settings, options);
     world.drive(5, (ms(0), ms(10)), load(seed, nodes, 1));
-    match world.trial(&TwoPhaseRun { faults, storm: ms(10_000), progress_within: ms(1) }) {
-        Err(Failure::Unsafe(violation)) => Some(violation.oracle),
-        _ => matches!(check_linearizable(&world).verdict, Verdict::Invalid).then(|| "linearizable".into()),
-    }
+    violation_under(&mut world, faults)
 }
 
 #[test]

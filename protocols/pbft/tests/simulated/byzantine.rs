@@ -1,9 +1,8 @@
 //! Tests that PBFT stays safe and live when one of four servers is Byzantine in every way, while
 //! others are partitioned and crash.
 
-use crate::common::{check_linearizable, load, lossy, ms, settings, world};
+use crate::common::{assert_valid, check_linearizable, load, lossy, ms, settings, world};
 use base::{ByzantineMode, ByzantineModes, NodeId};
-use check::Verdict;
 use proto::Target;
 use sim::{FaultMix, TwoPhaseRun};
 
@@ -19,8 +18,7 @@ fn run(seed: u64, lies: ByzantineModes) -> u64 {
     let faults = FaultMix { crash: (ms(0), (ms(0), ms(0))), crash_after_write: 0.0, ..FaultMix::rough() };
     let trial = TwoPhaseRun { faults, storm: ms(4_000), progress_within: ms(8_000) };
     world.trial(&trial).unwrap_or_else(|failure| panic!("{lies} by {liar}, seed {seed}: {failure}"));
-    let report = check_linearizable(&world);
-    assert_eq!(report.verdict, Verdict::Valid, "{lies} by {liar}, seed {seed}: {:#?}", report.anomalies);
+    assert_valid(&check_linearizable(&world), format_args!("{lies} by {liar}, seed {seed}"));
     let (told, believed) = world.lies_so_far();
     assert!(told > 0, "{lies} by {liar}, seed {seed}");
     believed
@@ -29,10 +27,9 @@ fn run(seed: u64, lies: ByzantineModes) -> u64 {
 /// `SEEDS=20` does twenty times as many.
 #[test]
 fn one_byzantine_server_among_four_breaks_nothing() {
-    let times: u64 = std::env::var("SEEDS").ok().and_then(|text| text.parse().ok()).unwrap_or(1);
     let alone = ByzantineMode::ALL.map(|lie| ByzantineModes::NONE.with(lie));
     for lies in alone.into_iter().chain([ByzantineModes::ALL]) {
-        let believed: u64 = (0..4 * times).map(|seed| run(seed, lies)).sum();
+        let believed: u64 = (0..4 * testkit::seed_factor()).map(|seed| run(seed, lies)).sum();
         println!("{lies}: {believed} acted on");
         assert_eq!(
             believed == 0,

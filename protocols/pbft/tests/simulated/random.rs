@@ -3,7 +3,9 @@
 
 use std::collections::BTreeMap;
 
-use crate::common::{bad_disks, run_under_faults, check_linearizable, load, lossy, for_seeds, ms, assert_deterministic, settings, world};
+use crate::common::{
+    assert_deterministic, bad_disks, check_linearizable, for_seeds, load, lossy, ms, run_under_faults, settings, world,
+};
 use history::Outcome;
 use pbft::Settings;
 use sim::FaultMix;

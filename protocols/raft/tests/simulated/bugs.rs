@@ -189,7 +189,7 @@ fn catch(bug: PlantedBug, seed: u64) -> Option<String> {
     catch_with(bug, Some(bug), seed)
 }
 
-/// The same where it would be hunted, with another bug planted, or none.
+/// The same under the conditions of `bug`, with another bug planted, or none.
 fn catch_with(bug: PlantedBug, planted: Option<PlantedBug>, seed: u64) -> Option<String> {
     let SearchConditions { settings, faults, network, sync, cut_off, clients, think, operator, progress } =
         conditions(bug);
@@ -280,7 +280,7 @@ fn change_twice(world: &mut World) -> Result<(), Violation> {
 fn every_planted_bug_is_caught_by_what_the_registry_says() {
     let of_registers = PlantedBug::ALL.iter().copied().filter(|bug| !NON_REGISTER_BUGS.contains(bug));
     // Figure 8 takes five events in one order, and a stale vote a tie: rare even where they are
-    // hunted.
+    // searched for.
     let seeds = |bug| if bug == PlantedBug::OldTermCommit { 3_000 } else { 500 };
     assert_all_caught(of_registers, PlantedBug::about, seeds, catch);
 }
@@ -300,7 +300,7 @@ fn bugs_of_other_objects_show_in_no_history_of_registers() {
 #[test]
 fn the_same_conditions_raise_no_alarm_without_a_bug() {
     for (&bug, seed) in PlantedBug::ALL.iter().zip(0..) {
-        assert_eq!(catch_with(bug, None, seed), None, "where {} is hunted, seed {seed}", bug.about().name);
+        assert_eq!(catch_with(bug, None, seed), None, "where {} is searched for, seed {seed}", bug.about().name);
     }
 }
 

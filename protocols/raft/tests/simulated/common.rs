@@ -11,7 +11,7 @@ use proto::Target;
 use raft::{PlantedBug, RaftKv, Settings};
 use sim::{Network, Options, World};
 
-pub use worlds::{assert_all_caught, run_under_faults, check_linearizable, for_seeds, ms};
+pub use worlds::{assert_all_caught, assert_valid, check_linearizable, for_seeds, ms, run_under_faults};
 
 /// The timeouts of the workload *raft-faults*: a few times the network's latency.
 pub fn settings(nodes: usize, bug: Option<PlantedBug>) -> Settings {

@@ -3,9 +3,10 @@
 
 use std::collections::BTreeMap;
 
-use crate::common::{actions, run_under_faults, check_linearizable, load, lossy, for_seeds, ms, settings, world};
+use crate::common::{
+    actions, assert_valid, check_linearizable, for_seeds, load, lossy, ms, run_under_faults, settings, world,
+};
 use base::NodeId;
-use check::Verdict;
 use history::{Outcome, Request};
 use proto::Target;
 use raft::Settings;
@@ -41,15 +42,13 @@ fn run_with_operator(seed: u64, settings: Settings) -> usize {
         done = token.and_then(|token| world.operation(token)).is_some_and(|op| op.completion.outcome == Outcome::Ok);
     }
     assert!(done, "seed {seed}: no write in the calm");
-    let report = check_linearizable(&world);
-    assert_eq!(report.verdict, Verdict::Valid, "seed {seed}: {:#?}", report.anomalies);
+    assert_valid(&check_linearizable(&world), format_args!("seed {seed}"));
     world.admin_history().iter().filter(|action| action.completion.outcome == Outcome::Ok).count()
 }
 
 /// With so many times as many seeds as `SEEDS` says.
-fn many_with_operator(settings: &Settings, seeds: std::ops::Range<u64>) {
-    let times: u64 = std::env::var("SEEDS").ok().and_then(|text| text.parse().ok()).unwrap_or(1);
-    let count = (seeds.end - seeds.start) * times;
+fn for_seeds_with_operator(settings: &Settings, seeds: std::ops::Range<u64>) {
+    let count = (seeds.end - seeds.start) * testkit::seed_factor();
     let ok: usize = (seeds.start..seeds.start + count).map(|seed| run_with_operator(seed, settings.clone())).sum();
     assert!(ok as u64 > count, "more than one action a run comes to something: {ok} in {count} runs");
 }
@@ -57,9 +56,9 @@ fn many_with_operator(settings: &Settings, seeds: std::ops::Range<u64>) {
 #[test]
 fn members_come_and_go_and_snapshots_are_sent_under_faults() {
     let small = Settings { snapshot_entries: 10, snapshot_keep: 3, chunk_bytes: 64, ..settings(5, None) };
-    many_with_operator(&small, 3000..3100);
-    many_with_operator(&Settings { members: Some(3), snapshot_keep: 0, ..small }, 3100..3200);
-    many_with_operator(&Settings { snapshot_entries: 3, ..settings(4, None) }, 3200..3250);
+    for_seeds_with_operator(&small, 3000..3100);
+    for_seeds_with_operator(&Settings { members: Some(3), snapshot_keep: 0, ..small }, 3100..3200);
+    for_seeds_with_operator(&Settings { snapshot_entries: 3, ..settings(4, None) }, 3200..3250);
 }
 
 #[test]
@@ -74,8 +73,7 @@ fn leases_are_kept_while_clocks_differ_no_more_than_they_may() {
         }
         world.begin_storm(FaultMix::rough());
         world.run_for(ms(6_000)).unwrap_or_else(|violation| panic!("seed {seed}: {violation}"));
-        let report = check_linearizable(&world);
-        assert_eq!(report.verdict, Verdict::Valid, "seed {seed}: {:#?}", report.anomalies);
+        assert_valid(&check_linearizable(&world), format_args!("seed {seed}"));
     }
 }
 

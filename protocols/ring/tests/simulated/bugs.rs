@@ -1,7 +1,7 @@
 //! Tests that every planted bug is caught within a bounded number of seeds, by the oracle or
 //! checker that its registry entry names.
 
-use crate::common::{assert_all_caught, reads_and_writes, check_linearizable, lossy, ms, world};
+use crate::common::{assert_all_caught, check_linearizable, lossy, ms, reads_and_writes, world};
 use check::Verdict;
 use ring_kv::{PlantedBug, Settings};
 use sim::{Failure, FaultMix, Network, Options, TwoPhaseRun};

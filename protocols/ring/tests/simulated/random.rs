@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::common::{reads_and_writes, bad_disks, run_under_faults, check_linearizable, lossy, for_seeds, ms, world};
+use crate::common::{bad_disks, check_linearizable, for_seeds, lossy, ms, reads_and_writes, run_under_faults, world};
 use history::Outcome;
 use ring_kv::Settings;
 use sim::FaultMix;

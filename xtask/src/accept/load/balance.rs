@@ -2,12 +2,12 @@
 //! `assize proxy` and by haproxy.
 
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
-use std::thread::sleep;
+use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use super::super::{Acceptance, assize};
 use super::server;
+use super::server::Listener;
 use crate::{json_output, write};
 
 /// Four servers that take 4 ms for each request, one after the other: 800 a second keep them busy
@@ -29,10 +29,8 @@ const MAX_RATIO_TO_HAPROXY: f64 = 1.5;
 
 pub fn run(acceptance: &mut Acceptance) -> Result<(), String> {
     let folder = acceptance.folder("balance")?;
-    let servers: Vec<String> = (0..SERVERS)
-        .map(|_| server::start(SERVICE).map(|address| address.to_string()))
-        .collect::<Result<_, _>>()
-        .map_err(|error| format!("a server does not start: {error}"))?;
+    let stores: Vec<_> = (0..SERVERS).map(|_| server::start(SERVICE)).collect();
+    let servers: Vec<String> = stores.iter().map(|store| store.address.to_string()).collect();
     let urls: Vec<String> = servers.iter().map(|server| format!("http://{server}/a")).collect();
     let urls: Vec<&str> = urls.iter().map(String::as_str).collect();
     eprintln!("{:14} {:>12} {:>12} {:>12}   p99 in ms", "rule", "engine", "proxy", "haproxy");
@@ -62,18 +60,8 @@ pub fn run(acceptance: &mut Acceptance) -> Result<(), String> {
 /// The 99th percentile under load, in milliseconds.
 fn p99(what: &[&str]) -> Result<f64, String> {
     let mut command = assize();
-    command.arg("load").args(what).args([
-        "--rate",
-        RATE,
-        "--poisson",
-        "-m",
-        "PUT",
-        "-d",
-        "x",
-        "--for",
-        "10s",
-        "--json",
-    ]);
+    command.arg("load").args(what).args(["--rate", RATE, "--poisson", "--for", "10s"]);
+    command.args(["-m", "PUT", "-d", "x", "--json"]);
     let found = json_output(&mut command)?;
     match (found["latency_us"]["p99"].as_f64(), found["error_share"].as_f64()) {
         (Some(p99), Some(0.0)) => Ok(p99 / 1e3),
@@ -93,28 +81,4 @@ fn haproxy(folder: &Path, servers: &[String], rule: &str) -> Result<Command, Str
     let mut command = Command::new("haproxy");
     command.arg("-db").arg("-f").arg(&file).stdout(Stdio::null()).stderr(Stdio::null());
     Ok(command)
-}
-
-/// A program that listens; ended when dropped.
-struct Listener(Child);
-
-impl Listener {
-    fn start(mut command: Command, address: &str) -> Result<Listener, String> {
-        let name = command.get_program().display().to_string();
-        let served = Listener(command.spawn().map_err(|error| format!("`{name}` does not start: {error}"))?);
-        for _ in 0..100 {
-            if std::net::TcpStream::connect(address).is_ok() {
-                return Ok(served);
-            }
-            sleep(Duration::from_millis(50));
-        }
-        Err(format!("`{name}` does not listen at {address}"))
-    }
-}
-
-impl Drop for Listener {
-    fn drop(&mut self) {
-        let _ = self.0.kill();
-        let _ = self.0.wait();
-    }
 }

@@ -14,10 +14,10 @@ const LIMIT: f64 = 800.0;
 const WIDTH: f64 = 1.1;
 
 pub fn run(acceptance: &mut Acceptance) -> Result<(), String> {
-    let address = server::start(SERVICE).map_err(|error| format!("the server does not start: {error}"))?;
+    let store = server::start(SERVICE);
     let folder = acceptance.folder("capacity")?;
     let plan = folder.join("limited.toml");
-    std::fs::write(&plan, PLAN.replace("ADDRESS", &address.to_string())).map_err(|error| error.to_string())?;
+    std::fs::write(&plan, PLAN.replace("ADDRESS", &store.address.to_string())).map_err(|error| error.to_string())?;
     let (mut held, mut narrow) = (0, 0);
     eprintln!("{:>6} {:>10} {:>10} {:>6}   the limit is {LIMIT}/s", "search", "passed", "failed", "runs");
     for search in 1..=acceptance.runs {

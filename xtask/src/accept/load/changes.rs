@@ -55,15 +55,8 @@ impl Tally {
             command
                 .args(["compare", "examples/slower/plan.toml", "--json", "--over"])
                 .arg(format!("system.bin={OLD},{other}"));
-            command.args([
-                "--set",
-                "phases.load=500ms",
-                "--set",
-                "phases.warmup=100ms",
-                "--seed",
-                &(nth * 100).to_string(),
-            ]);
-            command.args(["--times", ROUNDS]);
+            command.args(["--set", "phases.load=500ms", "--set", "phases.warmup=100ms"]);
+            command.args(["--seed", &(nth * 100).to_string(), "--times", ROUNDS]);
             command.args(GATES.iter().flat_map(|gate| ["--fail-if", gate])).arg("--runs").arg(&runs);
             let began = Instant::now();
             let table = json_output(command.stderr(Stdio::inherit()))?;

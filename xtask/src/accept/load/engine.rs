@@ -5,13 +5,14 @@
 //! process, its start included.
 
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
+use std::process::Command;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use serde_json::Value;
 
 use super::super::{Acceptance, assize, children_cpu_seconds};
+use super::server::Listener;
 use crate::{json_output, write};
 
 const ADDRESS: &str = "127.0.0.1:18099";
@@ -32,7 +33,7 @@ const PAIRS: u64 = 6;
 const SECONDS: &str = "3";
 
 pub fn run(acceptance: &mut Acceptance) -> Result<(), String> {
-    if let Some(missing) = ["nginx", "wrk", "taskset"].iter().find(|program| !starts(program)) {
+    if let Some(missing) = ["nginx", "wrk", "taskset"].iter().find(|program| !testkit::on_path(program)) {
         return Err(format!("`{missing}` is missing: apt-get install nginx-light wrk util-linux"));
     }
     let server = Nginx::start(&acceptance.folder("engine")?)?;
@@ -128,12 +129,8 @@ fn is_near(figure: f64, truth: f64) -> bool {
     (0.9..=1.15).contains(&(figure / truth))
 }
 
-fn starts(program: &str) -> bool {
-    Command::new(program).arg("--version").stdout(Stdio::null()).stderr(Stdio::null()).status().is_ok()
-}
-
 /// One process that answers everything with 64 bytes; ended when dropped.
-struct Nginx(Child);
+struct Nginx(Listener);
 
 impl Nginx {
     fn start(folder: &Path) -> Result<Nginx, String> {
@@ -151,24 +148,10 @@ impl Nginx {
         write(&file, &text)?;
         let mut command = Command::new("taskset");
         command.args(["-c", "0", "nginx", "-p"]).arg(folder).arg("-c").arg(&file);
-        let server = Nginx(command.spawn().map_err(|error| format!("nginx does not start: {error}"))?);
-        for _ in 0..100 {
-            if std::net::TcpStream::connect(ADDRESS).is_ok() {
-                return Ok(server);
-            }
-            sleep(Duration::from_millis(50));
-        }
-        Err("nginx does not answer".into())
+        Listener::start(command, ADDRESS).map(Nginx)
     }
 
     fn signal(&self, signal: &str) {
-        let _ = Command::new("kill").args([signal, &self.0.id().to_string()]).status();
-    }
-}
-
-impl Drop for Nginx {
-    fn drop(&mut self) {
-        let _ = self.0.kill();
-        let _ = self.0.wait();
+        let _ = Command::new("kill").args([signal, &self.0.0.id().to_string()]).status();
     }
 }

@@ -51,9 +51,7 @@ pub fn run(acceptance: &mut Acceptance) -> Result<(), String> {
             figure("/resources/cpu_us_per_ok"),
             finished.verdict()
         );
-        acceptance.expect(finished.verdict() == "valid", || {
-            format!("{name} is {}: {}", finished.verdict(), finished.reason())
-        });
+        acceptance.expect_valid(name, &finished);
     }
     Ok(())
 }

@@ -30,11 +30,11 @@ pub fn run(acceptance: &mut Acceptance) -> Result<(), String> {
 /// The processor time of the load engine for a step, beside that for a read of a register: the same
 /// request, of the same server.
 fn cost(acceptance: &mut Acceptance) -> Result<(), String> {
-    let address = server::start(Duration::ZERO).map_err(|error| format!("the server does not start: {error}"))?;
+    let store = server::start(Duration::ZERO);
     let folder = acceptance.folder("steps")?;
     for (name, workload) in [("register", REGISTER), ("scenario", SCENARIO)] {
         let plan = folder.join(format!("{name}.toml"));
-        let text = format!("{}{workload}", PLAN.replace("ADDRESS", &address.to_string()));
+        let text = format!("{}{workload}", PLAN.replace("ADDRESS", &store.address.to_string()));
         std::fs::write(&plan, text).map_err(|error| error.to_string())?;
         let finished = FinishedRun::from_plan(&plan.display().to_string(), 1, &[], &folder)?;
         let cpu =

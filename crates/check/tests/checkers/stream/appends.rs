@@ -1,7 +1,6 @@
 //! Compares the online list-append checker with the offline one on every prefix.
 
 use base::{Rng, Seed, Time};
-use check::Verdict;
 use check::stream::{AppendStream, Step};
 use check::txn::check_transactions;
 use history::Outcome;
@@ -9,6 +8,7 @@ use history::txn::{Builder, MicroOpKind, NEVER, Transactions};
 use testkit::brute_txn::{Keep, Shape, random_transactions, serializable};
 
 use super::{Played, Tally, rounds};
+use crate::common::decided;
 
 /// When a transaction begins or ends, and which.
 type Event = (u32, bool, u32);
@@ -92,11 +92,7 @@ fn prefix(history: &Transactions, events: &[Event]) -> Transactions {
 }
 
 fn afterwards(history: &Transactions) -> Option<bool> {
-    match check_transactions(history).verdict("strict-serializable") {
-        Verdict::Valid => Some(true),
-        Verdict::Invalid => Some(false),
-        Verdict::Unknown { .. } => None,
-    }
+    decided(&check_transactions(history).verdict("strict-serializable"))
 }
 
 fn show(history: &Transactions) -> String {

@@ -8,11 +8,7 @@ mod register;
 use check::Verdict;
 use check::stream::{Alarm, Progress};
 
-/// How many random histories each comparison takes: some in every build, `ASSIZE_HISTORIES` of them
-/// when asked.
-pub fn rounds() -> u64 {
-    std::env::var("ASSIZE_HISTORIES").ok().and_then(|text| text.parse().ok()).unwrap_or(20_000)
-}
+use crate::common::rounds;
 
 /// What a stream said of a history: its first alarm and after how many events it came, and what is
 /// known at the end.

@@ -9,6 +9,7 @@ use history::object::{Call, NEVER, NOTHING, ObjectAction, Objects};
 use testkit::brute_objects::{self as brute, ObjectMix, Rule, random_objects};
 
 use super::{Played, Tally, rounds};
+use crate::common::{ADD_AND_READ, LOCK, QUEUE, SET, decided, find_object};
 
 /// An event: when, whether a call ends, and which.
 type Event = (u64, bool, usize);
@@ -66,11 +67,7 @@ fn show(history: &Objects) -> String {
 }
 
 fn afterwards(checker: &Object, history: &Objects) -> Option<bool> {
-    match check_object(history, checker, &Options::default()).verdict {
-        Verdict::Valid => Some(true),
-        Verdict::Invalid => Some(false),
-        Verdict::Unknown { .. } => None,
-    }
+    decided(&check_object(history, checker, &Options::default()).verdict)
 }
 
 /// What is compared: a checker, what it is compared with, and whether alarms must come with the
@@ -83,7 +80,7 @@ struct Pair<'a> {
 
 impl Pair<'_> {
     fn is_valid(&self, history: &Objects) -> Option<bool> {
-        let checker = Object::find(self.name).expect("the object is in the registry");
+        let checker = find_object(self.name);
         match self.rule {
             Some(rule) => Some(brute::linearizable(history, rule)),
             None => afterwards(checker, history),
@@ -144,33 +141,26 @@ fn by_one(history: &Objects) -> bool {
 
 #[test]
 fn queue_agrees() {
-    agrees("fifo-queue", brute::fifo, &[ObjectAction::Enqueue, ObjectAction::Dequeue], no_empties, false);
+    agrees("fifo-queue", brute::fifo, QUEUE, no_empties, false);
 }
 
 #[test]
 fn set_of_elements_agrees() {
-    agrees(
-        "linearizable-set",
-        brute::set,
-        &[ObjectAction::Add, ObjectAction::Remove, ObjectAction::Contains],
-        always,
-        true,
-    );
+    agrees("linearizable-set", brute::set, SET, always, true);
 }
 
 #[test]
 fn growing_set_agrees() {
-    agrees("linearizable-set", brute::set, &[ObjectAction::Add, ObjectAction::Read], always, false);
+    agrees("linearizable-set", brute::set, ADD_AND_READ, always, false);
 }
 
 #[test]
 fn counter_agrees() {
-    agrees("linearizable-counter", brute::counter, &[ObjectAction::Add, ObjectAction::Read], by_one, false);
+    agrees("linearizable-counter", brute::counter, ADD_AND_READ, by_one, false);
 }
 
 #[test]
 fn locks_agree() {
-    const LOCK: &[ObjectAction] = &[ObjectAction::Acquire, ObjectAction::Release];
     agrees("mutex", brute::mutex, LOCK, always, true);
     agrees("reentrant-mutex", brute::reentrant, LOCK, always, true);
     agrees("semaphore", brute::semaphore, LOCK, always, true);

@@ -2,11 +2,12 @@
 
 use base::{Rng, Seed, Time};
 use check::stream::RegisterStream;
-use check::{LINEARIZABLE, Options, Verdict, check};
+use check::{LINEARIZABLE, Options, check};
 use history::{Completion, ErrorKind, Function, History, Operation, Outcome, Phase, Request};
 use testkit::{Mix, Small, brute, every_history, random_history};
 
 use super::{Played, Tally, rounds};
+use crate::common::{decided, show};
 
 /// An event of a history: the operation begins or ends.
 #[derive(Clone, Copy, Debug)]
@@ -60,19 +61,7 @@ fn prefix(operations: &[Operation], events: &[Event]) -> Vec<Operation> {
 
 fn is_valid(operations: &[Operation]) -> bool {
     let report = check(&History::from_operations(operations.iter().copied()), &LINEARIZABLE, &Options::default());
-    match report.verdict {
-        Verdict::Valid => true,
-        Verdict::Invalid => false,
-        Verdict::Unknown { reason } => panic!("undecided afterwards: {reason}"),
-    }
-}
-
-fn show(operations: &[Operation]) -> String {
-    let deed = check::explain::describe;
-    let line = |op: &Operation| {
-        format!("{} [{}, {}] key {}: {}\n", op.process, op.sent.0, op.done.0 as i64, op.request.key, deed(op))
-    };
-    operations.iter().map(line).collect()
+    decided(&report.verdict).expect("the offline checker decides")
 }
 
 /// Compares one history with the check of its prefixes.

@@ -1,0 +1,42 @@
+//! Helpers that the comparisons with brute force share.
+
+use check::{Model, Object, Verdict, explain};
+use history::Operation;
+use history::object::ObjectAction;
+
+pub const QUEUE: &[ObjectAction] = &[ObjectAction::Enqueue, ObjectAction::Dequeue];
+pub const STACK: &[ObjectAction] = &[ObjectAction::Push, ObjectAction::Pop];
+pub const SET: &[ObjectAction] = &[ObjectAction::Add, ObjectAction::Remove, ObjectAction::Contains];
+pub const ADD_AND_READ: &[ObjectAction] = &[ObjectAction::Add, ObjectAction::Read];
+pub const LOCK: &[ObjectAction] = &[ObjectAction::Acquire, ObjectAction::Release];
+
+/// How many random histories a comparison takes: `usual`, or `ASSIZE_HISTORIES`.
+pub fn rounds_or(usual: u64) -> u64 {
+    std::env::var("ASSIZE_HISTORIES").ok().and_then(|text| text.parse().ok()).unwrap_or(usual)
+}
+
+pub fn rounds() -> u64 {
+    rounds_or(20_000)
+}
+
+pub fn find_model(name: &str) -> &'static Model {
+    Model::find(name).expect("the model is in the registry")
+}
+
+pub fn find_object(name: &str) -> &'static Object {
+    Object::find(name).expect("the object is in the registry")
+}
+
+/// Whether a verdict is `valid`; `None` if it is `unknown`.
+pub fn decided(verdict: &Verdict) -> Option<bool> {
+    (!matches!(verdict, Verdict::Unknown { .. })).then(|| *verdict == Verdict::Valid)
+}
+
+/// One line per operation.
+pub fn show(operations: &[Operation]) -> String {
+    let line = |op: &Operation| {
+        let (sent, done) = (op.sent.0, op.done.0 as i64);
+        format!("{} [{sent}, {done}] key {}: {}\n", op.process, op.request.key, explain::describe(op))
+    };
+    operations.iter().map(line).collect()
+}

@@ -1,0 +1,26 @@
+//! Short forms of durations, and the CPU time of threads.
+
+use std::path::Path;
+use std::time::Duration;
+
+/// So many milliseconds.
+pub const fn ms(millis: u64) -> Duration {
+    Duration::from_millis(millis)
+}
+
+/// The CPU time of this thread so far, which other programs on the machine do not lengthen.
+pub fn cpu_seconds() -> f64 {
+    cpu_time(Path::new("/proc/thread-self")).as_secs_f64()
+}
+
+/// The CPU time of this process's thread of that name.
+pub fn thread_cpu(name: &str) -> Duration {
+    let mut tasks = std::fs::read_dir("/proc/self/task").expect("/proc").flatten().map(|task| task.path());
+    let task = tasks.find(|task| std::fs::read_to_string(task.join("comm")).is_ok_and(|comm| comm.trim() == name));
+    cpu_time(&task.expect("a thread of that name"))
+}
+
+fn cpu_time(task: &Path) -> Duration {
+    let text = std::fs::read_to_string(task.join("schedstat")).expect("Linux with CONFIG_SCHED_INFO");
+    Duration::from_nanos(text.split(' ').next().and_then(|nanos| nanos.parse().ok()).expect("nanoseconds"))
+}
