@@ -6,16 +6,23 @@ use std::io::{BufRead, BufReader, Write};
 use std::net::{SocketAddr, TcpListener};
 use std::os::unix::process::ExitStatusExt;
 use std::path::Path;
-use std::process::{Child, ChildStdout, Command, Stdio};
+use std::process::{ChildStdout, Command, Stdio};
 use std::time::{Duration, Instant};
 
 use base::NodeId;
 use host::{Disk, HostError, Options, Stop};
 use proto::wire::FrameKind;
-use testkit::eventually;
+use testkit::{KillOnDrop, eventually};
 use toy::{Cluster, TestClient, Toy};
 
 const TIMEOUT: Duration = Duration::from_secs(10);
+
+/// A cluster in a temporary folder.
+fn start(nodes: usize) -> (tempfile::TempDir, Cluster) {
+    let root = tempfile::tempdir().unwrap();
+    let cluster = Cluster::start(root.path(), nodes);
+    (root, cluster)
+}
 
 fn values(addr: SocketAddr) -> Option<u64> {
     host::probe(addr, TIMEOUT).ok()?.gauges.get("values").copied()
@@ -23,8 +30,7 @@ fn values(addr: SocketAddr) -> Option<u64> {
 
 #[test]
 fn a_client_is_answered_in_order() {
-    let root = tempfile::tempdir().unwrap();
-    let cluster = Cluster::start(root.path(), 1);
+    let (_root, cluster) = start(1);
     let mut caller = TestClient::dial(cluster.addrs[0]);
     (0..1000).for_each(|i| caller.say(format!("e{i}").as_bytes()));
     for i in 0..1000 {
@@ -69,8 +75,7 @@ fn values_are_replicated_and_survive_a_restart() {
 
 #[test]
 fn many_writes_share_a_sync() {
-    let root = tempfile::tempdir().unwrap();
-    let cluster = Cluster::start(root.path(), 3);
+    let (_root, cluster) = start(3);
     let mut callers: Vec<_> = (0..32).map(|_| TestClient::dial(cluster.addrs[0])).collect();
     for _ in 0..20 {
         callers.iter_mut().for_each(|caller| caller.say(b"value"));
@@ -83,8 +88,7 @@ fn many_writes_share_a_sync() {
 
 #[test]
 fn a_peer_that_comes_back_is_dialled_again() {
-    let root = tempfile::tempdir().unwrap();
-    let mut cluster = Cluster::start(root.path(), 3);
+    let (root, mut cluster) = start(3);
     let mut caller = TestClient::dial(cluster.addrs[0]);
     assert_eq!(caller.ask(b"one"), b"ok");
     cluster.stop(1).unwrap();
@@ -101,8 +105,7 @@ fn a_peer_that_comes_back_is_dialled_again() {
 
 #[test]
 fn nonsense_closes_its_connection_and_no_other() {
-    let root = tempfile::tempdir().unwrap();
-    let cluster = Cluster::start(root.path(), 1);
+    let (_root, cluster) = start(1);
     let mut good = TestClient::dial(cluster.addrs[0]);
     let nonsense: [&[u8]; 6] = [
         b"GET / HTTP/1.1\r\n\r\n",
@@ -127,8 +130,7 @@ fn nonsense_closes_its_connection_and_no_other() {
 
 #[test]
 fn a_client_that_does_not_read_is_not_read_and_harms_no_other() {
-    let root = tempfile::tempdir().unwrap();
-    let cluster = Cluster::start(root.path(), 1);
+    let (_root, cluster) = start(1);
     let mut deaf = TestClient::dial(cluster.addrs[0]);
     deaf.stream.set_write_timeout(Some(Duration::from_millis(300))).unwrap();
     let mut frame = Vec::new();
@@ -152,8 +154,7 @@ fn start_alone(dir: &Path, addr: &str) -> HostError {
 
 #[test]
 fn a_start_that_cannot_succeed_says_what_to_do() {
-    let root = tempfile::tempdir().unwrap();
-    let mut cluster = Cluster::start(root.path(), 1);
+    let (root, mut cluster) = start(1);
     let addr = cluster.addrs[0].to_string();
     assert_eq!(TestClient::dial(cluster.addrs[0]).ask(b"value"), b"ok");
     assert_eq!(TestClient::dial(cluster.addrs[0]).ask(b"value"), b"ok");
@@ -179,8 +180,7 @@ fn a_start_that_cannot_succeed_says_what_to_do() {
 
 #[test]
 fn a_node_whose_disk_fails_stops_and_says_so() {
-    let root = tempfile::tempdir().unwrap();
-    let mut cluster = Cluster::start(root.path(), 1);
+    let (root, mut cluster) = start(1);
     let mut caller = TestClient::dial(cluster.addrs[0]);
     assert_eq!(caller.ask(b"value"), b"ok");
     std::fs::remove_dir_all(root.path().join("n1")).unwrap();
@@ -197,8 +197,7 @@ fn a_node_whose_disk_fails_stops_and_says_so() {
 
 #[test]
 fn an_actor_that_halts_stops_its_node() {
-    let root = tempfile::tempdir().unwrap();
-    let mut cluster = Cluster::start(root.path(), 1);
+    let (_root, mut cluster) = start(1);
     TestClient::dial(cluster.addrs[0]).say(b"x");
     let (_stopper, thread) = cluster.nodes[0].take().unwrap();
     let error = thread.join().unwrap().expect_err("it halted");
@@ -207,8 +206,7 @@ fn an_actor_that_halts_stops_its_node() {
 
 #[test]
 fn messages_to_a_peer_that_is_away_are_bounded_and_counted() {
-    let root = tempfile::tempdir().unwrap();
-    let mut cluster = Cluster::start(root.path(), 3);
+    let (root, mut cluster) = start(3);
     let mut caller = TestClient::dial(cluster.addrs[0]);
     assert_eq!(caller.ask(b"first"), b"ok");
     cluster.stop(2).unwrap();
@@ -242,7 +240,7 @@ fn node_process() {
 }
 
 struct Process {
-    child: Child,
+    child: KillOnDrop,
     addr: SocketAddr,
     /// Open, so that the test harness in the process can write its result.
     _stdout: std::io::Lines<BufReader<ChildStdout>>,
@@ -259,36 +257,34 @@ fn spawn(dir: &Path, disk: &str) -> Process {
         .unwrap();
     let mut lines = BufReader::new(child.stdout.take().unwrap()).lines();
     let line = lines.by_ref().map_while(Result::ok).find(|line| line.starts_with("listening ")).expect("an address");
-    Process { addr: line["listening ".len()..].parse().unwrap(), child, _stdout: lines }
+    Process { addr: line["listening ".len()..].parse().unwrap(), child: KillOnDrop(child), _stdout: lines }
 }
 
 #[test]
 fn what_was_acknowledged_survives_a_kill() {
     let dir = tempfile::tempdir().unwrap();
     for life in 0..5 {
-        let mut node = spawn(dir.path(), "durable");
+        let node = spawn(dir.path(), "durable");
         let mut caller = TestClient::dial(node.addr);
         eventually("the values of earlier lives", || values(node.addr).is_some_and(|kept| kept >= life * 50));
         for _ in 0..50 {
             assert_eq!(caller.ask(b"value"), b"ok");
         }
-        node.child.kill().unwrap();
-        node.child.wait().unwrap();
+        drop(node);
     }
 }
 
 #[test]
 fn a_volatile_disk_loses_what_was_not_synced_and_acknowledges_none_of_it() {
     let dir = tempfile::tempdir().unwrap();
-    let mut node = spawn(dir.path(), "400ms");
+    let node = spawn(dir.path(), "400ms");
     let mut caller = TestClient::dial(node.addr);
     let start = Instant::now();
     assert_eq!(caller.ask(b"kept"), b"ok");
     assert!(start.elapsed() >= Duration::from_millis(390), "the acknowledgement waits for the sync");
     (0..10).for_each(|_| caller.say(b"lost"));
     eventually("the values to arrive", || values(node.addr) == Some(11));
-    node.child.kill().unwrap();
-    node.child.wait().unwrap();
+    drop(node);
     assert_eq!(caller.try_hear(), None);
 
     let mut node = spawn(dir.path(), "1h");
@@ -297,13 +293,13 @@ fn a_volatile_disk_loses_what_was_not_synced_and_acknowledges_none_of_it() {
     caller.say(b"kept by an orderly stop");
     assert_eq!(caller.ask(b"echo"), b"echo", "what is sent now waits for no disk");
     assert_eq!(values(node.addr), Some(2));
-    drop(node.child.stdin.take());
-    assert!(node.child.wait().unwrap().success(), "the end of standard input stops it");
+    drop(node.child.0.stdin.take());
+    assert!(node.child.0.wait().unwrap().success(), "the end of standard input stops it");
 
     let mut node = spawn(dir.path(), "durable");
     assert_eq!(values(node.addr), Some(2));
-    let pid = rustix::process::Pid::from_child(&node.child);
+    let pid = rustix::process::Pid::from_child(&node.child.0);
     rustix::process::kill_process(pid, rustix::process::Signal::TERM).unwrap();
-    let status = node.child.wait().unwrap();
+    let status = node.child.0.wait().unwrap();
     assert_eq!((status.code(), status.signal()), (Some(0), None), "SIGTERM stops it in order");
 }

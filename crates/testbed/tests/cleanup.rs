@@ -4,26 +4,23 @@
 
 mod common;
 
-use std::io::{BufRead, BufReader};
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
 
 use base::NodeId;
-use common::{Sandbox, run_id, tagged};
-use testbed::{Loopback, LoopbackOptions, Registry, Testbed};
+use common::{REGISTRY, RUN, Sandbox, run_id, start_run, start_victim, tagged, testbed, victim_command};
+use testbed::{Registry, Testbed};
+use testkit::KillOnDrop;
 use testkit::eventually;
 
-const REGISTRY: &str = "TESTBED_VICTIM_REGISTRY";
-const RUN: &str = "TESTBED_VICTIM_RUN";
 const SCRIPT: &str = "TESTBED_VICTIM_SCRIPT";
 
 #[test]
 fn nodes_die_with_the_bench() {
     let stage = Sandbox::new();
     let run = run_id("deathsig");
-    let mut bench = victim(&stage, &run, "exec sleep 300");
+    let bench = victim(&stage, &run, "exec sleep 300");
     eventually("the node runs", || tagged(&run).len() == 1);
-    kill_minus_nine(&mut bench);
+    drop(bench);
     eventually("the node is gone without any sweep", || tagged(&run).is_empty());
     let swept = stage.registry.sweep().unwrap();
     assert_eq!(swept.len(), 1);
@@ -37,10 +34,10 @@ fn nodes_die_with_the_bench() {
 fn a_sweep_kills_daemons_of_the_dead_and_leaves_the_living_alone() {
     let stage = Sandbox::new();
     let (dead, living) = (run_id("dead"), run_id("living"));
-    let mut lost = victim(&stage, &dead, "setsid sleep 300 & wait");
-    let mut other = victim(&stage, &living, "setsid sleep 300 & wait");
+    let lost = victim(&stage, &dead, "setsid sleep 300 & wait");
+    let other = victim(&stage, &living, "setsid sleep 300 & wait");
     eventually("both runs have their daemon", || tagged(&dead).len() == 2 && tagged(&living).len() == 2);
-    kill_minus_nine(&mut lost);
+    drop(lost);
     eventually("only the daemon survives", || tagged(&dead).len() == 1);
     let swept = stage.registry.sweep().unwrap();
     assert_eq!(swept.len(), 1);
@@ -49,7 +46,7 @@ fn a_sweep_kills_daemons_of_the_dead_and_leaves_the_living_alone() {
     assert!(tagged(&dead).is_empty());
     assert_eq!(tagged(&living).len(), 2);
     assert!(stage.state_file(&living).exists() && temporary(&living).exists());
-    kill_minus_nine(&mut other);
+    drop(other);
     stage.registry.sweep().unwrap();
     assert!(tagged(&living).is_empty());
 }
@@ -62,8 +59,7 @@ fn a_panic_undoes_the_run() {
         let guard = stage.register(&run);
         guard.tag().add_temporary(&temporary(&run)).unwrap();
         std::fs::create_dir(temporary(&run)).unwrap();
-        let mut bed = Loopback::new(&guard, LoopbackOptions::default()).unwrap();
-        bed.layout(1, &[]).unwrap();
+        let mut bed = testbed(&guard, 1);
         bed.start(NodeId(0), &stage.shell("setsid sleep 300 & wait")).unwrap();
         eventually("the node runs", || tagged(&run).len() == 2);
         std::panic::resume_unwind(Box::new("a bug in the bench"));
@@ -74,11 +70,8 @@ fn a_panic_undoes_the_run() {
 
 #[test]
 fn a_node_cannot_be_started_after_the_run_was_undone() {
-    let stage = Sandbox::new();
-    let run = run_id("late");
-    let guard = stage.register(&run);
-    let mut bed = Loopback::new(&guard, LoopbackOptions::default()).unwrap();
-    bed.layout(1, &[]).unwrap();
+    let (stage, guard, mut bed) = start_run("late", 1);
+    let run = guard.tag().run().to_string();
     bed.start(NodeId(0), &stage.shell("exec sleep 300")).unwrap();
     let done = guard.undo().done;
     assert_eq!(done, ["killed 1 process"]);
@@ -118,8 +111,7 @@ fn victim_bench() {
     let temporary = std::env::temp_dir().join(format!("testbed-{run}"));
     guard.tag().add_temporary(&temporary).unwrap();
     std::fs::create_dir(&temporary).unwrap();
-    let mut bed = Loopback::new(&guard, LoopbackOptions::default()).unwrap();
-    bed.layout(1, &[]).unwrap();
+    let mut bed = testbed(&guard, 1);
     let mut node = stage.shell(&script);
     // The stage of a bench that is killed is never dropped: what it uses must be what the sweep
     // removes.
@@ -131,19 +123,8 @@ fn victim_bench() {
     std::thread::sleep(std::time::Duration::from_secs(60));
 }
 
-fn victim(stage: &Sandbox, run: &str, script: &str) -> Child {
-    let mut command = Command::new(std::env::current_exe().unwrap());
-    command.args(["--exact", "victim_bench", "--nocapture", "--test-threads=1"]);
-    command.env(REGISTRY, stage.dir.path().join("registry")).env(RUN, run).env(SCRIPT, script);
-    let mut child = command.stdout(Stdio::piped()).spawn().unwrap();
-    let mut lines = BufReader::new(child.stdout.take().unwrap()).lines().map_while(Result::ok);
-    assert!(lines.any(|line| line.contains("victim ready")), "the bench came up");
-    child
-}
-
-fn kill_minus_nine(bench: &mut Child) {
-    bench.kill().unwrap();
-    bench.wait().unwrap();
+fn victim(stage: &Sandbox, run: &str, script: &str) -> KillOnDrop {
+    start_victim(victim_command(stage, run).env(SCRIPT, script))
 }
 
 fn temporary(run: &str) -> std::path::PathBuf {

@@ -7,20 +7,19 @@
 mod common;
 
 use std::collections::BTreeMap;
-use std::io::{BufRead, BufReader, Read, Write};
+use std::io::{BufRead, Read, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream, UdpSocket};
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
+use std::process::Command;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use base::NodeId;
-use common::{Sandbox, run_id, tagged};
+use common::{REGISTRY, RUN, Sandbox, run_id, start_victim, tagged, victim_command};
 use testbed::{Evidence, Guard, Layout, LinkChange, LinkRule, Namespaces, NodeSpec, PortSpec, Registry, Testbed};
+use testkit::KillOnDrop;
 use testkit::eventually;
 
-const REGISTRY: &str = "TESTBED_VICTIM_REGISTRY";
-const RUN: &str = "TESTBED_VICTIM_RUN";
 const NODE: &str = "TESTBED_NODE_PROGRAM";
 
 /// Skips by name, loudly, where namespaces cannot be had.
@@ -199,10 +198,9 @@ fn a_sweep_removes_the_namespaces_of_the_dead_and_leaves_the_living_alone() {
     let living = Cluster::new("alive", 2);
     let stage = &living.stage;
     let dead = run_id("slain");
-    let mut bench = victim(stage, &dead);
+    let bench = start_victim(&mut victim_command(stage, &dead));
     assert_eq!(namespaces_of(&dead), 3);
-    bench.kill().unwrap();
-    bench.wait().unwrap();
+    drop(bench);
     assert_eq!(namespaces_of(&dead), 3, "nobody could undo them");
     let swept = stage.registry.sweep().unwrap();
     assert_eq!((swept.len(), swept[0].run.as_str()), (1, dead.as_str()), "{swept:?}");
@@ -219,12 +217,11 @@ fn a_bench_that_is_killed_at_any_moment_leaves_nothing_after_the_sweep() {
     let stage = Sandbox::new();
     for (number, moment) in [2, 5, 10, 15, 20, 30, 45, 70, 100].into_iter().enumerate() {
         let run = run_id(&format!("moment{number}"));
-        let mut bench = bench(&stage, &run).spawn().unwrap();
+        let bench = KillOnDrop(victim_command(&stage, &run).spawn().unwrap());
         let registered = || stage.state_file(&run).exists();
         eventually("the run is registered", registered);
         std::thread::sleep(Duration::from_millis(moment));
-        bench.kill().unwrap();
-        bench.wait().unwrap();
+        drop(bench);
         let swept = stage.registry.sweep().unwrap();
         assert!(swept.len() == 1 && swept[0].left.is_empty(), "{swept:?}");
         let left = (namespaces_of(&run), mounts_of(&run), tagged(&run).len(), registered());
@@ -249,20 +246,6 @@ fn victim_bench() {
     bed.start(NodeId(0), &node).unwrap();
     println!("victim ready");
     std::thread::sleep(Duration::from_secs(60));
-}
-
-fn bench(stage: &Sandbox, run: &str) -> Command {
-    let mut command = Command::new(std::env::current_exe().unwrap());
-    command.args(["--exact", "victim_bench", "--nocapture", "--test-threads=1"]);
-    command.env(REGISTRY, stage.dir.path().join("registry")).env(RUN, run).stdout(Stdio::piped());
-    command
-}
-
-fn victim(stage: &Sandbox, run: &str) -> Child {
-    let mut child = bench(stage, run).spawn().unwrap();
-    let mut lines = BufReader::new(child.stdout.take().unwrap()).lines().map_while(Result::ok);
-    assert!(lines.any(|line| line.contains("victim ready")), "the bench came up");
-    child
 }
 
 /// Not a test of its own: the program of every node.

@@ -7,24 +7,16 @@ use std::os::unix::fs::PermissionsExt;
 use std::time::Duration;
 
 use base::NodeId;
-use common::{Sandbox, is_alive, run_id, tagged};
+use common::{Sandbox, is_alive, run_id, start_run, tagged, testbed};
 use testbed::{Error, Evidence, Exit, Loopback, LoopbackOptions, PortSpec, Testbed, User};
 use testkit::eventually;
 
 const N1: NodeId = NodeId(0);
 
-fn loopback(guard: &testbed::Guard) -> Loopback {
-    let mut bed = Loopback::new(guard, LoopbackOptions::default()).expect("a testbed");
-    bed.layout(1, &[PortSpec::client("client")]).expect("a layout");
-    bed
-}
-
 #[test]
 fn a_killed_node_is_gone_with_all_it_started() {
-    let stage = Sandbox::new();
-    let run = run_id("kill");
-    let guard = stage.register(&run);
-    let mut bed = loopback(&guard);
+    let (stage, guard, mut bed) = start_run("kill", 1);
+    let run = guard.tag().run().to_string();
     // One child in the node's session, and a daemon that left it.
     bed.start(N1, &stage.shell("sleep 300 & setsid sleep 300 & wait")).unwrap();
     eventually("three processes", || tagged(&run).len() == 3);
@@ -38,9 +30,7 @@ fn a_killed_node_is_gone_with_all_it_started() {
 
 #[test]
 fn processor_time_goes_on_over_a_kill_and_a_restart() {
-    let stage = Sandbox::new();
-    let guard = stage.register(&run_id("cpu"));
-    let mut bed = loopback(&guard);
+    let (stage, _guard, mut bed) = start_run("cpu", 1);
     assert_eq!(bed.cpu(N1), Duration::ZERO, "it was never started");
     let busy = Duration::from_millis(50);
     bed.start(N1, &stage.shell("while :; do :; done")).unwrap();
@@ -54,9 +44,7 @@ fn processor_time_goes_on_over_a_kill_and_a_restart() {
 
 #[test]
 fn a_paused_node_is_stopped_and_goes_on() {
-    let stage = Sandbox::new();
-    let guard = stage.register(&run_id("pause"));
-    let mut bed = loopback(&guard);
+    let (stage, guard, mut bed) = start_run("pause", 1);
     bed.start(N1, &stage.shell("sleep 300 & setsid sleep 300 & wait")).unwrap();
     eventually("three processes", || tagged(guard.tag().run()).len() == 3);
     let paused = bed.pause(N1).unwrap();
@@ -94,10 +82,7 @@ fn a_restarted_node_appends_to_its_log_and_keeps_its_port() {
 
 #[test]
 fn stopping_is_gentle_first_and_forced_after_the_grace_time() {
-    let stage = Sandbox::new();
-    let guard = stage.register(&run_id("stop"));
-    let mut bed = Loopback::new(&guard, LoopbackOptions::default()).unwrap();
-    bed.layout(2, &[]).unwrap();
+    let (stage, _guard, mut bed) = start_run("stop", 2);
     let gentle = stage.shell("trap 'exit 7' TERM; echo ready; while :; do sleep 0.01; done");
     let deaf = stage.shell("trap '' TERM; echo ready; while :; do sleep 0.01; done");
     bed.start(NodeId(0), &gentle).unwrap();
@@ -112,9 +97,7 @@ fn stopping_is_gentle_first_and_forced_after_the_grace_time() {
 
 #[test]
 fn a_node_outlives_the_thread_that_asked_for_it() {
-    let stage = Sandbox::new();
-    let guard = stage.register(&run_id("thread"));
-    let mut bed = loopback(&guard);
+    let (stage, _guard, mut bed) = start_run("thread", 1);
     let node = stage.shell("exec sleep 300");
     let mut bed = std::thread::spawn(move || {
         bed.start(N1, &node).unwrap();
@@ -128,9 +111,7 @@ fn a_node_outlives_the_thread_that_asked_for_it() {
 
 #[test]
 fn a_missing_program_or_directory_is_said() {
-    let stage = Sandbox::new();
-    let guard = stage.register(&run_id("missing"));
-    let mut bed = loopback(&guard);
+    let (stage, _guard, mut bed) = start_run("missing", 1);
     let mut node = stage.shell("true");
     node.program = "no-such-program".into();
     let error = bed.start(N1, &node).unwrap_err();
@@ -147,9 +128,7 @@ fn a_missing_program_or_directory_is_said() {
 /// PostgreSQL's children have sessions of their own, and write over their environment.
 #[test]
 fn a_child_that_hides_from_its_session_and_environment_is_killed_too() {
-    let stage = Sandbox::new();
-    let guard = stage.register(&run_id("hidden"));
-    let mut bed = loopback(&guard);
+    let (stage, _guard, mut bed) = start_run("hidden", 1);
     let node = stage.shell("setsid env -i sh -c 'echo hidden $$; exec sleep 300' & wait");
     bed.start(N1, &node).unwrap();
     let hidden = || {
@@ -163,9 +142,7 @@ fn a_child_that_hides_from_its_session_and_environment_is_killed_too() {
 
 #[test]
 fn root_can_run_nodes_as_another_user() {
-    if !testkit::available("root_can_run_nodes_as_another_user", &[], true) {
-        return;
-    }
+    testkit::require!(&[], root = true);
     assert_eq!(User::find("no-such-user"), None);
     let nobody = User::find("nobody").expect("every machine has this user");
     let stage = Sandbox::new();
@@ -180,7 +157,7 @@ fn root_can_run_nodes_as_another_user() {
     nobody.give(&data).unwrap();
 
     let guard = stage.register(&run_id("user"));
-    let mut bed = loopback(&guard);
+    let mut bed = testbed(&guard, 1);
     bed.nodes().run_as(nobody);
     let node = stage.shell("echo I am $(id -un) $(id -gn) $USER; touch data/mine || exit; touch yours; exec sleep 300");
     bed.start(N1, &node).unwrap();

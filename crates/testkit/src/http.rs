@@ -6,7 +6,8 @@ use std::io::{BufRead, BufReader, Write};
 use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
-use std::thread::JoinHandle;
+use std::thread::{JoinHandle, sleep};
+use std::time::{Duration, Instant};
 
 #[doc(hidden)]
 pub use crate::compat::http::*;
@@ -123,4 +124,19 @@ impl Store {
         }
         held.get(&request.path).map_or((404, String::new()), |value| (200, value.clone()))
     }
+}
+
+/// Starts a store that serves one request at a time, each in the time `service`. A sleep that is
+/// too long by chance is made up for by the next one, so the limit is exact.
+pub fn slow_store(service: Duration) -> Server {
+    let (store, free_from) = (Store::default(), Mutex::new(Instant::now()));
+    Server::start(move |request| {
+        let (done, (status, body)) = {
+            let mut free_from = free_from.lock().unwrap_or_else(PoisonError::into_inner);
+            *free_from = (*free_from).max(Instant::now()) + service;
+            (*free_from, store.carry_out(request))
+        };
+        sleep(done.saturating_duration_since(Instant::now()));
+        (format!("HTTP/1.1 {status} X\r\nContent-Length: {}\r\n\r\n{body}", body.len()).into(), Then::Keep)
+    })
 }

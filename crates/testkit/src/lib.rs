@@ -7,8 +7,8 @@
 //!   (broadcasts, leaders, watches), [`brute_invariants`] (banks, logs and more), [`brute_txn`].
 //! - [`every_history`], [`random_history`]: register histories; [`store_txn`]: long transactional
 //!   ones.
-//! - [`available`]: skips a test that needs a missing program or root, and records the skip.
-//! - [`tagged_processes`], [`eventually`]: for tests that start processes.
+//! - [`require!`]: skips a test that needs a missing program or root, and records the skip.
+//! - [`KillOnDrop`], [`tagged_processes`], [`eventually`]: for tests that start processes.
 //! - [`http`]: a scriptable HTTP server; [`codec`]: the common test of message codecs.
 //! - [`script`]: runs folders of transcript tests.
 
@@ -34,7 +34,7 @@ mod timeline;
 
 #[doc(hidden)]
 pub use compat::*;
-pub use processes::{eventually, tagged_processes};
+pub use processes::{KillOnDrop, eventually, tagged_processes};
 pub use requirements::{available, on_path, seed_factor};
 pub use small::{Mix, Small, every_history, random_history};
 pub use time::{cpu_seconds, ms, thread_cpu};

@@ -1,5 +1,7 @@
-//! Finds the processes of a run, and waits for what other processes do.
+//! Starts, finds and waits for the processes of a test.
 
+use std::net::TcpStream;
+use std::process::{Child, Command};
 use std::time::{Duration, Instant};
 
 /// The ids of the processes that carry a run's tag in their environment, in ascending order. A
@@ -20,5 +22,33 @@ pub fn eventually(what: &str, mut condition: impl FnMut() -> bool) {
     while !condition() {
         assert!(began.elapsed() < Duration::from_secs(10), "never: {what}");
         std::thread::sleep(Duration::from_millis(5));
+    }
+}
+
+/// A child process that is killed when this is dropped.
+pub struct KillOnDrop(pub Child);
+
+impl KillOnDrop {
+    /// Starts a server, and waits until it accepts connections at `address`.
+    ///
+    /// # Errors
+    /// It does not start, or does not listen within ten seconds.
+    pub fn listening(mut command: Command, address: &str) -> Result<KillOnDrop, String> {
+        let name = command.get_program().display().to_string();
+        let server = KillOnDrop(command.spawn().map_err(|error| format!("`{name}` does not start: {error}"))?);
+        for _ in 0..500 {
+            if TcpStream::connect(address).is_ok() {
+                return Ok(server);
+            }
+            std::thread::sleep(Duration::from_millis(20));
+        }
+        Err(format!("`{name}` does not listen at {address}"))
+    }
+}
+
+impl Drop for KillOnDrop {
+    fn drop(&mut self) {
+        let _ = self.0.kill();
+        let _ = self.0.wait();
     }
 }

@@ -26,6 +26,25 @@ pub fn available(test: &str, programs: &[&str], root: bool) -> bool {
     false
 }
 
+/// Returns from the calling test unless the programs, and with `root` that privilege, are
+/// [`available`].
+#[macro_export]
+macro_rules! require {
+    ($programs:expr) => {
+        $crate::require!($programs, root = false)
+    };
+    ($programs:expr, root = $root:expr) => {
+        // The type of a closure is named `module::test::{{closure}}`.
+        if !$crate::available(
+            std::any::type_name_of_val(&|| ()).rsplit("::").nth(1).unwrap_or("a test"),
+            $programs,
+            $root,
+        ) {
+            return;
+        }
+    };
+}
+
 /// Whether a program is on the `PATH` or among the administrator's, or an absolute path exists.
 pub fn on_path(program: &str) -> bool {
     let path = std::env::var_os("PATH").unwrap_or_default();

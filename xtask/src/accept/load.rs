@@ -11,7 +11,6 @@ mod changes;
 mod engine;
 mod products;
 mod scenarios;
-mod server;
 mod trends;
 
 /// A part, and what it does.

@@ -6,18 +6,21 @@ use std::fs::File;
 use std::io::{BufRead, BufReader};
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Output, Stdio};
+use std::process::{Command, Output, Stdio};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use rustix::process::{Pid, Signal};
 use serde_json::Value;
+use testkit::KillOnDrop;
 
 /// A folder to run the binary in. Its state files and temporary files are its own, so that what is
 /// left behind is seen.
 pub struct Bench {
     folder: PathBuf,
     kept: bool,
+    /// The lock of [`exclusive`], if this bench holds it.
+    lock: Option<File>,
 }
 
 /// The exit code and the output of a command.
@@ -33,7 +36,14 @@ pub struct CommandOutput {
 impl Bench {
     pub fn new() -> Bench {
         let folder = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).expect("a folder").keep();
-        Bench { folder, kept: false }.prepared()
+        Bench { folder, kept: false, lock: None }.prepared()
+    }
+
+    /// One for a test that runs whole systems, which holds [`exclusive`] while it lives.
+    pub fn exclusive() -> Bench {
+        let mut bench = Bench::new();
+        bench.lock = Some(exclusive());
+        bench
     }
 
     /// One that stays until the tests run again: for a test's `static`, which is never dropped.
@@ -41,7 +51,7 @@ impl Bench {
         let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join(name);
         let _ = std::fs::remove_dir_all(&folder);
         std::fs::create_dir(&folder).expect("a folder");
-        Bench { folder, kept: true }.prepared()
+        Bench { folder, kept: true, lock: None }.prepared()
     }
 
     fn prepared(self) -> Bench {
@@ -127,7 +137,8 @@ impl Bench {
                 received.lock().expect("no poison").push(event);
             }
         });
-        let mut going = BackgroundRun { child, events, run: String::new(), folder: self.path("runs") };
+        let mut going =
+            BackgroundRun { child: KillOnDrop(child), events, run: String::new(), folder: self.path("runs") };
         let started = going.wait_for("it starts", |event| event["event"] == "started");
         going.run = started["run"].as_str().expect("its id").to_string();
         going.folder = self.path("runs").join(&going.run);
@@ -169,6 +180,13 @@ impl CommandOutput {
         self
     }
 
+    /// Fails the test unless it ended with `code`, and each of the parts is in standard error.
+    #[track_caller]
+    pub fn refuses(self, code: i32, parts: &[&str]) {
+        let err = self.expect(code).err;
+        parts.iter().for_each(|part| assert!(err.contains(part), "`{part}` is missing in:\n{err}"));
+    }
+
     /// Each line of standard output as JSON.
     pub fn json(&self) -> Vec<Value> {
         self.out.lines().map(|line| serde_json::from_str(line).expect("each line is one JSON object")).collect()
@@ -177,7 +195,7 @@ impl CommandOutput {
 
 /// A run in the background. Dropping it kills it.
 pub struct BackgroundRun {
-    child: Child,
+    child: KillOnDrop,
     events: Arc<Mutex<Vec<Value>>>,
     pub run: String,
     pub folder: PathBuf,
@@ -192,7 +210,7 @@ impl BackgroundRun {
             if let Some(event) = self.events().into_iter().find(|event| is_it(event)) {
                 return event;
             }
-            let ended = self.child.try_wait().expect("our child");
+            let ended = self.child.0.try_wait().expect("our child");
             let told = || format!("never: {what}; it ended: {ended:?}; it told {:#?}", self.events());
             assert!(ended.is_none() && began.elapsed() < Duration::from_secs(30), "{}", told());
             std::thread::sleep(Duration::from_millis(5));
@@ -211,8 +229,8 @@ impl BackgroundRun {
 
     /// `kill -9`, of the bench alone.
     pub fn kill_minus_nine(&mut self) {
-        self.child.kill().expect("it runs");
-        self.child.wait().expect("our child");
+        self.child.0.kill().expect("it runs");
+        self.child.0.wait().expect("our child");
     }
 
     /// The exit code, which must come within 20 s.
@@ -220,7 +238,7 @@ impl BackgroundRun {
     pub fn exit_code(&mut self) -> i32 {
         let began = Instant::now();
         loop {
-            if let Some(status) = self.child.try_wait().expect("our child") {
+            if let Some(status) = self.child.0.try_wait().expect("our child") {
                 return status.code().unwrap_or_else(|| panic!("ended with {status}"));
             }
             assert!(began.elapsed() < Duration::from_secs(20), "it does not end; it told {:#?}", self.events());
@@ -229,14 +247,7 @@ impl BackgroundRun {
     }
 
     fn pid(&self) -> Pid {
-        Pid::from_child(&self.child)
-    }
-}
-
-impl Drop for BackgroundRun {
-    fn drop(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
+        Pid::from_child(&self.child.0)
     }
 }
 

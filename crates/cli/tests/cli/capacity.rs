@@ -1,34 +1,16 @@
 //! Tests `assize capacity` against a server whose limit is known.
 
-use std::sync::Mutex;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use serde_json::Value;
-use testkit::http::{Server, Store, Then};
+use testkit::http::slow_store;
 
-use crate::bench::{Bench, exclusive};
+use crate::bench::Bench;
 
-/// Serves one request at a time and takes 2 ms for each: 500 a second at most.
-fn slow_store() -> Server {
-    let (store, free_from) = (Store::default(), Mutex::new(Instant::now()));
-    Server::start(move |asked| {
-        // A sleep that is too long by chance is made up for by the next one, so the limit is exact.
-        let done = {
-            let mut free_from = free_from.lock().expect("no panic");
-            *free_from = (*free_from).max(Instant::now()) + Duration::from_millis(2);
-            *free_from
-        };
-        std::thread::sleep(done.saturating_duration_since(Instant::now()));
-        let (status, body) = store.carry_out(asked);
-        let head = format!("HTTP/1.1 {status} X\r\nContent-Length: {}\r\n\r\n", body.len());
-        ((head + &body).into_bytes(), Then::Keep)
-    })
-}
-
+/// The server takes 2 ms for each request, so it answers 500 a second at most.
 #[test]
 fn the_limit_of_a_server_lies_in_the_bracket() {
-    let _exclusive = exclusive();
-    let (bench, server) = (Bench::new(), slow_store());
+    let (bench, server) = (Bench::exclusive(), slow_store(Duration::from_millis(2)));
     let plan = format!(
         "system.endpoints = ['{}']\n[client]\nprocesses = 50\nget = {{ request = 'GET /{{key}}', missing = [404] }}\n\
          put = {{ request = 'PUT /{{key}}', body = '{{value}}' }}\n[workload]\nkeys = 4\n[load]\nrate = '300/s'\n\
@@ -51,11 +33,11 @@ fn the_limit_of_a_server_lies_in_the_bracket() {
 #[test]
 fn plans_without_a_rate_or_in_virtual_time_are_refused_with_a_hint() {
     let bench = Bench::new();
-    let refused = bench.assize(&["capacity", "bench/raft-kv"]).expect(69);
-    assert!(refused.err.contains("closed loop") && refused.err.contains("load={rate="), "{}", refused.err);
+    bench.assize(&["capacity", "bench/raft-kv"]).refuses(69, &["closed loop", "load={rate="]);
     for testbed in ["virtual", "simulated"] {
-        let refused = bench.assize(&["capacity", "raft-kv", "--set", &format!("testbed={testbed}")]).expect(69);
-        assert!(refused.err.contains("--set testbed=loopback"), "{}", refused.err);
+        bench
+            .assize(&["capacity", "raft-kv", "--set", &format!("testbed={testbed}")])
+            .refuses(69, &["--set testbed=loopback"]);
     }
     bench.assize(&["capacity", "raft-kv", "--from", "0/s"]).expect(64);
     bench.assize(&["capacity", "raft-kv", "--each", "fast"]).expect(64);

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use rustix::process::Signal;
 use serde_json::Value;
 
-use crate::bench::{BackgroundRun, Bench, exclusive, read_json};
+use crate::bench::{BackgroundRun, Bench, read_json};
 
 /// A run that is long enough to be ended by something else.
 const PLAN: &str = r#"
@@ -104,8 +104,7 @@ endings! {
 }
 
 fn leaves_nothing(ending: Ending, bed: TestbedChoice) {
-    let _exclusive = exclusive();
-    let bench = Bench::new();
+    let bench = Bench::exclusive();
     for name in ["neighbour", "subject"] {
         let text = PLAN.replace("NAME", name).replace("TESTBED", bed.name());
         bench.write(&format!("{name}.toml"), &text);
@@ -216,8 +215,7 @@ fn processes(run: &str) -> Vec<(u32, String)> {
 
 #[test]
 fn a_killed_run_can_be_checked_over_all_that_was_answered() {
-    let _exclusive = exclusive();
-    let bench = Bench::new();
+    let bench = Bench::exclusive();
     let fault = "faults.at=[{ at = \"500ms\", lasts = \"400ms\", kind = \"kill\", target = \"leader\" }]";
     bench.write("subject.toml", &PLAN.replace("NAME", "subject").replace("TESTBED", "loopback"));
     let mut run = bench.start(&["subject.toml", "--set", fault], &[]);

@@ -3,7 +3,7 @@
 
 use std::process::Command;
 
-use crate::bench::{Bench, CommandOutput, exclusive};
+use crate::bench::{Bench, CommandOutput};
 
 /// In mounts of its own, which end with it: a small disk, on which something else takes all room
 /// under load. Then the command that the message names is typed.
@@ -29,11 +29,8 @@ phases = { warmup = "300ms", load = "20s", settle = "500ms" }
 
 #[test]
 fn a_disk_that_fills_up_leaves_what_was_recorded_whole() {
-    if !testkit::available("a_disk_that_fills_up_leaves_what_was_recorded_whole", &["unshare", "dd"], true) {
-        return;
-    }
-    let _exclusive = exclusive();
-    let bench = Bench::new();
+    testkit::require!(&["unshare", "dd"], root = true);
+    let bench = Bench::exclusive();
     bench.write("full.toml", PLAN);
     let mut command = Command::new("unshare");
     command.args(["--mount", "sh", "-c", FULL]).current_dir(bench.path(""));

@@ -1,46 +1,25 @@
 //! Tests `assize load` against local HTTP and HTTPS servers, and `assize balance`.
 
-use std::io::{BufRead, BufReader, Read, Write};
-use std::net::{TcpListener, TcpStream};
-use std::process::{Child, Command, Stdio};
+use std::io::{BufRead, BufReader, Read};
+use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use serde_json::Value;
+use testkit::KillOnDrop;
+use testkit::http::{Server, Then};
 
-use crate::bench::{Bench, exclusive};
+use crate::bench::Bench;
 
-/// Answers for as long as the test runs: `/slow` after 30 ms, `/broken` with status 500, everything
-/// else at once.
-fn server() -> String {
-    let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
-    let address = listener.local_addr().expect("bound").to_string();
-    std::thread::spawn(move || {
-        listener.incoming().flatten().for_each(|stream| _ = std::thread::spawn(move || answer(&stream)));
-    });
-    address
-}
-
-fn answer(stream: &TcpStream) -> Option<()> {
-    let (mut reader, mut writer) = (BufReader::new(stream), stream);
-    loop {
-        let (mut head, mut length) = (String::new(), 0);
-        while !head.ends_with("\r\n\r\n") {
-            let start = head.len();
-            (reader.read_line(&mut head).ok()? > 0).then_some(())?;
-            if let Some(given) = head[start..].to_ascii_lowercase().strip_prefix("content-length:") {
-                length = given.trim().parse().ok()?;
-            }
-        }
-        let mut body = vec![0; length];
-        reader.read_exact(&mut body).ok()?;
-        if head.contains("/slow") {
+/// Answers `/slow` after 30 ms, `/broken` with status 500, and everything else at once.
+fn server() -> Server {
+    Server::start(|request| {
+        if request.path == "/slow" {
             std::thread::sleep(Duration::from_millis(30));
         }
-        let status = if head.contains("/broken") { "500 Broken" } else { "200 OK" };
-        let greeted = head.contains("X-Greeting: hello");
-        let text = format!("HTTP/1.1 {status}\r\nContent-Length: 3\r\n\r\n{}", if greeted { "yes" } else { "no." });
-        writer.write_all(text.as_bytes()).ok()?;
-    }
+        let status = if request.path == "/broken" { "500 Broken" } else { "200 OK" };
+        let body = if request.headers.get("x-greeting").is_some_and(|it| it == "hello") { "yes" } else { "no." };
+        (format!("HTTP/1.1 {status}\r\nContent-Length: 3\r\n\r\n{body}").into(), Then::Keep)
+    })
 }
 
 fn load(bench: &Bench, url: &str, more: &[&str]) -> (i32, Value) {
@@ -52,9 +31,8 @@ fn load(bench: &Bench, url: &str, more: &[&str]) -> (i32, Value) {
 
 #[test]
 fn a_url_is_loaded_at_a_rate_and_objectives_are_checked() {
-    let _exclusive = exclusive();
-    let (bench, address) = (Bench::new(), server());
-    let url = format!("http://{address}/slow");
+    let (bench, server) = (Bench::exclusive(), server());
+    let url = format!("http://{}/slow", server.address);
     let (code, figures) =
         load(&bench, &url, &["--rate", "100/s", "--objective", "p50 < 25ms", "-H", "X-Greeting: hello"]);
     assert!(code == 1 || figures["untrusted"].is_string(), "{figures}");
@@ -65,15 +43,12 @@ fn a_url_is_loaded_at_a_rate_and_objectives_are_checked() {
 
 #[test]
 fn errors_are_counted_by_their_status() {
-    let _exclusive = exclusive();
-    let (bench, address) = (Bench::new(), server());
-    let (code, figures) = load(&bench, &format!("{address}/broken"), &["-c", "2", "-d", "text"]);
+    let (bench, server) = (Bench::exclusive(), server());
+    let (code, figures) = load(&bench, &format!("{}/broken", server.address), &["-c", "2", "-d", "text"]);
     assert_eq!((code, &figures["method"]), (1, &"POST".into()), "{figures}");
     assert!(figures["statuses"]["500"].as_u64() > Some(10) && figures["error_share"] == 1.0, "{figures}");
-    let refused = bench.assize(&["load", "127.0.0.1:1"]);
-    assert!(refused.code == 69 && refused.err.contains("refused"), "{}", refused.err);
-    let wrong = bench.assize(&["load", "ftp://127.0.0.1/"]);
-    assert!(wrong.code == 64 && wrong.err.contains("neither"), "{}", wrong.err);
+    bench.assize(&["load", "127.0.0.1:1"]).refuses(69, &["refused"]);
+    bench.assize(&["load", "ftp://127.0.0.1/"]).refuses(64, &["neither"]);
 }
 
 const SECURE: &str = "
@@ -100,34 +75,21 @@ print(server.server_port, flush=True)
 server.serve_forever()
 ";
 
-/// A server that ends with the test.
-struct TlsServer(Child);
-
-impl Drop for TlsServer {
-    fn drop(&mut self) {
-        let _ = self.0.kill().and_then(|()| self.0.wait());
-    }
-}
-
 #[test]
 fn https_needs_a_trusted_certificate() {
-    if !testkit::available("https_needs_a_trusted_certificate", &["python3", "openssl"], false) {
-        return;
-    }
-    let _exclusive = exclusive();
-    let bench = Bench::new();
+    testkit::require!(&["python3", "openssl"]);
+    let bench = Bench::exclusive();
     let make = "req -x509 -newkey rsa:2048 -nodes -keyout key.pem -out cert.pem -days 2 -subj /CN=localhost";
     let made = Command::new("openssl").args(make.split(' ')).current_dir(bench.path(".")).output();
     assert!(made.is_ok_and(|made| made.status.success()));
     let mut command = Command::new("python3");
-    let mut server = TlsServer(
+    let mut server = KillOnDrop(
         command.args(["-c", SECURE]).current_dir(bench.path(".")).stdout(Stdio::piped()).spawn().expect("it starts"),
     );
     let mut port = String::new();
     BufReader::new(server.0.stdout.take().expect("piped")).read_line(&mut port).expect("its port");
     let url = format!("https://localhost:{}/", port.trim());
-    let refused = bench.assize(&["load", &url]);
-    assert!(refused.code == 69 && refused.err.contains("--ca FILE"), "{}", refused.err);
+    bench.assize(&["load", &url]).refuses(69, &["--ca FILE"]);
     for believed in [&["--ca", "cert.pem"][..], &["--insecure"]] {
         let (code, figures) = load(&bench, &url, &[&["-c", "2"], believed].concat());
         assert_eq!(code, 0, "{figures}");
@@ -138,11 +100,11 @@ fn https_needs_a_trusted_certificate() {
     std::fs::write(bench.path("store.toml"), &plan).expect("a plan");
     let valid = bench.assize(&["run", "store.toml", "--quiet"]);
     assert_eq!(valid.code, 0, "{}{}", valid.out, valid.err);
-    let stranger = bench.assize(&["run", "store.toml", "--quiet", "--set", "client.ca=other.pem"]);
-    assert!(stranger.code == 65 && stranger.err.contains("there is no file `other.pem`"), "{}", stranger.err);
+    bench
+        .assize(&["run", "store.toml", "--quiet", "--set", "client.ca=other.pem"])
+        .refuses(65, &["there is no file `other.pem`"]);
     std::fs::write(bench.path("store.toml"), plan.replace("ca = \"cert.pem\"", "")).expect("a plan");
-    let refused = bench.assize(&["run", "store.toml", "--quiet"]);
-    assert!(refused.code == 69 && refused.err.contains("`client.ca`"), "{}", refused.err);
+    bench.assize(&["run", "store.toml", "--quiet"]).refuses(69, &["`client.ca`"]);
 }
 
 const STORE_OVER_TLS: &str = r#"
@@ -168,8 +130,8 @@ model = "linearizable"
 
 #[test]
 fn several_servers_share_the_load() {
-    let _exclusive = exclusive();
-    let (bench, one, other) = (Bench::new(), server(), server());
+    let (bench, servers) = (Bench::exclusive(), [server(), server()]);
+    let [one, other] = servers.each_ref().map(|server| server.address.to_string());
     let (code, figures) = load(
         &bench,
         &format!("http://{one}/"),
@@ -183,8 +145,7 @@ fn several_servers_share_the_load() {
     let (_, figures) = load(&bench, &format!("{other}/broken"), &["--rate", "50/s", "--objective", "p50 < 1s"]);
     assert_eq!((&figures["objectives"][0]["met"], &figures["latency_us"]["p50"]), (&false.into(), &"never".into()));
     assert!(figures["service_us"]["p50"].is_number(), "{figures}");
-    let wrong = bench.assize(&["load", &one, &other, "--balance", "fair"]);
-    assert!(wrong.code == 64 && wrong.err.contains("two-choices"), "{}{}", wrong.code, wrong.err);
+    bench.assize(&["load", &one, &other, "--balance", "fair"]).refuses(64, &["two-choices"]);
 }
 
 #[test]
@@ -199,6 +160,5 @@ fn rules_of_balancing_are_compared_and_drawn() {
     };
     assert!(p99("least-loaded") < p99("two-choices") && p99("two-choices") < p99("random"), "{found}");
     assert_eq!(std::fs::read_to_string(page).expect("a page").matches("<svg").count(), 7);
-    let wrong = bench.assize(&["balance", "--load", "100%"]);
-    assert!(wrong.code == 64 && wrong.err.contains("grow for ever"), "{}", wrong.err);
+    bench.assize(&["balance", "--load", "100%"]).refuses(64, &["grow for ever"]);
 }

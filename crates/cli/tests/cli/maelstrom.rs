@@ -1,6 +1,6 @@
 //! Tests `assize maelstrom test` with the Python and JavaScript nodes of `examples/glomers`.
 
-use crate::bench::{Bench, CommandOutput, exclusive};
+use crate::bench::{Bench, CommandOutput};
 
 fn test(bench: &Bench, options: &[&str]) -> CommandOutput {
     bench.assize_in_root(&[&["maelstrom", "test", "--seed", "1"], options].concat())
@@ -8,11 +8,8 @@ fn test(bench: &Bench, options: &[&str]) -> CommandOutput {
 
 #[test]
 fn a_broadcast_that_tries_again_survives_a_partition_and_repeats() {
-    if !testkit::available("a_broadcast_that_tries_again_survives_a_partition_and_repeats", &["python3"], false) {
-        return;
-    }
-    let _exclusive = exclusive();
-    let bench = Bench::new();
+    testkit::require!(&["python3"]);
+    let bench = Bench::exclusive();
     let run = || {
         let partition = ["--nemesis", "partition", "--nemesis-interval", "3"];
         let node = ["-w", "broadcast", "--bin", "examples/glomers/broadcast.py", "--latency", "100", "--rate", "10"];
@@ -26,11 +23,8 @@ fn a_broadcast_that_tries_again_survives_a_partition_and_repeats() {
 
 #[test]
 fn by_the_clock_a_test_takes_as_long_as_it_should_and_leaves_nothing() {
-    if !testkit::available("by_the_clock_a_test_takes_as_long_as_it_should_and_leaves_nothing", &["python3"], false) {
-        return;
-    }
-    let _exclusive = exclusive();
-    let bench = Bench::new();
+    testkit::require!(&["python3"]);
+    let bench = Bench::exclusive();
     let node = ["-w", "broadcast", "--bin", "examples/glomers/broadcast.py", "--node-count", "3", "--rate", "20"];
     let ended = test(&bench, &[&node[..], &["--time-limit", "2", "--clock", "real"]].concat()).expect(0);
     assert!(ended.out.contains("by this machine's clock"), "{}", ended.out);
@@ -40,11 +34,8 @@ fn by_the_clock_a_test_takes_as_long_as_it_should_and_leaves_nothing() {
 
 #[test]
 fn a_counter_that_overwrites_others_is_found() {
-    if !testkit::available("a_counter_that_overwrites_others_is_found", &["node"], false) {
-        return;
-    }
-    let _exclusive = exclusive();
-    let bench = Bench::new();
+    testkit::require!(&["node"]);
+    let bench = Bench::exclusive();
     let node = ["-w", "g-counter", "--bin", "examples/glomers/counter.js", "--node-count", "3"];
     let ended = test(&bench, &[&node[..], &["--rate", "50", "--time-limit", "3"]].concat()).expect(1);
     assert!(ended.out.contains("wrong sum"), "{}", ended.out);
@@ -52,18 +43,11 @@ fn a_counter_that_overwrites_others_is_found() {
 
 #[test]
 fn what_a_node_does_wrong_is_reported_with_a_hint() {
-    let _exclusive = exclusive();
-    let bench = Bench::new();
+    let bench = Bench::exclusive();
     let one = |node: &str| test(&bench, &["-w", "echo", "--node-count", "1", "--time-limit", "1", "--bin", node]);
-    let missing = one("./no-such-node").expect(69);
-    assert!(
-        missing.err.contains("the program `./no-such-node`") && missing.err.contains("build it"),
-        "{}",
-        missing.err
-    );
+    one("./no-such-node").refuses(69, &["the program `./no-such-node`", "build it"]);
     bench.write("lost.sh", "#!/no/such/shell -e\n");
-    let lost = one(&bench.path("lost.sh").display().to_string()).expect(69);
-    assert!(lost.err.contains("`/no/such/shell`, which is to run"), "{}", lost.err);
+    one(&bench.path("lost.sh").display().to_string()).refuses(69, &["`/no/such/shell`, which is to run"]);
     // It says hello on its standard output, answers the greeting, and ends.
     let greeting = r#"{"src":"n0","dest":"c0","body":{"type":"init_ok","in_reply_to":1}}"#;
     bench.write("node.sh", &format!("#!/bin/sh\necho hello\nread line\necho '{greeting}'\nsleep 0.3\n"));
@@ -71,6 +55,5 @@ fn what_a_node_does_wrong_is_reported_with_a_hint() {
     let told = one(&bench.path("node.sh").display().to_string()).expect(1);
     assert!(told.out.contains("printed `hello`, which is no message"), "{}", told.out);
     assert!(told.out.contains("ended by itself"), "{}", told.out);
-    let wrong = test(&bench, &["-w", "brodcast", "--bin", "x"]).expect(64);
-    assert!(wrong.err.contains("choose one of echo, unique-ids, broadcast"), "{}", wrong.err);
+    test(&bench, &["-w", "brodcast", "--bin", "x"]).refuses(64, &["choose one of echo, unique-ids, broadcast"]);
 }

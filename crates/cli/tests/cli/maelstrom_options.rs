@@ -45,7 +45,7 @@ fn test(bench: &Bench, options: &str, behaviour: &str) -> CommandOutput {
     let usual = "maelstrom test --bin echo --seed 1 --node-count 2 --time-limit 2 --rate 20";
     let words: Vec<&str> = usual.split(' ').chain(options.split_whitespace()).chain([behaviour]).collect();
     let mut command = bench.command(&words);
-    CommandOutput::of(command.current_dir(bench.path("")).env("NODE_PREFIX", "7").output().expect("it runs"))
+    CommandOutput::of(command.env("NODE_PREFIX", "7").output().expect("it runs"))
 }
 
 #[track_caller]
@@ -58,8 +58,7 @@ fn a_right_echo_node_is_valid_and_its_logs_are_printed() {
     let bench = bench();
     let ended = test(&bench, "-w echo --concurrency 2n --log-stderr --log-net-send --log-net-recv", ECHO).expect(0);
     ["n1: n1 is up", "send c0 → n0", "recv n0 → c0"].iter().for_each(|part| has(&ended.out, part));
-    let served =
-        CommandOutput::of(bench.command(&["maelstrom", "serve"]).current_dir(bench.path("")).output().unwrap());
+    let served = bench.assize(&["maelstrom", "serve"]);
     let report = served.expect(0).out;
     assert!(bench.path(report.trim()).is_file(), "{report}");
 }
@@ -142,7 +141,7 @@ fn the_plan_has_maelstroms_defaults_and_the_strongest_models() {
     bench.write("nodes", "a\r\nb\r\n");
     let plan = |options: &str| {
         let words: Vec<&str> = "maelstrom test --bin echo --plan".split(' ').chain(options.split(' ')).collect();
-        CommandOutput::of(bench.command(&words).current_dir(bench.path("")).output().unwrap()).expect(0).out
+        bench.assize(&words).expect(0).out
     };
     let usual = plan("--nodes-file nodes -n c --nemesis partition --time-limit 5");
     [r#"workload = "lin-kv""#, r#"names = ["a", "b", "c"]"#, r#"timeout = "1000ms""#, r#"at = "0ms""#]

@@ -17,8 +17,7 @@ fn seeds(bench: &Bench) -> Vec<u64> {
 #[test]
 fn options_before_the_subcommand_are_applied_or_named() {
     let bench = Bench::new();
-    let refused = bench.assize(&["--set", "nonsense=1", "run", "raft-kv"]).expect(65).err;
-    assert!(refused.contains("nonsense"), "{refused}");
+    bench.assize(&["--set", "nonsense=1", "run", "raft-kv"]).refuses(65, &["nonsense"]);
     bench.assize(&[&["--runs", "run", "--seed=7", "-q"], &SHORT_RUN[..]].concat()).expect(0);
     assert!(std::fs::read_link(bench.path("run/latest")).expect("a run").to_string_lossy().ends_with("-7"));
     let hashed = bench

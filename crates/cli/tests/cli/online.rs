@@ -3,7 +3,7 @@
 
 use serde_json::Value;
 
-use crate::bench::{Bench, exclusive, read_json, read_lines};
+use crate::bench::{Bench, read_json, read_lines};
 
 /// A leader that is cut off for a long time goes on acknowledging what it alone has, while the
 /// others elect another.
@@ -25,8 +25,7 @@ const TWO_LEADERS: &[&str] = &[
 
 #[test]
 fn the_first_violation_ends_the_run() {
-    let _exclusive = exclusive();
-    let bench = Bench::new();
+    let bench = Bench::exclusive();
     bench.assize(TWO_LEADERS).expect(1);
     let folder = bench.path("runs/latest");
     let events = read_lines(&folder.join("events.jsonl"));

@@ -2,10 +2,10 @@
 //! and a store that is already running.
 
 use std::net::TcpListener;
-use std::process::{Child, Command, Stdio};
-use std::time::{Duration, Instant};
+use std::process::{Command, Stdio};
 
 use serde_json::Value;
+use testkit::KillOnDrop;
 
 use crate::bench::{Bench, exclusive, root};
 
@@ -15,9 +15,7 @@ fn store(plan: &str, seed: u64) -> (i32, Value) {
 
 #[test]
 fn the_wrong_store_is_invalid_and_the_witness_says_why() {
-    if !testkit::available("the_wrong_store_is_invalid_and_the_witness_says_why", &["python3"], false) {
-        return;
-    }
+    testkit::require!(&["python3"]);
     let _exclusive = exclusive();
     let found = (1..=3).map(|seed| store("store/wrong", seed)).find(|(code, _)| *code == 1);
     let (_, results) = found.expect("invalid for one of three seeds");
@@ -27,9 +25,7 @@ fn the_wrong_store_is_invalid_and_the_witness_says_why() {
 
 #[test]
 fn the_right_store_is_valid() {
-    if !testkit::available("the_right_store_is_valid", &["python3"], false) {
-        return;
-    }
+    testkit::require!(&["python3"]);
     let _exclusive = exclusive();
     let (code, results) = store("store/right", 1);
     assert_eq!((code, &results["verdict"]), (0, &"valid".into()), "{}", results["reasons"]);
@@ -39,9 +35,7 @@ fn the_right_store_is_valid() {
 /// Through a program of the user's own, which speaks JSON lines.
 #[test]
 fn transactions_on_sqlite_are_right_and_statements_alone_are_not() {
-    if !testkit::available("transactions_on_sqlite_are_right_and_statements_alone_are_not", &["python3"], false) {
-        return;
-    }
+    testkit::require!(&["python3"]);
     let _exclusive = exclusive();
     let (code, results) = store("sqlite/right", 1);
     assert_eq!((code, &results["verdict"]), (0, &"valid".into()), "{}", results["reasons"]);
@@ -52,9 +46,7 @@ fn transactions_on_sqlite_are_right_and_statements_alone_are_not() {
 /// Over HTTP templates for functions that no register has.
 #[test]
 fn a_broker_that_forgets_loses_values_and_gives_held_locks_away() {
-    if !testkit::available("a_broker_that_forgets_loses_values_and_gives_held_locks_away", &["python3"], false) {
-        return;
-    }
+    testkit::require!(&["python3"]);
     let _exclusive = exclusive();
     let run = |plan: &str, seed| Bench::new().run_example(plan, seed, &["phases.load=3s"]);
     for object in ["queue", "lock"] {
@@ -99,13 +91,10 @@ lost_writes = 0
 /// does not confuse the second.
 #[test]
 fn a_system_that_runs_already_is_attached_to_and_left_running() {
-    if !testkit::available("a_system_that_runs_already_is_attached_to_and_left_running", &["python3"], false) {
-        return;
-    }
-    let _exclusive = exclusive();
-    let bench = Bench::new();
-    let mut store = Store::start(&bench);
-    bench.write("attached.toml", &ATTACHED.replace("ADDRESS", &store.address));
+    testkit::require!(&["python3"]);
+    let bench = Bench::exclusive();
+    let (mut store, address) = start_store(&bench);
+    bench.write("attached.toml", &ATTACHED.replace("ADDRESS", &address));
     for _ in 0..2 {
         bench.assize(&["run", "attached.toml", "--quiet"]).expect(0);
         let results = bench.results();
@@ -113,7 +102,7 @@ fn a_system_that_runs_already_is_attached_to_and_left_running() {
         assert!(results["operations"]["ok"].as_u64() > Some(200), "{}", results["operations"]);
         assert!(results["notes"].to_string().contains("no process or network faults"), "{}", results["notes"]);
     }
-    assert!(store.process.try_wait().expect("our child").is_none(), "the store was not ours to stop");
+    assert!(store.0.try_wait().expect("our child").is_none(), "the store was not ours to stop");
 }
 
 #[test]
@@ -122,45 +111,21 @@ fn faults_need_a_system_that_was_deployed() {
     let plan = ATTACHED.replace("ADDRESS", "127.0.0.1:1");
     let fault = "[[faults.at]]\nat = \"500ms\"\nlasts = \"500ms\"\nkind = \"kill\"\ntarget = \"random\"\n";
     bench.write("attached.toml", &format!("{plan}\n{fault}"));
-    let ended = bench.assize(&["run", "attached.toml", "--strict"]).expect(69);
-    assert!(ended.err.contains("faults cannot be injected"), "{}", ended.err);
+    bench.assize(&["run", "attached.toml", "--strict"]).refuses(69, &["faults cannot be injected"]);
 }
 
 #[test]
 fn a_system_that_does_not_answer_is_69() {
     let bench = Bench::new();
     bench.write("attached.toml", &ATTACHED.replace("ADDRESS", "127.0.0.1:1"));
-    let ended = bench.assize(&["run", "attached.toml"]).expect(69);
-    assert!(ended.err.contains("127.0.0.1:1"), "{}", ended.err);
+    bench.assize(&["run", "attached.toml"]).refuses(69, &["127.0.0.1:1"]);
 }
 
-/// The right store, started by the test itself.
-struct Store {
-    process: Child,
-    address: String,
-}
-
-impl Store {
-    fn start(bench: &Bench) -> Store {
-        let free = TcpListener::bind("127.0.0.1:0").expect("a port");
-        let address = free.local_addr().expect("its address").to_string();
-        drop(free);
-        let (program, folder) = (root().join("examples/store/right.py"), bench.path("data"));
-        let mut command = Command::new("python3");
-        command.arg(program).args([&address, &address]).arg(folder).stderr(Stdio::null());
-        let store = Store { process: command.spawn().expect("python3 starts"), address };
-        let began = Instant::now();
-        while std::net::TcpStream::connect(&store.address).is_err() {
-            assert!(began.elapsed() < Duration::from_secs(10), "the store does not come up");
-            std::thread::sleep(Duration::from_millis(20));
-        }
-        store
-    }
-}
-
-impl Drop for Store {
-    fn drop(&mut self) {
-        let _ = self.process.kill();
-        let _ = self.process.wait();
-    }
+/// Starts the right store; returns it and its address.
+fn start_store(bench: &Bench) -> (KillOnDrop, String) {
+    let address = TcpListener::bind("127.0.0.1:0").and_then(|free| free.local_addr()).expect("a port").to_string();
+    let (program, folder) = (root().join("examples/store/right.py"), bench.path("data"));
+    let mut command = Command::new("python3");
+    command.arg(program).args([&address, &address]).arg(folder).stderr(Stdio::null());
+    (KillOnDrop::listening(command, &address).expect("the store comes up"), address)
 }

@@ -128,8 +128,9 @@ fn raft_kv_on_bad_machines_is_valid() {
     let kinds: Vec<&str> = faults.iter().filter_map(|fault| fault["kind"].as_str()).collect();
     assert_eq!(kinds, ["clock", "clock", "slow-disk", "full-disk", "wipe"]);
     assert!(faults.iter().all(|fault| fault["proven"] == true), "{faults:#?}");
-    let refused = bench.assize(&["run", "raft-kv-machines", "--strict", "--set", "testbed=loopback"]).expect(69);
-    assert!(refused.err.contains("needs control of the nodes' clocks"), "{}", refused.err);
+    bench
+        .assize(&["run", "raft-kv-machines", "--strict", "--set", "testbed=loopback"])
+        .refuses(69, &["needs control of the nodes' clocks"]);
 }
 
 #[test]
@@ -264,56 +265,51 @@ fn raft_kv_can_be_measured() {
 
 #[test]
 fn etcd_is_valid() {
-    if testkit::available("etcd_is_valid", &["etcd", "ip", "nft"], true) {
-        let kill = "{ at = '500ms', lasts = '500ms', kind = 'kill', target = 'leader' }";
-        let cut = "{ at = '4s', lasts = '1s', kind = 'partition', shape = 'isolate', target = 'leader' }";
-        let results = run("etcd", 1, &["phases.warmup=500ms", "phases.load=9s", &faults(&[kill, cut])]).results;
-        assert_valid(&results);
-        assert_eq!(results["testbed"], "namespaces");
-        assert!(results["elections"].as_u64() >= Some(1), "{}", results["elections"]);
-    }
+    testkit::require!(&["etcd", "ip", "nft"], root = true);
+    let kill = "{ at = '500ms', lasts = '500ms', kind = 'kill', target = 'leader' }";
+    let cut = "{ at = '4s', lasts = '1s', kind = 'partition', shape = 'isolate', target = 'leader' }";
+    let results = run("etcd", 1, &["phases.warmup=500ms", "phases.load=9s", &faults(&[kill, cut])]).results;
+    assert_valid(&results);
+    assert_eq!(results["testbed"], "namespaces");
+    assert!(results["elections"].as_u64() >= Some(1), "{}", results["elections"]);
 }
 
 #[test]
 fn etcd_on_loopback_leaves_network_faults_out() {
-    if testkit::available("etcd_on_loopback_leaves_network_faults_out", &["etcd"], false) {
-        let kill = faults(&["{ at = '500ms', lasts = '500ms', kind = 'kill', target = 'follower' }"]);
-        let set = ["testbed=loopback", "phases.warmup=500ms", "phases.load=5s", "phases.settle=1s", &kill];
-        assert_valid(&run("etcd", 1, &set).results);
-        let cut = faults(&[CUT_LEADER]);
-        let refused =
-            Bench::new().assize(&with_settings(&["run", "etcd", "--strict"], &["testbed=loopback", &cut])).expect(69);
-        assert!(refused.err.contains("fault #1 partition leader cannot be injected here"), "{}", refused.err);
-    }
+    testkit::require!(&["etcd"]);
+    let kill = faults(&["{ at = '500ms', lasts = '500ms', kind = 'kill', target = 'follower' }"]);
+    let set = ["testbed=loopback", "phases.warmup=500ms", "phases.load=5s", "phases.settle=1s", &kill];
+    assert_valid(&run("etcd", 1, &set).results);
+    let cut = faults(&[CUT_LEADER]);
+    Bench::new()
+        .assize(&with_settings(&["run", "etcd", "--strict"], &["testbed=loopback", &cut]))
+        .refuses(69, &["fault #1 partition leader cannot be injected here"]);
 }
 
 /// This version of etcd has a bug that a pause may reveal: an `invalid` here is a find, and must be
 /// argued.
 #[test]
 fn etcd_survives_a_pause_or_is_caught() {
-    if testkit::available("etcd_survives_a_pause_or_is_caught", &["etcd"], false) {
-        let pause = faults(&["{ at = '500ms', lasts = '1500ms', kind = 'pause', target = 'leader' }"]);
-        let results = run("etcd-pause", 1, &["phases.warmup=500ms", "phases.load=6s", &pause]).results;
-        match results["verdict"].as_str() {
-            Some("invalid") => assert_witness(&results),
-            _ => assert_valid(&results),
-        }
+    testkit::require!(&["etcd"]);
+    let pause = faults(&["{ at = '500ms', lasts = '1500ms', kind = 'pause', target = 'leader' }"]);
+    let results = run("etcd-pause", 1, &["phases.warmup=500ms", "phases.load=6s", &pause]).results;
+    match results["verdict"].as_str() {
+        Some("invalid") => assert_witness(&results),
+        _ => assert_valid(&results),
     }
 }
 
 #[test]
 fn etcd_with_serializable_reads_is_invalid() {
-    if testkit::available("etcd_with_serializable_reads_is_invalid", &["etcd", "ip", "nft"], true) {
-        let cut = "{ at = '500ms', lasts = '2s', kind = 'partition', shape = 'isolate', target = 'follower' }";
-        assert_invalid("etcd-serializable", &["phases.warmup=500ms", "phases.load=6s", &faults(&[cut])]);
-    }
+    testkit::require!(&["etcd", "ip", "nft"], root = true);
+    let cut = "{ at = '500ms', lasts = '2s', kind = 'partition', shape = 'isolate', target = 'follower' }";
+    assert_invalid("etcd-serializable", &["phases.warmup=500ms", "phases.load=6s", &faults(&[cut])]);
 }
 
 #[test]
 fn etcd_can_be_measured() {
-    if testkit::available("etcd_can_be_measured", &["etcd"], false) {
-        measured("bench/etcd");
-    }
+    testkit::require!(&["etcd"]);
+    measured("bench/etcd");
 }
 
 const SIMULATED: &str = "testbed=simulated";

@@ -267,8 +267,7 @@ fn a_ready_command_that_never_succeeds_shows_its_output() {
     let bench = bench();
     bench.write("plan.toml", &plan(&bench, WORKLOADS[0], "none"));
     bench.write("ready.sh", "echo no quorum yet >&2; exit 1");
-    let ended = bench
+    bench
         .assize(&["run", "plan.toml", "--set", "system.ready=sh ready.sh", "--set", "system.start_limit=1s"])
-        .expect(69);
-    assert!(ended.err.contains("no quorum yet"), "{}", ended.err);
+        .refuses(69, &["no quorum yet"]);
 }

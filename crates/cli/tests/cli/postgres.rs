@@ -17,11 +17,8 @@ const NEEDS: &[&str] = &["pg_createcluster", "psql", "/usr/lib/python3/dist-pack
 /// asks for more than the level promises.
 #[test]
 fn postgres_is_serializable_and_lets_writes_skew_below() {
-    if !testkit::available("postgres_is_serializable_and_lets_writes_skew_below", NEEDS, false) {
-        return;
-    }
-    let _exclusive = exclusive();
-    let (bench, runs) = (Bench::new(), open_folder());
+    testkit::require!(NEEDS);
+    let (bench, runs) = (Bench::exclusive(), open_folder());
     let (code, results) = run(&bench, &runs, "serializable.toml");
     assert_eq!((code, &results["verdict"]), (0, &"valid".into()), "{}", results["reasons"]);
     assert_eq!(results["faults"][0]["proven"], true, "{}", results["faults"]);
@@ -36,9 +33,7 @@ fn postgres_is_serializable_and_lets_writes_skew_below() {
 /// In virtual time the plan is the same, and so is every run of a seed.
 #[test]
 fn postgres_repeats_in_virtual_time() {
-    if !testkit::available("postgres_repeats_in_virtual_time", NEEDS, false) {
-        return;
-    }
+    testkit::require!(NEEDS);
     let _exclusive = exclusive();
     let digest = || {
         let bench = Bench::new();
@@ -52,11 +47,8 @@ fn postgres_repeats_in_virtual_time() {
 
 #[test]
 fn kill_minus_nine_leaves_no_postgres() {
-    if !testkit::available("kill_minus_nine_leaves_no_postgres", NEEDS, true) {
-        return;
-    }
-    let _exclusive = exclusive();
-    let (bench, runs) = (Bench::new(), open_folder());
+    testkit::require!(NEEDS, root = true);
+    let (bench, runs) = (Bench::exclusive(), open_folder());
     let examples = root().join("examples/postgres");
     let (plan, client) = (examples.join("serializable.toml"), examples.join("client.py"));
     let command = format!("/usr/bin/python3 '{}' {{ip}} {{port}} serializable", client.display());
@@ -77,9 +69,7 @@ fn kill_minus_nine_leaves_no_postgres() {
 /// A user who may not enter the run folder could not make a database there.
 #[test]
 fn a_user_who_is_not_there_or_may_not_enter_is_reported() {
-    if !testkit::available("a_user_who_is_not_there_or_may_not_enter_is_reported", &[], true) {
-        return;
-    }
+    testkit::require!(&[], root = true);
     // The clone itself may be in a folder that others may not enter.
     let (bench, open) = (Bench::new(), open_folder());
     let closed = open.path().join("closed");

@@ -15,10 +15,7 @@ fn run(plan: &str, fault: &str) -> Value {
 
 #[test]
 fn a_store_without_fsync_survives_kills_and_loses_writes_when_power_is_cut() {
-    let name = "a_store_without_fsync_survives_kills_and_loses_writes_when_power_is_cut";
-    if !testkit::available(name, &["python3"], false) {
-        return;
-    }
+    testkit::require!(&["python3"]);
     let _exclusive = exclusive();
     let killed = run("log-wrong", "kill");
     assert_eq!(killed["verdict"], "valid", "{}", killed["reasons"]);

@@ -4,9 +4,7 @@ use crate::bench::{Bench, exclusive};
 
 #[test]
 fn a_race_shows_only_where_the_order_of_threads_is_drawn() {
-    if !testkit::available("a_race_shows_only_where_the_order_of_threads_is_drawn", &["python3"], false) {
-        return;
-    }
+    testkit::require!(&["python3"]);
     let _exclusive = exclusive();
     let in_turn = ["virtual.threads=in-turn"];
     let (found, again) = (run("racy", &[]), run("racy", &[]));

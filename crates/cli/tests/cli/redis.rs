@@ -5,10 +5,7 @@ use crate::bench::{Bench, exclusive};
 /// The same faults lose acknowledged writes only where a replica takes over.
 #[test]
 fn redis_loses_acknowledged_writes_when_a_replica_takes_over() {
-    let name = "redis_loses_acknowledged_writes_when_a_replica_takes_over";
-    if !testkit::available(name, &["redis-server", "python3"], false) {
-        return;
-    }
+    testkit::require!(&["redis-server", "python3"]);
     let _exclusive = exclusive();
     let (code, results) = Bench::new().run_example("redis/failover", 1, &[]);
     assert_eq!((code, &results["verdict"]), (1, &"invalid".into()), "{}", results["reasons"]);

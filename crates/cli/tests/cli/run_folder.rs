@@ -214,8 +214,7 @@ fn what_has_no_times_has_no_latencies() {
             "error: a.edn: it does not say when operations were invoked; `--format jsonl` needs no times\n"
         );
     }
-    let told = bench.assize(&["export", "a.edn", "--format", "openmetrics"]).expect(66).err;
-    assert!(told.contains("is not a run folder"), "{told}");
+    bench.assize(&["export", "a.edn", "--format", "openmetrics"]).refuses(66, &["is not a run folder"]);
 }
 
 #[test]
@@ -302,8 +301,7 @@ impl Schedule {
 
 #[test]
 fn quiet_says_one_line_and_times_counts_verdicts() {
-    let _exclusive = exclusive();
-    let bench = Bench::new();
+    let bench = Bench::exclusive();
     bench.write("green.toml", PLAN);
     let short = ["--set", "phases.load=1500ms", "--set", "faults={}", "--seed", "3"];
     let told = bench.assize(&[&["run", "green.toml", "--quiet", "--times", "2"], &short[..]].concat()).expect(0).out;
@@ -318,8 +316,7 @@ fn quiet_says_one_line_and_times_counts_verdicts() {
 
 #[test]
 fn runs_of_one_plan_and_seed_in_one_second_do_not_meet() {
-    let _exclusive = exclusive();
-    let bench = Bench::new();
+    let bench = Bench::exclusive();
     bench.write("green.toml", PLAN);
     let start = |runs: &str| {
         let arguments =
@@ -334,8 +331,7 @@ fn runs_of_one_plan_and_seed_in_one_second_do_not_meet() {
 
 #[test]
 fn a_run_whose_output_nobody_reads_comes_to_its_end() {
-    let _exclusive = exclusive();
-    let bench = Bench::new();
+    let bench = Bench::exclusive();
     bench.write("green.toml", PLAN);
     for view in [&[][..], &["--json"], &["--quiet"]] {
         let short = ["run", "green.toml", "--set", "phases.load=1s", "--set", "faults={}"];

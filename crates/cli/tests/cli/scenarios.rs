@@ -11,9 +11,7 @@ fn run(plan: &str) -> (i32, Value) {
 
 #[test]
 fn stock_and_money_are_checked_from_the_same_steps() {
-    if !testkit::available("stock_and_money_are_checked_from_the_same_steps", &["python3"], false) {
-        return;
-    }
+    testkit::require!(&["python3"]);
     for (plan, title) in [("shop", "oversold"), ("bank", "money ")] {
         let (code, results) = run(&format!("{plan}/right"));
         assert_eq!((code, &results["verdict"]), (0, &"valid".into()), "{plan}: {}", results["reasons"]);

@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex};
 use serde_json::{Value, json};
 use testkit::http::{HttpRequest, Server, Store, Then};
 
-use crate::bench::{Bench, exclusive, read_json, root};
+use crate::bench::{Bench, read_json, root};
 
 /// A store that keeps JSON and closes after each answer, as HTTP/1.0 has it, and what it was asked.
 fn json_store() -> (Server, Arc<Mutex<Vec<HttpRequest>>>) {
@@ -36,8 +36,7 @@ const PUT: &str = "put = { request = 'PUT /{key}', body = '{\"value\": {value}}'
 
 #[test]
 fn values_are_numbers_in_json_and_the_host_is_the_one_of_the_plan() {
-    let _exclusive = exclusive();
-    let (bench, (server, asked)) = (Bench::new(), json_store());
+    let (bench, (server, asked)) = (Bench::exclusive(), json_store());
     bench.write("plan.toml", &plan(&server, &format!("{GET}\n{PUT}"), "{ read = '50%', write = '50%' }"));
     bench.assize(&["run", "plan.toml", "--quiet"]).expect(0);
     let operations = &bench.results()["operations"];
@@ -55,8 +54,7 @@ fn values_are_numbers_in_json_and_the_host_is_the_one_of_the_plan() {
 
 #[test]
 fn a_client_needs_to_do_only_what_is_asked() {
-    let _exclusive = exclusive();
-    let (bench, (server, asked)) = (Bench::new(), json_store());
+    let (bench, (server, asked)) = (Bench::exclusive(), json_store());
     for (client, mix, method) in [(GET, "{ read = '100%' }", "GET"), (PUT, "{ write = '100%' }", "PUT")] {
         bench.write("plan.toml", &plan(&server, client, mix));
         let ended = bench.assize(&["run", "plan.toml", "--quiet"]);
@@ -74,11 +72,8 @@ fn a_client_needs_to_do_only_what_is_asked() {
 /// would go on answering.
 #[test]
 fn faults_reach_the_server_behind_a_shell() {
-    if !testkit::available("faults_reach_the_server_behind_a_shell", &["python3"], false) {
-        return;
-    }
-    let _exclusive = exclusive();
-    let bench = Bench::new();
+    testkit::require!(&["python3"]);
+    let bench = Bench::exclusive();
     let folder = root().join("examples/store").display().to_string();
     for start in [
         "cd FOLDER && LEVEL=debug python3 right.py {addr} {peers} {dir}",

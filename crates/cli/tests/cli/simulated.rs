@@ -81,6 +81,7 @@ fn planted_bugs_are_found_in_virtual_time() {
 
 #[test]
 fn what_is_no_protocol_of_ours_is_refused() {
-    let refused = Bench::new().assize(&["run", "etcd", "--set", "testbed=simulated"]).expect(69);
-    assert!(refused.err.contains("testbed `simulated` cannot do `etcd`"), "{}", refused.err);
+    Bench::new()
+        .assize(&["run", "etcd", "--set", "testbed=simulated"])
+        .refuses(69, &["testbed `simulated` cannot do `etcd`"]);
 }

@@ -4,7 +4,7 @@
 use std::os::unix::fs::PermissionsExt;
 use std::process::Command;
 
-use crate::bench::{Bench, CommandOutput, exclusive};
+use crate::bench::{Bench, CommandOutput};
 
 /// One fault that only the simulated world has, and one that any process can suffer.
 const PLAN: &str = r#"
@@ -31,8 +31,7 @@ target = "random"
 
 #[test]
 fn an_unsupported_fault_is_left_out_and_reported_everywhere() {
-    let _exclusive = exclusive();
-    let bench = Bench::new();
+    let bench = Bench::exclusive();
     bench.write("reach.toml", PLAN);
     let ended = bench.assize(&["run", "reach.toml"]).expect(0);
     let (before, after) = ended.out.split_once("all nodes serve").expect("it starts");
@@ -54,12 +53,12 @@ fn an_unsupported_fault_is_left_out_and_reported_everywhere() {
 
 #[test]
 fn strict_refuses_before_anything_is_started() {
-    let _exclusive = exclusive();
-    let bench = Bench::new();
+    let bench = Bench::exclusive();
     bench.write("reach.toml", PLAN);
     for more in [&["--quiet"][..], &["--until-invalid"]] {
-        let refused = bench.assize(&[&["run", "reach.toml", "--strict"], more].concat()).expect(69);
-        assert!(refused.err.contains("fault #1 clock leader cannot be injected here"), "{}", refused.err);
+        bench
+            .assize(&[&["run", "reach.toml", "--strict"], more].concat())
+            .refuses(69, &["fault #1 clock leader cannot be injected here"]);
         assert!(!bench.path("runs/latest/nodes").exists(), "no node was started");
     }
 }
@@ -72,18 +71,14 @@ fn what_a_fault_does_to_links_must_be_supported() {
     let fault = "kind = \"clock\"\ntarget = \"leader\"";
     bench.write("reach.toml", &PLAN.replace(fault, "kind = \"flaky\"\ntarget = \"leader\""));
     let arguments = ["run", "reach.toml", "--strict", "--set", "testbed=loopback", "--set", "relays=false"];
-    let refused = bench.assize(&arguments).expect(69);
-    assert!(refused.err.contains("fault #1 flaky") && refused.err.contains("`relays = false`"), "{}", refused.err);
+    bench.assize(&arguments).refuses(69, &["fault #1 flaky", "`relays = false`"]);
 }
 
 /// A container may grant network namespaces and forbid the mounts that keep them.
 #[test]
 fn auto_falls_back_to_loopback_where_mounting_is_forbidden() {
-    if !testkit::available("auto_falls_back_to_loopback_where_mounting_is_forbidden", &["unshare", "ip", "nft"], true) {
-        return;
-    }
-    let _exclusive = exclusive();
-    let bench = Bench::new();
+    testkit::require!(&["unshare", "ip", "nft"], root = true);
+    let bench = Bench::exclusive();
     bench.write("reach.toml", PLAN);
     let inner = bench.command(&["run", "reach.toml"]);
     // Root of a user namespace of its own, in the mounts of the outer one.
@@ -109,6 +104,6 @@ fn an_old_etcd_is_refused_with_its_version() {
     std::fs::set_permissions(bench.path("old/etcd"), PermissionsExt::from_mode(0o755)).expect("executable");
     let mut command = bench.command(&["run", "etcd", "--set", "testbed=loopback"]);
     let path = format!("{}:{}", bench.path("old").display(), std::env::var("PATH").unwrap_or_default());
-    let refused = CommandOutput::of(command.env("PATH", path).output().expect("it runs")).expect(69);
-    assert!(refused.err.contains("etcd 3.4 or newer") && refused.err.contains("version 3.3.25"), "{}", refused.err);
+    CommandOutput::of(command.env("PATH", path).output().expect("it runs"))
+        .refuses(69, &["etcd 3.4 or newer", "version 3.3.25"]);
 }

@@ -129,10 +129,7 @@ fn the_certificate_of_a_register_knows_what_it_began_with() {
 
 #[test]
 fn a_run_that_read_none_of_its_values_is_unknown_and_says_where_to_look() {
-    let name = "a_run_that_read_none_of_its_values_is_unknown_and_says_where_to_look";
-    if !testkit::available(name, &["python3"], false) {
-        return;
-    }
+    testkit::require!(&["python3"]);
     let _exclusive = crate::bench::exclusive();
     let bench = Bench::new();
     let (code, results) = bench.run_example("store/right", 1, &["phases.load=5s", "client.get.json=\"/value\""]);

@@ -40,8 +40,7 @@ fn every_workload_runs_and_is_checked_again_from_its_export() {
         bench.assize(&["check", "again.edn", "--workload", workload.checked_as()]).expect(0);
     }
     bench.assize(&["run", "plan.toml", "--quiet", "--runs", "runs", "--set", "workload.kind=unique-ids"]).expect(0);
-    let refused = bench.assize(&["check", "runs/latest", "--workload", "register"]).expect(65);
-    assert!(refused.err.contains("runs/latest: ") && refused.err.contains("generate"), "{}", refused.err);
+    bench.assize(&["check", "runs/latest", "--workload", "register"]).refuses(65, &["runs/latest: ", "generate"]);
 }
 
 #[test]
@@ -66,8 +65,6 @@ fn a_trace_is_replayed_at_its_own_times_and_checked_without_its_file() {
     std::fs::remove_file(bench.path("trace.csv")).expect("it was there");
     bench.assize(&["report", "runs/latest"]).expect(0);
     bench.assize(&["check", "runs/latest"]).expect(0);
-    let told = bench.assize(&["run", "plan.toml", "--quiet"]).expect(65).err;
-    assert!(told.contains("trace.csv") && told.contains("plan.toml:4:"), "{told}");
-    let told = bench.assize(&["run", "plan.toml", "--quiet", "--set", "load.rate=5/s"]).expect(65).err;
-    assert!(told.contains("trace.csv"), "{told}");
+    bench.assize(&["run", "plan.toml", "--quiet"]).refuses(65, &["trace.csv", "plan.toml:4:"]);
+    bench.assize(&["run", "plan.toml", "--quiet", "--set", "load.rate=5/s"]).refuses(65, &["trace.csv"]);
 }

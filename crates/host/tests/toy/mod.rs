@@ -1,11 +1,9 @@
-//! A toy primary-backup protocol for the runtime's tests and benchmark. Node 1 orders values, every
+//! A toy primary-backup protocol for the runtime's tests. Node 1 orders values, every
 //! node stores them, and a majority must acknowledge.
 //!
 //! It is not consensus, because the primary never changes. It uses the runtime as a real protocol
 //! would: entries are sent at the end of a batch while the primary's disk is still writing, and
 //! acknowledgements wait for the disk.
-
-#![allow(dead_code, reason = "each user needs a part of it")]
 
 use std::collections::{BTreeMap, VecDeque};
 use std::io::{Read, Write};
@@ -59,7 +57,6 @@ impl Toy {
     fn client(&mut self, ctx: &mut Context<'_, Bytes>, from: Address, message: Bytes) {
         match message.first() {
             Some(b'e') => ctx.out.send_now(from, message),
-            Some(b'n') => ctx.out.send_now(from, Bytes::from(self.acknowledged.to_string())),
             Some(b'x') => ctx.out.halt("asked to"),
             _ => {
                 self.asked.insert(self.len(), from);

@@ -1,10 +1,13 @@
-//! Shared test helpers: a run with a temporary registry, and polling with a timeout.
+//! Shared test helpers: a run with a temporary registry, and a victim process that stands for assize.
 
 #![allow(dead_code)] // each test binary uses a part of it
 
+use std::io::{BufRead, BufReader};
 use std::path::PathBuf;
+use std::process::{Command, Stdio};
 
-use testbed::{Guard, NodeSpec, Registry};
+use testbed::{Guard, Loopback, LoopbackOptions, NodeSpec, PortSpec, Registry, Testbed};
+use testkit::KillOnDrop;
 
 /// A registry and a run folder that vanish with the test.
 pub struct Sandbox {
@@ -52,4 +55,38 @@ pub fn tagged(run: &str) -> Vec<u32> {
 pub fn is_alive(pid: u32) -> bool {
     let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).unwrap_or_default();
     stat.rsplit_once(") ").is_some_and(|(_, rest)| !rest.starts_with(['Z', 'X']))
+}
+
+/// A loopback testbed without relays, laid out for so many nodes.
+pub fn testbed(guard: &Guard, nodes: usize) -> Loopback {
+    let mut bed = Loopback::new(guard, LoopbackOptions::default()).expect("a testbed");
+    bed.layout(nodes, &[PortSpec::client("client")]).expect("a layout");
+    bed
+}
+
+/// A new run with such a testbed.
+pub fn start_run(name: &str, nodes: usize) -> (Sandbox, Guard, Loopback) {
+    let stage = Sandbox::new();
+    let guard = stage.register(&run_id(name));
+    let bed = testbed(&guard, nodes);
+    (stage, guard, bed)
+}
+
+pub const REGISTRY: &str = "TESTBED_VICTIM_REGISTRY";
+pub const RUN: &str = "TESTBED_VICTIM_RUN";
+
+/// This test binary in the role of assize: it runs only its test `victim_bench`.
+pub fn victim_command(stage: &Sandbox, run: &str) -> Command {
+    let mut command = Command::new(std::env::current_exe().unwrap());
+    command.args(["--exact", "victim_bench", "--nocapture", "--test-threads=1"]);
+    command.env(REGISTRY, stage.dir.path().join("registry")).env(RUN, run).stdout(Stdio::piped());
+    command
+}
+
+/// Starts a victim, and waits until its node runs.
+pub fn start_victim(command: &mut Command) -> KillOnDrop {
+    let mut child = command.spawn().unwrap();
+    let mut lines = BufReader::new(child.stdout.take().unwrap()).lines().map_while(Result::ok);
+    assert!(lines.any(|line| line.contains("victim ready")), "the bench came up");
+    KillOnDrop(child)
 }

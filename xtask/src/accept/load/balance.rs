@@ -5,9 +5,9 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
+use testkit::KillOnDrop;
+
 use super::super::{Acceptance, assize};
-use super::server;
-use super::server::Listener;
 use crate::{json_output, write};
 
 /// Four servers that take 4 ms for each request, one after the other: 800 a second keep them busy
@@ -29,7 +29,7 @@ const MAX_RATIO_TO_HAPROXY: f64 = 1.5;
 
 pub fn run(acceptance: &mut Acceptance) -> Result<(), String> {
     let folder = acceptance.folder("balance")?;
-    let stores: Vec<_> = (0..SERVERS).map(|_| server::start(SERVICE)).collect();
+    let stores: Vec<_> = (0..SERVERS).map(|_| testkit::http::slow_store(SERVICE)).collect();
     let servers: Vec<String> = stores.iter().map(|store| store.address.to_string()).collect();
     let urls: Vec<String> = servers.iter().map(|server| format!("http://{server}/a")).collect();
     let urls: Vec<&str> = urls.iter().map(String::as_str).collect();
@@ -40,11 +40,11 @@ pub fn run(acceptance: &mut Acceptance) -> Result<(), String> {
         let proxy = {
             let mut command = assize();
             command.args(["proxy", OURS]).args(&servers).args(["--balance", rule]).stdout(Stdio::null());
-            let _proxy = Listener::start(command, OURS)?;
+            let _proxy = KillOnDrop::listening(command, OURS)?;
             p99(&[&format!("http://{OURS}/a")])?
         };
         let haproxy = {
-            let _haproxy = Listener::start(haproxy(&folder, &servers, theirs)?, THEIRS)?;
+            let _haproxy = KillOnDrop::listening(haproxy(&folder, &servers, theirs)?, THEIRS)?;
             p99(&[&format!("http://{THEIRS}/a")])?
         };
         eprintln!("{rule:14} {engine:>12.1} {proxy:>12.1} {haproxy:>12.1}");

@@ -4,7 +4,6 @@ use std::process::Stdio;
 use std::time::Duration;
 
 use super::super::{Acceptance, assize};
-use super::server;
 use crate::json_output;
 
 /// What the server takes for a request, and so how many it can answer a second.
@@ -14,7 +13,7 @@ const LIMIT: f64 = 800.0;
 const WIDTH: f64 = 1.1;
 
 pub fn run(acceptance: &mut Acceptance) -> Result<(), String> {
-    let store = server::start(SERVICE);
+    let store = testkit::http::slow_store(SERVICE);
     let folder = acceptance.folder("capacity")?;
     let plan = folder.join("limited.toml");
     std::fs::write(&plan, PLAN.replace("ADDRESS", &store.address.to_string())).map_err(|error| error.to_string())?;

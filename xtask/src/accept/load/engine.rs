@@ -10,9 +10,9 @@ use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use serde_json::Value;
+use testkit::KillOnDrop;
 
 use super::super::{Acceptance, assize, children_cpu_seconds};
-use super::server::Listener;
 use crate::{json_output, write};
 
 const ADDRESS: &str = "127.0.0.1:18099";
@@ -130,7 +130,7 @@ fn is_near(figure: f64, truth: f64) -> bool {
 }
 
 /// One process that answers everything with 64 bytes; ended when dropped.
-struct Nginx(Listener);
+struct Nginx(KillOnDrop);
 
 impl Nginx {
     fn start(folder: &Path) -> Result<Nginx, String> {
@@ -148,7 +148,7 @@ impl Nginx {
         write(&file, &text)?;
         let mut command = Command::new("taskset");
         command.args(["-c", "0", "nginx", "-p"]).arg(folder).arg("-c").arg(&file);
-        Listener::start(command, ADDRESS).map(Nginx)
+        KillOnDrop::listening(command, ADDRESS).map(Nginx)
     }
 
     fn signal(&self, signal: &str) {

@@ -6,7 +6,6 @@ use std::time::Duration;
 use serde_json::Value;
 
 use super::super::{Acceptance, FinishedRun};
-use super::server;
 
 pub fn run(acceptance: &mut Acceptance) -> Result<(), String> {
     let runs = acceptance.folder("scenarios")?;
@@ -30,7 +29,7 @@ pub fn run(acceptance: &mut Acceptance) -> Result<(), String> {
 /// The processor time of the load engine for a step, beside that for a read of a register: the same
 /// request, of the same server.
 fn cost(acceptance: &mut Acceptance) -> Result<(), String> {
-    let store = server::start(Duration::ZERO);
+    let store = testkit::http::slow_store(Duration::ZERO);
     let folder = acceptance.folder("steps")?;
     for (name, workload) in [("register", REGISTER), ("scenario", SCENARIO)] {
         let plan = folder.join(format!("{name}.toml"));
