@@ -2,120 +2,60 @@
 
 use crate::{Edge, EdgeKind};
 
-/// The kind of an anomaly.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-#[repr(u8)]
-pub enum Class {
-    /// A read saw a value that nobody wrote.
-    GarbageRead,
-    /// A list holds an element twice.
-    DuplicateElements,
-    /// Two reads of a list are not prefixes of each other, or contradict program order.
-    IncompatibleOrder,
-    /// The inferred version order of a key has a cycle.
-    CyclicVersions,
-    /// A cycle of ww edges (dirty write).
-    G0,
-    /// A read saw the write of a transaction that failed.
-    G1a,
-    /// A read saw a write that its own transaction overwrote.
-    G1b,
-    /// A cycle of ww and wr edges (circular information flow).
-    G1c,
-    /// A committed write followed the write of a transaction that failed.
-    DirtyUpdate,
-    /// A transaction read its own write before it made it.
-    FutureRead,
-    /// A transaction did not read its own latest write of a register.
-    OwnWriteMissed,
-    /// A transaction's read contradicts what it had read or written before.
-    Internal,
-    /// A transaction saw one write of another, and later missed another one of the same (OTV).
-    VanishedTransaction,
-    /// A transaction saw one write of another and missed an earlier or simultaneous one.
-    FracturedRead,
-    /// A read missed a write that causally preceded it.
-    StaleCausal,
-    /// Two transactions read the same version and both replaced it.
-    LostUpdate,
-    /// A transaction missed a write on which one of its earlier reads or writes depended.
-    GMonotonic,
-    /// The reads of a transaction do not come from a monotonic sequence of database states.
-    GMsr,
-    /// A cycle with one anti-dependency (read skew).
-    GSingle,
-    /// A cycle in which every anti-dependency follows a wr or session edge: some transaction did
-    /// not read a prefix of the commit order.
-    PrefixCycle,
-    /// A cycle with several anti-dependencies, no two of them adjacent (long fork).
-    GNonadjacent,
-    /// A cycle with anti-dependencies and at most one transaction that only reads.
-    GUpdate,
-    /// A cycle with adjacent anti-dependencies (write skew).
-    G2Item,
-}
-
-impl Class {
-    /// Every class.
-    pub const ALL: [Class; 23] = [
-        Class::GarbageRead,
-        Class::DuplicateElements,
-        Class::IncompatibleOrder,
-        Class::CyclicVersions,
-        Class::G0,
-        Class::G1a,
-        Class::G1b,
-        Class::G1c,
-        Class::DirtyUpdate,
-        Class::FutureRead,
-        Class::OwnWriteMissed,
-        Class::Internal,
-        Class::VanishedTransaction,
-        Class::FracturedRead,
-        Class::StaleCausal,
-        Class::LostUpdate,
-        Class::GMonotonic,
-        Class::GMsr,
-        Class::GSingle,
-        Class::PrefixCycle,
-        Class::GNonadjacent,
-        Class::GUpdate,
-        Class::G2Item,
-    ];
-
-    /// The class of this name.
-    pub fn find(name: &str) -> Option<Class> {
-        Self::ALL.into_iter().find(|class| class.name() == name)
+base::named_enum! {
+    /// The kind of an anomaly.
+    #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+    #[repr(u8)]
+    pub enum Class {
+        /// A read saw a value that nobody wrote.
+        GarbageRead => "garbage-read",
+        /// A list holds an element twice.
+        DuplicateElements => "duplicate-elements",
+        /// Two reads of a list are not prefixes of each other, or contradict program order.
+        IncompatibleOrder => "incompatible-order",
+        /// The inferred version order of a key has a cycle.
+        CyclicVersions => "cyclic-versions",
+        /// A cycle of ww edges (dirty write).
+        G0 => "G0",
+        /// A read saw the write of a transaction that failed.
+        G1a => "G1a",
+        /// A read saw a write that its own transaction overwrote.
+        G1b => "G1b",
+        /// A cycle of ww and wr edges (circular information flow).
+        G1c => "G1c",
+        /// A committed write followed the write of a transaction that failed.
+        DirtyUpdate => "dirty-update",
+        /// A transaction read its own write before it made it.
+        FutureRead => "future-read",
+        /// A transaction did not read its own latest write of a register.
+        OwnWriteMissed => "own-write-missed",
+        /// A transaction's read contradicts what it had read or written before.
+        Internal => "internal",
+        /// A transaction saw one write of another, and later missed another one of the same (OTV).
+        VanishedTransaction => "vanished-transaction",
+        /// A transaction saw one write of another and missed an earlier or simultaneous one.
+        FracturedRead => "fractured-read",
+        /// A read missed a write that causally preceded it.
+        StaleCausal => "causal-violation",
+        /// Two transactions read the same version and both replaced it.
+        LostUpdate => "lost-update",
+        /// A transaction missed a write on which one of its earlier reads or writes depended.
+        GMonotonic => "G-monotonic",
+        /// The reads of a transaction do not come from a monotonic sequence of database states.
+        GMsr => "G-MSR",
+        /// A cycle with one anti-dependency (read skew).
+        GSingle => "G-single",
+        /// A cycle in which every anti-dependency follows a wr or session edge: some transaction
+        /// did not read a prefix of the commit order.
+        PrefixCycle => "prefix-violation",
+        /// A cycle with several anti-dependencies, no two of them adjacent (long fork).
+        GNonadjacent => "G-nonadjacent",
+        /// A cycle with anti-dependencies and at most one transaction that only reads.
+        GUpdate => "G-update",
+        /// A cycle with adjacent anti-dependencies (write skew).
+        G2Item => "G2-item",
     }
-
-    /// The usual name.
-    pub fn name(self) -> &'static str {
-        match self {
-            Class::GarbageRead => "garbage-read",
-            Class::DuplicateElements => "duplicate-elements",
-            Class::IncompatibleOrder => "incompatible-order",
-            Class::CyclicVersions => "cyclic-versions",
-            Class::G0 => "G0",
-            Class::G1a => "G1a",
-            Class::G1b => "G1b",
-            Class::G1c => "G1c",
-            Class::DirtyUpdate => "dirty-update",
-            Class::FutureRead => "future-read",
-            Class::OwnWriteMissed => "own-write-missed",
-            Class::Internal => "internal",
-            Class::VanishedTransaction => "vanished-transaction",
-            Class::FracturedRead => "fractured-read",
-            Class::StaleCausal => "causal-violation",
-            Class::LostUpdate => "lost-update",
-            Class::GMonotonic => "G-monotonic",
-            Class::GMsr => "G-MSR",
-            Class::GSingle => "G-single",
-            Class::PrefixCycle => "prefix-violation",
-            Class::GNonadjacent => "G-nonadjacent",
-            Class::GUpdate => "G-update",
-            Class::G2Item => "G2-item",
-        }
-    }
+    with all_array, find
 }
 
 impl Class {

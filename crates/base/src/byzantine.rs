@@ -2,46 +2,25 @@
 
 use std::fmt;
 
-/// One way in which a Byzantine node misbehaves.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-#[non_exhaustive]
-pub enum ByzantineMode {
-    /// It sends half of its peers a different message than the rest.
-    Equivocate,
-    /// It forges statements, or impersonates another node.
-    Forge,
-    /// It replays old messages.
-    Replay,
-    /// It withholds messages from some nodes.
-    Withhold,
-    /// Its messages are damaged.
-    Corrupt,
-    /// It gives clients wrong answers.
-    Answer,
-}
-
-impl ByzantineMode {
-    /// Every way, in the order of lists.
-    pub const ALL: [ByzantineMode; 6] = [
-        ByzantineMode::Equivocate,
-        ByzantineMode::Forge,
-        ByzantineMode::Replay,
-        ByzantineMode::Withhold,
-        ByzantineMode::Corrupt,
-        ByzantineMode::Answer,
-    ];
-
-    /// The name in plans and reports.
-    pub fn name(self) -> &'static str {
-        match self {
-            ByzantineMode::Equivocate => "equivocate",
-            ByzantineMode::Forge => "forge",
-            ByzantineMode::Replay => "replay",
-            ByzantineMode::Withhold => "withhold",
-            ByzantineMode::Corrupt => "corrupt",
-            ByzantineMode::Answer => "answer",
-        }
+crate::named_enum! {
+    /// One way in which a Byzantine node misbehaves.
+    #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+    #[non_exhaustive]
+    pub enum ByzantineMode {
+        /// It sends half of its peers a different message than the rest.
+        Equivocate => "equivocate",
+        /// It forges statements, or impersonates another node.
+        Forge => "forge",
+        /// It replays old messages.
+        Replay => "replay",
+        /// It withholds messages from some nodes.
+        Withhold => "withhold",
+        /// Its messages are damaged.
+        Corrupt => "corrupt",
+        /// It gives clients wrong answers.
+        Answer => "answer",
     }
+    with all_array
 }
 
 /// A set of [`ByzantineMode`]s. The empty set describes an honest node.

@@ -9,6 +9,7 @@
 //! - [`units`]: parsing and formatting of durations, rates, sizes and percentages.
 //! - [`escape`]: escaping of text for HTML, XML and terminals.
 //! - [`Field`]: the documentation of a setting, for the reference pages.
+//! - [`named_enum!`]: an enum whose variants have names in plans and reports.
 //! - [`Fingerprint`]: a 64-bit hash that is the same on every machine and in every run.
 //! - [`io_error`]: I/O errors with a path and a hint.
 //! - [`ByzantineMode`], [`ByzantineModes`]: the ways in which a Byzantine node misbehaves.
@@ -23,6 +24,7 @@ mod field;
 mod fingerprint;
 mod id;
 pub mod io_error;
+mod named_enum;
 mod naming;
 mod node_set;
 mod rng;

@@ -43,30 +43,22 @@ pub use value::{Symbol, Value};
 /// The rank of a completion that is missing, or whose time is unknown.
 pub const NEVER: u32 = u32::MAX;
 
-/// The `:type` of an event.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum EventKind {
-    /// The client invokes the operation.
-    Invoke,
-    /// It happened.
-    Ok,
-    /// It certainly did not happen.
-    Fail,
-    /// Unknown: it may have happened, at any later time too.
-    Info,
+base::named_enum! {
+    /// The `:type` of an event.
+    #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+    pub enum EventKind {
+        /// The client invokes the operation.
+        Invoke => "invoke",
+        /// It happened.
+        Ok => "ok",
+        /// It certainly did not happen.
+        Fail => "fail",
+        /// Unknown: it may have happened, at any later time too.
+        Info => "info",
+    }
 }
 
 impl EventKind {
-    /// The name in histories.
-    pub fn name(self) -> &'static str {
-        match self {
-            EventKind::Invoke => "invoke",
-            EventKind::Ok => "ok",
-            EventKind::Fail => "fail",
-            EventKind::Info => "info",
-        }
-    }
-
     /// The kind of this name.
     pub fn find(name: &str) -> Option<EventKind> {
         ShortText::of(name).and_then(EventKind::find_short)

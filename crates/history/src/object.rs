@@ -6,7 +6,6 @@
 //! for it. [`from_events`] builds them from an imported history.
 
 use std::borrow::Cow;
-use std::fmt;
 
 use crate::labels::Labels;
 use crate::operation::Outcome;
@@ -24,86 +23,63 @@ pub const NOTHING: i64 = i64::MIN;
 /// The time of a completion that never came.
 pub const NEVER: u64 = u64::MAX;
 
-macro_rules! actions {
-    ($($(#[doc = $doc:literal])+ $variant:ident = $name:literal;)+) => {
-        /// The function that an operation calls on its object.
-        #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-        pub enum ObjectAction { $($(#[doc = $doc])+ $variant,)+ }
-
-        impl ObjectAction {
-            /// Every action.
-            pub const ALL: &[ObjectAction] = &[$(ObjectAction::$variant,)+];
-
-            /// The name in histories and reports.
-            pub fn name(self) -> &'static str {
-                match self { $(ObjectAction::$variant => $name,)+ }
-            }
-
-            /// The action of this name.
-            pub fn find(name: &str) -> Option<ObjectAction> {
-                Self::ALL.iter().copied().find(|action| action.name() == name)
-            }
-        }
-    };
-}
-
-actions! {
-    /// The whole object: the result of a counter; the list of a set; pairs (account, balance) of a
-    /// bank.
-    Read = "read";
-    /// Puts `argument` at the end of a queue, or into a priority queue.
-    Enqueue = "enqueue";
-    /// Takes the first value of a queue: `result`, or [`NOTHING`] if it was empty.
-    Dequeue = "dequeue";
-    /// Takes all that is in a queue: the list.
-    Drain = "drain";
-    /// Puts `argument` on a stack.
-    Push = "push";
-    /// Takes the top of a stack: `result`, or [`NOTHING`] if it was empty.
-    Pop = "pop";
-    /// Puts `argument` into a set, or adds it to a counter.
-    Add = "add";
-    /// Takes `argument` out of a set.
-    Remove = "remove";
-    /// Whether `argument` is in a set: `result` 1 or 0.
-    Contains = "contains";
-    /// Takes a lock or a permit; `result` is the fencing token, if there is one.
-    Acquire = "acquire";
-    /// Writes `argument` to a file that a lock guards, with the fencing token `result`.
-    Write = "write";
-    /// Gives a lock or a permit back.
-    Release = "release";
-    /// Moves money: the list is from, to, amount.
-    Transfer = "transfer";
-    /// Requests a new id, which is the `result`.
-    Generate = "generate";
-    /// The string `result`.
-    Get = "get";
-    /// Puts the string `argument` in place of what was there.
-    Put = "put";
-    /// Adds `argument` at the end of a string.
-    Append = "append";
-    /// Appends to and reads from logs: the list is of (0 send | 1 poll, log, offset, value); a send
-    /// without an answer has the offset [`NOTHING`].
-    Log = "log";
-    /// Assigns the logs in the list to a consumer. Its position may be anywhere afterwards. If it
-    /// learned their committed offsets, `result` is the number of logs, and pairs of (log, offset)
-    /// follow them.
-    Assign = "assign";
-    /// Commits a consumer's position. The list holds pairs of (log, next offset).
-    Commit = "commit";
-    /// Reports that `argument` leads in the term `result`, or [`NOTHING`] if no leader is known.
-    Inspect = "inspect";
-    /// The list holds the events that a watcher received, in order.
-    Watch = "watch";
-    /// Reads and writes registers at once: the list is of (0 read | 1 write, key, value).
-    Transact = "txn";
-}
-
-impl fmt::Display for ObjectAction {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.name())
+base::named_enum! {
+    /// The function that an operation calls on its object.
+    #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+    pub enum ObjectAction {
+        /// The whole object: the result of a counter; the list of a set; pairs (account, balance)
+        /// of a bank.
+        Read => "read",
+        /// Puts `argument` at the end of a queue, or into a priority queue.
+        Enqueue => "enqueue",
+        /// Takes the first value of a queue: `result`, or [`NOTHING`] if it was empty.
+        Dequeue => "dequeue",
+        /// Takes all that is in a queue: the list.
+        Drain => "drain",
+        /// Puts `argument` on a stack.
+        Push => "push",
+        /// Takes the top of a stack: `result`, or [`NOTHING`] if it was empty.
+        Pop => "pop",
+        /// Puts `argument` into a set, or adds it to a counter.
+        Add => "add",
+        /// Takes `argument` out of a set.
+        Remove => "remove",
+        /// Whether `argument` is in a set: `result` 1 or 0.
+        Contains => "contains",
+        /// Takes a lock or a permit; `result` is the fencing token, if there is one.
+        Acquire => "acquire",
+        /// Writes `argument` to a file that a lock guards, with the fencing token `result`.
+        Write => "write",
+        /// Gives a lock or a permit back.
+        Release => "release",
+        /// Moves money: the list is from, to, amount.
+        Transfer => "transfer",
+        /// Requests a new id, which is the `result`.
+        Generate => "generate",
+        /// The string `result`.
+        Get => "get",
+        /// Puts the string `argument` in place of what was there.
+        Put => "put",
+        /// Adds `argument` at the end of a string.
+        Append => "append",
+        /// Appends to and reads from logs: the list is of (0 send | 1 poll, log, offset, value); a
+        /// send without an answer has the offset [`NOTHING`].
+        Log => "log",
+        /// Assigns the logs in the list to a consumer. Its position may be anywhere afterwards. If
+        /// it learned their committed offsets, `result` is the number of logs, and pairs of (log,
+        /// offset) follow them.
+        Assign => "assign",
+        /// Commits a consumer's position. The list holds pairs of (log, next offset).
+        Commit => "commit",
+        /// Reports that `argument` leads in the term `result`, or [`NOTHING`] if no leader is
+        /// known.
+        Inspect => "inspect",
+        /// The list holds the events that a watcher received, in order.
+        Watch => "watch",
+        /// Reads and writes registers at once: the list is of (0 read | 1 write, key, value).
+        Transact => "txn",
     }
+    with all, find, display
 }
 
 /// A list, as a part of [`Objects::elements`].

@@ -107,106 +107,68 @@ impl fmt::Display for Function {
     }
 }
 
-/// The outcome of an operation, as in Jepsen.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum Outcome {
-    /// It happened.
-    Ok,
-    /// It certainly did not happen.
-    Fail,
-    /// Unknown: it may have happened at any later time, or never (timeout, lost connection, crash).
-    Info,
-}
-
-impl Outcome {
-    /// Every outcome.
-    pub const ALL: &[Outcome] = &[Outcome::Ok, Outcome::Fail, Outcome::Info];
-
-    /// The name in histories and reports.
-    pub fn name(self) -> &'static str {
-        match self {
-            Outcome::Ok => "ok",
-            Outcome::Fail => "fail",
-            Outcome::Info => "info",
-        }
+base::named_enum! {
+    /// The outcome of an operation, as in Jepsen.
+    #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+    pub enum Outcome {
+        /// It happened.
+        Ok => "ok",
+        /// It certainly did not happen.
+        Fail => "fail",
+        /// Unknown: it may have happened at any later time, or never (timeout, lost connection,
+        /// crash).
+        Info => "info",
     }
+    with all, display
 }
 
-impl fmt::Display for Outcome {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.name())
+base::named_enum! {
+    /// Why an operation did not end `ok`. The codes are part of the record format: never reuse
+    /// one.
+    #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+    #[repr(u16)]
+    #[non_exhaustive]
+    pub enum ErrorKind {
+        /// No error.
+        #[default]
+        None = 0 => "none",
+        /// No answer within the operation's time.
+        Timeout = 1 => "timeout",
+        /// The connection could not be made, so nothing was sent.
+        Unreachable = 2 => "unreachable",
+        /// The connection broke while the operation was in flight.
+        Disconnected = 3 => "disconnected",
+        /// The node is not the leader, and no leader was found in time.
+        NoLeader = 4 => "no-leader",
+        /// The node refused for want of room.
+        Overloaded = 5 => "overloaded",
+        /// A compare-and-set found another value.
+        Precondition = 6 => "precondition-failed",
+        /// The answer could not be understood.
+        Malformed = 7 => "malformed",
+        /// The node replied that it cannot serve now (no quorum, shutting down).
+        Unavailable = 8 => "unavailable",
+        /// The leader was deposed after it accepted the operation. The entry may still be
+        /// committed.
+        LeaderChanged = 9 => "leader-changed",
+        /// Assize was killed or interrupted while the operation was in flight.
+        Abandoned = 10 => "abandoned",
+        /// Still queued in the client at its deadline: never sent.
+        NeverSent = 11 => "never-sent",
+        /// The system answered with an error of its own.
+        Other = 12 => "other",
+        /// The system undid the operation because it was in the way of another one.
+        Conflict = 13 => "conflict",
+        /// It took effect, but the response is not what the plan expects. The outcome is `ok`.
+        Unexpected = 14 => "unexpected-answer",
     }
-}
-
-macro_rules! error_kinds {
-    ($($(#[doc = $doc:literal])+ $variant:ident = $code:literal, $name:literal;)+) => {
-        /// Why an operation did not end `ok`. The codes are part of the record format: never reuse
-        /// one.
-        #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
-        #[repr(u16)]
-        #[non_exhaustive]
-        pub enum ErrorKind { #[default] $($(#[doc = $doc])+ $variant = $code,)+ }
-
-        impl ErrorKind {
-            /// Every kind, in order of its code.
-            pub const ALL: &[ErrorKind] = &[$(ErrorKind::$variant,)+];
-
-            /// The name in histories and reports.
-            pub fn name(self) -> &'static str {
-                match self { $(ErrorKind::$variant => $name,)+ }
-            }
-        }
-    };
-}
-
-error_kinds! {
-    /// No error.
-    None = 0, "none";
-    /// No answer within the operation's time.
-    Timeout = 1, "timeout";
-    /// The connection could not be made, so nothing was sent.
-    Unreachable = 2, "unreachable";
-    /// The connection broke while the operation was in flight.
-    Disconnected = 3, "disconnected";
-    /// The node is not the leader, and no leader was found in time.
-    NoLeader = 4, "no-leader";
-    /// The node refused for want of room.
-    Overloaded = 5, "overloaded";
-    /// A compare-and-set found another value.
-    Precondition = 6, "precondition-failed";
-    /// The answer could not be understood.
-    Malformed = 7, "malformed";
-    /// The node replied that it cannot serve now (no quorum, shutting down).
-    Unavailable = 8, "unavailable";
-    /// The leader was deposed after it accepted the operation. The entry may still be committed.
-    LeaderChanged = 9, "leader-changed";
-    /// Assize was killed or interrupted while the operation was in flight.
-    Abandoned = 10, "abandoned";
-    /// Still queued in the client at its deadline: never sent.
-    NeverSent = 11, "never-sent";
-    /// The system answered with an error of its own.
-    Other = 12, "other";
-    /// The system undid the operation because it was in the way of another one.
-    Conflict = 13, "conflict";
-    /// It took effect, but the response is not what the plan expects. The outcome is `ok`.
-    Unexpected = 14, "unexpected-answer";
+    with all, find, display
 }
 
 impl ErrorKind {
-    /// The kind of this name.
-    pub fn find(name: &str) -> Option<ErrorKind> {
-        Self::ALL.iter().copied().find(|kind| kind.name() == name)
-    }
-
     /// The kind with this code.
     pub fn from_code(code: u16) -> Option<ErrorKind> {
         Self::ALL.get(usize::from(code)).copied()
-    }
-}
-
-impl fmt::Display for ErrorKind {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.name())
     }
 }
 
@@ -276,45 +238,29 @@ impl Completion {
     }
 }
 
-/// The part of a run that an operation belongs to. The codes are part of the record format: never
-/// reuse one.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
-#[repr(u8)]
-pub enum Phase {
-    /// Before the measured part.
-    Warmup = 0,
-    /// The measured part, with its faults. Imported operations belong here.
-    #[default]
-    Load = 1,
-    /// After the last fault has been healed.
-    Settle = 2,
-    /// The reads at the end, on every node.
-    Final = 3,
+base::named_enum! {
+    /// The part of a run that an operation belongs to. The codes are part of the record format:
+    /// never reuse one.
+    #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+    #[repr(u8)]
+    pub enum Phase {
+        /// Before the measured part.
+        Warmup = 0 => "warmup",
+        /// The measured part, with its faults. Imported operations belong here.
+        #[default]
+        Load = 1 => "load",
+        /// After the last fault has been healed.
+        Settle = 2 => "settle",
+        /// The reads at the end, on every node.
+        Final = 3 => "final",
+    }
+    with all, display
 }
 
 impl Phase {
-    /// Every phase, in order of its code and of the run.
-    pub const ALL: &[Phase] = &[Phase::Warmup, Phase::Load, Phase::Settle, Phase::Final];
-
-    /// The name in histories and reports.
-    pub fn name(self) -> &'static str {
-        match self {
-            Phase::Warmup => "warmup",
-            Phase::Load => "load",
-            Phase::Settle => "settle",
-            Phase::Final => "final",
-        }
-    }
-
     /// The phase with this code.
     pub fn from_code(code: u8) -> Option<Phase> {
         Self::ALL.get(usize::from(code)).copied()
-    }
-}
-
-impl fmt::Display for Phase {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.name())
     }
 }
 

@@ -104,28 +104,21 @@ impl EngineOptions {
     }
 }
 
-/// Which node an operation is sent to first. Redirects are the client's business.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum TargetPolicy {
-    /// A random node for each operation.
-    Any,
-    /// Process `i` always uses node `i mod n`.
-    Fixed,
-    /// A process stays with its node until an operation was not answered, then turns to the next
-    /// node.
-    Rotating,
-    /// The node that the client believes to be the leader.
-    Leader,
-}
-
-impl TargetPolicy {
-    /// The names in plans.
-    pub const NAMES: &[(&str, TargetPolicy)] = &[
-        ("any", TargetPolicy::Any),
-        ("fixed", TargetPolicy::Fixed),
-        ("rotating", TargetPolicy::Rotating),
-        ("leader", TargetPolicy::Leader),
-    ];
+base::named_enum! {
+    /// Which node an operation is sent to first. Redirects are the client's business.
+    #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+    pub enum TargetPolicy {
+        /// A random node for each operation.
+        Any => "any",
+        /// Process `i` always uses node `i mod n`.
+        Fixed => "fixed",
+        /// A process stays with its node until an operation was not answered, then turns to the
+        /// next node.
+        Rotating => "rotating",
+        /// The node that the client believes to be the leader.
+        Leader => "leader",
+    }
+    with names
 }
 
 /// The properties of the sending process that the choice of a node depends on.

@@ -64,49 +64,36 @@ pub struct ResourceSample {
     pub cpu_ns: Option<u64>,
 }
 
-/// A metric whose trend is tracked.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum GrowthMetric {
-    /// Memory of a node, in bytes.
-    Memory,
-    /// Its open files.
-    Files,
-    /// Its threads.
-    Threads,
-    /// Its data on the disk, in bytes.
-    Disk,
-    /// Processors that it keeps busy.
-    Cpu,
-    /// The median latency of all operations, in seconds.
-    Latency,
-    /// The 10th percentile of latency. A busy machine delays many responses and speeds up none, so
-    /// a server that grows slower shows here first.
-    Fastest,
-    /// Their 99th percentile.
-    Tail,
-    /// `ok` operations per second. Only for a closed loop, since an open loop fixes the rate.
-    Rate,
+base::named_enum! {
+    /// A metric whose trend is tracked.
+    #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+    pub enum GrowthMetric {
+        /// Memory of a node, in bytes.
+        Memory => "memory",
+        /// Its open files.
+        Files => "open files",
+        /// Its threads.
+        Threads => "threads",
+        /// Its data on the disk, in bytes.
+        Disk => "data on disk",
+        /// Processors that it keeps busy.
+        Cpu => "processors busy",
+        /// The median latency of all operations, in seconds.
+        Latency => "p50 latency",
+        /// The 10th percentile of latency. A busy machine delays many responses and speeds up none,
+        /// so a server that grows slower shows here first.
+        Fastest => "latency of the fastest tenth",
+        /// Their 99th percentile.
+        Tail => "p99 latency",
+        /// `ok` operations per second. Only for a closed loop, since an open loop fixes the rate.
+        Rate => "rate",
+    }
 }
 
 impl GrowthMetric {
     /// Those of a node.
     pub const OF_NODES: [GrowthMetric; 5] =
         [GrowthMetric::Memory, GrowthMetric::Files, GrowthMetric::Threads, GrowthMetric::Disk, GrowthMetric::Cpu];
-
-    /// The name in reports.
-    pub fn name(self) -> &'static str {
-        match self {
-            GrowthMetric::Memory => "memory",
-            GrowthMetric::Files => "open files",
-            GrowthMetric::Threads => "threads",
-            GrowthMetric::Disk => "data on disk",
-            GrowthMetric::Cpu => "processors busy",
-            GrowthMetric::Latency => "p50 latency",
-            GrowthMetric::Fastest => "latency of the fastest tenth",
-            GrowthMetric::Tail => "p99 latency",
-            GrowthMetric::Rate => "rate",
-        }
-    }
 
     /// What is counted: `bytes`, `seconds`, or nothing but a number.
     pub fn unit(self) -> &'static str {

@@ -51,15 +51,17 @@ pub struct ObjectiveInputs<'a> {
     pub models: &'a [(String, Option<bool>)],
 }
 
-/// Whether an objective was reached.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum ObjectiveStatus {
-    /// The objective was met.
-    Met,
-    /// The measurements do not decide it.
-    Unknown,
-    /// The objective was missed.
-    Missed,
+base::named_enum! {
+    /// Whether an objective was reached.
+    #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+    pub enum ObjectiveStatus {
+        /// The objective was met.
+        Met => "met",
+        /// The measurements do not decide it.
+        Unknown => "unknown",
+        /// The objective was missed.
+        Missed => "missed",
+    }
 }
 
 /// The result of an objective, as text.
@@ -156,15 +158,6 @@ impl Objective {
 }
 
 impl ObjectiveStatus {
-    /// The name in reports.
-    pub fn name(self) -> &'static str {
-        match self {
-            ObjectiveStatus::Met => "met",
-            ObjectiveStatus::Unknown => "unknown",
-            ObjectiveStatus::Missed => "missed",
-        }
-    }
-
     pub(crate) fn of(enough: bool) -> ObjectiveStatus {
         if enough { ObjectiveStatus::Met } else { ObjectiveStatus::Missed }
     }

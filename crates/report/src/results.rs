@@ -205,27 +205,18 @@ impl Default for RunResults {
     }
 }
 
-/// The result of a check.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub enum Verdict {
-    /// The history satisfies the model.
-    Valid,
-    /// Undecided.
-    #[default]
-    Unknown,
-    /// The history violates the model.
-    Invalid,
-}
-
-impl Verdict {
-    /// `valid`, `unknown` or `invalid`.
-    pub fn name(self) -> &'static str {
-        match self {
-            Verdict::Valid => "valid",
-            Verdict::Unknown => "unknown",
-            Verdict::Invalid => "invalid",
-        }
+base::named_enum! {
+    /// The result of a check.
+    #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+    #[serde(rename_all = "lowercase")]
+    pub enum Verdict {
+        /// The history satisfies the model.
+        Valid => "valid",
+        /// Undecided.
+        #[default]
+        Unknown => "unknown",
+        /// The history violates the model.
+        Invalid => "invalid",
     }
 }
 
@@ -353,27 +344,18 @@ pub struct Check {
     pub seconds: f64,
 }
 
-/// Whether an objective was reached.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub enum ObjectiveStatus {
-    /// The objective was met.
-    Met,
-    /// Undecided.
-    #[default]
-    Unknown,
-    /// The objective was missed.
-    Missed,
-}
-
-impl ObjectiveStatus {
-    /// `met`, `unknown` or `missed`.
-    pub fn name(self) -> &'static str {
-        match self {
-            ObjectiveStatus::Met => "met",
-            ObjectiveStatus::Unknown => "unknown",
-            ObjectiveStatus::Missed => "missed",
-        }
+base::named_enum! {
+    /// Whether an objective was reached.
+    #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+    #[serde(rename_all = "lowercase")]
+    pub enum ObjectiveStatus {
+        /// The objective was met.
+        Met => "met",
+        /// Undecided.
+        #[default]
+        Unknown => "unknown",
+        /// The objective was missed.
+        Missed => "missed",
     }
 }
 
@@ -452,27 +434,18 @@ pub struct Recovery {
     pub shared_by: Vec<u32>,
 }
 
-/// How bad a problem is.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub enum Severity {
-    /// The system violated its consistency model, lost data or crashed.
-    Critical,
-    /// It missed an objective or behaved in a way that its users will feel.
-    #[default]
-    Major,
-    /// Worth knowing.
-    Minor,
-}
-
-impl Severity {
-    /// `critical`, `major` or `minor`.
-    pub fn name(self) -> &'static str {
-        match self {
-            Severity::Critical => "critical",
-            Severity::Major => "major",
-            Severity::Minor => "minor",
-        }
+base::named_enum! {
+    /// How bad a problem is.
+    #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+    #[serde(rename_all = "lowercase")]
+    pub enum Severity {
+        /// The system violated its consistency model, lost data or crashed.
+        Critical => "critical",
+        /// It missed an objective or behaved in a way that its users will feel.
+        #[default]
+        Major => "major",
+        /// Worth knowing.
+        Minor => "minor",
     }
 }
 

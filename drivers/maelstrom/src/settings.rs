@@ -21,23 +21,17 @@ pub struct NetworkSettings {
     pub neighbours: Option<Vec<Vec<usize>>>,
 }
 
-/// How latencies are distributed around their mean.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum LatencyDistribution {
-    /// All are equal.
-    #[default]
-    Constant,
-    /// Uniform between zero and twice the mean.
-    Uniform,
-    /// Exponentially: most are short, and some very long.
-    Exponential,
-}
-
-impl LatencyDistribution {
-    /// The names in plans, and Maelstrom's.
-    pub const NAMES: &[(&str, LatencyDistribution)] = &[
-        ("constant", LatencyDistribution::Constant),
-        ("uniform", LatencyDistribution::Uniform),
-        ("exponential", LatencyDistribution::Exponential),
-    ];
+base::named_enum! {
+    /// How latencies are distributed around their mean.
+    #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+    pub enum LatencyDistribution {
+        /// All are equal.
+        #[default]
+        Constant => "constant",
+        /// Uniform between zero and twice the mean.
+        Uniform => "uniform",
+        /// Exponentially: most are short, and some very long.
+        Exponential => "exponential",
+    }
+    with names
 }

@@ -3,51 +3,35 @@
 
 use history::{Answer, Completion, Datum, ErrorKind, Function, Invocation, NIL};
 
-/// A Maelstrom workload, which defines the requests that nodes must serve.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum MaelstromWorkload {
-    /// Nodes echo a text.
-    Echo,
-    /// Nodes generate unique ids.
-    UniqueIds,
-    /// A message reaches every node.
-    Broadcast,
-    /// A set that only grows.
-    GSet,
-    /// A counter that only grows.
-    GCounter,
-    /// A counter that grows and shrinks.
-    PnCounter,
-    /// Registers with compare-and-set.
-    LinKv,
-    /// Transactions over lists.
-    TxnListAppend,
-    /// Transactions over registers.
-    TxnRwRegister,
-    /// Logs.
-    Kafka,
+base::named_enum! {
+    /// A Maelstrom workload, which defines the requests that nodes must serve.
+    #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+    pub enum MaelstromWorkload {
+        /// Nodes echo a text.
+        Echo => "echo",
+        /// Nodes generate unique ids.
+        UniqueIds => "unique-ids",
+        /// A message reaches every node.
+        Broadcast => "broadcast",
+        /// A set that only grows.
+        GSet => "g-set",
+        /// A counter that only grows.
+        GCounter => "g-counter",
+        /// A counter that grows and shrinks.
+        PnCounter => "pn-counter",
+        /// Registers with compare-and-set.
+        LinKv => "lin-kv",
+        /// Transactions over lists.
+        TxnListAppend => "txn-list-append",
+        /// Transactions over registers.
+        TxnRwRegister => "txn-rw-register",
+        /// Logs.
+        Kafka => "kafka",
+    }
+    with names
 }
 
 impl MaelstromWorkload {
-    /// Maelstrom's names.
-    pub const NAMES: &[(&str, MaelstromWorkload)] = &[
-        ("echo", MaelstromWorkload::Echo),
-        ("unique-ids", MaelstromWorkload::UniqueIds),
-        ("broadcast", MaelstromWorkload::Broadcast),
-        ("g-set", MaelstromWorkload::GSet),
-        ("g-counter", MaelstromWorkload::GCounter),
-        ("pn-counter", MaelstromWorkload::PnCounter),
-        ("lin-kv", MaelstromWorkload::LinKv),
-        ("txn-list-append", MaelstromWorkload::TxnListAppend),
-        ("txn-rw-register", MaelstromWorkload::TxnRwRegister),
-        ("kafka", MaelstromWorkload::Kafka),
-    ];
-
-    /// Maelstrom's name.
-    pub fn name(self) -> &'static str {
-        MaelstromWorkload::NAMES.iter().find(|(_, workload)| *workload == self).map_or("", |(name, _)| name)
-    }
-
     /// The `workload.kind` that generates its operations.
     pub fn workload(self) -> &'static str {
         match self {

@@ -4,62 +4,35 @@ use super::header::Header;
 use super::{columns, dbcop, folder};
 use crate::segment;
 
-/// The file format of a history.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Format {
-    /// A segment of our own records.
-    Records,
-    /// Our own JSON Lines: an operation per line.
-    JsonLines,
-    /// Jepsen's maps in EDN, Porcupine's key-value logs too.
-    JepsenEdn,
-    /// The same in JSON.
-    JepsenJson,
-    /// Jepsen's `history.txt`.
-    JepsenTable,
-    /// The log of a Jepsen run.
-    JepsenLog,
-    /// Plume's text.
-    Plume,
-    /// AWDIT's tests.
-    Awdit,
-    /// dbcop's bincode, as PolySI keeps it.
-    DbcopBincode,
-    /// dbcop's JSON, and its text (`.hist`).
-    DbcopJson,
+base::named_enum! {
+    /// The file format of a history.
+    #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+    pub enum Format {
+        /// A segment of our own records.
+        Records => "records",
+        /// Our own JSON Lines: an operation per line.
+        JsonLines => "jsonl",
+        /// Jepsen's maps in EDN, Porcupine's key-value logs too.
+        JepsenEdn => "jepsen-edn",
+        /// The same in JSON.
+        JepsenJson => "jepsen-json",
+        /// Jepsen's `history.txt`.
+        JepsenTable => "jepsen-history-txt",
+        /// The log of a Jepsen run.
+        JepsenLog => "jepsen-log",
+        /// Plume's text.
+        Plume => "plume-text",
+        /// AWDIT's tests.
+        Awdit => "awdit-test",
+        /// dbcop's bincode, as PolySI keeps it.
+        DbcopBincode => "dbcop-bincode",
+        /// dbcop's JSON, and its text (`.hist`).
+        DbcopJson => "dbcop-json",
+    }
+    with all
 }
 
 impl Format {
-    /// Every format.
-    pub const ALL: &[Format] = &[
-        Format::Records,
-        Format::JsonLines,
-        Format::JepsenEdn,
-        Format::JepsenJson,
-        Format::JepsenTable,
-        Format::JepsenLog,
-        Format::Plume,
-        Format::Awdit,
-        Format::DbcopBincode,
-        Format::DbcopJson,
-    ];
-
-    /// The name on the command line.
-    pub fn name(self) -> &'static str {
-        match self {
-            Format::Records => "records",
-            Format::JsonLines => "jsonl",
-            Format::JepsenEdn => "jepsen-edn",
-            Format::JepsenJson => "jepsen-json",
-            Format::JepsenTable => "jepsen-history-txt",
-            Format::JepsenLog => "jepsen-log",
-            Format::Plume => "plume-text",
-            Format::Awdit => "awdit-test",
-            Format::DbcopBincode => "dbcop-bincode",
-            Format::DbcopJson => "dbcop-json",
-        }
-    }
-
     /// The format of this name; `porcupine-kv` is written like Jepsen's EDN, plain `edn` and
     /// `json` are Jepsen's, and `dbcop-text` is read with dbcop's JSON.
     pub fn find(name: &str) -> Option<Format> {
