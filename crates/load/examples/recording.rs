@@ -12,9 +12,9 @@ mod toy;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
-use history::{ClockDomain, Phase, Recorder};
-use load::{Control, Engine, EngineOptions, Limit, Stage, StageReport, Work};
-use toy::{Reply, Server, ToyClient, Writes};
+use history::{ClockDomain, Recorder};
+use load::{Engine, EngineOptions, Limit};
+use toy::{Reply, Server, ToyClient, load};
 use workload::Profile;
 
 const OPERATIONS: u64 = 60_000;
@@ -52,14 +52,7 @@ fn measure(processes: usize, recorder: Option<Recorder>) -> f64 {
     let mut options = EngineOptions::new(vec![server.address], |_| Box::new(ToyClient::new(1)));
     options.processes = processes;
     let mut engine = Engine::new(options, recorder, Instant::now()).unwrap();
-    run(&mut engine, processes, OPERATIONS / 10);
-    let report = run(&mut engine, processes, OPERATIONS);
+    load(&mut engine, Profile::closed(processes), Limit::Operations(OPERATIONS / 10), Duration::from_secs(1));
+    let report = load(&mut engine, Profile::closed(processes), Limit::Operations(OPERATIONS), Duration::from_secs(1));
     report.machine.cpu.as_secs_f64() * 1e6 / report.counts.ok as f64
-}
-
-fn run(engine: &mut Engine, processes: usize, operations: u64) -> StageReport {
-    let profile = Profile::closed(processes);
-    let work = Work::Load { profile: &profile, generator: &mut Writes, limit: Limit::Operations(operations) };
-    let stage = Stage { phase: Phase::Load, work, drain: Duration::from_secs(1) };
-    engine.run(stage, &Control::new(), |_| {}).unwrap()
 }

@@ -6,14 +6,14 @@ mod toy;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{SocketAddr, TcpListener};
 use std::path::Path;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use base::{NodeId, Time};
 use history::{ClockDomain, ErrorKind, History, Operation, Outcome, Phase, Recorder, Request};
-use load::{Control, Engine, EngineOptions, EngineTeam, Limit, Spin, Stage, StageReport, TargetPolicy, Work};
+use load::{Control, Engine, EngineOptions, EngineTeam, Limit, Spin, Stage, TargetPolicy, Work};
 use proto::Target;
 use testkit::ms;
-use toy::{Reply, Server, Stall, ToyClient, Writes};
+use toy::{Reply, Server, Stall, ToyClient, Writes, load};
 use workload::{Generator, Profile, Shards};
 
 fn options(endpoints: &[SocketAddr], processes: usize, concurrency: usize) -> EngineOptions {
@@ -24,15 +24,11 @@ fn options(endpoints: &[SocketAddr], processes: usize, concurrency: usize) -> En
     options
 }
 
-fn engine(options: EngineOptions, dir: &Path) -> Engine {
-    let recorder = Recorder::create(dir, 0, &ClockDomain::default()).unwrap();
-    Engine::new(options, recorder, Instant::now()).unwrap()
-}
-
-fn load(engine: &mut Engine, profile: Profile, limit: Limit, drain: Duration) -> StageReport {
-    let work = Work::Load { profile: &profile, generator: &mut Writes, limit };
-    let stage = Stage { phase: Phase::Load, work, drain };
-    engine.run(stage, &Control::new(), |_| {}).unwrap()
+/// An engine that records into a temporary folder.
+fn engine(options: EngineOptions) -> (tempfile::TempDir, Engine) {
+    let dir = tempfile::tempdir().unwrap();
+    let recorder = Recorder::create(dir.path(), 0, &ClockDomain::default()).unwrap();
+    (dir, Engine::new(options, recorder, Instant::now()).unwrap())
 }
 
 fn operations(engine: Engine, dir: &Path) -> Vec<Operation> {
@@ -59,10 +55,9 @@ fn check_processes(operations: &[Operation]) {
 
 #[test]
 fn what_is_not_answered_in_time_is_unknown_and_its_process_goes_on_under_a_new_name() {
-    let dir = tempfile::tempdir().unwrap();
     let server = Server::start(|value| if value % 10 == 0 { Reply::Never } else { Reply::After(ms(1)) }, None);
     // One connection for all: late or missing answers must not shift to other operations.
-    let mut engine = engine(options(&[server.address], 32, 32), dir.path());
+    let (dir, mut engine) = engine(options(&[server.address], 32, 32));
     let report = load(&mut engine, Profile::constant(200.0), Limit::Time(ms(1000)), ms(1000));
     assert_eq!((report.asked, report.counts.ok, report.counts.info), (200, 180, 20), "{report}");
     assert_eq!(report.counts.errors().collect::<Vec<_>>(), [(ErrorKind::Timeout, 20)]);
@@ -80,11 +75,10 @@ fn what_is_not_answered_in_time_is_unknown_and_its_process_goes_on_under_a_new_n
 
 #[test]
 fn what_is_still_queued_at_its_deadline_is_never_sent() {
-    let dir = tempfile::tempdir().unwrap();
     // Both processes are stuck for 600 ms in pieces of their timeout of 200 ms; arrivals every 10
     // ms queue behind them.
     let server = Server::start(|_| Reply::After(ms(1)), Some(Stall { at: ms(100), lasts: ms(600) }));
-    let mut engine = engine(options(&[server.address], 2, 1), dir.path());
+    let (dir, mut engine) = engine(options(&[server.address], 2, 1));
     let report = load(&mut engine, Profile::constant(100.0), Limit::Time(ms(1000)), ms(1000));
     let counts = &report.counts;
     assert_eq!((report.asked, counts.total()), (100, 100), "{report}");
@@ -101,8 +95,7 @@ fn what_is_still_queued_at_its_deadline_is_never_sent() {
 
 #[test]
 fn a_refused_connection_certainly_did_nothing_and_does_not_spin() {
-    let dir = tempfile::tempdir().unwrap();
-    let mut engine = engine(options(&[nowhere()], 4, 4), dir.path());
+    let (dir, mut engine) = engine(options(&[nowhere()], 4, 4));
     let report = load(&mut engine, Profile::closed(4), Limit::Time(ms(500)), ms(500));
     assert_eq!(report.counts.fail, report.counts.total(), "{report}");
     assert_eq!(report.counts.errors().map(|(kind, _)| kind).collect::<Vec<_>>(), [ErrorKind::Unreachable]);
@@ -114,9 +107,8 @@ fn a_refused_connection_certainly_did_nothing_and_does_not_spin() {
 
 #[test]
 fn a_broken_connection_leaves_its_operations_unknown_and_is_made_again() {
-    let dir = tempfile::tempdir().unwrap();
     let server = Server::start(|value| if value == 50 { Reply::Close } else { Reply::After(ms(2)) }, None);
-    let mut engine = engine(options(&[server.address], 8, 8), dir.path());
+    let (dir, mut engine) = engine(options(&[server.address], 8, 8));
     let report = load(&mut engine, Profile::closed(8), Limit::Operations(200), ms(500));
     assert_eq!(report.counts.total(), 200);
     assert!((1..=8).contains(&report.counts.info), "{report}");
@@ -127,11 +119,10 @@ fn a_broken_connection_leaves_its_operations_unknown_and_is_made_again() {
 
 #[test]
 fn a_list_is_asked_once_each_of_the_nodes_it_names() {
-    let dir = tempfile::tempdir().unwrap();
     let servers = [(); 3].map(|()| Server::start(|_| Reply::After(ms(1)), None));
     let mut endpoints: Vec<SocketAddr> = servers.iter().map(|server| server.address).collect();
     endpoints.push(nowhere());
-    let mut engine = engine(options(&endpoints, 5, 1), dir.path());
+    let (dir, mut engine) = engine(options(&endpoints, 5, 1));
     let list: Vec<(Request, Target)> =
         (0..40).map(|i| (Request::read(i / 4), Target::Only(NodeId((i % 4) as u16)))).collect();
     let work = Work::List { requests: &list, within: ms(2000) };
@@ -153,11 +144,10 @@ fn a_list_is_asked_once_each_of_the_nodes_it_names() {
 
 #[test]
 fn an_abort_leaves_at_once_and_nothing_unaccounted() {
-    let dir = tempfile::tempdir().unwrap();
     let server = Server::start(|_| Reply::Never, None);
     let mut options = options(&[server.address], 4, 4);
     options.timeout = ms(10_000);
-    let mut engine = engine(options, dir.path());
+    let (_dir, mut engine) = engine(options);
     let control = Control::new();
     let started = Instant::now();
     let profile = Profile::constant(100.0);
@@ -178,9 +168,8 @@ fn an_abort_leaves_at_once_and_nothing_unaccounted() {
 
 #[test]
 fn a_stop_waits_for_what_is_under_way() {
-    let dir = tempfile::tempdir().unwrap();
     let server = Server::start(|_| Reply::After(ms(100)), None);
-    let mut engine = engine(options(&[server.address], 4, 4), dir.path());
+    let (_dir, mut engine) = engine(options(&[server.address], 4, 4));
     let control = Control::new();
     let profile = Profile::closed(4);
     let work = Work::Load { profile: &profile, generator: &mut Writes, limit: Limit::Time(ms(10_000)) };
@@ -197,9 +186,8 @@ fn a_stop_waits_for_what_is_under_way() {
 
 #[test]
 fn values_stay_unique_over_stages() {
-    let dir = tempfile::tempdir().unwrap();
     let server = Server::start(|_| Reply::After(ms(1)), None);
-    let mut engine = engine(options(&[server.address], 4, 1), dir.path());
+    let (dir, mut engine) = engine(options(&[server.address], 4, 1));
     load(&mut engine, Profile::constant(200.0), Limit::Time(ms(200)), ms(500));
     load(&mut engine, Profile::closed(4), Limit::Operations(40), ms(500));
     load(&mut engine, Profile::constant(200.0), Limit::Operations(20), ms(500));
@@ -268,11 +256,10 @@ fn too_few_connections_are_refused_and_too_many_processes() {
 
 #[test]
 fn a_rotating_process_turns_to_the_next_node_when_one_does_not_answer() {
-    let dir = tempfile::tempdir().unwrap();
     let server = Server::start(|_| Reply::After(ms(1)), None);
     let mut options = options(&[nowhere(), server.address], 2, 1);
     options.target = TargetPolicy::Rotating;
-    let mut engine = engine(options, dir.path());
+    let (_dir, mut engine) = engine(options);
     let report = load(&mut engine, Profile::closed(2), Limit::Operations(50), ms(500));
     assert_eq!((report.counts.fail, report.counts.ok), (1, 49), "process 0 begins at the dead node: {report}");
 }

@@ -11,15 +11,15 @@ use std::time::{Duration, Instant};
 
 use balance::Rule;
 use base::{NodeId, Time};
-use history::{AdminAction, ClockDomain, Completion, ErrorKind, History, NIL, Operation, Phase, Recorder};
+use history::{AdminAction, ClockDomain, Completion, ErrorKind, History, NIL, Operation, Recorder};
 use load::{
-    AdminClient, Control, DialResult, Engine, EngineOptions, Limit, Readiness, SchedulerStats, Stage, StageReport,
-    TargetPolicy, Transport, Work,
+    AdminClient, DialResult, Engine, EngineOptions, Limit, Readiness, SchedulerStats, StageReport, TargetPolicy,
+    Transport,
 };
 use measure::Latency;
 use proto::{Target, Token};
 use testkit::ms;
-use toy::{Reply, Server, ToyClient, Writes};
+use toy::{Reply, Server, ToyClient, load};
 use workload::Profile;
 
 /// How long a connection takes to be made.
@@ -143,8 +143,7 @@ fn history<W: Transport>(
 ) -> (StageReport, Vec<Operation>) {
     let dir = tempfile::tempdir().unwrap();
     let mut engine = make(Recorder::create(dir.path(), 0, &ClockDomain::default()).unwrap()).unwrap();
-    let work = Work::Load { profile, generator: &mut Writes, limit: Limit::Operations(count) };
-    let report = engine.run(Stage { phase: Phase::Load, work, drain: ms(500) }, &Control::new(), |_| {}).unwrap();
+    let report = load(&mut engine, profile.clone(), Limit::Operations(count), ms(500));
     engine.finish().unwrap().finish().unwrap();
     (report, History::open(dir.path()).unwrap().iter().collect())
 }
@@ -238,8 +237,7 @@ fn a_client_that_refuses_everything_does_not_stop_a_virtual_clock() {
     }
     let options = EngineOptions::new(nodes(), |_| Box::new(RejectingClient));
     let mut engine = Engine::over(Fake::new(|_| Reply::Never), options, None).unwrap();
-    let work = Work::Load { profile: &Profile::closed(2), generator: &mut Writes, limit: Limit::Time(ms(10)) };
-    let report = engine.run(Stage { phase: Phase::Load, work, drain: ms(1) }, &Control::new(), |_| {}).unwrap();
+    let report = load(&mut engine, Profile::closed(2), Limit::Time(ms(10)), ms(1));
     assert_eq!((report.counts.fail, report.lasted()), (report.asked, ms(10)), "{report}");
 }
 

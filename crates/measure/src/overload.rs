@@ -2,7 +2,7 @@
 //!
 //! This applies to an open loop whose rate changes. In windows of one second:
 //!
-//! - the system **falls behind** when it is asked for more than it had kept up with before, and for
+//! - the system **falls behind** when it is offered more than it had kept up with before, and for
 //!   two windows completes less than 90 % of that, leaves 5 % without an answer, or has a median
 //!   latency of ten times what it was;
 //! - the overload **ends when the load falls** to a rate that it had kept up with;

@@ -11,7 +11,7 @@ use sim::Transcript;
 use sim::explore::{Case, Finding, Fork, HistoryVerdict, Scope, SearchSubject, shrink};
 use simulated_backend::search::{SearchResult, SimulationSearch};
 
-/// A specimen of whose histories nobody can tell anything in a hurry, and this with patience.
+/// A protocol whose histories the quick check leaves undecided, and the slow check decides so.
 struct Unsure(&'static ReferenceProtocol, HistoryVerdict);
 
 impl SearchSubject for Unsure {

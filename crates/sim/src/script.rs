@@ -21,12 +21,12 @@
 //! | command | what it does |
 //! | --- | --- |
 //! | `cluster nodes=3 [leader=n1] [seed=7] [latency=1ms..10ms] [loss=2%] [duplicate=1%] [sync=1ms..2ms] [unsynced=lost\|prefix\|any] [remembered=5%] [regions=3] [apart=50ms] [timeout=1s] [NAME=VALUE]...` | builds a new world; other names are parameters of the protocol. `leader=n1` tries seeds from `seed` on until `n1` is the only leader, all quiet; time and answers start there |
-//! | `show off\|story\|kinds\|full [times=no]` | how much is told: faults, roles, labels, lost messages, operations (`story`, the default); deliveries by kind; everything |
+//! | `show off\|story\|kinds\|full [times=no]` | what the transcript shows: faults, roles, labels, lost messages, operations (`story`, the default); deliveries by kind; everything |
 //! | `run 500ms` | lets time pass |
 //! | `run until leader`, `run until leader n2`, `run until idle` | lets time pass until a server leads, or no operation is under way; at most 10 s |
-//! | `read x`, `read n1 x`, `read only n1 x` | a client asks whoever leads, `n1` first, or `n1` alone. Each operation has an idle client or a new one |
+//! | `read x`, `read n1 x`, `read only n1 x` | a client sends to the leader, `n1` first, or `n1` alone. Each operation has an idle client or a new one |
 //! | `write [n1] x 5`, `cas [n1] x 5 6` | the same for writing 5, and for writing 6 if there is 5 |
-//! | `members n1 n2 n4`, `transfer n2`, `compact n1` | an operator asks for these members, this leader, or a snapshot of `n1` now |
+//! | `members n1 n2 n4`, `transfer n2`, `compact n1` | admin operations: change to these members or this leader, or take a snapshot of `n1` |
 //! | `crash n1`, `restart n1`, `pause n1`, `resume n1` | what happens to servers; several may be named |
 //! | `wipe n1`, `replace n1` | a server loses power and its disk everything; another machine with an empty disk takes its place and boots |
 //! | `slow-disk n1 10`, `fail-disk n1`, `fill-disk n1`, `free-disk n1` | syncs take ten times as long (1: as usual); the next sync fails; there is no room, or room again |

@@ -73,7 +73,8 @@ fn print_result(name: &str, seed: u64, outcome: &Value) {
         Some(by) => format!("{by}: {}", found["sentence"].as_str().unwrap_or_default()),
         None => "nothing was found".into(),
     };
-    eprintln!("{name:18} seed {seed} {:>6.1} CPU-s  {sentence}", outcome["cpu_seconds"].as_f64().unwrap_or(0.0));
+    let (runs, seconds) = (outcome["runs"].as_u64().unwrap_or(0), outcome["cpu_seconds"].as_f64().unwrap_or(0.0));
+    eprintln!("{name:18} seed {seed} {runs:>5} runs {seconds:>6.1} CPU-s  {sentence}");
 }
 
 /// Runs one search and returns its result.

@@ -242,16 +242,22 @@ fn sectors_of_the_last_batch_written_in_any_order_are_cut() {
     }
 }
 
-#[test]
-fn damage_in_a_full_segment_is_reported_with_file_and_offset() {
+/// A closed log that has just begun the segment `number`, and how many records it has.
+fn log_up_to_segment(number: u64) -> (tempfile::TempDir, usize) {
     let dir = scratch();
     let (mut log, _) = Log::open(dir.path(), SMALL).unwrap();
-    let mut batch = Batch::new();
-    while log.number < 3 {
+    let (mut batch, mut committed) = (Batch::new(), 0);
+    while log.number < number {
         batch.push(&DiskWrite::Append(Bytes::from_static(&[9; 300])));
         log.commit(&mut batch).unwrap();
+        committed += 1;
     }
-    drop(log);
+    (dir, committed)
+}
+
+#[test]
+fn damage_in_a_full_segment_is_reported_with_file_and_offset() {
+    let (dir, _) = log_up_to_segment(3);
     let file = segment::path(dir.path(), 1);
     let whole = fs::read(&file).unwrap();
     let end = *ends(&whole).last().unwrap();
@@ -270,16 +276,7 @@ fn damage_in_a_full_segment_is_reported_with_file_and_offset() {
 
 #[test]
 fn a_crash_while_a_segment_begins_loses_nothing() {
-    let dir = scratch();
-    let (mut log, _) = Log::open(dir.path(), SMALL).unwrap();
-    let mut batch = Batch::new();
-    let mut committed = 0;
-    while log.number < 2 {
-        batch.push(&DiskWrite::Append(Bytes::from_static(&[9; 300])));
-        log.commit(&mut batch).unwrap();
-        committed += 1;
-    }
-    drop(log);
+    let (dir, committed) = log_up_to_segment(2);
     // The last segment has its checkpoint, and the batch that asked for it was not written.
     let file = segment::path(dir.path(), 2);
     let mut bytes = fs::read(&file).unwrap();
@@ -296,14 +293,7 @@ fn a_crash_while_a_segment_begins_loses_nothing() {
 
 #[test]
 fn a_missing_first_segment_is_reported() {
-    let dir = scratch();
-    let (mut log, _) = Log::open(dir.path(), SMALL).unwrap();
-    let mut batch = Batch::new();
-    while log.number < 2 {
-        batch.push(&DiskWrite::Append(Bytes::from_static(&[9; 300])));
-        log.commit(&mut batch).unwrap();
-    }
-    drop(log);
+    let (dir, _) = log_up_to_segment(2);
     fs::remove_file(segment::path(dir.path(), 0)).unwrap();
     let error = Log::open(dir.path(), SMALL).err().unwrap().to_string();
     assert!(error.contains("an older segment is missing"), "{error}");

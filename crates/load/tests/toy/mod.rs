@@ -12,9 +12,11 @@ use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 use base::{NodeId, Time};
-use history::{AdminAction, Completion, ErrorKind, NIL, Request};
+use history::{AdminAction, Completion, ErrorKind, NIL, Phase, Request};
+use load::{Control, Engine, Limit, Stage, StageReport, Transport, Work};
 use proto::client::{Client, Effects};
 use proto::{Target, Token};
+use workload::Profile;
 
 /// Asks with `id argument\n` and expects `id\n`.
 pub struct ToyClient {
@@ -250,4 +252,10 @@ impl workload::Generator for Writes {
     fn final_reads(&self) -> Vec<Request> {
         vec![Request::read(0)]
     }
+}
+
+/// Runs one stage of [`Writes`].
+pub fn load<W: Transport>(engine: &mut Engine<W>, profile: Profile, limit: Limit, drain: Duration) -> StageReport {
+    let work = Work::Load { profile: &profile, generator: &mut Writes, limit };
+    engine.run(Stage { phase: Phase::Load, work, drain }, &Control::new(), |_| {}).unwrap()
 }

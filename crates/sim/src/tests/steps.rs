@@ -18,10 +18,6 @@ impl SearchSubject for Toy {
         Ok(World::new(Store { hasty: self.hasty }, case.nodes, options))
     }
 
-    fn knobs(&self, _rng: &mut Rng, _nodes: usize) -> proto::Parameters {
-        proto::Parameters::new()
-    }
-
     fn judge(&self, _history: &[Operation]) -> HistoryVerdict {
         HistoryVerdict::Holds
     }
