@@ -49,7 +49,7 @@ pub struct Progress {
     /// The leader's tick when it last did.
     pub heard_tick: u64,
     /// The highest commit index that was sent to it.
-    pub sent_commit: u64,
+    pub told_commit: u64,
     /// `matched` at the last heartbeat, to notice appends that got lost.
     pub matched_before: u64,
     /// The last index and the size in bytes of each append in flight.
@@ -69,7 +69,7 @@ impl Progress {
             fed: Time::ZERO,
             beat: 0,
             heard_tick: 0,
-            sent_commit: 0,
+            told_commit: 0,
             matched_before: 0,
             in_flight: VecDeque::new(),
             in_flight_bytes: 0,

@@ -264,7 +264,7 @@ impl<S: StateMachine> Replica<S> {
             Reader::Node { node, context } => {
                 let Role::Leader(leader) = &self.role else { return };
                 // The follower waits for the index: let it know that it is committed.
-                if leader.progress[node.index()].sent_commit < index {
+                if leader.progress[node.index()].told_commit < index {
                     self.send_heartbeat(ctx, node);
                 }
                 let message = Message::ReadIndexReply { term: self.term, context, index };

@@ -59,7 +59,7 @@ impl<S: StateMachine> Replica<S> {
                 };
                 let (entries, bytes) = self.log.take(peer.next, self.settings.append_bytes);
                 peer.sent(prev_index + entries.len() as u64, bytes, ctx.now.monotonic);
-                peer.sent_commit = self.commit;
+                peer.told_commit = self.commit;
                 let (term, commit, session) = (self.term, self.commit, peer.session);
                 let message = Message::Append { term, prev_index, prev_term, commit, entries, session };
                 ctx.out.send_now(Address::Node(node), message);
@@ -100,7 +100,7 @@ impl<S: StateMachine> Replica<S> {
         let peer = &mut leader.progress[node.index()];
         // Not above what the follower is known to have: what it has beyond may be another leader's.
         let commit = self.commit.min(peer.matched);
-        peer.sent_commit = peer.sent_commit.max(commit);
+        peer.told_commit = peer.told_commit.max(commit);
         let message = Message::Heartbeat { term: self.term, commit, context: leader.rounds.context() };
         ctx.out.send_now(Address::Node(node), message);
     }
