@@ -76,7 +76,7 @@ impl ProgramHost {
 
     pub(crate) fn start_piped(&mut self, node: usize, program: &Program) -> io::Result<(ProgramId, ConnectionId)> {
         match self {
-            ProgramHost::Virtual(world) => world.start_spoken_to(node, program),
+            ProgramHost::Virtual(world) => world.start_piped(node, program),
             ProgramHost::WallClock { pipes, running, .. } => {
                 let started = pipes.start_piped(node, program)?;
                 running[node] = Some(started.0);
@@ -87,14 +87,14 @@ impl ProgramHost {
 
     pub(crate) fn send(&mut self, id: ConnectionId, bytes: &[u8]) -> bool {
         match self {
-            ProgramHost::Virtual(world) => world.say(id, bytes),
+            ProgramHost::Virtual(world) => world.send(id, bytes),
             ProgramHost::WallClock { pipes, .. } => pipes.send(id, bytes),
         }
     }
 
     pub(crate) fn receive(&mut self, id: ConnectionId, buffer: &mut [u8]) -> io::Result<Option<usize>> {
         match self {
-            ProgramHost::Virtual(world) => world.hear(id, buffer),
+            ProgramHost::Virtual(world) => world.receive(id, buffer),
             ProgramHost::WallClock { pipes, .. } => Ok(pipes.receive(id, buffer)),
         }
     }
@@ -145,15 +145,15 @@ impl ProgramHost {
     }
 
     pub(crate) fn connect(&mut self, to: std::net::SocketAddrV4) -> ConnectionId {
-        self.world_mut().map_or(ConnectionId(u32::MAX), |world| world.call(to))
+        self.world_mut().map_or(ConnectionId(u32::MAX), |world| world.connect(to))
     }
 
     pub(crate) fn close(&mut self, id: ConnectionId) {
-        self.world_mut().into_iter().for_each(|world| world.drop_line(id));
+        self.world_mut().into_iter().for_each(|world| world.close(id));
     }
 
     pub(crate) fn is_closed(&self, id: ConnectionId) -> bool {
-        self.world().is_some_and(|world| world.is_over(id))
+        self.world().is_some_and(|world| world.is_closed(id))
     }
 
     pub(crate) fn set_link(&mut self, from: usize, to: usize, rule: LinkRule) {
@@ -161,7 +161,7 @@ impl ProgramHost {
     }
 
     pub(crate) fn link_stats(&self, from: usize, to: usize) -> LinkStats {
-        self.world().map_or_else(LinkStats::default, |world| world.counts(from, to))
+        self.world().map_or_else(LinkStats::default, |world| world.link_stats(from, to))
     }
 
     pub(crate) fn set_machine(&mut self, node: usize, rule: MachineRule) -> Option<MachineFaultStats> {

@@ -92,12 +92,11 @@ pub struct ConnectionId(pub u32);
 /// The traffic counters of a link since the start.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct LinkStats {
-    /// Pieces that arrived.
+    /// Segments and datagrams that arrived, without bare acknowledgements.
     pub passed: u64,
     /// Of these, how many came late because of a rule.
     pub delayed: u64,
-    /// Pieces that did not arrive when they were first sent, because the link was cut or lost them.
-    /// TCP sent them again.
+    /// TCP segments that the link dropped. TCP sends their data again.
     pub held: u64,
     /// Datagrams that never arrived.
     pub lost: u64,

@@ -6,8 +6,8 @@
 //!   [`World::set_machine`]: control programs and inject faults.
 //! - [`World::cut_power`]: kills a node's programs and discards their unsynced writes.
 //! - [`World::fail_disk`]: makes reads, writes and syncs of files fail.
-//! - [`World::call`], [`World::say`], [`World::hear`]: connect, write and read as a client. Clients
-//!   use buffers instead of sockets.
+//! - [`World::connect`], [`World::send`], [`World::receive`]: talk to a node as a client, with
+//!   buffers instead of sockets.
 //! - [`try_world`], [`setup_hint`]: check whether this machine allows tracing, and what to change
 //!   if not.
 //! - [`World::marks`], [`World::doubt`]: checkpoints that show where two runs diverge, and the
@@ -20,10 +20,9 @@
 //! calls that read a clock, wait, connect or use randomness, and the tracer emulates these. Sleeps
 //! and futexes block in the tracer's own list. For a wait on descriptors, the tracer polls copies
 //! of them: the call proceeds if one is ready, and blocks in the list otherwise. When every thread
-//! is blocked, the clock jumps to the next event. TCP is the kernel's, over loopback; the tracer
-//! proxies every connection between nodes and delays the data by the link's latency. Because one
-//! thread runs at a time and loopback delivers within the sender's call, the seed determines
-//! everything.
+//! is blocked, the clock jumps to the next event. Between nodes, the tracer runs its own TCP and
+//! UDP behind the programs' real sockets. Because one thread runs at a time and loopback delivers
+//! within the sender's call, the seed determines everything.
 //!
 //! This works only on x86-64. On other architectures the same types exist, and [`World::new`]
 //! fails. To check that build on x86-64: `RUSTFLAGS='--cfg assize_foreign'
@@ -34,7 +33,8 @@
 //! - `poll` with a zero timeout fails with `EINTR` when the watchdog timer fires. Treating that as
 //!   "ready" would let threads block in the kernel.
 //! - A thread that exits just as it is inspected must still be reaped, or its namespace never ends.
-//! - A full socket buffer accepts a varying number of bytes, so the buffers are 64 MB.
+//! - A full socket buffer accepts a varying number of bytes, so the kernel's buffers are 64 MB and
+//!   the tracer enforces smaller ones.
 //! - A program that makes no system call (a spin lock) is interrupted after two real seconds, and
 //!   may then differ between runs. [`TracerStats::forced`] counts these cases.
 

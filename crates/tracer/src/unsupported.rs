@@ -54,7 +54,7 @@ methods! {
     take_event(&mut Self) -> Option<Event>;
     take_said(&mut Self) -> Vec<LogLine>;
     start(&mut Self, usize, &Program) -> io::Result<ProgramId>;
-    start_spoken_to(&mut Self, usize, &Program) -> io::Result<(ProgramId, ConnectionId)>;
+    start_piped(&mut Self, usize, &Program) -> io::Result<(ProgramId, ConnectionId)>;
     exit(&Self, ProgramId) -> Option<Exit>;
     processes(&Self, ProgramId) -> usize;
     kill(&mut Self, ProgramId) -> usize;
@@ -69,10 +69,10 @@ methods! {
     disk_errors(&Self, usize) -> u64;
     set_link(&mut Self, usize, usize, LinkRule);
     break_connections(&mut Self, usize, usize);
-    counts(&Self, usize, usize) -> LinkStats;
-    call(&mut Self, SocketAddrV4) -> ConnectionId;
-    say(&mut Self, ConnectionId, &[u8]) -> bool;
-    hear(&mut Self, ConnectionId, &mut [u8]) -> io::Result<Option<usize>>;
-    is_over(&Self, ConnectionId) -> bool;
-    drop_line(&mut Self, ConnectionId);
+    link_stats(&Self, usize, usize) -> LinkStats;
+    connect(&mut Self, SocketAddrV4) -> ConnectionId;
+    send(&mut Self, ConnectionId, &[u8]) -> bool;
+    receive(&mut Self, ConnectionId, &mut [u8]) -> io::Result<Option<usize>>;
+    is_closed(&Self, ConnectionId) -> bool;
+    close(&mut Self, ConnectionId);
 }

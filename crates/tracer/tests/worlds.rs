@@ -175,20 +175,20 @@ fn two_nodes_talk() {
 
 /// Asks the server from the bench. Says when the answer was there, if it was.
 fn ask(world: &mut World, limit: Time) -> Option<Time> {
-    let line = world.call(address(0, 8000));
+    let line = world.connect(address(0, 8000));
     while world.now() < limit {
         world.run_until(limit).expect("it goes on");
         match world.take_event() {
-            Some(Event::Up(of)) if of == line => assert!(world.say(line, b"GET / HTTP/1.1\r\nHost: n1\r\n\r\n")),
+            Some(Event::Up(of)) if of == line => assert!(world.send(line, b"GET / HTTP/1.1\r\nHost: n1\r\n\r\n")),
             Some(Event::Refused(of)) if of == line => return None,
             Some(Event::Heard(of)) if of == line => {
-                world.drop_line(line);
+                world.close(line);
                 return Some(world.now());
             }
             _ => {}
         }
     }
-    world.drop_line(line);
+    world.close(line);
     None
 }
 
@@ -202,7 +202,7 @@ fn the_bench_talks() {
     let bench = world.bench();
     world.set_link(bench, 0, LinkRule::CUT);
     assert_eq!(ask(&mut world, at(6)), None, "it is cut off");
-    assert!(world.counts(bench, 0).held > 0);
+    assert!(world.link_stats(bench, 0).held > 0);
     world.set_link(bench, 0, LinkRule::CLEAR);
     assert!(ask(&mut world, at(8)).is_some());
     world.pause(0, true);
@@ -327,15 +327,16 @@ fn connections_time_out() {
     world.set_link(1, 0, LinkRule::CUT);
     pass(&mut world, at(1000));
     let ends = [
-        "asking 1013 ECONNRESET",
-        "limited 1017 ECONNRESET",
+        "asking 1013 ETIMEDOUT",
+        "limited 1017 ETIMEDOUT",
         "call 1137 ETIMEDOUT",
         "polled 1137 ETIMEDOUT",
-        "plain 1935 ECONNRESET",
+        "plain 1935 ETIMEDOUT",
     ];
     let log = said(folder.path(), 1, 2);
     assert_eq!(log.lines().collect::<std::collections::BTreeSet<_>>(), ends.into());
-    assert_eq!(said(folder.path(), 0, 2), "server 1041\n".repeat(3), "accepted sockets have habits too");
+    // The last of them was idle only from its peer's probe at 4 s on.
+    assert_eq!(said(folder.path(), 0, 2), "server 1041\nserver 1041\nserver 1044\n");
 }
 
 const STREAM: &str = "exec python3 -c '
@@ -362,7 +363,7 @@ fn losses_are_made_up_for() {
     // If each of a hundred pieces were missed for 200 ms, it would take 20 s.
     pass(&mut world, at(6));
     assert_eq!(said(folder.path(), 0, 2), "1000\n");
-    assert!(world.counts(1, 0).held > 50, "{:?}", world.counts(1, 0));
+    assert!(world.link_stats(1, 0).held > 50, "{:?}", world.link_stats(1, 0));
 }
 
 const WRITER: &str = "cd ~ && exec python3 -c '

@@ -4,7 +4,7 @@
 //! could end the wait, the call is dispatched again, so handlers must be repeatable. Only the
 //! deadline and the bytes already transferred are remembered, in [`PendingCall`].
 
-use std::os::fd::OwnedFd;
+use std::os::fd::{AsFd, OwnedFd};
 
 use rustix::event::{PollFd, PollFlags, Timespec};
 use rustix::io::Errno;
@@ -194,6 +194,13 @@ impl World {
         }
         Ok(Outcome::Return(result))
     }
+}
+
+/// The events that a descriptor has now: those asked for, errors and hang-ups.
+pub fn is_ready(fd: impl AsFd, events: PollFlags) -> PollFlags {
+    let mut fds = [PollFd::new(&fd, events)];
+    poll_now(&mut fds);
+    fds[0].revents()
 }
 
 /// Polls without waiting, and returns whether any descriptor is ready.

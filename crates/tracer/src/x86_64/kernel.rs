@@ -5,6 +5,8 @@ use std::ffi::c_void;
 use std::io;
 use std::os::fd::{AsRawFd, FromRawFd, OwnedFd};
 
+use rustix::io::Errno;
+
 /// The registers of a stopped thread.
 pub type Registers = libc::user_regs_struct;
 
@@ -190,6 +192,23 @@ pub fn copy_fd(pidfd: &OwnedFd, fd: i32) -> Option<OwnedFd> {
     let fd = unsafe { libc::syscall(libc::SYS_pidfd_getfd, pidfd.as_raw_fd(), fd, 0) } as i32;
     // SAFETY: as above; it is closed on exec.
     (fd >= 0).then(|| unsafe { OwnedFd::from_raw_fd(fd) })
+}
+
+/// Reads a socket option that rustix does not have.
+pub fn get_socket_option(socket: &OwnedFd, level: i32, name: i32, value: &mut [u8]) -> Result<(), Errno> {
+    let mut length = value.len() as libc::socklen_t;
+    // SAFETY: the kernel writes at most `length` bytes to `value`.
+    check(unsafe { libc::getsockopt(socket.as_raw_fd(), level, name, value.as_mut_ptr().cast(), &raw mut length) })
+}
+
+/// Sets such an option.
+pub fn set_socket_option(socket: &OwnedFd, level: i32, name: i32, value: &[u8]) -> Result<(), Errno> {
+    // SAFETY: the kernel only reads `value`, and checks any pointer in it.
+    check(unsafe { libc::setsockopt(socket.as_raw_fd(), level, name, value.as_ptr().cast(), value.len() as u32) })
+}
+
+fn check(result: i32) -> Result<(), Errno> {
+    if result < 0 { Err(Errno::from_io_error(&io::Error::last_os_error()).unwrap_or(Errno::IO)) } else { Ok(()) }
 }
 
 /// The signal mask of a stopped thread; `None` if it has been killed.

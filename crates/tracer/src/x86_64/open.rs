@@ -9,11 +9,10 @@ use std::path::{Path, PathBuf};
 use rustix::event::PollFlags;
 use rustix::fs::{FileType, Mode, OFlags};
 
-use super::blocking::Wait;
+use super::blocking::{Wait, is_ready};
 use super::call::{CallResult, Outcome};
 use super::clock::Deadline;
 use super::kernel;
-use super::sockets::is_ready;
 use super::world::World;
 
 impl World {

@@ -34,6 +34,7 @@ impl World {
                 self.kill_program(root);
             }
         }
+        self.network.power_off(node);
         // Shared memory is no disk at all.
         let memory = self.node_folder(node).join(".shm");
         let _ = std::fs::remove_dir_all(&memory).and_then(|()| std::fs::create_dir(&memory));

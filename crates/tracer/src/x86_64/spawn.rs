@@ -7,8 +7,10 @@ use std::io;
 use std::os::fd::{AsRawFd, OwnedFd};
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
+use std::sync::OnceLock;
 
 use libc::sock_filter;
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 use super::clock::DESCRIPTOR;
 use super::setup_error::SetupStep;
@@ -35,10 +37,19 @@ pub fn become_ordinary() -> io::Result<()> {
         .map_err(|error| SetupStep::Identity.refused(error))
 }
 
+/// The limit on descriptors with which this process started. Programs get that one.
+static DESCRIPTOR_LIMIT: OnceLock<Rlimit> = OnceLock::new();
+
+/// Raises our own limit as far as it goes: the tracer needs two descriptors for each connection.
+pub fn raise_descriptor_limit() {
+    let maximum = DESCRIPTOR_LIMIT.get_or_init(|| getrlimit(Resource::Nofile)).maximum;
+    let _ = setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum });
+}
+
 /// Writes the files that describe users and hosts to the programs.
 pub fn describe_machine(folder: &Path, names: &[(String, String)]) -> io::Result<()> {
     let hosts: String = names.iter().map(|(address, name)| format!("{address} {name}\n")).collect();
-    std::fs::write(folder.join("hosts"), format!("127.0.0.1 localhost\n{hosts}"))?;
+    std::fs::write(folder.join("hosts"), format!("127.0.0.1 localhost\n::1 ip6-localhost ip6-loopback\n{hosts}"))?;
     let users = format!("root:x:0:0:root:/root:/bin/sh\nassize:x:{USER}:{USER}:assize:/tmp:/bin/sh\n");
     std::fs::write(folder.join("passwd"), users)?;
     std::fs::write(folder.join("group"), format!("root:x:0:\nassize:x:{USER}:\n"))
@@ -262,6 +273,7 @@ impl SpawnPlan {
             // `kill 0` must reach neither assize nor other nodes.
             libc::setsid();
             libc::umask(0o022);
+            let _ = DESCRIPTOR_LIMIT.get().map(|limit| setrlimit(Resource::Nofile, *limit));
             libc::personality(libc::ADDR_NO_RANDOMIZE as libc::c_ulong);
             libc::prctl(libc::PR_SET_TSC, libc::PR_TSC_SIGSEGV, 0, 0, 0);
             libc::prctl(libc::PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0);

@@ -9,10 +9,10 @@ use rustix::event::PollFlags;
 use rustix::io::Errno;
 use rustix::time::{Itimerspec, TimerfdTimerFlags, Timespec, timerfd_gettime, timerfd_settime};
 
+use super::blocking::is_ready;
 use super::call::{CallResult, Outcome};
 use super::clock::Deadline;
 use super::kernel::{self, TimerSignal};
-use super::sockets::is_ready;
 use super::thread::NEVER;
 use super::time::{ClockKind, SECOND, read_timespec, read_timeval, timespec, timeval, write_optional, write_output};
 use super::world::World;

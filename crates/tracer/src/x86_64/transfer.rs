@@ -30,7 +30,7 @@ pub struct Transfer {
 }
 
 impl Transfer {
-    fn is_blocking(&self) -> bool {
+    pub fn is_blocking(&self) -> bool {
         self.flags & libc::MSG_DONTWAIT == 0
             && rustix::fs::fcntl_getfl(&self.file).is_ok_and(|flags| !flags.contains(OFlags::NONBLOCK))
     }

@@ -15,10 +15,8 @@ use super::binds::binds;
 use super::checkpoints::Checkpoints;
 use super::clock::{Clock, MONOTONIC_START};
 use super::kernel::WatchdogTimer;
-use super::network::Traffic;
-use super::route;
-use super::sockets::BlackHole;
-use super::spawn::{Sandbox, SpawnPlan, become_ordinary, describe_machine};
+use super::network::Network;
+use super::spawn::{Sandbox, SpawnPlan, become_ordinary, describe_machine, raise_descriptor_limit};
 use super::thread::{Process, Thread};
 use super::timers::{Timer, TimerId};
 use super::unsynced::UndoLog;
@@ -46,11 +44,8 @@ pub(crate) struct RootProcess {
     pub output_bytes: usize,
 }
 
-/// A machine with a network of its own.
+/// A machine.
 pub(crate) struct Node {
-    pub(super) network: OwnedFd,
-    pub void: BlackHole,
-    pub(super) next_port: u16,
     pub paused: bool,
     /// Incremented whenever a blocked call on the node may have become able to proceed.
     pub activity: u64,
@@ -100,7 +95,7 @@ pub struct World {
     pub(super) unmodelled: BTreeSet<(String, usize)>,
     pub(crate) nodes: Vec<Node>,
     pub(crate) roots: Vec<RootProcess>,
-    pub(crate) traffic: Traffic,
+    pub(crate) network: Network,
     pub(super) timers: BTreeMap<TimerId, Timer>,
     /// The timers that may be armed.
     pub(super) armed_timers: BTreeSet<TimerId>,
@@ -146,6 +141,7 @@ impl World {
             return Err(io::Error::new(io::ErrorKind::InvalidInput, text));
         }
         become_ordinary()?;
+        raise_descriptor_limit();
         let cores = pin_to_one_core()?;
         let places = options.nodes + 1;
         let names: Vec<(String, String)> =
@@ -161,7 +157,7 @@ impl World {
             threads: Vec::new(),
             nodes,
             roots: Vec::new(),
-            traffic: Traffic::new(places)?,
+            network: Network::new(places)?,
             processes: BTreeMap::new(),
             run_queue: VecDeque::new(),
             signal_is_waiting: false,
@@ -207,7 +203,7 @@ impl World {
 
     /// How much work it was so far.
     pub fn effort(&self) -> TracerStats {
-        TracerStats { bytes: self.traffic.moved, ..self.stats }
+        TracerStats { bytes: self.network.bytes, ..self.stats }
     }
 
     /// The checkpoint interval in nanoseconds, and a checkpoint for each interval in which anything
@@ -242,16 +238,16 @@ impl World {
         self.boot(node, program, [&input, &log, &log], &log)
     }
 
-    /// Starts a program on a node and speaks to its standard input and output.
+    /// Starts a program on a node. Its standard input and output become a client connection.
     ///
     /// # Errors
     /// As [`start`](World::start).
-    pub fn start_spoken_to(&mut self, node: usize, program: &Program) -> io::Result<(ProgramId, ConnectionId)> {
+    pub fn start_piped(&mut self, node: usize, program: &Program) -> io::Result<(ProgramId, ConnectionId)> {
         use rustix::net::{AddressFamily, SocketFlags, SocketType, socketpair};
         let log = open_log(&program.log)?;
         let (ours, theirs) = socketpair(AddressFamily::UNIX, SocketType::STREAM, SocketFlags::CLOEXEC, None)?;
         let running = self.boot(node, program, [&theirs, &theirs, &log], &log)?;
-        Ok((running, self.adopt(ours, node)?))
+        Ok((running, self.adopt_pipe(ours, node)?))
     }
 
     pub(super) fn boot(
@@ -270,7 +266,7 @@ impl World {
         let binds = binds(&folder, &host, program, inherited)?;
         let surroundings = Sandbox { host: &host, about: &about(&folder), binds, home: &home, inherited, pid };
         let boot = SpawnPlan::new(program, &surroundings)?;
-        self.enter(node)?;
+        self.network.power_on(node)?;
         let process = boot.start(files, self.clock.descriptor())?;
         self.nodes[node].starts += 1;
         let seed = self.options.seed.derive("program").nth(node as u64).nth(self.nodes[node].starts);
@@ -408,19 +404,6 @@ impl World {
     fn live_thread(&self, process: i32) -> Option<&Thread> {
         self.threads.iter().find(|thread| thread.process == process && thread.is_live())
     }
-
-    /// The sockets that this thread makes from now on are in the network of that node.
-    pub(crate) fn enter(&self, node: usize) -> io::Result<()> {
-        let kind = rustix::thread::LinkNameSpaceType::Network;
-        Ok(rustix::thread::move_into_link_name_space(std::os::fd::AsFd::as_fd(&self.nodes[node].network), Some(kind))?)
-    }
-
-    /// The next port that a node's kernel would have drawn.
-    pub(crate) fn port(&mut self, node: usize) -> u16 {
-        let node = &mut self.nodes[node];
-        node.next_port = if node.next_port >= 65_000 { 40_000 } else { node.next_port + 1 };
-        node.next_port
-    }
 }
 
 impl Drop for World {
@@ -432,11 +415,7 @@ impl Drop for World {
 
 impl Node {
     pub(super) fn new(unsynced: PathBuf) -> io::Result<Node> {
-        let network = route::make()?;
         Ok(Node {
-            network,
-            void: BlackHole::new()?,
-            next_port: 40_000,
             paused: false,
             activity: 0,
             polled: 0,

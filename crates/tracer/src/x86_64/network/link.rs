@@ -1,0 +1,72 @@
+//! The directed links between nodes: their latency, their faults and their counters.
+
+use fault::{Delivery, LinkRule};
+
+use crate::LinkStats;
+use crate::x86_64::world::World;
+
+#[derive(Clone, Copy, Default)]
+pub struct Link {
+    pub rule: LinkRule,
+    pub stats: LinkStats,
+    /// When its latest datagram arrives.
+    pub last_datagram: i64,
+}
+
+/// The trip of one packet over a link.
+#[derive(Clone, Copy)]
+pub struct Transit {
+    pub from: usize,
+    pub to: usize,
+    pub arrival: i64,
+    /// A rule has made it later.
+    pub delayed: bool,
+}
+
+impl World {
+    /// Replaces the rule of a link.
+    pub fn set_link(&mut self, from: usize, to: usize, rule: LinkRule) {
+        let before = std::mem::replace(&mut self.link(from, to).rule, rule);
+        if before.reset_on_heal && !rule.reset_on_heal {
+            self.break_connections(from, to);
+        }
+    }
+
+    /// The counters of a link.
+    pub fn link_stats(&self, from: usize, to: usize) -> LinkStats {
+        self.network.links[from * self.nodes.len() + to].stats
+    }
+
+    pub(super) fn link(&mut self, from: usize, to: usize) -> &mut Link {
+        &mut self.network.links[from * self.nodes.len() + to]
+    }
+
+    /// Draws the trip of a packet that leaves now. Loss is decided when it arrives.
+    pub(super) fn transit(&mut self, from: usize, to: usize) -> Transit {
+        let latency = self.rng.duration(self.options.latency.0..=self.options.latency.1);
+        let rule = LinkRule { cut: false, loss: 0.0, ..self.link(from, to).rule };
+        let delay = match rule.fate(&mut self.rng) {
+            Delivery::Deliver { after } => after,
+            Delivery::Drop => std::time::Duration::ZERO,
+        };
+        Transit { from, to, arrival: self.clock.now() + (latency + delay).as_nanos() as i64, delayed: !delay.is_zero() }
+    }
+
+    /// Whether the link drops a packet that would arrive now.
+    pub(super) fn drops(&mut self, transit: Transit) -> bool {
+        let rule = self.link(transit.from, transit.to).rule;
+        rule.cut || rule.loss > 0.0 && self.rng.chance(rule.loss)
+    }
+
+    pub(super) fn count_arrival(&mut self, transit: Transit) {
+        let stats = &mut self.link(transit.from, transit.to).stats;
+        stats.passed += 1;
+        stats.delayed += u64::from(transit.delayed);
+    }
+
+    /// The longest round trip between two nodes, which TCP would have measured.
+    pub(super) fn round_trip_ns(&mut self, a: usize, b: usize) -> i64 {
+        let [there, back] = [self.link(a, b).rule, self.link(b, a).rule].map(|rule| rule.delay + rule.jitter);
+        (2 * self.options.latency.1 + there + back).as_nanos() as i64
+    }
+}
