@@ -17,7 +17,7 @@ pub(crate) fn unsupported(
     if let Some(need) = kind.needs.iter().find(|need| matches!(need, Requirement::Clock | Requirement::Disk)) {
         let reason = format!("it needs {need}, which processes on this machine do not leave to us");
         let hint = match plan.system.deployment.state_machines() {
-            Some(_) if !injection.fault.action.fails_disks() => {
+            Some(_) if !injection.fault.action.fails_disks() && injection.fault.action.damages_file().is_none() => {
                 "run it in the simulated world: `--set testbed=simulated`"
             }
             _ => "run it in virtual time: `--set testbed=virtual`",

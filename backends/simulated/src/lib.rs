@@ -123,6 +123,9 @@ pub fn world(settings: &SimulatedBackend, plan: &RunPlan) -> Result<World, RunEr
     if let Some(kind) = kinds().find(|kind| kind.needs.iter().any(|need| !SUPPORTED.contains(need))) {
         return refuse(format!("`{}`", kind.name), "take the fault out, or choose another testbed");
     }
+    if let Some(injection) = plan.faults.iter().find(|injection| injection.fault.action.damages_file().is_some()) {
+        return refuse(format!("`{}`: its nodes have no files", injection.fault.kind.name), "choose `virtual`");
+    }
     if plan.check.stop {
         return refuse("`check.stop`: it checks when the load is over, which is soon".into(), "take it out");
     }

@@ -9,7 +9,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use base::{NodeId, Time};
-use fault::{FaultAction, MachineRule};
+use fault::{FaultAction, FileDamage, MachineRule};
 use history::{AdminAction, AdminOperation, Completion, ErrorKind};
 use load::AdminClient;
 use proto::{Target, Token};
@@ -17,7 +17,7 @@ use runner::leader::{self, LeaderTracker};
 use runner::record::{LeaderRecord, NodeProblem};
 use runner::{Cluster, FaultEvidence, Traffic};
 use sut::{LeaderProbe, LinkCounters, NodeStatus, RunError, Site, System};
-use tracer::{Exit, Program, ProgramId};
+use tracer::{Exit, PowerCutReport, Program, ProgramId};
 
 use crate::connections::{ConnectionOwner, SharedState};
 use crate::probes::PendingProbe;
@@ -345,8 +345,17 @@ impl Cluster for VirtualCluster<'_> {
 
     fn cut_power(&mut self, nodes: &[NodeId]) -> Vec<FaultEvidence> {
         let world = &mut self.shared.borrow_mut().world;
-        let cut = |node: &NodeId| format!("{node} lost power: {}", world.cut_power(node.index()));
-        nodes.iter().map(cut).map(|text| FaultEvidence::new(true, text)).collect()
+        let lines = nodes.iter().flat_map(|node| describe_power_cut(*node, world.cut_power(node.index())));
+        lines.map(|text| FaultEvidence::new(true, text)).collect()
+    }
+
+    fn damage_file(&mut self, node: NodeId, damage: &FileDamage) -> FaultEvidence {
+        let done = self.shared.borrow_mut().world.world_mut().map(|world| world.damage_file(node.index(), damage));
+        match done.unwrap_or(Ok(None)) {
+            Ok(Some(done)) => FaultEvidence::new(true, format!("{node}: {done}")),
+            Ok(None) => FaultEvidence::new(false, format!("{node} has no such file with data in it")),
+            Err(error) => FaultEvidence::new(false, format!("a file of {node} could not be damaged: {error}")),
+        }
     }
 
     fn fail_disks(&mut self, nodes: &BTreeSet<NodeId>) -> Vec<FaultEvidence> {
@@ -424,6 +433,17 @@ impl Cluster for VirtualCluster<'_> {
         operation.complete(completion, now);
         Some(operation)
     }
+}
+
+/// The evidence of a power cut: a summary, and the files that it changed.
+fn describe_power_cut(node: NodeId, PowerCutReport { stats, files, .. }: PowerCutReport) -> Vec<String> {
+    const MAX_LISTED_FILES: usize = 20;
+    let mut lines = vec![format!("{node} lost power: {stats}")];
+    lines.extend(files.iter().take(MAX_LISTED_FILES).map(|file| format!("{node}: {file}")));
+    if files.len() > MAX_LISTED_FILES {
+        lines.push(format!("{node}: {} files changed in all", files.len()));
+    }
+    lines
 }
 
 fn processes(count: usize) -> String {

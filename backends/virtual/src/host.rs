@@ -6,7 +6,7 @@ use std::io;
 use base::Time;
 use fault::{LinkRule, MachineRule};
 use tracer::{
-    Checkpoint, ConnectionId, Event, Exit, LinkStats, LogLine, MachineFaultStats, Nondeterminism, PowerCutStats,
+    Checkpoint, ConnectionId, Event, Exit, LinkStats, LogLine, MachineFaultStats, Nondeterminism, PowerCutReport,
     Program, ProgramId, World,
 };
 
@@ -172,8 +172,8 @@ impl ProgramHost {
         self.world_mut().into_iter().for_each(|world| world.new_disk(node));
     }
 
-    pub(crate) fn cut_power(&mut self, node: usize) -> PowerCutStats {
-        self.world_mut().map_or_else(PowerCutStats::default, |world| world.cut_power(node))
+    pub(crate) fn cut_power(&mut self, node: usize) -> PowerCutReport {
+        self.world_mut().map_or_else(PowerCutReport::default, |world| world.power_off(node))
     }
 
     pub(crate) fn fail_disk(&mut self, node: usize, fails: bool) {

@@ -21,7 +21,7 @@ use plan::reference::{Section, field};
 use plan::{DurationRange, Table};
 use runner::{Backend, BackendKind, FaultScheduler, Journal, PhaseRunner, RunPlan, Stop};
 use sut::{Launch, Layout, NodeAddress, PortSpec, RunError, Site, StdioProtocol, System, Transport};
-use tracer::Program;
+use tracer::{DiskModel, Program};
 
 use self::cluster::VirtualCluster;
 use self::connections::{ConnectionOwner, SharedState};
@@ -57,7 +57,7 @@ pub const BACKEND: BackendKind = {
     let about = "any programs, unmodified, in virtual time; every run repeats";
     let mut kind = BackendKind::new(NAME, about, |plan, chosen| {
         let section = if chosen { Some(plan.section(NAME)) } else { plan.table(NAME) };
-        Box::new(section.map(|table| VirtualBackend::from_plan(&table)).unwrap_or_default())
+        Box::new(section.map(|table| VirtualSettings::from_plan(&table)).unwrap_or_default())
     });
     (kind.sections, kind.virtual_time) = (&[SECTION], true);
     (kind.transports, kind.default_for) = (&[Transport::Sockets, Transport::Stdio], Some(Transport::Stdio));
@@ -82,6 +82,12 @@ const SECTION: Section = Section {
         field("latency", "range of durations", "`\"50us..500us\"`", "how long bytes take from one node to another"),
         field("sync", "range of durations", "`\"200us..2ms\"`", "how long a disk takes to make writes durable"),
         field(
+            "disk",
+            "`ext4` or `posix`",
+            "`\"ext4\"`",
+            "what a power cut may undo: only what ext4 may with its default options, or all that POSIX allows",
+        ),
+        field(
             "threads",
             "`in-turn` or `drawn`",
             "`\"in-turn\"`",
@@ -95,13 +101,35 @@ pub struct WallClockBackend;
 
 impl Backend for WallClockBackend {
     fn run(&self, plan: &mut RunPlan, stop: &Stop, journal: &mut Journal<'_>) -> Result<(), RunError> {
-        run(&VirtualBackend::default(), true, plan, stop, journal)
+        run(&VirtualSettings::default(), true, plan, stop, journal)
     }
 }
 
 impl Backend for VirtualBackend {
     fn run(&self, plan: &mut RunPlan, stop: &Stop, journal: &mut Journal<'_>) -> Result<(), RunError> {
+        VirtualSettings { base: self.clone(), ..VirtualSettings::default() }.run(plan, stop, journal)
+    }
+}
+
+impl Backend for VirtualSettings {
+    fn run(&self, plan: &mut RunPlan, stop: &Stop, journal: &mut Journal<'_>) -> Result<(), RunError> {
         run(self, false, plan, stop, journal)
+    }
+}
+
+/// All settings of `[virtual]`. The public [`VirtualBackend`] cannot get more fields.
+#[derive(Default)]
+struct VirtualSettings {
+    base: VirtualBackend,
+    disk: DiskModel,
+}
+
+impl VirtualSettings {
+    fn from_plan(table: &Table<'_>) -> VirtualSettings {
+        VirtualSettings {
+            base: VirtualBackend::from_plan(table),
+            disk: table.choice_or("disk", &[("ext4", DiskModel::Ext4), ("posix", DiskModel::Posix)], "ext4"),
+        }
     }
 }
 
@@ -169,7 +197,7 @@ const MIN_SLEEP: Duration = Duration::from_millis(1);
 /// # Errors
 /// If this machine does not allow tracing, the nodes do not come up, or the user stops the run.
 fn run(
-    settings: &VirtualBackend,
+    settings: &VirtualSettings,
     wall_clock: bool,
     plan: &mut RunPlan,
     stop: &Stop,
@@ -187,7 +215,8 @@ fn run(
     if plan.faults.iter().any(|injection| !injection.fault.action.lies().is_empty()) {
         return refuse("`lie`", "choose `simulated` or `loopback`");
     }
-    const MACHINE_FAULTS: &[&str] = &["clock", "full-disk", "slow-disk", "failing-disk", "power-cut"];
+    const MACHINE_FAULTS: &[&str] =
+        &["clock", "full-disk", "slow-disk", "failing-disk", "power-cut", "flip-bit", "truncate-file"];
     if let Some(fault) = plan.faults.iter().find(|it| wall_clock && MACHINE_FAULTS.contains(&it.fault.kind.name)) {
         return Err(RunError::Unavailable(format!(
             "`{}` needs virtual time; take `testbed = \"{WALL_CLOCK_TESTBED}\"` out",
@@ -202,7 +231,7 @@ fn run(
     journal.started(
         plan,
         if wall_clock { WALL_CLOCK_TESTBED } else { NAME },
-        &[settings.note(plan.system.driver.stdio_protocol(), wall_clock)],
+        &[settings.base.note(plan.system.driver.stdio_protocol(), wall_clock)],
     )?;
     let folder = journal.folder().path().canonicalize()?;
     let mut world = match wall_clock {
@@ -235,7 +264,8 @@ fn run(
     if wall_clock { Ok(()) } else { digest::write(journal.folder()) }
 }
 
-fn world(settings: &VirtualBackend, plan: &RunPlan, folder: &Path) -> Result<tracer::World, RunError> {
+fn world(all: &VirtualSettings, plan: &RunPlan, folder: &Path) -> Result<tracer::World, RunError> {
+    let settings = &all.base;
     let world = tracer::World::new(tracer::Options {
         seed: plan.seed.derive(NAME),
         nodes: plan.system.nodes(),
@@ -247,6 +277,7 @@ fn world(settings: &VirtualBackend, plan: &RunPlan, folder: &Path) -> Result<tra
         power_cuts: plan.faults.iter().any(|injection| injection.fault.action.cuts_power()),
     });
     let mut world = world.map_err(|error| RunError::Unavailable(tracer::setup_hint(&error)))?;
+    world.set_disk_model(all.disk);
     if plan.system.transport() == Transport::Stdio {
         world.start_as_children();
     }

@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use base::{ByzantineModes, NodeId, Time};
-use fault::FaultAction;
+use fault::{FaultAction, FileDamage};
 use history::{AdminAction, AdminOperation, Answer};
 use load::Stage;
 use sut::{LinkCounters, RunError};
@@ -76,6 +76,11 @@ pub trait Cluster {
     /// backend on which every kill does that returns nothing.
     fn cut_power(&mut self, _nodes: &[NodeId]) -> Vec<FaultEvidence> {
         Vec::new()
+    }
+
+    /// Damages one file of a node that was just killed, and returns the evidence.
+    fn damage_file(&mut self, node: NodeId, _damage: &FileDamage) -> FaultEvidence {
+        FaultEvidence::new(false, format!("the files of {node} cannot be damaged here"))
     }
 
     /// Makes the disks of exactly these nodes fail, and returns the evidence.

@@ -179,6 +179,9 @@ impl FaultScheduler {
         if action.cuts_power() {
             observed.extend(cluster.cut_power(&killed(&actions)));
         }
+        if let Some(damage) = action.damages_file() {
+            observed.extend(killed(&actions).into_iter().map(|node| cluster.damage_file(node, damage)));
+        }
         let record = FaultRecord {
             id: injection.id,
             kind: injection.fault.kind.name.to_string(),

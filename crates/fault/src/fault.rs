@@ -2,6 +2,7 @@
 
 use crate::action::FaultAction;
 use crate::compat::{self, Change};
+use crate::kinds::damage::FileDamage;
 use crate::link::LinkRule;
 use crate::machine::MachineRule;
 use crate::registry::FaultKind;
@@ -47,6 +48,11 @@ pub trait FaultEffect: fmt::Debug + fmt::Display + Send + Sync {
     /// its actions.
     fn fails_disks(&self) -> bool {
         false
+    }
+
+    /// The damage to a file of each node that it kills.
+    fn damages_file(&self) -> Option<&FileDamage> {
+        None
     }
 
     /// The ways in which the affected nodes are Byzantine while the fault lasts.

@@ -32,6 +32,7 @@ pub use active::ActiveFaults;
 pub use compat::*;
 pub use fault::{Fault, FaultContext, FaultEffect};
 pub use kinds::clock::{CLOCK, Clock};
+pub use kinds::damage::{DamageKind, FLIP_BIT, FileDamage, TRUNCATE_FILE};
 pub use kinds::delay::{DELAY, Delay};
 pub use kinds::failing_disk::{FAILING_DISK, FailingDisk};
 pub use kinds::full_disk::{FULL_DISK, FullDisk};

@@ -3,7 +3,7 @@
 
 use crate::fault::FaultEffect;
 use crate::kinds::{
-    clock, delay, failing_disk, flaky, full_disk, kill, lie, loss, partition, pause, power_cut, slow_disk, wipe,
+    clock, damage, delay, failing_disk, flaky, full_disk, kill, lie, loss, partition, pause, power_cut, slow_disk, wipe,
 };
 use base::Rng;
 use plan::Table;
@@ -24,6 +24,8 @@ pub static FAULTS: &[&FaultKind] = &[
     &slow_disk::SLOW_DISK,
     &full_disk::FULL_DISK,
     &failing_disk::FAILING_DISK,
+    &damage::FLIP_BIT,
+    &damage::TRUNCATE_FILE,
     &wipe::WIPE,
     &lie::LIE,
 ];

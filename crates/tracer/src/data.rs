@@ -26,7 +26,7 @@ pub struct Options {
     /// The minimum duration of a sleep. Runtimes that poll every few microseconds would otherwise
     /// dominate the cost.
     pub shortest_sleep: Duration,
-    /// Whether power may be cut. Programs then stop at every call that changes a file.
+    /// Whether power may be cut. The tracer then keeps track of what is not synced.
     pub power_cuts: bool,
 }
 
@@ -187,6 +187,29 @@ impl std::fmt::Display for PowerCutStats {
             }
         }
     }
+}
+
+/// What a power cut did to a disk.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct PowerCutReport {
+    /// How much was undone.
+    pub stats: PowerCutStats,
+    /// Each file that is different now, in words: "`data/log` has 10 bytes instead of 80".
+    pub files: Vec<String>,
+}
+
+/// The guarantees that a file system gives in a power cut.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum DiskModel {
+    /// Those of ext4 with its default options: an ordered journal, which any sync commits,
+    /// `data=ordered` and `auto_da_alloc`.
+    #[default]
+    Ext4,
+    /// Only those of POSIX: a name is durable after a sync of its directory, data after a sync of its
+    /// file, and nothing is ordered.
+    Posix,
 }
 
 /// The execution hashes of all nodes at one moment. The last hash is that of assize's own clients.

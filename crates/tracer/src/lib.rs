@@ -4,8 +4,9 @@
 //! - [`World`]: nodes with their own networks, the programs on them, and one virtual clock.
 //! - [`World::start`], [`World::kill`], [`World::pause`], [`World::set_link`],
 //!   [`World::set_machine`]: control programs and inject faults.
-//! - [`World::cut_power`]: kills a node's programs and discards their unsynced writes.
+//! - [`World::power_off`]: kills a node's programs and discards unsynced writes, by a [`DiskModel`].
 //! - [`World::fail_disk`]: makes reads, writes and syncs of files fail.
+//! - [`World::damage_file`]: flips a bit in a file, or truncates it.
 //! - [`World::connect`], [`World::send`], [`World::receive`]: talk to a node as a client, with
 //!   buffers instead of sockets.
 //! - [`try_world`], [`setup_hint`]: check whether this machine allows tracing, and what to change
@@ -49,8 +50,8 @@ mod x86_64;
 #[doc(hidden)]
 pub use compat::*;
 pub use data::{
-    Checkpoint, ConnectionId, Event, Exit, HOME, LinkStats, LogLine, MachineFaultStats, Nondeterminism, Options,
-    PowerCutStats, Program, ProgramId, TracerStats, address, name,
+    Checkpoint, ConnectionId, DiskModel, Event, Exit, HOME, LinkStats, LogLine, MachineFaultStats, Nondeterminism,
+    Options, PowerCutReport, PowerCutStats, Program, ProgramId, TracerStats, address, name,
 };
 pub use probe::try_world;
 #[cfg(not(all(target_arch = "x86_64", not(assize_foreign))))]

@@ -6,11 +6,11 @@ use std::io;
 use std::net::SocketAddrV4;
 
 use base::Time;
-use fault::{LinkRule, MachineRule};
+use fault::{FileDamage, LinkRule, MachineRule};
 
 use crate::{
-    Checkpoint, ConnectionId, Event, Exit, LinkStats, LogLine, MachineFaultStats, Nondeterminism, Options,
-    PowerCutStats, Program, ProgramId, TracerStats,
+    Checkpoint, ConnectionId, DiskModel, Event, Exit, LinkStats, LogLine, MachineFaultStats, Nondeterminism, Options,
+    PowerCutReport, PowerCutStats, Program, ProgramId, TracerStats,
 };
 
 /// Why there is no world.
@@ -64,6 +64,9 @@ methods! {
     stop_when(&mut Self, impl Fn() -> bool + 'static);
     run_until(&mut Self, Time) -> io::Result<()>;
     cut_power(&mut Self, usize) -> PowerCutStats;
+    power_off(&mut Self, usize) -> PowerCutReport;
+    set_disk_model(&mut Self, DiskModel);
+    damage_file(&mut Self, usize, &FileDamage) -> io::Result<Option<String>>;
     new_disk(&mut Self, usize);
     fail_disk(&mut Self, usize, bool);
     disk_errors(&Self, usize) -> u64;

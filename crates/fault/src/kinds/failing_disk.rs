@@ -12,7 +12,7 @@ use std::sync::Arc;
 pub static FAILING_DISK: FaultKind = FaultKind {
     name: "failing-disk",
     about: "the node's disk fails: programs that read, write or sync files get an I/O error until the fault ends",
-    effect: "reads, writes and syncs of files in the node's folder fail with `EIO`; a server that exits because of it is restarted when the disk works again",
+    effect: "reads, writes and syncs of files in the node's folder fail with `EIO`, and no later sync writes the pages of a failed one; a server that exits because of it is restarted when the disk works again",
     reveals: "ignored disk errors, a failed `fsync` that is retried as if nothing had been lost, acknowledgements of what was never written, leaders that stay leader but can do nothing",
     evidence: "how many calls failed",
     needs: &[Requirement::Disk],

@@ -1,6 +1,7 @@
 //! The kinds of faults, one file each.
 
 pub(crate) mod clock;
+pub(crate) mod damage;
 pub(crate) mod delay;
 pub(crate) mod failing_disk;
 pub(crate) mod flaky;

@@ -10,10 +10,10 @@ use std::sync::Arc;
 pub static POWER_CUT: FaultKind = FaultKind {
     name: "power-cut",
     about: "the node's machine loses power; it is started again, on what its disk had made durable, when the fault ends",
-    effect: "as a kill, and what was written but not synced is gone too: all of it, all but the first writes, or any part of it",
+    effect: "as a kill, and what was written but not synced is gone too: all of it, or any of its sectors",
     reveals: "acknowledged writes that no `fsync` had covered, files replaced without a sync of the new one or of their folder, \
               recovery that trusts a log whose end is missing",
-    evidence: "the process was seen dead, and how many writes and bytes were undone; if none were, it was a kill and no more",
+    evidence: "the process was seen dead, how many writes and bytes were undone, and which files changed; if none were, it was a kill and no more",
     needs: &[Requirement::ProcessControl, Requirement::Disk],
     options: &[],
     read: |_| Some(Arc::new(PowerCut)),

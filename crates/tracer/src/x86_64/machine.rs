@@ -137,6 +137,7 @@ impl World {
         let failed = |error: std::io::Error| Errno::from_io_error(&error).unwrap_or(Errno::IO);
         let file = about(&self.options.folder).join("generated");
         std::fs::write(&file, text).map_err(failed)?;
+        self.generated_file(self.threads[index].node, &file);
         let result = self.execute_with_path(index, position, &format!("{HOME}/nodes/about/generated"));
         std::fs::remove_file(file).map_err(failed)?;
         Ok(result.into())

@@ -48,7 +48,7 @@ impl World {
         if may_wait && rustix::fs::stat(&reachable).is_ok_and(|it| FileType::from_raw_mode(it.st_mode).is_fifo()) {
             return self.open_fifo(index, &reachable, flags);
         }
-        self.file_call(index)
+        self.open_on_disk(index, absolute, position + 1)
     }
 
     /// Opening a FIFO waits for the other end. While the thread is blocked in the tracer, the

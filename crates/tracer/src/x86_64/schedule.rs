@@ -58,7 +58,7 @@ impl World {
             let checks = self.run_queue.is_empty() || now >= next_check || self.options.shuffle;
             if checks {
                 next_check = now + CHECK_INTERVAL_NS;
-                next_event = self.advance_network().min(self.fire_timers());
+                next_event = self.advance_network().min(self.fire_timers()).min(self.advance_disks());
                 self.poll_blocked();
                 self.wake_due(now);
             }
@@ -77,10 +77,7 @@ impl World {
     fn wake_due(&mut self, now: i64) {
         while let Some(&(_, index)) = self.due_threads.first().filter(|(due, _)| *due <= now) {
             match self.threads[index].state {
-                ThreadState::Disk(result) => {
-                    let result = self.disk_wait_ended(index, result);
-                    self.complete(index, result);
-                }
+                ThreadState::Disk(result) => self.complete(index, result),
                 _ => self.wake(index),
             }
         }

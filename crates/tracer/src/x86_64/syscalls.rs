@@ -5,13 +5,13 @@ use libc::*;
 use rustix::io::Errno;
 
 use super::call::{CallResult, Outcome};
+use super::disk::SYS_IO_PGETEVENTS;
 use super::filter::Condition::{self, Always, AnyBit, OneOf};
 use super::world::World;
 
 /// Decides what becomes of the call at which the thread with this index is stopped.
 type Handler = fn(&mut World, usize) -> CallResult;
 
-const SYS_IO_PGETEVENTS: i64 = 333;
 /// `futex_waitv`, `futex_wake`, `futex_wait` and `futex_requeue`.
 const FUTEX2: &[i64] = &[449, 454, 455, 456];
 
@@ -24,7 +24,7 @@ pub const CALLS: &[(&[i64], Condition, Handler)] = &[
         Always, |world, index| world.transfer(index, true)),
     (&[SYS_epoll_wait, SYS_epoll_pwait, SYS_epoll_pwait2, SYS_poll, SYS_ppoll, SYS_select, SYS_pselect6], Always, World::poll_call),
     (&[SYS_tee, SYS_vmsplice, SYS_flock], Always, World::opaque_call),
-    (&[SYS_fcntl], OneOf(1, &[F_SETLKW, F_OFD_SETLKW]), World::opaque_call),
+    (&[SYS_fcntl], OneOf(1, &[F_SETLKW, F_OFD_SETLKW, F_GETFL]), World::fcntl),
 
     // Network
     (&[SYS_connect], Always, World::connect_call),
@@ -35,18 +35,33 @@ pub const CALLS: &[(&[i64], Condition, Handler)] = &[
     (&[SYS_setsockopt], Always, World::setsockopt),
     (&[SYS_getsockopt], Always, World::getsockopt),
     (&[SYS_ioctl], OneOf(1, &[TIOCOUTQ as i32]), World::send_queue_call),
-    (&[SYS_splice], Always, |world, index| world.splice_call(index, World::opaque_call)),
-    (&[SYS_sendfile], Always, |world, index| world.splice_call(index, World::file_call)),
+    (&[SYS_splice, SYS_sendfile], Always, |world, index| world.splice_call(index, World::copy_call)),
 
     // Files
     (&[SYS_open, SYS_openat], Always, World::open),
-    (&[SYS_stat, SYS_fstat, SYS_lstat, SYS_newfstatat, SYS_statx, SYS_statfs, SYS_fstatfs], Always, World::describe_file),
-    (&[SYS_fsync, SYS_fdatasync, SYS_syncfs, SYS_sync], Always, World::sync),
-    (&[SYS_msync], AnyBit(2, MS_SYNC), World::sync),
-    (&[SYS_copy_file_range, SYS_ftruncate, SYS_truncate, SYS_fallocate, SYS_creat, SYS_mkdir, SYS_mkdirat, SYS_link,
-        SYS_linkat, SYS_symlink, SYS_symlinkat, SYS_unlink, SYS_unlinkat, SYS_rmdir, SYS_rename, SYS_renameat, SYS_renameat2],
-        Always, World::file_call),
-    (&[SYS_io_setup, SYS_IO_PGETEVENTS], Always, |world, index| world.refuse(index, "native AIO")),
+    (&[SYS_creat, SYS_openat2], Always, World::open_variant),
+    (&[SYS_mkdir, SYS_mkdirat, SYS_mknod, SYS_mknodat, SYS_link, SYS_linkat, SYS_symlink, SYS_symlinkat], Always, World::create_name),
+    (&[SYS_unlink, SYS_unlinkat, SYS_rmdir], Always, World::remove_name),
+    (&[SYS_rename, SYS_renameat, SYS_renameat2], Always, World::rename),
+    (&[SYS_getdents64], Always, World::list_directory),
+    (&[SYS_stat, SYS_fstat, SYS_lstat, SYS_newfstatat, SYS_statx], Always, World::describe_file),
+    (&[SYS_statfs, SYS_fstatfs], Always, World::describe_file_system),
+    (&[SYS_utime, SYS_utimes, SYS_futimesat, SYS_utimensat], Always, World::set_file_times),
+    (&[SYS_chmod, SYS_fchmod, SYS_fchmodat, SYS_chown, SYS_fchown, SYS_lchown, SYS_fchownat], Always, World::set_file_status),
+    (&[SYS_truncate, SYS_ftruncate], Always, World::truncate),
+    (&[SYS_fallocate], Always, World::fallocate),
+    (&[SYS_copy_file_range], Always, World::copy_call),
+    (&[SYS_mmap], AnyBit(3, MAP_SHARED), World::map_shared),
+    (&[SYS_mprotect], AnyBit(2, PROT_WRITE), World::unprotect),
+    (&[SYS_msync], AnyBit(2, MS_SYNC), World::msync),
+    (&[SYS_fsync, SYS_fdatasync], Always, World::fsync),
+    (&[SYS_sync, SYS_syncfs], Always, World::sync_disk),
+    (&[SYS_sync_file_range], Always, World::sync_file_range),
+    (&[SYS_io_setup], Always, World::io_setup),
+    (&[SYS_io_destroy], Always, World::io_destroy),
+    (&[SYS_io_submit], Always, World::io_submit),
+    (&[SYS_io_cancel], Always, World::io_cancel),
+    (&[SYS_io_getevents, SYS_IO_PGETEVENTS], Always, World::io_getevents),
 
     // Clocks and timers
     (&[SYS_clock_gettime, SYS_gettimeofday, SYS_time], Always, World::read_clock),
@@ -133,6 +148,14 @@ impl World {
     pub(super) fn refuse(&mut self, index: usize, feature: &str) -> CallResult {
         self.note_unmodelled(index, format!("{feature}, which fails with `ENOSYS`"));
         Err(Errno::NOSYS)
+    }
+
+    fn fcntl(&mut self, index: usize) -> CallResult {
+        if self.threads[index].registers.rsi as i32 == F_GETFL {
+            self.get_file_flags(index)
+        } else {
+            self.opaque_call(index)
+        }
     }
 
     fn sched_yield(&mut self, index: usize) -> CallResult {

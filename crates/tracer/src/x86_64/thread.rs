@@ -1,9 +1,11 @@
 //! The tracer's records of traced threads and processes.
 
+use std::collections::BTreeMap;
 use std::os::fd::OwnedFd;
 use std::rc::Rc;
 
 use super::blocking::{PendingCall, WakeOn};
+use super::disk::AioContext;
 use super::kernel::{self, Registers};
 
 /// The time of an event that never happens.
@@ -139,4 +141,6 @@ pub struct Process {
     pub started: i64,
     /// The virtual CPU time of its threads that have exited.
     pub exited_cpu_ns: i64,
+    /// Its contexts of native AIO, by id.
+    pub aio_contexts: BTreeMap<u64, AioContext>,
 }

@@ -87,7 +87,7 @@ impl World {
                 }
                 Ok(Outcome::Run)
             }
-            FileType::RegularFile => self.file_call(index),
+            FileType::RegularFile => self.file_transfer(index, transfer),
             FileType::CharacterDevice if !writes && [8, 9].map(|n| libc::makedev(1, n)).contains(&device) => {
                 self.fill_random(index, &buffers(thread)).map(Outcome::Return)
             }

@@ -14,12 +14,12 @@ use rustix::thread::{CpuSet, sched_getaffinity, sched_setaffinity};
 use super::binds::binds;
 use super::checkpoints::Checkpoints;
 use super::clock::{Clock, MONOTONIC_START};
+use super::disk::Storage;
 use super::kernel::WatchdogTimer;
 use super::network::Network;
 use super::spawn::{Sandbox, SpawnPlan, become_ordinary, describe_machine, raise_descriptor_limit};
 use super::thread::{Process, Thread};
 use super::timers::{Timer, TimerId};
-use super::unsynced::UndoLog;
 use crate::{
     Checkpoint, ConnectionId, Event, Exit, HOME, LogLine, MachineFaultStats, Nondeterminism, Options, Program,
     ProgramId, TracerStats, address, name,
@@ -61,11 +61,6 @@ pub(crate) struct Node {
     pub(super) starts: u64,
     /// The effects of its current machine rule.
     pub struck: MachineFaultStats,
-    /// Whether its disk fails, and how many calls have failed because of that.
-    pub disk_fails: bool,
-    pub disk_errors: u64,
-    /// What a power cut would undo on its disk.
-    pub unsynced: UndoLog,
 }
 
 /// Unmodified programs in virtual time. Only the thread that made it can use it.
@@ -100,11 +95,7 @@ pub struct World {
     /// The timers that may be armed.
     pub(super) armed_timers: BTreeSet<TimerId>,
     pub(super) timerfds_created: i64,
-    /// When we saw that a file had changed: its device and number, the real time that it shows, and
-    /// what programs see.
-    pub(crate) files: BTreeMap<(u64, u64), (i64, i64)>,
-    /// The real time of the start.
-    pub(crate) born: i64,
+    pub(super) storage: Storage,
     pub(crate) events: VecDeque<Event>,
     pub(crate) log_lines: Vec<LogLine>,
     /// Our environment, if programs start as [children](World::start_as_children).
@@ -146,11 +137,10 @@ impl World {
         let places = options.nodes + 1;
         let names: Vec<(String, String)> =
             (0..places).map(|node| (address(node, 0).ip().to_string(), name(node, options.nodes))).collect();
+        let storage = Storage::new(&options)?;
         std::fs::create_dir_all(about(&options.folder))?;
         describe_machine(&about(&options.folder), &names)?;
-        let kept = |node| options.folder.join("nodes").join(name(node, options.nodes)).join(".unsynced");
-        let nodes = (0..places).map(|node| Node::new(kept(node))).collect::<io::Result<_>>()?;
-        let born = rustix::time::clock_gettime(rustix::time::ClockId::Realtime);
+        let nodes = (0..places).map(|_| Node::new()).collect::<io::Result<_>>()?;
         Ok(World {
             clock: Clock::new(places)?,
             rng: options.seed.derive("world").rng(),
@@ -170,8 +160,7 @@ impl World {
             timers: BTreeMap::new(),
             armed_timers: BTreeSet::new(),
             timerfds_created: 0,
-            files: BTreeMap::new(),
-            born: born.tv_sec * 1_000_000_000 + born.tv_nsec,
+            storage,
             events: VecDeque::new(),
             log_lines: Vec::new(),
             inherited: None,
@@ -266,6 +255,7 @@ impl World {
         let binds = binds(&folder, &host, program, inherited)?;
         let surroundings = Sandbox { host: &host, about: &about(&folder), binds, home: &home, inherited, pid };
         let boot = SpawnPlan::new(program, &surroundings)?;
+        self.prepare_disk(node)?;
         self.network.power_on(node)?;
         let process = boot.start(files, self.clock.descriptor())?;
         self.nodes[node].starts += 1;
@@ -414,7 +404,7 @@ impl Drop for World {
 }
 
 impl Node {
-    pub(super) fn new(unsynced: PathBuf) -> io::Result<Node> {
+    pub(super) fn new() -> io::Result<Node> {
         Ok(Node {
             paused: false,
             activity: 0,
@@ -425,9 +415,6 @@ impl Node {
             reads: 0,
             starts: 0,
             struck: MachineFaultStats::default(),
-            disk_fails: false,
-            disk_errors: 0,
-            unsynced: UndoLog::new(unsynced),
         })
     }
 }
