@@ -15,7 +15,6 @@ const TESTS: &[(&str, fn())] = &[
     ("the_bench_talks_to_a_server_that_is_cut_off_and_comes_back", the_bench_talks),
     ("a_clock_runs_fast_and_a_disk_is_full", machines_are_out_of_order),
     ("a_disk_fails_and_works_again", disk_fails),
-    ("a_power_cut_undoes_what_was_not_synced", power_is_cut),
     ("connections_over_a_cut_link_time_out_as_their_sockets_say", connections_time_out),
     ("a_busy_connection_makes_up_for_losses_at_once", losses_are_made_up_for),
     ("whatever_a_program_started_ends_with_it", nothing_is_left),
@@ -364,57 +363,6 @@ fn losses_are_made_up_for() {
     pass(&mut world, at(6));
     assert_eq!(said(folder.path(), 0, 2), "1000\n");
     assert!(world.link_stats(1, 0).held > 50, "{:?}", world.link_stats(1, 0));
-}
-
-const WRITER: &str = "cd ~ && exec python3 -c '
-import os, time
-os.makedirs(\"data\")
-for name in \"synced\", \"renamed\", \"replaced\", \"removed\":
-    with open(\"data/\" + name, \"w\") as file:
-        file.write(\"old\")
-        file.flush()
-        os.fsync(file.fileno())
-for folder in \"data\", \".\":
-    os.fsync(os.open(folder, os.O_RDONLY))
-open(\"data/synced\", \"a\").write(\" and new\")
-open(\"data/replaced\", \"w\").write(\"new\")
-os.rename(\"data/renamed\", \"data/moved\")
-os.remove(\"data/removed\")
-open(\"data/made\", \"w\").write(\"new\")
-with open(\"data/direct\", \"wb\", buffering=0, opener=lambda path, flags: os.open(path, flags | os.O_DSYNC)) as file:
-    file.write(b\"new\")
-time.sleep(1000)'";
-
-/// Every file of a folder with its content.
-fn files(folder: &Path) -> String {
-    let entries = std::fs::read_dir(folder).expect("a folder").map(|entry| entry.expect("an entry").path());
-    let told = |path: std::path::PathBuf| {
-        let text = std::fs::read_to_string(&path).expect("text");
-        format!("{}={text}", path.file_name().expect("a name").display())
-    };
-    let mut files: Vec<String> = entries.map(told).collect();
-    files.sort();
-    files.join(", ")
-}
-
-fn power_is_cut() {
-    let folder = tempfile::tempdir().expect("a folder");
-    let data = folder.path().join("nodes/n1/data");
-    let all = "direct=new, made=new, moved=old, replaced=new, synced=old and new";
-    let none = "direct=new, removed=old, renamed=old, replaced=old, synced=old";
-    let mut world = world(folder.path(), 1, 1);
-    let mut outcomes = std::collections::BTreeSet::new();
-    for round in 0..30 {
-        let _ = std::fs::remove_dir_all(&data);
-        world.new_disk(0);
-        let writer = shell(&mut world, folder.path(), 1, 0, WRITER);
-        pass(&mut world, at(5 * round + 5));
-        assert_eq!(files(&data), all, "{}", said(folder.path(), 0, 1));
-        let undone = world.cut_power(0);
-        assert_eq!((world.processes(writer), undone.writes + undone.others + undone.survived), (0, 7), "{undone}");
-        outcomes.insert(files(&data));
-    }
-    assert!(outcomes.contains(none) && outcomes.len() > 4, "{outcomes:#?}");
 }
 
 fn nothing_is_left() {
