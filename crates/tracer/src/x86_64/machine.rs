@@ -119,7 +119,8 @@ impl World {
     pub(super) fn open_machine_file(&mut self, index: usize, position: usize, path: &Path) -> CallResult {
         let parts: Vec<&str> = path.iter().skip(1).filter_map(|part| part.to_str()).collect();
         let text = match parts[..] {
-            ["sys", "fs", "cgroup", _, ..] => return Err(Errno::NOENT),
+            // A kernel without control groups, whose limits and usage would be those of assize.
+            ["sys", "fs", "cgroup", _, ..] | ["proc", "cgroups"] | ["proc", .., "cgroup"] => return Err(Errno::NOENT),
             ["sys", "devices", "system", "cpu", "online" | "possible" | "present"] => {
                 Some(if self.processors() == 1 { "0\n".into() } else { "0-1\n".into() })
             }
@@ -205,7 +206,15 @@ impl World {
         };
         Some(match file {
             "statm" => format!("{} {} 0 0 0 {1} 0\n", VIRTUAL_KIB / 4, RESIDENT_KIB / 4),
-            "cgroup" => "0::/\n".into(),
+            "mountinfo" => {
+                // Mount ids, anonymous devices and the sources of bind mounts vary.
+                let mount = |(id, line): (u32, &str)| {
+                    let [_, _, device, _, rest] = *line.splitn(5, ' ').collect::<Vec<_>>() else { return None };
+                    let device = if device.starts_with("0:") { format!("0:{id}") } else { device.into() };
+                    Some(format!("{id} 1 {device} / {rest}\n"))
+                };
+                (1..).zip(real()?.lines().filter(|line| !line.contains("cgroup"))).filter_map(mount).collect()
+            }
             "io" => "rchar wchar syscr syscw read_bytes write_bytes cancelled_write_bytes ".replace(' ', ": 0\n"),
             "status" => replace_fields(&real()?, ":\t", |name| match name {
                 "State" => Some(state.into()),
