@@ -4,7 +4,7 @@
 use rustix::io::Errno;
 
 use super::kernel::{self, Registers};
-use super::schedule::Stop;
+use super::watchdog::Stop;
 use super::world::World;
 
 /// A handler's decision.

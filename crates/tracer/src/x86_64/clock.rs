@@ -11,7 +11,8 @@ use std::os::fd::{AsRawFd, OwnedFd};
 
 use fault::MachineRule;
 
-use super::kernel;
+use super::cpuid::ARCH_SET_CPUID;
+use super::kernel::{self, Registers};
 use super::thread::NEVER;
 
 /// The wall-clock time at which every run starts, in Unix nanoseconds: 2030-06-15T15:06:40Z. It is
@@ -345,15 +346,19 @@ struct Symbol {
     name: String,
 }
 
-/// Makes the vDSO of a new program read our clock. `run` lets the thread go on until it stops
+/// Makes the vDSO of a new program read our clock, and its `cpuid` fault. `run` lets the thread go on until it stops
 /// again. False if that is not possible: then the program must not see its vDSO at all, and reads
 /// clocks by system calls, which stop it.
 pub fn redirect(tid: i32, vdso: u64, node: usize, mut run: impl FnMut() -> bool) -> bool {
     let Some(symbols) = symbols(tid, vdso) else { return false };
     let Some(first) = symbols.iter().find(|symbol| symbol.name == "clock_gettime") else { return false };
-    let pages = [(PAGE, 2 * SIZE, 0), (PAGE + 2 * SIZE as u64, SIZE, (2 + node) * SIZE)];
-    if !pages.iter().all(|&(at, length, offset)| map(tid, first.address, at, length, offset, &mut run)) {
-        return false;
+    inject(tid, first.address, libc::SYS_arch_prctl, [ARCH_SET_CPUID, 0, 0, 0, 0, 0], &mut run);
+    let (access, flags) = (libc::PROT_READ | libc::PROT_WRITE | libc::PROT_EXEC, libc::MAP_SHARED | libc::MAP_FIXED);
+    for (at, length, offset) in [(PAGE, 2 * SIZE, 0), (PAGE + 2 * SIZE as u64, SIZE, (2 + node) * SIZE)] {
+        let arguments = [at, length as u64, access as u64, flags as u64, DESCRIPTOR as u64, offset as u64];
+        if inject(tid, first.address, libc::SYS_mmap, arguments, &mut run) != Some(at) {
+            return false;
+        }
     }
     for Symbol { address, name } in &symbols {
         let mut code = [0u8; 16];
@@ -385,23 +390,15 @@ pub fn redirect(tid: i32, vdso: u64, node: usize, mut run: impl FnMut() -> bool)
     true
 }
 
-/// Lets the program map a part of the shared memory, by a call that is written over the function at
-/// `code` for a moment.
-fn map(tid: i32, code: u64, at: u64, length: usize, offset: usize, run: &mut impl FnMut() -> bool) -> bool {
-    kernel::poke(tid, code, b"\xb8\x09\0\0\0\x0f\x05\xcc\0\0\0\0\0\0\0\0"); // mov eax, SYS_mmap; syscall; int3
-    let Some(before) = kernel::registers(tid) else { return false };
-    let mut call = before;
-    call.rip = code;
-    (call.rdi, call.rsi) = (at, length as u64);
-    call.rdx = (libc::PROT_READ | libc::PROT_WRITE | libc::PROT_EXEC) as u64;
-    call.r10 = (libc::MAP_SHARED | libc::MAP_FIXED) as u64;
-    (call.r8, call.r9) = (DESCRIPTOR as u64, offset as u64);
-    // Not in a system call: nothing is to be started again.
-    call.orig_rax = u64::MAX;
-    kernel::set_registers(tid, &call);
-    let mapped = run() && kernel::registers(tid).is_some_and(|after| after.rax == at);
+/// Makes a thread that has just executed a program call the kernel, by code that is written over
+/// the function at `code`.
+fn inject(tid: i32, code: u64, call: i64, arguments: [u64; 6], run: &mut impl FnMut() -> bool) -> Option<u64> {
+    kernel::poke(tid, code, &[0xb8, call as u8, 0, 0, 0, 0x0f, 0x05, 0xcc]); // mov eax, call; syscall; int3
+    let (before, [rdi, rsi, rdx, r10, r8, r9]) = (kernel::registers(tid)?, arguments);
+    kernel::set_registers(tid, &Registers { rip: code, orig_rax: u64::MAX, rdi, rsi, rdx, r10, r8, r9, ..before });
+    let after = run().then(|| kernel::registers(tid)).flatten();
     kernel::set_registers(tid, &before);
-    mapped
+    after.map(|after| after.rax)
 }
 
 fn symbols(tid: i32, vdso: u64) -> Option<Vec<Symbol>> {

@@ -60,6 +60,19 @@ pub fn resume_until_call(tid: i32, signal: i32) {
     trace(libc::PTRACE_SYSCALL, tid, 0, signal as usize);
 }
 
+/// Resumes a thread for one instruction.
+pub fn single_step(tid: i32) {
+    trace(libc::PTRACE_SINGLESTEP, tid, 0, 0);
+}
+
+/// A hash of the floating-point and SSE registers of a stopped thread.
+pub fn hash_vector_registers(tid: i32) -> u64 {
+    let mut area = [0u64; 64];
+    // SAFETY: the kernel writes a `user_fpregs_struct`, which has 512 bytes.
+    unsafe { libc::ptrace(libc::PTRACE_GETFPREGS, tid, 0, area.as_mut_ptr()) };
+    area[4..52].iter().fold(0, |hash, word| base::mix(hash, *word))
+}
+
 /// Stops a thread wherever it is.
 pub fn interrupt(tid: i32) {
     trace(libc::PTRACE_INTERRUPT, tid, 0, 0);
@@ -212,10 +225,16 @@ fn check(result: i32) -> Result<(), Errno> {
 }
 
 /// The signal mask of a stopped thread; `None` if it has been killed.
-fn signal_mask(tid: i32) -> Option<u64> {
+pub fn signal_mask(tid: i32) -> Option<u64> {
     let mut mask = 0u64;
     // SAFETY: the kernel writes eight bytes to `mask`, which lives on.
     (unsafe { libc::ptrace(libc::PTRACE_GETSIGMASK, tid, 8usize, &raw mut mask) } == 0).then_some(mask)
+}
+
+/// Replaces the signal mask of a stopped thread.
+pub fn set_signal_mask(tid: i32, mask: u64) {
+    // SAFETY: the kernel reads eight bytes from `mask`, which lives on.
+    unsafe { libc::ptrace(libc::PTRACE_SETSIGMASK, tid, 8usize, &raw const mask) };
 }
 
 /// Whether a thread is in a ptrace stop, and has not been killed.

@@ -8,8 +8,8 @@ use std::time::{Duration, Instant};
 
 use super::call::{CallResult, Outcome};
 use super::kernel::{self, WaitResult};
-use super::schedule::Stop;
 use super::thread::{NEVER, Process, Thread, ThreadState};
+use super::watchdog::Stop;
 use super::world::World;
 use crate::{Event, Exit, ProgramId};
 

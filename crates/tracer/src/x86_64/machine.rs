@@ -24,33 +24,11 @@ const VIRTUAL_KIB: i64 = 1 << 20;
 /// One call returns at most this many random bytes, as `getrandom` did before Linux 5.18.
 const MAX_RANDOM_BYTES: u64 = (32 << 20) - 1;
 
-/// The files of the real machine that differ from run to run, and are not generated.
-const VARYING: &[&str] = &[
-    "diskstats",
-    "vmstat",
-    "interrupts",
-    "softirqs",
-    "schedstat",
-    "sched",
-    "smaps",
-    "smaps_rollup",
-    "numa_maps",
-    "locks",
-    "zoneinfo",
-    "pagemap",
-    "net/dev",
-    "net/snmp",
-    "net/netstat",
-    "net/sockstat",
-    "net/tcp",
-    "net/tcp6",
-    "net/udp",
-    "net/unix",
-    "sys/fs/file-nr",
-    "pressure/cpu",
-    "pressure/io",
-    "pressure/memory",
-];
+/// The files in `/proc` that count events on the real machine. Their numbers are shown as 0.
+const COUNTERS: &str = "vmstat interrupts softirqs schedstat net/dev net/snmp net/netstat net/sockstat sys/fs/file-nr \
+                        pressure/cpu pressure/io pressure/memory";
+/// The files that differ from run to run, and are shown as they are.
+const VARYING: &str = "sched smaps smaps_rollup numa_maps locks zoneinfo pagemap net/tcp net/tcp6 net/udp net/unix";
 
 impl World {
     /// Runtimes size their pools by this. With one worker, a task that blocks on standard input
@@ -130,7 +108,7 @@ impl World {
             _ => None,
         };
         let Some(text) = text.or_else(|| self.system_file(index, path.to_str()?)) else {
-            if let Some(file) = VARYING.iter().find(|file| path.starts_with("/proc") && path.ends_with(file)) {
+            if let Some(file) = VARYING.split(' ').find(|file| path.starts_with("/proc") && path.ends_with(file)) {
                 self.note_unmodelled(index, format!("`{file}` in `/proc`, which shows the real machine"));
             }
             return Ok(Outcome::Run);
@@ -185,6 +163,11 @@ impl World {
             "sys/kernel/random/uuid" => uuid(&mut self.roots[root].rng),
             "sys/kernel/random/boot_id" => uuid(&mut self.options.seed.derive("boot").nth(node as u64).rng()),
             "sys/kernel/random/entropy_avail" => "256\n".into(),
+            "diskstats" => String::new(),
+            file if COUNTERS.split(' ').any(|counters| Path::new(file).ends_with(counters)) => {
+                let below_self = file.rsplit_once("net/").map(|(_, name)| format!("/proc/net/{name}"));
+                zero_numbers(&std::fs::read_to_string(below_self.as_deref().unwrap_or(path)).ok()?)
+            }
             _ => return None,
         })
     }
@@ -256,6 +239,16 @@ fn replace_fields(text: &str, separator: &str, value: impl Fn(&str) -> Option<St
         None => format!("{line}\n"),
     };
     text.lines().map(line).collect()
+}
+
+/// Replaces every word that is a number, or `name=number`, and the padding that its width decides.
+fn zero_numbers(text: &str) -> String {
+    let word = |word: &str| match word.split_once('=') {
+        Some((name, _)) => format!("{name}=0"),
+        None if word.parse::<f64>().is_ok() => "0".into(),
+        None => word.into(),
+    };
+    text.lines().map(|line| line.split_whitespace().map(word).collect::<Vec<_>>().join(" ") + "\n").collect()
 }
 
 /// A line with a UUID of version 4.

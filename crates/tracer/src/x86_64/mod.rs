@@ -6,6 +6,7 @@ mod blocking;
 mod call;
 mod checkpoints;
 mod clock;
+mod cpuid;
 mod disk;
 mod filter;
 mod futex;
@@ -26,6 +27,7 @@ mod thread;
 mod time;
 mod timers;
 mod transfer;
+mod watchdog;
 mod world;
 
 pub use setup_error::setup_hint;

@@ -1,9 +1,9 @@
 //! Prepares a program that has just been executed, and emulates the instructions that would show it
-//! the real time.
+//! the real time or processor.
 
 use super::clock;
-use super::kernel;
-use super::schedule::Stop;
+use super::kernel::{self, Registers};
+use super::watchdog::Stop;
 use super::world::World;
 
 impl World {
@@ -45,13 +45,18 @@ impl World {
         true
     }
 
-    /// `rdtsc` and `rdtscp` fault, and are emulated here. Returns false for any other instruction.
+    /// `rdtsc`, `rdtscp` and `cpuid` fault, and are emulated here. Returns false for any other instruction.
     pub(super) fn emulate_instruction(&mut self, index: usize) -> bool {
         let (tid, _, node) = self.ids(index);
         let Some(mut registers) = kernel::registers(tid) else { return false };
         let mut code = [0; 3];
         kernel::read(tid, registers.rip, &mut code);
         match code {
+            [0x0f, 0xa2, _] => {
+                let [rax, rbx, rcx, rdx] = self.cpuid.result(registers.rax as u32, registers.rcx as u32).map(u64::from);
+                kernel::set_registers(tid, &Registers { rax, rbx, rcx, rdx, rip: registers.rip + 2, ..registers });
+                return true;
+            }
             [0x0f, 0x31, _] => registers.rip += 2,
             [0x0f, 0x01, 0xf9] => (registers.rip, registers.rcx) = (registers.rip + 3, 0),
             _ => return false,
@@ -59,6 +64,7 @@ impl World {
         let now = self.clock.monotonic(node, self.clock.now()) as u64;
         (registers.rax, registers.rdx) = (now & 0xffff_ffff, now >> 32);
         kernel::set_registers(tid, &registers);
+        self.spend_call(index);
         self.idle_call(index);
         self.count_idle_calls(index);
         true

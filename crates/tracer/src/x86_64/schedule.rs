@@ -6,13 +6,12 @@ use std::io;
 use base::Time;
 
 use super::blocking::WakeOn;
-use super::call::was_interrupted;
 use super::clock::MONOTONIC_START;
-use super::kernel::{self, WaitResult};
+use super::kernel::{self};
 use super::thread::{NEVER, ThreadState};
 use super::time::MILLISECOND;
+use super::watchdog::Stop;
 use super::world::World;
-use crate::{Nondeterminism, name};
 
 /// The stops after which a thread lets the others run.
 const TIME_SLICE: u32 = 500;
@@ -31,19 +30,6 @@ const CHECK_INTERVAL_NS: i64 = 50_000;
 /// longer each time, because virtual time would otherwise crawl.
 const MAX_IDLE_CALLS: u32 = 50;
 
-/// The watchdog's ticks of CPU time after which a thread that makes no call is interrupted.
-const MAX_COMPUTING_TICKS: u64 = 200;
-/// Its ticks after which a thread that neither stops nor computes ends the run.
-const MAX_STUCK_TICKS: u64 = 6_000;
-
-/// How a running thread came to a halt.
-pub enum Stop {
-    /// In a ptrace stop, with this wait status.
-    Stopped(i32),
-    /// With this wait status, if it could be reaped already.
-    Exited(Option<i32>),
-}
-
 impl World {
     /// Advances time until `until`, or until there is an event for the caller.
     ///
@@ -51,6 +37,7 @@ impl World {
     /// If a program can neither go on nor be ended.
     pub fn run_until(&mut self, until: Time) -> io::Result<()> {
         let until = i64::try_from(until.0).unwrap_or(NEVER).saturating_add(MONOTONIC_START);
+        self.cpuid.forbid_here(true);
         let (mut next_check, mut next_event) = (0, NEVER);
         while self.events.is_empty() && self.error.is_none() && self.clock.now() < until && !(self.stop)() {
             let now = self.clock.now();
@@ -71,6 +58,7 @@ impl World {
                 None => {}
             }
         }
+        self.cpuid.forbid_here(false);
         self.error.take().map_or(Ok(()), Err)
     }
 
@@ -143,62 +131,20 @@ impl World {
         thread.signalled = false;
         self.clock.allow_reads();
         kernel::resume(thread.tid, std::mem::take(&mut thread.signal));
-        match self.next_stop(index) {
-            Stop::Stopped(status) => self.stopped(index, status),
-            Stop::Exited(status) => self.thread_exited(index, status),
-        }
-    }
-
-    /// Waits for a running thread to stop. The watchdog interrupts one that sleeps in the kernel or
-    /// computes for too long.
-    pub(super) fn next_stop(&mut self, index: usize) -> Stop {
-        let tid = self.threads[index].tid;
-        let (mut ticks, mut cpu_before) = (0, 0);
-        loop {
-            match kernel::wait(tid, false) {
-                WaitResult::Status(status) if kernel::ended(status) => return Stop::Exited(Some(status)),
-                WaitResult::Status(status) => return Stop::Stopped(status),
-                WaitResult::Gone => return Stop::Exited(None),
-                WaitResult::Nothing | WaitResult::Interrupted => ticks += 1,
-            }
-            if ticks == 1 {
-                continue;
-            }
-            let (state, cpu) = kernel::state_and_cpu_ticks(tid).unwrap_or(('X', 0));
-            if ticks == 2 {
-                cpu_before = cpu;
-            }
-            let limit =
-                if self.threads[index].interruptions > 0 { MAX_COMPUTING_TICKS / 10 } else { MAX_COMPUTING_TICKS };
-            match state {
-                // A main thread is reported only after all other threads.
-                'Z' | 'X' => return Stop::Exited(None),
-                _ if ticks > MAX_STUCK_TICKS => {
-                    let node = name(self.threads[index].node, self.options.nodes);
-                    let text = format!("a program on {node} has been blocked in a system call for a minute");
-                    self.error = Some(io::Error::other(text));
-                    kernel::signal(tid, libc::SIGKILL);
-                    return Stop::Exited(None);
-                }
-                't' => {}
-                _ if state == 'S' || cpu - cpu_before > limit || (self.stop)() => {
-                    self.interrupted = Some(tid);
-                    kernel::interrupt(tid);
-                }
-                _ => {}
-            }
+        match self.next_stop_or_preempt(index) {
+            Some(Stop::Stopped(status)) => self.stopped(index, status),
+            Some(Stop::Exited(status)) => self.thread_exited(index, status),
+            None => {}
         }
     }
 
     fn stopped(&mut self, index: usize, status: i32) {
         let (event, signal) = (status >> 16, status >> 8 & 255);
-        let interrupted = self.interrupted.take() == Some(self.threads[index].tid);
         match event {
             libc::PTRACE_EVENT_SECCOMP => self.entered_call(index),
             libc::PTRACE_EVENT_CLONE | libc::PTRACE_EVENT_FORK | libc::PTRACE_EVENT_VFORK => self.cloned(index, event),
             libc::PTRACE_EVENT_STOP if signal != libc::SIGTRAP => self.process_stopped(index),
-            libc::PTRACE_EVENT_STOP if interrupted => self.watchdog_stopped(index),
-            0 if signal == libc::SIGSEGV && self.emulate_instruction(index) => self.spend(index, SYSCALL_COST_NS),
+            0 if signal == libc::SIGSEGV && self.emulate_instruction(index) => {}
             0 => self.deliver_signal(index, signal),
             _ => {}
         }
@@ -212,34 +158,15 @@ impl World {
         self.stats.calls += 1;
         if thread.pending.is_none() {
             self.checkpoint_log.note(thread.node, registers.orig_rax, self.clock.now());
-            self.spend(index, SYSCALL_COST_NS);
+            self.spend_call(index);
         }
     }
 
-    /// Lets the others run before a thread that made no call goes on. The pause grows, or a thread
-    /// that never makes one would keep the run from ending.
-    fn watchdog_stopped(&mut self, index: usize) {
+    /// Charges a thread for one call, in time and from its time slice.
+    pub(super) fn spend_call(&mut self, index: usize) {
+        self.clock.set(self.clock.now() + SYSCALL_COST_NS);
         let thread = &mut self.threads[index];
-        let Some(registers) = kernel::registers(thread.tid) else { return };
-        let slept = registers.orig_rax as i64 >= 0 && was_interrupted(registers.rax as i64);
-        let cause = if slept { Nondeterminism::Slept } else { Nondeterminism::Computed };
-        *(if slept { &mut self.stats.native } else { &mut self.stats.forced }) += 1;
-        self.checkpoint_log.doubt(thread.node, cause, self.clock.now());
-        thread.interruptions += 1;
-        let span = (10 * MILLISECOND) << thread.interruptions.min(9);
-        if slept {
-            thread.registers = registers;
-            self.restart(index, registers.rax as i64);
-            self.threads[index].pending = None;
-            self.note_unmodelled(index, format!("a wait in system call {}", registers.orig_rax));
-        }
-        self.preempt(index, span);
-    }
-
-    fn spend(&mut self, index: usize, span: i64) {
-        self.clock.set(self.clock.now() + span);
-        let thread = &mut self.threads[index];
-        thread.cpu_ns += span;
+        thread.cpu_ns += SYSCALL_COST_NS;
         thread.slice = thread.slice.saturating_sub(1);
     }
 
@@ -314,6 +241,7 @@ impl World {
 
     /// Recomputes when the waits of a node time out, after its clock was stepped or its rate changed.
     pub(super) fn reschedule(&mut self, node: usize) {
+        self.next_timer = 0;
         for (index, thread) in self.threads.iter_mut().enumerate().filter(|(_, thread)| thread.node == node) {
             let deadline = thread.pending.as_ref().and_then(|pending| pending.deadline);
             if let (ThreadState::Blocked(_), Some(deadline)) = (&thread.state, deadline)

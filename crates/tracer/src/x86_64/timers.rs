@@ -121,7 +121,9 @@ impl World {
             if flags & libc::TFD_TIMER_CANCEL_ON_SET != 0 {
                 self.note_unmodelled(index, "`TFD_TIMER_CANCEL_ON_SET`, which no clock step triggers");
             }
-            reset_timerfd(file, number)?;
+            if self.timers[&id].count > 0 {
+                reset_timerfd(file, number)?;
+            }
         }
         self.arm(index, id, [interval, value], flags & libc::TIMER_ABSTIME != 0);
         write_optional(tid, old, &before)
@@ -179,6 +181,7 @@ impl World {
             _ => self.clock.after(timer.node, value),
         };
         (timer.interval, timer.count, timer.fired) = (interval, 0, 0);
+        self.next_timer = self.next_timer.min(self.clock.due(timer.node, timer.next));
         self.armed_timers.insert(id);
         if counts_cpu && value != 0 {
             self.note_unmodelled(index, CPU_TIMER);
@@ -187,8 +190,11 @@ impl World {
         self.fire_timers();
     }
 
-    /// Fires the timers that are due, and returns when the next one is.
+    /// Fires the timers that are due, and returns a time before which no other is.
     pub(super) fn fire_timers(&mut self) -> i64 {
+        if self.clock.now() < self.next_timer {
+            return self.next_timer;
+        }
         let due = |world: &World, id: &TimerId| {
             let timer = world.timers.get(id)?;
             let due = world.clock.due(timer.node, timer.next).max(timer.fired + MIN_FIRING_INTERVAL_NS);
@@ -203,7 +209,8 @@ impl World {
         let mut armed = std::mem::take(&mut self.armed_timers);
         armed.retain(|id| due(self, id).is_some());
         self.armed_timers = armed;
-        self.armed_timers.iter().filter_map(|id| due(self, id)).min().unwrap_or(NEVER)
+        self.next_timer = self.armed_timers.iter().filter_map(|id| due(self, id)).min().unwrap_or(NEVER);
+        self.next_timer
     }
 
     fn own_timer_id(&self, id: TimerId) -> TimerId {

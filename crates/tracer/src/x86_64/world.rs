@@ -14,6 +14,7 @@ use rustix::thread::{CpuSet, sched_getaffinity, sched_setaffinity};
 use super::binds::binds;
 use super::checkpoints::Checkpoints;
 use super::clock::{Clock, MONOTONIC_START};
+use super::cpuid::Cpuid;
 use super::disk::Storage;
 use super::kernel::WatchdogTimer;
 use super::network::Network;
@@ -82,8 +83,8 @@ pub struct World {
     pub(super) due_threads: BTreeSet<(i64, usize)>,
     /// The call that is being dispatched made no progress.
     pub(super) call_was_idle: bool,
-    /// The thread that the watchdog has interrupted.
-    pub(super) interrupted: Option<i32>,
+    /// The thread that the watchdog last interrupted was asleep in the kernel.
+    pub(super) was_asleep: bool,
     /// The error that ends the run.
     pub(super) error: Option<io::Error>,
     /// The features without a model that programs have used, each with a node.
@@ -96,6 +97,9 @@ pub struct World {
     pub(super) armed_timers: BTreeSet<TimerId>,
     pub(super) timerfds_created: i64,
     pub(super) storage: Storage,
+    /// No timer fires before this true time.
+    pub(super) next_timer: i64,
+    pub(super) cpuid: Cpuid,
     pub(crate) events: VecDeque<Event>,
     pub(crate) log_lines: Vec<LogLine>,
     /// Our environment, if programs start as [children](World::start_as_children).
@@ -154,13 +158,15 @@ impl World {
             held: Vec::new(),
             due_threads: BTreeSet::new(),
             call_was_idle: false,
-            interrupted: None,
+            was_asleep: false,
             error: None,
             unmodelled: BTreeSet::new(),
             timers: BTreeMap::new(),
             armed_timers: BTreeSet::new(),
             timerfds_created: 0,
             storage,
+            next_timer: 0,
+            cpuid: Cpuid::default(),
             events: VecDeque::new(),
             log_lines: Vec::new(),
             inherited: None,

@@ -435,10 +435,11 @@ PROBE(clocks_agree) {
 static void *set_flag(void *unused) { usleep(20000), caught = 1; }
 PROBE(spinning_lets_others_run) {
   pipe2(ends, O_NONBLOCK);
-  for (int how = 0; how < 5; how++) {
+  for (int how = 0; how < 6; how++) {
     caught = 0, pthread_create(&thread, 0, set_flag, 0);
     while (!caught)
-      how == 0 ? millis() : how == 1 ? sched_yield() : how == 2 ? poll(0, 0, 0) : how == 3 ? read(ends[0], buffer, 1) : __builtin_ia32_rdtsc();
+      how == 0 ? millis() : how == 1 ? sched_yield() : how == 2 ? poll(0, 0, 0) : how == 3 ? read(ends[0], buffer, 1)
+        : how == 4 ? __builtin_ia32_rdtsc() : 0;
     SHOW(pthread_join(thread, 0));
   }
 }
