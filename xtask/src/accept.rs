@@ -20,6 +20,7 @@ mod commit;
 mod fixes;
 mod kill;
 mod load;
+mod power;
 mod protocols;
 mod virtual_time;
 
@@ -93,6 +94,12 @@ const STEPS: &[Step] = &[
         promise: "in virtual time every run of a program is the same, and none hangs",
         runs: 100,
         run: virtual_time::run,
+    },
+    Step {
+        name: "power",
+        promise: "SQLite, LMDB, PostgreSQL, etcd and MariaDB are valid through 100 power cuts, and invalid without their syncs",
+        runs: 100,
+        run: power::run,
     },
     Step {
         name: "fixes",

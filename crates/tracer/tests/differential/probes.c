@@ -444,6 +444,79 @@ PROBE(spinning_lets_others_run) {
   }
 }
 
+// Disks
+
+static aio_context_t context;
+static struct io_event events[4];
+static long submit(struct iocb request) { return syscall(SYS_io_submit, context, 1, &(struct iocb *){&request}); }
+static long reap(long least, struct timespec *timeout) { return syscall(SYS_io_getevents, context, least, 4, events, timeout); }
+PROBE(native_aio) {
+  int fd = open("file", O_RDWR | O_CREAT, 0600), done = eventfd(0, 0);
+  SHOW(syscall(SYS_io_setup, 0, &context)), SHOW(syscall(SYS_io_setup, 8, &context)), SHOW(syscall(SYS_io_setup, 8, &context));
+  SHOW(submit((struct iocb){7, .aio_lio_opcode = IOCB_CMD_PWRITE, .aio_fildes = fd, .aio_buf = (long)"hello", .aio_nbytes = 5}));
+  SHOW(reap(1, 0)), SHOW(events[0].data), SHOW(events[0].res), SHOW(reap(1, SPAN(5))), SHOW(reap(5, 0));
+  SHOW(submit((struct iocb){.aio_lio_opcode = IOCB_CMD_FDSYNC, .aio_fildes = fd, .aio_flags = IOCB_FLAG_RESFD, .aio_resfd = done}));
+  SHOW(read(done, buffer, 8));
+  unsigned *ring = (unsigned *)context; // id, slots, head, tail, magic
+  SHOW(ring[3] - ring[2]), SHOW(ring[4]), ring[2] = ring[3], SHOW(reap(0, 0));
+  struct iovec parts[] = {{buffer, 2}, {buffer + 2, 9}};
+  SHOW(submit((struct iocb){.aio_lio_opcode = IOCB_CMD_PREADV, .aio_fildes = fd, .aio_buf = (long)parts, .aio_nbytes = 2, .aio_offset = 1}));
+  SHOW(reap(1, 0)), SHOW(events[0].res), SHOW(memcmp(buffer, "ello", 4));
+  SHOW(submit((struct iocb){.aio_fildes = 99})), SHOW(submit((struct iocb){.aio_lio_opcode = 99, .aio_fildes = fd}));
+  SHOW(submit((struct iocb){.aio_lio_opcode = IOCB_CMD_PWRITE, .aio_fildes = open("file", O_RDONLY)}));
+  signal(SIGALRM, (void *)getpid), sigprocmask(SIG_BLOCK, only(SIGALRM), 0), ualarm(20000, 0);
+  SHOW(syscall(333, context, 1, 4, events, SPAN(5), (long[]){(long)only(SIGALRM), 8}));
+  SHOW(syscall(333, context, 1, 4, events, SPAN(5000), (long[]){(long)only(0), 8}));
+  SHOW(syscall(SYS_io_destroy, context)), SHOW(reap(0, 0));
+}
+PROBE(copies_wait_for_pipes_and_sockets) {
+  int fd = open("file", O_RDWR | O_CREAT, 0600), pair[2];
+  pipe(ends), socketpair(AF_UNIX, SOCK_STREAM, 0, pair);
+  SHOW(splice(ends[0], 0, fd, 0, 9, SPLICE_F_NONBLOCK));
+  CHILD(usleep(20000), write(ends[1], "abc", 3));
+  SHOW(splice(ends[0], 0, fd, 0, 9, 0)), SHOW(fcntl(ends[0], F_GETFL)), SHOW(write(fd, buffer, sizeof buffer));
+  SHOW(sendfile(ends[1], fd, &(off_t){0}, 1 << 20));
+  CHILD(usleep(20000), read(ends[0], buffer, sizeof buffer));
+  SHOW(sendfile(ends[1], fd, &(off_t){0}, 5));
+  CHILD(usleep(20000), recv(pair[1], buffer, sizeof buffer, MSG_WAITALL));
+  SHOW(sendfile(pair[0], fd, &(off_t){3}, 1 << 30));
+  CHILD(usleep(20000), write(pair[1], "abc", 3));
+  SHOW(splice(pair[0], 0, ends[1], 0, 9, 0)), SHOW(splice(ends[0], 0, pair[0], 0, 99, 0));
+}
+PROBE(syncs_check_their_arguments) {
+  int fd = open("file", O_RDWR | O_CREAT | O_DSYNC, 0600);
+  SHOW(fcntl(dup(fd), F_GETFL)), SHOW(fcntl(open("file", O_WRONLY | O_SYNC), F_GETFL)), SHOW(write(fd, "x", 1));
+  pipe(ends), SHOW(fsync(ends[0])), SHOW(fsync(99)), SHOW(fdatasync(open("file", O_PATH))), SHOW(syncfs(99));
+  SHOW(sync_file_range(fd, 0, 0, 7)), SHOW(sync_file_range(fd, -1, 0, 7)), SHOW(sync_file_range(ends[0], 0, 0, 7));
+  char *map = mmap(0, 8192, PROT_WRITE, MAP_SHARED, fd, 0);
+  SHOW(msync(map, 1, MS_SYNC)), SHOW(msync(map + 1, 1, MS_SYNC)), SHOW(msync(map, 1, MS_SYNC | MS_ASYNC));
+  munmap(map + 4096, 4096), SHOW(msync(map, 8192, MS_SYNC));
+}
+PROBE(files_have_times_links_and_numbers) {
+  struct stat before, after;
+  struct statx extended;
+  int fd = open("file", O_RDWR | O_CREAT, 0600);
+  SHOW(futimens(fd, (struct timespec[]){{5, 6}, {-7, 8}})), SHOW(utimensat(AT_FDCWD, "file", (struct timespec[]){{0, UTIME_OMIT}, {9, 1}}, 0));
+  fstat(fd, &before), SHOW(before.st_atim.tv_sec * 10 + before.st_atim.tv_nsec), SHOW(before.st_mtime);
+  write(fd, "x", 1), statx(fd, "", AT_EMPTY_PATH, STATX_ALL, &extended), SHOW(labs(extended.stx_mtime.tv_sec - time(0)) / 5);
+  SHOW(extended.stx_ino == before.st_ino && makedev(extended.stx_dev_major, extended.stx_dev_minor) == before.st_dev);
+  utimes(".", (struct timeval[]){{1, 0}, {1, 0}}), unlink("file"), stat(".", &after), SHOW(labs(after.st_mtime - time(0)) / 5);
+  fstat(fd, &after), SHOW(after.st_nlink), SHOW(after.st_ino == before.st_ino);
+}
+PROBE(listings_survive_removals) {
+  struct stat file;
+  struct dirent *entry;
+  int listed = 0, removed = 0, directory = (mkdir("many", 0700), chdir("many"), open(".", O_RDONLY));
+  for (int at = 0; at < 100; at++) sprintf(buffer, "%d", at), close(creat(buffer, 0600));
+  SHOW(getdents64(directory, buffer, 8));
+  for (long length; (length = getdents64(directory, buffer, 200)) > 0;)
+    for (char *at = buffer; at < buffer + length; at += entry->d_reclen) {
+      entry = (struct dirent *)at, stat(entry->d_name, &file);
+      listed += entry->d_ino == file.st_ino, removed += !unlink(entry->d_name);
+    }
+  SHOW(listed), SHOW(removed), lseek(directory, 0, SEEK_SET), SHOW(getdents64(directory, buffer, 200));
+}
+
 // The machine
 
 PROBE(randomness) {

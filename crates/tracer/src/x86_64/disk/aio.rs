@@ -273,8 +273,8 @@ impl World {
                 let ppoll = Registers { orig_rax, rdi: 0, rsi: 0, rdx: 0, r10: mask, r8: mask_size, ..call };
                 return Ok(self.attempt(index, &ppoll).into());
             }
-            self.pending(index).sees_blocked_signals = mask != 0;
-            if self.wait(index, Wait { wake_on: WakeOn::Timeout, deadline, restartable: false }) == Waited::Suspended {
+            let wake_on = if mask == 0 { WakeOn::Timeout } else { WakeOn::AnySignal };
+            if self.wait(index, Wait { wake_on, deadline, restartable: false }) == Waited::Suspended {
                 return Ok(Outcome::Suspended);
             }
         }
