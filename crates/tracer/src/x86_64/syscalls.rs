@@ -35,7 +35,7 @@ pub const CALLS: &[(&[i64], Condition, Handler)] = &[
     (&[SYS_setsockopt], Always, World::setsockopt),
     (&[SYS_getsockopt], Always, World::getsockopt),
     (&[SYS_ioctl], OneOf(1, &[TIOCOUTQ as i32]), World::send_queue_call),
-    (&[SYS_splice, SYS_sendfile], Always, |world, index| world.splice_call(index, World::copy_call)),
+    (&[SYS_splice, SYS_sendfile], Always, World::send_file),
 
     // Files
     (&[SYS_open, SYS_openat], Always, World::open),

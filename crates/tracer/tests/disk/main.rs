@@ -125,7 +125,9 @@ impl Bench {
     fn reset(&mut self) {
         self.world.new_disk(0);
         let _ = (std::fs::remove_dir_all(self.data()), std::fs::remove_file(self.log()));
-        std::fs::create_dir_all(self.data()).and_then(|()| std::fs::write(self.data().join("a"), "old")).expect("a file");
+        std::fs::create_dir_all(self.data())
+            .and_then(|()| std::fs::write(self.data().join("a"), "old"))
+            .expect("a file");
     }
 
     fn start(&mut self, node: usize, program: &str, args: &[&str]) -> tracer::ProgramId {
@@ -217,7 +219,10 @@ fn changed_files(bench: &mut Bench) {
 
 fn shared_memory(bench: &mut Bench) {
     bench.reset();
-    assert_eq!(bench.shell(0, "touch /dev/shm/x; stat -fc %T /dev/shm; stat -c %d . /dev/shm | uniq | wc -l"), "tmpfs\n2\n");
+    assert_eq!(
+        bench.shell(0, "touch /dev/shm/x; stat -fc %T /dev/shm; stat -c %d . /dev/shm | uniq | wc -l"),
+        "tmpfs\n2\n"
+    );
     assert_eq!([0, 1].map(|node| bench.shell(node, "ls /dev/shm")), ["x\n", ""]);
     bench.world.power_off(0);
     assert_eq!(bench.shell(0, "ls /dev/shm"), "");

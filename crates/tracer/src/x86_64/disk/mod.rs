@@ -137,7 +137,9 @@ impl World {
         let disk = &mut self.storage.disks[node];
         if disk.shared_memory.is_none() {
             let memory = disk.folder().join(SHARED_MEMORY);
-            std::fs::create_dir_all(disk.folder().join(tree::HIDDEN))?;
+            if self.options.power_cuts {
+                std::fs::create_dir_all(disk.folder().join(tree::HIDDEN))?;
+            }
             std::fs::create_dir_all(&memory)?;
             rustix::mount::mount("tmpfs", &memory, "tmpfs", MountFlags::NOSUID | MountFlags::NODEV, None)
                 .map_err(|error| SetupStep::Mount("/dev/shm".into()).refused(error))?;

@@ -52,6 +52,16 @@ impl End {
 }
 
 impl World {
+    /// `sendfile` and `splice`. The network takes those that write to a TCP connection.
+    pub(crate) fn send_file(&mut self, index: usize) -> CallResult {
+        let thread = &self.threads[index];
+        let source = thread.arguments()[usize::from(thread.call() == libc::SYS_sendfile)];
+        if let Some(source) = self.open_file(index, source) {
+            self.before_read(index, &source.stat)?;
+        }
+        self.splice_call(index, World::copy_call)
+    }
+
     pub(crate) fn copy_call(&mut self, index: usize) -> CallResult {
         let Some((ends, position)) = self.copy_ends(index) else { return Ok(Outcome::Run) };
         if self.take_would_block(index) {

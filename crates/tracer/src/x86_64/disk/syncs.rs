@@ -9,7 +9,7 @@ use rustix::io::Errno;
 use super::aio::AioCompletion;
 use super::cache::{PendingSync, SyncScope};
 use super::content::OpenFile;
-use super::inodes::file_type;
+use super::inodes::{file_id, file_type};
 use super::pages::WHOLE_FILE;
 use crate::x86_64::call::{CallResult, Outcome};
 use crate::x86_64::thread::ThreadState;
@@ -149,11 +149,10 @@ impl World {
         let scope =
             |inode| if file_type(stat).is_dir() { SyncScope::Directory(inode) } else { SyncScope::File(inode, bytes) };
         let target = self.locate(index, stat).map(|(node, inode)| (node, scope(inode)));
+        let is_data = file_type(stat).is_file() && self.roots[self.threads[index].root].log != file_id(stat);
         match &target {
             Some((node, scope)) => self.check_sync(*node, scope, file)?,
-            None if self.options.power_cuts
-                && self.roots[self.threads[index].root].log != (stat.st_dev, stat.st_ino) =>
-            {
+            None if self.options.power_cuts && is_data => {
                 self.note_unmodelled(index, "a sync outside its folder, where a power cut loses nothing");
             }
             None => {}
