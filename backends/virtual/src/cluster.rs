@@ -311,7 +311,7 @@ impl<'a> VirtualCluster<'a> {
         self.admin_client.get_or_insert_with(|| {
             let endpoints = system.deployment.endpoints(site);
             let nodes = endpoints.len();
-            let dialer = Dialer { shared: Rc::clone(shared), owner: ConnectionOwner::Admin, endpoints };
+            let dialer = Dialer { shared: Rc::clone(shared), owner: ConnectionOwner::Admin, endpoints, tls: None };
             AdminClient::new(system.client(u32::MAX, site), nodes, AdminTransport(dialer), CONNECT_TIMEOUT)
         })
     }

@@ -8,7 +8,7 @@ use std::net::SocketAddr;
 use std::rc::Rc;
 
 use base::Time;
-use load::Readiness;
+use load::{Readiness, TlsCodec};
 use tracer::{ConnectionId, Event};
 
 use crate::host::ProgramHost;
@@ -139,6 +139,45 @@ impl SharedState {
 pub(crate) struct Connection {
     pub(crate) id: ConnectionId,
     pub(crate) shared: Rc<RefCell<SharedState>>,
+    pub(crate) tls: Option<RefCell<TlsCodec>>,
+}
+
+impl Connection {
+    pub(crate) fn plain(id: ConnectionId, shared: &Rc<RefCell<SharedState>>) -> Connection {
+        Connection { id, shared: Rc::clone(shared), tls: None }
+    }
+
+    pub(crate) fn is_up(&self) -> bool {
+        self.shared.borrow().state(self.id) == ConnectionState::Up
+    }
+
+    /// As [`load::Transport::send`].
+    pub(crate) fn send(&self, bytes: &[u8]) -> io::Result<Option<usize>> {
+        let encrypted = self.tls.as_ref().map(|codec| codec.borrow_mut().encrypt(bytes)).transpose()?;
+        match self.shared.borrow_mut().send(self.id, encrypted.as_deref().unwrap_or(bytes)) {
+            true => Ok(Some(bytes.len())),
+            false => Err(io::ErrorKind::BrokenPipe.into()),
+        }
+    }
+
+    /// As [`load::Transport::receive`].
+    pub(crate) fn receive(&self, buffer: &mut [u8]) -> io::Result<Option<usize>> {
+        let shared = &mut *self.shared.borrow_mut();
+        let Some(mut codec) = self.tls.as_ref().map(RefCell::borrow_mut) else {
+            return shared.receive(self.id, buffer);
+        };
+        let mut block = [0; 4096];
+        let end = loop {
+            match shared.receive(self.id, &mut block) {
+                Ok(Some(length @ 1..)) => codec.feed(&block[..length]),
+                end => break end,
+            }
+        };
+        let length = codec.decrypt(buffer)?;
+        // The handshake may have an answer.
+        shared.send(self.id, &codec.encrypt(&[])?);
+        if length.is_some() { Ok(length) } else { end }
+    }
 }
 
 impl Drop for Connection {

@@ -11,7 +11,7 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::rc::Rc;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use base::units::show_duration;
 use base::{NodeId, Time};
@@ -36,14 +36,17 @@ mod cluster;
 mod compat;
 mod connections;
 mod console;
+mod date;
 mod determinism;
 pub mod digest;
+mod environment;
 mod event_loop;
 mod host;
 mod pipes;
 mod probes;
 mod stages;
 mod stdio;
+mod tls;
 mod transport;
 
 /// The name of this testbed.
@@ -88,6 +91,13 @@ const SECTION: Section = Section {
             "what a power cut may undo: only what ext4 may with its default options, or all that POSIX allows",
         ),
         field(
+            "date",
+            "`today`, a date or a time",
+            "15 June 2030",
+            "what the nodes' clocks show at the start: `\"2027-01-31\"`, `\"2027-01-31T12:00:00Z\"`. `today` is 23:00 UTC, or now if that \
+             is later; the stored plan has that time",
+        ),
+        field(
             "threads",
             "`in-turn` or `drawn`",
             "`\"in-turn\"`",
@@ -122,6 +132,7 @@ impl Backend for VirtualSettings {
 struct VirtualSettings {
     base: VirtualBackend,
     disk: DiskModel,
+    date: Option<SystemTime>,
 }
 
 impl VirtualSettings {
@@ -129,6 +140,7 @@ impl VirtualSettings {
         VirtualSettings {
             base: VirtualBackend::from_plan(table),
             disk: table.choice_or("disk", &[("ext4", DiskModel::Ext4), ("posix", DiskModel::Posix)], "ext4"),
+            date: date::read(table),
         }
     }
 }
@@ -244,8 +256,8 @@ fn run(
         prefix: String::new(),
         seed: plan.seed,
     };
-    if plan.system.driver.tls(&plan.system.servers(&site)).is_some() {
-        return refuse("TLS, whose keys are drawn anew each time", "let the nodes speak plain HTTP there");
+    if plan.system.transport() == Transport::Sockets {
+        environment::notes(&plan.system, &site).into_iter().try_for_each(|note| journal.note(note))?;
     }
     let clock = ClockDomain { name: NAME.into(), ..ClockDomain::default() };
     let recorder = Recorder::create(&journal.folder().file("history"), 0, &clock)?;
@@ -278,6 +290,7 @@ fn world(all: &VirtualSettings, plan: &RunPlan, folder: &Path) -> Result<tracer:
     });
     let mut world = world.map_err(|error| RunError::Unavailable(tracer::setup_hint(&error)))?;
     world.set_disk_model(all.disk);
+    all.date.into_iter().for_each(|date| world.set_start_date(date));
     if plan.system.transport() == Transport::Stdio {
         world.start_as_children();
     }
@@ -300,10 +313,12 @@ fn run_phases(
     let nodes = VirtualCluster::new(system, site, &folder, Rc::clone(shared));
     let run_state = RefCell::new(VirtualRun::new(nodes, scheduler, journal, stop)?);
     run_state.borrow_mut().start_all()?;
+    let tls = system.driver.tls(&system.servers(site));
     let dialer = Dialer {
         shared: Rc::clone(shared),
         owner: ConnectionOwner::Load,
         endpoints: system.deployment.endpoints(site),
+        tls: tls.map(|settings| tls::handshake(&mut run_state.borrow_mut(), &settings)).transpose()?,
     };
     let programs = client_programs(system, site, &folder);
     let transport =

@@ -24,7 +24,7 @@ impl<T> PendingProbe<T> {
             let mut world = shared.borrow_mut();
             (world.connect(probe.address, ConnectionOwner::Probe, 0), world.world.now())
         };
-        let connection = Connection { id, shared: Rc::clone(shared) };
+        let connection = Connection::plain(id, shared);
         PendingProbe { deadline: now + probe.limit, probe, connection, sent: false, received: Vec::new() }
     }
 

@@ -9,11 +9,11 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use base::{NodeId, Time};
-use load::{DialResult, Readiness, Transport};
+use load::{DialResult, Readiness, Tls, Transport};
 use tracer::{Program, ProgramId};
 
 use crate::cluster::describe_exit;
-use crate::connections::{Connection, ConnectionOwner, ConnectionState, SharedState};
+use crate::connections::{Connection, ConnectionOwner, SharedState};
 use crate::event_loop::VirtualRun;
 
 /// Builds the client program that talks to a node for a group of processes.
@@ -37,33 +37,18 @@ pub(crate) struct Dialer {
     pub(crate) shared: Rc<RefCell<SharedState>>,
     pub(crate) owner: ConnectionOwner,
     pub(crate) endpoints: Vec<SocketAddr>,
+    pub(crate) tls: Option<Tls>,
 }
 
 impl Dialer {
-    fn dial(&self, node: NodeId, data: u64) -> DialResult<Connection> {
+    fn dial(&self, node: NodeId, data: u64) -> io::Result<DialResult<Connection>> {
+        let tls = self.tls.as_ref().map(|tls| tls.codec(node.index()).map(RefCell::new)).transpose()?;
         let id = self.shared.borrow_mut().connect(self.endpoints[node.index()], self.owner, data);
-        DialResult::Connecting(Connection { id, shared: Rc::clone(&self.shared) })
+        Ok(DialResult::Connecting(Connection { id, shared: Rc::clone(&self.shared), tls }))
     }
 
     fn now(&self) -> Time {
         self.shared.borrow().world.now()
-    }
-}
-
-impl Connection {
-    fn is_up(&self) -> bool {
-        self.shared.borrow().state(self.id) == ConnectionState::Up
-    }
-
-    fn send(&self, bytes: &[u8]) -> io::Result<Option<usize>> {
-        match self.shared.borrow_mut().send(self.id, bytes) {
-            true => Ok(Some(bytes.len())),
-            false => Err(io::ErrorKind::BrokenPipe.into()),
-        }
-    }
-
-    fn receive(&self, buffer: &mut [u8]) -> io::Result<Option<usize>> {
-        self.shared.borrow_mut().receive(self.id, buffer)
     }
 }
 
@@ -78,9 +63,9 @@ impl Transport for LoadTransport<'_, '_, '_> {
     fn dial(&mut self, group: u32, node: NodeId, data: u64) -> io::Result<DialResult<Connection>> {
         if let Some(stdio) = &mut self.dialer.shared.borrow_mut().stdio {
             let id = stdio.dial(group, node.index(), data);
-            return Ok(DialResult::Up(Connection { id, shared: Rc::clone(&self.dialer.shared) }));
+            return Ok(DialResult::Up(Connection::plain(id, &self.dialer.shared)));
         }
-        let Some(make) = &self.programs else { return Ok(self.dialer.dial(node, data)) };
+        let Some(make) = &self.programs else { return self.dialer.dial(node, data) };
         let mut shared = self.dialer.shared.borrow_mut();
         let client_node = shared.world.client_node();
         // The previous program may hang on its last request.
@@ -90,7 +75,7 @@ impl Transport for LoadTransport<'_, '_, '_> {
         let (running, id) = shared.world.start_piped(client_node, &make(group, node))?;
         shared.adopt(id, self.dialer.owner, data);
         self.started.insert((group, node), running);
-        Ok(DialResult::Up(Connection { id, shared: Rc::clone(&self.dialer.shared) }))
+        Ok(DialResult::Up(Connection::plain(id, &self.dialer.shared)))
     }
 
     fn is_up(&mut self, end: &Connection) -> bool {
@@ -137,7 +122,7 @@ impl Transport for AdminTransport {
     }
 
     fn dial(&mut self, _group: u32, node: NodeId, data: u64) -> io::Result<DialResult<Connection>> {
-        Ok(self.0.dial(node, data))
+        self.0.dial(node, data)
     }
 
     fn is_up(&mut self, end: &Connection) -> bool {

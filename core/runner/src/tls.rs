@@ -11,20 +11,26 @@ use sut::{RunError, TlsSettings};
 /// The timeout of the first connection or handshake with a node.
 pub const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 
+/// What to do about a certificate that is not trusted.
+pub const TRUST_HINT: &str = "`client.ca` trusts the certificate in a file, `client.insecure = true` any";
+
+/// The certificates that a plan trusts.
+pub fn authorities(settings: &TlsSettings) -> Authorities {
+    match &settings.ca {
+        _ if settings.insecure => Authorities::Anybody,
+        Some(file) => Authorities::File(file.clone()),
+        None => Authorities::System,
+    }
+}
+
 /// Performs one handshake with each node, so that errors are reported before the load starts.
 ///
 /// # Errors
 /// If a node does not answer, or its certificate is not trusted.
 pub fn handshake(settings: &TlsSettings, endpoints: &[SocketAddr]) -> Result<Tls, RunError> {
-    let authorities = match &settings.ca {
-        _ if settings.insecure => Authorities::Anybody,
-        Some(file) => Authorities::File(file.clone()),
-        None => Authorities::System,
-    };
-    let tls = Tls::new(&settings.names, &authorities)?;
+    let tls = Tls::new(&settings.names, &authorities(settings))?;
     for (node, (address, name)) in endpoints.iter().zip(&settings.names).enumerate() {
-        let hint = "`client.ca` trusts the certificate in a file, `client.insecure = true` any";
-        tls.try_out(node, *address, CONNECT_TIMEOUT).map_err(|error| connect_error(name, &error, hint))?;
+        tls.try_out(node, *address, CONNECT_TIMEOUT).map_err(|error| connect_error(name, &error, TRUST_HINT))?;
     }
     Ok(tls)
 }

@@ -7,6 +7,7 @@
 use std::net::SocketAddr;
 
 use base::NodeId;
+use plan::Table;
 use plan::template::{DoubledBraces, Template};
 
 use crate::deployment::Site;
@@ -46,6 +47,23 @@ pub fn fill(command: &str, placeholders: &[(&str, String)]) -> String {
     let mut out = String::new();
     template.render(&mut out, |out, quoted| out.push_str(quoted));
     out
+}
+
+/// Reads the variables of `system.env`, and reports errors to the table.
+pub fn read_environment(system: &Table<'_>) -> Vec<(String, String)> {
+    let Some(table) = system.table("env") else { return Vec::new() };
+    let variable = |name: &str| {
+        if !is_variable_name(name) {
+            table.error(name, format!("`{name}` is not the name of a variable"), "use letters, digits and `_`");
+        }
+        Some((name.to_string(), table.get(name)?))
+    };
+    table.keys().into_iter().filter_map(variable).collect()
+}
+
+/// Commands that export these variables, to go before another command. Values may have placeholders.
+pub fn exports(variables: &[(String, String)]) -> String {
+    variables.iter().map(|(name, value)| format!("export {name}='{}'; ", value.replace('\'', "'\\''"))).collect()
 }
 
 /// The command with `exec` before its last program, if the shell is not needed any more once that
@@ -96,19 +114,20 @@ fn blanks(text: &str) -> usize {
     text.len() - text.trim_start().len()
 }
 
+fn is_variable_name(name: &str) -> bool {
+    name.starts_with(|c: char| !c.is_ascii_digit()) && name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_')
+}
+
 /// The length of a word like `NAME=value` at the front.
 fn assignment(text: &str) -> Option<usize> {
     let (name, _) = text.split_once('=')?;
-    let is_name = !name.starts_with(|c: char| c.is_ascii_digit())
-        && !name.is_empty()
-        && name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_');
     let mut scan = QuoteState::default();
     let mut ends = |c: char| {
         let free = scan.is_free();
         scan.step(c);
         free && c.is_whitespace()
     };
-    is_name.then(|| text.find(&mut ends).unwrap_or(text.len()))
+    is_variable_name(name).then(|| text.find(&mut ends).unwrap_or(text.len()))
 }
 
 /// How the next character of a command is quoted.

@@ -70,5 +70,5 @@ pub use sockets::{Socket, Sockets};
 pub use source::{NextOperation, OperationOrigin, Source};
 pub use stage::{Control, Limit, Stage, Work};
 pub use team::EngineTeam;
-pub use tls::{Authorities, Session, Tls};
+pub use tls::{Authorities, Session, Tls, TlsCodec};
 pub use transport::{DialResult, Readiness, Transport};

@@ -1,6 +1,7 @@
 //! Non-blocking TLS connections for `https://` targets, built on rustls.
 
 use std::cell::{Cell, RefCell};
+use std::collections::VecDeque;
 use std::io::{self, Read, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::os::fd::{AsFd, OwnedFd};
@@ -8,15 +9,18 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use base::Seed;
 use rustix::event::{PollFd, PollFlags, Timespec};
 use rustix::io::Errno;
 use rustix::net::{RecvFlags, SendFlags};
-use rustls::client::WebPkiServerVerifier;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
+use rustls::client::{Resumption, WebPkiServerVerifier};
 use rustls::crypto::{self, CryptoProvider, WebPkiSupportedAlgorithms};
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::{ClientConfig, ClientConnection, DigitallySignedStruct, RootCertStore, SignatureScheme};
+
+mod seeded;
 
 /// Which certificates are trusted.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -44,8 +48,24 @@ impl Tls {
     /// # Errors
     /// If a name is none, or the authorities cannot be read.
     pub fn new(hosts: &[String], authorities: &Authorities) -> io::Result<Tls> {
+        Tls::with_provider(hosts, authorities, provider())
+    }
+
+    /// The same for virtual time, on this thread only. All keys follow from the seed, so the
+    /// connections are not secure.
+    ///
+    /// # Errors
+    /// As [`new`](Tls::new).
+    pub fn seeded(hosts: &[String], authorities: &Authorities, seed: Seed) -> io::Result<Tls> {
+        let mut tls = Tls::with_provider(hosts, authorities, seeded::provider(seed))?;
+        // A resumed handshake contains the ticket's age in real time.
+        Arc::make_mut(&mut tls.config).resumption = Resumption::disabled();
+        Ok(tls)
+    }
+
+    fn with_provider(hosts: &[String], authorities: &Authorities, crypto: CryptoProvider) -> io::Result<Tls> {
         let invalid = |text: String| io::Error::new(io::ErrorKind::InvalidInput, text);
-        let builder = ClientConfig::builder_with_provider(Arc::new(provider()));
+        let builder = ClientConfig::builder_with_provider(Arc::new(crypto));
         let builder = builder.with_safe_default_protocol_versions().map_err(io::Error::other)?;
         let algorithms = provider().signature_verification_algorithms;
         let believing = |named, usual| Arc::new(CertificateVerifier { named, usual, algorithms });
@@ -95,6 +115,16 @@ impl Tls {
         ClientConnection::new(Arc::clone(&self.config), self.names[node].clone()).map_err(io::Error::other)
     }
 
+    /// A session with a node whose bytes the caller carries.
+    ///
+    /// # Errors
+    /// If no key can be made.
+    pub fn codec(&self, node: usize) -> io::Result<TlsCodec> {
+        let mut connection = self.connection(node)?;
+        connection.set_buffer_limit(None);
+        Ok(TlsCodec { connection, input: VecDeque::new() })
+    }
+
     /// A session on a socket that connects to a node.
     pub(crate) fn session(&self, node: usize, socket: OwnedFd) -> io::Result<Session> {
         Ok(Session { connection: RefCell::new(self.connection(node)?), socket, owed: Cell::new(0) })
@@ -106,6 +136,59 @@ impl Tls {
 #[expect(deprecated, reason = "the other provider takes a minute to compile")]
 fn provider() -> CryptoProvider {
     crypto::ring::default_provider()
+}
+
+/// A TLS session without I/O.
+pub struct TlsCodec {
+    connection: ClientConnection,
+    input: VecDeque<u8>,
+}
+
+impl TlsCodec {
+    /// Takes plaintext, and returns all that is ready for the peer, including handshake messages.
+    ///
+    /// # Errors
+    /// If the session has failed.
+    pub fn encrypt(&mut self, plaintext: &[u8]) -> io::Result<Vec<u8>> {
+        self.connection.writer().write_all(plaintext)?;
+        let mut output = Vec::new();
+        while self.connection.wants_write() {
+            self.connection.write_tls(&mut output)?;
+        }
+        Ok(output)
+    }
+
+    /// Takes bytes from the peer.
+    pub fn feed(&mut self, bytes: &[u8]) {
+        self.input.extend(bytes);
+    }
+
+    /// Fills a buffer with plaintext as far as possible. `None` means none yet, and `Some(0)` that
+    /// the peer has ended the session.
+    ///
+    /// # Errors
+    /// If the peer is not trusted, or violates the protocol.
+    pub fn decrypt(&mut self, buffer: &mut [u8]) -> io::Result<Option<usize>> {
+        let mut length = 0;
+        loop {
+            match self.connection.reader().read(&mut buffer[length..]) {
+                Ok(0) => return Ok(Some(length)),
+                Ok(count) => length += count,
+                Err(_) if length > 0 && length == buffer.len() => return Ok(Some(length)),
+                Err(_) if self.input.is_empty() => return Ok((length > 0).then_some(length)),
+                Err(_) => {
+                    self.connection.read_tls(&mut self.input)?;
+                    let processed = self.connection.process_new_packets();
+                    processed.map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))?;
+                }
+            }
+        }
+    }
+
+    /// Whether the handshake is still going on.
+    pub fn is_handshaking(&self) -> bool {
+        self.connection.is_handshaking()
+    }
 }
 
 /// One connection.

@@ -45,6 +45,8 @@ pub(crate) struct KnownKey {
     pub role: KeyRole,
     /// The default that took effect when nothing was written, as TOML.
     pub default: Option<String>,
+    /// What the effective plan has in place of the written value, as TOML.
+    pub pinned: Option<String>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -179,7 +181,7 @@ impl Document {
                 known.role = if known.role == KeyRole::Value { role } else { known.role };
                 known.default = known.default.take().or(default);
             }
-            None => table.push(KnownKey { key: key.to_owned(), role, default }),
+            None => table.push(KnownKey { key: key.to_owned(), role, default, pinned: None }),
         }
     }
 

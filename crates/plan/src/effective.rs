@@ -77,9 +77,14 @@ impl<'a> EffectivePlanWriter<'a> {
     /// The lines `key = value` of a table.
     fn values(&self, branch: Option<&TableNode>, path: &str) -> Vec<String> {
         let written = branch.into_iter().flat_map(|branch| &branch.entries).filter(|entry| !is_section(&entry.item));
+        let known_keys = self.known_keys.get(path).into_iter().flatten();
+        let value = |name: &str, item| {
+            let pinned = known_keys.clone().find(|known| known.key == name).and_then(|known| known.pinned.clone());
+            pinned.unwrap_or_else(|| inline(item))
+        };
         let mut lines: Vec<String> =
-            written.map(|entry| format!("{} = {}\n", key(&entry.key), inline(&entry.item))).collect();
-        for known in self.known_keys.get(path).into_iter().flatten() {
+            written.map(|entry| format!("{} = {}\n", key(&entry.key), value(&entry.key, &entry.item))).collect();
+        for known in known_keys {
             if let (Some(default), true) = (&known.default, is_absent(branch, &known.key)) {
                 lines.push(format!("{} = {default}\n", key(&known.key)));
             }

@@ -104,6 +104,14 @@ impl<'d> Table<'d> {
         self.get(key).unwrap_or(default)
     }
 
+    /// Replaces a written value in the effective plan. For values such as `today`, which would mean
+    /// something else when the run is repeated.
+    pub fn pin<T: FromValue>(&self, key: &str, value: &T) {
+        let mut known_keys = self.document.known_keys.borrow_mut();
+        let known = known_keys.get_mut(&self.path).into_iter().flatten().filter(|known| known.key == key);
+        known.for_each(|known| known.pinned = Some(value.literal()));
+    }
+
     /// The value; that it is missing is an error.
     pub fn need<T: FromValue>(&self, key: &str) -> Option<T> {
         let value = self.get(key);

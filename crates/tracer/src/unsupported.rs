@@ -45,6 +45,7 @@ impl World {
 
 methods! {
     start_as_children(&mut Self);
+    set_start_date(&mut Self, std::time::SystemTime);
     now(&Self) -> Time;
     bench(&Self) -> usize;
     effort(&Self) -> TracerStats;

@@ -21,6 +21,8 @@ struct CommandSystem {
     info: DeploymentInfo,
     /// The program that stands for `{bin}` in the commands.
     bin: Option<String>,
+    /// Sets the variables of `env` before each command.
+    exports: String,
     start: String,
     stop: Option<String>,
     ready: Option<ReadyCheck>,
@@ -52,6 +54,7 @@ pub(crate) fn read(system: &Table<'_>, client: Option<&Table<'_>>, drivers: &[Dr
         Some((method, path)) => ReadyCheck::Http { method, path },
         None => ReadyCheck::Command(fill_bin(text)),
     });
+    let exports = shell::exports(&shell::read_environment(&system.unexpanded()));
     let leader = LeaderCheck::from_plan(system, fill_bin);
     info.reports_leader = leader.is_some();
     info.start_timeout = system.or("start_limit", info.start_timeout);
@@ -61,7 +64,7 @@ pub(crate) fn read(system: &Table<'_>, client: Option<&Table<'_>>, drivers: &[Dr
     }
     info.settle = system.or("settle", info.settle);
     let driver = crate::read_driver(system, client, drivers, false)?;
-    let deployment = CommandSystem { info, bin, start: start?, stop, ready, leader };
+    let deployment = CommandSystem { info, bin, exports, start: start?, stop, ready, leader };
     if driver.uses_tls() {
         deployment.refuse_plain_probes(system);
     }
@@ -81,7 +84,7 @@ impl CommandSystem {
     }
 
     fn fill_command(&self, command: &str, node: NodeId, site: &Site) -> String {
-        shell::fill(command, &shell::placeholders(node, &self.endpoints(site), site))
+        shell::fill(&format!("{}{command}", self.exports), &shell::placeholders(node, &self.endpoints(site), site))
     }
 
     fn fill_path(&self, path: &str, node: NodeId, site: &Site) -> String {

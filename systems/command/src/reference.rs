@@ -23,6 +23,13 @@ pub(crate) const COMMAND: Section = Section {
             "whoever runs assize",
             "the user that nodes run as if root runs assize, for servers that refuse root; `{dir}` belongs to that user",
         ),
+        field(
+            "env",
+            "a table of texts",
+            "none",
+            "environment variables of these commands, with the same placeholders: `{ MODE = \"fast\", TOKEN = \"{env.TOKEN}\" }`. \
+             In virtual time they are added to a [clean environment](../guides/virtual-time.md#the-world)",
+        ),
         field("stop", "text", "none", "stops a node gracefully at the end, before the signals"),
         field("ready", "text", "an open port", "`GET /path`, or a command that succeeds when the node serves"),
         field(

@@ -50,6 +50,7 @@ const ETCD: Section = Section {
             "reads are answered by the contacted member alone, and may be stale",
         ),
         field("arguments", "list of texts", "none", "further arguments of every node"),
+        field("env", "a table of texts", "none", "environment variables of every node"),
         field("bin", "a program", "`\"etcd\"`", "the server; a path, or a name on PATH"),
     ],
 };
@@ -64,6 +65,7 @@ struct Etcd {
     election_timeout: Duration,
     serializable: bool,
     arguments: Vec<String>,
+    env: Vec<(String, String)>,
     /// The server: a path, or a name on PATH.
     bin: String,
 }
@@ -77,6 +79,7 @@ impl Etcd {
             info,
             heartbeat: table.or("heartbeat", Duration::from_millis(50)),
             election_timeout: table.or("election_timeout", Duration::from_millis(500)),
+            env: sut::shell::read_environment(table),
             serializable: table.or("serializable_reads", false),
             arguments: table.or("arguments", Vec::new()),
             bin: table.or("bin", PROGRAM.to_string()),
@@ -133,7 +136,7 @@ impl Deployment for Etcd {
         .collect();
         arguments.extend(self.arguments.iter().cloned());
         let program = find_program(&self.bin).unwrap_or_else(|| PathBuf::from(&self.bin));
-        NodeSpec::new(program, arguments, &folder)
+        NodeSpec { env: self.env.clone(), ..NodeSpec::new(program, arguments, &folder) }
     }
 
     fn readiness_probe(&self, node: NodeId, site: &Site) -> Option<ReadinessProbe> {

@@ -34,6 +34,7 @@ mod simulated;
 mod spellings;
 mod unsupported_faults;
 mod virtual_limits;
+mod virtual_surroundings;
 mod virtual_time;
 mod web;
 mod witnesses;

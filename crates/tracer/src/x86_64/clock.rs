@@ -220,6 +220,11 @@ impl Clock {
         Ok(clock)
     }
 
+    /// Sets the wall clock's reading at the start. It takes effect with each node's next rule.
+    pub fn set_start_date(&mut self, date: i64) {
+        self.epoch = date - MONOTONIC_START;
+    }
+
     /// The descriptor that a new program must find under [`DESCRIPTOR`].
     pub fn descriptor(&self) -> i32 {
         self._file.as_raw_fd()

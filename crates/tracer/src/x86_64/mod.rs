@@ -1,7 +1,6 @@
 //! The x86-64 implementation of the tracer: all code that depends on registers, system call numbers
 //! or machine code.
 
-mod binds;
 mod blocking;
 mod call;
 mod checkpoints;
@@ -13,6 +12,7 @@ mod futex;
 mod kernel;
 mod lifecycle;
 mod machine;
+mod mounts;
 mod network;
 mod open;
 mod output;

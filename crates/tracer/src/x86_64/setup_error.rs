@@ -163,7 +163,7 @@ mod tests {
             (SetupStep::Trace, libc::EPERM, ("sys/kernel/yama/ptrace_scope", "3"), "ptrace_scope"),
             (SetupStep::Trace, libc::EPERM, ("self/status", "TracerPid:\t0\n"), "seccomp=unconfined"),
             (SetupStep::Mount("/proc".into()), libc::EPERM, ("", ""), "systempaths=unconfined"),
-            (SetupStep::Mount("/srv".into()), libc::ENOENT, ("", ""), "mkdir -p /srv"),
+            (SetupStep::Mount("/tmp".into()), libc::ENOENT, ("", ""), "mkdir -p /tmp"),
         ];
         for (step, code, setting, expected) in cases {
             let told = helped(step.clone(), code, &[setting]);

@@ -6,13 +6,14 @@ use std::ffi::{CString, OsStr, OsString};
 use std::io;
 use std::os::fd::{AsRawFd, OwnedFd};
 use std::os::unix::ffi::OsStrExt;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::OnceLock;
 
 use libc::sock_filter;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 use super::clock::DESCRIPTOR;
+use super::mounts::Mount;
 use super::setup_error::SetupStep;
 use super::{filter, kernel};
 use crate::Program;
@@ -55,8 +56,45 @@ pub fn describe_machine(folder: &Path, names: &[(String, String)]) -> io::Result
     std::fs::write(folder.join("group"), format!("root:x:0:\nassize:x:{USER}:\n"))
 }
 
-/// One mount: what, where, which kind of file system, how.
-type Mount = (CString, CString, Option<CString>, libc::c_ulong);
+/// A [`Mount`], ready for its system calls.
+enum MountCall {
+    /// The source, the target and the flags. The source also names the file system, if one is needed.
+    Mount(CString, CString, libc::c_ulong),
+    PivotRoot(CString),
+}
+
+impl MountCall {
+    fn new(mount: &Mount) -> io::Result<MountCall> {
+        Ok(match mount {
+            Mount::Bind(from, to) => MountCall::Mount(text(from)?, text(to)?, libc::MS_BIND | libc::MS_REC),
+            Mount::Proc => MountCall::Mount(c"proc".into(), c"/proc".into(), 0),
+            Mount::Root(folder) => MountCall::PivotRoot(text(folder)?),
+        })
+    }
+
+    fn target(&self) -> &CString {
+        let (MountCall::Mount(_, target, _) | MountCall::PivotRoot(target)) = self;
+        target
+    }
+
+    /// Returns whether it has succeeded.
+    fn run(&self) -> bool {
+        // SAFETY: system calls on strings that live on.
+        unsafe {
+            match self {
+                MountCall::Mount(source, target, flags) => {
+                    libc::mount(source.as_ptr(), target.as_ptr(), source.as_ptr(), *flags, std::ptr::null()) == 0
+                }
+                // The old root ends up on top of the new one, see pivot_root(2).
+                MountCall::PivotRoot(folder) => {
+                    libc::chdir(folder.as_ptr()) == 0
+                        && libc::syscall(libc::SYS_pivot_root, c".".as_ptr(), c".".as_ptr()) == 0
+                        && libc::umount2(c".".as_ptr(), libc::MNT_DETACH) == 0
+                }
+            }
+        }
+    }
+}
 
 /// Everything that a child needs between `fork` and `exec`. It is prepared in advance, because the
 /// child must not allocate.
@@ -66,7 +104,7 @@ pub struct SpawnPlan {
     env: Vec<CString>,
     dir: CString,
     host: CString,
-    mounts: Vec<Mount>,
+    mounts: Vec<MountCall>,
     filter: Vec<sock_filter>,
     /// The process id before the program's, as text. Without it the program is process 1.
     last_pid: Option<String>,
@@ -95,10 +133,8 @@ fn text(value: impl AsRef<OsStr>) -> io::Result<CString> {
 pub struct Sandbox<'a> {
     /// The name of its machine.
     pub host: &'a str,
-    /// The folder with the files of `describe_machine`.
-    pub about: &'a Path,
-    /// Folders and where the program finds them.
-    pub binds: Vec<(PathBuf, PathBuf)>,
+    /// Its view of the files.
+    pub mounts: Vec<Mount>,
     /// The folder that it takes for home.
     pub home: &'a Path,
     /// Variables of our own environment that it inherits.
@@ -131,19 +167,8 @@ impl SpawnPlan {
     /// # Errors
     /// If a word cannot be passed on.
     pub fn new(program: &Program, surroundings: &Sandbox<'_>) -> io::Result<SpawnPlan> {
-        let bind = |from: &Path, to: &Path| -> io::Result<Mount> {
-            Ok((text(from)?, text(to)?, None, libc::MS_BIND | libc::MS_REC))
-        };
-        let mut mounts = vec![
-            (text("none")?, text("/")?, None, libc::MS_REC | libc::MS_PRIVATE),
-            (text("proc")?, text("/proc")?, Some(text("proc")?), 0),
-        ];
-        for name in ["hosts", "passwd", "group"] {
-            mounts.push(bind(&surroundings.about.join(name), &Path::new("/etc").join(name))?);
-        }
-        for (from, to) in &surroundings.binds {
-            mounts.push(bind(from, to)?);
-        }
+        let private = MountCall::Mount(c"none".into(), c"/".into(), libc::MS_REC | libc::MS_PRIVATE);
+        let mounts = std::iter::once(Ok(private)).chain(surroundings.mounts.iter().map(MountCall::new));
         let words = std::iter::once(program.program.as_os_str()).chain(program.args.iter().map(OsStr::new));
         Ok(SpawnPlan {
             program: text(&program.program)?,
@@ -151,7 +176,7 @@ impl SpawnPlan {
             env: environment(program, surroundings)?,
             dir: text(&program.dir)?,
             host: text(surroundings.host)?,
-            mounts,
+            mounts: mounts.collect::<io::Result<_>>()?,
             filter: filter::compile(),
             last_pid: surroundings.pid.map(|pid| (pid - 1).to_string()),
             error_pipe: rustix::pipe::pipe_with(rustix::pipe::PipeFlags::CLOEXEC | rustix::pipe::PipeFlags::NONBLOCK)?,
@@ -213,7 +238,7 @@ impl SpawnPlan {
             STEP_CHDIR => SetupStep::Folder(text(&self.dir)),
             STEP_SECCOMP => SetupStep::Filter,
             STEP_FORK => SetupStep::Process,
-            mount => SetupStep::Mount(text(&self.mounts.get(mount as usize)?.1)),
+            mount => SetupStep::Mount(text(self.mounts.get(mount as usize)?.target())),
         };
         Some(step.refused(io::Error::from_raw_os_error(number(4))))
     }
@@ -249,11 +274,8 @@ impl SpawnPlan {
             if libc::unshare(libc::CLONE_NEWNS | libc::CLONE_NEWUTS | libc::CLONE_NEWIPC) != 0 {
                 fail(STEP_UNSHARE);
             }
-            for (at, (what, place, kind, flags)) in self.mounts.iter().enumerate() {
-                let kind = kind.as_ref().map_or(std::ptr::null(), |kind| kind.as_ptr());
-                if libc::mount(what.as_ptr(), place.as_ptr(), kind, *flags, std::ptr::null()) != 0 {
-                    fail(at as i32);
-                }
+            if let Some(failed) = self.mounts.iter().position(|mount| !mount.run()) {
+                fail(failed as i32);
             }
             libc::sethostname(self.host.as_ptr(), self.host.as_bytes().len());
             if libc::chdir(self.dir.as_ptr()) != 0 {

@@ -6,17 +6,18 @@ use std::ffi::OsString;
 use std::io;
 use std::os::fd::OwnedFd;
 use std::path::{Path, PathBuf};
+use std::time::SystemTime;
 
 use base::{Rng, Time};
 use fault::MachineRule;
 use rustix::thread::{CpuSet, sched_getaffinity, sched_setaffinity};
 
-use super::binds::binds;
 use super::checkpoints::Checkpoints;
 use super::clock::{Clock, MONOTONIC_START};
 use super::cpuid::Cpuid;
 use super::disk::Storage;
 use super::kernel::WatchdogTimer;
+use super::mounts::mounts;
 use super::network::Network;
 use super::spawn::{Sandbox, SpawnPlan, become_ordinary, describe_machine, raise_descriptor_limit};
 use super::thread::{Process, Thread};
@@ -186,6 +187,13 @@ impl World {
         self.inherited = Some(std::env::vars_os().collect());
     }
 
+    /// Sets the date that the wall clocks showed at the start. By default it is in June 2030.
+    pub fn set_start_date(&mut self, date: SystemTime) {
+        let nanos = date.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default().as_nanos();
+        self.clock.set_start_date(i64::try_from(nanos).unwrap_or(i64::MAX / 2));
+        self.nodes.iter().enumerate().for_each(|(index, node)| self.clock.set_rule(index, &node.rule));
+    }
+
     /// The time since the start.
     pub fn now(&self) -> Time {
         Time((self.clock.now() - MONOTONIC_START) as u64)
@@ -255,13 +263,13 @@ impl World {
         let folder = self.options.folder.clone();
         let host = name(node, self.options.nodes);
         let home = Path::new(HOME).join("nodes").join(&host);
+        self.prepare_disk(node)?;
         let nothing = BTreeMap::new();
         let inherited = self.inherited.as_ref().unwrap_or(&nothing);
         let pid = self.inherited.is_some().then(|| FIRST_PID + self.roots.len() as u32 * PID_STEP % PID_RANGE);
-        let binds = binds(&folder, &host, program, inherited)?;
-        let surroundings = Sandbox { host: &host, about: &about(&folder), binds, home: &home, inherited, pid };
+        let mounts = mounts(&folder, &host, program, inherited)?;
+        let surroundings = Sandbox { host: &host, mounts, home: &home, inherited, pid };
         let boot = SpawnPlan::new(program, &surroundings)?;
-        self.prepare_disk(node)?;
         self.network.power_on(node)?;
         let process = boot.start(files, self.clock.descriptor())?;
         self.nodes[node].starts += 1;

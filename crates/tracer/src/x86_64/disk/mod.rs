@@ -140,6 +140,7 @@ impl World {
             if self.options.power_cuts {
                 std::fs::create_dir_all(disk.folder().join(tree::HIDDEN))?;
             }
+            std::fs::create_dir_all(disk.folder().join(TEMPORARY))?;
             std::fs::create_dir_all(&memory)?;
             rustix::mount::mount("tmpfs", &memory, "tmpfs", MountFlags::NOSUID | MountFlags::NODEV, None)
                 .map_err(|error| SetupStep::Mount("/dev/shm".into()).refused(error))?;

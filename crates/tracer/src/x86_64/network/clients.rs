@@ -61,7 +61,7 @@ impl World {
         match self.network.clients.get_mut(&id).map(|client| &mut client.channel) {
             Some(&mut Channel::Tcp(endpoint)) => {
                 let is_open = self.tcp(endpoint).and_then(Tcp::room).is_some();
-                if is_open {
+                if is_open && !bytes.is_empty() {
                     self.write_endpoint(endpoint, bytes, false);
                 }
                 is_open

@@ -95,8 +95,10 @@ impl World {
     /// A `connect` to `AF_UNSPEC` is about to dissolve a socket's association.
     fn disconnect(&mut self, index: usize, fd: u64) {
         let Some((inode, _)) = self.known_socket(index, fd) else { return };
-        if let Role::Remote(id) = self.role(inode) {
-            self.abort(id);
+        match self.role(inode) {
+            Role::Remote(id) => self.abort(id),
+            Role::Udp(_) => _ = self.network.sockets.remove(&inode),
+            _ => {}
         }
         self.begin_connection(inode, Role::Plain, None);
     }
