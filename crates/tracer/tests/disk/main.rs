@@ -62,7 +62,9 @@ const CASES: &[(DiskModel, &str, &[&str])] = &[
     (Posix, "mkdir d; link a d/a; sync; remove d/a; remove d; mkdir d; open d/a; fsync d; fsync .", &["a=old d/a="]),
 ];
 
-const TESTS: &[(&str, fn(&mut Bench))] = &[
+type Test = fn(&mut Bench);
+
+const TESTS: &[(&str, Test)] = &[
     ("a_failed_sync_drops_its_pages", failed_sync),
     ("a_power_cut_names_the_files_that_it_changed", changed_files),
     ("shared_memory_survives_a_kill_but_no_power_cut", shared_memory),

@@ -186,7 +186,8 @@ impl World {
             PREADV | PWRITEV => read_iovecs(self.threads[index].tid, address, length),
             _ => return Err(Errno::INVAL),
         };
-        if if writes { !file.is_writable() } else { file.flags.contains(OFlags::WRONLY) } {
+        let is_allowed = if writes { file.is_writable() } else { !file.flags.contains(OFlags::WRONLY) };
+        if !is_allowed {
             return Err(Errno::BADF);
         } else if (offset as i64) < 0 || buffers.iter().any(|(_, length)| *length > MAX_TRANSFER_BYTES) {
             return Err(Errno::INVAL);

@@ -193,7 +193,7 @@ impl World {
             self.flush_closed_files(node);
             let keeps = !cut.is_empty() && cut.end - cut.start <= MAX_TAIL_BYTES;
             let pages = reopen(file.as_fd()).filter(|_| keeps).map(|file| nonzero_pages(&file, pages_of(&cut)));
-            tail = (!cut.is_empty()).then(|| Tail { first_page: from / PAGE, pages });
+            tail = (!cut.is_empty()).then_some(Tail { first_page: from / PAGE, pages });
         }
         Some(PlannedResize { file, old, from, tail })
     }

@@ -94,7 +94,7 @@ impl World {
     pub(super) fn inode(&mut self, node: usize, stat: &Stat) -> &mut Inode {
         let known = self.storage.known_inode(stat).copied();
         let inode = known.unwrap_or_else(|| self.first_sight(node, stat));
-        self.storage.inodes.entry(file_id(stat)).insert_entry(inode).into_mut()
+        self.storage.inodes.entry(file_id(stat)).and_modify(|stale| *stale = inode).or_insert(inode)
     }
 
     /// Installed files keep their number and their time of modification.
