@@ -36,6 +36,7 @@ const CASES: &[(DiskModel, &str, &[&str])] = &[
     // Mappings
     (Ext4, "truncate 5000; map; store 0 new; store 4096 end; msync 4096", &["a=old_end_", "a=new_end_"]),
     (Ext4, "map; store 0 one; fsync; store 0 two", &["a=one", "a=two"]),
+    (Ext4, "allocate 200000; map; store 0 one; fsync; store 99999 two", &["a=one_", "a=one_two_"]),
     (Ext4, "map; store 0 new; sleep 35", &["a=new"]),
     (Ext4, "map read-only; unprotect; store 0 new", &["a=old", "a=new"]),
     // Sizes

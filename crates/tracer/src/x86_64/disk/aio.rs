@@ -5,14 +5,14 @@
 //! because `libaio` reads that ring itself.
 
 use std::fs::File;
-use std::os::fd::{AsRawFd, OwnedFd};
+use std::os::fd::OwnedFd;
 use std::os::unix::fs::FileExt;
 
 use rustix::fs::OFlags;
 use rustix::io::Errno;
 
 use super::content::{MAX_TRANSFER_BYTES, OpenFile};
-use super::pages::{PAGE, WHOLE_FILE, reopen};
+use super::pages::{PAGE, WHOLE_FILE, descriptor_path, reopen};
 use super::syncs::DiskRequest;
 use crate::x86_64::blocking::{Wait, Waited, WakeOn};
 use crate::x86_64::call::{CallResult, Outcome, failure};
@@ -164,7 +164,7 @@ impl World {
 
     fn eventfd(&self, index: usize, fd: u64) -> Result<OwnedFd, Errno> {
         let file = self.threads[index].copy_fd(fd as i32).ok_or(Errno::BADF)?;
-        let kind = std::fs::read_link(format!("/proc/self/fd/{}", file.as_raw_fd())).unwrap_or_default();
+        let kind = std::fs::read_link(descriptor_path(&file)).unwrap_or_default();
         if kind.as_os_str() == "anon_inode:[eventfd]" { Ok(file) } else { Err(Errno::INVAL) }
     }
 
@@ -226,7 +226,7 @@ impl World {
         let Some(range) = file.written_range(Some(offset), bytes.len() as u64, flags) else { return Ok((0, None)) };
         self.before_write(index, file, &range)?;
         // A descriptor of our own has neither `O_DIRECT` nor `O_APPEND`.
-        let writer = File::options().write(true).open(format!("/proc/self/fd/{}", file.file.as_raw_fd()));
+        let writer = File::options().write(true).open(descriptor_path(&file.file));
         let written = writer.and_then(|writer| writer.write_all_at(&bytes, range.start));
         written.map_err(|error| Errno::from_io_error(&error).unwrap_or(Errno::IO))?;
         let syncs = file.syncs_write(flags) && self.has_disk(file);

@@ -7,7 +7,7 @@ use std::ops::Range;
 use std::os::fd::{AsFd, AsRawFd};
 use std::os::unix::fs::FileExt;
 
-use rustix::fs::SeekFrom;
+use rustix::fs::{FallocateFlags, SeekFrom};
 
 /// The unit in which Linux tracks and writes back dirty data.
 pub const PAGE: u64 = 4096;
@@ -16,6 +16,8 @@ pub const WHOLE_FILE: Range<u64> = 0..i64::MAX as u64;
 
 const ZEROS: [u8; PAGE as usize] = [0; PAGE as usize];
 const CHUNK_BYTES: u64 = 64 * PAGE;
+/// Fewer zeros are cheaper to read than to remove.
+const MIN_HOLE_PAGES: u64 = 16;
 
 /// The content of a page. Zeros take no memory.
 #[derive(Clone, Default)]
@@ -50,7 +52,12 @@ pub fn pages_of(bytes: &Range<u64>) -> Range<u64> {
 
 /// Opens a file again for reading, with an offset and flags of its own.
 pub fn reopen(file: impl AsFd) -> Option<File> {
-    File::open(format!("/proc/self/fd/{}", file.as_fd().as_raw_fd())).ok()
+    File::open(descriptor_path(file)).ok()
+}
+
+/// A path that leads to the file behind one of our descriptors.
+pub fn descriptor_path(file: impl AsFd) -> String {
+    format!("/proc/self/fd/{}", file.as_fd().as_raw_fd())
 }
 
 /// The pages that are not all zeros.
@@ -91,6 +98,7 @@ fn read_padded(file: &File, buffer: &mut [u8], offset: u64) {
 /// found by comparing the file with this copy.
 pub struct Shadow {
     file: File,
+    /// Only those that are not all zeros, so that it does not matter where the real holes are.
     pages: BTreeMap<u64, Page>,
 }
 
@@ -102,18 +110,34 @@ impl Shadow {
     /// Updates the copy, and returns the previous content of each page that differed.
     pub fn update(&mut self, pages: Range<u64>) -> Vec<(u64, Page)> {
         let (mut changed, mut holes, mut next) = (Vec::new(), Vec::new(), pages.start);
+        let mut zero_runs: Vec<Range<u64>> = Vec::new();
         for_each_page(&self.file, pages.clone(), |index, bytes| {
+            match zero_runs.last_mut() {
+                _ if bytes != ZEROS => {}
+                Some(run) if run.end == index => run.end += 1,
+                _ => zero_runs.push(index..index + 1),
+            }
             holes.extend((next < index).then_some(next..index));
             next = index + 1;
             if self.pages.get(&index).map_or(&ZEROS[..], Page::bytes) != bytes {
-                changed.push((index, self.pages.insert(index, Page::from_bytes(bytes)).unwrap_or_default()));
+                changed.push((index, self.pages.remove(&index).unwrap_or_default()));
+                self.pages.extend((bytes != ZEROS).then(|| (index, Page::from_bytes(bytes))));
             }
         });
         for hole in holes.into_iter().chain(std::iter::once(next..pages.end)) {
             let punched: Vec<u64> = self.pages.range(hole).map(|(index, _)| *index).collect();
             changed.extend(punched.iter().filter_map(|index| self.pages.remove_entry(index)));
         }
+        zero_runs.iter().filter(|run| run.end - run.start >= MIN_HOLE_PAGES).for_each(|run| self.punch_hole(run));
         changed
+    }
+
+    /// Turns preallocated zeros into a hole, which reads the same and is skipped from now on.
+    fn punch_hole(&self, pages: &Range<u64>) {
+        if let Ok(file) = File::options().write(true).open(descriptor_path(&self.file)) {
+            let mode = FallocateFlags::PUNCH_HOLE | FallocateFlags::KEEP_SIZE;
+            let _ = rustix::fs::fallocate(file, mode, pages.start * PAGE, (pages.end - pages.start) * PAGE);
+        }
     }
 
     pub fn is_deleted(&self) -> bool {
