@@ -142,12 +142,12 @@ pub struct TracerStats {
     pub calls: u64,
     /// How often another thread had its turn.
     pub switches: u64,
-    /// Threads that computed for two real seconds without any call, and were interrupted: what they
-    /// do next may differ from run to run.
+    /// How often a thread that made no call was preempted, because it was spinning or had computed
+    /// for two real seconds.
     pub forced: u64,
     /// Threads that fell asleep in the kernel.
     pub native: u64,
-    /// Times at which the kernel had taken its time.
+    /// Always 0.
     pub late: u64,
     /// Bytes that passed between nodes.
     pub bytes: u64,

@@ -17,13 +17,14 @@
 //!
 //! # How it works
 //!
-//! One thread of one program runs at a time, under ptrace. A seccomp filter stops it only at system
-//! calls that read a clock, wait, connect or use randomness, and the tracer emulates these. Sleeps
-//! and futexes block in the tracer's own list. For a wait on descriptors, the tracer polls copies
-//! of them: the call proceeds if one is ready, and blocks in the list otherwise. When every thread
-//! is blocked, the clock jumps to the next event. Between nodes, the tracer runs its own TCP and
-//! UDP behind the programs' real sockets. Because one thread runs at a time and loopback delivers
-//! within the sender's call, the seed determines everything.
+//! One thread of one program runs at a time, under ptrace. A seccomp filter stops it at the system
+//! calls that read a clock, wait, transfer data or use randomness; `syscalls.rs` has the table. A
+//! call that would block stays stopped at its entry, and is dispatched again when something may
+//! have changed. Where only the kernel knows whether a call blocks, the tracer executes it with an
+//! interrupt pending, so that it returns at once. When every thread is blocked, the clock jumps to
+//! the next event. Between nodes, the tracer runs its own TCP and UDP behind the programs' real
+//! sockets. Because one thread runs at a time and loopback delivers within the sender's call, the
+//! seed determines everything. `tests/differential` compares the result with the real kernel.
 //!
 //! This works only on x86-64. On other architectures the same types exist, and [`World::new`]
 //! fails. To check that build on x86-64: `RUSTFLAGS='--cfg assize_foreign'
@@ -36,8 +37,9 @@
 //! - A thread that exits just as it is inspected must still be reaped, or its namespace never ends.
 //! - A full socket buffer accepts a varying number of bytes, so the kernel's buffers are 64 MB and
 //!   the tracer enforces smaller ones.
-//! - A program that makes no system call (a spin lock) is interrupted after two real seconds, and
-//!   may then differ between runs. [`TracerStats::forced`] counts these cases.
+//! - Each stop costs two context switches, which is most of the tracer's CPU time.
+//! - Inside [`World::run_until`] the tracer's own `cpuid` faults, so code that runs there must not
+//!   use a crate that detects CPU features by itself.
 
 mod compat;
 mod data;

@@ -22,6 +22,9 @@ const TESTS: &[(&str, fn())] = &[
     ("a_program_ends_by_its_own_signals_as_anywhere", ends_by_signals),
     ("children_inherit_the_environment_and_have_two_processors_and_ids_of_their_own", children),
     ("a_program_that_cannot_begin_says_at_which_step", a_step_fails),
+    ("the_machine_and_spinning_threads_are_the_same_in_every_run", machine_repeats),
+    ("waits_and_timers_follow_the_clock_of_their_node", waits_follow_the_clock),
+    ("output_through_a_reopened_stream_is_recorded_and_unmodelled_features_are_named", output_and_unmodelled),
 ];
 
 fn main() {
@@ -429,4 +432,67 @@ fn a_step_fails() {
     let missing = Program { program: "/bin/no-such-program".into(), dir: "/".into(), ..program };
     let running = world.start(0, &missing).expect("that it is not there is its own end");
     assert_eq!(world.exit(running), Some(Exit::Code(127)));
+}
+
+/// Prints what would differ on a real machine, and when two busy loops let another thread run.
+const MACHINE: &str =
+    "cd /proc; cat self/stat self/status self/statm self/mountinfo uptime loadavg meminfo stat cpuinfo vmstat \
+    sys/kernel/random/uuid sys/kernel/random/boot_id; head -c 100000 /dev/urandom | cksum; python3 -c '
+import threading, time
+for look in time.monotonic, lambda: None:
+    done = []
+    threading.Timer(0.01, done.append, [1]).start()
+    while not done: look()
+    print(time.monotonic())'";
+
+fn machine_repeats() {
+    if std::env::var("ASSIZE_SEED").is_ok() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let mut world = world(folder.path(), 1, 1);
+        let running = shell(&mut world, folder.path(), 1, 0, MACHINE);
+        pass(&mut world, at(10));
+        assert_eq!((world.exit(running), world.doubt()), (Some(Exit::Code(0)), None));
+        return print!("{}", said(folder.path(), 0, 1));
+    }
+    let this = std::env::current_exe().expect("this test");
+    let [first, second] = [(); 2].map(|()| Command::new(&this).env("ASSIZE_SEED", "1").output().expect("it runs"));
+    assert!(first.status.success(), "{}", String::from_utf8_lossy(&first.stderr));
+    assert_eq!(String::from_utf8_lossy(&first.stdout), String::from_utf8_lossy(&second.stdout));
+}
+
+/// Waits ten seconds in several ways at once.
+const WAITER: &str = "exec python3 -u -c '
+import ctypes, select, signal, socket, struct, threading, time
+def receive():
+    ours, theirs = socket.socketpair()
+    ours.setsockopt(socket.SOL_SOCKET, socket.SO_RCVTIMEO, struct.pack(\"qq\", 10, 0))
+    try: ours.recv(1)
+    except BlockingIOError: pass
+def until_wall_clock(): ctypes.CDLL(None).clock_nanosleep(0, 1, struct.pack(\"qq\", int(time.time()) + 3600, 0), None)
+signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGALRM])
+signal.alarm(10)
+for wait in (lambda: select.epoll().poll(10), lambda: select.select([], [], [], 10), lambda: threading.Event().wait(10),
+             lambda: signal.sigwait([signal.SIGALRM]), receive, until_wall_clock):
+    threading.Thread(target=lambda wait=wait: (wait(), print(\"woke\\n\", end=\"\"))).start()'";
+
+fn waits_follow_the_clock() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let mut world = world(folder.path(), 1, 1);
+    shell(&mut world, folder.path(), 1, 0, WAITER);
+    pass(&mut world, at(2));
+    world.set_machine(0, MachineRule { drift_ppm: 1_000_000, ahead_ns: at(7200).0 as i64, ..MachineRule::CLEAR });
+    pass(&mut world, at(20));
+    let seconds: Vec<u64> = world.take_said().iter().map(|line| line.at.0 / at(1).0).collect();
+    assert_eq!(seconds, [2, 6, 6, 6, 6, 6], "the step ends one wait, and the other eight seconds take four");
+}
+
+fn output_and_unmodelled() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let mut world = world(folder.path(), 1, 1);
+    let line = "echo one; echo two > /dev/stdout; python3 -c 'import ctypes; print(ctypes.CDLL(None).syscall(425, 1, 0), file=open(\"/dev/stderr\", \"w\"))'";
+    shell(&mut world, folder.path(), 1, 0, line);
+    pass(&mut world, at(2));
+    assert_eq!(world.take_said().into_iter().map(|line| line.text).collect::<Vec<_>>(), ["one", "two", "-1"]);
+    assert_eq!(said(folder.path(), 0, 1), "one\ntwo\n-1\n");
+    assert_eq!(world.unmodelled(), [("`io_uring`, which fails with `ENOSYS`".to_string(), 0)]);
 }

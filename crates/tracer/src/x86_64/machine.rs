@@ -102,9 +102,8 @@ impl World {
             ["sys", "devices", "system", "cpu", "online" | "possible" | "present"] => {
                 Some(if self.processors() == 1 { "0\n".into() } else { "0-1\n".into() })
             }
-            ["proc", _, "task", id, file] | ["proc", id, file] if file != "stat" || id != "net" => {
-                self.process_file(index, id, file, parts.len() == 5)
-            }
+            ["proc", "mounts"] => self.process_file(index, "self", "mounts", false),
+            ["proc", _, "task", id, file] | ["proc", id, file] => self.process_file(index, id, file, parts.len() == 5),
             _ => None,
         };
         let Some(text) = text.or_else(|| self.system_file(index, path.to_str()?)) else {
@@ -182,6 +181,12 @@ impl World {
         };
         let owner = &self.threads[self.find_own(reader.root, own_tid)?];
         let real = || std::fs::read_to_string(format!("/proc/{}/root/proc/{own_tid}/{file}", reader.tid)).ok();
+        // The mounts of the run's real folder have its name, which has the time of the run.
+        let mounts = || {
+            let folder = self.options.folder.to_string_lossy().replace(' ', "\\040");
+            let is_stable = |line: &&str| !line.contains("cgroup") && !line.contains(&format!(" {folder}/"));
+            Some(real()?.split_inclusive('\n').filter(is_stable).collect::<String>())
+        };
         let state = match owner.state {
             ThreadState::Stopped => "T (stopped)",
             ThreadState::Ready | ThreadState::Preempted => "R (running)",
@@ -189,6 +194,7 @@ impl World {
         };
         Some(match file {
             "statm" => format!("{} {} 0 0 0 {1} 0\n", VIRTUAL_KIB / 4, RESIDENT_KIB / 4),
+            "mounts" => mounts()?,
             "mountinfo" => {
                 // Mount ids, anonymous devices and the sources of bind mounts vary.
                 let mount = |(id, line): (u32, &str)| {
@@ -196,7 +202,7 @@ impl World {
                     let device = if device.starts_with("0:") { format!("0:{id}") } else { device.into() };
                     Some(format!("{id} 1 {device} / {rest}\n"))
                 };
-                (1..).zip(real()?.lines().filter(|line| !line.contains("cgroup"))).filter_map(mount).collect()
+                (1..).zip(mounts()?.lines()).filter_map(mount).collect()
             }
             "io" => "rchar wchar syscr syscw read_bytes write_bytes cancelled_write_bytes ".replace(' ', ": 0\n"),
             "status" => replace_fields(&real()?, ":\t", |name| match name {
@@ -219,10 +225,11 @@ impl World {
                 let field = |(number, real): (u32, &str)| match number {
                     3 => state[..1].to_string(),
                     14 => (cpu_ns / TICK).to_string(),
+                    18 => "20".into(),
                     22 => (self.processes[&owner.process].started / TICK).to_string(),
                     23 => (VIRTUAL_KIB << 10).to_string(),
                     24 => (RESIDENT_KIB / 4).to_string(),
-                    7 | 10..=17 | 35 | 39 | 42..=44 | 52 => "0".into(),
+                    7 | 10..=19 | 35 | 39 | 42..=44 | 52 => "0".into(),
                     _ => real.into(),
                 };
                 format!("{name}) {}\n", (3..).zip(fields.split_whitespace()).map(field).collect::<Vec<_>>().join(" "))
