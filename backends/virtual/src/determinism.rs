@@ -11,7 +11,7 @@ use crate::host::ProgramHost;
 pub(crate) fn describe(world: &ProgramHost, nodes: usize) -> Option<String> {
     let (at, node, nondeterminism) = world.nondeterminism()?;
     let why = match nondeterminism {
-        Nondeterminism::Computed => "computed for two seconds without a call and was interrupted",
+        Nondeterminism::Computed => "was interrupted in a long computation, or in a busy loop that counts its passes",
         Nondeterminism::Slept => "slept in a call that only the kernel ends",
     };
     Some(format!("a thread of {} {why}, at {at}", tracer::name(node, nodes)))

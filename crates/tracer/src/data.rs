@@ -224,7 +224,7 @@ pub struct Checkpoint {
 /// The reason why a run may not be reproducible.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Nondeterminism {
-    /// A thread computed for so long without a call that it was interrupted, wherever it was.
+    /// A thread was interrupted in a long computation, or in a busy loop that counts its passes.
     Computed,
     /// A thread slept in the kernel, which wakes it when it likes.
     Slept,

@@ -184,7 +184,7 @@ impl World {
         // The mounts of the run's real folder have its name, which has the time of the run.
         let mounts = || {
             let folder = self.options.folder.to_string_lossy().replace(' ', "\\040");
-            let is_stable = |line: &&str| !line.contains("cgroup") && !line.contains(&format!(" {folder}/"));
+            let is_stable = |line: &&str| !line.contains("cgroup") && !line.contains(&format!("{folder}/"));
             Some(real()?.split_inclusive('\n').filter(is_stable).collect::<String>())
         };
         let state = match owner.state {

@@ -22,6 +22,9 @@ const STEPS_PER_TICK: u64 = 128;
 /// The ticks after which a thread that neither stops nor computes ends the run.
 const MAX_STUCK_TICKS: u64 = 6_000;
 
+/// Carry, parity, adjust, zero, sign and overflow.
+const ARITHMETIC_FLAGS: u64 = 0x8d5;
+
 /// How a running thread came to a halt.
 pub enum Stop {
     /// In a ptrace stop, with this wait status.
@@ -30,8 +33,17 @@ pub enum Stop {
     Exited(Option<i32>),
 }
 
-/// The registers that tell the passes through a loop apart.
-type LoopState = [u64; 17];
+/// What single-stepping has found.
+enum Busy {
+    /// Every pass through the loop is the same.
+    Spins,
+    /// Only the CPU's flags differ between passes: the loop counts them in memory.
+    SpinsAndCounts,
+    Computes,
+}
+
+/// The registers after an instruction, and the flags.
+type LoopState = ([u64; 17], u64);
 
 impl World {
     /// Waits for a thread that executes a system call.
@@ -57,9 +69,10 @@ impl World {
             }
             let cause = match step_to_fixed_point(tid, ticks * STEPS_PER_TICK, self.threads[index].interruptions) {
                 Err(stop) => return Some(stop),
-                Ok(true) => None,
-                Ok(false) if ticks >= limit || (self.stop)() => Some(Nondeterminism::Computed),
-                Ok(false) => {
+                Ok(Busy::Spins) => None,
+                Ok(Busy::SpinsAndCounts) => Some(Nondeterminism::Computed),
+                Ok(Busy::Computes) if ticks >= limit || (self.stop)() => Some(Nondeterminism::Computed),
+                Ok(Busy::Computes) => {
                     ticks *= 4;
                     kernel::resume(tid, 0);
                     continue;
@@ -137,28 +150,29 @@ fn stop_from(waited: WaitResult) -> Option<Stop> {
     }
 }
 
-/// Single-steps a thread, and returns whether it spins. If so it is left at a point that depends
+/// Single-steps a thread. If it spins, it is left at a point that depends
 /// only on its loop and on `choice`; a loop that takes a lock must not always be stopped inside.
 ///
 /// # Errors
 /// The stop at which the thread arrived meanwhile.
-fn step_to_fixed_point(tid: i32, steps: u64, choice: u32) -> Result<bool, Stop> {
+fn step_to_fixed_point(tid: i32, steps: u64, choice: u32) -> Result<Busy, Stop> {
     // The trap of a step would reset the handler of a blocked `SIGTRAP`.
     let mask = kernel::signal_mask(tid).unwrap_or(0);
     kernel::set_signal_mask(tid, mask & !(1 << (libc::SIGTRAP - 1)));
     let stepped = || {
         let mut trace = Vec::new();
         for _ in 0..steps {
-            let Some(state) = single_step(tid)? else { return Ok(false) };
+            let Some(state) = single_step(tid)? else { return Ok(Busy::Computes) };
             trace.push(state);
         }
-        let Some(period) = period(&trace) else { return Ok(false) };
+        let Some(period) = period(&trace) else { return Ok(Busy::Computes) };
         let cycle = &trace[trace.len() - period..];
-        let first = (0..period).min_by_key(|at| cycle[*at]).unwrap_or(0);
+        let first = (0..period).min_by_key(|at| cycle[*at].0).unwrap_or(0);
         for _ in 0..=(first + base::mix(choice.into(), 0) as usize % period) % period {
             single_step(tid)?;
         }
-        Ok(true)
+        let counts = trace[period..] != trace[..trace.len() - period];
+        Ok(if counts { Busy::SpinsAndCounts } else { Busy::Spins })
     };
     let spins = stepped();
     kernel::set_signal_mask(tid, mask);
@@ -179,13 +193,16 @@ fn single_step(tid: i32) -> Result<Option<LoopState>, Stop> {
         Some(Stop::Stopped(status)) if status >> 8 == libc::SIGTRAP => {}
         stop => return Err(stop.unwrap_or(Stop::Exited(None))),
     }
-    let Registers { rip, rsp, rax, rbx, rcx, rdx, rsi, rdi, rbp, r8, r9, r10, r11, r12, r13, r14, r15, .. } =
+    let Registers { rip, rsp, rax, rbx, rcx, rdx, rsi, rdi, rbp, r8, r9, r10, r11, r12, r13, r14, r15, eflags, .. } =
         registers()?;
     let vectors = kernel::hash_vector_registers(tid);
-    Ok(Some([rip, rsp, rax, rbx, rcx, rdx, rsi, rdi, rbp, r8, r9, r10, r11, r12, r13, r14, r15 ^ vectors]))
+    Ok(Some((
+        [rip, rsp, rax, rbx, rcx, rdx, rsi, rdi, rbp, r8, r9, r10, r11, r12, r13, r14, r15 ^ vectors],
+        eflags & ARITHMETIC_FLAGS,
+    )))
 }
 
-/// The shortest period of a trace that repeats at least three times.
+/// The shortest period of the registers, if they repeat at least three times.
 fn period(trace: &[LoopState]) -> Option<usize> {
-    (1..=trace.len() / 3).find(|period| trace[*period..] == trace[..trace.len() - period])
+    (1..=trace.len() / 3).find(|period| trace.iter().zip(&trace[*period..]).all(|(a, b)| a.0 == b.0))
 }
