@@ -146,7 +146,10 @@ impl<'a, 'j> VirtualRun<'a, 'j> {
                         .start_error(node, &format!("ended with {}{background}", describe_exit(exit))));
                 }
                 if self.nodes.now() >= deadline {
-                    let cause = determinism::describe(&self.shared.borrow().world, count);
+                    let host = &self.shared.borrow().world;
+                    let spins = host.world().is_some_and(|world| world.effort().forced > 0);
+                    let cause = determinism::describe(host, count)
+                        .or(spins.then(|| "a thread loops without making a system call".into()));
                     let cause = cause.map(|cause| format!("; {cause}")).unwrap_or_default();
                     return Err(self.nodes.start_error(node, &format!("did not come up in time: {why}{cause}")));
                 }

@@ -14,9 +14,9 @@ use super::world::World;
 use crate::{Nondeterminism, name};
 
 /// The CPU time without a call, in ticks of 10 ms, after which a thread is first single-stepped,
-/// and after which it is preempted wherever it is.
+/// and the longest of the growing intervals, after which it is preempted wherever it is.
 const FIRST_CHECK_TICKS: u64 = 3;
-const MAX_COMPUTING_TICKS: u64 = 200;
+const MAX_COMPUTING_TICKS: u64 = 192;
 /// Single-stepping may add about a tenth to the time for which a thread has computed.
 const STEPS_PER_TICK: u64 = 128;
 /// The ticks after which a thread that neither stops nor computes ends the run.
