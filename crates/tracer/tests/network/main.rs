@@ -33,6 +33,7 @@ const SCENARIOS: &[(&str, &[(u64, Fault)])] = &[
     ("closing", &[]),
     ("kernel_timers", &[]),
     ("addresses", &[]),
+    ("shared_port", &[]),
     ("datagrams", &[]),
     ("unix_sockets", &[]),
 ];

@@ -258,6 +258,16 @@ def datagrams() -> None:
     assert udp.recv(10) == b"reply"
 
 
+def shared_port() -> None:
+    if SERVER:
+        listeners = [socket.create_server(ADDRESS, reuse_port=True) for _ in range(2)]
+        until(3)
+        assert select.select(listeners, [], [], 0)[0] == listeners
+        fails(errno.EADDRINUSE, lambda: socket.create_server(ADDRESS))
+    else:
+        connections(20)
+
+
 def unix_sockets() -> None:
     os.chdir(os.environ["HOME"])
     listener = socket.socket(socket.AF_UNIX)

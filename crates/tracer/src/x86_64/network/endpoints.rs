@@ -177,10 +177,11 @@ impl World {
         } else if !self.network.hosts[transit.to].powered {
             return;
         }
+        let now = self.clock.now();
         if !matches!(packet.segment.kind, SegmentKind::Ack | SegmentKind::Probe) {
             self.count_arrival(transit);
+            self.checkpoint_log.note(transit.to, id.0, now);
         }
-        let now = self.clock.now();
         let admitted = match (self.tcp(id), &packet.segment.kind) {
             (_, SegmentKind::Reset) => return self.remove_endpoint(id, Ending::Reset),
             (None, SegmentKind::Syn) => self.answer_syn(&packet),
@@ -225,7 +226,6 @@ impl World {
         let endpoint = self.network.endpoints.get_mut(&id).ok_or(Errno::CONNRESET)?;
         let (node, owner) = (endpoint.node, endpoint.owner);
         for bytes in endpoint.tcp.receive(segment, now) {
-            self.checkpoint_log.note(node, id.0, now);
             self.network.bytes += bytes.len() as u64;
             self.nodes[node].activity += 1;
             match (owner, self.network.endpoints.get(&id).and_then(|endpoint| endpoint.proxy.as_ref())) {
