@@ -11,8 +11,9 @@ use fault::{DamageKind, FileDamage};
 use tracer::DiskModel::{Ext4, Posix};
 use tracer::{DiskModel, HOME, Options, Program, World};
 
-/// Enough cuts to reach the rarest state of any case.
-const CUTS: usize = 60;
+/// A case ends when it has shown all its states, but not before it had a chance to show others.
+const MIN_CUTS: usize = 20;
+const MAX_CUTS: usize = 300;
 
 /// Every script starts with the durable file `a`, which is open and contains `old`. In a state,
 /// `_` stands for a run of zeros.
@@ -86,7 +87,14 @@ fn main() {
     }
     for (model, script, states) in CASES {
         bench.world.set_disk_model(*model);
-        assert_eq!(bench.states_after(script), states.iter().map(ToString::to_string).collect(), "{model:?}: {script}");
+        let state = |bench: &mut Bench| {
+            bench.script(script);
+            assert_eq!(bench.output(), "", "{script}");
+            bench.world.power_off(0);
+            files(&bench.data(), "").join(" ")
+        };
+        let expected = states.iter().map(ToString::to_string).collect();
+        assert_eq!(bench.outcomes(states.len(), state), expected, "{model:?}: {script}");
         println!("test {model:?}: {script} ... ok");
     }
 }
@@ -168,14 +176,16 @@ impl Bench {
         std::fs::read_to_string(self.log()).expect("a log")
     }
 
-    fn states_after(&mut self, script: &str) -> BTreeSet<String> {
-        let state = |_| {
-            self.script(script);
-            assert_eq!(self.output(), "", "{script}");
-            self.world.power_off(0);
-            files(&self.data(), "").join(" ")
-        };
-        (0..CUTS).map(state).collect()
+    /// Repeats a power cut until it has had this many different outcomes.
+    fn outcomes(&mut self, count: usize, cut: impl Fn(&mut Bench) -> String) -> BTreeSet<String> {
+        let mut outcomes = BTreeSet::new();
+        for round in 1..=MAX_CUTS {
+            outcomes.insert(cut(self));
+            if round >= MIN_CUTS && outcomes.len() >= count {
+                break;
+            }
+        }
+        outcomes
     }
 }
 
@@ -208,12 +218,12 @@ fn failed_sync(bench: &mut Bench) {
 }
 
 fn changed_files(bench: &mut Bench) {
-    let report = |_| {
+    let report = |bench: &mut Bench| {
         bench.script("link a b; sync; write 3 more; rename b c");
         let report = bench.world.power_off(0);
         format!("{}: {}", report.stats, report.files.join(", "))
     };
-    let reports: BTreeSet<String> = (0..CUTS).map(report).collect();
+    let reports = bench.outcomes(4, report);
     let all_lost = "1 write (4 bytes) and 1 other change undone that no sync had covered: \
                     `data/a` has 3 bytes instead of 7, `data/b` is back, `data/c` is gone";
     assert!(reports.contains(all_lost), "{reports:#?}");
