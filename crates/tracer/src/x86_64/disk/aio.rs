@@ -1,8 +1,8 @@
 //! Emulates native asynchronous I/O: `io_setup`, `io_submit`, `io_getevents` and their relatives.
 //!
-//! The tracer reads or writes when a request is submitted. The event follows at once, or when the
-//! request's sync is over. Events go into a ring in the program's memory, laid out as the kernel's,
-//! because `libaio` reads that ring itself.
+//! The tracer reads or writes when a request is submitted. The event follows at once, unless the
+//! request syncs or bypasses the page cache. Events go into a ring in the program's memory, laid out
+//! as the kernel's, because `libaio` reads that ring itself.
 
 use std::fs::File;
 use std::os::fd::OwnedFd;
@@ -14,6 +14,7 @@ use rustix::io::Errno;
 use super::content::{MAX_TRANSFER_BYTES, OpenFile};
 use super::pages::{PAGE, WHOLE_FILE, descriptor_path, reopen};
 use super::syncs::DiskRequest;
+use crate::DiskModel;
 use crate::x86_64::blocking::{Wait, Waited, WakeOn};
 use crate::x86_64::call::{CallResult, Outcome, failure};
 use crate::x86_64::clock::Deadline;
@@ -34,6 +35,8 @@ const HEAD_OFFSET: u64 = 8;
 const TAIL_OFFSET: u64 = 12;
 /// What `O_DIRECT` requires of addresses, lengths and offsets.
 const DIRECT_ALIGNMENT: u64 = 512;
+/// How long such a request takes on an SSD.
+const DIRECT_IO_NS: i64 = 100_000;
 
 const PREAD: u16 = 0;
 const PWRITE: u16 = 1;
@@ -155,11 +158,20 @@ impl World {
         let (result, due) = self.perform(index, &file, &iocb)?;
         self.aio_context(process, ring)?.in_flight += 1;
         let completion = AioCompletion { process, ring, event: [data as i64, address as i64, result, 0], eventfd };
-        match due {
+        match due.max(self.direct_io_end(index, &file)) {
             Some(due) => self.queue_request(due, DiskRequest::Aio(completion)),
             None => self.complete_aio(completion),
         }
         Ok(())
+    }
+
+    /// When a request with `O_DIRECT` ends. By default it queues behind the syncs in progress, as on
+    /// a disk whose cache flush blocks other commands. InnoDB relies on that: it takes a write that
+    /// completes during an `fdatasync` for synced.
+    fn direct_io_end(&self, index: usize, file: &OpenFile) -> Option<i64> {
+        let disk = &self.storage.disks[self.threads[index].node];
+        let queued_until = if disk.cache.model == DiskModel::Ext4 { disk.busy_until } else { 0 };
+        file.flags.contains(OFlags::DIRECT).then(|| self.clock.now().max(queued_until).saturating_add(DIRECT_IO_NS))
     }
 
     fn eventfd(&self, index: usize, fd: u64) -> Result<OwnedFd, Errno> {

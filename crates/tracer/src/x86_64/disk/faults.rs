@@ -87,6 +87,7 @@ impl World {
         self.storage.requests.retain(|_, request| !matches!(request, DiskRequest::Sync(of, _) if *of == node));
         let disk = &mut self.storage.disks[node];
         disk.cache.clear();
+        disk.busy_until = 0;
         (disk.truncated, disk.rewriters) = (BTreeSet::new(), BTreeMap::new());
     }
 

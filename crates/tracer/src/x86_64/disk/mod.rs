@@ -74,6 +74,8 @@ struct Disk {
     /// Whether it fails, and how many calls have failed because of that.
     fails: bool,
     errors: u64,
+    /// The true time at which the last of its syncs ends.
+    busy_until: i64,
     /// The files that were truncated to nothing and not closed since, and who has written to them.
     truncated: BTreeSet<u64>,
     rewriters: BTreeMap<u64, Writer>,
@@ -111,6 +113,7 @@ impl Disk {
             cache: DiskCache::new(folder),
             fails: false,
             errors: 0,
+            busy_until: 0,
             truncated: BTreeSet::new(),
             rewriters: BTreeMap::new(),
             has_protected_mapping: false,

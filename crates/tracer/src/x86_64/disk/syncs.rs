@@ -192,6 +192,8 @@ impl World {
         let duration = self.rng.duration(self.options.sync.0..=self.options.sync.1).as_nanos() as i64;
         let now = self.clock.now();
         let due = now.saturating_add(duration.saturating_mul(node.rule.slower.max(1).into()));
+        let disk = &mut self.storage.disks[self.threads[index].node];
+        disk.busy_until = disk.busy_until.max(due);
         if let Some((node, scope)) = target.filter(|_| self.options.power_cuts) {
             self.flush_closed_files(node);
             let sync = self.storage.disks[node].cache.begin_sync(scope, now);
