@@ -443,14 +443,12 @@ pub(super) fn open_log(log: &Path) -> io::Result<OwnedFd> {
     Ok(std::fs::OpenOptions::new().create(true).append(true).open(log)?.into())
 }
 
-/// Tracer and programs take turns anyway, and every program counts one core. Worlds beside each
-/// other choose different ones. Returns the cores that there were to choose from.
+/// Tracer and programs take turns anyway, and a switch within one core is the cheapest. The kernel
+/// has started this process on an idle one, if there was any. Returns the previous affinity.
 pub(super) fn pin_to_one_core() -> io::Result<CpuSet> {
     let may = sched_getaffinity(None)?;
-    let cores: Vec<usize> = (0..CpuSet::MAX_CPU).filter(|core| may.is_set(*core)).collect();
-    let Some(core) = cores.get(std::process::id() as usize % cores.len().max(1)) else { return Ok(may) };
     let mut one = CpuSet::new();
-    one.set(*core);
+    one.set(rustix::thread::sched_getcpu());
     sched_setaffinity(None, &one)?;
     Ok(may)
 }
