@@ -70,8 +70,8 @@ impl Console {
         world: &tracer::World,
         journal: &mut Journal<'_>,
     ) -> Result<(), RunError> {
-        let effort = world.effort();
-        let spins = effort.forced > 0 || (effort.calls > SPINNING_CALLS && effort.calls * 2_000 > world.now().nanos());
+        let stats = world.stats();
+        let spins = stats.forced > 0 || (stats.calls > SPINNING_CALLS && stats.calls * 2_000 > world.now().nanos());
         if !self.may_warn || !spins {
             return Ok(());
         }

@@ -147,7 +147,7 @@ impl<'a, 'j> VirtualRun<'a, 'j> {
                 }
                 if self.nodes.now() >= deadline {
                     let host = &self.shared.borrow().world;
-                    let spins = host.world().is_some_and(|world| world.effort().forced > 0);
+                    let spins = host.world().is_some_and(|world| world.stats().forced > 0);
                     let cause = determinism::describe(host, count)
                         .or(spins.then(|| "a thread loops without making a system call".into()));
                     let cause = cause.map(|cause| format!("; {cause}")).unwrap_or_default();

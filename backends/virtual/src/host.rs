@@ -34,7 +34,7 @@ impl ProgramHost {
 
     pub(crate) fn client_node(&self) -> usize {
         match self {
-            ProgramHost::Virtual(world) => world.bench(),
+            ProgramHost::Virtual(world) => world.client_node(),
             ProgramHost::WallClock { nodes, .. } => *nodes,
         }
     }
@@ -62,7 +62,7 @@ impl ProgramHost {
 
     pub(crate) fn take_log_lines(&mut self) -> Vec<LogLine> {
         match self {
-            ProgramHost::Virtual(world) => world.take_said(),
+            ProgramHost::Virtual(world) => world.take_log_lines(),
             ProgramHost::WallClock { .. } => Vec::new(),
         }
     }
@@ -185,10 +185,10 @@ impl ProgramHost {
     }
 
     pub(crate) fn checkpoints(&self) -> (u64, &[Checkpoint]) {
-        self.world().map_or((1, &[]), World::marks)
+        self.world().map_or((1, &[]), World::checkpoints)
     }
 
     pub(crate) fn nondeterminism(&self) -> Option<(Time, usize, Nondeterminism)> {
-        self.world()?.doubt()
+        self.world()?.nondeterminism()
     }
 }

@@ -12,6 +12,26 @@ use crate::{Program, World};
 
 #[doc(hidden)]
 impl World {
+    pub fn bench(&self) -> usize {
+        self.client_node()
+    }
+
+    pub fn effort(&self) -> Effort {
+        self.stats()
+    }
+
+    pub fn marks(&self) -> (u64, &[Mark]) {
+        self.checkpoints()
+    }
+
+    pub fn doubt(&self) -> Option<(base::Time, usize, Doubt)> {
+        self.nondeterminism()
+    }
+
+    pub fn take_said(&mut self) -> Vec<Said> {
+        self.take_log_lines()
+    }
+
     pub fn call(&mut self, to: SocketAddrV4) -> Line {
         self.connect(to)
     }

@@ -16,7 +16,7 @@ pub struct Options {
     pub nodes: usize,
     /// The folder that programs find as [`HOME`].
     pub folder: PathBuf,
-    /// How long a piece takes from one node to another.
+    /// How long a packet takes from one node to another.
     pub latency: (Duration, Duration),
     /// How long a sync of the disk takes.
     pub sync: (Duration, Duration),

@@ -11,7 +11,7 @@
 //!   buffers instead of sockets.
 //! - [`try_world`], [`setup_hint`]: check whether this machine allows tracing, and what to change
 //!   if not.
-//! - [`World::marks`], [`World::doubt`]: checkpoints that show where two runs diverge, and the
+//! - [`World::checkpoints`], [`World::nondeterminism`]: checkpoints that show where two runs diverge, and the
 //!   reason why a run may not be reproducible.
 //! - [`World::run_until`]: advances time until a deadline or an [`Event`].
 //!

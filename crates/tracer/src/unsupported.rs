@@ -47,13 +47,13 @@ methods! {
     start_as_children(&mut Self);
     set_start_date(&mut Self, std::time::SystemTime);
     now(&Self) -> Time;
-    bench(&Self) -> usize;
-    effort(&Self) -> TracerStats;
-    marks(&Self) -> (u64, &[Checkpoint]);
-    doubt(&Self) -> Option<(Time, usize, Nondeterminism)>;
+    client_node(&Self) -> usize;
+    stats(&Self) -> TracerStats;
+    checkpoints(&Self) -> (u64, &[Checkpoint]);
+    nondeterminism(&Self) -> Option<(Time, usize, Nondeterminism)>;
     unmodelled(&Self) -> Vec<(String, usize)>;
     take_event(&mut Self) -> Option<Event>;
-    take_said(&mut Self) -> Vec<LogLine>;
+    take_log_lines(&mut Self) -> Vec<LogLine>;
     start(&mut Self, usize, &Program) -> io::Result<ProgramId>;
     start_piped(&mut Self, usize, &Program) -> io::Result<(ProgramId, ConnectionId)>;
     exit(&Self, ProgramId) -> Option<Exit>;

@@ -12,7 +12,7 @@ use tracer::{Event, Exit, Options, Program, ProgramId, World, address, name};
 const TESTS: &[(&str, fn())] = &[
     ("a_second_passes_at_once_on_a_day_that_is_always_the_same", a_second_passes_at_once),
     ("two_nodes_talk_and_every_run_is_the_same", two_nodes_talk),
-    ("the_bench_talks_to_a_server_that_is_cut_off_and_comes_back", the_bench_talks),
+    ("a_client_talks_to_a_server_that_is_cut_off_and_comes_back", a_client_talks),
     ("a_clock_runs_fast_and_a_disk_is_full", machines_are_out_of_order),
     ("a_disk_fails_and_works_again", disk_fails),
     ("connections_over_a_cut_link_time_out_as_their_sockets_say", connections_time_out),
@@ -80,8 +80,8 @@ fn children() {
         while world.take_event().is_some() {}
     }
     assert_eq!(world.exit(programs[0]), Some(Exit::Signal(15)));
-    assert_eq!(said(folder.path(), 0, 3), "1 1 clean\n");
-    let [first, second] = [1, 2].map(|node| said(folder.path(), node, 3));
+    assert_eq!(read_log(folder.path(), 0, 3), "1 1 clean\n");
+    let [first, second] = [1, 2].map(|node| read_log(folder.path(), node, 3));
     assert!(first.contains(" 2 children_inherit") && second.contains(" 2 children_inherit"), "{first}{second}");
     assert_ne!(first, second, "their ids differ");
 }
@@ -93,7 +93,7 @@ fn shell(world: &mut World, folder: &Path, nodes: usize, node: usize, line: &str
     world.start(node, &program).expect("a shell starts")
 }
 
-fn said(folder: &Path, node: usize, nodes: usize) -> String {
+fn read_log(folder: &Path, node: usize, nodes: usize) -> String {
     std::fs::read_to_string(folder.join("nodes").join(name(node, nodes)).join("log")).expect("it has a log")
 }
 
@@ -120,8 +120,8 @@ fn a_second_passes_at_once() {
     let running = shell(&mut world, folder.path(), 1, 0, "date -u +%F; sleep 1000; id -un; hostname; echo $$; exit 3");
     pass(&mut world, at(1001));
     assert_eq!(world.exit(running), Some(Exit::Code(3)));
-    assert_eq!(said(folder.path(), 0, 1), "2030-06-15\nassize\nn1\n1\n");
-    let times: Vec<u64> = world.take_said().iter().map(|said| said.at.0 / 1_000_000_000).collect();
+    assert_eq!(read_log(folder.path(), 0, 1), "2030-06-15\nassize\nn1\n1\n");
+    let times: Vec<u64> = world.take_log_lines().iter().map(|said| said.at.0 / 1_000_000_000).collect();
     assert_eq!(times, [0, 1000, 1000, 1000]);
     assert!(start.elapsed() < Duration::from_secs(30));
 }
@@ -159,7 +159,7 @@ fn two_nodes_talk() {
         let client = shell(&mut world, folder.path(), 2, 1, CLIENT);
         pass(&mut world, at(10));
         assert_eq!(world.exit(client), Some(Exit::Code(0)));
-        return print!("{}", said(folder.path(), 1, 2));
+        return print!("{}", read_log(folder.path(), 1, 2));
     }
     let run = |seed: &str| {
         let this = std::env::current_exe().expect("this test");
@@ -176,7 +176,7 @@ fn two_nodes_talk() {
 }
 
 /// Asks the server from the bench. Says when the answer was there, if it was.
-fn ask(world: &mut World, limit: Time) -> Option<Time> {
+fn request(world: &mut World, limit: Time) -> Option<Time> {
     let line = world.connect(address(0, 8000));
     while world.now() < limit {
         world.run_until(limit).expect("it goes on");
@@ -194,29 +194,29 @@ fn ask(world: &mut World, limit: Time) -> Option<Time> {
     None
 }
 
-fn the_bench_talks() {
+fn a_client_talks() {
     let folder = tempfile::tempdir().expect("a folder");
     let mut world = world(folder.path(), 1, 1);
-    assert_eq!(ask(&mut world, at(1)), None, "nobody listens yet");
+    assert_eq!(request(&mut world, at(1)), None, "nobody listens yet");
     let server = shell(&mut world, folder.path(), 1, 0, SERVER);
     pass(&mut world, at(2));
-    assert!(ask(&mut world, at(3)).is_some());
-    let bench = world.bench();
+    assert!(request(&mut world, at(3)).is_some());
+    let bench = world.client_node();
     world.set_link(bench, 0, LinkRule::CUT);
-    assert_eq!(ask(&mut world, at(6)), None, "it is cut off");
+    assert_eq!(request(&mut world, at(6)), None, "it is cut off");
     assert!(world.link_stats(bench, 0).held > 0);
     world.set_link(bench, 0, LinkRule::CLEAR);
-    assert!(ask(&mut world, at(8)).is_some());
+    assert!(request(&mut world, at(8)).is_some());
     world.pause(0, true);
-    assert_eq!(ask(&mut world, at(12)), None, "it stands still");
+    assert_eq!(request(&mut world, at(12)), None, "it stands still");
     world.pause(0, false);
-    assert!(ask(&mut world, at(14)).is_some());
+    assert!(request(&mut world, at(14)).is_some());
     assert!(world.kill(server) > 0);
     assert_eq!(world.processes(server), 0);
-    assert_eq!(ask(&mut world, at(16)), None, "it is gone");
+    assert_eq!(request(&mut world, at(16)), None, "it is gone");
     shell(&mut world, folder.path(), 1, 0, SERVER);
     pass(&mut world, at(18));
-    assert!(ask(&mut world, at(20)).is_some(), "it is back");
+    assert!(request(&mut world, at(20)).is_some(), "it is back");
 }
 
 fn machines_are_out_of_order() {
@@ -226,24 +226,25 @@ fn machines_are_out_of_order() {
                 sleep 20; date +%H; cd ~; echo x > full || echo no room; sleep 20; echo y > room && cat room";
     shell(&mut world, folder.path(), 1, 0, line);
     let hour = 3_600_000_000_000;
-    let struck = world.set_machine(0, MachineRule { drift_ppm: 100_000, ahead_ns: 2 * hour, ..MachineRule::CLEAR });
-    assert_eq!(struck, None, "it was in order");
+    let fault_stats =
+        world.set_machine(0, MachineRule { drift_ppm: 100_000, ahead_ns: 2 * hour, ..MachineRule::CLEAR });
+    assert_eq!(fault_stats, None, "it was in order");
     pass(&mut world, Time(9_500_000_000));
-    assert!(world.take_said().len() == 2, "ten of its seconds take nine");
-    let struck = world.set_machine(0, MachineRule { full: true, ..MachineRule::CLEAR });
-    assert!(struck.is_some_and(|struck| struck.reads > 0 && struck.failed == 0));
+    assert!(world.take_log_lines().len() == 2, "ten of its seconds take nine");
+    let fault_stats = world.set_machine(0, MachineRule { full: true, ..MachineRule::CLEAR });
+    assert!(fault_stats.is_some_and(|fault_stats| fault_stats.reads > 0 && fault_stats.failed == 0));
     pass(&mut world, at(40));
-    let struck = world.set_machine(0, MachineRule::CLEAR);
-    assert!(struck.is_some_and(|struck| struck.reads == 0 && struck.failed > 0));
+    let fault_stats = world.set_machine(0, MachineRule::CLEAR);
+    assert!(fault_stats.is_some_and(|fault_stats| fault_stats.reads == 0 && fault_stats.failed > 0));
     pass(&mut world, at(60));
-    let said = said(folder.path(), 0, 1);
+    let said = read_log(folder.path(), 0, 1);
     assert!(said.starts_with("10.0\n17\n15\n") && said.contains("no room") && said.ends_with("y\n"), "{said}");
 }
 
 /// Tries all that a disk does, three times, with ten seconds between.
 const DISK_USER: &str = "cd ~ && exec python3 -uc '
 import errno, os, time
-def told(name, use):
+def report(name, use):
     try:
         use()
         return name + \" ok\"
@@ -252,7 +253,7 @@ def told(name, use):
 file = os.open(\"file\", os.O_RDWR | os.O_CREAT)
 other = os.open(\"/tmp/other\", os.O_RDWR | os.O_CREAT)
 for _ in range(3):
-    print(*[told(name, use) for name, use in {
+    print(*[report(name, use) for name, use in {
         \"write\": lambda: os.pwrite(file, b\"x\", 0), \"read\": lambda: os.pread(file, 1, 0), \"sync\": lambda: os.fsync(file),
         \"other\": lambda: os.write(other, b\"x\"), \"random\": lambda: open(\"/dev/urandom\", \"rb\").read(1),
     }.items()], sep=\", \")
@@ -269,7 +270,7 @@ fn disk_fails() {
     pass(&mut world, at(25));
     let works = "write ok, read ok, sync ok, other ok, random ok\n";
     let fails = "write EIO, read EIO, sync EIO, other ok, random ok\n";
-    assert_eq!(said(folder.path(), 0, 1), [works, fails, works].concat());
+    assert_eq!(read_log(folder.path(), 0, 1), [works, fails, works].concat());
     assert_eq!(world.disk_errors(0), 3);
 }
 
@@ -293,7 +294,7 @@ while True:
 const RECONNECTING_CLIENT: &str = "exec python3 -u -c '
 import errno, socket, threading, time
 time.sleep(1)
-def told(name, use):
+def report(name, use):
     try:
         use()
         print(name, \"went on\")
@@ -317,7 +318,7 @@ for name, use in {
     \"limited\": lambda: send(limited), \"asking\": lambda: asking.recv(1), \"plain\": lambda: send(plain),
     \"call\": lambda: call(None), \"polled\": lambda: call(500),
 }.items():
-    threading.Thread(target=told, args=(name, use)).start()'";
+    threading.Thread(target=report, args=(name, use)).start()'";
 
 fn connections_time_out() {
     let folder = tempfile::tempdir().expect("a folder");
@@ -335,10 +336,10 @@ fn connections_time_out() {
         "polled 1137 ETIMEDOUT",
         "plain 1935 ETIMEDOUT",
     ];
-    let log = said(folder.path(), 1, 2);
+    let log = read_log(folder.path(), 1, 2);
     assert_eq!(log.lines().collect::<std::collections::BTreeSet<_>>(), ends.into());
     // The last of them was idle only from its peer's probe at 4 s on.
-    assert_eq!(said(folder.path(), 0, 2), "server 1041\nserver 1041\nserver 1044\n");
+    assert_eq!(read_log(folder.path(), 0, 2), "server 1041\nserver 1041\nserver 1044\n");
 }
 
 const STREAM: &str = "exec python3 -c '
@@ -364,7 +365,7 @@ fn losses_are_made_up_for() {
     world.set_link(1, 0, LinkRule { loss: 0.1, ..LinkRule::CLEAR });
     // If each of a hundred pieces were missed for 200 ms, it would take 20 s.
     pass(&mut world, at(6));
-    assert_eq!(said(folder.path(), 0, 2), "1000\n");
+    assert_eq!(read_log(folder.path(), 0, 2), "1000\n");
     assert!(world.link_stats(1, 0).held > 50, "{:?}", world.link_stats(1, 0));
 }
 
@@ -378,7 +379,7 @@ fn nothing_is_left() {
     assert_eq!((world.exit(parent), world.processes(parent)), (Some(Exit::Code(4)), 0));
     let spinning = shell(&mut world, folder.path(), 1, 0, "while :; do :; done");
     pass(&mut world, at(3));
-    assert!(world.effort().forced > 0, "it never calls");
+    assert!(world.stats().forced > 0, "it never calls");
     assert_eq!(world.kill(spinning), 1);
 }
 
@@ -396,7 +397,7 @@ fn own_tmp() {
     }
     pass(&mut world, at(2));
     for node in 0..2 {
-        assert_eq!(said(folder.path(), node, 2), "hello\n1\n2\n");
+        assert_eq!(read_log(folder.path(), node, 2), "hello\n1\n2\n");
     }
     assert!(!Path::new("/tmp/mine").exists());
 }
@@ -416,8 +417,8 @@ fn ends_by_signals() {
     let repeats = shell(&mut world, folder.path(), 3, 0, &format!("exec python3 -c '{repeats}'"));
     pass(&mut world, at(4));
     assert_eq!(world.exit(repeats), None, "it faults for ever, and time passes all the same");
-    assert_eq!(said(folder.path(), 1, 3), "");
-    assert_eq!(said(folder.path(), 2, 3), "caught\n");
+    assert_eq!(read_log(folder.path(), 1, 3), "");
+    assert_eq!(read_log(folder.path(), 2, 3), "caught\n");
 }
 
 fn a_step_fails() {
@@ -451,8 +452,8 @@ fn machine_repeats() {
         let mut world = world(folder.path(), 1, 1);
         let running = shell(&mut world, folder.path(), 1, 0, MACHINE);
         pass(&mut world, at(10));
-        assert_eq!((world.exit(running), world.doubt()), (Some(Exit::Code(0)), None));
-        return print!("{}", said(folder.path(), 0, 1));
+        assert_eq!((world.exit(running), world.nondeterminism()), (Some(Exit::Code(0)), None));
+        return print!("{}", read_log(folder.path(), 0, 1));
     }
     let this = std::env::current_exe().expect("this test");
     let [first, second] = [(); 2].map(|()| Command::new(&this).env("ASSIZE_SEED", "1").output().expect("it runs"));
@@ -482,7 +483,7 @@ fn waits_follow_the_clock() {
     pass(&mut world, at(2));
     world.set_machine(0, MachineRule { drift_ppm: 1_000_000, ahead_ns: at(7200).0 as i64, ..MachineRule::CLEAR });
     pass(&mut world, at(20));
-    let seconds: Vec<u64> = world.take_said().iter().map(|line| line.at.0 / at(1).0).collect();
+    let seconds: Vec<u64> = world.take_log_lines().iter().map(|line| line.at.0 / at(1).0).collect();
     assert_eq!(seconds, [2, 6, 6, 6, 6, 6], "the step ends one wait, and the other eight seconds take four");
 }
 
@@ -492,7 +493,7 @@ fn output_and_unmodelled() {
     let line = "echo one; echo two > /dev/stdout; python3 -c 'import ctypes; print(ctypes.CDLL(None).syscall(425, 1, 0), file=open(\"/dev/stderr\", \"w\"))'";
     shell(&mut world, folder.path(), 1, 0, line);
     pass(&mut world, at(2));
-    assert_eq!(world.take_said().into_iter().map(|line| line.text).collect::<Vec<_>>(), ["one", "two", "-1"]);
-    assert_eq!(said(folder.path(), 0, 1), "one\ntwo\n-1\n");
+    assert_eq!(world.take_log_lines().into_iter().map(|line| line.text).collect::<Vec<_>>(), ["one", "two", "-1"]);
+    assert_eq!(read_log(folder.path(), 0, 1), "one\ntwo\n-1\n");
     assert_eq!(world.unmodelled(), [("`io_uring`, which fails with `ENOSYS`".to_string(), 0)]);
 }

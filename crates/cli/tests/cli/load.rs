@@ -1,6 +1,6 @@
 //! Tests `assize load` against local HTTP and HTTPS servers, and `assize balance`.
 
-use std::io::{BufRead, BufReader, Read};
+use std::io::{BufRead, BufReader};
 use std::process::{Command, Stdio};
 use std::time::Duration;
 

@@ -15,7 +15,7 @@ pub struct Checkpoints {
     step: i64,
     next: i64,
     /// The first sign of nondeterminism, with its time and node.
-    pub doubt: Option<(Time, usize, Nondeterminism)>,
+    pub nondeterminism: Option<(Time, usize, Nondeterminism)>,
 }
 
 /// The initial interval between checkpoints. It doubles whenever there are too many.
@@ -29,7 +29,7 @@ impl Checkpoints {
             marks: Vec::new(),
             step: MIN_INTERVAL_NS,
             next: MONOTONIC_START + MIN_INTERVAL_NS,
-            doubt: None,
+            nondeterminism: None,
         }
     }
 
@@ -45,8 +45,8 @@ impl Checkpoints {
     }
 
     /// The run may differ from here on.
-    pub fn doubt(&mut self, node: usize, why: Nondeterminism, at: i64) {
-        self.doubt.get_or_insert((Time((at - MONOTONIC_START) as u64), node, why));
+    pub fn note_nondeterminism(&mut self, node: usize, why: Nondeterminism, at: i64) {
+        self.nondeterminism.get_or_insert((Time((at - MONOTONIC_START) as u64), node, why));
     }
 
     /// Time has passed.

@@ -132,7 +132,7 @@ impl World {
     fn preempt_without_call(&mut self, index: usize, cause: Option<Nondeterminism>) {
         let thread = &mut self.threads[index];
         if let Some(cause) = cause {
-            self.checkpoint_log.doubt(thread.node, cause, self.clock.now());
+            self.checkpoint_log.note_nondeterminism(thread.node, cause, self.clock.now());
         }
         let shortest = if cause.is_some() { 16 * MILLISECOND } else { MILLISECOND };
         let span = (shortest << thread.interruptions.min(12)).min(4096 * MILLISECOND);

@@ -62,7 +62,7 @@ pub(crate) struct Node {
     pub(super) reads: u64,
     pub(super) starts: u64,
     /// The effects of its current machine rule.
-    pub struck: MachineFaultStats,
+    pub fault_stats: MachineFaultStats,
 }
 
 /// Unmodified programs in virtual time. Only the thread that made it can use it.
@@ -200,24 +200,24 @@ impl World {
     }
 
     /// The index of the node of assize's clients.
-    pub fn bench(&self) -> usize {
+    pub fn client_node(&self) -> usize {
         self.options.nodes
     }
 
-    /// How much work it was so far.
-    pub fn effort(&self) -> TracerStats {
+    /// The counters of the tracer's work so far.
+    pub fn stats(&self) -> TracerStats {
         TracerStats { bytes: self.network.bytes, ..self.stats }
     }
 
     /// The checkpoint interval in nanoseconds, and a checkpoint for each interval in which anything
     /// happened. Two runs with equal checkpoints are identical.
-    pub fn marks(&self) -> (u64, &[Checkpoint]) {
+    pub fn checkpoints(&self) -> (u64, &[Checkpoint]) {
         self.checkpoint_log.marks()
     }
 
     /// The first sign of nondeterminism: its time, its node and its cause.
-    pub fn doubt(&self) -> Option<(Time, usize, Nondeterminism)> {
-        self.checkpoint_log.doubt
+    pub fn nondeterminism(&self) -> Option<(Time, usize, Nondeterminism)> {
+        self.checkpoint_log.nondeterminism
     }
 
     /// The next event for the caller.
@@ -226,7 +226,7 @@ impl World {
     }
 
     /// The lines that programs have written since the last call.
-    pub fn take_said(&mut self) -> Vec<LogLine> {
+    pub fn take_log_lines(&mut self) -> Vec<LogLine> {
         std::mem::take(&mut self.log_lines)
     }
 
@@ -340,14 +340,14 @@ impl World {
     pub fn set_machine(&mut self, node: usize, rule: MachineRule) -> Option<MachineFaultStats> {
         let machine = &mut self.nodes[node];
         let before = std::mem::replace(&mut machine.rule, rule);
-        let mut struck = std::mem::take(&mut machine.struck);
+        let mut fault_stats = std::mem::take(&mut machine.fault_stats);
         if before.ahead_ns != 0 || before.drift_ppm != 0 {
-            struck.reads = self.clock.reads(node) - machine.reads;
+            fault_stats.reads = self.clock.reads(node) - machine.reads;
         }
         machine.reads = self.clock.reads(node);
         self.clock.set_rule(node, &rule);
         self.reschedule(node);
-        (!before.is_clear()).then_some(struck)
+        (!before.is_clear()).then_some(fault_stats)
     }
 
     /// Stops the run as soon as `stop` returns true, whatever the programs do.
@@ -428,7 +428,7 @@ impl Node {
             rule: MachineRule::CLEAR,
             reads: 0,
             starts: 0,
-            struck: MachineFaultStats::default(),
+            fault_stats: MachineFaultStats::default(),
         })
     }
 }

@@ -99,7 +99,7 @@ fn in_virtual_time(program: &str, argument: &str, seed: u64) -> String {
     let running = world.start(0, &shell).expect("it starts");
     world.run_until(Time(60_000_000_000)).expect("time passes");
     assert!(world.exit(running).is_some() || !std::fs::read_to_string(&log).expect("a log").ends_with("done\n"));
-    let surprises = (world.doubt(), world.unmodelled());
+    let surprises = (world.nondeterminism(), world.unmodelled());
     let surprises = if surprises == (None, Vec::new()) { String::new() } else { format!("{surprises:?}\n") };
     surprises + &std::fs::read_to_string(log).expect("a log")
 }

@@ -85,11 +85,11 @@ fn run(scenario: &str, faults: &[(u64, Fault)]) {
         }
     }
     advance(&mut world, 300);
-    let output: String = world.take_said().iter().map(|line| format!("{line:?}\n")).collect();
+    let output: String = world.take_log_lines().iter().map(|line| format!("{line:?}\n")).collect();
     let lost_power = faults.iter().any(|(_, fault)| matches!(fault, Fault::CutPower));
     let server = if lost_power { Exit::Signal(9) } else { Exit::Code(0) };
     assert_eq!(programs.map(|program| world.exit(program)), [Some(server), Some(Exit::Code(0))], "\n{output}");
-    assert_eq!((world.doubt(), world.unmodelled()), (None, Vec::new()));
+    assert_eq!((world.nondeterminism(), world.unmodelled()), (None, Vec::new()));
 }
 
 fn start(world: &mut World, folder: &Path, node: usize, scenario: &str) -> ProgramId {

@@ -132,9 +132,9 @@ impl World {
     /// Sets the location of a file that exists already.
     pub(super) fn adopt_file(&mut self, stat: &Stat, location: Location) -> Child {
         if !self.storage.known_inode(stat).is_some_and(|inode| inode.is_virtual()) {
-            self.create_inode(self.bench(), stat, location);
+            self.create_inode(self.client_node(), stat, location);
         }
-        let inode = self.inode(self.bench(), stat);
+        let inode = self.inode(self.client_node(), stat);
         inode.location = location;
         Child { inode: inode.number, directory_mode: file_type(stat).is_dir().then_some(stat.st_mode) }
     }

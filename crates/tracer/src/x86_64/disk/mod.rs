@@ -180,7 +180,7 @@ impl World {
         let (Location::Disk(owner) | Location::Scratch(owner)) = location else { return None };
         let user = self.threads[index].node;
         // The clients of an embedded database open its files. That matters only in a power cut.
-        if user != owner && (user != self.bench() || self.options.power_cuts) {
+        if user != owner && (user != self.client_node() || self.options.power_cuts) {
             let owner = name(owner, self.options.nodes);
             self.note_unmodelled(index, format!("files of {owner}, which another machine could not open"));
         }
@@ -204,7 +204,7 @@ impl World {
     fn check_space(&mut self, index: usize, stat: &Stat) -> Result<(), Errno> {
         let node = &mut self.nodes[self.threads[index].node];
         let is_full = node.rule.full && stat.st_dev == self.storage.device;
-        node.struck.failed += u64::from(is_full);
+        node.fault_stats.failed += u64::from(is_full);
         if is_full { Err(Errno::NOSPC) } else { Ok(()) }
     }
 }

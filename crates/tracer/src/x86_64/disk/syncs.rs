@@ -188,7 +188,7 @@ impl World {
     /// Returns the true time at which the sync ends.
     fn begin_sync(&mut self, index: usize, target: Option<(usize, SyncScope)>) -> i64 {
         let node = &mut self.nodes[self.threads[index].node];
-        node.struck.slowed += u64::from(node.rule.slower > 1);
+        node.fault_stats.slowed += u64::from(node.rule.slower > 1);
         let duration = self.rng.duration(self.options.sync.0..=self.options.sync.1).as_nanos() as i64;
         let now = self.clock.now();
         let due = now.saturating_add(duration.saturating_mul(node.rule.slower.max(1).into()));

@@ -43,7 +43,7 @@ enum Channel {
 impl World {
     /// Opens a client connection to a node. An [`Event`] reports the result.
     pub fn connect(&mut self, to: SocketAddrV4) -> ConnectionId {
-        let (id, from) = (self.next_client_id(), self.bench());
+        let (id, from) = (self.next_client_id(), self.client_node());
         let channel = if node_at(to) < self.nodes.len() && to == address(node_at(to), to.port()) {
             let local = address(from, self.next_port(from));
             Channel::Tcp(self.open_connection([local, to], TcpOptions::default(), Owner::Client(id)))
@@ -57,7 +57,7 @@ impl World {
 
     /// Writes to a client connection. Returns false if it is not open.
     pub fn send(&mut self, id: ConnectionId, bytes: &[u8]) -> bool {
-        let clients_node = self.bench();
+        let clients_node = self.client_node();
         match self.network.clients.get_mut(&id).map(|client| &mut client.channel) {
             Some(&mut Channel::Tcp(endpoint)) => {
                 let is_open = self.tcp(endpoint).and_then(Tcp::room).is_some();

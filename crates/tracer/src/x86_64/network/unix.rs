@@ -24,7 +24,7 @@ impl World {
     /// because commands such as `ready` run there in place of a node.
     pub(super) fn check_unix_peer(&self, index: usize, address: &RawAddress) -> Result<(), Errno> {
         let node = self.threads[index].node;
-        let file = address.path().filter(|_| node != self.bench()).and_then(|path| self.socket_file(index, path));
+        let file = address.path().filter(|_| node != self.client_node()).and_then(|path| self.socket_file(index, path));
         match file.and_then(|file| self.network.unix_sockets.get(&file)) {
             Some(owner) if *owner != node => Err(Errno::CONNREFUSED),
             _ => Ok(()),
