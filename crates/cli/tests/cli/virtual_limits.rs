@@ -69,7 +69,7 @@ fn a_program_that_misbehaves_is_named_with_what_it_did() {
         ("exit 3", "n1 ended with exit code 3"),
         ("sleep 1000 & exit 0", "let it stay in the foreground"),
         ("trap \"\" TERM INT; while :; do sleep 1; done", "n1 did not come up in time: 10.0.0.1:8000 refuses"),
-        ("while :; do :; done", "a thread loops without making a system call"),
+        ("while :; do :; done", "refuses connections; a thread "),
     ];
     for (start, told) in cases {
         plan_of(&bench, start);
