@@ -79,6 +79,12 @@ pub enum Command {
         #[command(flatten)]
         options: CheckOptions,
     },
+    /// Run many cases as one test, with one report
+    #[command(after_help = crate::suite::HELP)]
+    Suite(crate::suite::SuiteOptions),
+    /// Measure which bugs the cases of a suite catch
+    #[command(after_help = crate::evaluate::HELP)]
+    Evaluate(crate::evaluate::EvaluateOptions),
     /// Compare the speed of plans, or of values of one setting
     #[command(after_help = help::COMPARE)]
     Compare {

@@ -23,6 +23,7 @@ mod balance;
 mod capacity;
 mod check;
 mod compare;
+mod evaluate;
 mod exit;
 mod export;
 mod hashing;
@@ -42,6 +43,7 @@ mod python;
 mod reference;
 mod run;
 mod sim;
+mod suite;
 mod trial;
 mod view;
 mod virtual_probe;
@@ -81,6 +83,8 @@ fn dispatch(arguments: Arguments) -> CliResult {
         Some(Command::Try { plan, set, runs }) => trial::command(&plan, &set, &runs),
         Some(Command::Check { paths, options }) => check::command(&paths, &options),
         Some(Command::Sim(options)) => sim::command(&options),
+        Some(Command::Suite(options)) => suite::command(&options),
+        Some(Command::Evaluate(options)) => evaluate::command(&options),
         Some(Command::Compare { plans, options }) => compare::command(&plans, &options),
         Some(Command::Capacity { plan, options }) => capacity::command(&plan, &options),
         Some(Command::Load { urls, options }) => load::command(&urls, &options),

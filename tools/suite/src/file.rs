@@ -1,0 +1,88 @@
+//! Reads a suite file.
+
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+
+use plan::{Document, Table};
+
+use crate::case::{Case, CaseSettings, Target, read_id};
+use crate::error::SuiteError;
+use crate::matrix::Matrix;
+
+/// A suite file that was read. Its plans are read when cases are selected.
+#[derive(Debug)]
+pub struct Suite {
+    pub(crate) name: String,
+    pub(crate) file: PathBuf,
+    pub(crate) cases: Vec<Case>,
+    pub(crate) matrices: Vec<Matrix>,
+}
+
+impl Suite {
+    /// Reads a suite file. A plan, also a built-in one, is a suite of one case.
+    ///
+    /// # Errors
+    /// If there is no such file, or everything that is wrong with it.
+    pub fn read(file: &Path) -> Result<Suite, SuiteError> {
+        match std::fs::read(file).and_then(base::text::decode) {
+            Ok(text) => Suite::parse(file, &text),
+            Err(_) if registry::plans::find_text(&file.to_string_lossy()).is_some() => {
+                Ok(Suite::from_plan(file, &file.to_string_lossy()))
+            }
+            Err(error) => Err(SuiteError::NotFound(base::io_error::at(file, error).to_string())),
+        }
+    }
+
+    /// Its name in reports, and in the names of its folders.
+    pub fn name(&self) -> &str {
+        &self.name
+    }
+
+    pub(crate) fn parse(file: &Path, text: &str) -> Result<Suite, SuiteError> {
+        let document = Document::parse_with(&file.to_string_lossy(), text, &registry::plans::load)?;
+        if document.has("system") && !document.has("case") && !document.has("matrix") {
+            return Ok(Suite::from_plan(file, &file.file_name().unwrap_or_default().to_string_lossy()));
+        }
+        let root = document.root().unexpanded();
+        let name = root.get("name").unwrap_or_else(|| stem(file));
+        let defaults = CaseSettings::read(&root.section("defaults"));
+        let mut ids = BTreeSet::new();
+        let mut claim = |table: &Table<'_>, id: &str| {
+            if !ids.insert(id.to_string()) {
+                table.error("id", format!("the id `{id}` is used twice"), "give each case and matrix its own `id`");
+            }
+        };
+        let mut cases = Vec::new();
+        for table in root.tables("case") {
+            let settings = defaults.clone().overlay(&CaseSettings::read(&table));
+            if settings.target.is_none() {
+                table.error("", "this case runs nothing", "add `plan`, `audit` or `sim`");
+            }
+            let Some(id) = table.need::<String>("id").and_then(|_| read_id(&table, "id")) else { continue };
+            claim(&table, &id);
+            cases.push(Case { id, settings });
+        }
+        let mut matrices = Vec::new();
+        for table in root.one_or_more("matrix") {
+            let matrix = Matrix::read(&table, &defaults);
+            claim(&table, &matrix.id);
+            matrices.push(matrix);
+        }
+        document.finish()?;
+        if cases.is_empty() && matrices.is_empty() {
+            let text = format!("error: `{}` has no cases; add a `[[case]]` or a `[matrix]`", file.display());
+            return Err(SuiteError::BadData(text));
+        }
+        Ok(Suite { name, file: file.into(), cases, matrices })
+    }
+
+    fn from_plan(file: &Path, plan: &str) -> Suite {
+        let settings = CaseSettings { target: Some(Target::Plan(plan.into())), ..CaseSettings::default() };
+        let cases = vec![Case { id: stem(file), settings }];
+        Suite { name: stem(file), file: file.into(), cases, matrices: Vec::new() }
+    }
+}
+
+fn stem(file: &Path) -> String {
+    file.file_stem().unwrap_or_default().to_string_lossy().into_owned()
+}

@@ -1,0 +1,202 @@
+//! A case whose plan was read: its command line, how long it takes, and what it needs.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+use std::time::Duration;
+
+use plan::{Document, FromValue};
+use report::Verdict;
+use runner::{PlanSource, RunPlan};
+
+use crate::case::{Case, CaseSettings, Target};
+use crate::error::SuiteError;
+use crate::overrides::Setting;
+
+/// A seed search tries consecutive seeds, so repetitions of it start far apart.
+const SEARCH_SEED_DISTANCE: u64 = 1_000_000;
+
+/// What `assize sim` takes without `--for`.
+const SEARCH_TIME: Duration = Duration::from_secs(10);
+
+/// A case without `timeout` may take ten times its estimate, and at least this.
+const MIN_TIMEOUT: Duration = Duration::from_secs(600);
+
+/// One execution of a case, as a child process.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct Job {
+    /// The id of the case; with `times`, followed by `/1`, `/2`, ...
+    pub id: String,
+    /// The testbed of its plan, or `sim` for a seed search.
+    pub testbed: &'static str,
+    /// Whether it runs alone.
+    pub exclusive: bool,
+    /// How long it is expected to take.
+    pub estimate: Duration,
+    pub(crate) case_id: String,
+    pub(crate) settings: CaseSettings,
+    /// With the path of its plan as seen from the current folder.
+    pub(crate) target: Target,
+    pub(crate) seed: u64,
+    /// Whether the case or its plan sets the seed.
+    pub(crate) has_own_seed: bool,
+    /// The name of the system under test.
+    pub(crate) system: String,
+    /// The effective plan; empty for a seed search.
+    pub(crate) effective: String,
+}
+
+impl Job {
+    /// Reads the plan of a case. `suite` is the file that names it.
+    pub(crate) fn prepare(case: &Case, suite: &Path) -> Result<Job, SuiteError> {
+        let in_case = |text: &str| SuiteError::BadData(format!("error: in the case `{}`: {text}", case.id));
+        let settings = &case.settings;
+        let target = settings.target.clone().ok_or_else(|| in_case("it runs nothing; add `plan`, `audit` or `sim`"))?;
+        let mut job = Job {
+            id: case.id.clone(),
+            testbed: "sim",
+            exclusive: false,
+            estimate: search_time(&settings.args),
+            case_id: case.id.clone(),
+            settings: settings.clone(),
+            target,
+            seed: 1,
+            has_own_seed: false,
+            system: String::new(),
+            effective: String::new(),
+        };
+        let mut own_seed = settings.seed;
+        match &mut job.target {
+            Target::SeedSearch(protocol) => job.system.clone_from(protocol),
+            Target::Plan(name) | Target::Audit(name) => {
+                let beside = suite.with_file_name(&name);
+                if beside.is_file() {
+                    *name = beside.display().to_string();
+                }
+                let (plan, has_seed) = read_plan(name, &settings.set).map_err(|text| in_case(&text))?;
+                own_seed = own_seed.or(has_seed.then_some(plan.seed.0));
+                (job.testbed, job.exclusive, job.estimate) = (plan.testbed, !plan.virtual_time, estimate(&plan));
+                job.system.clone_from(&plan.system.info().name);
+                job.effective = plan.effective;
+            }
+        }
+        (job.seed, job.has_own_seed) = (own_seed.unwrap_or(1), own_seed.is_some());
+        job.exclusive = settings.exclusive.unwrap_or(job.exclusive);
+        job.estimate = settings.estimate.unwrap_or(job.estimate);
+        Ok(job)
+    }
+
+    /// A job for each of `times` seeds from `seed` on, unless the case has its own.
+    pub(crate) fn repetitions(&self, seed: Option<u64>) -> Vec<Job> {
+        let first = seed.filter(|_| !self.has_own_seed).unwrap_or(self.seed);
+        let distance = match self.target {
+            _ if self.is_deterministic() => 0,
+            Target::SeedSearch(_) => SEARCH_SEED_DISTANCE,
+            _ => 1,
+        };
+        let times = self.settings.times.unwrap_or(if self.is_deterministic() { 2 } else { 1 });
+        let job = |index: u64| Job {
+            id: if times == 1 { self.id.clone() } else { format!("{}/{}", self.id, index + 1) },
+            seed: first.wrapping_add(index * distance),
+            ..self.clone()
+        };
+        (0..u64::from(times)).map(job).collect()
+    }
+
+    pub(crate) fn expected(&self) -> Verdict {
+        self.settings.expect.unwrap_or(Verdict::Valid)
+    }
+
+    pub(crate) fn is_deterministic(&self) -> bool {
+        self.settings.deterministic == Some(true)
+    }
+
+    pub(crate) fn timeout(&self) -> Duration {
+        self.settings.timeout.unwrap_or(MIN_TIMEOUT.max(self.estimate.saturating_mul(10)))
+    }
+
+    /// The arguments of `assize` that run it, without those that say where the output goes.
+    pub(crate) fn arguments(&self) -> Vec<String> {
+        let mut words: Vec<String> = match &self.target {
+            Target::Plan(plan) if self.settings.strict == Some(false) => vec!["run".into(), plan.clone()],
+            Target::Plan(plan) => vec!["run".into(), plan.clone(), "--strict".into()],
+            Target::Audit(plan) => vec!["audit".into(), plan.clone()],
+            Target::SeedSearch(protocol) => vec!["sim".into(), protocol.clone()],
+        };
+        words.extend(["--seed".into(), self.seed.to_string()]);
+        if !matches!(self.target, Target::SeedSearch(_)) {
+            // Runs are listed and compared by name, and cases of one plan differ.
+            words.extend(["--set".into(), format!("name={}", self.case_id.literal())]);
+        } else if !self.settings.args.iter().any(|word| word.starts_with("--threads")) {
+            words.extend(["--threads".into(), "1".into()]);
+        }
+        words.extend(self.settings.set.iter().flat_map(|(key, value)| ["--set".into(), format!("{key}={value}")]));
+        words.extend(self.settings.args.iter().cloned());
+        words
+    }
+
+    /// Changes when the case or its plan does.
+    pub(crate) fn fingerprint(&self) -> String {
+        let conditions = self.settings.require.literal();
+        format!(
+            "{:016x}",
+            base::Fingerprint::of(&(self.arguments(), &self.effective, self.expected().name(), conditions))
+        )
+    }
+
+    /// What it needs and this machine lacks, each with a way to install it.
+    pub fn missing(&self) -> Vec<String> {
+        let (Target::Plan(name) | Target::Audit(name)) = &self.target else { return Vec::new() };
+        read_plan(name, &self.settings.set).map(|(plan, _)| plan.system.missing()).unwrap_or_default()
+    }
+}
+
+/// The packages that the plans of the jobs name, by package manager, whether installed or not.
+pub fn packages(jobs: &[Job]) -> BTreeMap<&'static str, BTreeSet<String>> {
+    let mut packages: BTreeMap<&'static str, BTreeSet<String>> = BTreeMap::new();
+    for document in jobs.iter().filter_map(|job| Document::parse("plan.toml", &job.effective).ok()) {
+        let sections = ["system", "client"].map(|name| document.root().section(name));
+        // The one built-in system that is not part of this binary.
+        if sections[0].get::<String>("kind").as_deref() == Some("etcd") {
+            packages.entry("apt").or_default().insert("etcd-server".into());
+        }
+        for entry in sections.iter().flat_map(|section| section.one_or_more("requires")) {
+            let named = ["apt", "conda", "pip"].into_iter().find_map(|manager| Some((manager, entry.get(manager)?)));
+            if let Some((manager, package)) = named {
+                packages.entry(manager).or_default().insert(package);
+            }
+        }
+    }
+    packages
+}
+
+/// A plan from a file or a built-in one, and whether it sets a seed.
+fn read_plan(name: &str, set: &[Setting]) -> Result<(RunPlan, bool), String> {
+    let (name, text) = match std::fs::read(name).and_then(base::text::decode) {
+        Ok(text) => (name.to_string(), text),
+        Err(error) => registry::plans::find_text(name).map(|(name, text)| (name, text.into())).ok_or_else(|| {
+            format!("the plan `{name}` is not built in, and cannot be read: {}", base::io_error::explain(&error))
+        })?,
+    };
+    let has_seed = set.iter().any(|(key, _)| key == "seed")
+        || Document::parse_with(&name, &text, &registry::plans::load).is_ok_and(|document| document.has("seed"));
+    let source = PlanSource { name: &name, text: &text, set, seed: (!has_seed).then_some(1) };
+    let plan = registry::REGISTRY.read_plan(&source).map_err(|errors| format!("its plan is wrong\n{errors}"))?;
+    Ok((plan, has_seed))
+}
+
+/// A guess from the length of the phases. It must not depend on the machine or on earlier runs,
+/// because it decides which cases a budget and a shard get.
+fn estimate(plan: &RunPlan) -> Duration {
+    let phases = plan.phases.total();
+    match plan.testbed {
+        "simulated" => phases / 25 + Duration::from_millis(100),
+        _ if plan.virtual_time => phases / 2 + Duration::from_secs(2),
+        _ => phases + Duration::from_secs(3),
+    }
+}
+
+fn search_time(args: &[String]) -> Duration {
+    let mut words = args.iter().flat_map(|word| word.splitn(2, '=')).skip_while(|word| *word != "--for");
+    words.nth(1).and_then(|text| base::units::parse_duration(text).ok()).unwrap_or(SEARCH_TIME)
+}

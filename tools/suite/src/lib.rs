@@ -1,0 +1,36 @@
+//! Runs many cases as one test, and measures how good they are.
+//!
+//! - [`Suite`]: a suite file. It has [`Case`]s, and matrices of which a pairwise covering set is run.
+//! - [`Selection`] chooses cases, and turns them into [`Job`]s: cases whose plans were read.
+//! - [`Pool`] runs jobs, each as a child process; [`timetable`] predicts when.
+//! - [`Execution`]: one execution of a suite, with its folder, its [`SuiteRecord`] and its reports.
+//! - [`evaluate`]: the cases against planted bugs or patches.
+
+mod case;
+mod child;
+mod condition;
+mod coverage;
+mod error;
+pub mod evaluate;
+mod execution;
+mod file;
+mod job;
+mod matrix;
+mod overrides;
+mod pool;
+mod record;
+mod render;
+mod selection;
+#[cfg(test)]
+mod tests;
+
+pub use case::Case;
+pub use coverage::Coverage;
+pub use error::SuiteError;
+pub use execution::Execution;
+pub use file::Suite;
+pub use job::{Job, packages};
+pub use pool::{Pool, Progress, timetable};
+pub use record::{CaseRecord, CaseStatus, PastExecutions, SuiteRecord};
+pub use render::show_seconds;
+pub use selection::{Selection, Shard};

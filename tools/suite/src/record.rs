@@ -1,0 +1,240 @@
+//! `suite.json`: the state of one execution of a suite, and those of earlier ones.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::io;
+use std::path::{Path, PathBuf};
+
+use base::io_error::at;
+use report::Verdict;
+use serde::{Deserialize, Serialize};
+
+use crate::job::Job;
+
+/// The version of `suite.json`.
+pub(crate) const VERSION: u32 = 1;
+pub(crate) const FILE: &str = "suite.json";
+/// The folder of the executions, in the folder of the runs.
+pub(crate) const SUITES: &str = "suites";
+
+/// One execution of a suite.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct SuiteRecord {
+    /// The version of this format.
+    pub version: u32,
+    /// The name of the suite.
+    pub name: String,
+    /// When it started (RFC 3339).
+    pub started: String,
+    /// When it ended; `None` while it runs, and after a kill.
+    pub finished: Option<String>,
+    /// How long it has run, in all its attempts.
+    pub seconds: f64,
+    /// The cases, in the order in which they start.
+    pub cases: Vec<CaseRecord>,
+}
+
+base::named_enum! {
+    /// How far a case is, and how it ended.
+    #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+    #[serde(rename_all = "lowercase")]
+    #[non_exhaustive]
+    pub enum CaseStatus {
+        /// It has not started.
+        #[default]
+        Pending => "pending",
+        /// It has started.
+        Running => "running",
+        /// It ended as expected.
+        Passed => "passed",
+        /// It ended otherwise, missed a condition or ran out of time.
+        Failed => "failed",
+        /// It could not be run, or its verdict is an unexpected `unknown`.
+        Error => "error",
+        /// It was left out.
+        Skipped => "skipped",
+    }
+}
+
+impl CaseStatus {
+    /// Whether it fails the suite.
+    pub fn is_bad(self) -> bool {
+        matches!(self, CaseStatus::Failed | CaseStatus::Error)
+    }
+
+    /// Whether the case ran to its end.
+    pub fn has_result(self) -> bool {
+        self == CaseStatus::Passed || self.is_bad()
+    }
+}
+
+/// One case of an execution.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct CaseRecord {
+    /// Its id.
+    pub id: String,
+    /// What it is for.
+    pub purpose: String,
+    /// Its tags.
+    pub tags: Vec<String>,
+    /// The verdict that it must have.
+    pub expected: Verdict,
+    /// How it ended.
+    pub status: CaseStatus,
+    /// The verdict that it had.
+    pub verdict: Option<Verdict>,
+    /// How long its last attempt took.
+    pub seconds: Option<f64>,
+    /// The name of its run folder.
+    pub run: Option<String>,
+    /// Its seed.
+    pub seed: u64,
+    /// Why it ended as it did, or what its conditions measured.
+    pub message: String,
+    /// What it adds to the exit code of the suite.
+    pub exit_code: u8,
+    /// The messages of earlier attempts, which did not pass.
+    pub retried: Vec<String>,
+    /// The command that repeats it.
+    pub command: String,
+    /// The digest of its run, if the case is `deterministic`.
+    pub digest: Option<String>,
+    /// Changes when the case or its plan does.
+    pub fingerprint: String,
+}
+
+impl CaseRecord {
+    pub(crate) fn pending(job: &Job) -> CaseRecord {
+        CaseRecord {
+            id: job.id.clone(),
+            purpose: job.settings.purpose.clone().unwrap_or_default(),
+            tags: job.settings.tags.clone(),
+            expected: job.expected(),
+            seed: job.seed,
+            command: command_line(&job.arguments()),
+            fingerprint: job.fingerprint(),
+            ..CaseRecord::default()
+        }
+    }
+
+    /// Whether it passed only when it was retried.
+    pub fn is_flaky(&self) -> bool {
+        self.status == CaseStatus::Passed && !self.retried.is_empty()
+    }
+
+    /// The first line of its message.
+    pub fn headline(&self) -> &str {
+        self.message.lines().next().unwrap_or_default()
+    }
+}
+
+/// A command of assize as it is typed in a shell.
+pub(crate) fn command_line(arguments: &[String]) -> String {
+    let is_plain =
+        |word: &str| !word.is_empty() && word.chars().all(|c| c.is_alphanumeric() || "-_.+=:/,%".contains(c));
+    let quote =
+        |word: &String| if is_plain(word) { word.clone() } else { format!("'{}'", word.replace('\'', r"'\''")) };
+    format!("assize {}", arguments.iter().map(quote).collect::<Vec<_>>().join(" "))
+}
+
+/// Whether `id` is the case itself or one of its repetitions (`case/3`).
+pub(crate) fn is_repetition(id: &str, case: &str) -> bool {
+    let is_number = |rest: &str| rest.strip_prefix('/').is_some_and(|number| number.parse::<u32>().is_ok());
+    id.strip_prefix(case).is_some_and(|rest| rest.is_empty() || is_number(rest))
+}
+
+impl SuiteRecord {
+    /// How many cases have this status.
+    pub fn count(&self, status: CaseStatus) -> usize {
+        self.cases.iter().filter(|case| case.status == status).count()
+    }
+
+    /// The counts in words: `58 passed (1 flaky), 2 failed`.
+    pub fn tally(&self) -> String {
+        let flaky = self.cases.iter().filter(|case| case.is_flaky()).count();
+        let flaky = if flaky > 0 { format!(" ({flaky} flaky)") } else { String::new() };
+        let errors = self.count(CaseStatus::Error);
+        let others = [
+            (self.count(CaseStatus::Failed), "failed"),
+            (errors, if errors == 1 { "error" } else { "errors" }),
+            (self.count(CaseStatus::Skipped), "skipped"),
+            (self.count(CaseStatus::Pending) + self.count(CaseStatus::Running), "unfinished"),
+        ];
+        let others = others.iter().filter(|(count, _)| *count > 0).map(|(count, word)| format!(", {count} {word}"));
+        format!("{} passed{flaky}{}", self.count(CaseStatus::Passed), others.collect::<String>())
+    }
+}
+
+/// The earlier executions of a suite in a folder of runs.
+#[derive(Clone, Debug, Default)]
+pub struct PastExecutions(pub(crate) Vec<(PathBuf, SuiteRecord)>);
+
+impl PastExecutions {
+    /// Reads them, the oldest first. Damaged ones are left out.
+    pub fn read(runs: &Path, name: &str) -> PastExecutions {
+        let entries = fs::read_dir(runs.join(SUITES)).into_iter().flatten().flatten();
+        let folders = entries.filter(|entry| entry.file_name().to_string_lossy().contains(&folder_name(name)));
+        let read = |folder: PathBuf| {
+            let record: SuiteRecord = serde_json::from_slice(&fs::read(folder.join(FILE)).ok()?).ok()?;
+            (record.version == VERSION && record.name == name).then_some((folder, record))
+        };
+        let mut all: Vec<_> =
+            folders.map(|entry| entry.path()).filter(|it| !it.is_symlink()).filter_map(read).collect();
+        all.sort_by(|a, b| (&a.1.started, &a.0).cmp(&(&b.1.started, &b.0)));
+        PastExecutions(all)
+    }
+
+    /// Whether there is none.
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// By id, the latest result of each case that ever had one.
+    pub fn latest_results(&self) -> BTreeMap<String, CaseRecord> {
+        let cases = self.0.iter().flat_map(|(_, record)| &record.cases).filter(|case| case.status.has_result());
+        cases.map(|case| (case.id.clone(), case.clone())).collect()
+    }
+}
+
+/// The time in RFC 3339, to the millisecond.
+pub(crate) fn now() -> String {
+    format!("{:.3}", jiff::Timestamp::now())
+}
+
+fn folder_name(name: &str) -> String {
+    name.chars().map(|c| if c.is_ascii_alphanumeric() || "-.".contains(c) { c } else { '_' }).take(60).collect()
+}
+
+/// Creates `parent/20260101-120000-name`, with a number behind it if that exists.
+pub(crate) fn create_folder(parent: &Path, name: &str) -> io::Result<PathBuf> {
+    fs::create_dir_all(parent).map_err(|error| at(parent, error))?;
+    let base = format!("{}-{}", jiff::Timestamp::now().strftime("%Y%m%d-%H%M%S"), folder_name(name));
+    let (mut folder, mut copy) = (parent.join(&base), 1);
+    while let Err(error) = fs::create_dir(&folder) {
+        if error.kind() != io::ErrorKind::AlreadyExists {
+            return Err(at(&folder, error));
+        }
+        copy += 1;
+        folder = parent.join(format!("{base}-{copy}"));
+    }
+    Ok(folder)
+}
+
+/// Points `latest`, beside the folder, to it.
+pub(crate) fn point_latest(folder: &Path) -> io::Result<()> {
+    let (new, latest) = (folder.join(".latest"), folder.with_file_name("latest"));
+    let _ = fs::remove_file(&new);
+    std::os::unix::fs::symlink(folder.file_name().unwrap_or_default(), &new)
+        .and_then(|()| fs::rename(&new, &latest))
+        .map_err(|error| at(&latest, error))
+}
+
+/// Replaces a file atomically: a kill leaves the old or the new one.
+pub(crate) fn replace(folder: &Path, name: &str, text: &str) -> io::Result<()> {
+    let (new, file) = (folder.join(format!(".{name}.new")), folder.join(name));
+    fs::write(&new, text).and_then(|()| fs::rename(&new, &file)).map_err(|error| at(&file, error))
+}
