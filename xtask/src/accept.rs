@@ -1,9 +1,10 @@
 //! `cargo xtask accept [NAME...] [--times N]`: the acceptance runs that test the promises of the
 //! README and are too long for CI. `load/capacity` names one part of a step.
 //!
-//! Each step prints a line per run, and then whether its promise holds. Everything is run with the
-//! release binary, in folders below `target/accept`. Latencies, and with them `trusted`, need an
-//! otherwise idle machine.
+//! Those that only compare verdicts and figures are the suites of `suites/accept`. The steps here
+//! build something, compare with another program or write a table. Each prints a line per run, and
+//! then whether its promise holds. Everything is run with the release binary, in folders below
+//! `target/accept`. Latencies, and with them `trusted`, need an otherwise idle machine.
 
 use std::fmt;
 use std::path::PathBuf;
@@ -12,21 +13,18 @@ use std::time::Instant;
 
 use serde_json::Value;
 
-use crate::{error_at, install, output, read_json, root, step};
+use crate::{error_at, output, read_json, root, step};
 
 mod api;
 mod choice;
-mod commit;
 mod drivers;
 mod fixes;
 mod kill;
 mod load;
 mod mapreduce;
-mod power;
 mod products;
 mod protocols;
 mod python;
-mod virtual_time;
 
 /// A promise, and the function that tests it.
 struct Step {
@@ -49,18 +47,6 @@ const STEPS: &[Step] = &[
         promise: "the fuzz target, the benches and the Rust examples outside the workspace compile",
         runs: 1,
         run: outside,
-    },
-    Step {
-        name: "green",
-        promise: "default runs with other seeds: all valid, 19 of 20 trusted, at least 3 elections and 10 000 operations each",
-        runs: TWENTY,
-        run: green,
-    },
-    Step {
-        name: "red",
-        promise: "each planted bug is found within 30 s in 19 of 20 runs; without it, all runs are valid",
-        runs: TWENTY,
-        run: red,
     },
     Step {
         name: "kill",
@@ -94,18 +80,6 @@ const STEPS: &[Step] = &[
     },
     Step { name: "build", promise: "a cold release build costs at most 500 CPU-seconds", runs: TWENTY, run: build },
     Step {
-        name: "virtual",
-        promise: "in virtual time every run of a program is the same, and none hangs",
-        runs: 100,
-        run: virtual_time::run,
-    },
-    Step {
-        name: "power",
-        promise: "SQLite, LMDB, PostgreSQL, etcd and MariaDB are valid through 100 power cuts, and invalid without their syncs",
-        runs: 100,
-        run: power::run,
-    },
-    Step {
         name: "products",
         promise: "each product is valid at its safest setting, and each known weakness is reproduced within two minutes",
         runs: 5,
@@ -119,20 +93,14 @@ const STEPS: &[Step] = &[
     },
     Step {
         name: "protocols",
-        promise: "no reference protocol raises an alarm in 100 000 simulated runs, and each planted bug is found within 5 CPU-seconds, at the median",
-        runs: 100_000,
+        promise: "each planted bug is found within 5 CPU-seconds, at the median",
+        runs: 5,
         run: protocols::run,
     },
     Step {
-        name: "commit",
-        promise: "participants block for a dead coordinator only in plain two-phase commit; three-phase commit breaks in partitions",
-        runs: 5,
-        run: commit::run,
-    },
-    Step {
         name: "mapreduce",
-        promise: "MapReduce's output equals a sequential run's in 10 000 simulated runs and 10 real ones, and Spark's on 1 GB",
-        runs: 10,
+        promise: "MapReduce counts the words of 1 GB as Spark does",
+        runs: 1,
         run: mapreduce::run,
     },
     Step {
@@ -176,14 +144,20 @@ const TWENTY: u64 = 20;
 /// The names of those that missed, or what is wrong with the arguments.
 pub fn run(arguments: &[String]) -> Result<(), String> {
     let (names, runs) = parse(arguments)?;
-    let chosen = STEPS.iter().filter(|step| names.is_empty() || names.iter().any(|name| step_of(name) == step.name));
+    let is_chosen = |step: &str| names.is_empty() || names.iter().any(|name| step_of(name) == step);
+    let parts_of = |step: &str| -> Vec<String> {
+        names.iter().filter_map(|name| Some(name.strip_prefix(step)?.strip_prefix('/')?.into())).collect()
+    };
     if names.iter().any(|name| !["api", "outside", "fixes"].contains(&step_of(name))) || names.is_empty() {
         step("cargo", &["build", "--release", "--quiet", "--package", "assize"], &[])?;
     }
     let mut lines = Vec::new();
-    for step in chosen {
-        let parts = names.iter().filter(|name| step_of(name) == step.name).filter_map(|name| name.split_once('/'));
-        let parts = parts.map(|(_, part)| part.to_string()).collect();
+    for name in suites().iter().filter(|name| is_chosen(name)) {
+        let holds = run_suite(name, &parts_of(name), runs);
+        lines.push((format!("accept {name}: {}", if holds { "holds" } else { "MISSED" }), holds));
+    }
+    for step in STEPS.iter().filter(|step| is_chosen(step.name)) {
+        let parts = parts_of(step.name);
         let mut acceptance = Acceptance { name: step.name, parts, runs: runs.unwrap_or(step.runs), misses: Vec::new() };
         eprintln!("\n== accept {}: {}", step.name, step.promise);
         let began = Instant::now();
@@ -199,6 +173,23 @@ pub fn run(arguments: &[String]) -> Result<(), String> {
     if missed == 0 { Ok(()) } else { Err(format!("{missed} of {} promises are missed", lines.len())) }
 }
 
+/// The names of the suites in `suites/accept`.
+fn suites() -> Vec<String> {
+    let files = std::fs::read_dir(root().join("suites/accept")).into_iter().flatten().flatten();
+    let mut names: Vec<String> =
+        files.filter_map(|file| Some(file.file_name().to_str()?.strip_suffix(".toml")?.into())).collect();
+    names.sort();
+    names
+}
+
+/// Whether the cases of a suite pass.
+fn run_suite(name: &str, filters: &[String], times: Option<u64>) -> bool {
+    eprintln!("\n== accept {name}");
+    let mut command = assize();
+    command.args(["suite", &format!("suites/accept/{name}.toml"), "--runs", "target/accept/runs"]).args(filters);
+    command.args(times.map(|times| format!("--times={times}"))).status().is_ok_and(|status| status.success())
+}
+
 /// The step of `load/capacity`, which is one part of it.
 fn step_of(name: &str) -> &str {
     name.split('/').next().unwrap_or(name)
@@ -206,14 +197,14 @@ fn step_of(name: &str) -> &str {
 
 /// Names, and how many runs of each kind.
 fn parse(arguments: &[String]) -> Result<(Vec<&str>, Option<u64>), String> {
-    let known: Vec<&str> = STEPS.iter().map(|step| step.name).collect();
+    let known: Vec<String> = suites().into_iter().chain(STEPS.iter().map(|step| step.name.into())).collect();
     let (mut names, mut runs) = (Vec::new(), None);
     let mut rest = arguments.iter();
     while let Some(argument) = rest.next() {
         if argument == "--times" || argument == "--runs" {
             let number = rest.next().and_then(|text| text.parse().ok()).filter(|runs| *runs > 0);
             runs = Some(number.ok_or("`--times` needs a number of at least 1")?);
-        } else if known.contains(&step_of(argument)) {
+        } else if known.iter().any(|name| name == step_of(argument)) {
             names.push(argument.as_str());
         } else {
             return Err(format!("there is no acceptance run `{argument}`; known: {}", known.join(", ")));
@@ -336,98 +327,6 @@ fn outside(acceptance: &mut Acceptance) -> Result<(), String> {
         acceptance.expect_cargo(&arguments, &environment);
     }
     Ok(())
-}
-
-fn green(acceptance: &mut Acceptance) -> Result<(), String> {
-    let runs = acceptance.folder("runs")?;
-    let mut trusted = 0;
-    eprintln!(
-        "{:>4} {:8} {:7} {:>9} {:>10} {:>9} {:>9} {:>7}",
-        "seed", "verdict", "trusted", "elections", "operations", "p50 us", "p99 us", "s"
-    );
-    for seed in 1..=acceptance.runs {
-        let finished = FinishedRun::from_plan("raft-kv", seed, &[], &runs)?;
-        let (elections, operations) = (finished.count("/elections"), finished.operations());
-        let is_trusted = finished.results["trusted"] == true;
-        trusted += u64::from(is_trusted);
-        let latency =
-            |name: &str| finished.results["latency_us"][name].as_f64().map_or("never".into(), |us| format!("{us:.0}"));
-        eprintln!(
-            "{seed:>4} {:8} {is_trusted:<7} {elections:>9} {operations:>10} {:>9} {:>9} {:>7.1}  {}",
-            finished.verdict(),
-            latency("p50"),
-            latency("p99"),
-            finished.seconds,
-            finished.reason()
-        );
-        acceptance.expect_valid(&format!("seed {seed}"), &finished);
-        acceptance.expect(elections >= 3, || format!("seed {seed} has {elections} elections"));
-        acceptance.expect(operations >= 10_000, || format!("seed {seed} has {operations} operations"));
-    }
-    let (runs, allowed_misses) = (acceptance.runs, acceptance.allowed_misses());
-    acceptance.expect(trusted + allowed_misses >= runs, || format!("{trusted} of {runs} are trusted"));
-    Ok(())
-}
-
-/// Red plans; whether the bug is ours to leave out; and the programs that each needs.
-const RED: &[(&str, bool, &[&str])] = &[
-    ("raft-kv-stale-read", true, &[]),
-    ("raft-kv-lost-write", true, &[]),
-    ("raft-kv-forgets", true, &[]),
-    ("raft-kv-write-skew", true, &[]),
-    ("raft-kv-lost-element", true, &[]),
-    ("etcd-serializable", false, &["etcd"]),
-];
-
-fn red(acceptance: &mut Acceptance) -> Result<(), String> {
-    let missing = install::missing();
-    eprintln!("{:24} {:>10} {:>10} {:>10}", "plan", "caught", "slowest s", "without");
-    for (plan, ours, needs) in RED {
-        if let Some((program, package)) = missing.iter().find(|(program, _)| needs.contains(program)) {
-            acceptance.miss(format!("{plan} was not tried: `{program}` is missing (package {package})"));
-            continue;
-        }
-        let (caught, slowest) = caught(plan, acceptance)?;
-        let without =
-            if *ours { format!("{} of {}", valid_without_bug(plan, acceptance)?, acceptance.runs) } else { "-".into() };
-        eprintln!("{plan:24} {:>10} {slowest:>10.1} {without:>10}", format!("{caught} of {}", acceptance.runs));
-        let (runs, allowed_misses) = (acceptance.runs, acceptance.allowed_misses());
-        acceptance.expect(caught + allowed_misses >= runs, || format!("{plan} is caught in {caught} of {runs} runs"));
-    }
-    Ok(())
-}
-
-/// How many runs are `invalid` within 30 s, and the longest of those.
-fn caught(plan: &str, acceptance: &mut Acceptance) -> Result<(u64, f64), String> {
-    let runs = acceptance.folder(plan)?;
-    let (mut caught, mut slowest) = (0, 0.0f64);
-    for seed in 1..=acceptance.runs {
-        let finished = FinishedRun::from_plan(plan, seed, &[], &runs)?;
-        if finished.verdict() == "invalid" && finished.seconds <= 30.0 {
-            caught += 1;
-            slowest = slowest.max(finished.seconds);
-        } else {
-            eprintln!(
-                "  {plan} seed {seed}: {} after {:.1} s {}",
-                finished.verdict(),
-                finished.seconds,
-                finished.reason()
-            );
-        }
-    }
-    Ok((caught, slowest))
-}
-
-/// How many runs are `valid` when the bug is left out.
-fn valid_without_bug(plan: &str, acceptance: &mut Acceptance) -> Result<u64, String> {
-    let runs = acceptance.folder(&format!("{plan}-without"))?;
-    let mut valid = 0;
-    for seed in 1..=acceptance.runs {
-        let finished = FinishedRun::from_plan(plan, seed, &["system.bug=none"], &runs)?;
-        valid += u64::from(finished.verdict() == "valid");
-        acceptance.expect_valid(&format!("{plan} without its bug with seed {seed}"), &finished);
-    }
-    Ok(valid)
 }
 
 /// The ignored tests of the crates: the long forms of tests that CI runs shortened.

@@ -22,9 +22,9 @@ usage: cargo xtask COMMAND
   test [--install]     format, lints, rustdoc, all tests; --install first installs what they need (Debian, as root)
   search               a seed search in every reference protocol, 90 seconds in all: after a change of a protocol
   accept [NAME...] [--times N]
-                       the long acceptance runs that CI has no time for (api, outside, green, red, kill, truth, bench, speed, propose,
-                       build, virtual, fixes, protocols, commit, load, choice); without a name, all of them; --times N runs of each kind
-                       instead of twenty (virtual: a hundred, fixes: one)
+                       the long acceptance runs that CI has no time for: the suites of suites/accept (green, red, power, ...), and
+                       api, outside, kill, truth, bench, speed, propose, build, fixes, protocols, load, choice, ...; without a name,
+                       all of them; NAME/PART for a part of one; --times N runs of each kind
   fuzz [SECONDS]       coverage-guided fuzzing of the importers, 60 seconds without a number
   pgo [WHAT]           builds what is named for speed, guided by the profile of a training run: assize, or one of the benchmarks
                        messages and propose, which are then run; needs `rustup component add llvm-tools`

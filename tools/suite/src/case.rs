@@ -75,6 +75,10 @@ impl CaseSettings {
         }
     }
 
+    pub fn is_seed_search(&self) -> bool {
+        matches!(self.target, Some(Target::SeedSearch(_)))
+    }
+
     /// Lays `over` on top: lists are joined, and everything else is replaced.
     pub fn overlay(mut self, over: &CaseSettings) -> CaseSettings {
         let over = over.clone();

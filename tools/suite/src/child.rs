@@ -104,6 +104,9 @@ impl Attempt {
         let seconds = Some((self.elapsed().as_secs_f64() * 1e3).round() / 1e3);
         let mut record = CaseRecord { seconds, run: self.run(), ..CaseRecord::pending(job) };
         let results = self.results(job);
+        if results.is_null() && matches!(job.target, Target::SeedSearch(_)) {
+            record.run = None;
+        }
         let code = status.code().and_then(|code| u8::try_from(code).ok());
         (record.exit_code, record.message) = match code {
             _ if self.timed_out => (1, format!("timed out after {}", show_seconds(job.timeout().as_secs_f64()))),
@@ -160,6 +163,8 @@ impl Drop for Attempt {
     fn drop(&mut self) {
         let _ = self.child.kill();
         let _ = self.child.wait();
+        // Only an empty folder is removed: that of a seed search that was refused or killed.
+        let _ = self.folder.as_ref().map(fs::remove_dir);
         let _ = fs::remove_file(&self.stdout);
         let _ = fs::remove_file(&self.stderr);
     }

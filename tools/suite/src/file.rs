@@ -54,7 +54,12 @@ impl Suite {
         };
         let mut cases = Vec::new();
         for table in root.tables("case") {
-            let settings = defaults.clone().overlay(&CaseSettings::read(&table));
+            let own = CaseSettings::read(&table);
+            let mut settings = defaults.clone().overlay(&own);
+            if own.is_seed_search() && !defaults.is_seed_search() {
+                // The default overrides are those of plans.
+                settings.set = own.set;
+            }
             if settings.target.is_none() {
                 table.error("", "this case runs nothing", "add `plan`, `audit` or `sim`");
             }

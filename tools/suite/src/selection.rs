@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::str::FromStr;
 use std::time::Duration;
 
-use crate::case::{Case, CaseSettings, Target};
+use crate::case::{Case, CaseSettings};
 use crate::error::SuiteError;
 use crate::file::Suite;
 use crate::job::Job;
@@ -88,8 +88,7 @@ impl Selection {
     }
 
     fn prepare(&self, case: &Case, suite: &Suite) -> Result<Job, SuiteError> {
-        let is_search = matches!(case.settings.target, Some(Target::SeedSearch(_)));
-        let set = if is_search { Vec::new() } else { self.set.clone() };
+        let set = if case.settings.is_seed_search() { Vec::new() } else { self.set.clone() };
         let over = CaseSettings { set, times: self.times, retries: self.retries, ..CaseSettings::default() };
         Job::prepare(&Case { id: case.id.clone(), settings: case.settings.clone().overlay(&over) }, &suite.file)
     }

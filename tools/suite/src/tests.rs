@@ -1,1 +1,118 @@
+use std::collections::BTreeSet;
+use std::path::Path;
+use std::time::Duration;
 
+use serde_json::json;
+
+use crate::condition::Condition;
+use crate::matrix::pairs;
+use crate::record::{CaseRecord, CaseStatus, SuiteRecord};
+use crate::{Coverage, Job, Selection, Suite, render, timetable};
+
+fn parse(text: &str) -> Suite {
+    Suite::parse(Path::new("suite.toml"), text).unwrap_or_else(|error| panic!("{error}"))
+}
+
+fn ids(jobs: &[Job]) -> Vec<&str> {
+    jobs.iter().map(|job| job.id.as_str()).collect()
+}
+
+/// 54 combinations of seed searches, whose settings nobody reads before they run.
+const MATRIX: &str = "[matrix]\nsim = 'raft-kv'\nestimate = '1s'\nexclude = [{ a = 1, b = [1, 2] }]\n\
+                      axes = { a = [1, 2, 3], b = [1, 2, 3], c = [1, 2, 3], d = ['x', 'y'] }\n";
+
+const CASES: &str = "
+    [[case]]\nid = 'timed'\nplan = 'raft-kv'\nestimate = '5s'\ntags = ['slow']
+    [[case]]\nid = 'long'\nsim = 'raft-kv'\nargs = ['--for', '4s']\ntags = ['slow']
+    [[case]]\nid = 'short'\nplan = 'raft-kv'\nset.testbed = 'simulated'\nestimate = '1s'\ntimes = 3";
+
+#[test]
+fn few_combinations_cover_every_pair_that_is_not_excluded() {
+    let matrix = &parse(MATRIX).matrices[0];
+    let chosen = matrix.choose(&|_| unreachable!("there is no budget")).unwrap();
+    assert_eq!(chosen.iter().flat_map(|it| pairs(it)).collect::<BTreeSet<_>>(), matrix.possible_pairs());
+    assert_eq!((matrix.combinations.len(), matrix.possible_pairs().len()), (42, 3 * 9 + 3 * 6 - 2));
+    assert!(chosen.len() <= 12, "{}", chosen.len());
+}
+
+#[test]
+fn a_budget_leaves_cases_out_and_coverage_names_the_best_of_them() {
+    let suite = parse(&format!("{MATRIX}budget = '4500ms'"));
+    let jobs = Selection::default().jobs(&suite).unwrap();
+    assert_eq!(jobs.len(), 4);
+    let result = |job: &Job, status| CaseRecord { status, verdict: Some(job.expected()), ..CaseRecord::pending(job) };
+    let mut results: Vec<CaseRecord> = jobs.iter().map(|job| result(job, CaseStatus::Passed)).collect();
+    results.push(result(&jobs[0], CaseStatus::Failed));
+    let before = Coverage::new(&suite, &suite.matrices[0], &Vec::from_iter(&results));
+    assert_eq!(before.summary(), "matrix: 24 of 43 pairs tried (18 passed, 6 failed), in 4 of 42 combinations");
+
+    let (id, gain) = before.best_next.unwrap();
+    let next = Selection { filters: vec![id], exact: true, ..Selection::default() }.jobs(&suite).unwrap();
+    results.extend(next.iter().map(|job| result(job, CaseStatus::Passed)));
+    let after = Coverage::new(&suite, &suite.matrices[0], &Vec::from_iter(&results));
+    assert_eq!((after.count(None), gain > 0), (19 - gain, true));
+}
+
+#[test]
+fn timed_cases_run_last_and_alone() {
+    let jobs = Selection { seed: Some(7), ..Selection::default() }.jobs(&parse(CASES)).unwrap();
+    assert_eq!(ids(&jobs), ["long", "short/1", "short/2", "short/3", "timed"]);
+    assert_eq!(jobs.iter().map(|job| job.seed).collect::<Vec<_>>(), [7, 7, 8, 9, 7]);
+    let (starts, end) = timetable(&jobs, 2);
+    assert_eq!((starts, end.as_secs()), ([0, 0, 1, 2, 4].map(Duration::from_secs).to_vec(), 9));
+}
+
+#[test]
+fn filters_and_shards_select_cases() {
+    let select = |selection: Selection| ids(&selection.jobs(&parse(CASES)).unwrap()).join(" ");
+    let (all, one) = (Selection::default, |text: &str| vec![text.to_string()]);
+    assert_eq!(select(Selection { filters: one("t/2"), ..all() }), "short/2");
+    assert_eq!(
+        select(Selection { filters: one("short"), exact: true, skip: one("short/1"), ..all() }),
+        "short/2 short/3"
+    );
+    assert_eq!(select(Selection { tags: one("slow"), skip: one("lo"), ..all() }), "timed");
+    assert_eq!(select(Selection { skip_tags: one("slow"), times: Some(1), ..all() }), "short");
+    let shards = ["1/2", "2/2", "9/9"].map(|shard| select(Selection { shard: shard.parse().ok(), ..all() }));
+    assert_eq!(shards, ["short/2 timed", "long short/1 short/3", ""]);
+}
+
+#[test]
+fn mistakes_are_reported_with_their_places() {
+    let text = "[[case]]\nid = 'a'\nplan = 'x'\nexpct = 'invalid'\n[[case]]\nid = 'a'\nplan = 'x'\n[defaults]\nrequire = ['fast']\n\
+                [matrix]\naxes.n = [1]\nexclude = [{ n = 2 }]";
+    let error = Suite::parse(Path::new("suite.toml"), text).unwrap_err().to_string();
+    for part in ["suite.toml:4:1", "did you mean `expect`", "used twice", "`fast` is no condition", "no value `2`"] {
+        assert!(error.contains(part), "{part} is not in:\n{error}");
+    }
+}
+
+#[test]
+fn a_condition_needs_a_value_that_meets_it() {
+    let results =
+        json!({ "faults": [1, 2], "trusted": false, "nodes": { "a": { "ms": 3 }, "b": { "ms": 9.5 } }, "p99": null });
+    let holds = |text: &&str| Condition::parse(text).unwrap().check(&results).is_ok();
+    assert!(["faults >= 2", "faults.0 == 1", "trusted != true", "nodes.*.ms < 10"].iter().all(holds));
+    assert!(!["faults > 2", "nodes.*.ms <= 9", "nodes.*.typo < 1", "p99 < 5", "trusted != 1"].iter().any(holds));
+}
+
+#[test]
+fn text_stays_text_in_every_report() {
+    let message = "<img src=x> | @team [a](b)\u{1b}".to_string();
+    let case = CaseRecord { id: "a".into(), status: CaseStatus::Failed, message, ..CaseRecord::default() };
+    let record = SuiteRecord { cases: vec![case, CaseRecord::default()], ..SuiteRecord::default() };
+    let (junit, markdown) = (render::junit::document(&record), render::markdown::summary(&record, &[]));
+    assert!(junit.contains(r#"failures="1" errors="1""#) && junit.contains("&lt;img") && !junit.contains('\u{1b}'));
+    assert!(markdown.contains(r"| a | failed | 0 | \<img src=x\> \| @&#8203;team \[a\](b)  |"), "{markdown}");
+    assert!(!render::report::page(&record, &[]).contains("<img"));
+}
+
+#[test]
+fn our_own_suites_and_their_plans_can_be_read() {
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../suites");
+    let jobs = |file: &Path| Suite::read(file).and_then(|suite| Selection::default().jobs(&suite));
+    for file in std::fs::read_dir(root.join("accept")).unwrap().map(|entry| entry.unwrap().path()) {
+        jobs(&file).unwrap_or_else(|error| panic!("{error}"));
+    }
+    assert_eq!([jobs(&root.join("all.toml")).unwrap().len(), jobs(&root.join("raft.toml")).unwrap().len()], [60, 7]);
+}

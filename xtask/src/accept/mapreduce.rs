@@ -1,16 +1,13 @@
-//! Tests MapReduce: its output equals that of a sequential run in the simulator and on real nodes,
-//! and it counts the words of 1 GB as Spark does. The parts are `simulated`, `real` and `spark`.
+//! Tests that MapReduce counts the words of 1 GB as Spark does, and measures both.
 
 use std::fs::{self, File};
 use std::io::{self, BufWriter, Write};
 use std::path::Path;
 use std::process::Command;
 
-use super::{Acceptance, FinishedRun, assize};
+use super::{Acceptance, FinishedRun};
 use crate::{error_at, json_output, read, root, write};
 
-const SIMULATED_RUNS: u64 = 10_000;
-const PROGRAMS: [&str; 3] = ["word-count", "inverted-index", "sort"];
 const TEXT_BYTES: usize = 1_000_000_000;
 /// The most frequent word has rank 1, and the rarest this.
 const VOCABULARY: f64 = 200_000.0;
@@ -27,40 +24,6 @@ recovery = { required = false }
 "#;
 
 pub fn run(acceptance: &mut Acceptance) -> Result<(), String> {
-    type Part = fn(&mut Acceptance) -> Result<(), String>;
-    let parts: [(&str, Part); 3] = [("simulated", simulated), ("real", real), ("spark", beside_spark)];
-    if let Some(unknown) = acceptance.parts.iter().find(|part| parts.iter().all(|(name, _)| name != part)) {
-        return Err(format!("there is no part `{unknown}`; known: simulated, real, spark"));
-    }
-    for (name, part) in parts {
-        if acceptance.parts.is_empty() || acceptance.parts.iter().any(|part| part == name) {
-            part(acceptance)?;
-        }
-    }
-    Ok(())
-}
-
-/// An oracle compares the output of every job, and every run ends with jobs that must succeed.
-fn simulated(acceptance: &mut Acceptance) -> Result<(), String> {
-    let result = json_output(assize().args(["sim", "mapreduce", "--json", "--times", &SIMULATED_RUNS.to_string()]))?;
-    eprintln!("simulated: {} in {} runs", result["verdict"], result["runs"]);
-    let holds = result["verdict"] == "valid" && result["runs"].as_u64() >= Some(SIMULATED_RUNS);
-    acceptance.expect(holds, || format!("the seed search is {}: {}", result["verdict"], result["found"]));
-    Ok(())
-}
-
-fn real(acceptance: &mut Acceptance) -> Result<(), String> {
-    let runs = acceptance.folder("runs")?;
-    for (seed, program) in (1..=acceptance.runs).zip(PROGRAMS.iter().cycle()) {
-        let finished = FinishedRun::from_plan("mapreduce", seed, &[&format!("system.program={program}")], &runs)?;
-        let jobs = fs::read_dir(runs.join("latest/output")).map_or(0, Iterator::count);
-        eprintln!("seed {seed:>2} {program:15} {:8} {jobs} jobs {}", finished.verdict(), finished.reason());
-        acceptance.expect_valid(&format!("{program} with seed {seed}"), &finished);
-    }
-    Ok(())
-}
-
-fn beside_spark(acceptance: &mut Acceptance) -> Result<(), String> {
     if crate::output("python3", &["-c", "import pyspark"], &root()).is_err() {
         return Err("`python3` has no PySpark: install Java 17, and `pip install pyspark` in an active venv".into());
     }

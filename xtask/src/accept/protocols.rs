@@ -1,16 +1,13 @@
-//! Tests every reference protocol: the correct one raises no alarm in many simulated runs, and each
-//! planted bug is found soon.
+//! Tests that the seed search finds each planted bug soon.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::path::Path;
 
 use serde_json::Value;
 
 use super::{Acceptance, assize};
-use crate::{json_output, read};
+use crate::read;
 
-/// Each bug is looked for from this many base seeds.
-const BASE_SEEDS: &str = "5";
 /// The limit on the median processor time until a bug is found, in seconds.
 const SECONDS: f64 = 5.0;
 
@@ -20,12 +17,11 @@ pub fn run(acceptance: &mut Acceptance) -> Result<(), String> {
     let parts = std::mem::take(&mut acceptance.parts);
     let mut searches = BTreeMap::new();
     if parts.is_empty() {
-        searches.extend(bugs(None, &folder)?);
+        searches.extend(bugs(None, &folder, acceptance.runs)?);
     }
     for protocol in &parts {
-        searches.extend(bugs(Some(protocol), &folder)?);
+        searches.extend(bugs(Some(protocol), &folder, acceptance.runs)?);
     }
-    let protocols: BTreeSet<String> = searches.keys().map(|(protocol, _)| protocol.clone()).collect();
     eprintln!("{:16} {:28} {:>9} {:>9}", "protocol", "planted", "found", "median s");
     for ((protocol, bug), seconds) in &searches {
         let (found, median) = (seconds.iter().flatten().count(), median(seconds));
@@ -34,22 +30,19 @@ pub fn run(acceptance: &mut Acceptance) -> Result<(), String> {
         acceptance
             .expect(median.is_some_and(|median| median <= SECONDS), || format!("{protocol} with {bug}: {result} s"));
     }
-    for protocol in &protocols {
-        let result = json_output(assize().args(["sim", protocol, "--json", "--times", &acceptance.runs.to_string()]))?;
-        let verdict = result["verdict"].as_str().unwrap_or("none");
-        eprintln!("{protocol:16} {:28} {:>9} {:>9}", "nothing", format!("{} runs", result["runs"]), verdict);
-        acceptance.expect(verdict == "valid", || format!("{protocol} is {verdict}: {}", result["found"]));
-    }
     Ok(())
 }
 
 /// By protocol and bug, the processor time of each search; none if it found nothing.
 type SearchTimes = BTreeMap<(String, String), Vec<Option<f64>>>;
 
-fn bugs(protocol: Option<&str>, folder: &Path) -> Result<SearchTimes, String> {
+fn bugs(protocol: Option<&str>, folder: &Path, base_seeds: u64) -> Result<SearchTimes, String> {
     let file = folder.join(protocol.unwrap_or("all")).with_extension("jsonl");
     let mut command = assize();
-    command.args(["sim", "--bugs", "--times", BASE_SEEDS, "--threads", "1", "--save"]).arg(&file).args(protocol);
+    command
+        .args(["sim", "--bugs", "--times", &base_seeds.to_string(), "--threads", "1", "--save"])
+        .arg(&file)
+        .args(protocol);
     let output = command.output().map_err(|error| format!("assize does not start: {error}"))?;
     if output.status.code().is_none_or(|code| code > 1) {
         return Err(format!("the searches ended with {}: {}", output.status, String::from_utf8_lossy(&output.stderr)));

@@ -40,6 +40,7 @@ mod sim;
 mod simulated;
 mod spellings;
 mod stdio;
+mod suite;
 mod trial;
 mod unsupported_faults;
 mod virtual_limits;

@@ -1,5 +1,4 @@
-//! Tests that scenarios find the bugs of the example shop and bank, and measures what a step costs
-//! the load engine.
+//! Measures what a step of a scenario costs the load engine.
 
 use std::time::Duration;
 
@@ -7,28 +6,9 @@ use serde_json::Value;
 
 use super::super::{Acceptance, FinishedRun};
 
-pub fn run(acceptance: &mut Acceptance) -> Result<(), String> {
-    let runs = acceptance.folder("scenarios")?;
-    for name in ["shop", "bank"] {
-        let (mut valid, mut found) = (0, 0);
-        for seed in 1..=acceptance.runs {
-            let right = FinishedRun::from_plan(&format!("examples/{name}/right.toml"), seed, &[], &runs)?;
-            let wrong = FinishedRun::from_plan(&format!("examples/{name}/wrong.toml"), seed, &[], &runs)?;
-            valid += u64::from(right.verdict() == "valid");
-            found += u64::from(wrong.verdict() == "invalid");
-            acceptance.expect(right.verdict() != "invalid", || format!("{name} seed {seed}: {}", right.reason()));
-        }
-        let (all, spare) = (acceptance.runs, acceptance.allowed_misses());
-        eprintln!("{name}: {valid} of {all} valid; of the wrong one {found} are invalid");
-        acceptance
-            .expect(valid + spare >= all && found + spare >= all, || format!("{name}: {valid} valid, {found} found"));
-    }
-    cost(acceptance)
-}
-
 /// The processor time of the load engine for a step, beside that for a read of a register: the same
 /// request, of the same server.
-fn cost(acceptance: &mut Acceptance) -> Result<(), String> {
+pub fn run(acceptance: &mut Acceptance) -> Result<(), String> {
     let store = testkit::http::slow_store(Duration::ZERO);
     let folder = acceptance.folder("steps")?;
     for (name, workload) in [("register", REGISTER), ("scenario", SCENARIO)] {
