@@ -18,6 +18,7 @@ use crate::{error_at, output, read_json, root, step};
 mod api;
 mod choice;
 mod drivers;
+mod files;
 mod fixes;
 mod kill;
 mod load;
@@ -115,6 +116,7 @@ const STEPS: &[Step] = &[
         runs: 5,
         run: drivers::run,
     },
+    Step { name: "files", promise: "the workload `files` measures within 15 % of fio", runs: 5, run: files::run },
     Step {
         name: "python",
         promise: "the wheel, installed outside the checkout, runs the default plan and checks histories",

@@ -20,6 +20,9 @@ const NEEDS: &[(&str, &str)] = &[
     ("/usr/share/java/zookeeper.jar", "zookeeper"),
     ("/usr/share/java/slf4j-simple.jar", "libslf4j-java"),
     ("/usr/lib/python3/dist-packages/kazoo", "python3-kazoo"),
+    ("mfsmaster", "moosefs-master"),
+    ("mfschunkserver", "moosefs-chunkserver"),
+    ("mfsmount", "moosefs-client"),
     ("node", "nodejs"),
 ];
 

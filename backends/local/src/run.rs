@@ -42,6 +42,9 @@ pub(crate) fn run(
     journal: &mut Journal<'_>,
 ) -> Result<(), RunError> {
     let deployed = DeployedSystem::prepare(backend, plan, guard, journal.folder())?;
+    for folder in plan.system.driver.temporary_folders(&plan.system.servers(&deployed.site)) {
+        guard.tag().add_temporary(&folder)?;
+    }
     journal.started(plan, deployed.name, &deployed.notes)?;
     journal.left_out(deployed.left_out.clone())?;
     let done = run_nodes(&deployed, plan, stop, journal);

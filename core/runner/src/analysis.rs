@@ -162,7 +162,7 @@ impl StoredRun {
         results.checks.extend(self.oracles_check());
         results.checks.extend(self.review.checks.clone());
         results.notes.extend(self.review.notes.clone());
-        results.tasks = self.review.tasks.clone();
+        (results.tasks, results.tables) = (self.review.tasks.clone(), self.review.tables.clone());
         let evidence = self.evidence();
         results.checks.extend(evidence.checks);
         results.notes.extend(evidence.notes);

@@ -87,6 +87,7 @@ pub(crate) fn run_backend<'a>(
     let mut journal = Journal::open(&plan, folder, command, emit)?;
     let done = backend.run(&mut plan, stop, &mut journal).map_err(|error| with_client_log(error, journal.folder()));
     let done = done.and_then(|()| Ok(plan.system.deployment.review(journal.folder().path())?));
+    let done = done.and_then(|()| Ok(plan.system.driver.review(journal.folder().path())?));
     Ok((journal, done))
 }
 

@@ -70,17 +70,10 @@ impl<'a> PhaseRunner<'a> {
             let targets = self.targets(self.system.info().serving_nodes());
             return trial::TrialSender::new(self.generator, stages, tap, targets, self.client.timeout).send_all();
         }
-        let mut first = FinalReads::before_load(&*self.generator);
-        if !first.batch(true).is_empty() {
-            stages.enter("first reads")?;
-            self.read_all(&mut first, Phase::Warmup, stages)?;
-        }
-        if !self.phases.warmup.is_zero() {
-            stages.enter("warm-up")?;
-            self.load(Phase::Warmup, self.phases.warmup, self.client.timeout, stages)?;
-        }
+        let runs_jobs = self.system.driver.runs_jobs();
+        if runs_jobs { self.run_baseline(stages) } else { self.warm_up(stages) }?;
         stages.begin_load()?;
-        self.load(Phase::Load, self.phases.load, LOAD_DRAIN, stages)?;
+        self.load(Phase::Load, self.phases.load, if runs_jobs { self.client.timeout } else { LOAD_DRAIN }, stages)?;
         stages.wait_healed()?;
         // A run at rate 0 only watches the nodes.
         if self.phases.final_reads && !stages.is_stopped() && stages.next_index() > 0 {
@@ -91,6 +84,35 @@ impl<'a> PhaseRunner<'a> {
             stages.ended(record)?;
         }
         Ok(())
+    }
+
+    /// The workload's first reads, then load without faults.
+    fn warm_up(&mut self, stages: &mut dyn Stages) -> Result<(), RunError> {
+        let mut first = FinalReads::before_load(&*self.generator);
+        if !first.batch(true).is_empty() {
+            stages.enter("first reads")?;
+            self.read_all(&mut first, Phase::Warmup, stages)?;
+        }
+        if !self.phases.warmup.is_zero() {
+            stages.enter("warm-up")?;
+            self.load(Phase::Warmup, self.phases.warmup, self.client.timeout, stages)?;
+        }
+        Ok(())
+    }
+
+    /// Runs the job without faults, with which the later ones are compared.
+    fn run_baseline(&mut self, stages: &mut dyn Stages) -> Result<(), RunError> {
+        stages.enter("baseline")?;
+        let batch = Vec::from_iter(self.generator.first().into_iter().map(|job| (job, Target::Leader)));
+        match self.send(&batch, Phase::Warmup, stages)?.into_iter().flatten().find(|answer| !answer.is_ok()) {
+            Some(failed) if !stages.is_stopped() => {
+                let is_late = matches!(failed.completion.error, ErrorKind::Timeout | ErrorKind::Abandoned);
+                let cause =
+                    if is_late { "it takes longer than `client.timeout`".into() } else { describe_error(&failed) };
+                Err(RunError::Unavailable(format!("the job fails without any fault: {cause}")))
+            }
+            _ => Ok(()),
+        }
     }
 
     /// Lets a client log in and create what the workload needs.

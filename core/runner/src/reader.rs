@@ -173,7 +173,8 @@ impl Registry {
         let initial = initial(&root.section("workload"), system.as_ref());
         let profile = match generator.as_ref().and_then(|(_, generator)| generator.arrivals()) {
             Some(arrivals) => files::profile(&root, arrivals, phases.warmup),
-            None => Profile::from_plan(&root.section("load"), seed.derive("load")),
+            None => default_profile(&root, system.as_ref())
+                .or_else(|| Profile::from_plan(&root.section("load"), seed.derive("load"))),
         };
         let mut client = client(&root.section("client"), profile.as_ref(), system.as_ref());
         if let (Some((_, generator)), Some(client)) = (&generator, &mut client) {
@@ -253,6 +254,10 @@ fn check_functions(root: &Table<'_>, system: &mut System, workload: &Workload, g
         system.driver = driver;
         return;
     }
+    if workload.has_own_driver() && system.driver.only_workload().is_none() {
+        let message = format!("the workload `{}` needs a client of its own", workload.name);
+        return section.error("kind", message, format!("write `client.kind = \"{}\"`", workload.name));
+    }
     if system.driver.is_user_defined() {
         needs.one_key = section.get::<u64>("keys") == Some(1);
         return system.driver.check_client(&root.section("client"), &needs);
@@ -301,6 +306,12 @@ fn check_users(root: &Table<'_>, generator: &dyn Generator, client: &load::Setti
             format!("set `{setting} = {rows}`, or `share = true` if users may have the same row"),
         );
     }
+}
+
+/// The driver's own load profile, if it has one and the plan has none.
+fn default_profile(root: &Table<'_>, system: Option<&System>) -> Option<Profile> {
+    let system = system.filter(|_| !root.keys().contains(&"load"))?;
+    system.driver.default_processes(system.info().serving_nodes()).map(Profile::closed)
 }
 
 fn is_closed(profile: &Profile) -> bool {
@@ -375,7 +386,9 @@ fn client(table: &Table<'_>, profile: Option<&Profile>, system: Option<&System>)
     let target = default
         .filter(|_| !table.keys().contains(&"target"))
         .map(|default| table.choice_or("target", TargetPolicy::NAMES, default));
+    let timeout = system.and_then(|system| system.driver.default_timeout()).map(|default| table.or("timeout", default));
     let mut settings = load::Settings::from_plan(table)?;
+    settings.timeout = timeout.unwrap_or(settings.timeout);
     settings.target = target.unwrap_or(settings.target);
     if let Some(Profile::Closed { processes, .. }) = profile {
         settings.processes = settings.processes.max(*processes);

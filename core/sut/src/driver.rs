@@ -1,9 +1,10 @@
 //! The [`Driver`] interface: how operations are sent to a system.
 
 use std::net::SocketAddr;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::Arc;
+use std::time::Duration;
 
 use base::NodeId;
 use history::{Function, Invocation};
@@ -66,6 +67,36 @@ pub trait Driver: Send + Sync {
     /// The default of `client.target`, if it is not the leader.
     fn default_target(&self) -> Option<&'static str> {
         None
+    }
+
+    /// The default of `client.timeout`, if its operations take longer than requests do.
+    fn default_timeout(&self) -> Option<Duration> {
+        None
+    }
+
+    /// The processes of a closed loop for a plan without `[load]`, given the number of nodes that
+    /// serve clients. `None`: the plan must have a load profile.
+    fn default_processes(&self, _nodes: usize) -> Option<usize> {
+        None
+    }
+
+    /// Whether its operations are batch jobs. The workload's first operation, the baseline, then
+    /// replaces the warm-up and must succeed, and the load phase waits for its last job.
+    fn runs_jobs(&self) -> bool {
+        false
+    }
+
+    /// The folders that clients create outside the run folder. They are removed after the run.
+    fn temporary_folders(&self, _servers: &Servers<'_>) -> Vec<PathBuf> {
+        Vec::new()
+    }
+
+    /// As [`Deployment::review`], for what the clients have recorded.
+    ///
+    /// # Errors
+    /// If a file cannot be read or written.
+    fn review(&self, _run_folder: &Path) -> std::io::Result<()> {
+        Ok(())
     }
 
     /// Where a final read goes. A read goes to every node, so that a node cannot hide a loss. A

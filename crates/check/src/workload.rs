@@ -9,11 +9,14 @@
 //! - [`interpretations`]: the workloads that a history may belong to; [`recognise()`]: the
 //!   likeliest.
 
+mod files;
+mod job;
 mod object;
 mod recognise;
 mod register;
 mod scenario;
 mod shape;
+mod timed;
 mod transaction;
 pub mod unread;
 
@@ -134,6 +137,8 @@ pub static WORKLOADS: &[&Workload] = &[
     &object::LEADER,
     &object::WATCH,
     &scenario::SCENARIO,
+    &files::FILES,
+    &job::JOB,
 ];
 
 impl Workload {

@@ -188,6 +188,14 @@ pub enum Command {
     /// Run one node of a reference protocol (started by the testbed)
     #[command(hide = true)]
     Node(NodeOptions),
+    /// Run a built-in client program (started by the load engine)
+    #[command(hide = true)]
+    Client {
+        /// The driver that it belongs to
+        name: String,
+        /// Its arguments
+        arguments: Vec<String>,
+    },
     /// Probe whether virtual time works here (started by `list`)
     #[command(hide = true)]
     TryVirtual {

@@ -104,6 +104,7 @@ fn dispatch(arguments: Arguments) -> CliResult {
             Ok(Exit::Success)
         }
         Some(Command::Node(options)) => node::command(options),
+        Some(Command::Client { name, arguments }) => node::client(&name, &arguments),
         Some(Command::TryVirtual { folder }) => Ok(virtual_probe::command(&folder)),
         Some(Command::Reference { check, write: _, folder }) => reference::command(&folder, check),
     }

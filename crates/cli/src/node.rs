@@ -1,5 +1,5 @@
-//! `assize node`: runs one node of a reference protocol until it is stopped. Testbeds start this
-//! hidden subcommand.
+//! The hidden subcommands that a run starts: `assize node`, one node of a reference protocol, and
+//! `assize client`, a built-in client program.
 
 use std::net::SocketAddr;
 
@@ -20,6 +20,15 @@ pub fn command(options: NodeOptions) -> CliResult {
     let node = read(options).map_err(|error| Exit::Unavailable.error(error))?;
     reference_system::serve(protocol, node).map_err(|error| Exit::Unavailable.error(error.to_string()))?;
     Ok(Exit::Success)
+}
+
+/// Serves the operations on standard input.
+pub fn client(name: &str, arguments: &[String]) -> CliResult {
+    let Some((_, serve)) = registry::CLIENT_PROGRAMS.iter().find(|(known, _)| *known == name) else {
+        return Err(Exit::Usage.error(format!("there is no client program `{name}`")));
+    };
+    let served = serve(arguments, &mut std::io::stdin().lock(), &mut std::io::stdout());
+    served.map(|()| Exit::Success).map_err(|error| Exit::Unavailable.error(error.to_string()))
 }
 
 fn read(options: NodeOptions) -> Result<NodeSettings, String> {

@@ -42,6 +42,7 @@ systems! {
         command_system::COMMAND,
         command_system::ENDPOINTS,
         compose_system::SYSTEM,
+        files_driver::SYSTEM,
     }
 }
 
@@ -53,7 +54,13 @@ static DRIVERS: &[DriverKind] = &[
     stdio_driver::PYTHON,
     resp_driver::DRIVER,
     postgres_driver::DRIVER,
+    files_driver::DRIVER,
+    job_driver::DRIVER,
 ];
+
+/// The client programs that `assize client NAME` runs.
+pub static CLIENT_PROGRAMS: &[(&str, stdio_driver::built_in::ClientProgram)] =
+    &[(files_driver::DRIVER.name, files_driver::serve), (job_driver::DRIVER.name, job_driver::serve)];
 
 /// The values of `testbed`, the default first.
 static BACKENDS: &[BackendKind] = &[

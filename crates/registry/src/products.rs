@@ -41,6 +41,8 @@ products! {
     "nats": "plan.toml" "power-cut.toml" "direct-get.toml" "client.py";
     "rabbitmq": "plan.toml" "mirrored.toml" "no-confirms.toml" "client.py";
     "mongodb": "plan.toml" "w1.toml" "stale-reads.toml" "client.py";
+    "spark": "plan.toml" "side-effects.toml" "job.py";
+    "moosefs": "plan.toml" "one-copy.toml" "cached.toml";
 }
 
 impl Product {

@@ -35,7 +35,7 @@ pub use results::{
     NodeResources, Objective, ObjectiveStatus, Operations, Problem, Rate, Recovery, RecoveryState, Resources,
     RunResults, Scenario, Series, Severity, SpectrumPoint, Step, TimelineEvent, TimelineEventKind, Verdict, Window,
 };
-pub use review::{Review, TaskAttempt};
+pub use review::{MetricTable, Review, TaskAttempt};
 pub use skipped::SkippedFault;
 pub use stress::{Overload, Stress};
 pub use terminal::Colour;

@@ -114,6 +114,9 @@ pub struct RunResults {
     /// The attempts of the tasks of batch jobs; absent for other systems.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub tasks: Vec<TaskAttempt>,
+    /// Measurements that only this system or workload has; absent for most.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub tables: Vec<crate::MetricTable>,
     /// Latency by share of operations.
     pub spectrum: Vec<SpectrumPoint>,
     /// What a reader should know: what was left out, what was cleaned up.
@@ -210,6 +213,7 @@ impl Default for RunResults {
             trends: Vec::new(),
             nodes_over_time: Vec::new(),
             tasks: Vec::new(),
+            tables: Vec::new(),
             spectrum: Vec::new(),
             notes: Vec::new(),
             repeat: Vec::new(),

@@ -16,6 +16,8 @@ pub struct Review {
     pub notes: Vec<String>,
     /// The attempts of tasks, in the order of their start.
     pub tasks: Vec<TaskAttempt>,
+    /// Measurements that only this system or workload has.
+    pub tables: Vec<MetricTable>,
 }
 
 impl Review {
@@ -44,4 +46,42 @@ pub struct TaskAttempt {
     pub outcome: String,
     /// Why it failed; may be empty.
     pub error: String,
+}
+
+/// A table of numbers, such as the throughput of each kind of file I/O.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct MetricTable {
+    /// Its heading, in lower case.
+    pub title: String,
+    /// The name of each column, with its unit.
+    pub columns: Vec<String>,
+    /// The name of each row, and a number for each column where one applies.
+    pub rows: Vec<(String, Vec<Option<f64>>)>,
+}
+
+impl MetricTable {
+    /// A table without rows.
+    pub fn new(title: &str, columns: &[&str]) -> MetricTable {
+        MetricTable {
+            title: title.into(),
+            columns: columns.iter().map(ToString::to_string).collect(),
+            rows: Vec::new(),
+        }
+    }
+
+    /// The headings, with an empty one above the names of the rows.
+    pub(crate) fn headings(&self) -> Vec<&str> {
+        std::iter::once("").chain(self.columns.iter().map(String::as_str)).collect()
+    }
+
+    /// The text of each cell of a row.
+    pub(crate) fn cells(&self, row: &[Option<f64>]) -> Vec<String> {
+        let show = |number: f64| match number.fract() == 0.0 || number >= 100.0 {
+            true => base::units::show_count(number.round() as u64),
+            false => measure::growth::three_digits(number),
+        };
+        (0..self.columns.len()).map(|column| row.get(column).copied().flatten().map_or(String::new(), show)).collect()
+    }
 }

@@ -30,6 +30,7 @@ impl RunResults {
         objectives(&mut page, self);
         metrics(&mut page, self);
         steps::steps(&mut page, self);
+        steps::tables(&mut page, self);
         faults(&mut page, self);
         problems(&mut page, self);
         notes(&mut page, self);
@@ -321,7 +322,11 @@ impl Table {
     }
 
     fn row<const N: usize>(&mut self, cells: [(&str, &'static str); N]) {
-        self.rows.push(cells.iter().map(|(text, colour)| (printable(text), *colour)).collect());
+        self.row_from(cells);
+    }
+
+    fn row_from<'t>(&mut self, cells: impl IntoIterator<Item = (&'t str, &'static str)>) {
+        self.rows.push(cells.into_iter().map(|(text, colour)| (printable(text), colour)).collect());
     }
 
     fn widths(&self) -> Vec<usize> {

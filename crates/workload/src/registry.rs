@@ -9,8 +9,8 @@ use plan::Table;
 use plan::reference::{Field, Section, field};
 
 use crate::{
-    Generator, bank, cas_register, counter, fenced_mutex, fifo_queue, guarded_file, kafka, list_append, pn_counter,
-    register, rw_register, scenario, set, set_full, total_queue, trace, unique_ids, ycsb,
+    Generator, bank, cas_register, counter, fenced_mutex, fifo_queue, files, guarded_file, job, kafka, list_append,
+    pn_counter, register, rw_register, scenario, set, set_full, total_queue, trace, unique_ids, ycsb,
 };
 
 /// Every workload, in the order of lists. Help, docs, `assize list` and plans read this list.
@@ -34,6 +34,8 @@ pub static WORKLOADS: &[&Workload] = &[
     &ycsb::scans::YCSB_E,
     &trace::TRACE,
     &scenario::SCENARIO,
+    &files::FILES,
+    &job::JOB,
 ];
 
 /// A workload that a plan can name: what people should know about it, and how it is made from a
@@ -89,9 +91,14 @@ impl Workload {
         if self.is_of_registers() { self.object } else { self.name }
     }
 
+    /// Whether only the driver of the same name can run it.
+    pub fn has_own_driver(&self) -> bool {
+        [files::FILES.name, job::JOB.name].contains(&self.name)
+    }
+
     /// Whether its name alone is enough: no setting is required.
     pub fn stands_alone(&self) -> bool {
-        !self.options.iter().any(|option| option.default == "required")
+        !self.has_own_driver() && !self.options.iter().any(|option| option.default == "required")
     }
 
     /// What the `[workload]` section takes when it names this workload.
@@ -133,6 +140,14 @@ const MIX: Section = Section {
         field("poll", "a share", "\"45%\"", "What is polled from them."),
         field("commit", "a share", "\"5%\"", "Offsets that consumers commit."),
         field("assign", "a share", "\"0%\"", "Consumers that restart and fetch their committed offsets."),
+        field("overwrite", "a share", "\"15%\"", "Files that are written in place. `read` has 40 % of files."),
+        field("rename", "a share", "\"15%\"", "Files that are replaced by a rename."),
+        field("create", "a share", "\"10%\"", "New files, which are read at the end."),
+        field("seq-write", "a share", "\"4%\"", "Sequential writes of a whole data file."),
+        field("seq-read", "a share", "\"4%\"", "Sequential reads of it."),
+        field("rand-write", "a share", "\"4%\"", "Batches of random writes to it."),
+        field("rand-read", "a share", "\"4%\"", "Batches of random reads of it."),
+        field("metadata", "a share", "\"4%\"", "Batches of create, stat, rename, readdir and unlink."),
     ],
 };
 

@@ -70,6 +70,10 @@ impl StdioClient {
             body: reason.filter(|_| error.is_none()).map(Datum::from).unwrap_or_default(),
         };
         match reply.get("outcome").and_then(Datum::text) {
+            // Our own client programs serve these objects.
+            Some("ok") if matches!(invocation.object, "files" | "job") => {
+                Answer::ok(reply.get("value").cloned().unwrap_or_default())
+            }
             Some("ok") => match history_value(invocation, reply.get("value").unwrap_or(&Datum::Nil)) {
                 Ok(value) => Answer::ok(value),
                 Err(expected) => {

@@ -15,6 +15,7 @@ use sut::{Driver, DriverKind, MissingDependency, NodeTemplates, Servers, shell};
 
 use self::python::PythonClient;
 
+pub mod built_in;
 mod client;
 mod python;
 

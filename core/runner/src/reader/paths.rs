@@ -75,10 +75,10 @@ fn kind_of(setting: &str) -> Option<SettingKind> {
     Some(match keys[..] {
         ["client", "script"] | ["system", "files", _, .., "template"] => SettingKind::Attached,
         ["system", "bin" | "path"] | ["system", "requires", "file"] | ["faults", _, "bin"] => SettingKind::Path,
-        ["system", "file" | "input"] => SettingKind::File,
+        ["system", "file" | "input" | "folders"] => SettingKind::File,
         ["client", "ca" | "python"] | ["client", "tls", "ca"] => SettingKind::Path,
         ["system", "start", _] | ["system", "ready" | "leader", "command"] => SettingKind::Command,
-        ["system", "mapper" | "combiner" | "reducer"] => SettingKind::Command,
+        ["system", "mapper" | "combiner" | "reducer"] | ["client", "records"] => SettingKind::Command,
         ["system" | "client", key] if COMMANDS.contains(&key) => SettingKind::Command,
         ["system" | "client", ..] => SettingKind::Text,
         _ => return None,

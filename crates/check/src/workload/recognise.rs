@@ -65,6 +65,13 @@ pub fn interpretations(events: &Events) -> Vec<Interpretation> {
     if has("txn") {
         return vec![Interpretation::new(micro_operations(events), "`txn`")];
     }
+    let first_has = |field: &str| events.iter().next().is_some_and(|event| event.value().get(field).is_some());
+    if first_has("job") && has("submit") {
+        return vec![Interpretation::new("job", "it submits a `job`")];
+    }
+    if first_has("file") && first_has("how") {
+        return vec![Interpretation::new("files", "it writes a `file`")];
+    }
     if let Some((function, workload)) = DISTINCTIVE_FUNCTIONS.iter().find(|(function, _)| has(function)) {
         let workload = match *workload {
             "mutex" if has("write") => "guarded-file",

@@ -47,6 +47,8 @@ impl Shape {
             "fifo-queue" if model == "linearizable" => &ORDERED_QUEUE,
             "fifo-queue" | "at-least-once" | "total-queue" => &QUEUE,
             "stack" => &STACK,
+            "files" => &Shape { functions: &["write", "read", "submit"], reads: None },
+            "job" => &Shape { functions: &["submit"], reads: None },
             "set" | "set-full" | "comments" | "broadcast" => &ELEMENTS,
             "counter" | "pn-counter" => &COUNTER,
             "kv" => &STRINGS,

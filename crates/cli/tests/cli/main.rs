@@ -14,6 +14,7 @@ mod compose;
 mod exhaustive;
 mod imported;
 mod io_errors;
+mod jobs_and_files;
 mod killed;
 mod limits;
 mod load;

@@ -82,7 +82,7 @@ fn requests(bench: &Bench) -> Vec<Value> {
 fn no_workload_passes_against_a_store_that_breaks_halfway() {
     let bench = bench();
     let mut wrong = Vec::new();
-    for workload in WORKLOADS {
+    for workload in WORKLOADS.iter().filter(|workload| !workload.has_own_driver()) {
         for flaw in ["none"].iter().chain(&FLAWS) {
             let (ended, results) = run(&bench, &plan(&bench, workload, flaw), &[]);
             let checked_again = bench.assize(&["check", "runs/latest"]).code;

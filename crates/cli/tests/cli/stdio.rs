@@ -30,7 +30,10 @@ fn form(request: &Value) -> impl PartialEq {
 #[test]
 fn the_page_has_the_lines_of_every_workload() {
     testkit::require!(&["python3"]);
-    let workloads: Vec<_> = workload::WORKLOADS.iter().filter(|workload| workload.name != "scenario").collect();
+    let workloads: Vec<_> = workload::WORKLOADS
+        .iter()
+        .filter(|workload| workload.name != "scenario" && !workload.has_own_driver())
+        .collect();
     // A trial mostly waits for its processes.
     std::thread::scope(|scope| {
         for some in workloads.chunks(6) {

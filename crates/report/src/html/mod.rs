@@ -28,6 +28,7 @@ impl RunResults {
             messages::messages,
             sections::timeline,
             tasks::tasks,
+            sections::tables,
             time_series::charts,
             availability::availability,
             nodes::nodes,

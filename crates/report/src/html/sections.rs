@@ -132,6 +132,15 @@ pub(super) fn timeline(results: &RunResults) -> Markup {
     html::section("timeline", "What happened around it", html::paragraph("muted", about) + table)
 }
 
+pub(super) fn tables(results: &RunResults) -> Markup {
+    let section = |(index, table): (usize, &crate::MetricTable)| {
+        let rows = table.rows.iter().map(|(name, numbers)| html::number_row(name, &table.cells(numbers)));
+        let content = html::table("numbers", &table.headings(), rows.collect());
+        html::section(&format!("table-{index}"), &capitalize(&table.title), content)
+    };
+    results.tables.iter().enumerate().map(section).collect()
+}
+
 pub(super) fn outcomes(results: &RunResults) -> Markup {
     if results.operations.asked() == 0 {
         return Markup::default();

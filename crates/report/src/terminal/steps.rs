@@ -1,4 +1,4 @@
-//! The tables of scenarios and their steps in the terminal summary.
+//! The tables of a workload in the terminal summary: scenarios, their steps, and its own metrics.
 
 use base::units::show_count;
 
@@ -43,4 +43,21 @@ pub(super) fn steps(page: &mut Page, results: &RunResults) {
         table.row(cells.map(|text| (text.as_str(), "")));
     }
     page.table(table);
+}
+
+pub(super) fn tables(page: &mut Page, results: &RunResults) {
+    const MAX_ROWS: usize = 20;
+    for metrics in &results.tables {
+        page.heading(&metrics.title);
+        let mut table = Table::new(&[vec![Align::Left], vec![Align::Right; metrics.columns.len()]].concat());
+        table.row_from(metrics.headings().into_iter().map(|text| (text, DIM)));
+        for (name, numbers) in metrics.rows.iter().take(MAX_ROWS) {
+            table.row_from(std::iter::once(name).chain(&metrics.cells(numbers)).map(|text| (text.as_str(), "")));
+        }
+        if metrics.rows.len() > MAX_ROWS {
+            let more = format!("{} more in the report", metrics.rows.len() - MAX_ROWS);
+            table.row_from(std::iter::once(&more).chain(&metrics.cells(&[])).map(|text| (text.as_str(), DIM)));
+        }
+        page.table(table);
+    }
 }

@@ -1,0 +1,225 @@
+//! Checks a file system: a read returns a whole version of its file, and no older one than the last
+//! that was closed before the read began. `O(n log n)`.
+//!
+//! A file that is written in place may be torn while a write is in progress, or after two writes have
+//! overlapped. A write with an unknown outcome stays in progress forever. A file that is replaced by
+//! a rename is never torn or missing.
+
+use std::collections::BTreeMap;
+
+use base::Time;
+use check_report::{Anomaly, Report};
+use history::event::{Events, Value};
+use history::{Outcome, Phase};
+
+use super::timed::{self, TimedOperation, anomaly};
+use super::{CheckError, CheckRequest, Workload};
+
+/// The model in which clients may cache: only the final reads must be up to date.
+const DURABLE: &str = "durable";
+
+pub(super) static FILES: Workload = Workload {
+    name: "files",
+    aliases: &[],
+    summary: "`write` of a version of a file, in place, by a rename or as a new file, and `read` of a whole file",
+    models: &["close-to-open-consistent", DURABLE],
+    settings: &[],
+    decide,
+};
+
+type Operation<'h> = &'h TimedOperation<'h>;
+
+fn decide(events: &Events, model: &str, request: &CheckRequest) -> Result<Report, CheckError> {
+    let operations = TimedOperation::all(events)?;
+    let mut files: BTreeMap<&str, Vec<Operation<'_>>> = BTreeMap::new();
+    let mut anomalies = Vec::new();
+    for operation in &operations {
+        match (operation.argument("file"), operation.result("corrupt").and_then(Value::word)) {
+            (Some(name), _) => files.entry(name).or_default().push(operation),
+            (None, Some(how)) => {
+                let pattern = operation.argument("io").unwrap_or("I/O");
+                anomalies.push(anomaly(
+                    "corrupt data",
+                    pattern,
+                    &[(operation, format!("read back wrong data: {how}"))],
+                ));
+            }
+            (None, None) => {}
+        }
+    }
+    let reads = || operations.iter().filter(|operation| operation.pair.function() == "read" && operation.is_ok());
+    let serves_reads = reads().any(|read| read.is_in(Phase::Final));
+    for (name, operations) in files {
+        let file = FileHistory::new(name, &operations);
+        let wrong_read =
+            file.reads.iter().find_map(|read| file.check(read, model != DURABLE || read.is_in(Phase::Final)));
+        anomalies.extend(wrong_read.or_else(|| file.unreadable().filter(|_| serves_reads)));
+    }
+    let unknown = reads().all(|read| version(read).is_none()).then(|| "no written file was ever read".to_string());
+    Ok(timed::report(anomalies, unknown, operations.len(), request))
+}
+
+/// The operations on one file.
+struct FileHistory<'h> {
+    name: &'h str,
+    reads: Vec<Operation<'h>>,
+    /// The writes that may have happened, in order of invocation.
+    writes: Vec<Operation<'h>>,
+    by_version: BTreeMap<i64, Operation<'h>>,
+    /// For each end of one of them, in order: the write that began last among those ended by then.
+    latest: Vec<(Time, Operation<'h>)>,
+}
+
+impl<'h> FileHistory<'h> {
+    fn new(name: &'h str, operations: &[Operation<'h>]) -> FileHistory<'h> {
+        let (mut writes, reads): (Vec<_>, Vec<_>) = operations.iter().partition(|it| it.pair.function() == "write");
+        writes.retain(|write: &Operation<'h>| write.pair.outcome != Outcome::Fail);
+        let mut by_end = writes.clone();
+        by_end.sort_by_key(|write| write.done);
+        let mut latest: Vec<(Time, Operation<'h>)> = by_end.iter().map(|write| (write.done, *write)).collect();
+        for at in 1..latest.len() {
+            latest[at].1 = std::cmp::max_by_key(latest[at - 1].1, latest[at].1, |write| write.sent);
+        }
+        // Of a write that was retried, the attempt that ends last counts.
+        let by_version = by_end.iter().filter_map(|write| Some((version(write)?, *write))).collect();
+        FileHistory { name, reads, writes, by_version, latest }
+    }
+
+    /// The anomaly that a read shows. Without `must_be_fresh`, the client may have cached any past
+    /// state.
+    fn check(&self, read: Operation<'h>, must_be_fresh: bool) -> Option<Anomaly> {
+        if !read.is_ok() {
+            return None;
+        }
+        let latest = self.latest_before(read.sent).filter(|_| must_be_fresh);
+        let found = |kind, what: String, writes: &[Operation<'h>]| {
+            let witness: Vec<_> = writes.iter().map(|write| written(write)).chain([(read, what)]).collect();
+            Some(anomaly(kind, self.name, &witness))
+        };
+        let is_renamed = self.writes.first().is_some_and(|write| write.argument("how") == Some("rename"));
+        if let Some(how) = read.result("corrupt").and_then(Value::word) {
+            let is_quiet = |write| self.overlapping(read) == 0 && self.overlapping(write) == 1;
+            let kind = if is_renamed && self.overlapping(read) > 0 { "rename is not atomic" } else { "corrupt file" };
+            let is_wrong = is_renamed || latest.is_some_and(is_quiet);
+            return found(kind, format!("read a corrupt file: {how}"), latest.as_slice()).filter(|_| is_wrong);
+        }
+        let Some(seen) = version(read) else {
+            let kind = if is_renamed && self.overlapping(read) > 0 { "rename is not atomic" } else { "lost file" };
+            return found(kind, "found no file".into(), &[latest?]);
+        };
+        let what = || format!("read version {seen}");
+        match (self.by_version.get(&seen), latest) {
+            (Some(source), Some(latest)) if source.done < latest.sent => {
+                found(if read.is_in(Phase::Final) { "lost write" } else { "stale file" }, what(), &[source, latest])
+            }
+            (Some(source), _) if source.sent <= read.done => None,
+            _ => found("version that was not written", what(), &[]),
+        }
+    }
+
+    /// The anomaly of a file that was written, and whose final reads all return an error.
+    fn unreadable(&self) -> Option<Anomaly> {
+        let finals = || self.reads.iter().filter(|read| read.is_in(Phase::Final));
+        let read = finals().next_back().filter(|_| finals().all(|read| read.pair.outcome == Outcome::Fail))?;
+        // Other errors are those of the client program.
+        let error = read.pair.error().word()?.strip_prefix("other: ")?;
+        let witness = [written(self.latest_before(read.sent)?), (*read, format!("could not read it: {error}"))];
+        Some(anomaly("unreadable file", self.name, &witness))
+    }
+
+    fn latest_before(&self, time: Time) -> Option<Operation<'h>> {
+        Some(self.latest[..self.ended_before(time)].last()?.1)
+    }
+
+    fn ended_before(&self, time: Time) -> usize {
+        self.latest.partition_point(|(done, _)| *done < time)
+    }
+
+    /// How many writes overlap an operation. A write overlaps itself.
+    fn overlapping(&self, operation: Operation<'h>) -> usize {
+        self.writes.partition_point(|write| write.sent <= operation.done) - self.ended_before(operation.sent)
+    }
+}
+
+/// The version that a write wrote, or that a read found.
+fn version(operation: &TimedOperation<'_>) -> Option<i64> {
+    match operation.pair.function() {
+        "write" => operation.pair.invoke.value().get("version")?.integer(),
+        _ => operation.result("version")?.integer(),
+    }
+}
+
+fn written(write: Operation<'_>) -> (Operation<'_>, String) {
+    let how = match write.argument("how") {
+        Some("rename") => "by a rename",
+        Some("create") => "as a new file",
+        _ => "in place",
+    };
+    (write, format!("wrote version {} {how}", version(write).unwrap_or_default()))
+}
+
+#[cfg(test)]
+mod tests {
+    use base::mix;
+    use check_types::Verdict;
+    use history::import::{self, Format};
+
+    use super::*;
+
+    /// Start, end (`None` if unknown), and the version that is written or read. A read of -1 finds no
+    /// file, and one of -2 a corrupt file.
+    type Span = (u64, Option<u64>, i64);
+
+    /// The rules of the module's comment, tried on all pairs.
+    fn is_allowed(writes: &[Span], read: Span, is_renamed: bool) -> bool {
+        let precedes = |a: &Span, b: &Span| a.1.is_some_and(|end| end < b.0);
+        let overlap = |a: &Span, b: &Span| !precedes(a, b) && !precedes(b, a);
+        let closed = || writes.iter().filter(|write| precedes(write, &read));
+        let is_replaced = |write: &Span| closed().any(|later| precedes(write, later));
+        let is_mixed = |write: &Span| writes.iter().any(|other| other != write && overlap(write, other));
+        match read.2 {
+            -1 => closed().count() == 0,
+            -2 if is_renamed => false,
+            -2 => {
+                writes.iter().any(|write| overlap(write, &read))
+                    || closed().filter(|write| !is_replaced(write)).all(is_mixed)
+            }
+            seen => writes.iter().any(|write| write.2 == seen && !precedes(&read, write) && !is_replaced(write)),
+        }
+    }
+
+    fn line(process: usize, function: &str, (sent, done, _): Span, value: &str) -> String {
+        let end = done.map_or(r#""outcome":"info""#.into(), |done| format!(r#""outcome":"ok","done":{done}"#));
+        format!(r#"{{"process":{process},"f":"{function}","value":{{"file":"a"{value}}},"sent":{sent},{end}}}"#) + "\n"
+    }
+
+    #[test]
+    fn it_agrees_with_the_definition_on_small_histories() {
+        let mut verdicts = [0; 2];
+        for seed in 0..4_000 {
+            let draw = |index: u64, bound: u64| mix(seed, index) % bound;
+            // No two times are equal.
+            let span = |n: u64, version| {
+                let sent = draw(3 * n, 12) * 100 + n;
+                (sent, Some(sent + 10 + draw(3 * n + 1, 4) * 100).filter(|_| n == 0 || draw(3 * n + 2, 8) > 0), version)
+            };
+            let writes: Vec<Span> = (1..=1 + draw(90, 4)).map(|n| span(n, n as i64)).collect();
+            let (read, how) = (span(0, draw(91, 7) as i64 - 2), ["overwrite", "rename"][draw(92, 2) as usize]);
+            let write = |(n, write): (usize, &Span)| {
+                line(n + 1, "write", *write, &format!(r#","how":"{how}","version":{}"#, write.2))
+            };
+            let result = match read.2 {
+                -1 => String::new(),
+                -2 => r#","corrupt":"torn""#.to_string(),
+                version => format!(r#","version":{version}"#),
+            };
+            let text = writes.iter().enumerate().map(write).collect::<String>() + &line(0, "read", read, &result);
+            let events = import::read(text.as_bytes(), Format::JsonLines).expect("a history");
+            let is_invalid =
+                FILES.check(&events, &CheckRequest::default()).expect("a report").verdict == Verdict::Invalid;
+            assert_eq!(is_invalid, !is_allowed(&writes, read, how == "rename"), "{text}");
+            verdicts[usize::from(is_invalid)] += 1;
+        }
+        assert!(verdicts.iter().all(|count| *count > 1_000), "{verdicts:?}");
+    }
+}

@@ -1,0 +1,97 @@
+//! Operations with their times, and anomalies that show them, for the checkers of files and jobs.
+
+use base::Time;
+use check_report::picture::{self, Bar};
+use check_report::{Anomaly, AnomalyKind, Report};
+use check_types::Verdict;
+use history::event::{EventError, EventPair, Events, Value};
+use history::{Outcome, Phase};
+
+use super::CheckRequest;
+
+/// An operation of a history.
+pub(super) struct TimedOperation<'a> {
+    pub pair: EventPair<'a>,
+    index: u32,
+    pub sent: Time,
+    /// [`Time::MAX`] if its outcome is unknown.
+    pub done: Time,
+}
+
+impl<'a> TimedOperation<'a> {
+    /// All operations, in order of invocation. Without times, the order of events says the same.
+    pub fn all(events: &'a Events) -> Result<Vec<TimedOperation<'a>>, EventError> {
+        let timed = |(index, pair): (u32, EventPair<'a>)| {
+            let sent = Time(pair.invoke.time().unwrap_or(u64::from(pair.invoked)));
+            let complete = pair.complete.filter(|_| pair.outcome != Outcome::Info);
+            let done = complete.map_or(Time::MAX, |event| Time(event.time().unwrap_or(u64::from(pair.completed))));
+            TimedOperation { pair, index, sent, done }
+        };
+        Ok((0..).zip(events.operations()?.iter()).map(timed).collect())
+    }
+
+    pub fn is_ok(&self) -> bool {
+        self.pair.outcome == Outcome::Ok
+    }
+
+    pub fn is_in(&self, phase: Phase) -> bool {
+        self.pair.invoke.extra().get("phase").and_then(Value::word) == Some(phase.name())
+    }
+
+    /// A text field of its argument.
+    pub fn argument(&self, name: &str) -> Option<&'a str> {
+        self.pair.invoke.value().get(name)?.word()
+    }
+
+    /// A field of its result.
+    pub fn result(&self, name: &str) -> Option<Value<'a>> {
+        self.pair.complete.filter(|_| self.is_ok())?.value().get(name).filter(|value| !value.is_nil())
+    }
+
+    /// A sentence that says who did `what`, and when.
+    pub fn describe(&self, what: &str) -> String {
+        let until = if self.done == Time::MAX { ", outcome unknown".into() } else { format!(" to {}", self.done) };
+        format!("p{} {what} ({}{until}).", self.pair.process, self.sent)
+    }
+
+    fn node(&self) -> Option<&'a str> {
+        self.pair.invoke.extra().get("node")?.word()
+    }
+}
+
+/// An anomaly whose witness is these operations, each with what it did.
+pub(super) fn anomaly(kind: &'static str, place: &str, witness: &[(&TimedOperation<'_>, String)]) -> Anomaly {
+    const MAX_LABEL_CHARACTERS: usize = 32;
+    let title = format!("{kind}, {place}");
+    let bar = |(operation, what): &(&TimedOperation<'_>, String)| Bar {
+        process: operation.pair.process,
+        node: operation.node().unwrap_or_default().to_string(),
+        begin: operation.sent,
+        end: operation.done,
+        label: what.split(':').next().unwrap_or(what).chars().take(MAX_LABEL_CHARACTERS).collect(),
+        tip: operation.describe(what),
+        value: None,
+    };
+    let bars: Vec<Bar> = witness.iter().map(bar).collect();
+    Anomaly {
+        kind: AnomalyKind::Object(kind),
+        drawing: Some(picture::draw(&title, &bars, &[])),
+        title,
+        story: bars.into_iter().map(|bar| bar.tip).collect(),
+        operations: Vec::new(),
+        indices: witness.iter().map(|(operation, _)| operation.index).collect(),
+    }
+}
+
+/// The report with these anomalies. Without any it is `valid`, unless a reason is given why not.
+pub(super) fn report(
+    mut anomalies: Vec<Anomaly>,
+    unknown: Option<String>,
+    operations: usize,
+    request: &CheckRequest,
+) -> Report {
+    let broken = anomalies.len();
+    let verdict = if broken > 0 { Verdict::Invalid } else { unknown.map_or(Verdict::Valid, Verdict::unknown) };
+    anomalies.truncate(request.options.anomalies);
+    Report { anomalies, broken, ..Report::new("", verdict, operations) }
+}

@@ -1,0 +1,119 @@
+//! The driver for `client.kind = "files"`, and the system of folders that are mounted already.
+//!
+//! - `program`: the client program, which does all I/O inside a subfolder that the run creates.
+//! - `shared`: the files that all clients write and read, for the checker.
+//! - `measured`: sequential, random and metadata I/O on a client's own files.
+//! - `timing`: the latencies of single system calls, and their table in the report.
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+use std::{fs, io};
+
+use base::NodeId;
+use history::Function;
+use plan::reference::{Section, field};
+use proto::client::Client;
+use report::Review;
+use stdio_driver::{StdioClient, built_in};
+use sut::{Driver, DriverKind, NodeTemplates, Servers};
+
+mod folders;
+mod measured;
+mod program;
+mod shared;
+mod timing;
+
+pub use folders::SYSTEM;
+pub use program::serve;
+
+/// The registry entry.
+pub const DRIVER: DriverKind = DriverKind::new(
+    "files",
+    || vec![SECTION],
+    |client, _| Some(Arc::new(FilesDriver::Template(client.need("folder")?))),
+);
+
+/// Where each node has mounted the file system.
+enum FilesDriver {
+    Template(String),
+    Listed(Vec<String>),
+}
+
+impl FilesDriver {
+    /// The run's own subfolder, as a node sees it.
+    fn subfolder(&self, node: NodeId, servers: &Servers<'_>) -> PathBuf {
+        let mount = match self {
+            FilesDriver::Template(template) => NodeTemplates::new(servers, node).text(template),
+            FilesDriver::Listed(folders) => folders[node.index()].clone(),
+        };
+        let path = Path::new(&mount).join(format!("assize-{}{}", servers.site.prefix, std::process::id()));
+        std::path::absolute(&path).unwrap_or(path)
+    }
+}
+
+impl Driver for FilesDriver {
+    fn client(&self, group: u32, servers: &Servers<'_>) -> Box<dyn Client> {
+        Box::new(StdioClient::new(group, servers.endpoints.len()))
+    }
+
+    fn functions(&self) -> Vec<Function> {
+        vec![Function::Write, Function::Read, Function::Submit]
+    }
+
+    fn only_workload(&self) -> Option<(&'static str, &'static str)> {
+        Some(("files", "files"))
+    }
+
+    fn needs_setup(&self) -> bool {
+        true
+    }
+
+    fn keeps_error_texts(&self) -> bool {
+        true
+    }
+
+    fn default_target(&self) -> Option<&'static str> {
+        Some("fixed")
+    }
+
+    fn default_timeout(&self) -> Option<Duration> {
+        Some(Duration::from_secs(30))
+    }
+
+    fn default_processes(&self, nodes: usize) -> Option<usize> {
+        Some(nodes)
+    }
+
+    /// The setup creates the subfolder through the first node.
+    fn temporary_folders(&self, servers: &Servers<'_>) -> Vec<PathBuf> {
+        vec![self.subfolder(NodeId(0), servers)]
+    }
+
+    fn client_command(&self, _process: u32, node: NodeId, servers: &Servers<'_>) -> Option<String> {
+        Some(built_in::command(DRIVER.name, &[&self.subfolder(node, servers).to_string_lossy()]))
+    }
+
+    fn review(&self, run: &Path) -> io::Result<()> {
+        let events = history::recorded::events(run).map_err(|error| io::Error::other(error.to_string()))?;
+        let mut review = Review::default();
+        review.tables.extend(timing::table(&events));
+        fs::write(run.join(Review::FILE), serde_json::to_vec(&review)?)
+    }
+}
+
+const SECTION: Section = Section {
+    path: "client",
+    when: Some(("kind", "files")),
+    about: "Does the I/O of the workload `files` on [a file system](../guides/file-systems.md) that the nodes mount. Without `[load]`, \
+        each node that serves clients gets one process in a closed loop. `timeout` is 30 s by default.",
+    fields: &[
+        field("kind", "`files`", "required", "the driver"),
+        field(
+            "folder",
+            "text",
+            "required",
+            "where a node has mounted it; a [template](../guides/clusters.md#templates)",
+        ),
+    ],
+};
