@@ -38,9 +38,9 @@ impl<'a> TimedOperation<'a> {
         self.pair.invoke.extra().get("phase").and_then(Value::word) == Some(phase.name())
     }
 
-    /// A text field of its argument.
+    /// A text field of its argument. An imported read has its argument only in its result.
     pub fn argument(&self, name: &str) -> Option<&'a str> {
-        self.pair.invoke.value().get(name)?.word()
+        self.pair.invoke.value().get(name).or_else(|| self.result(name))?.word()
     }
 
     /// A field of its result.
