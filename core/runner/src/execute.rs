@@ -7,6 +7,7 @@ use report::RunResults;
 use sut::RunError;
 
 use crate::backend::Backend;
+use crate::commit::GitCommit;
 use crate::event::Event;
 use crate::fault_support::upgrade_binaries;
 use crate::folder::{Folder, log_tail};
@@ -80,6 +81,9 @@ pub(crate) fn run_backend<'a>(
     }
     let folder = Folder::create(runs, &plan.name, plan.seed.0)?;
     folder.write("plan.toml", plan.effective.as_bytes())?;
+    if let Some(commit) = GitCommit::current() {
+        folder.write_json(GitCommit::FILE, &commit)?;
+    }
     let client_files = plan.system.driver.client_files();
     if !client_files.is_empty() {
         crate::startup::write_files(&folder.file("clients"), &client_files)?;

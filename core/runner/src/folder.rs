@@ -1,6 +1,6 @@
 //! The run folder, which holds everything about one execution of a plan:
 //!
-//! - `plan.toml` (as executed) and `run.json` (what was run, on which machine);
+//! - `plan.toml` (as executed), `run.json` (what was run, on which machine) and `commit.json`;
 //! - `history/`, `faults.jsonl`, `events.jsonl` and `metrics.json`;
 //! - `footprints.jsonl`: memory, open files and disk of each node, once a second;
 //! - `nodes/n1/`: the log and data of a node;

@@ -13,6 +13,7 @@
 
 pub mod analysis;
 mod backend;
+mod commit;
 mod compat;
 mod end_record;
 mod event;
@@ -44,6 +45,7 @@ pub mod trial;
 
 pub use self::plan::{AdminStep, OnlineCheck, PhaseSettings, RecoverySettings, RunPlan};
 pub use backend::{Backend, Cluster, FaultEvidence, PacketTraffic, Stages, Traffic, describe_byzantine};
+pub use commit::GitCommit;
 pub use end_record::EndRecord;
 pub use event::{Event, Tick};
 pub use evidence::load::TOO_FEW_CLIENTS;

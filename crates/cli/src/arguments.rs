@@ -130,6 +130,15 @@ pub enum Command {
     /// Compare hashing schemes: balance, moved keys, look-up time
     #[command(after_help = help::hashing())]
     Hashing(HashingOptions),
+    /// List earlier runs, their failures and their trends
+    #[command(after_help = crate::runs::HELP)]
+    Runs(crate::runs::RunsOptions),
+    /// Browse suites, runs, logs and trends in a local site
+    #[command(after_help = crate::serve::HELP)]
+    Serve(crate::serve::ServeOptions),
+    /// Find the commit that caused a failure or a slowdown
+    #[command(after_help = crate::bisect::HELP)]
+    Bisect(crate::bisect::BisectOptions),
     /// Write the report of a run again
     Report {
         /// The run folder
@@ -375,15 +384,16 @@ pub enum MaelstromCommand {
     /// Start nodes, send them requests and check the history; takes Maelstrom's options
     #[command(after_help = help::MAELSTROM, args_override_self = true)]
     Test(Box<MaelstromOptions>),
-    /// List the reports of earlier tests; they are HTML files and need no server
+    /// Browse the results of earlier tests, as with `assize serve`
     Serve {
         /// Where the run folders are
         #[arg(long, value_name = "FOLDER", default_value = "runs")]
         runs: PathBuf,
         #[arg(long, short = 'b', hide = true)]
         host: Option<String>,
-        #[arg(long, short, hide = true)]
-        port: Option<u16>,
+        /// The port; 0 takes a free one
+        #[arg(long, short, default_value_t = crate::serve::DEFAULT_PORT)]
+        port: u16,
     },
 }
 

@@ -10,7 +10,7 @@ use crate::list::wrap;
 pub const GROUPS: [(&str, &[&str]); 5] = [
     ("Test a system", &["run", "try", "suite", "evaluate", "maelstrom", "new", "list"]),
     ("Measure performance", &["load", "capacity", "compare"]),
-    ("Work with histories and runs", &["check", "report", "export", "clean"]),
+    ("Work with histories and runs", &["runs", "serve", "bisect", "check", "report", "export", "clean"]),
     ("Study protocols and algorithms", &["sim", "hashing", "balance"]),
     ("Other tools", &["proxy", "completions"]),
 ];

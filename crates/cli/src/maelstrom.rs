@@ -3,7 +3,7 @@
 //! - [`plan`]: the options of `test` as a plan.
 //! - [`nemesis`]: the fault schedule of `--nemesis`.
 
-use std::path::Path;
+use std::io::IsTerminal;
 
 use crate::arguments::{MaelstromCommand, MaelstromOptions, RunOptions};
 use crate::exit::{CliResult, Exit, unwritable, usage};
@@ -17,10 +17,11 @@ pub fn command(command: &MaelstromCommand) -> CliResult {
     match command {
         MaelstromCommand::Test(options) => test(options),
         MaelstromCommand::Serve { runs, host, port } => {
-            if host.is_some() || port.is_some() {
-                eprintln!("warning: `--host` and `--port` are ignored: reports are files, and no server is started");
+            if host.as_deref().is_some_and(|host| !["localhost", "127.0.0.1"].contains(&host)) {
+                eprintln!("warning: `--host` is ignored: the site listens only on 127.0.0.1");
             }
-            serve(runs)
+            let has_display = ["DISPLAY", "WAYLAND_DISPLAY"].iter().any(|name| std::env::var_os(name).is_some());
+            crate::serve::listen(runs, *port, has_display && std::io::stdout().is_terminal())
         }
     }
 }
@@ -48,19 +49,4 @@ fn test(options: &MaelstromOptions) -> CliResult {
     };
     let name = file.display().to_string();
     run::run_text(&name, &name, &text, &options)
-}
-
-/// Lists the reports, the newest last. They are plain files, so they need no server.
-fn serve(runs: &Path) -> CliResult {
-    let entries = std::fs::read_dir(runs).into_iter().flatten().flatten();
-    let folders = entries.filter(|entry| entry.file_type().is_ok_and(|kind| kind.is_dir()));
-    let mut reports: Vec<_> = folders.map(|run| run.path().join("report.html")).filter(|file| file.is_file()).collect();
-    if reports.is_empty() {
-        let hint = "`assize maelstrom test` writes one";
-        return Err(Exit::NoInput.error(format!("there is no report in `{}`; {hint}", runs.display())));
-    }
-    reports.sort();
-    reports.iter().for_each(|report| println!("{}", report.display()));
-    eprintln!("Reports need no server: open one in a browser, or run `assize report --open`.");
-    Ok(Exit::Success)
 }

@@ -20,6 +20,7 @@ macro_rules! println {
 
 mod arguments;
 mod balance;
+mod bisect;
 mod capacity;
 mod check;
 mod compare;
@@ -42,7 +43,10 @@ mod prune;
 mod python;
 mod reference;
 mod run;
+mod runs;
+mod serve;
 mod sim;
+mod status_line;
 mod suite;
 mod trial;
 mod view;
@@ -92,6 +96,9 @@ fn dispatch(arguments: Arguments) -> CliResult {
         Some(Command::Maelstrom { command }) => maelstrom::command(&command),
         Some(Command::Balance(options)) => balance::command(&options),
         Some(Command::Hashing(options)) => hashing::command(&options),
+        Some(Command::Runs(options)) => runs::command(options),
+        Some(Command::Serve(options)) => serve::command(&options),
+        Some(Command::Bisect(options)) => bisect::command(options),
         Some(Command::Report { run, open }) => report(&run, open),
         Some(Command::Export { history, format }) => export::command(&history, format),
         Some(Command::Clean { keep, runs }) => clean(keep, &runs),
@@ -124,7 +131,7 @@ fn report(run: &Path, open: bool) -> CliResult {
 fn open_in_browser(file: &Path) {
     let opened = std::process::Command::new("xdg-open").arg(file).status();
     if !opened.is_ok_and(|status| status.success()) {
-        eprintln!("no browser could be opened; open the file above by hand");
+        eprintln!("no browser could be opened; open it by hand");
     }
 }
 

@@ -103,6 +103,12 @@ impl Job {
         (0..u64::from(times)).map(job).collect()
     }
 
+    /// Its plan: a path from the current folder, or the name of a built-in one. A seed search has none.
+    pub fn plan(&self) -> Option<&str> {
+        let (Target::Plan(name) | Target::Audit(name)) = &self.target else { return None };
+        Some(name)
+    }
+
     pub(crate) fn expected(&self) -> Verdict {
         self.settings.expect.unwrap_or(Verdict::Valid)
     }

@@ -1,0 +1,65 @@
+//! `assize serve`: serves the site of a runs folder, or writes it as files.
+
+use std::path::{Path, PathBuf};
+
+use clap::Args;
+use serve::SiteServer;
+
+use crate::exit::{CliResult, Exit};
+use crate::status_line::StatusLine;
+
+pub const HELP: &str = "\
+The site is read-only, and listens on 127.0.0.1. From another machine, use a tunnel: ssh -L 8080:localhost:8080 HOST.
+
+Examples:
+  assize serve --open
+  assize serve --runs ci-runs --export public";
+
+/// The port of Jepsen and Maelstrom.
+pub const DEFAULT_PORT: u16 = 8080;
+
+/// Options of `serve`.
+#[derive(Args, Debug)]
+pub struct ServeOptions {
+    /// Where the run folders are
+    #[arg(long, value_name = "FOLDER", default_value = "runs")]
+    runs: PathBuf,
+    /// The port; 0 takes a free one
+    #[arg(long, short, default_value_t = DEFAULT_PORT)]
+    port: u16,
+    /// Open it in a browser
+    #[arg(long)]
+    open: bool,
+    /// Serve nothing: write the site as static pages into this folder
+    #[arg(long, value_name = "FOLDER", conflicts_with = "port")]
+    export: Option<PathBuf>,
+}
+
+pub fn command(options: &ServeOptions) -> CliResult {
+    let Some(target) = &options.export else { return listen(&options.runs, options.port, options.open) };
+    let (folder, index) = crate::runs::load(&options.runs, false)?;
+    let mut line = StatusLine::new();
+    let pages = serve::export(&folder, &index, target, &mut |done, all| line.show(|| format!("{done} of {all} files")));
+    drop(line);
+    let first = target.join("index.html");
+    println!("{} pages: {}", pages.map_err(|error| Exit::Unavailable.error(error))?, first.display());
+    if options.open {
+        crate::open_in_browser(&first);
+    }
+    Ok(Exit::Success)
+}
+
+/// Serves until the process is stopped.
+pub fn listen(runs: &Path, port: u16, open: bool) -> CliResult {
+    let (folder, index) = crate::runs::load(runs, false)?;
+    let failed =
+        |error: std::io::Error| Exit::Unavailable.error(format!("port {port}: {error}; choose another with `--port`"));
+    let server = SiteServer::bind(folder, index, port).map_err(failed)?;
+    let url = format!("http://{}/", server.address().map_err(failed)?);
+    println!("serving `{}` at {url}", runs.display());
+    if open {
+        // A browser that was not running yet keeps `xdg-open` from returning.
+        std::thread::spawn(move || crate::open_in_browser(Path::new(&url)));
+    }
+    match server.run().map_err(|error| Exit::Unavailable.error(error))? {}
+}

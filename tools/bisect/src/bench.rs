@@ -1,0 +1,173 @@
+//! Builds a commit in a worktree and runs the test there, each as a child process.
+
+use std::fs::{self, File};
+use std::os::unix::process::CommandExt;
+use std::path::{Path, PathBuf};
+use std::process::{Command, ExitStatus};
+use std::time::Duration;
+
+use report::RunResults;
+use runner::Stop;
+use runner::folder::{log_tail, short_path};
+use rustix::process::{Pid, Signal};
+
+use crate::request::{BisectError, BisectEvent, Bisection};
+use crate::worktree::{Worktrees, command_in, git};
+
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
+const LOG_LINES: usize = 8;
+
+/// Everything that testing a commit needs.
+pub(crate) struct BisectBench<'a> {
+    pub request: &'a Bisection,
+    pub worktrees: Worktrees,
+    /// The full path of the folder for runs and build logs.
+    pub output: PathBuf,
+    /// The plan or suite, as it is named from the current folder of a worktree.
+    file: PathBuf,
+    /// The current folder, from the top of the repository.
+    prefix: String,
+    /// The files that every commit gets, from the top of the repository, with their content.
+    copies: Vec<(PathBuf, Vec<u8>, fs::Permissions)>,
+    stop: &'a Stop,
+    emit: &'a dyn Fn(BisectEvent<'_>),
+}
+
+/// A commit that is checked out.
+pub(crate) struct Checkout {
+    /// The short hash and the subject.
+    pub title: String,
+    /// The counterpart of the current folder in its worktree.
+    folder: PathBuf,
+    /// Why it could not be built.
+    pub build_error: Option<String>,
+}
+
+/// How one run of the test ended.
+pub(crate) enum TestResult {
+    /// With exit code 0, 1 or 2. `signatures` is not empty if the code is 1.
+    Ended { code: u8, signatures: Vec<String>, results: Option<Box<RunResults>> },
+    /// Without a verdict.
+    Error(String),
+}
+
+impl<'a> BisectBench<'a> {
+    pub fn new(request: &'a Bisection, stop: &'a Stop, emit: &'a dyn Fn(BisectEvent<'_>)) -> Result<Self, BisectError> {
+        let here = Path::new(".");
+        let top = PathBuf::from(git(here, &["rev-parse", "--show-toplevel"])?).canonicalize()?;
+        let prefix = git(here, &["rev-parse", "--show-prefix"])?;
+        let in_repository = |file: &Path| Some(file.canonicalize().ok()?.strip_prefix(&top).ok()?.to_path_buf());
+        let mut copies: Vec<PathBuf> = test_files(request)?.iter().filter_map(|file| in_repository(file)).collect();
+        for file in &request.copy {
+            let wrong = || BisectError::Usage(format!("`{}` is no file in the repository", file.display()));
+            copies.push(in_repository(file).filter(|_| file.is_file()).ok_or_else(wrong)?);
+        }
+        let read = |file: PathBuf| Ok((fs::read(top.join(&file))?, fs::metadata(top.join(&file))?.permissions(), file));
+        let copies = copies.into_iter().map(|file| read(file).map(|(bytes, mode, file)| (file, bytes, mode)));
+        let copies = copies.collect::<std::io::Result<_>>()?;
+        let named = Path::new(&request.file);
+        let file = match in_repository(named) {
+            Some(file) => Path::new(&"../".repeat(prefix.matches('/').count())).join(file),
+            None => named.canonicalize().unwrap_or_else(|_| named.to_path_buf()),
+        };
+        let name = format!("{}-{}", jiff::Timestamp::now().strftime("%Y%m%d-%H%M%S"), std::process::id());
+        let output = std::path::absolute(request.runs.join("bisect").join(name))?;
+        fs::create_dir_all(&output).map_err(|error| base::io_error::at(&output, error))?;
+        let worktrees = Worktrees::new(&request.assize, &output)?;
+        Ok(BisectBench { request, worktrees, output, file, prefix, copies, stop, emit })
+    }
+
+    /// Checks a commit out in a worktree, adds the files of the test, and builds it.
+    pub fn prepare(&self, tree: &Path, commit: &str) -> Result<Checkout, BisectError> {
+        self.worktrees.check_out(tree, commit)?;
+        let title = git(tree, &["log", "-1", "--no-show-signature", "--format=%h %s"])?;
+        let mut checkout = Checkout { title, folder: tree.join(&self.prefix), build_error: None };
+        fs::create_dir_all(&checkout.folder)?;
+        for (file, bytes, permissions) in &self.copies {
+            let file = tree.join(file);
+            file.parent().map_or(Ok(()), fs::create_dir_all)?;
+            // In this commit it may be a link to somewhere else.
+            let _ = fs::remove_file(&file);
+            fs::write(&file, bytes).and_then(|()| fs::set_permissions(&file, permissions.clone()))?;
+        }
+        if let Some(build) = &self.request.build {
+            (self.emit)(BisectEvent::Working { commit: &checkout.title, step: "building" });
+            let (mut shell, log) =
+                (command_in(&checkout.folder, "sh"), self.output.join(format!("build-{commit:.12}.log")));
+            self.worktrees.tag(shell.args(["-c", build]));
+            let status = self.wait(&mut shell, &log)?;
+            let error = || format!("the build ended with {status}; see {}{}", short_path(&log), tail(&log));
+            checkout.build_error = (!status.success()).then(error);
+        }
+        Ok(checkout)
+    }
+
+    /// Runs the test once. `step` describes the run for the display of progress.
+    pub fn run(&self, checkout: &Checkout, seed: u64, step: &str) -> Result<TestResult, BisectError> {
+        (self.emit)(BisectEvent::Working { commit: &checkout.title, step });
+        let Bisection { assize, built_assize, case, set, .. } = self.request;
+        let program = built_assize.as_ref().map_or_else(|| assize.clone(), |built| checkout.folder.join(built));
+        let mut command = command_in(&checkout.folder, program);
+        match case {
+            Some(id) => command.arg("suite").arg(&self.file).args([id, "--exact", "--times=1", "--retries=0"]),
+            None => command.arg("run").arg(&self.file).arg("--quiet"),
+        };
+        command.args(set.iter().map(|(key, value)| format!("--set={key}={value}")));
+        command.arg(format!("--seed={seed}")).arg("--runs").arg(&self.output);
+        let log = self.output.join("last-run.log");
+        Ok(match self.wait(&mut command, &log)?.code() {
+            Some(code @ 0..=2) => self.latest_result(code as u8),
+            _ => TestResult::Error(format!("the test cannot be run{}", tail(&log))),
+        })
+    }
+
+    fn latest_result(&self, code: u8) -> TestResult {
+        let read = |file: &str| fs::read_to_string(self.output.join(file)).unwrap_or_default();
+        let suite: serde_json::Value = serde_json::from_str(&read("suites/latest/suite.json")).unwrap_or_default();
+        let run = if self.request.case.is_some() { suite["cases"][0]["run"].as_str() } else { Some("latest") };
+        let results = run.and_then(|run| RunResults::from_json(&read(&format!("{run}/results.json"))).ok());
+        let mut signatures = results.as_ref().filter(|_| code == 1).map(run_index::signatures).unwrap_or_default();
+        if code == 1 && signatures.is_empty() {
+            signatures.push(run_index::message_signature(suite["cases"][0]["message"].as_str().unwrap_or("failed")));
+        }
+        TestResult::Ended { code, signatures, results: results.map(Box::new) }
+    }
+
+    /// Runs a command to its end, with its output in `log`. It has a process group of its own, and
+    /// gets one `SIGTERM` if this process is stopped or killed: a run then heals its faults.
+    fn wait(&self, command: &mut Command, log: &Path) -> Result<ExitStatus, BisectError> {
+        let file = File::create(log).map_err(|error| base::io_error::at(log, error))?;
+        command.stdout(file.try_clone()?).stderr(file).process_group(0);
+        // SAFETY: the closure runs between fork and exec and makes one system call.
+        unsafe { command.pre_exec(|| Ok(rustix::process::set_parent_process_death_signal(Some(Signal::TERM))?)) };
+        let mut child = command.spawn().map_err(|error| base::io_error::at(Path::new(command.get_program()), error))?;
+        loop {
+            if self.stop.is_set() {
+                let _ = rustix::process::kill_process(Pid::from_child(&child), Signal::TERM);
+                child.wait()?;
+                return Err(BisectError::Interrupted);
+            }
+            if let Some(status) = child.try_wait()? {
+                return Ok(status);
+            }
+            std::thread::sleep(POLL_INTERVAL);
+        }
+    }
+}
+
+/// The plan, or the suite and the plan of its case.
+fn test_files(request: &Bisection) -> Result<Vec<PathBuf>, BisectError> {
+    let mut files = vec![PathBuf::from(&request.file)];
+    if let Some(id) = &request.case {
+        let mut selection = suite::Selection::default();
+        (selection.filters, selection.exact, selection.set) = (vec![id.clone()], true, request.set.clone());
+        let jobs = suite::Suite::read(&files[0]).and_then(|suite| selection.jobs(&suite));
+        let jobs = jobs.map_err(|error| BisectError::Usage(error.to_string().trim_start_matches("error: ").into()))?;
+        files.extend(jobs.first().and_then(suite::Job::plan).map(PathBuf::from));
+    }
+    Ok(files)
+}
+
+fn tail(log: &Path) -> String {
+    log_tail(log, 0, LOG_LINES).iter().map(|line| format!("\n  | {line}")).collect()
+}

@@ -1,0 +1,170 @@
+//! Decides whether a commit has a failure that may be intermittent.
+//!
+//! One failure proves a commit bad, but only many passes make it good. How many follows from the
+//! failure rate, which is measured on the bad revision and refined on every other bad commit.
+
+use std::collections::BTreeSet;
+
+use crate::bench::{BisectBench, Checkout, TestResult};
+use crate::request::{BisectError, CommitVerdict, Decision};
+
+/// The bad revision runs until it has failed this often. With fewer the rate is so uncertain that
+/// each good commit costs more runs than were saved.
+const FAILURES_TO_MEASURE: u32 = 5;
+/// A commit is skipped after this many errors in a row, like a system that does not start.
+const MAX_ERRORS: u32 = 2;
+/// A commit is skipped if this many runs, and most of all, are undecided or fail in another way.
+const MAX_UNUSABLE: u32 = 10;
+
+/// The failure that is searched for, and what is known of its rate.
+pub(crate) struct FailureTest {
+    signatures: BTreeSet<String>,
+    /// The seeds with which it has occurred. They are tried first.
+    seeds: Vec<u64>,
+    /// Of the runs of commits that are bad.
+    rate: RunCounts,
+    /// The accepted probability of calling one bad commit good.
+    risk: f64,
+}
+
+#[derive(Clone, Debug, Default)]
+struct RunCounts {
+    failed: u32,
+    passed: u32,
+    /// Undecided, failed in another way, or ended with an error.
+    unusable: u32,
+    errors_in_a_row: u32,
+    /// Why the last of those was unusable.
+    why: String,
+}
+
+impl FailureTest {
+    /// A test for a search of about `steps` commits.
+    pub fn new(confidence: f64, steps: u32) -> FailureTest {
+        let risk = (1.0 - confidence) / f64::from(steps.max(1));
+        FailureTest { signatures: BTreeSet::new(), seeds: Vec::new(), rate: RunCounts::default(), risk }
+    }
+
+    /// Learns the signatures and the rate of the failure from the bad revision.
+    pub fn measure(&mut self, bench: &BisectBench<'_>, checkout: &Checkout) -> Result<Decision, BisectError> {
+        let (max_runs, wanted) = (bench.request.max_runs, bench.request.signature.as_deref().unwrap_or_default());
+        for seed in 1..=u64::from(max_runs) {
+            let step = format!("measuring the failure rate: {} of {} runs failed", self.rate.failed, seed - 1);
+            let found = self.rate.add(bench.run(checkout, seed, &step)?, |signature| signature.contains(wanted));
+            self.seeds.extend((!found.is_empty()).then_some(seed));
+            self.signatures.extend(found);
+            if self.rate.failed == FAILURES_TO_MEASURE || self.rate.is_hopeless() {
+                break;
+            }
+        }
+        let (RunCounts { failed, passed, why, .. }, needed) = (&self.rate, self.passes_needed());
+        let signatures = self.signatures.iter().map(String::as_str).collect::<Vec<_>>().join("; ");
+        let seen = format!("{failed} of {} runs failed: {signatures}", failed + passed);
+        match failed {
+            0 if self.rate.is_hopeless() || *passed == 0 => Ok((CommitVerdict::Skip, why.clone())),
+            0 => Ok((CommitVerdict::Good, format!("{passed} runs passed"))),
+            _ if needed > max_runs => Err(BisectError::Inconclusive(format!(
+                "{seen}. That is too rare to call a commit good within {max_runs} runs; \
+                 raise `--max-runs`, lower `--confidence`, or make the plan harder"
+            ))),
+            _ => Ok((CommitVerdict::Bad, format!("{seen}; a good commit must pass {needed} runs"))),
+        }
+    }
+
+    /// Runs a commit until it fails, or has passed often enough.
+    pub fn decide(&mut self, bench: &BisectBench<'_>, checkout: &Checkout) -> Result<Decision, BisectError> {
+        let (needed, mut counts) = (self.passes_needed().min(bench.request.max_runs), RunCounts::default());
+        let known = self.seeds.clone();
+        for seed in known.iter().copied().chain((1..).filter(|seed| !known.contains(seed))) {
+            let result = bench.run(checkout, seed, &format!("run {} of {needed}", counts.passed + 1))?;
+            let found = counts.add(result, |signature| self.signatures.contains(signature));
+            if let Some(signature) = found.first() {
+                // A seed that has failed before is no fair sample of the rate.
+                if !known.contains(&seed) {
+                    (self.rate.failed, self.rate.passed) = (self.rate.failed + 1, self.rate.passed + counts.passed);
+                }
+                return Ok((CommitVerdict::Bad, format!("run {} failed: {signature}", counts.passed + 1)));
+            }
+            if counts.passed == needed || counts.is_hopeless() {
+                break;
+            }
+        }
+        Ok(match counts.passed == needed {
+            true => (CommitVerdict::Good, format!("{needed} runs passed")),
+            false => (CommitVerdict::Skip, counts.why),
+        })
+    }
+
+    fn passes_needed(&self) -> u32 {
+        passes_needed(self.rate.failed, self.rate.passed, self.risk)
+    }
+}
+
+impl RunCounts {
+    /// Counts a run, and returns those of its signatures that are wanted.
+    fn add(&mut self, result: TestResult, is_wanted: impl Fn(&str) -> bool) -> Vec<String> {
+        self.errors_in_a_row = if matches!(result, TestResult::Error(_)) { self.errors_in_a_row + 1 } else { 0 };
+        self.why = match result {
+            TestResult::Ended { code: 0, .. } => {
+                self.passed += 1;
+                return Vec::new();
+            }
+            TestResult::Ended { signatures, .. } if signatures.iter().any(|it| is_wanted(it)) => {
+                self.failed += 1;
+                return signatures.into_iter().filter(|it| is_wanted(it)).collect();
+            }
+            TestResult::Ended { code: 1, signatures, .. } => {
+                format!("it fails in another way: {}", signatures.join("; "))
+            }
+            TestResult::Ended { results, .. } => {
+                format!(
+                    "its runs are undecided: {}",
+                    results.and_then(|it| it.reasons.into_iter().next()).unwrap_or_default()
+                )
+            }
+            TestResult::Error(error) => error,
+        };
+        self.unusable += 1;
+        Vec::new()
+    }
+
+    fn is_hopeless(&self) -> bool {
+        self.errors_in_a_row >= MAX_ERRORS || self.unusable >= MAX_UNUSABLE + 2 * (self.passed + self.failed)
+    }
+}
+
+/// The number of passes in a row that a bad commit has with a probability of at most `risk`.
+///
+/// The rate is not known exactly: after `f` failures and `p` passes it is distributed as
+/// Beta(f, p + 1), so `n` passes have the probability ∏ (p + 1 + i) / (f + p + 1 + i) over `i < n`.
+fn passes_needed(failed: u32, passed: u32, risk: f64) -> u32 {
+    const LIMIT: u32 = 1_000_000;
+    let (failed, passed, mut chance) = (f64::from(failed), f64::from(passed), 1.0);
+    let is_enough = |runs: &u32| {
+        chance *= (passed + f64::from(*runs)) / (failed + passed + f64::from(*runs));
+        chance <= risk
+    };
+    (1..LIMIT).find(is_enough).unwrap_or(LIMIT)
+}
+
+#[cfg(test)]
+mod tests {
+    use base::Seed;
+
+    use super::*;
+
+    #[test]
+    fn a_bad_commit_is_called_good_no_more_often_than_the_risk() {
+        let mut rng = Seed(1).rng();
+        for percent in [5, 30, 80] {
+            let mut passes_until_failure = || (0..).find(|_| rng.below(100) < percent).unwrap();
+            let is_overlooked = |_: &u32| {
+                let passed = (0..FAILURES_TO_MEASURE).map(|_| passes_until_failure()).sum();
+                passes_until_failure() >= passes_needed(FAILURES_TO_MEASURE, passed, 0.02)
+            };
+            let overlooked = (0..5000).filter(is_overlooked).count();
+            assert!(overlooked <= 125, "{overlooked} of 5000 at {percent} %, at most 100 are expected");
+        }
+        assert_eq!([0, 10, 45].map(|passed| passes_needed(5, passed, 0.01)), [4, 20, 73]);
+    }
+}

@@ -1,0 +1,38 @@
+//! The history of runs: an SQLite index over a folder of run folders, and what it shows over time.
+//!
+//! The run folders are the only source of truth. Runs never write to the index; each reader brings
+//! it up to date, and rebuilds it if it is damaged.
+//!
+//! - [`RunIndex`]: all runs ([`IndexedRun`]) and executions of suites ([`IndexedSuite`]).
+//! - [`RunFilter`] selects runs, and [`to_csv`] exports them.
+//! - [`RunTrend`]: the metrics of one plan over time, with their [`ChangePoint`]s.
+//! - [`FailureGroup`]: failures with the same [`signatures`], as new, known, fixed or back.
+//! - [`RunsFolder`]: reads files without ever leaving the folder.
+
+#![forbid(unsafe_code)]
+
+mod database;
+mod export;
+mod failures;
+mod filter;
+mod folder;
+mod index;
+mod run;
+mod shifts;
+mod signature;
+mod suite;
+mod trends;
+mod variant;
+
+pub use export::to_csv;
+pub use failures::{FailureGroup, FailureStatus};
+pub use filter::{RunFilter, parse_time};
+pub use folder::RunsFolder;
+pub use index::RunIndex;
+pub use run::{IndexedRun, Metric, RunStatus};
+pub use signature::{message_signature, signatures};
+pub use suite::{IndexedSuite, SuiteCase};
+pub use trends::{ChangePoint, MetricChange, MetricSeries, RunTrend};
+
+#[cfg(test)]
+mod tests;

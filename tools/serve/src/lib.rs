@@ -1,0 +1,19 @@
+//! `assize serve`: a read-only site over the index of runs.
+//!
+//! - `site`: maps each path to a page or a file. All links are relative, so the same pages work
+//!   as files.
+//! - `pages`: the overview, runs, suites, failures, trends and coverage.
+//! - `files`: which files of a run are shown, and which of them as HTML.
+//! - [`SiteServer`]: HTTP on loopback.
+//! - [`export`]: writes the site into a folder.
+
+#![forbid(unsafe_code)]
+
+mod export;
+mod files;
+mod pages;
+mod server;
+mod site;
+
+pub use export::export;
+pub use server::SiteServer;

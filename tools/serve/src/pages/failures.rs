@@ -1,0 +1,45 @@
+//! Failures by signature, each with the outcomes of the latest runs.
+
+use draw::{Markup, html, markup};
+use run_index::{FailureGroup, FailureStatus, IndexedRun};
+
+use super::{or_else, status};
+use crate::site::{Page, Site};
+
+const MAX_OUTCOMES: usize = 40;
+
+pub fn page(site: Site<'_>) -> Page {
+    let about = "New: first seen in the latest commit. Back: seen again after it was fixed. Known: older, and not fixed. \
+                 Fixed: absent for more runs than chance explains.";
+    let table = or_else(table(site, &FailureGroup::from_runs(&site.runs())), "No run has failed.");
+    Page::new("Failures", "Failures", html::paragraph("muted", about) + table)
+}
+
+pub fn table(site: Site<'_>, groups: &[FailureGroup<'_>]) -> Markup {
+    let columns = ["status", "failure", "latest runs", "since", "last seen"];
+    html::table("failures", &columns, groups.iter().map(|group| row(site, group)).collect())
+}
+
+fn row(site: Site<'_>, group: &FailureGroup<'_>) -> Markup {
+    let latest = &group.outcomes[group.outcomes.len().saturating_sub(MAX_OUTCOMES)..];
+    let mark = |failed: &bool| markup!("<i class=\"{}\"></i>", if *failed { "failed" } else { "passed" });
+    let count = format!("{} of {} runs", group.failed.len(), group.outcomes.len());
+    let seen = |name: &str, run: &IndexedRun| {
+        let link = site.run_link(run, &run.time());
+        markup!("<td class=\"tight\" data-name=\"{}\">{}<small>{}</small></td>", name, link, run.short_commit())
+    };
+    let range = group.last_good.filter(|_| group.status != FailureStatus::Fixed && !group.since.commit.is_empty());
+    let range = range.map(|good| format!("; not seen in commit {}", good.short_commit()));
+    markup!(
+        "<tr><td>{}</td><td class=\"wide\">{}<small>{}{}</small></td>\
+         <td><div class=\"bar strip\">{}</div><small>{}</small></td>{}{}</tr>\n",
+        status(group.status.name()),
+        group.signature,
+        group.plan,
+        range,
+        latest.iter().map(mark).collect::<Markup>(),
+        site.search_link(&format!("{} {}", group.plan, group.signature), &count),
+        seen("since", group.since),
+        seen("last", group.last()),
+    )
+}

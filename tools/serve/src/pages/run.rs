@@ -1,0 +1,54 @@
+//! The page of one run: its result, the way to its report, and its logs and other files.
+
+use draw::{Markup, html, markup};
+use run_index::{IndexedRun, Metric, RunStatus};
+
+use super::{choices, facts, progress, seconds, status, text};
+use crate::files::{MAX_LISTED, is_log};
+use crate::site::{Page, Site};
+
+pub fn page(site: Site<'_>, run: &IndexedRun) -> Page {
+    let is_live = run.status == RunStatus::Running;
+    let files = site.files(&run.run);
+    let link = |file: &str, text: &str| site.file_link(&format!("{}/{file}", run.run), text);
+    let buttons = [("report.html", "Report"), ("plan.toml", "Plan"), ("coverage.lcov", "Line coverage")];
+    let buttons = buttons.into_iter().filter(|(file, _)| files.iter().any(|it| it == file));
+    let list = |logs: bool| {
+        let files = files.iter().filter(|file| is_log(file) == logs);
+        html::list("files", files.map(|file| markup!("<li>{}</li>", link(file, file))).collect())
+    };
+    let more = (files.len() == MAX_LISTED).then(|| html::paragraph("muted", "The run folder has more files."));
+    let body = markup!("<p class=\"lead\">{} {}</p>\n", status(run.status.name()), run.reason)
+        + choices(buttons.map(|(file, text)| link(file, text)))
+        + hint(run)
+        + about(site, run)
+        + if is_live { progress::section(site, run) } else { Markup::default() }
+        + html::section("logs", "Logs", list(true))
+        + html::section("files", "Files", list(false) + more.unwrap_or_default());
+    let title = if run.plan.is_empty() { &run.run } else { &run.plan };
+    Page { is_live, ..Page::new("Runs", title, body) }
+}
+
+fn hint(run: &IndexedRun) -> Markup {
+    if !matches!(run.status, RunStatus::Unfinished | RunStatus::Damaged) {
+        return Markup::default();
+    }
+    html::paragraph("muted", "`assize report` with this run's folder checks the operations that were recorded.")
+}
+
+fn about(site: Site<'_>, run: &IndexedRun) -> Markup {
+    let case = (!run.suite.is_empty()).then(|| site.link(&format!("suite/{}.html", run.suite), &run.case));
+    let origin = [
+        ("started (UTC)", text(&run.time())),
+        ("took", text(&seconds(run.seconds))),
+        ("commit", site.search_link(&run.commit, &run.short_commit())),
+        ("branch", site.search_link(&run.branch, &run.branch)),
+        ("case", case.unwrap_or_default()),
+        ("system", text(if run.version.is_empty() { &run.system } else { &run.version })),
+        ("testbed", text(&run.testbed)),
+        ("seed", markup!("{}", run.seed)),
+        ("folder", text(&run.run)),
+    ];
+    let metric = |metric: &Metric| (metric.title(), markup!("{}", run.metric(*metric).map(|value| metric.show(value))));
+    facts(origin.into_iter().chain(Metric::ALL.iter().map(metric)))
+}
