@@ -118,6 +118,12 @@ const STEPS: &[Step] = &[
     },
     Step { name: "files", promise: "the workload `files` measures within 15 % of fio", runs: 5, run: files::run },
     Step {
+        name: "history",
+        promise: "a slowdown and a rare stale read are bisected, one build shows at most one change point, and 10 000 runs are listed in a second",
+        runs: 1,
+        run: history,
+    },
+    Step {
         name: "python",
         promise: "the wheel, installed outside the checkout, runs the default plan and checks histories",
         runs: 1,
@@ -337,6 +343,12 @@ fn truth(acceptance: &mut Acceptance) -> Result<(), String> {
         let arguments = ["test", "--release", "--quiet", "--package", package, "--tests", "--", "--ignored"];
         acceptance.expect_cargo(&arguments, &[]);
     }
+    Ok(())
+}
+
+fn history(acceptance: &mut Acceptance) -> Result<(), String> {
+    let test = ["test", "--release", "--quiet", "--package", "assize", "--test", "cli"];
+    acceptance.expect_cargo(&[&test[..], &["run_history", "--", "--ignored", "--nocapture"]].concat(), &[]);
     Ok(())
 }
 

@@ -174,7 +174,7 @@ fn print_trends(trends: &[RunTrend<'_>]) {
         let label = if trend.label.is_empty() { String::new() } else { format!(" ({})", trend.label) };
         let (runs, points) = (trend.runs.len(), trend.change_points.len());
         println!("{}", printable(&format!("{}{label}: valid runs {runs}, change points {points}", trend.plan)));
-        let levels = trend.series.iter().map(|it| format!("{} {}", it.metric.name(), it.metric.show(it.level())));
+        let levels = trend.series.iter().map(|it| format!("{} {}", it.metric.name(), it.metric.show(it.latest())));
         println!("  now: {}", levels.collect::<Vec<_>>().join(", "));
         for point in &trend.change_points {
             println!(
@@ -208,7 +208,7 @@ fn trend_json(trend: &RunTrend<'_>) -> Value {
         let (before, first) = (trend.runs[point.at - 1], trend.runs[point.at]);
         json!({ "run": first.run, "commit": first.commit, "previous_commit": before.commit, "changes": point.changes })
     });
-    let levels = trend.series.iter().map(|series| (series.metric.name().to_string(), json!(series.level())));
+    let levels = trend.series.iter().map(|series| (series.metric.name().to_string(), json!(series.latest())));
     json!({
         "plan": trend.plan,
         "label": trend.label,

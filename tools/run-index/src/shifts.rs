@@ -9,7 +9,7 @@
 //!
 //! Values are compared as logarithms, and outliers are clipped.
 
-use measure::median;
+use measure::{Unpaired, median};
 
 /// A level must last for this many runs.
 const MIN_RUNS: usize = 5;
@@ -20,6 +20,10 @@ const PROPOSAL_Z: f64 = 2.5;
 /// The standard errors that a shift needs. The limit is strict because every place of several
 /// metrics is a candidate.
 const MIN_Z: f64 = 5.5;
+/// In median absolute deviations; about 3.4 standard deviations.
+const SHARP_DEVIATIONS: f64 = 5.0;
+/// The exact rank test compares at most this many runs on each side.
+const MAX_COMPARED: usize = 20;
 
 /// The indices at which a new level begins, in order. Values must be positive.
 pub(crate) fn find(values: &[f64]) -> Vec<usize> {
@@ -38,6 +42,22 @@ pub(crate) fn find(values: &[f64]) -> Vec<usize> {
             _ => return bounds[1..bounds.len() - 1].to_vec(),
         }
     }
+}
+
+/// Whether the values before and after a place hardly overlap. A machine that becomes busy spreads
+/// its values as much as it shifts them.
+pub(crate) fn is_sharp(left: &[f64], right: &[f64]) -> bool {
+    let [(before, left_spread), (after, right_spread)] = [left, right].map(|values| {
+        let level = median(values.iter().map(|value| value.ln()).collect());
+        (level, median(values.iter().map(|value| (value.ln() - level).abs()).collect()))
+    });
+    (after - before).abs() >= SHARP_DEVIATIONS * left_spread.max(right_spread)
+}
+
+/// Whether there is a shift at a place that is given, which takes less evidence than finding one.
+pub(crate) fn differ(left: &[f64], right: &[f64]) -> bool {
+    let (left, right) = (&left[left.len().saturating_sub(MAX_COMPARED)..], &right[..right.len().min(MAX_COMPARED)]);
+    Unpaired::of(left, right).is_some_and(|found| found.p < 0.001 && found.ratio.ln().abs() >= MIN_SHIFT)
 }
 
 fn propose(values: &[f64], offset: usize, bounds: &mut Vec<usize>) {

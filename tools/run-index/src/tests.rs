@@ -109,6 +109,7 @@ fn change_points(stretches: &[(&str, f64)]) -> (Vec<usize>, bool) {
 fn a_build_that_changes_its_level_twice_shows_a_noisy_machine() {
     assert_eq!(change_points(&[("a", 100.0), ("b", 120.0), ("c", 100.0)]), (vec![20, 40], false));
     assert_eq!(change_points(&[("a", 100.0), ("a", 120.0)]), (vec![20], false));
+    assert_eq!(change_points(&[("", 100.0), ("", 120.0), ("", 100.0)]), (vec![20, 40], false), "the code may differ");
     assert_eq!(change_points(&[("a", 100.0), ("a", 120.0), ("a", 100.0), ("b", 200.0)]), (vec![60], true));
 }
 

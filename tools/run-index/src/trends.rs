@@ -69,9 +69,9 @@ pub struct MetricChange {
 }
 
 impl MetricSeries {
-    /// The median since the last change.
-    pub fn level(&self) -> f64 {
-        self.levels[self.levels.len() - 1].1
+    /// The median of the latest five runs.
+    pub fn latest(&self) -> f64 {
+        median(self.points.iter().rev().take(5).map(|point| point.1).collect())
     }
 }
 
@@ -92,7 +92,7 @@ impl MetricChange {
 impl<'a> RunTrend<'a> {
     /// What [`is_noisy`](RunTrend::is_noisy) means, for users.
     pub const NOISE_WARNING: &'static str =
-        "One commit was measured at several levels, so the machine is unsteady. Those shifts are not listed.";
+        "The level shifts several times without a new commit, as on an unsteady machine. Those shifts are not listed.";
 
     /// The trends of some runs of the index, which are given newest first; sorted by plan.
     pub fn from_runs(index: &RunIndex, runs: &[&'a IndexedRun]) -> Vec<RunTrend<'a>> {
@@ -134,14 +134,14 @@ impl<'a> RunTrend<'a> {
             Some((metric, points.collect::<Vec<_>>())).filter(|(_, points)| !points.is_empty())
         };
         let measured: Vec<_> = Metric::ALL.iter().copied().filter_map(points).collect();
-        let shifts: Vec<Vec<usize>> = measured.iter().map(|(_, points)| shifts_of(points)).collect();
+        let shifts: Vec<Vec<Shift>> = measured.iter().map(|(_, points)| shifts_of(points)).collect();
         let places = places(&runs, &shifts);
-        let kept = without_noise(&runs, &places);
+        let sharp = shifts.iter().flatten().filter(|shift| shift.is_sharp).map(|shift| places[&shift.at]).collect();
+        let kept = without_noise(&runs, &places.values().copied().collect(), &sharp);
         let mut change_points: Vec<ChangePoint> = kept.iter().map(|&at| ChangePoint { at, changes: vec![] }).collect();
         let mut series = Vec::new();
         for ((metric, points), shifts) in measured.into_iter().zip(shifts) {
-            let starts = shifts.iter().map(|shift| places[shift]).filter(|at| kept.contains(at));
-            let levels = levels(&points, starts);
+            let levels = levels(&points, &kept, &shifts.iter().map(|shift| places[&shift.at]).collect());
             for pair in levels.windows(2) {
                 let change = MetricChange { metric, before: pair[0].1, after: pair[1].1 };
                 change_points.iter_mut().filter(|it| it.at == pair[1].0).for_each(|it| it.changes.push(change));
@@ -155,18 +155,28 @@ impl<'a> RunTrend<'a> {
     }
 }
 
-/// The indices of the runs at which a metric shifts.
-fn shifts_of(points: &[(usize, f64)]) -> Vec<usize> {
+/// A run at which one metric shifts.
+struct Shift {
+    at: usize,
+    is_sharp: bool,
+}
+
+fn shifts_of(points: &[(usize, f64)]) -> Vec<Shift> {
     let values: Vec<f64> = points.iter().map(|point| point.1).collect();
-    shifts::find(&values).into_iter().map(|nth| points[nth].0).collect()
+    let bounds = [vec![0], shifts::find(&values), vec![values.len()]].concat();
+    let shift = |at: &[usize]| Shift {
+        at: points[at[1]].0,
+        is_sharp: shifts::is_sharp(&values[at[0]..at[1]], &values[at[1]..at[2]]),
+    };
+    bounds.windows(3).map(shift).collect()
 }
 
 /// Maps each shift to its change point: a first run of a build if one is near, else the first of
 /// the shifts that are near each other.
-fn places(runs: &[&IndexedRun], shifts: &[Vec<usize>]) -> BTreeMap<usize, usize> {
+fn places(runs: &[&IndexedRun], shifts: &[Vec<Shift>]) -> BTreeMap<usize, usize> {
     let mut places = BTreeMap::new();
     let mut previous: Option<usize> = None;
-    for shift in shifts.iter().flatten().copied().collect::<BTreeSet<_>>() {
+    for shift in shifts.iter().flatten().map(|shift| shift.at).collect::<BTreeSet<_>>() {
         let near = shift.saturating_sub(MAX_DISTANCE).max(1)..=(shift + MAX_DISTANCE).min(runs.len() - 1);
         let new_build = near.filter(|&at| runs[at - 1].build() != runs[at].build()).min_by_key(|at| at.abs_diff(shift));
         let place = previous.filter(|at| at.abs_diff(shift) <= MAX_DISTANCE).or(new_build).unwrap_or(shift);
@@ -176,21 +186,32 @@ fn places(runs: &[&IndexedRun], shifts: &[Vec<usize>]) -> BTreeMap<usize, usize>
     places
 }
 
-/// Drops the places within a build that has more than one. A single one may be a lasting change of
-/// the machine, or of a program that is not in the repository.
-fn without_noise(runs: &[&IndexedRun], places: &BTreeMap<usize, usize>) -> BTreeSet<usize> {
-    let all: BTreeSet<usize> = places.values().copied().collect();
-    let within = |at: usize| runs[at].build().filter(|build| runs[at - 1].build() == Some(*build));
-    let is_noise =
-        |at: usize| within(at).is_some() && all.iter().any(|&other| other != at && within(other) == within(at));
-    all.iter().copied().filter(|at| !is_noise(*at)).collect()
+/// Drops the places that are due to an unsteady machine.
+///
+/// A single place within a commit may be a lasting change of the machine, or of a program that is not
+/// in the repository. Of several, only sharp ones count; and none if there are still several although
+/// the code is known to be the same.
+fn without_noise(runs: &[&IndexedRun], all: &BTreeSet<usize>, sharp: &BTreeSet<usize>) -> BTreeSet<usize> {
+    let origin = |at: usize| (&runs[at].commit, runs[at].dirty, &runs[at].version);
+    let within = |at: usize| Some(origin(at)).filter(|own| origin(at - 1) == *own);
+    let is_alone = |at: usize, among: &BTreeSet<usize>| among.iter().all(|&it| it == at || within(it) != within(at));
+    let is_kept = |&at: &usize| {
+        within(at).is_none()
+            || is_alone(at, all)
+            || (sharp.contains(&at) && (runs[at].build().is_none() || is_alone(at, sharp)))
+    };
+    all.iter().copied().filter(is_kept).collect()
 }
 
-fn levels(points: &[(usize, f64)], starts: impl Iterator<Item = usize>) -> Vec<(usize, f64)> {
-    let bounds: Vec<usize> = [0].into_iter().chain(starts).chain([usize::MAX]).collect();
-    let level = |range: &[usize]| {
-        let values: Vec<f64> = points.iter().filter(|it| (range[0]..range[1]).contains(&it.0)).map(|it| it.1).collect();
-        (!values.is_empty()).then(|| (range[0], median(values)))
+/// The levels of a metric. It changes at those change points that it has found itself (`own`), and at
+/// those of other metrics if it differs there too.
+fn levels(points: &[(usize, f64)], change_points: &BTreeSet<usize>, own: &BTreeSet<usize>) -> Vec<(usize, f64)> {
+    let values = |from: usize, to: usize| -> Vec<f64> {
+        points.iter().filter(|point| (from..to).contains(&point.0)).map(|point| point.1).collect()
     };
-    bounds.windows(2).filter_map(level).collect()
+    let bounds = [vec![0], Vec::from_iter(change_points.clone()), vec![usize::MAX]].concat();
+    let changes = |at: &&[usize]| own.contains(&at[1]) || shifts::differ(&values(at[0], at[1]), &values(at[1], at[2]));
+    let bounds = [vec![0], bounds.windows(3).filter(changes).map(|at| at[1]).collect(), vec![usize::MAX]].concat();
+    let segments = bounds.windows(2).map(|at| (at[0], values(at[0], at[1])));
+    segments.filter(|(_, values)| !values.is_empty()).map(|(at, values)| (at, median(values))).collect()
 }

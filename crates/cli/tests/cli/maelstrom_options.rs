@@ -58,9 +58,7 @@ fn a_right_echo_node_is_valid_and_its_logs_are_printed() {
     let bench = bench();
     let ended = test(&bench, "-w echo --concurrency 2n --log-stderr --log-net-send --log-net-recv", ECHO).expect(0);
     ["n1: n1 is up", "send c0 → n0", "recv n0 → c0"].iter().for_each(|part| has(&ended.out, part));
-    let served = bench.assize(&["maelstrom", "serve"]);
-    let report = served.expect(0).out;
-    assert!(bench.path(report.trim()).is_file(), "{report}");
+    has(&crate::site::Served::start(&bench, &["maelstrom", "serve"]).get("/"), "1 passed");
 }
 
 #[test]

@@ -5,6 +5,7 @@
 //! turns ([`bench::exclusive`]), whatever the number of test threads.
 
 mod bench;
+mod browser;
 mod capacity;
 mod cleanup;
 mod clusters;
@@ -35,10 +36,12 @@ mod python;
 mod race;
 mod redis;
 mod run_folder;
+mod run_history;
 mod scenarios;
 mod servers;
 mod sim;
 mod simulated;
+mod site;
 mod spellings;
 mod stdio;
 mod suite;

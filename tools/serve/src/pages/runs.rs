@@ -58,7 +58,7 @@ fn row(site: Site<'_>, run: &IndexedRun) -> Markup {
         markup!("<td class=\"number\" data-name=\"{}\">{}</td>", metric.name(), value)
     };
     let started = if run.started.is_empty() { run.run.clone() } else { run.time() };
-    let case = (!run.case.is_empty()).then(|| markup!("<small>case {}</small>", run.case));
+    let case = (!run.case.is_empty() && run.case != run.plan).then(|| markup!("<small>case {}</small>", run.case));
     markup!(
         "<tr><td>{}</td><td class=\"tight\">{}</td><td class=\"name\">{}{}</td>\
          <td class=\"tight\"><code>{}</code></td>{}{}<td class=\"wide muted\">{}{}</td></tr>\n",

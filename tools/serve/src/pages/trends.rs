@@ -7,8 +7,9 @@ use super::or_else;
 use crate::site::{Page, Site};
 
 pub fn list(site: Site<'_>) -> Page {
-    let trends = RunTrend::from_runs(site.index, &site.runs());
-    let columns = ["plan", "runs", "ok rate", "p50", "p99", "change points"];
+    let mut trends = RunTrend::from_runs(site.index, &site.runs());
+    trends.sort_by_key(|trend| trend.change_points.is_empty());
+    let columns = ["plan", "runs", "change points", "ok rate", "p50", "p99"];
     let table = html::table("trends", &columns, trends.iter().map(|trend| row(site, trend)).collect());
     let about = "A trend has the valid runs of one plan with the same settings on the same kind of machine.";
     Page::new("Trends", "Trends", html::paragraph("muted", about) + or_else(table, "There is no valid run yet."))
@@ -58,14 +59,14 @@ fn row(site: Site<'_>, trend: &RunTrend<'_>) -> Markup {
     let cell = |metric: Metric| {
         let spark = trend.series.iter().find(|series| series.metric == metric).map(|series| {
             let line = plot(trend, series, Axis::linear(0.0, 1.0), Axis::linear(0.0, highest(series)));
-            markup!("{}<small>{}</small>", line.to_sparkline(metric.title()), metric.show(series.level()))
+            markup!("{}<small>{}</small>", line.to_sparkline(metric.title()), metric.show(series.latest()))
         });
         markup!("<td class=\"spark\" data-name=\"{}\">{}</td>", metric.name(), spark)
     };
     let count = |name: &str, count: usize| markup!("<td class=\"number\" data-name=\"{}\">{}</td>", name, count);
     let cells: Markup = [Metric::Rate, Metric::P50, Metric::P99].into_iter().map(cell).collect();
     let (runs, points) = (count("runs", trend.runs.len()), count("change points", trend.change_points.len()));
-    markup!("<tr>{}{}{}{}</tr>\n", name(site, trend), runs, cells, points)
+    markup!("<tr>{}{}{}{}</tr>\n", name(site, trend), runs, points, cells)
 }
 
 fn chart(site: Site<'_>, trend: &RunTrend<'_>, series: &MetricSeries) -> Markup {
