@@ -84,12 +84,19 @@ pub fn command(options: BisectOptions) -> CliResult {
     let line = RefCell::new(StatusLine::new());
     let outcome = request.run(&stop_on_signals()?, &|event| show(&event, &mut line.borrow_mut()));
     drop(line);
-    match &outcome?.suspects[..] {
-        [(hash, subject)] => {
+    let outcome = outcome?;
+    match (&outcome.suspects[..], &outcome.unconfirmed) {
+        ([(hash, subject)], Some(reason)) => {
+            println!("\nThe search ended at {hash}: {}", printable(subject));
+            println!("That is not confirmed: {}", printable(reason));
+            println!("Either the machine is too noisy, or several commits add up to the slowdown.");
+            Ok(Exit::Unknown)
+        }
+        ([(hash, subject)], None) => {
             println!("\n{hash} is the first bad commit: {}", printable(subject));
             Ok(Exit::Success)
         }
-        suspects => {
+        (suspects, _) => {
             println!("\nCommits were skipped, so the first bad commit is one of these:");
             suspects.iter().for_each(|(hash, subject)| println!("  {hash} {}", printable(subject)));
             Ok(Exit::Unknown)

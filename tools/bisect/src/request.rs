@@ -88,6 +88,8 @@ pub struct BisectOutcome {
     /// The full hash and the subject of each commit that may be the first bad one. There are several
     /// if commits were skipped.
     pub suspects: Vec<(String, String)>,
+    /// Why the commit that was found is in doubt: it was not clearly slower than its parent.
+    pub unconfirmed: Option<String>,
 }
 
 /// Why a bisection did not end.

@@ -116,7 +116,11 @@ impl CommitSearch<'_> {
                 suspects.map(|(hash, subject)| (hash.into(), subject.into())).collect();
             // The first is known to be bad. If only skipped ones remain, `git bisect` has failed.
             if suspects.iter().skip(1).all(|(hash, _)| skipped.contains(hash)) {
-                return Ok(BisectOutcome { suspects });
+                let unconfirmed = match (&criterion, &suspects[..]) {
+                    (Criterion::Slowdown(_), [(hash, _)]) => self.compare_with_parent(hash)?,
+                    _ => None,
+                };
+                return Ok(BisectOutcome { suspects, unconfirmed });
             }
             step?;
             let commit = git(tree, &["rev-parse", "BISECT_HEAD"])?;
@@ -124,6 +128,21 @@ impl CommitSearch<'_> {
             step = git(tree, &["bisect", verdict.name(), &commit]);
             skipped.extend((verdict == CommitVerdict::Skip).then_some(commit));
         }
+    }
+
+    /// One wrong measurement sends a bisection to the wrong commit, so the result is measured anew.
+    /// Returns why it is not confirmed.
+    fn compare_with_parent(&self, commit: &str) -> Result<Option<String>, BisectError> {
+        let parent = git(Path::new("."), &["rev-parse", &format!("{commit}^")])?;
+        let parent = self.prepare_end(&self.bench.worktrees.baseline, &parent)?;
+        let checkout = self.prepare_end(&self.bench.worktrees.candidate, commit)?;
+        let (verdict, reason) = slowdown::decide(&self.bench, &parent, &checkout)?;
+        let reason = format!("against its parent, {reason}");
+        if verdict != CommitVerdict::Bad {
+            return Ok(Some(reason));
+        }
+        (self.emit)(BisectEvent::Decided { commit: &checkout.title, verdict, reason: &reason });
+        Ok(None)
     }
 
     fn test(&self, criterion: &mut Criterion, commit: &str) -> Result<CommitVerdict, BisectError> {

@@ -11,6 +11,8 @@ use crate::request::{BisectError, CommitVerdict, Decision};
 
 /// With fewer rounds no difference is significant.
 const MIN_ROUNDS: usize = 6;
+/// The gates are checked after these rounds, and after the last. Each check is a chance to err.
+const CHECKED_ROUNDS: [usize; 3] = [MIN_ROUNDS, 10, 15];
 /// A commit is skipped after this many rounds with a run that is not valid.
 const MAX_UNUSABLE: u32 = 3;
 
@@ -30,9 +32,10 @@ pub(crate) fn decide(
             Err(_) => unusable += 1,
         }
         let rounds = rows[0].1.len();
+        let is_checked = rounds == max_rounds || CHECKED_ROUNDS.contains(&rounds);
         let gates =
             CompareTable::from_results("commit", CompareMethod::InTurn, &rows).with_gates(&bench.request.gates).gates;
-        let Some(worst) = gates.iter().max_by_key(|gate| gate.standing).filter(|_| rounds >= MIN_ROUNDS) else {
+        let Some(worst) = gates.iter().max_by_key(|gate| gate.standing).filter(|_| is_checked) else {
             continue;
         };
         let verdict = match worst.standing {
@@ -41,7 +44,10 @@ pub(crate) fn decide(
             ObjectiveStatus::Unknown if rounds < max_rounds => continue,
             ObjectiveStatus::Unknown => CommitVerdict::Skip,
         };
-        return Ok((verdict, format!("`{}` after {rounds} rounds: {}", worst.gate, worst.reason)));
+        return Ok((
+            verdict,
+            format!("`{}` after {rounds} rounds: {}", worst.gate, worst.reason.replace("`--times`", "`--max-runs`")),
+        ));
     }
 }
 
