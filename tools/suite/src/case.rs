@@ -79,6 +79,10 @@ impl CaseSettings {
         matches!(self.target, Some(Target::SeedSearch(_)))
     }
 
+    pub fn has_option(&self, name: &str) -> bool {
+        self.args.iter().any(|word| word.split('=').next() == Some(name))
+    }
+
     /// Lays `over` on top: lists are joined, and everything else is replaced.
     pub fn overlay(mut self, over: &CaseSettings) -> CaseSettings {
         let over = over.clone();

@@ -111,9 +111,7 @@ impl Attempt {
         (record.exit_code, record.message) = match code {
             _ if self.timed_out => (1, format!("timed out after {}", show_seconds(job.timeout().as_secs_f64()))),
             Some(code @ 0..=2) if results.is_object() => {
-                let by_code = [Verdict::Valid, Verdict::Invalid, Verdict::Unknown][usize::from(code)];
-                let verdict = serde_json::from_value(results["verdict"].clone()).unwrap_or(by_code);
-                let verdict = if matches!(job.target, Target::Audit(_)) { by_code } else { verdict };
+                let verdict = serde_json::from_value(results["verdict"].clone()).unwrap_or(Verdict::Unknown);
                 record.verdict = Some(verdict);
                 check(job, code, verdict, &results)
             }

@@ -84,7 +84,7 @@ impl<'a> Evaluator<'a> {
                 trials.push((index, job, planted));
             }
         }
-        report(Progress::Note(&format!("{} planted bugs, in up to {} runs", bugs.len(), trials.len())));
+        report(Progress::Note(&format!("planted bugs: {}", bugs.len())));
         self.try_mutants(&mut evaluation, trials, report)?;
         Ok(evaluation)
     }
@@ -139,7 +139,7 @@ impl<'a> Evaluator<'a> {
     /// Runs the jobs on unchanged code, and retains those that always pass.
     fn baseline(&self, suite: &Suite, jobs: &mut Vec<Job>, report: Report<'_>) -> Result<Evaluation, SuiteError> {
         let rounds = self.rounds.max(1) as usize;
-        report(Progress::Note(&format!("unchanged code: {} runs, {rounds} of each case", jobs.len() * rounds)));
+        report(Progress::Note(&format!("runs of each case on unchanged code: {rounds}")));
         let repeated: Vec<Job> = jobs.iter().flat_map(|job| vec![job.clone(); rounds]).collect();
         let (records, ended) = self.run(&repeated, &[], report);
         ended?;

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use plan::{Document, FromValue};
@@ -10,7 +11,7 @@ use runner::{PlanSource, RunPlan};
 
 use crate::case::{Case, CaseSettings, Target};
 use crate::error::SuiteError;
-use crate::overrides::Setting;
+use crate::overrides::{Setting, unquoted};
 
 /// A seed search tries consecutive seeds, so repetitions of it start far apart.
 const SEARCH_SEED_DISTANCE: u64 = 1_000_000;
@@ -44,6 +45,8 @@ pub struct Job {
     pub(crate) system: String,
     /// The effective plan; empty for a seed search.
     pub(crate) effective: String,
+    /// Shared by its repetitions, because finding out may start programs.
+    pub(crate) missing: Arc<OnceLock<Vec<String>>>,
 }
 
 impl Job {
@@ -64,10 +67,14 @@ impl Job {
             has_own_seed: false,
             system: String::new(),
             effective: String::new(),
+            missing: Arc::default(),
         };
         let mut own_seed = settings.seed;
         match &mut job.target {
             Target::SeedSearch(protocol) => job.system.clone_from(protocol),
+            Target::Plan(_) if settings.has_option("--times") || settings.has_option("--until-invalid") => {
+                return Err(in_case("`args` may not repeat a plan; set `times` in the case"));
+            }
             Target::Plan(name) | Target::Audit(name) => {
                 let beside = suite.with_file_name(&name);
                 if beside.is_file() {
@@ -123,20 +130,21 @@ impl Job {
 
     /// The arguments of `assize` that run it, without those that say where the output goes.
     pub(crate) fn arguments(&self) -> Vec<String> {
-        let mut words: Vec<String> = match &self.target {
-            Target::Plan(plan) if self.settings.strict == Some(false) => vec!["run".into(), plan.clone()],
-            Target::Plan(plan) => vec!["run".into(), plan.clone(), "--strict".into()],
-            Target::Audit(plan) => vec!["audit".into(), plan.clone()],
-            Target::SeedSearch(protocol) => vec!["sim".into(), protocol.clone()],
+        let (command, subject) = match &self.target {
+            Target::Plan(plan) => ("run", plan),
+            Target::Audit(plan) => ("audit", plan),
+            Target::SeedSearch(protocol) => ("sim", protocol),
         };
-        words.extend(["--seed".into(), self.seed.to_string()]);
-        if !matches!(self.target, Target::SeedSearch(_)) {
+        let mut words = vec![command.into(), subject.clone(), "--seed".into(), self.seed.to_string()];
+        let mut set = self.settings.set.clone();
+        if !self.settings.is_seed_search() {
+            words.extend((self.settings.strict != Some(false)).then(|| "--strict".into()));
             // Runs are listed and compared by name, and cases of one plan differ.
-            words.extend(["--set".into(), format!("name={}", self.case_id.literal())]);
-        } else if !self.settings.args.iter().any(|word| word.starts_with("--threads")) {
+            set.insert(0, ("name".into(), self.case_id.literal()));
+        } else if !self.settings.has_option("--threads") {
             words.extend(["--threads".into(), "1".into()]);
         }
-        words.extend(self.settings.set.iter().flat_map(|(key, value)| ["--set".into(), format!("{key}={value}")]));
+        words.extend(set.iter().flat_map(|(key, value)| ["--set".into(), format!("{key}={}", unquoted(value))]));
         words.extend(self.settings.args.iter().cloned());
         words
     }
@@ -153,7 +161,8 @@ impl Job {
     /// What it needs and this machine lacks, each with a way to install it.
     pub fn missing(&self) -> Vec<String> {
         let (Target::Plan(name) | Target::Audit(name)) = &self.target else { return Vec::new() };
-        read_plan(name, &self.settings.set).map(|(plan, _)| plan.system.missing()).unwrap_or_default()
+        let find = || read_plan(name, &self.settings.set).map(|(plan, _)| plan.system.missing()).unwrap_or_default();
+        self.missing.get_or_init(find).clone()
     }
 }
 

@@ -26,6 +26,16 @@ pub(crate) fn read(table: &Table<'_>) -> Vec<Setting> {
     settings
 }
 
+/// A value without its quotes, if `--set` still reads it as a string: `raft-kv`, but not `"true"`.
+pub(crate) fn unquoted(value: &str) -> &str {
+    let is_word = |text: &&str| {
+        text.starts_with(|c: char| c.is_ascii_alphabetic())
+            && text.chars().all(|c| c.is_ascii_alphanumeric() || "-_./+".contains(c))
+            && !["true", "false", "inf", "nan"].contains(text)
+    };
+    value.strip_prefix('"').and_then(|rest| rest.strip_suffix('"')).filter(is_word).unwrap_or(value)
+}
+
 /// Any value of TOML but a date.
 #[derive(Clone, Debug)]
 pub(crate) enum TomlValue {

@@ -101,7 +101,7 @@ fn cell(coverage: &Coverage<'_>, pair: Pair, next: &BTreeSet<Pair>) -> Markup {
             let lines: String = cases.iter().map(|case| format!("\n{} {}", case.status.name(), case.id)).collect();
             // The marks are for readers who cannot tell the colours apart.
             let mark = match worst.status {
-                CaseStatus::Failed => "×",
+                CaseStatus::Failed => "✗ ",
                 CaseStatus::Error => "?",
                 _ => "",
             };
