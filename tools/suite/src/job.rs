@@ -144,7 +144,11 @@ impl Job {
         } else if !self.settings.has_option("--threads") {
             words.extend(["--threads".into(), "1".into()]);
         }
-        words.extend(set.iter().flat_map(|(key, value)| ["--set".into(), format!("{key}={}", unquoted(value))]));
+        for (key, value) in &set {
+            // The parameters of a seed search are plain text, not TOML.
+            let text = serde_json::from_str::<String>(value).ok().filter(|_| self.settings.is_seed_search());
+            words.extend(["--set".into(), format!("{key}={}", text.as_deref().unwrap_or(unquoted(value)))]);
+        }
         words.extend(self.settings.args.iter().cloned());
         words
     }

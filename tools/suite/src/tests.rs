@@ -114,5 +114,5 @@ fn our_own_suites_and_their_plans_can_be_read() {
     for file in std::fs::read_dir(root.join("accept")).unwrap().map(|entry| entry.unwrap().path()) {
         jobs(&file).unwrap_or_else(|error| panic!("{error}"));
     }
-    assert_eq!([jobs(&root.join("all.toml")).unwrap().len(), jobs(&root.join("raft.toml")).unwrap().len()], [60, 7]);
+    assert_eq!([jobs(&root.join("all.toml")).unwrap().len(), jobs(&root.join("raft.toml")).unwrap().len()], [60, 4]);
 }

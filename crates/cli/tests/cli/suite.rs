@@ -36,7 +36,7 @@ fn a_suite_compares_verdicts_and_repeats_what_failed() {
                  [[case]]\nid = 'caught'\nset.system.bug = 'lost-write'\nexpect = 'invalid'\n\
                  [[case]]\nid = 'bug'\nset.system.bug = 'lost-write'\n\
                  [[case]]\nid = 'calm'\nrequire = ['faults >= 1']\n\
-                 [[case]]\nid = 'search'\nsim = 'paxos-register'\nargs = ['--times', '1']\n";
+                 [[case]]\nid = 'search'\nsim = 'raft-kv'\nset.heartbeat = '40ms'\nargs = ['--times', '1']\n";
     bench.write("suite.toml", &format!("\u{feff}{DEFAULTS}{cases}").replace('\n', "\r\n"));
     let output = bench.assize(&["suite", "suite.toml", "--seed", "5"]).expect(1);
     output.says(&[
