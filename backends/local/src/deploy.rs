@@ -130,7 +130,7 @@ impl DeployedSystem {
     pub(crate) fn start(&self, system: &System, node: NodeId) -> Result<Vec<testbed::Evidence>, RunError> {
         let Some(mut testbed) = self.testbed() else { return Ok(Vec::new()) };
         let context = self.starts().next_start(node);
-        Ok(vec![testbed.nodes().start_programs(node, &system.deployment.programs(node, &self.site, &context))?])
+        Ok(vec![testbed.nodes().start_programs(node, &system.node_programs(node, &self.site, &context))?])
     }
 
     /// How each node is to be started next.

@@ -75,7 +75,7 @@ impl LocalLauncher<'_> {
     /// Creates a node's data folder with its files. Returns whether a setup command was started.
     fn begin_setup(&self, node: NodeId) -> Result<bool, RunError> {
         let Some(mut testbed) = self.deployed.testbed() else { return Ok(false) };
-        let setup = self.system.deployment.setup(node, &self.deployed.site);
+        let setup = self.system.node_setup(node, &self.deployed.site);
         for path in write_files(&self.deployed.site.node_folder(node).join("data"), &setup.files)? {
             let given = self.deployed.user.iter().try_for_each(|user| user.give(&path));
             given.map_err(|error| base::io_error::at(&path, error))?;

@@ -18,6 +18,7 @@ use runner::online::{self, MergedTails, OnlineFinding, OnlineProgress, Violation
 use runner::record::{NodeProblem, Usage};
 use runner::{
     Cluster as _, EndRecord, Event, FaultScheduler, Journal, LeaderTracker, OnlineCheck, PhaseRunner, RunPlan, Stop,
+    fixture,
 };
 use sut::{RunError, System};
 use testbed::Guard;
@@ -101,7 +102,9 @@ pub fn run_nodes(
     deployed.finish();
     journal.metrics.gauges = leaders.gauges();
     journal.metrics.problems = shared.problems();
-    done
+    let site = deployed.site();
+    let failures = deployed.clients().run_inside(|| fixture::tear_down(system, site, &mut fixture::run_here));
+    done.and(failures.into_iter().try_for_each(|failure| journal.note(failure)))
 }
 
 /// What the threads of a run share.

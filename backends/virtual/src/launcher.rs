@@ -41,13 +41,13 @@ impl NodeLauncher for VirtualRun<'_, '_> {
     }
 
     fn probe(&mut self, node: NodeId, other: Option<ReadinessProbe>) -> Result<Result<(), NotReady>, RunError> {
-        let mut pending = PendingReadiness::new(&self.nodes, node, other);
-        loop {
-            match pending.poll(&self.nodes) {
-                Some(result) => return Ok(result),
-                None => self.sleep(STEP)?,
-            }
-        }
+        self.wait_for_probe(PendingReadiness::new(&self.nodes, node, other))
+    }
+
+    fn run_command(&mut self, line: &str, limit: Duration) -> Result<Result<(), String>, RunError> {
+        let mut pending = PendingReadiness::new(&self.nodes, NodeId(0), Some(ReadinessProbe::Command(line.into())));
+        pending.command_timeout = limit;
+        Ok(self.wait_for_probe(pending)?.map_err(|failure| failure.reason))
     }
 
     fn exit_error(&mut self, _awaited: NodeId) -> Option<RunError> {
@@ -81,5 +81,16 @@ impl NodeLauncher for VirtualRun<'_, '_> {
             }
         }
         Ok(())
+    }
+}
+
+impl VirtualRun<'_, '_> {
+    fn wait_for_probe(&mut self, mut pending: PendingReadiness) -> Result<Result<(), NotReady>, RunError> {
+        loop {
+            match pending.poll(&self.nodes) {
+                Some(result) => return Ok(result),
+                None => self.sleep(STEP)?,
+            }
+        }
     }
 }

@@ -19,6 +19,7 @@ use history::{ClockDomain, Recorder};
 use load::{Control, Engine};
 use plan::reference::{Section, field};
 use plan::{DurationRange, Table};
+use runner::startup::NodeLauncher as _;
 use runner::{Backend, BackendKind, FaultScheduler, Journal, PhaseRunner, RunPlan, Stop};
 use sut::{Launch, Layout, NodeAddress, PortSpec, RunError, Site, StdioProtocol, System, Transport};
 use tracer::{DiskModel, Program};
@@ -338,7 +339,11 @@ fn run_phases(
     let outcome = phases.run_phases(&mut stages);
     let answered = stages.answered;
     let ended = stages.finish();
-    let run_state = run_state.into_inner();
+    let mut run_state = run_state.into_inner();
+    let mut run = |line: &str, limit| run_state.run_command(line, limit).unwrap_or_else(|error| Err(error.to_string()));
+    for failure in runner::fixture::tear_down(system, site, &mut run) {
+        run_state.journal.note(failure)?;
+    }
     if let (Some(stdio), true) = (&shared.borrow().stdio, outcome.is_ok()) {
         stdio.router.statistics(answered).into_iter().try_for_each(|text| run_state.journal.note(text))?;
     }

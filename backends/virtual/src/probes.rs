@@ -2,6 +2,7 @@
 
 use std::cell::RefCell;
 use std::rc::Rc;
+use std::time::Duration;
 
 use base::{NodeId, Time};
 use runner::Cluster as _;
@@ -63,6 +64,7 @@ impl<T> PendingProbe<T> {
 
 /// A readiness probe that has no result yet. Its parts are sent one after another.
 pub(crate) struct PendingReadiness {
+    pub(crate) command_timeout: Duration,
     node: NodeId,
     /// The parts that are not sent yet, the next one last. `None` if the system has no probe.
     parts: Option<Vec<ReadinessProbe>>,
@@ -78,7 +80,8 @@ impl PendingReadiness {
     /// The node's own probe, or `other`.
     pub(crate) fn new(cluster: &VirtualCluster<'_>, node: NodeId, other: Option<ReadinessProbe>) -> PendingReadiness {
         let probe = other.or_else(|| cluster.system.deployment.readiness_probe(node, cluster.site));
-        PendingReadiness { node, parts: probe.map(|probe| vec![probe]), current: None }
+        let command_timeout = cluster.system.info().start_timeout;
+        PendingReadiness { node, command_timeout, parts: probe.map(|probe| vec![probe]), current: None }
     }
 
     /// The result; `None` while it is pending.
@@ -99,10 +102,12 @@ impl PendingReadiness {
                 Some(ReadinessProbe::Request(probe)) => {
                     Some(PendingPart::Request(Box::new(PendingProbe::new(probe, &cluster.shared))))
                 }
-                Some(ReadinessProbe::Command(line)) => match PendingPart::start_command(cluster, line) {
-                    Ok(part) => Some(part),
-                    Err(error) => return Some(Err(failure(tracer::setup_hint(&error)))),
-                },
+                Some(ReadinessProbe::Command(line)) => {
+                    match PendingPart::start_command(cluster, line, self.command_timeout) {
+                        Ok(part) => Some(part),
+                        Err(error) => return Some(Err(failure(tracer::setup_hint(&error)))),
+                    }
+                }
                 Some(ReadinessProbe::All(all)) => {
                     parts.extend(all.into_iter().rev());
                     None
@@ -114,10 +119,10 @@ impl PendingReadiness {
 }
 
 impl PendingPart {
-    fn start_command(cluster: &VirtualCluster<'_>, line: String) -> std::io::Result<PendingPart> {
+    fn start_command(cluster: &VirtualCluster<'_>, line: String, limit: Duration) -> std::io::Result<PendingPart> {
         let program = cluster.helper_program("/bin/sh".into(), vec!["-c".into(), line], "ready.log");
         let log_start = program.log.metadata().map_or(0, |log| log.len());
-        let deadline = cluster.now() + cluster.system.info().start_timeout;
+        let deadline = cluster.now() + limit;
         let world = &mut cluster.shared.borrow_mut().world;
         let running = world.start(world.client_node(), &program)?;
         Ok(PendingPart::Command { program, running, log_start, deadline })

@@ -7,10 +7,9 @@ use report::RunResults;
 use sut::RunError;
 
 use crate::backend::Backend;
-use crate::commit::GitCommit;
 use crate::event::Event;
 use crate::fault_support::upgrade_binaries;
-use crate::folder::{Folder, log_tail};
+use crate::folder::{Folder, log_tail, short_path};
 use crate::journal::Journal;
 use crate::plan::RunPlan;
 use crate::registry::Registry;
@@ -79,19 +78,15 @@ pub(crate) fn run_backend<'a>(
     if let Some(bin) = upgrade_binaries(&plan.faults).find(|bin| sut::find_program(bin).is_none()) {
         return Err(RunError::Unavailable(format!("the program `{bin}` of the upgrade is missing; build it first")));
     }
-    let folder = Folder::create(runs, &plan.name, plan.seed.0)?;
-    folder.write("plan.toml", plan.effective.as_bytes())?;
-    if let Some(commit) = GitCommit::current() {
-        folder.write_json(GitCommit::FILE, &commit)?;
+    plan.system.fixture.restore = crate::snapshot::find_or_make(&mut plan, &*backend, stop, emit)?;
+    let mut journal = Journal::open(&plan, crate::run_files::create_folder(runs, &plan)?, command, emit)?;
+    if let Some(snapshot) = &plan.system.fixture.restore {
+        journal.note(format!("the nodes start from the snapshot `{}`", short_path(snapshot)))?;
     }
-    let client_files = plan.system.driver.client_files();
-    if !client_files.is_empty() {
-        crate::startup::write_files(&folder.file("clients"), &client_files)?;
-    }
-    let mut journal = Journal::open(&plan, folder, command, emit)?;
     let done = backend.run(&mut plan, stop, &mut journal).map_err(|error| with_client_log(error, journal.folder()));
     let done = done.and_then(|()| Ok(plan.system.deployment.review(journal.folder().path())?));
     let done = done.and_then(|()| Ok(plan.system.driver.review(journal.folder().path())?));
+    let done = done.and_then(|()| Ok(crate::coverage::collect(&plan, journal.folder())?));
     Ok((journal, done))
 }
 

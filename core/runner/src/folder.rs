@@ -112,8 +112,9 @@ impl Folder {
         text.lines().filter_map(|line| serde_json::from_str(line).ok()).collect()
     }
 
-    /// Removes the nodes' data (not their logs).
+    /// Removes generated data, and the nodes' data (not their logs).
     pub fn remove_data(&self) {
+        let _ = fs::remove_dir_all(self.file("data"));
         let Ok(nodes) = fs::read_dir(self.file("nodes")) else { return };
         for node in nodes.flatten() {
             let _ = fs::remove_dir_all(node.path().join("data"));

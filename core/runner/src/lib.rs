@@ -7,7 +7,7 @@
 //! - [`Folder`]: the run folder; [`record`]: what a run writes about itself.
 //! - [`analysis`]: from a run folder to results, the same now and later.
 //! - [`seeds`]: one job for many seeds, in parallel.
-//! - [`leader`], [`online`], [`tls`], [`secrets`], [`threads`], [`machine`]: parts for backends.
+//! - [`fixture`], [`leader`], [`online`], [`tls`], [`secrets`], [`threads`], [`machine`]: parts for backends.
 
 #![forbid(unsafe_code)]
 
@@ -15,6 +15,7 @@ pub mod analysis;
 mod backend;
 mod commit;
 mod compat;
+mod coverage;
 mod end_record;
 mod event;
 mod evidence;
@@ -22,6 +23,7 @@ mod execute;
 mod fault_support;
 mod faults;
 mod final_reads;
+pub mod fixture;
 pub mod folder;
 mod history_check;
 mod journal;
@@ -33,8 +35,10 @@ mod plan;
 mod reader;
 pub mod record;
 mod registry;
+mod run_files;
 pub mod secrets;
 pub mod seeds;
+mod snapshot;
 pub mod startup;
 mod stop;
 mod tap;

@@ -35,6 +35,7 @@ pub struct PhaseRunner<'a> {
     /// Whether something has been retried after the load.
     waited: bool,
     tap: Option<Tap>,
+    stops_after_setup: bool,
 }
 
 impl<'a> PhaseRunner<'a> {
@@ -51,6 +52,7 @@ impl<'a> PhaseRunner<'a> {
                 system,
                 waited: false,
                 tap: plan.tap.clone(),
+                stops_after_setup: plan.fixture.stops_after_setup,
             },
             system,
         )
@@ -61,6 +63,9 @@ impl<'a> PhaseRunner<'a> {
     /// # Errors
     /// Those of the backend.
     pub fn run_phases(&mut self, stages: &mut dyn Stages) -> Result<(), RunError> {
+        if self.stops_after_setup {
+            return Ok(());
+        }
         if self.system.driver.needs_setup() {
             self.set_up(stages)?;
         }

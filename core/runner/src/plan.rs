@@ -64,6 +64,18 @@ pub struct RunPlan {
     pub strict: bool,
     /// Set for a trial, which replaces the phases.
     pub(crate) tap: Option<Tap>,
+    pub(crate) fixture: FixtureSettings,
+}
+
+/// What the runner does around a backend's run.
+#[derive(Default)]
+pub(crate) struct FixtureSettings {
+    pub datasets: Vec<workload::records::Dataset>,
+    /// The folder of `fixture.snapshots`.
+    pub snapshots: Option<std::path::PathBuf>,
+    /// Set while a snapshot is made: the run ends after the setup.
+    pub stops_after_setup: bool,
+    pub coverage: Option<crate::coverage::CoverageSettings>,
 }
 
 impl RunPlan {

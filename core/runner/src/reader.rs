@@ -19,6 +19,7 @@ use crate::registry::{BackendKind, Registry};
 use crate::secrets::Redact;
 
 mod files;
+mod fixture;
 mod paths;
 mod reference;
 mod workload_override;
@@ -164,10 +165,11 @@ impl Registry {
         // A seed that is drawn becomes part of the effective plan, so that the run can be repeated.
         let seed = Seed(root.or("seed", fresh_seed()));
         let backend = self.read_backend(&root);
-        let system =
+        let mut system =
             SystemKind::read(self.systems, self.drivers, &root.section("system"), Some(&root.section("client")));
         // Faults name nodes.
         let _names = system.as_ref().map(System::use_node_names);
+        let fixture = fixture::read(&root, system.as_mut(), backend);
         let mut phases = PhaseSettings::from_plan(&root.section("phases"), system.as_ref());
         let generator = Workload::from_plan(&root.section("workload"), seed.derive("workload"));
         let initial = initial(&root.section("workload"), system.as_ref());
@@ -225,6 +227,7 @@ impl Registry {
             warnings: Vec::new(),
             strict: false,
             tap: None,
+            fixture,
         })
     }
 }

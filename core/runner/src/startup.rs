@@ -1,5 +1,5 @@
 //! Brings a cluster up, in the same order on every backend: the setup and start of the nodes, the
-//! command that forms the cluster, readiness, and the setup of the clients.
+//! command that forms the cluster, readiness, and the setup of the clients and of the plan.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -38,6 +38,14 @@ pub trait NodeLauncher {
     /// # Errors
     /// If the run cannot go on. A probe that fails is a result.
     fn probe(&mut self, node: NodeId, other: Option<ReadinessProbe>) -> Result<Result<(), NotReady>, RunError>;
+
+    /// Runs a shell command from where the clients are, by default on the calling thread.
+    ///
+    /// # Errors
+    /// If the run cannot go on. A command that fails is a result, with the end of its output.
+    fn run_command(&mut self, line: &str, limit: Duration) -> Result<Result<(), String>, RunError> {
+        Ok(crate::fixture::run_here(line, limit))
+    }
 
     /// The error for a node whose exit explains why `awaited` is not ready, if there is one.
     fn exit_error(&mut self, awaited: NodeId) -> Option<RunError>;
@@ -100,7 +108,9 @@ pub fn start_cluster(system: &System, site: &Site, launcher: &mut dyn NodeLaunch
         startup.deadline = startup.launcher.now() + info.start_timeout;
         startup.run(command, "the setup of the clients", &|code| code == TRY_AGAIN)?;
     }
-    let has_setup = nodes.iter().any(|node| system.deployment.setup(*node, site).command.is_some());
+    crate::fixture::set_up(system, site, startup.launcher)?;
+    let has_setup = nodes.iter().any(|node| system.node_setup(*node, site).command.is_some());
+    let has_setup = has_setup || !system.fixture.setup.is_empty();
     if has_setup || init.is_some() || client_setup.is_some() { startup.launcher.sync_disks() } else { Ok(()) }
 }
 

@@ -39,6 +39,11 @@ pub trait Deployment: Send + Sync {
         NodeSetup::default()
     }
 
+    /// The paths of the files in that [`setup`](Deployment::setup).
+    fn setup_files(&self, _node: NodeId) -> Vec<PathBuf> {
+        Vec::new()
+    }
+
     /// A shell command that forms the cluster. It runs beside the clients once all client ports
     /// are open, and is retried until it succeeds.
     fn init_command(&self, _site: &Site) -> Option<String> {

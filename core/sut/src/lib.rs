@@ -14,6 +14,7 @@
 mod deployment;
 mod driver;
 mod error;
+mod fixture;
 mod layout;
 mod links;
 mod node_start;
@@ -27,6 +28,7 @@ mod template;
 pub use deployment::{CLIENT_PORT, Deployment, DeploymentInfo, Launch, MissingDependency, Role, Site, find_program};
 pub use driver::{Driver, MakeProgram, Servers, TlsSettings, WorkloadNeeds};
 pub use error::RunError;
+pub use fixture::Fixture;
 pub use layout::{Layout, NodeAddress, PortSpec};
 pub use links::LinkCounters;
 pub use node_start::{NodeProgram, NodeSetup, NodeSpec, StartContext};

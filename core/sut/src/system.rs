@@ -11,6 +11,7 @@ use proto::client::Client;
 
 use crate::deployment::{Deployment, DeploymentInfo, MissingDependency, Site};
 use crate::driver::{Driver, MakeProgram, Servers};
+use crate::fixture::Fixture;
 
 /// A system under test.
 #[derive(Clone)]
@@ -20,12 +21,14 @@ pub struct System {
     pub deployment: Arc<dyn Deployment>,
     /// How operations are sent to it.
     pub driver: Arc<dyn Driver>,
+    /// What the plan adds to its programs.
+    pub fixture: Fixture,
 }
 
 impl System {
     /// Joins the two halves.
     pub fn new(deployment: Arc<dyn Deployment>, driver: Arc<dyn Driver>) -> System {
-        System { deployment, driver }
+        System { deployment, driver, fixture: Fixture::default() }
     }
 
     /// The facts of its deployment.

@@ -194,6 +194,8 @@ pub enum Command {
         /// The shell
         shell: Shell,
     },
+    /// Print the test data that a plan generates
+    Data(crate::data::DataOptions),
     /// Run one node of a reference protocol (started by the testbed)
     #[command(hide = true)]
     Node(NodeOptions),

@@ -12,7 +12,7 @@ pub const GROUPS: [(&str, &[&str]); 5] = [
     ("Measure performance", &["load", "capacity", "compare"]),
     ("Work with histories and runs", &["runs", "serve", "bisect", "check", "report", "export", "clean"]),
     ("Study protocols and algorithms", &["sim", "hashing", "balance"]),
-    ("Other tools", &["proxy", "completions"]),
+    ("Other tools", &["data", "proxy", "completions"]),
 ];
 
 /// The layout of `assize --help`. Clap itself can list subcommands under only one heading.

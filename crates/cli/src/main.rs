@@ -24,6 +24,7 @@ mod bisect;
 mod capacity;
 mod check;
 mod compare;
+mod data;
 mod evaluate;
 mod exit;
 mod export;
@@ -92,6 +93,7 @@ fn dispatch(arguments: Arguments) -> CliResult {
         Some(Command::Compare { plans, options }) => compare::command(&plans, &options),
         Some(Command::Capacity { plan, options }) => capacity::command(&plan, &options),
         Some(Command::Load { urls, options }) => load::command(&urls, &options),
+        Some(Command::Data(options)) => data::command(&options),
         Some(Command::Proxy(options)) => proxy::command(&options),
         Some(Command::Maelstrom { command }) => maelstrom::command(&command),
         Some(Command::Balance(options)) => balance::command(&options),

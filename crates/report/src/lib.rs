@@ -17,6 +17,7 @@ pub mod growth;
 mod html;
 mod json;
 mod junit;
+mod lcov;
 mod measured;
 mod openmetrics;
 mod results;
@@ -30,6 +31,7 @@ mod terminal;
 pub use compat::*;
 pub use growth::{NodeSeries, Trend, TrendDirection};
 pub use json::ParseError;
+pub use lcov::LineCoverage;
 pub use results::{
     Anomaly, Check, Command, ErrorCount, FORMAT, Fact, Fault, Function, Gap, LatencyUs, Leader, Message, Micros,
     NodeResources, Objective, ObjectiveStatus, Operations, Problem, Rate, Recovery, RecoveryState, Resources,

@@ -30,6 +30,7 @@ mod mix;
 pub mod pn_counter;
 mod probe;
 mod profile;
+pub mod records;
 pub mod register;
 mod registry;
 pub mod rw_register;

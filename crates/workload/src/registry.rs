@@ -120,6 +120,7 @@ pub fn sections() -> Vec<Section> {
     sections.extend(WORKLOADS.iter().map(|workload| workload.section()));
     sections.extend(scenario::SECTIONS);
     sections.push(MIX);
+    sections.extend(crate::records::SECTIONS);
     sections
 }
 

@@ -215,6 +215,10 @@ impl Deployment for CommandSystem {
         setup
     }
 
+    fn setup_files(&self, node: NodeId) -> Vec<PathBuf> {
+        self.settings(node).files.keys().map(PathBuf::from).collect()
+    }
+
     fn init_command(&self, site: &Site) -> Option<String> {
         Some(self.fill(&format!("set -e; {}", self.init.as_ref()?), NodeId(0), site, None))
     }

@@ -35,7 +35,7 @@ impl VirtualCluster<'_> {
         }
         self.running[node.index()].programs.clear();
         if self.running[node.index()].setup != SetupState::Done {
-            let setup = self.system.deployment.setup(node, self.site);
+            let setup = self.system.node_setup(node, self.site);
             write_files(&self.node_folder(node).join("data"), &setup.files)?;
             if let Some(command) = setup.command {
                 self.running[node.index()].setup = SetupState::Running;
@@ -47,7 +47,7 @@ impl VirtualCluster<'_> {
 
     fn start_programs(&mut self, node: NodeId) -> Result<(), RunError> {
         self.running[node.index()] = NodePrograms { programs: Vec::new(), setup: SetupState::Done };
-        let programs = self.system.deployment.programs(node, self.site, &self.starts.next_start(node));
+        let programs = self.system.node_programs(node, self.site, &self.starts.next_start(node));
         programs.into_iter().try_for_each(|program| self.spawn(node, program.name, program.spec))
     }
 

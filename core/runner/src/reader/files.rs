@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use plan::{Diagnostics, Document, Table};
+use workload::records::Dataset;
 use workload::{Arrivals, Profile, scenario, trace};
 
 /// Seconds added to the load phase for the response to a trace's last operation.
@@ -44,8 +45,14 @@ fn attach_data(document: &mut Document, plan: &str) -> Vec<(String, String)> {
         let root = document.root();
         let section = root.table("workload").filter(|section| is_of_kind(section, scenario::OBJECT));
         let Some(data) = section.and_then(|section| section.table("data")) else { return Vec::new() };
+        let datasets = Dataset::all_from_plan(&root);
         let read = |table: Table<'_>| {
-            Some((format!("{}.file", table.path()), read_file(plan, &table.get::<String>("file")?, &table)))
+            let name: String = table.get("file")?;
+            let content = match datasets.iter().find(|dataset| dataset.placeholder() == name) {
+                Some(dataset) => (generate(dataset), toml_string(&name)),
+                None => read_file(plan, &name, &table),
+            };
+            Some((format!("{}.file", table.path()), content))
         };
         data.keys().into_iter().filter_map(|name| data.table(name)).filter_map(read).collect()
     };
@@ -54,6 +61,15 @@ fn attach_data(document: &mut Document, plan: &str) -> Vec<(String, String)> {
         (setting, file)
     });
     attached.collect()
+}
+
+/// Users keep their data in memory, so its size is limited.
+fn generate(dataset: &Dataset) -> Result<String, String> {
+    const MAX_BYTES: usize = 256 << 20;
+    // Pages that stay untouched cost no memory.
+    let mut out = std::io::Cursor::new(vec![0; MAX_BYTES].into_boxed_slice());
+    dataset.write_json(&mut out).map_err(|_| format!("`{}` has more than 256 MiB", dataset.placeholder()))?;
+    Ok(String::from_utf8_lossy(&out.get_ref()[..out.position() as usize]).into_owned())
 }
 
 /// The file's text or the read error, and its path as a TOML value. A path with a variable is kept

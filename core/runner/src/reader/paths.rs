@@ -26,7 +26,7 @@ enum SettingKind {
     Text,
 }
 
-/// Rewrites the paths of `[system]`, `[client]` and `[faults]`, and attaches the files that they
+/// Rewrites the paths of a plan, and attaches the files that they
 /// name.
 pub(super) fn resolve(document: &mut Document, plan: &str, load: LoadPlan) {
     let mut attached = Vec::new();
@@ -80,6 +80,9 @@ fn kind_of(setting: &str) -> Option<SettingKind> {
         ["system", "start", _] | ["system", "ready" | "leader", "command"] => SettingKind::Command,
         ["system", "mapper" | "combiner" | "reducer"] | ["client", "records"] => SettingKind::Command,
         ["system" | "client", key] if COMMANDS.contains(&key) => SettingKind::Command,
+        ["fixture", "setup" | "teardown"] => SettingKind::Command,
+        ["fixture", "snapshots"] => SettingKind::File,
+        ["coverage", "binaries" | "module"] => SettingKind::Path,
         ["system" | "client", ..] => SettingKind::Text,
         _ => return None,
     })

@@ -19,6 +19,49 @@ pub(super) const SECTIONS: &[Section] = &[
     },
     Section {
         when: None,
+        path: "fixture",
+        about: "[Prepares the system](../guides/test-data.md) for the load, and cleans up. Commands run beside the clients. They are [templates](../guides/clusters.md#templates) of `n1` that also have `{data.NAME}`, and `{prefix}`, with which the run's keys begin.",
+        fields: &[
+            field("setup", "a list of commands", "none", "run once the system serves; a failure ends the run"),
+            field(
+                "teardown",
+                "a list of commands",
+                "none",
+                "run before the nodes stop, however the run ends; a failure is a note",
+            ),
+            field("timeout", "duration", "`\"10m\"`", "how long each command may take"),
+            field(
+                "snapshots",
+                "a folder",
+                "none",
+                "keeps the nodes' data after the setup there, and starts every run from a copy",
+            ),
+        ],
+    },
+    Section {
+        when: None,
+        path: "coverage",
+        about: "Collects the [line coverage](../guides/coverage.md) of instrumented nodes into `coverage.lcov`.",
+        fields: &[
+            field(
+                "kind",
+                "`llvm` or `go`",
+                "required",
+                "the instrumentation: that of clang, rustc and Swift, or of `go build -cover`",
+            ),
+            field("binaries", "a list of paths", "required for `llvm`", "the instrumented programs and libraries"),
+            field(
+                "continuous",
+                "`true` or `false`",
+                "`false`",
+                "for `llvm`: counters live in the file, and survive a kill",
+            ),
+            field("module", "a path", "none", "for `go`: the `go.mod`, which turns import paths into files"),
+            field("tools", "a folder", "on `PATH`", "where `llvm-profdata` and `llvm-cov` are, or `go`"),
+        ],
+    },
+    Section {
+        when: None,
         path: "phases",
         about: "How long each phase of the run is.",
         fields: &[

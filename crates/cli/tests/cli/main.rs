@@ -13,6 +13,7 @@ mod commands;
 mod compare;
 mod compose;
 mod exhaustive;
+mod fixtures;
 mod imported;
 mod io_errors;
 mod jobs_and_files;

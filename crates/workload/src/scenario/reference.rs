@@ -127,7 +127,7 @@ pub(crate) const SECTIONS: [Section; 5] = [
                 "file",
                 "a path",
                 "required",
-                "CSV with a row that names the columns, or JSON Lines; beside the plan or where assize is started.",
+                "CSV with a row that names the columns, or JSON Lines; beside the plan or where assize is started. `{data.NAME}` is [generated](../guides/test-data.md).",
             ),
             field("order", "`in-order` or `random`", "\"in-order\"", "Which free row the next user gets."),
             field("share", "`true` or `false`", "`false`", "Whether several users may have the same row at once."),

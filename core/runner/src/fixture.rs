@@ -1,0 +1,50 @@
+//! Runs the commands of `[fixture]`, before and after the load.
+
+use std::time::Duration;
+
+use base::NodeId;
+use sut::{NodeTemplates, RunError, Site, System};
+
+use crate::startup::NodeLauncher;
+
+/// Runs a shell command within a time, and says how it failed.
+pub type RunCommand<'a> = &'a mut dyn FnMut(&str, Duration) -> Result<(), String>;
+
+/// Runs a command on this machine, from the calling thread.
+///
+/// # Errors
+/// How it failed, with the end of its output.
+pub fn run_here(line: &str, limit: Duration) -> Result<(), String> {
+    let start = std::time::Instant::now();
+    sut::run_command(line, limit).map(drop).map_err(|error| match start.elapsed() >= limit {
+        true => "it takes longer than `fixture.timeout`".to_string(),
+        false => error.to_string(),
+    })
+}
+
+/// Runs `fixture.setup` up to its first failure, unless the nodes have started from a snapshot.
+pub(crate) fn set_up(system: &System, site: &Site, launcher: &mut dyn NodeLauncher) -> Result<(), RunError> {
+    for (number, step) in (1..).zip(&system.fixture.setup).filter(|_| system.fixture.restore.is_none()) {
+        let result = launcher.run_command(&command(step, system, site), system.fixture.timeout)?;
+        result
+            .map_err(|failure| RunError::Unavailable(format!("step {number} of `fixture.setup` failed: {failure}")))?;
+    }
+    Ok(())
+}
+
+/// Runs every step of `fixture.teardown`, and describes those that failed.
+pub fn tear_down(system: &System, site: &Site, run: RunCommand<'_>) -> Vec<String> {
+    let failure = |(number, step): (usize, &String)| {
+        let failure = run(&command(step, system, site), system.fixture.timeout).err()?;
+        Some(format!("step {number} of `fixture.teardown` failed: {failure}"))
+    };
+    (1..).zip(&system.fixture.teardown).filter_map(failure).collect()
+}
+
+fn command(step: &str, system: &System, site: &Site) -> String {
+    let mut templates = NodeTemplates::new(&system.servers(site), NodeId(0));
+    for (placeholder, path) in &system.fixture.files {
+        templates = templates.with(placeholder, site.folder.join(path).display().to_string());
+    }
+    format!("set -e; {}", templates.with("{prefix}", site.prefix.clone()).command(step))
+}

@@ -1,0 +1,72 @@
+//! Snapshots of a prepared cluster. The first run that needs one starts the nodes, runs the setup,
+//! stops them and keeps their data folders. Every run then starts from a copy.
+
+use std::fs::{self, File};
+use std::mem::take;
+use std::path::{Path, PathBuf};
+
+use base::io_error::at;
+use base::{NodeId, Seed};
+use plan::Document;
+use sut::RunError;
+
+use crate::backend::Backend;
+use crate::event::Event;
+use crate::folder::short_path;
+use crate::journal::Journal;
+use crate::plan::RunPlan;
+use crate::stop::Stop;
+
+/// The parts of a plan that decide what the nodes hold after the setup.
+const INPUTS: [&str; 4] = ["testbed", "system", "fixture", "data"];
+
+/// The snapshot for a plan, if it wants one. It has a folder for each node.
+pub(crate) fn find_or_make(
+    plan: &mut RunPlan,
+    backend: &dyn Backend,
+    stop: &Stop,
+    emit: &mut dyn FnMut(&Event),
+) -> Result<Option<PathBuf>, RunError> {
+    let Some(parent) = &plan.fixture.snapshots else { return Ok(None) };
+    let snapshot = std::path::absolute(parent)?.join(format!("{:016x}", fingerprint(plan)?));
+    if snapshot.exists() {
+        return Ok(Some(snapshot));
+    }
+    // Of several runs at once, one makes it and the others wait.
+    let lock = fs::create_dir_all(parent).and_then(|()| File::open(parent)).map_err(|error| at(parent, error))?;
+    lock.lock()?;
+    if !snapshot.exists() {
+        emit(&Event::Note { text: format!("preparing the snapshot `{}`", short_path(&snapshot)) });
+        // It stays after a failure, with the logs, until the next attempt.
+        let scratch = snapshot.with_extension("partial");
+        let _ = fs::remove_dir_all(&scratch);
+        fs::rename(prepare(plan, backend, stop, &scratch)?, &snapshot).map_err(|error| at(&snapshot, error))?;
+        let _ = fs::remove_dir_all(&scratch);
+    }
+    Ok(Some(snapshot))
+}
+
+fn fingerprint(plan: &RunPlan) -> Result<u64, RunError> {
+    let mut document = Document::parse("plan.toml", &plan.effective)?;
+    let others: Vec<String> =
+        document.root().keys().into_iter().filter(|key| !INPUTS.contains(key)).map(String::from).collect();
+    others.iter().for_each(|key| document.remove(key));
+    Ok(Seed(0).derive(&format!("{}{:?}", document.effective(), plan.system.deployment.versions())).0)
+}
+
+/// Runs the plan up to the end of its setup, and returns the folder of the stopped nodes.
+fn prepare(plan: &mut RunPlan, backend: &dyn Backend, stop: &Stop, runs: &Path) -> Result<PathBuf, RunError> {
+    let later = (take(&mut plan.faults), take(&mut plan.system.fixture.teardown));
+    plan.fixture.stops_after_setup = true;
+    let (folder, mut ignore) = (crate::run_files::create_folder(runs, plan)?, |_: &Event| {});
+    let done = backend.run(plan, stop, &mut Journal::open(plan, folder.clone(), Vec::new(), &mut ignore)?);
+    plan.fixture.stops_after_setup = false;
+    (plan.faults, plan.system.fixture.teardown) = later;
+    done?;
+    // Each run writes the plan's `files` itself, with its own addresses and paths.
+    for node in NodeId::all(plan.system.nodes()) {
+        let data = folder.file("nodes").join(node.to_string()).join("data");
+        plan.system.deployment.setup_files(node).iter().for_each(|file| drop(fs::remove_file(data.join(file))));
+    }
+    Ok(folder.file("nodes"))
+}
