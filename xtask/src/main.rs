@@ -71,6 +71,11 @@ fn step(program: &str, arguments: &[&str], environment: &[(&str, &str)]) -> Resu
     let line = format!("{program} {}", arguments.join(" "));
     eprintln!("\n== {line}");
     let mut command = Command::new(program);
+    // `cargo run` sets these for us. Build scripts watch them, so a nested cargo would build again.
+    let is_ours = |name: &String| name.starts_with("CARGO_PKG_") || name.starts_with("CARGO_MANIFEST_");
+    for name in std::env::vars_os().filter_map(|(name, _)| name.into_string().ok()).filter(is_ours) {
+        command.env_remove(name);
+    }
     command.args(arguments).current_dir(root()).envs(environment.iter().copied());
     let status = command.status().map_err(|error| format!("`{line}` does not start: {error}"))?;
     if status.success() { Ok(()) } else { Err(format!("`{line}` ended with {status}")) }

@@ -2,12 +2,11 @@
 
 use crate::bench::{Bench, with_settings};
 
-/// The job copies what its node has published, and a restarted node publishes something else for one
-/// job.
+/// The job copies a file of its node. The first job after a restart damages the copy.
 const JOB: &str = r#"
 [system]
 kind = "command"
-start = "test ! -e {dir}/data || touch {dir}/restarted; seq 5 > {dir}/data; sleep 1000 # {addr}"
+start = "if test -e {dir}/data; then touch {dir}/restarted; else seq 5 > {dir}/data; fi; sleep 1000 # {addr}"
 ready = "test -s {dir}/data"
 settle = "0s"
 vars.damage = "cat"
@@ -35,7 +34,7 @@ fn a_job_is_compared_with_its_baseline() {
     run(&["system.vars.damage=sed 2p"]).expect(1).says(&["duplicated records", "`2` is duplicated"]);
     bench.assize(&["check", "runs/latest", "--model", "at-least-once"]).expect(0);
     run(&["system.vars.damage=sed 3d", "objectives.model=at-least-once"]).expect(1).says(&["`3` is lost"]);
-    run(&["client.command=sleep 0.1; date +%N"]).expect(2).says(&["not deterministic"]);
+    run(&["client.command=sleep 0.1; date +%N"]).expect(2).says(&["also differs without faults"]);
     run(&["client.command=echo no such table >&2; exit 3"]).refuses(69, &["without any fault", "no such table"]);
     run(&["client.command=sleep 100", "client.timeout=200ms"]).refuses(69, &["`client.timeout`"]);
 }
@@ -43,8 +42,9 @@ fn a_job_is_compared_with_its_baseline() {
 #[test]
 fn folders_are_measured_checked_and_left_as_they_were() {
     let bench = Bench::new();
-    bench.write("mount/mine", "kept");
-    bench.write("other/mine", "kept");
+    for folder in ["mount/mine", "other/mine"] {
+        std::fs::create_dir_all(bench.path(folder)).expect("a folder");
+    }
     let plan = r#"
         system = { folders = ["mount", "mount/../mount"], settle = "0s" }
         workload = { kind = "files", file_size = "64KiB", seq_block = "16KiB", batch = 10, keys = 2 }
