@@ -12,6 +12,7 @@ const NEEDS: &[(&str, &str)] = &[
     ("etcd", "etcd-server"),
     ("nft", "nftables"),
     ("chromium", "chromium"),
+    ("git", "git"),
     ("python3", "python3"),
     ("/usr/share/python-wheels", "python3-venv"),
     ("pg_createcluster", "postgresql"),

@@ -17,7 +17,7 @@ impl Variant {
         for line in plan.lines() {
             if line.starts_with('[') {
                 section = format!("{}.", line.trim_matches(['[', ']']));
-            } else if !line.is_empty() && !(section.is_empty() && line.starts_with("seed = ")) {
+            } else if !(line.is_empty() || (section.is_empty() && line.starts_with("seed = "))) {
                 let is_request = section.starts_with("client") && line.contains("request = ");
                 let line = line.replace('"', "");
                 settings += &format!("{section}{}\n", if is_request { line } else { without_folders(&line) });

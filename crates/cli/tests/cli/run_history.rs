@@ -155,7 +155,9 @@ fn bisect_store(edit: (&str, &str), options: &[&str]) {
 #[test]
 #[ignore = "takes minutes"]
 fn a_slowdown_of_a_fifth_is_bisected() {
-    bisect_store(("sleep(pause)", "sleep(pause * 1.2)"), &["--fail-if=p50 > +10%"]);
+    // On a busy machine, the scheduler's time slices would hide a difference of one millisecond.
+    let slow = "--set=system.start=python3 store.py 50 {addr}";
+    bisect_store(("sleep(pause)", "sleep(pause * 1.2)"), &["--fail-if=p50 > +10%", slow]);
 }
 
 #[test]
