@@ -104,8 +104,9 @@ impl Attempt {
         let seconds = Some((self.elapsed().as_secs_f64() * 1e3).round() / 1e3);
         let mut record = CaseRecord { seconds, run: self.run(), ..CaseRecord::pending(job) };
         let results = self.results(job);
-        if results.is_null() && matches!(job.target, Target::SeedSearch(_)) {
-            record.run = None;
+        if job.settings.is_seed_search() {
+            record.search_seconds = results["seconds"].as_f64();
+            record.run = record.run.filter(|_| results.is_object());
         }
         let code = status.code().and_then(|code| u8::try_from(code).ok());
         (record.exit_code, record.message) = match code {

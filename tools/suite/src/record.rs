@@ -89,6 +89,8 @@ pub struct CaseRecord {
     pub verdict: Option<Verdict>,
     /// How long its last attempt took.
     pub seconds: Option<f64>,
+    /// How long a seed search took without shrinking its counterexample.
+    pub search_seconds: Option<f64>,
     /// The name of its run folder.
     pub run: Option<String>,
     /// Its seed.

@@ -107,7 +107,10 @@ impl Mutant {
     /// The first case that failed, and the seconds of all cases up to its end, one after another.
     pub fn first_catch(&self) -> Option<(&CaseRecord, f64)> {
         let place = self.trials.iter().position(|trial| trial.status == CaseStatus::Failed)?;
-        Some((&self.trials[place], self.trials[..=place].iter().filter_map(|trial| trial.seconds).sum()))
+        Some((
+            &self.trials[place],
+            self.trials[..=place].iter().filter_map(|trial| trial.search_seconds.or(trial.seconds)).sum(),
+        ))
     }
 
     /// The case that decided its status and how, or why it does not build.
